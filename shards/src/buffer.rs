@@ -14,7 +14,7 @@ use std::ops::{Deref, Range};
 use std::sync::Arc;
 
 use self::block::Block;
-pub use self::block::{LOG_PIECE_BYTES, log_memory_is_short, stock_log_memory};
+pub use self::block::{BULK_PIECE_BYTES, LOG_PIECE_BYTES, log_memory_is_short, stock_log_memory};
 
 /// The alignment of positions, lengths and memory for direct I/O. The logical block of a device may
 /// be 512 bytes, but 4,096 suits all devices.
@@ -37,8 +37,7 @@ impl Memory {
     }
 }
 
-/// Bytes that one owner fills. The owner alone uses the memory from `start` on; the part before was
-/// split off.
+/// Bytes that one owner fills. The owner alone uses the memory from `start` up to `capacity`.
 pub struct BufMut {
     memory: Arc<Memory>,
     start: usize,
@@ -56,6 +55,32 @@ impl BufMut {
             start: 0,
             len: 0,
             capacity,
+        }
+    }
+
+    /// As [`BufMut::with_capacity`], but takes up to a quarter more if a pool has that size.
+    pub fn pooled(capacity: usize) -> BufMut {
+        BufMut::with_capacity(block::pooled_size(capacity))
+    }
+
+    /// Splits off the first `count` free bytes, to be filled at another time. Once both are full,
+    /// that part [joins](Buf::join) the next one of this buffer.
+    ///
+    /// # Panics
+    /// If bytes are filled, or fewer are free.
+    #[must_use]
+    pub fn split_spare(&mut self, count: usize) -> BufMut {
+        assert!(
+            self.is_empty() && count <= self.remaining(),
+            "{count} bytes of {self:?}"
+        );
+        let start = self.start;
+        self.start += count;
+        BufMut {
+            memory: Arc::clone(&self.memory),
+            start,
+            len: 0,
+            capacity: self.start,
         }
     }
 
@@ -189,6 +214,18 @@ impl Buf {
     /// No bytes.
     pub fn empty() -> Buf {
         Buf::from(Vec::new())
+    }
+
+    /// The pieces as one buffer. Several are copied into aligned memory.
+    pub fn concat(pieces: &[Buf]) -> Buf {
+        if let [only] = pieces {
+            return only.clone();
+        }
+        let mut all = BufMut::pooled(pieces.iter().map(|piece| piece.len()).sum());
+        for piece in pieces {
+            all.extend_from_slice(piece);
+        }
+        all.freeze()
     }
 
     /// A part of these bytes, in the same memory.

@@ -1,7 +1,11 @@
 //! Asynchronous access to files and directories.
 
+mod budget;
 mod real;
 mod threaded;
+mod vectored;
+
+pub use budget::{COMMITS_EXPECTED, CommitMeter, DiskScheduler, DiskWork};
 
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
@@ -224,24 +228,12 @@ impl File {
     /// # Errors
     /// [`DiskError::Short`] if the file ends before.
     pub async fn read_at(&self, position: u64, len: usize) -> Result<Buf, DiskError> {
-        self.read_behind(BufMut::with_capacity(len), position, len, READ_PIECE_BYTES)
+        self.read_into(BufMut::with_capacity(len), position, len)
             .await
     }
 
-    /// Reads like [`File::read_at`], but appends to `front`, which must have room. Returns both
-    /// parts as one buffer. Reads at most `piece_bytes` at a time, and never more than
-    /// [`READ_PIECE_BYTES`].
-    ///
-    /// # Errors
-    /// [`DiskError::Short`] if the file ends before.
-    pub async fn read_behind(
-        &self,
-        front: BufMut,
-        position: u64,
-        len: usize,
-        piece_bytes: usize,
-    ) -> Result<Buf, DiskError> {
-        let (buf, got) = self.fill(front, position, len, piece_bytes).await?;
+    async fn read_into(&self, room: BufMut, position: u64, len: usize) -> Result<Buf, DiskError> {
+        let (buf, got) = self.fill(room, position, len).await?;
         if got < len {
             return Err(DiskError::Short {
                 path: self.path.clone(),
@@ -258,8 +250,7 @@ impl File {
     /// # Errors
     /// [`DiskError::Io`].
     pub async fn read_up_to(&self, position: u64, len: usize) -> Result<(Buf, usize), DiskError> {
-        self.fill(BufMut::with_capacity(len), position, len, READ_PIECE_BYTES)
-            .await
+        self.fill(BufMut::with_capacity(len), position, len).await
     }
 
     async fn fill(
@@ -267,12 +258,10 @@ impl File {
         mut buf: BufMut,
         position: u64,
         len: usize,
-        piece_bytes: usize,
     ) -> Result<(Buf, usize), DiskError> {
-        let piece_bytes = piece_bytes.clamp(BLOCK_BYTES, READ_PIECE_BYTES);
         let mut filled = 0;
         while filled < len {
-            let want = (len - filled).min(piece_bytes);
+            let want = (len - filled).min(READ_PIECE_BYTES);
             let start = buf.spare_mut().as_mut_ptr();
             self.check(position + filled as u64, want, start);
             let at = position + filled as u64;
@@ -386,7 +375,22 @@ impl File {
         Ok(self.len()? == 0)
     }
 
-    /// Truncates or extends the file to `len` bytes.
+    /// As [`File::set_len`], without blocking the core. Freeing blocks can take milliseconds.
+    ///
+    /// # Errors
+    /// [`DiskError`].
+    pub async fn resize(&self, len: u64) -> Result<(), DiskError> {
+        match &self.handle {
+            FileHandle::Real(_) if self.len()? == len => Ok(()),
+            FileHandle::Real(file) => {
+                let resized = real::resize(file, len).await;
+                resized.map_err(|error| failure(&self.path, "ftruncate", error))
+            }
+            FileHandle::Sim(_) => self.set_len(len),
+        }
+    }
+
+    /// Truncates or extends the file to `len` bytes. Blocks.
     ///
     /// # Errors
     /// [`DiskError`].
@@ -540,7 +544,7 @@ pub async fn replace_file(path: &Path, bytes: Vec<u8>) -> Result<(), DiskError> 
         },
     )
     .await?;
-    file.set_len(0)?;
+    file.resize(0).await?;
     file.write_at(0, &Buf::from(bytes)).await?;
     file.datasync().await?;
     rename(&new, path).await?;

@@ -76,7 +76,8 @@ mod usage;
 pub use activity::{Stall, longest_stalls, task_count};
 pub use backend::{Backend, BackendChoice, choose_backend, chosen_backend};
 pub use buffer::{
-    BLOCK_BYTES, Buf, BufMut, LOG_PIECE_BYTES, log_memory_is_short, stock_log_memory,
+    BLOCK_BYTES, BULK_PIECE_BYTES, Buf, BufMut, LOG_PIECE_BYTES, log_memory_is_short,
+    stock_log_memory,
 };
 pub use dir_lock::{DirLock, LockError};
 pub use disk::{DiskError, File, OpenOptions};

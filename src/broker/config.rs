@@ -7,7 +7,7 @@ use streambus_settings::Config;
 use streambus_settings::node::NodeIo;
 use streambus_settings::storage::{CommitSync, StorageConfig};
 use streambus_shards::{Backend, choose_backend};
-use streambus_storage::{LaneConfig, SyncMode};
+use streambus_storage::{AdoptionRules, LaneConfig, SyncMode};
 
 mod check;
 mod cores;
@@ -57,6 +57,15 @@ pub fn choose_io(config: &Config, executors: usize) -> Result<(), String> {
 pub fn lane_config(storage: &StorageConfig) -> LaneConfig {
     let defaults = LaneConfig::default();
     LaneConfig {
+        adoption: storage.write_once.then(|| AdoptionRules {
+            commit_bytes_min: storage.write_once_commit_bytes_min,
+            run_bytes_min: storage.write_once_run_bytes_min,
+            ..AdoptionRules::default()
+        }),
+        erase_deadline: std::time::Duration::from_millis(storage.erase_deadline_ms),
+        // The cache must hold the strides of several readers.
+        read_stride_bytes: (storage.cache_bytes as u64 / 16)
+            .clamp(64 << 10, defaults.read_stride_bytes),
         wal_file_bytes: storage.wal_file_bytes,
         wal_files_max: storage.wal_files_max as u64,
         memtable_bytes: storage.memtable_bytes,

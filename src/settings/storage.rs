@@ -2,7 +2,7 @@
 
 use crate::field::choice;
 use crate::section::section;
-use crate::value::Bound::{Between, OneOf};
+use crate::value::Bound::{Any, Between, OneOf};
 use crate::{Effect::Tested, Scope::File};
 
 const MIB: u64 = 1 << 20;
@@ -24,8 +24,7 @@ choice! {
 section! {
     /// How a lane stores batches. All sizes are per lane.
     pub struct StorageConfig in "storage" {
-        /// The size of a write-ahead log file. Files are written once when they are created, then
-        /// reused.
+        /// The size of a write-ahead log file.
         wal_file_bytes: u64 = 64 * MIB, Between(4 << 20, 4 * GIB), File,
             Tested("memory_and_wal_stay_bounded_however_much_is_written");
         /// How many write-ahead log files may exist before their batches must be in tables.
@@ -49,6 +48,20 @@ section! {
         /// The most bytes in one commit (one sync). A larger batch has its own commit.
         commit_bytes_max: usize = 4 << 20, Between(128 << 10, 256 << 20), File,
             Tested("a_commit_takes_no_more_than_is_set");
+        /// Whether log files with bulk work become tables, so that their records are written once.
+        /// It needs cluster version 3.
+        write_once: bool = true, Any, File,
+            Tested("bulk_work_is_written_once");
+        /// The mean size of commits from which work counts as bulk work.
+        write_once_commit_bytes_min: u64 = 256 << 10, Between(0, GIB), File,
+            Tested("a_file_is_kept_for_large_commits_of_long_runs");
+        /// The mean number of adjacent bytes that a partition needs to stay in such a file. A cold
+        /// read makes one request for each such run, so raise it for a disk with few IOPS.
+        write_once_run_bytes_min: u64 = 12 << 10, Between(0, GIB), File,
+            Tested("a_file_is_kept_for_large_commits_of_long_runs");
+        /// The bytes of deleted records leave all files within this time.
+        erase_deadline_ms: u64 = 86_400_000, Between(2_000, 31_536_000_000), File,
+            Tested("deleted_records_leave_every_file_by_the_deadline");
         /// The size of one block of a table, the unit of its index and checksums.
         block_bytes: usize = 64 << 10, Between(4 << 10, 1 << 20), File,
             Tested("settings_may_change_between_openings");

@@ -1,30 +1,29 @@
 //! A cache for blocks of tables: those that were read recently, and those that sequential readers
 //! will need next.
 //!
-//! The unit of the cache is a run: some adjacent blocks of a table that are read and verified
-//! together. A run is as long as the read that needed it. Runs that are read ahead have at least a
-//! megabyte. A task reads the run, and finishes even if nobody waits for it any more. Several
-//! readers of the same run wait for one read. If a reader continues where an earlier read ended,
-//! the next run is read in advance.
+//! The unit of the cache is a span: some adjacent blocks of a table that are read and verified
+//! together. Readers of batches ask for whole strides of the index, so they all ask for the same
+//! spans. A task reads the span, and finishes even if nobody waits for it any more. Several readers
+//! of the same span wait for one read.
 //!
-//! Only one run is read at a time, and in small pieces while the lane commits, because a commit
-//! waits for the reads that the disk has already queued. With two runs at a time, the p99 of
-//! commits is 8 times that without readers instead of 5, for 4 % more throughput.
+//! Each read waits for its turn at the device's scheduler. Then several run at a time. Beside
+//! commits they are fewer and go in small pieces, because a commit waits for the reads that the
+//! device has already queued.
 //!
-//! The size of the cache is limited. [`Policy`] decides which runs stay, so that a consumer with a
-//! long backlog does not evict the runs that others read repeatedly.
+//! The size of the cache is limited. [`Policy`] decides which spans stay, so that a consumer with a
+//! long backlog does not evict the spans that others read repeatedly.
 
 mod policy;
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::rc::Rc;
-use std::time::Duration;
+use std::sync::Arc;
 
-use streambus_shards::disk::READ_PIECE_BYTES;
+use streambus_shards::disk::{DiskScheduler, DiskWork};
 use streambus_shards::sync::{Line, Notify};
-use streambus_shards::{BLOCK_BYTES, Buf, Instant, Queue, now, spawn_in};
+use streambus_shards::{BLOCK_BYTES, Buf, Queue, now, sleep, spawn_in};
 
 use self::policy::Policy;
 use crate::error::StorageError;
@@ -33,16 +32,29 @@ use crate::table::reader::Table;
 /// The most reads that are remembered, to recognize sequential readers. It is larger than the
 /// number of partitions that the consumers of a core usually read at a time.
 const READS_REMEMBERED_MAX: usize = 256;
-/// The least that is read ahead: the default size of a consumer's fetch.
-const READ_AHEAD_BYTES_MIN: u64 = 1 << 20;
-/// The bytes of one request to the disk while the lane commits. A commit may have to wait for one
-/// such request. At this size, readers double the p99 of commits and get 950 MB/s. 256 KiB gives
-/// 3.3 times and 1,110 MB/s, and 64 KiB 1.5 times and 610 MB/s (`--bench interference`).
-pub(crate) const BESIDE_COMMITS_BYTES: usize = 128 << 10;
-/// How long after a commit the lane is expected to commit again.
-pub(crate) const COMMITS_EXPECTED: Duration = Duration::from_secs(1);
-/// How many runs are checked for a position. Runs rarely overlap.
+/// Spans that were read ahead and not used yet may fill one part in this many of the cache.
+/// More of them would evict each other.
+const AHEAD_SHARE: usize = 4;
+/// How many spans are checked for a position. Spans rarely overlap.
 const OVERLAPS_MAX: usize = 4;
+
+/// How much a lane reads at a time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ReadDepth {
+    spans: usize,
+    /// The bytes of each that are on the device.
+    window_bytes: usize,
+}
+
+/// A device of 1 GB/s works a quarter of a millisecond on this much.
+pub(crate) const BESIDE_COMMITS: ReadDepth = ReadDepth {
+    spans: 2,
+    window_bytes: 128 << 10,
+};
+pub(crate) const WITHOUT_COMMITS: ReadDepth = ReadDepth {
+    spans: 8,
+    window_bytes: 2 << 20,
+};
 
 /// The counters of the cache.
 #[derive(Debug, Clone, Copy, Default)]
@@ -55,28 +67,30 @@ pub(crate) struct CacheCounts {
     pub(crate) bytes: u64,
 }
 
-/// A run's table, and the position of its first block.
-type RunKey = (u64, u64);
+/// A span's table, and the position of its first block.
+type SpanKey = (u64, u64);
 
-/// A range of a table that is in memory or being read.
-struct Run {
-    blocks: Range<u64>,
-    loading: Rc<BlockLoad>,
+/// Blocks of a table that are in memory or being read.
+struct CachedSpan {
+    load: Rc<BlockLoad>,
+    /// Whether it was read ahead, and nobody has asked for it since.
+    is_ahead: bool,
     /// The position of its last use. A use at the same or an earlier position is a new one. A use
     /// at a later position belongs to the same reader, which continues.
     last_use: Option<u64>,
 }
 
-#[derive(Default)]
 struct BlockLoad {
-    bytes: RefCell<Option<Buf>>,
-    done: Cell<bool>,
-    done_wake: Notify,
+    blocks: Range<u64>,
+    /// Set when the read has ended: to `None` if it failed.
+    pieces: OnceCell<Option<Vec<Buf>>>,
+    ended: Notify,
 }
 
-struct Runs {
-    by_place: BTreeMap<RunKey, Run>,
-    policy: Policy<RunKey>,
+struct Spans {
+    by_place: BTreeMap<SpanKey, CachedSpan>,
+    policy: Policy<SpanKey>,
+    ahead_bytes: usize,
     /// The ends of recent reads: table and position.
     ends: VecDeque<(u64, u64)>,
     counts: CacheCounts,
@@ -85,259 +99,291 @@ struct Runs {
 /// The cache of one lane.
 pub(crate) struct BlockCache {
     bytes_max: usize,
-    runs: RefCell<Runs>,
-    /// The queue of runs to read.
+    spans: RefCell<Spans>,
+    device: Arc<DiskScheduler>,
+    /// The spans that wait to be read, and the number of those that are being read.
     line: Rc<Line>,
-    /// When the lane last committed.
-    committed: Cell<Option<Instant>>,
+    reading: Cell<usize>,
+    read_ended: Notify,
+}
+
+/// Bytes of a table that are on their way.
+pub(crate) struct PendingBytes<'a> {
+    cache: &'a BlockCache,
+    table: &'a Table,
+    range: Range<u64>,
+    load: Rc<BlockLoad>,
+}
+
+impl PendingBytes<'_> {
+    /// The verified bytes. They are divided only between batches.
+    pub(crate) async fn pieces(self) -> Result<Vec<Buf>, StorageError> {
+        while self.load.pieces.get().is_none() {
+            self.load.ended.notified().await;
+        }
+        if let Some(Some(pieces)) = self.load.pieces.get() {
+            return Ok(cut(pieces, self.load.blocks.start, &self.range));
+        }
+        // The read failed for all that waited for it. Read again, and return that result.
+        let blocks = self.table.blocks_of(&self.range);
+        let pieces = self.cache.read(self.table, &blocks).await?;
+        Ok(cut(&pieces, blocks.start, &self.range))
+    }
+
+    pub(crate) async fn joined(self) -> Result<Buf, StorageError> {
+        Ok(Buf::concat(&self.pieces().await?))
+    }
 }
 
 impl BlockCache {
-    pub(crate) fn new(bytes_max: usize) -> BlockCache {
-        let runs = Runs {
+    pub(crate) fn new(bytes_max: usize, device: Arc<DiskScheduler>) -> BlockCache {
+        let spans = Spans {
             by_place: BTreeMap::new(),
             policy: Policy::new(bytes_max),
+            ahead_bytes: 0,
             ends: VecDeque::new(),
             counts: CacheCounts::default(),
         };
         BlockCache {
             bytes_max,
-            runs: RefCell::new(runs),
+            spans: RefCell::new(spans),
+            device,
             line: Rc::default(),
-            committed: Cell::new(None),
+            reading: Cell::new(0),
+            read_ended: Notify::new(),
         }
     }
 
-    /// Remembers that the lane has just committed.
-    pub(crate) fn note_commit(&self) {
-        self.committed.set(Some(now()));
-    }
-
-    /// The bytes of one request to the disk.
-    pub(crate) fn piece_bytes(&self) -> usize {
-        let committed = self.committed.get();
-        if committed.is_some_and(|when| when.elapsed() < COMMITS_EXPECTED) {
-            BESIDE_COMMITS_BYTES
+    pub(crate) fn depth(&self) -> ReadDepth {
+        if self.device.has_commits(now()) {
+            BESIDE_COMMITS
         } else {
-            READ_PIECE_BYTES
+            WITHOUT_COMMITS
         }
     }
 
     pub(crate) fn counts(&self) -> CacheCounts {
-        let runs = self.runs.borrow();
+        let spans = self.spans.borrow();
         CacheCounts {
-            bytes: runs.policy.bytes() as u64,
-            ..runs.counts
+            bytes: spans.policy.bytes() as u64,
+            ..spans.counts
         }
     }
 
-    /// Returns the bytes of `range`, verified, from memory or from the disk.
+    /// Returns the bytes of `range` for a look-up, verified, from memory or from the disk.
     pub(crate) async fn fetch(
         self: &Rc<Self>,
         table: &Rc<Table>,
         range: Range<u64>,
     ) -> Result<Buf, StorageError> {
-        let found = self.runs.borrow().loading(table.id(), &range);
-        let (loading, start) = if let Some(found) = found {
-            self.runs.borrow_mut().counts.hits += 1;
-            found
-        } else {
-            self.runs.borrow_mut().counts.misses += 1;
-            let blocks = table.blocks_of(&range);
-            (self.load(table, blocks.clone()), blocks.start)
-        };
-        while !loading.done.get() {
-            loading.done_wake.notified().await;
-        }
-        let loaded = loading.bytes.borrow().clone();
-        if let Some(bytes) = loaded {
-            return Ok(bytes.slice(within(&range, start)));
-        }
-        // The read failed for all that waited for it. Read again, and return that result.
-        let blocks = table.blocks_of(&range);
-        let start = blocks.start;
-        let bytes = table.read_blocks(blocks).await?;
-        self.runs.borrow_mut().counts.read_bytes += bytes.len() as u64;
-        Ok(bytes.slice(within(&range, start)))
+        // A look-up is small, and must not queue behind the consumers of a backlog.
+        self.begin(table, &range, DiskWork::CatchUp).joined().await
     }
 
-    /// Counts a use of the run at `start`. Runs that were used stay longer.
+    /// Finds the bytes of `range`, or begins to read them.
+    pub(crate) fn begin<'a>(
+        self: &'a Rc<Self>,
+        table: &'a Rc<Table>,
+        range: &Range<u64>,
+        work: DiskWork,
+    ) -> PendingBytes<'a> {
+        let found = self.spans.borrow_mut().find(table.id(), range);
+        PendingBytes {
+            cache: self,
+            table,
+            range: range.clone(),
+            load: found.unwrap_or_else(|| self.load(table, table.blocks_of(range), work, false)),
+        }
+    }
+
+    /// Begins to read bytes that will be needed soon. Returns whether there was room for them.
+    pub(crate) fn read_ahead(
+        self: &Rc<Self>,
+        table: &Rc<Table>,
+        range: &Range<u64>,
+        work: DiskWork,
+    ) -> bool {
+        if self.spans.borrow().covering(table.id(), range).is_some() {
+            return true;
+        }
+        let blocks = table.blocks_of(range);
+        let ahead_bytes = self.spans.borrow().ahead_bytes + memory(&blocks);
+        let has_room = ahead_bytes <= self.bytes_max / AHEAD_SHARE;
+        if has_room {
+            self.load(table, blocks, work, true);
+        }
+        has_room
+    }
+
+    /// Counts a use of the span at `start`. Spans that were used stay longer.
     pub(crate) fn used(&self, table: &Table, start: u64) {
-        let mut runs = self.runs.borrow_mut();
-        runs.note_use(table.id(), start);
+        self.spans
+            .borrow_mut()
+            .note_use(table.id(), &(start..start + 1));
     }
 
-    /// Remembers a read of a part, and reads ahead if the reader is sequential.
-    pub(crate) fn note(self: &Rc<Self>, table: &Rc<Table>, part: &Range<u64>, read: &Range<u64>) {
-        assert!(
-            read.end <= part.end && read.start >= part.start,
-            "read outside of its part"
-        );
-        let sequential = {
-            let mut runs = self.runs.borrow_mut();
-            runs.note_use(table.id(), read.start);
-            runs.note_read(table.id(), read, part.start)
-        };
-        let length = (read.end - read.start).max(READ_AHEAD_BYTES_MIN);
-        let next = read.end..part.end.min(table.block_start(read.end) + length);
-        if !sequential || next.is_empty() || self.bytes_max == 0 {
-            return;
+    /// Counts a read of batches. Returns whether it began where an earlier one ended.
+    pub(crate) fn note_read(&self, table: &Table, read: &Range<u64>) -> bool {
+        let mut spans = self.spans.borrow_mut();
+        spans.note_use(table.id(), read);
+        let ends = &mut spans.ends;
+        let goes_on = ends.iter().position(|end| *end == (table.id(), read.start));
+        if goes_on.is_some() || ends.len() == READS_REMEMBERED_MAX {
+            ends.remove(goes_on.unwrap_or(0));
         }
-        if self.runs.borrow().covering(table.id(), &next).is_none() {
-            self.load(table, table.blocks_of(&next));
-        }
+        ends.push_back((table.id(), read.end));
+        goes_on.is_some()
     }
 
     /// Removes a deleted table.
     pub(crate) fn forget(&self, table: u64) {
-        let mut runs = self.runs.borrow_mut();
-        let of_table = runs.by_place.range((table, 0)..=(table, u64::MAX));
-        let keys: Vec<RunKey> = of_table.map(|(key, _)| *key).collect();
+        let mut spans = self.spans.borrow_mut();
+        let of_table = spans.by_place.range((table, 0)..=(table, u64::MAX));
+        let keys: Vec<SpanKey> = of_table.map(|(key, _)| *key).collect();
         for key in keys {
-            runs.remove(&key);
+            spans.remove(&key);
         }
     }
 
     /// Begins to read blocks, and caches them if they fit.
-    fn load(self: &Rc<Self>, table: &Rc<Table>, blocks: Range<u64>) -> Rc<BlockLoad> {
-        let loading = Rc::new(BlockLoad::default());
-        let key = (table.id(), blocks.start);
-        let front = self.runs.borrow().end_of_a_run(table, blocks.start);
-        let kept = self
-            .runs
-            .borrow_mut()
-            .insert(key, &blocks, &loading, self.bytes_max);
-        let (this, table, handle) = (Rc::clone(self), Rc::clone(table), Rc::clone(&loading));
-        let place = self.line.join();
-        let load = async move {
-            place.first().await;
-            let piece_bytes = this.piece_bytes();
-            let read = table.read_blocks_behind(&front, blocks, piece_bytes).await;
-            drop(place);
-            match read {
-                Ok(bytes) => {
-                    let read_bytes = (bytes.len() - front.len()) as u64;
-                    this.runs.borrow_mut().counts.read_bytes += read_bytes;
-                    handle.bytes.replace(Some(bytes));
-                }
-                Err(error) => {
-                    tracing::debug!(%error, "a read into the cache failed");
-                    if kept {
-                        this.runs.borrow_mut().remove_if(&key, &handle);
-                    }
-                }
+    fn load(
+        self: &Rc<Self>,
+        table: &Rc<Table>,
+        blocks: Range<u64>,
+        work: DiskWork,
+        is_ahead: bool,
+    ) -> Rc<BlockLoad> {
+        let (key, bytes) = ((table.id(), blocks.start), memory(&blocks));
+        let load = Rc::new(BlockLoad {
+            blocks,
+            pieces: OnceCell::new(),
+            ended: Notify::new(),
+        });
+        if bytes <= self.bytes_max {
+            self.spans.borrow_mut().insert(key, &load, is_ahead);
+        }
+        let wait = self.device.charge(work, bytes as u64, now());
+        let (this, table, own) = (Rc::clone(self), Rc::clone(table), Rc::clone(&load));
+        let loading = async move {
+            if !wait.is_zero() {
+                sleep(wait).await;
             }
-            handle.done.set(true);
-            handle.done_wake.notify_all();
+            let place = this.line.join();
+            place.first().await;
+            while this.reading.get() >= this.depth().spans {
+                this.read_ended.notified().await;
+            }
+            drop(place);
+            this.reading.set(this.reading.get() + 1);
+            let read = this.read(&table, &own.blocks).await;
+            this.reading.set(this.reading.get() - 1);
+            this.read_ended.notify_all();
+            if let Err(error) = &read {
+                tracing::debug!(%error, "a read into the cache failed");
+                this.spans.borrow_mut().remove_if(&key, &own);
+            }
+            own.pieces.get_or_init(|| read.ok());
+            own.ended.notify_all();
         };
-        spawn_in(Queue::ColdRead, load).detach();
-        loading
+        spawn_in(Queue::ColdRead, loading).detach();
+        load
+    }
+
+    async fn read(&self, table: &Table, blocks: &Range<u64>) -> Result<Vec<Buf>, StorageError> {
+        let pieces = table.read_pieces(blocks, self.depth().window_bytes).await?;
+        self.spans.borrow_mut().counts.read_bytes += blocks.end - blocks.start;
+        Ok(pieces)
     }
 }
 
-impl Runs {
-    /// The run that contains the whole `range`.
-    fn covering(&self, table: u64, range: &Range<u64>) -> Option<RunKey> {
+impl Spans {
+    /// The span that contains the whole `range`.
+    fn covering(&self, table: u64, range: &Range<u64>) -> Option<SpanKey> {
         let before = self.by_place.range((table, 0)..=(table, range.start)).rev();
         let mut near = before.take(OVERLAPS_MAX);
-        near.find(|(_, run)| range.end <= run.blocks.end)
+        near.find(|(_, span)| range.end <= span.load.blocks.end)
             .map(|(key, _)| *key)
     }
 
-    /// The bytes of this run, which may still be read, and their position.
-    fn loading(&self, table: u64, range: &Range<u64>) -> Option<(Rc<BlockLoad>, u64)> {
-        let key = self.covering(table, range)?;
-        let run = self.by_place.get(&key)?;
-        Some((Rc::clone(&run.loading), run.blocks.start))
+    /// The read of that span, which may not have ended yet.
+    fn find(&mut self, table: u64, range: &Range<u64>) -> Option<Rc<BlockLoad>> {
+        let Some(key) = self.covering(table, range) else {
+            self.counts.misses += 1;
+            return None;
+        };
+        self.counts.hits += 1;
+        let span = self.by_place.get_mut(&key).expect("just found");
+        if std::mem::take(&mut span.is_ahead) {
+            self.ahead_bytes -= memory(&span.load.blocks);
+        }
+        Some(Rc::clone(&span.load))
     }
 
-    /// Returns the cached bytes from `start` to the end of the run that contains it. A run usually
-    /// ends within a batch, so the next run begins in the same block.
-    fn end_of_a_run(&self, table: &Table, start: u64) -> Buf {
-        let first_block = start..start + 1;
-        let found = self.loading(table.id(), &first_block);
-        let bytes = found.and_then(|(loading, run)| {
-            let bytes = loading.bytes.borrow().clone()?;
-            Some(bytes.slice(within(&(start..run + bytes.len() as u64), run)))
-        });
-        bytes.unwrap_or_else(Buf::empty)
-    }
-
-    /// Counts a use of the run at `start`.
-    fn note_use(&mut self, table: u64, start: u64) {
-        let Some(key) = self.covering(table, &(start..start + 1)) else {
+    fn note_use(&mut self, table: u64, used: &Range<u64>) {
+        let Some(key) = self.covering(table, used) else {
             return;
         };
-        let run = self.by_place.get_mut(&key).expect("just found");
-        if run.last_use.is_none_or(|last| start <= last) {
+        let span = self.by_place.get_mut(&key).expect("just found");
+        if span
+            .last_use
+            .replace(used.start)
+            .is_none_or(|last| used.start <= last)
+        {
             self.policy.used(&key);
         }
-        run.last_use = Some(start);
     }
 
-    /// Remembers the end of a read. Returns whether it began where an earlier one ended, or at the
-    /// start of the part.
-    fn note_read(&mut self, table: u64, read: &Range<u64>, part_start: u64) -> bool {
-        let goes_on = self.ends.iter().position(|end| *end == (table, read.start));
-        if let Some(at) = goes_on {
-            self.ends.remove(at);
-        }
-        if self.ends.len() == READS_REMEMBERED_MAX {
-            self.ends.pop_front();
-        }
-        self.ends.push_back((table, read.end));
-        goes_on.is_some() || read.start == part_start
-    }
-
-    /// Caches the run, unless it is larger than the cache. Returns whether it did.
-    fn insert(
-        &mut self,
-        key: RunKey,
-        blocks: &Range<u64>,
-        loading: &Rc<BlockLoad>,
-        bytes_max: usize,
-    ) -> bool {
-        // Reads use whole blocks of the device, and this much memory.
-        let bytes = length(blocks).next_multiple_of(BLOCK_BYTES);
-        if bytes > bytes_max {
-            return false;
-        }
-        self.remove(&key); // A shorter run that begins at the same block.
+    fn insert(&mut self, key: SpanKey, load: &Rc<BlockLoad>, is_ahead: bool) {
+        self.remove(&key); // A shorter span that begins at the same block.
+        let bytes = memory(&load.blocks);
         for evicted in self.policy.insert(key, bytes) {
-            self.by_place.remove(&evicted);
+            self.remove(&evicted);
         }
-        let run = Run {
-            blocks: blocks.clone(),
-            loading: Rc::clone(loading),
+        self.ahead_bytes += if is_ahead { bytes } else { 0 };
+        let span = CachedSpan {
+            load: Rc::clone(load),
+            is_ahead,
             last_use: None,
         };
-        self.by_place.insert(key, run);
-        true
+        self.by_place.insert(key, span);
     }
 
-    fn remove(&mut self, key: &RunKey) {
+    fn remove(&mut self, key: &SpanKey) {
         self.policy.remove(key);
-        self.by_place.remove(key);
+        if let Some(unused) = self.by_place.remove(key).filter(|span| span.is_ahead) {
+            self.ahead_bytes -= memory(&unused.load.blocks);
+        }
     }
 
-    fn remove_if(&mut self, key: &RunKey, loading: &Rc<BlockLoad>) {
-        let same = self
+    fn remove_if(&mut self, key: &SpanKey, load: &Rc<BlockLoad>) {
+        if self
             .by_place
             .get(key)
-            .is_some_and(|run| Rc::ptr_eq(&run.loading, loading));
-        if same {
+            .is_some_and(|span| Rc::ptr_eq(&span.load, load))
+        {
             self.remove(key);
         }
     }
 }
 
-fn length(range: &Range<u64>) -> usize {
-    usize::try_from(range.end - range.start).expect("ranges fit memory")
+/// Reads use whole blocks of the device, and about this much memory.
+fn memory(blocks: &Range<u64>) -> usize {
+    let bytes = usize::try_from(blocks.end - blocks.start).expect("ranges fit memory");
+    bytes.next_multiple_of(BLOCK_BYTES)
 }
 
-fn within(range: &Range<u64>, start: u64) -> Range<usize> {
-    let from = usize::try_from(range.start - start).expect("ranges fit memory");
-    from..from + length(range)
+/// The bytes of `range`, from pieces that begin at `position`.
+fn cut(pieces: &[Buf], mut position: u64, range: &Range<u64>) -> Vec<Buf> {
+    let mut inside = Vec::new();
+    for piece in pieces {
+        let end = position + piece.len() as u64;
+        let at = |at: u64| usize::try_from(at.clamp(position, end) - position).expect("in a piece");
+        if at(range.start) < at(range.end) {
+            inside.push(piece.slice(at(range.start)..at(range.end)));
+        }
+        position = end;
+    }
+    inside
 }
 
 #[cfg(test)]
@@ -346,32 +392,47 @@ mod tests {
     use crate::wal::tests::Chance;
 
     #[test]
-    fn every_run_that_is_kept_is_counted() {
-        // Proves, over random histories, that a run has a place exactly while the policy has its
-        // key: a run that the policy does not know would never be removed nor counted.
+    fn every_span_that_is_kept_is_counted() {
+        // Proves, over random histories, that a span has a place exactly while the policy has its
+        // key: a span that the policy does not know would never be removed nor counted.
         let block = BLOCK_BYTES as u64;
         let bytes_max = 8 * BLOCK_BYTES;
         for seed in 0..50 {
             let mut chance = Chance(seed);
-            let mut runs = BlockCache::new(bytes_max).runs.into_inner();
+            let mut spans = BlockCache::new(bytes_max, Arc::default())
+                .spans
+                .into_inner();
             for step in 0..2_000 {
                 let start = chance.below(16) * block;
                 let key = (chance.below(2), start);
                 match chance.below(8) {
-                    0 => runs.remove(&key),
-                    1..5 => runs.note_use(key.0, start),
-                    _ if runs.by_place.contains_key(&key) => {}
+                    0 => spans.remove(&key),
+                    1..5 => spans.note_use(key.0, &(start..start + 1)),
+                    _ if spans.by_place.contains_key(&key) => {}
                     _ => {
                         let blocks = start..start + (1 + chance.below(3)) * block;
-                        assert!(runs.insert(key, &blocks, &Rc::default(), bytes_max));
+                        let (pieces, ended) = (OnceCell::new(), Notify::new());
+                        spans.insert(
+                            key,
+                            &Rc::new(BlockLoad {
+                                blocks,
+                                pieces,
+                                ended,
+                            }),
+                            true,
+                        );
                     }
                 }
                 let at = format!("seed {seed}, step {step}");
-                for key in runs.by_place.keys() {
-                    assert!(runs.policy.holds(key), "{at}: {key:?} is not counted");
+                for key in spans.by_place.keys() {
+                    assert!(spans.policy.holds(key), "{at}: {key:?} is not counted");
                 }
-                let placed = runs.by_place.values().map(|run| length(&run.blocks));
-                assert_eq!(placed.sum::<usize>(), runs.policy.bytes(), "{at}");
+                let placed = spans
+                    .by_place
+                    .values()
+                    .map(|span| memory(&span.load.blocks));
+                assert_eq!(placed.sum::<usize>(), spans.policy.bytes(), "{at}");
+                assert_eq!(spans.ahead_bytes, spans.policy.bytes(), "{at}");
             }
         }
     }

@@ -1,6 +1,9 @@
 //! The settings of a lane, with the limit of every queue, buffer and set of files.
 
+use std::sync::Arc;
 use std::time::Duration;
+
+use streambus_shards::disk::DiskScheduler;
 
 use crate::error::StorageError;
 use crate::scrub::ScrubPace;
@@ -15,6 +18,29 @@ pub enum SyncMode {
     WriteThenSync,
 }
 
+/// When a WAL file is kept as a table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct AdoptionRules {
+    /// The least mean size of its commits. Each kept file needs a new one, in which a commit of
+    /// 256 KiB takes about twice as long. That is what writing twice costs too.
+    pub commit_bytes_min: u64,
+    /// A partition stays in the file if it has this many adjacent bytes on average. A cold read
+    /// makes a request for each such run. Java's batches have up to 16 KiB.
+    pub run_bytes_min: u64,
+    /// The least share of the batches that stay, in percent. The others are flushed as usual.
+    pub percent_min: u64,
+}
+
+impl Default for AdoptionRules {
+    fn default() -> AdoptionRules {
+        AdoptionRules {
+            commit_bytes_min: 256 << 10,
+            run_bytes_min: 12 << 10,
+            percent_min: 85,
+        }
+    }
+}
+
 /// The settings of a lane. The defaults below have the reasons for their values.
 ///
 /// A lane uses at most this much memory:
@@ -22,7 +48,7 @@ pub enum SyncMode {
 /// * `memtables_frozen_max` + 2 memtables of `memtable_bytes`. One is filling, and one may grow
 ///   further while it waits to be frozen.
 /// * `memtables_kept_bytes`, and one more memtable while the oldest ones are freed.
-/// * `cache_bytes`.
+/// * `cache_bytes`, and 16 MiB for the run lists of adopted tables.
 /// * 256 KiB for each table of a merge, and 512 KiB for its output.
 /// * 48 MiB for keys and filters while a table with compacted partitions is written.
 /// * 16 MiB on each core that are ready for the next commits, and what readers still use.
@@ -30,8 +56,18 @@ pub enum SyncMode {
 /// The WAL uses at most `wal_files_max` × `wal_file_bytes` on disk.
 #[derive(Debug, Clone)]
 pub struct LaneConfig {
-    /// The size of a WAL file. Files are allocated and filled in advance, so that a commit only
-    /// overwrites blocks.
+    /// The scheduler of the lane's device. Lanes on one device must share it.
+    pub device: Arc<DiskScheduler>,
+    /// When a WAL file is kept as a table. `None` for never.
+    pub adoption: Option<AdoptionRules>,
+    /// Deleted records leave the disk within this time.
+    pub erase_deadline: Duration,
+    /// With more changed tables than this, the manifest gets a new catalog.
+    pub manifest_tables_max: usize,
+    /// Cold reads take up to this many bytes of whole batches at a time. An index in memory has one
+    /// entry for each such stride.
+    pub read_stride_bytes: u64,
+    /// The size of a WAL file.
     pub wal_file_bytes: u64,
     /// The most WAL files in use. Appends wait if they would need another one.
     pub wal_files_max: u64,
@@ -86,6 +122,13 @@ pub struct LaneConfig {
 impl Default for LaneConfig {
     fn default() -> LaneConfig {
         LaneConfig {
+            device: Arc::default(),
+            adoption: Some(AdoptionRules::default()),
+            erase_deadline: Duration::from_hours(24),
+            // Their entries take 50 KiB, a thousandth of a flush.
+            manifest_tables_max: 1_024,
+            // The default size of a consumer's fetch.
+            read_stride_bytes: 1 << 20,
             wal_file_bytes: 64 << 20,
             // Two frozen memtables and the filling one use 3 to 4 files, and one is prepared in
             // advance. The rest is for padding: a single batch of 1 KiB takes 4 KiB of the WAL.

@@ -3,17 +3,20 @@
 //! Calls that only use memory are synchronous, such as appends and reads of memtables. Calls that
 //! wait for the disk are async.
 //!
-//! A lane has five tasks. Three are in `commit`: one writes commits, one prepares WAL files, and
-//! one prepares memory. The fourth is `keep`, which does one thing at a time, in this order:
+//! A lane has five tasks. One in `commit` writes commits, and two in `prepare` get files and
+//! memory ready. The fourth is `keep`, which does one thing at a time, in this order:
 //! `flush` writes frozen memtables into tables, `collect` deletes tables and WAL files that are no
 //! longer needed, `clean` compacts partitions by key, and `merge` and `gather` take turns to
 //! combine tables. The fifth is `scrub`, which verifies tables.
 
+mod adopt;
+mod catalog;
 mod clean;
 mod collect;
 mod commit;
 mod cut;
 mod drops;
+mod erase;
 mod flush;
 mod gather;
 mod keep;
@@ -23,6 +26,7 @@ mod merge;
 mod notes;
 mod open;
 mod partitions;
+mod prepare;
 mod producers;
 mod read;
 mod replace;
@@ -31,6 +35,7 @@ mod scrub;
 mod space;
 mod state;
 mod tables;
+mod tend;
 mod times;
 mod wal;
 
@@ -49,15 +54,17 @@ use streambus_proto::records::BatchView;
 use streambus_shards::sync::{Line, Notify};
 use streambus_shards::{Instant, Queue, Task, spawn_in};
 
+pub(crate) use self::catalog::read_catalog;
 use self::drops::DropWatches;
 pub(crate) use self::flush::write_manifest;
 pub use self::lookup::KeyHit;
-pub(crate) use self::open::free_name;
 pub use self::open::{RecoveredPartition, Recovery};
+pub(crate) use self::open::{free_name, name_adopted};
 pub use self::producers::{ProducedBatch, ProducerReplay};
 pub use self::read::{Batches, ColdRead, ReadPlan};
 pub use self::restore::DamagedBlock;
 use self::state::{State, Status};
+pub use self::tend::LaneConditions;
 pub use self::times::TimestampHit;
 use crate::cache::BlockCache;
 use crate::error::{AppendError, StorageError};
@@ -121,10 +128,13 @@ impl Lane {
                 Queue::Foreground,
                 commit::write_commits(Rc::clone(self), observer),
             ),
-            spawn_in(Queue::Background, commit::keep_files_ready(Rc::clone(self))),
             spawn_in(
                 Queue::Background,
-                commit::keep_memory_ready(Rc::clone(self)),
+                prepare::keep_files_ready(Rc::clone(self)),
+            ),
+            spawn_in(
+                Queue::Background,
+                prepare::keep_memory_ready(Rc::clone(self)),
             ),
             spawn_in(Queue::Background, keep::keep(Rc::clone(self))),
         ];
@@ -135,7 +145,7 @@ impl Lane {
     }
 
     /// Appends a batch at the log's end. The lane copies it once and writes its offset and leader
-    /// epoch into the copy. The batch can be read when its commit is sealed. Do not show it to
+    /// epoch into the copy. It must match its checksum. It can be read at once. Do not show it to
     /// clients or acknowledge it before [`LaneObserver::durable`] reports it. The first append
     /// creates the partition.
     ///
@@ -343,7 +353,7 @@ impl Lane {
     pub fn stats(&self) -> LaneStats {
         let state = self.state.borrow();
         let held = state.memtables.unflushed_bytes() + state.wal.open_bytes();
-        let wal_files = state.wal.file_count() as u64;
+        let wal_files = state.wal.ring.len() as u64;
         let cache = self.cache.counts();
         LaneStats {
             memtable_bytes: held as u64,

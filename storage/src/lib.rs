@@ -7,12 +7,16 @@
 //! sorted by partition and offset. Then a new manifest replaces the old one. Only after that the
 //! WAL files of the memtable are reused.
 //!
+//! Bulk work skips that second write: the WAL file of a memtable gets an index, and becomes an
+//! adopted table (`lane/adopt.rs`). That needs the formats of cluster version 3, which a lane takes
+//! when its owner allows them ([`Lane::tend`]). It writes a manifest of version 5 first.
+//!
 //! | To find out | Look in |
 //! |---|---|
 //! | what a caller can do | [`Lane`] |
 //! | how a batch passes through a lane | `lane/state.rs`, and its parts: `lane/wal.rs`, `lane/memtables.rs`, `lane/tables.rs`, `lane/partitions.rs`, `lane/space.rs` |
-//! | reading and writing files | `lane/commit.rs` (WAL), `lane/keep.rs` (`flush.rs`, `collect.rs`, `clean.rs`, `merge.rs`, `gather.rs`), `lane/cut.rs`, `lane/scrub.rs`, `lane/read.rs` |
-//! | other decisions without I/O | `wal/buffer.rs`, `wal/replay.rs`, `retention.rs`, `merge.rs`, `scrub.rs` |
+//! | reading and writing files | `lane/commit.rs` and `lane/prepare.rs` (WAL), `lane/keep.rs` (`flush.rs`, `adopt.rs`, `catalog.rs`, `erase.rs`, `collect.rs`, `clean.rs`, `merge.rs`, `gather.rs`), `lane/cut.rs`, `lane/scrub.rs`, `lane/read.rs` |
+//! | other decisions without I/O | `wal/buffer.rs`, `wal/replay.rs`, `wal/ring.rs`, `wal/placement.rs`, `retention.rs`, `merge.rs`, `scrub.rs` |
 //! | recovery after a restart | `lane/open.rs`, `wal/replay.rs` |
 //! | the commands for a lane that no broker uses | [`offline`] |
 //! | the log for the metadata of the cluster | [`journal`] |
@@ -42,7 +46,7 @@
 //!
 //! record   begins at a multiple of 8 in its commit
 //!          | header (64)    | payload | zeros to 8 |
-//!            0 kind u8  1 0 u8  2 magic "WR" u16
+//!            0 kind u8  1 flags u8  2 magic "WR" u16
 //!            4 payload bytes u32  8 file epoch u64     16 commit id u64
 //!           24 sequence u64      32 topic id 16 bytes  48 partition i32
 //!           52 position in the commit u32  56 run u32  60 crc u32 (header and payload)
@@ -52,6 +56,9 @@
 //! replica, which may leave a gap of offsets before it, 5 the log was truncated, 6 the log was
 //! reset. The payload of 2, 5 and 6 is an offset i64. Version 1 can also be read. It has only the
 //! first three kinds.
+//!
+//! With flag 1, a record's CRC covers only the 61 bytes of its batch's header, and the batch must
+//! match its own CRC-32C. Only lanes with a manifest of version 5 have such records.
 //!
 //! `sealed` is the time of the commit in ms since 1970, or 0 if unknown. CRCs are CRC-32 (IEEE) and
 //! start from the lane's nonce. A commit is written once, and stays unchanged until its file is
@@ -99,7 +106,25 @@
 //! secret of the hash. Segments without a filter may contain any key. Versions 1 and 2 can also be
 //! read: 1 has no filters, and both have no notes.
 //!
-//! # Manifest, version 4: `MANIFEST`
+//! # Adopted table, version 4: `table-<id>.tbl`
+//!
+//! ```text
+//! | a WAL file up to the end of its last commit |
+//! | notes | zeros to 4096 | run list | zeros to 4096 | footer | zeros | trailer | zeros |
+//!
+//! run list  runs u32, then for each, in the order of a sorted table:
+//!             first offset i64 (-1: notes), bytes u32,
+//!             position in the file u64, bytes there u32, crc u32
+//!           shadows u32, then for each: topic id 16 bytes, partition i32, first offset i64
+//! footer    as in version 3, without CRCs of blocks and without filters;
+//!           then the run list's position u64, bytes u32, crc u32
+//! ```
+//!
+//! Positions in the footer count the bytes of the runs in their order. A run is a block of notes,
+//! or batches with only the WAL's record headers between them. Its CRC covers the notes, or the
+//! headers of the batches. A shadow is a partition with batches in the file that are in no run.
+//!
+//! # Manifest, versions 4 and 5: `MANIFEST`
 //!
 //! ```text
 //! header   magic "SBMF" u32, version u16, 0 u16, body bytes u64, crc u32 (length and body), 0 u32
@@ -119,7 +144,13 @@
 //!            leader epochs that are in no table u32, then for each: epoch i32, start offset i64
 //!            state of producers from version 3: offset i64 (-1: none), bytes u32, the state
 //!            truncations behind the floor u32, then for each: sequence u64, offset i64
+//! only 5   a table that may still have the name of its WAL file: id u64 (0: none), epoch u64
+//!          the catalog's id u64 (0: none),
+//!          tables whose entries there are outdated u32, then for each: id u64
 //! ```
+//!
+//! A catalog, `catalog-<id>.lst`, is a manifest of version 4 with only tables. Its id is its next
+//! table id. Its tables belong to the lane, unless the manifest lists them as outdated or obsolete.
 //!
 //! Versions 1 to 3 can also be read, and the first start writes version 4. Version 3 has the state
 //! of all producers, but no log ends and no truncations. Version 2 also lacks the times: a table
@@ -165,12 +196,12 @@ mod table;
 mod wal;
 
 pub use clean::CleanPolicy;
-pub use config::{LaneConfig, SyncMode};
+pub use config::{AdoptionRules, LaneConfig, SyncMode};
 pub use damage::Damage;
 pub use error::{AppendError, StorageError};
 pub use lane::{
-    Batches, ColdRead, DamagedBlock, KeyHit, Lane, ProducedBatch, ProducerReplay, ReadPlan,
-    RecoveredPartition, Recovery, TimestampHit,
+    Batches, ColdRead, DamagedBlock, KeyHit, Lane, LaneConditions, ProducedBatch, ProducerReplay,
+    ReadPlan, RecoveredPartition, Recovery, TimestampHit,
 };
 pub use observer::{CommitMeasurement, LaneObserver, Snapshot};
 pub use stats::LaneStats;

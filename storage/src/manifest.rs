@@ -5,6 +5,8 @@
 //! syncs the directory. So after a crash either the old or the new manifest is there. The crate's
 //! documentation describes the format.
 
+use std::collections::BTreeSet;
+
 use crc32fast::Hasher;
 use streambus_proto::ids::{LeaderEpoch, Offset, TopicId};
 use streambus_proto::partition::PartitionKey;
@@ -16,6 +18,8 @@ use crate::wal::WalPlace;
 /// and no cleaning, version 2, which has no times of tables, and version 3, which has the state of
 /// all producers.
 pub(crate) const MANIFEST_VERSION: u16 = 4;
+/// The version of a lane with adopted tables and a catalog. It needs cluster version 3.
+pub(crate) const WRITE_ONCE_VERSION: u16 = 5;
 const VERSION_BEFORE_CLEANING: u16 = 1;
 const VERSION_BEFORE_TIMES: u16 = 2;
 const VERSION_BEFORE_NOTES: u16 = 3;
@@ -85,10 +89,25 @@ pub(crate) struct PartitionEntry {
     pub(crate) cuts: Vec<Cut>,
 }
 
+/// The catalog that a manifest continues: see `lane/catalog.rs`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct CatalogLink {
+    pub(crate) id: u64,
+    /// The tables that were added, changed or removed since.
+    pub(crate) changed: BTreeSet<u64>,
+}
+
+/// An adopted table that may still have the name of its WAL file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct AdoptedFile {
+    pub(crate) table: u64,
+    pub(crate) epoch: u64,
+}
+
 /// The content of a manifest.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Manifest {
-    /// The version of the format that it was read from.
+    /// The version of its format. One before [`MANIFEST_VERSION`] is written as that.
     pub(crate) version: u16,
     /// A random number from the creation of the lane. The checksums of its WAL and tables start
     /// from it.
@@ -103,6 +122,9 @@ pub(crate) struct Manifest {
     /// Tables that are no longer needed, but whose files may still exist.
     pub(crate) obsolete: Vec<u64>,
     pub(crate) partitions: Vec<PartitionEntry>,
+    pub(crate) adopted: Option<AdoptedFile>,
+    /// If there is one, `tables` lacks its tables until [`Manifest::complete`] adds them.
+    pub(crate) catalog: Option<CatalogLink>,
 }
 
 /// Why a manifest can't be read.
@@ -131,14 +153,35 @@ impl Manifest {
             tables: Vec::new(),
             obsolete: Vec::new(),
             partitions: Vec::new(),
+            adopted: None,
+            catalog: None,
         }
+    }
+
+    /// Adds the tables of its catalog that are still valid.
+    pub(crate) fn complete(&mut self, catalog: Manifest) {
+        let link = self.catalog.as_mut().expect("it names the catalog");
+        link.changed
+            .extend(self.tables.iter().map(|table| table.id));
+        link.changed.extend(&self.obsolete);
+        let tables = catalog.tables.into_iter();
+        self.tables
+            .extend(tables.filter(|table| !link.changed.contains(&table.id)));
+        self.tables.sort_unstable_by_key(|table| table.id);
+    }
+
+    /// Whether a manifest that was read names the table.
+    pub(crate) fn has_table(&self, id: u64) -> bool {
+        self.tables
+            .binary_search_by_key(&id, |table| table.id)
+            .is_ok()
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
         let body = self.encode_body();
         let mut encoder = Encoder::with_capacity(HEADER_BYTES + body.len());
         encoder.u32(MAGIC);
-        encoder.u16(MANIFEST_VERSION);
+        encoder.u16(self.version.max(MANIFEST_VERSION));
         encoder.u16(0);
         encoder.u64(body.len() as u64);
         encoder.u32(checksum(&body));
@@ -187,6 +230,20 @@ impl Manifest {
         for partition in &self.partitions {
             encode_partition(&mut encoder, partition);
         }
+        if self.version < WRITE_ONCE_VERSION {
+            assert!(
+                self.adopted.is_none() && self.catalog.is_none(),
+                "too new for its version"
+            );
+            return encoder.finish();
+        }
+        encoder.u64(self.adopted.map_or(0, |adopted| adopted.table));
+        encoder.u64(self.adopted.map_or(0, |adopted| adopted.epoch));
+        encoder.u64(self.catalog.as_ref().map_or(0, |link| link.id));
+        encoder.count(self.catalog.as_ref().map_or(0, |link| link.changed.len()));
+        for id in self.catalog.iter().flat_map(|link| &link.changed) {
+            encoder.u64(*id);
+        }
         encoder.finish()
     }
 
@@ -196,7 +253,7 @@ impl Manifest {
             return Err(ManifestError::Damaged);
         }
         let version = header.u16()?;
-        if !(VERSION_BEFORE_CLEANING..=MANIFEST_VERSION).contains(&version) {
+        if !(VERSION_BEFORE_CLEANING..=WRITE_ONCE_VERSION).contains(&version) {
             return Err(ManifestError::OtherVersion(version));
         }
         header.u16()?;
@@ -211,6 +268,15 @@ impl Manifest {
         Ok(Manifest::decode_body(body, version)?)
     }
 
+    fn decode_links(&mut self, decoder: &mut Decoder<'_>) -> Result<(), MalformedBytes> {
+        let (table, epoch, id) = (decoder.u64()?, decoder.u64()?, decoder.u64()?);
+        let changed = (0..decoder.count(8)?).map(|_| decoder.u64());
+        let changed = changed.collect::<Result<_, _>>()?;
+        self.adopted = (table > 0).then_some(AdoptedFile { table, epoch });
+        self.catalog = (id > 0).then_some(CatalogLink { id, changed });
+        Ok(())
+    }
+
     fn decode_body(body: &[u8], version: u16) -> Result<Manifest, MalformedBytes> {
         let mut decoder = Decoder::new(body);
         let nonce = decoder.u64()?;
@@ -223,35 +289,8 @@ impl Manifest {
         };
         let next_table_id = decoder.u64()?;
         let tables = decoder.count(TABLE_BYTES)?;
-        let mut read_table = || -> Result<TableEntry, MalformedBytes> {
-            let mut entry = TableEntry {
-                id: decoder.u64()?,
-                file_bytes: decoder.u64()?,
-                sequence_end: decoder.u64()?,
-                merges: 0,
-                replaced_parts: Vec::new(),
-                clipped_parts: Vec::new(),
-                written_ms: None,
-            };
-            if version > VERSION_BEFORE_CLEANING {
-                entry.merges = decoder.u32()?;
-                let replaced = decoder.count(4)?;
-                let parts = (0..replaced).map(|_| decoder.u32());
-                entry.replaced_parts = parts.collect::<Result<_, _>>()?;
-            }
-            if version > VERSION_BEFORE_TIMES {
-                entry.written_ms = Some(decoder.i64()?).filter(|time| *time >= 0);
-            }
-            if version > VERSION_BEFORE_NOTES {
-                for _ in 0..decoder.count(CLIP_BYTES)? {
-                    let clip = (decoder.u32()?, Offset(decoder.i64()?));
-                    entry.clipped_parts.push(clip);
-                }
-            }
-            Ok(entry)
-        };
         let tables = (0..tables)
-            .map(|_| read_table())
+            .map(|_| decode_table(&mut decoder, version))
             .collect::<Result<Vec<_>, _>>()?;
         let obsolete = decoder.count(8)?;
         let obsolete = (0..obsolete)
@@ -261,7 +300,7 @@ impl Manifest {
         let partitions = (0..partitions)
             .map(|_| decode_partition(&mut decoder, version))
             .collect::<Result<Vec<_>, _>>()?;
-        decoder.finish()?;
+
         let mut read = Manifest {
             version,
             nonce,
@@ -271,7 +310,13 @@ impl Manifest {
             tables,
             obsolete,
             partitions,
+            adopted: None,
+            catalog: None,
         };
+        if version >= WRITE_ONCE_VERSION {
+            read.decode_links(&mut decoder)?;
+        }
+        decoder.finish()?;
         read.tables.sort_unstable_by_key(|table| table.id);
         let ids_known = read.tables.iter().all(|table| table.id < next_table_id);
         if ids_known {
@@ -280,6 +325,34 @@ impl Manifest {
             Err(MalformedBytes)
         }
     }
+}
+
+fn decode_table(decoder: &mut Decoder<'_>, version: u16) -> Result<TableEntry, MalformedBytes> {
+    let mut entry = TableEntry {
+        id: decoder.u64()?,
+        file_bytes: decoder.u64()?,
+        sequence_end: decoder.u64()?,
+        merges: 0,
+        replaced_parts: Vec::new(),
+        clipped_parts: Vec::new(),
+        written_ms: None,
+    };
+    if version > VERSION_BEFORE_CLEANING {
+        entry.merges = decoder.u32()?;
+        let replaced = decoder.count(4)?;
+        let parts = (0..replaced).map(|_| decoder.u32());
+        entry.replaced_parts = parts.collect::<Result<_, _>>()?;
+    }
+    if version > VERSION_BEFORE_TIMES {
+        entry.written_ms = Some(decoder.i64()?).filter(|time| *time >= 0);
+    }
+    if version > VERSION_BEFORE_NOTES {
+        for _ in 0..decoder.count(CLIP_BYTES)? {
+            let clip = (decoder.u32()?, Offset(decoder.i64()?));
+            entry.clipped_parts.push(clip);
+        }
+    }
+    Ok(entry)
 }
 
 fn encode_partition(encoder: &mut Encoder, partition: &PartitionEntry) {
@@ -413,7 +486,25 @@ mod tests {
             }],
             obsolete: vec![6],
             partitions: vec![partition(0, None), partition(1, Some(inherited))],
+            adopted: None,
+            catalog: None,
         }
+    }
+
+    #[test]
+    fn version_5_is_what_it_was() {
+        let manifest = Manifest {
+            version: WRITE_ONCE_VERSION,
+            adopted: Some(AdoptedFile { table: 7, epoch: 2 }),
+            catalog: Some(CatalogLink {
+                id: 5,
+                changed: [2, 6].into(),
+            }),
+            ..sample()
+        };
+        let golden = include_bytes!("../golden/manifest-v5.bin");
+        assert_eq!(manifest.encode(), golden);
+        assert_eq!(Manifest::decode(golden), Ok(manifest));
     }
 
     #[test]
@@ -441,10 +532,10 @@ mod tests {
             assert!(Manifest::decode(&bytes[..at]).is_err(), "cut to {at} bytes");
         }
         let mut newer = bytes;
-        newer[4] = 5;
+        newer[4] = 6;
         assert_eq!(
             Manifest::decode(&newer),
-            Err(ManifestError::OtherVersion(5))
+            Err(ManifestError::OtherVersion(6))
         );
     }
 
@@ -458,6 +549,7 @@ mod tests {
             include_bytes!("../golden/manifest-v1.bin").to_vec(),
             include_bytes!("../golden/manifest-v2.bin").to_vec(),
             include_bytes!("../golden/manifest-v3.bin").to_vec(),
+            include_bytes!("../golden/manifest-v5.bin").to_vec(),
         ];
         streambus_shards::sim::mutated(&samples, |bytes| {
             let _ = Manifest::decode(bytes);
@@ -467,7 +559,7 @@ mod tests {
             header[8..16].copy_from_slice(&(body.len() as u64).to_le_bytes());
             header[16..20].copy_from_slice(&checksum(body).to_le_bytes());
             if let Ok(mut read) = Manifest::decode(bytes) {
-                read.version = MANIFEST_VERSION;
+                read.version = read.version.max(MANIFEST_VERSION);
                 assert_eq!(Manifest::decode(&read.encode()), Ok(read));
             }
         });

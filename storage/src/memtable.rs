@@ -12,6 +12,7 @@ use streambus_shards::Buf;
 
 use crate::wal::WalPlace;
 use crate::wal::buffer::FramedBatch;
+use crate::wal::placement::Placement;
 
 /// A batch in memory. It refers to the WAL's buffer and is not a copy.
 #[derive(Debug, Clone)]
@@ -262,6 +263,7 @@ pub(crate) struct Memtable {
     pub(crate) wal_end: Option<WalPlace>,
     /// When its last commit was sealed, in ms since 1970. None of its batches was appended later.
     pub(crate) appended_ms: i64,
+    pub(crate) placement: Placement,
 }
 
 impl Memtable {
@@ -272,6 +274,7 @@ impl Memtable {
             slots: Vec::new(),
             wal_end: None,
             appended_ms: 0,
+            placement: Placement::default(),
         }
     }
 

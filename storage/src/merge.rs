@@ -20,6 +20,9 @@ use streambus_proto::partition::PartitionKey;
 /// tables.
 pub(crate) const MERGES_MAX: u32 = 4;
 
+/// The most merges of one tier that may wait while commits use the disk: 8 GiB by default.
+const BACKLOG_MAX: usize = 16;
+
 /// The facts about a table that decide its merges.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct TableFacts {
@@ -158,6 +161,12 @@ impl MergeQueue {
             bytes,
             merges: tier + 1,
         })
+    }
+
+    /// Whether a tier has more merges due than may wait.
+    pub(crate) fn is_behind(&self) -> bool {
+        let tables_max = BACKLOG_MAX * self.rules.fan_in;
+        self.tiers.values().any(|tier| tier.len() > tables_max)
     }
 
     /// A partition whose tables should be gathered.

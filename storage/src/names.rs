@@ -4,6 +4,7 @@
 //! MANIFEST                   the list of tables; replaced by rename
 //! wal-<epoch, 16 hex>.log    a WAL file with its epoch; renamed when it is reused
 //! table-<id, 16 hex>.tbl     a sorted table; never changes once it has this name
+//! catalog-<id, 16 hex>.lst   the tables that the manifest does not repeat
 //! *.new                      incomplete, unless it is a table that the manifest names
 //! RESERVE                    space for the manifest that allows deleting tables on a full disk
 //! quarantine/                files that do not belong to the lane
@@ -33,6 +34,9 @@ pub(crate) enum FileKind {
     Table {
         id: u64,
     },
+    Catalog {
+        id: u64,
+    },
     /// The process ended before it renamed the file. Nothing refers to it.
     Incomplete,
     Quarantine,
@@ -59,6 +63,8 @@ impl FileKind {
             FileKind::Wal { epoch }
         } else if let Some(id) = number(name, "table-", ".tbl") {
             FileKind::Table { id }
+        } else if let Some(id) = number(name, "catalog-", ".lst") {
+            FileKind::Catalog { id }
         } else if number(name, "wal-", ".new")
             .or(number(name, "table-", ".new"))
             .is_some()
@@ -84,6 +90,10 @@ pub(crate) fn table(id: u64) -> String {
 
 pub(crate) fn table_new(id: u64) -> String {
     format!("table-{id:016x}.new")
+}
+
+pub(crate) fn catalog(id: u64) -> String {
+    format!("catalog-{id:016x}.lst")
 }
 
 fn number(name: &str, prefix: &str, suffix: &str) -> Option<u64> {

@@ -55,6 +55,13 @@ pub trait LaneObserver {
         false
     }
 
+    /// Whether copies of the partition's deleted records are worth a rewrite of other partitions'
+    /// tables. Bookkeeping that is replaced all the time is not.
+    fn must_erase(&self, key: PartitionKey) -> bool {
+        let _ = key;
+        true
+    }
+
     /// The lane has stopped, because a write or a sync failed. A retry would not be safe.
     fn failed(&self, error: &StorageError);
 

@@ -5,9 +5,19 @@ use streambus_proto::records::{
     BATCH_BYTES_MIN, set_base_offset, set_partition_leader_epoch, set_producer,
 };
 
+use crate::{AdoptionRules, LaneConditions, LaneConfig};
+
 /// A batch with a valid header and `payload` instead of records. Most of this crate does not read
 /// the records.
 pub(crate) fn batch(records: i32, max_timestamp: i64, payload: &[u8]) -> Vec<u8> {
+    let mut bytes = without_crc(records, max_timestamp, payload);
+    // This computes the CRC.
+    streambus_proto::records::set_max_timestamp(&mut bytes, max_timestamp);
+    bytes
+}
+
+/// The same with a CRC of zero, as the older golden files have it.
+pub(crate) fn without_crc(records: i32, max_timestamp: i64, payload: &[u8]) -> Vec<u8> {
     assert!(records > 0);
     let mut bytes = vec![0; BATCH_BYTES_MIN];
     let length = i32::try_from(BATCH_BYTES_MIN - 12 + payload.len());
@@ -35,4 +45,24 @@ pub(crate) fn produced(records: i32, max_timestamp: i64, payload: &[u8]) -> Vec<
 pub(crate) fn place(batch: &mut [u8], base_offset: Offset, leader_epoch: LeaderEpoch) {
     set_base_offset(batch, base_offset);
     set_partition_leader_epoch(batch, leader_epoch);
+}
+
+/// Lets a lane take the formats of cluster version 3.
+pub(crate) const WRITE_ONCE: LaneConditions = LaneConditions {
+    may_write_once: true,
+    is_short_of_space: false,
+};
+
+/// The same settings, with which nearly every WAL file becomes a table, and catalogs are frequent.
+pub(crate) fn adopting(config: LaneConfig) -> LaneConfig {
+    LaneConfig {
+        adoption: Some(AdoptionRules {
+            commit_bytes_min: 0,
+            run_bytes_min: 300,
+            percent_min: 20,
+        }),
+        manifest_tables_max: 3,
+        read_stride_bytes: 9 << 10,
+        ..config
+    }
 }

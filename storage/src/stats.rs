@@ -19,6 +19,8 @@ pub struct LaneStats {
     pub flushes: u64,
     /// Bytes that flushes wrote into tables.
     pub flushed_bytes: u64,
+    /// Bytes of WAL files that became tables, and so were not written again.
+    pub adopted_bytes: u64,
     /// Bytes written by rewriting tables without their unneeded parts.
     pub rewritten_bytes: u64,
     /// Merges of several tables.

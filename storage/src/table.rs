@@ -3,8 +3,9 @@
 //! `footer` has the format. `layout` arranges blocks, index and filters while batches are added.
 //! `filter` shows which segments may contain a key. `notes` has what is stored beside the batches.
 //! `writer` writes a table, and `reader` finds and verifies batches. `files` limits the number of
-//! open files. `cursor` reads batch after batch.
+//! open files. `cursor` reads batch after batch. `adopted` has tables that were WAL files.
 
+pub(crate) mod adopted;
 pub(crate) mod cursor;
 pub(crate) mod files;
 pub(crate) mod filter;

@@ -1,15 +1,18 @@
 //! The write-ahead log. A lane writes every batch here before it is acknowledged.
 //!
 //! `record` has the format. `buffer` collects appends into commits in memory. `replay` decides
-//! which commits are valid after a restart. `files` creates and reuses the files. `lane::commit`
-//! writes the commits.
+//! which commits are valid after a restart. `files` creates and reuses the files, and `ring`
+//! decides when. `placement` says whether a file is worth keeping. `lane::commit` writes the
+//! commits.
 
 use std::collections::BTreeMap;
 
 pub(crate) mod buffer;
 pub(crate) mod files;
+pub(crate) mod placement;
 pub(crate) mod record;
 pub(crate) mod replay;
+pub(crate) mod ring;
 
 #[cfg(test)]
 pub(crate) mod tests;

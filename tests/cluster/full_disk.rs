@@ -20,12 +20,12 @@ const VALUE_BYTES: usize = 256 << 10;
 /// More than enough on a busy machine.
 const PATIENCE: Duration = Duration::from_mins(1);
 
-fn connect(broker: &Broker) -> Client {
+pub(crate) fn connect(broker: &Broker) -> Client {
     Client::connect(&broker.core.to_string(), ClientConfig::default()).unwrap()
 }
 
 /// One batch of one record, which begins with its number.
-fn batch(number: u64) -> Vec<u8> {
+pub(crate) fn batch(number: u64) -> Vec<u8> {
     let mut value = vec![0; VALUE_BYTES];
     value[..8].copy_from_slice(&number.to_le_bytes());
     let mut builder = BatchBuilder::new(Codec::None);
@@ -68,7 +68,7 @@ fn produce_when_taken(client: &mut Client, to: &TopicPartition, number: u64) {
 }
 
 /// Reads `count` records and checks that each stands at its offset.
-fn read_all(client: &mut Client, from: &TopicPartition, count: u64) {
+pub(crate) fn read_all(client: &mut Client, from: &TopicPartition, count: u64) {
     let mut consumer = client.consumer(ConsumerConfig::default());
     consumer.assign(from.clone(), Start::Earliest);
     let mut next = 0;
@@ -178,4 +178,31 @@ fn a_full_disk_costs_no_acknowledged_record_and_no_restart() {
     drop((ballast, more));
     produce_when_taken(&mut client, &kept, taken);
     read_all(&mut client, &kept, taken + 1);
+}
+
+#[test]
+fn a_small_disk_can_be_filled_and_emptied_again_and_again() {
+    // Spare log files could take all the space that lies above the minimum.
+    let Some(volume) = or_skip("a_small_disk_can_be_filled", Volume::ext4(352 << 20)) else {
+        return;
+    };
+    let settings = [
+        ("STREAMBUS_STORAGE__MIN_FREE_BYTES", "134217728"),
+        (
+            "STREAMBUS_STORAGE__WRITE_ONCE_COMMIT_BYTES_MIN",
+            "1073741824",
+        ),
+    ];
+    let broker = Broker::start(&volume.path(), &settings);
+    let mut client = connect(&broker);
+    for round in 0..6 {
+        let topic = format!("large-{round}");
+        client.create_topic(&topic, 2, 1).unwrap();
+        client.wait_for_topic(&topic).unwrap();
+        let to = TopicPartition::new(topic.as_str(), round % 2);
+        produce_when_taken(&mut client, &to, 0);
+        produce_until_refused(&mut client, &to, 1);
+        assert!(client.delete_topics(&[&topic]).unwrap()[0].1.is_ok());
+        await_free(&volume, 144 << 20);
+    }
 }

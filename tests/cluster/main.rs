@@ -39,6 +39,7 @@ mod overload;
 mod peers;
 mod perf;
 mod placement;
+mod power;
 mod production;
 mod queries;
 mod quotas;

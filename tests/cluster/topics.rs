@@ -36,12 +36,13 @@ fn ask(wire: &mut Wire, name: &str, partitions: i32) -> i16 {
     })
 }
 
-/// Everything below a directory but the log's files, which are made and renamed at any time.
+/// Everything below a directory but the files that are made and renamed at any time.
 fn files(directory: &Path) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     for entry in std::fs::read_dir(directory).unwrap() {
         let entry = entry.unwrap();
-        if entry.file_name().to_string_lossy().starts_with("wal-") {
+        let name = entry.file_name();
+        if name.to_string_lossy().starts_with("wal-") || name == "MANIFEST.new" {
             continue;
         }
         found.insert(entry.path().display().to_string());

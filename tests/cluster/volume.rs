@@ -29,16 +29,39 @@ impl Volume {
 
     /// ext4 in a file of this many bytes, behind a loop device.
     pub(crate) fn ext4(bytes: u64) -> Result<Volume, String> {
+        // Reserve no blocks for root: the test runs as root and must see a full disk as others do.
+        Volume::on_loop(
+            bytes,
+            Command::new("mkfs.ext4").args(["-q", "-F", "-m", "0"]),
+        )
+    }
+
+    /// The same with XFS, which needs 300 MiB.
+    pub(crate) fn xfs(bytes: u64) -> Result<Volume, String> {
+        Volume::on_loop(bytes, Command::new("mkfs.xfs").arg("-q"))
+    }
+
+    /// Drops all that was not synced, lets `end_users` close its files, and mounts it again.
+    pub(crate) fn lose_power(&self, end_users: impl FnOnce()) -> Result<(), String> {
+        // This works on ext4 too.
+        run(Command::new("xfs_io")
+            .args(["-x", "-c", "shutdown"])
+            .arg(self.path()))?;
+        end_users();
+        // The kernel closes the files of a ring a little after its process.
+        let unmount = || run(Command::new("umount").arg(self.path())).is_ok();
+        streambus_harness::process::eventually("the volume is unused", unmount);
+        run(Command::new("mount").args(&self.device).arg(self.path())).map(drop)
+    }
+
+    fn on_loop(bytes: u64, format: &mut Command) -> Result<Volume, String> {
         let home = tempfile::tempdir().map_err(|error| error.to_string())?;
         let point = Volume::mount_point(&home)?;
         let image = home.path().join("image");
         File::create(&image)
             .and_then(|file| file.set_len(bytes))
             .map_err(|error| error.to_string())?;
-        // Reserve no blocks for root: the test runs as root and must see a full disk as others do.
-        run(Command::new("mkfs.ext4")
-            .args(["-q", "-F", "-m", "0"])
-            .arg(&image))?;
+        run(format.arg(&image))?;
         let device = run(Command::new("losetup")
             .args(["--find", "--show", "--direct-io=on"])
             .arg(&image))?;

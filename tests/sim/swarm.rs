@@ -70,6 +70,10 @@ pub(crate) struct NodeMix {
     pub(crate) commit_bytes_max: usize,
     /// Bytes of a table's block.
     pub(crate) block_bytes: usize,
+    /// Whether any commits count as bulk work, so that log files become tables.
+    pub(crate) adopts: bool,
+    /// Whether deleted records are erased every second.
+    pub(crate) erases: bool,
     /// How often records are looked at that go by age or by key, if not as seldom as by default.
     pub(crate) retention_check_interval_ms: Option<u64>,
 }
@@ -87,6 +91,13 @@ impl NodeMix {
         config.storage.memtables_kept_bytes = Some(self.memtables_kept_bytes);
         config.storage.commit_bytes_max = self.commit_bytes_max;
         config.storage.block_bytes = self.block_bytes;
+        if self.adopts {
+            config.storage.write_once_commit_bytes_min = 0;
+            config.storage.write_once_run_bytes_min = 0;
+        }
+        if self.erases {
+            config.storage.erase_deadline_ms = 2_000;
+        }
         config.storage.min_free_bytes = MIN_FREE_BYTES;
         config.topic_defaults.message_max_bytes = MESSAGE_BYTES_MAX;
         if let Some(interval) = self.retention_check_interval_ms {
@@ -466,6 +477,9 @@ fn node(seed: u64, work: &Dice, cores: usize) -> NodeMix {
         memtables_kept_bytes: memtables_kept * memtable_bytes,
         commit_bytes_max: *work.one_of(&[16 << 10, 32 << 10, 64 << 10]),
         block_bytes: *work.one_of(&[4 << 10, 16 << 10]),
+        // Other choices go by smaller primes, so these meet all of them.
+        adopts: seed % 13 >= 7,
+        erases: seed % 17 >= 13,
         retention_check_interval_ms: compacts(seed).then_some(200),
     }
 }

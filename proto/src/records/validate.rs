@@ -40,7 +40,7 @@ impl<'a> BatchView<'a> {
     /// [`RecordsError::Corrupt`] if the checksum is wrong. [`RecordsError::Invalid`] or
     /// [`RecordsError::UnsupportedCompression`] if it is right, so the batch was written this way.
     pub fn verify(&self) -> Result<(), RecordsError> {
-        if checksum(self.crc_covered()) != self.crc() {
+        if !self.matches_crc() {
             return Err(RecordsError::Corrupt("checksum mismatch"));
         }
         let codec = self.codec()?;
@@ -57,6 +57,11 @@ impl<'a> BatchView<'a> {
             return Err(RecordsError::Invalid("more records than bytes for them"));
         }
         Ok(())
+    }
+
+    /// Whether the batch matches its checksum.
+    pub fn matches_crc(&self) -> bool {
+        checksum(self.crc_covered()) == self.crc()
     }
 
     fn check_produced(&self) -> Result<(), RecordsError> {

@@ -22,16 +22,24 @@ use crate::uring::Uring;
 /// The size of one piece of log memory.
 pub const LOG_PIECE_BYTES: usize = 1 << 20;
 
-/// The pooled sizes, and the most free allocations of each that a thread keeps: 16 + 8 + 128 MiB.
-/// The last is the memory of two memtables. A dropped memtable frees its memory at once, and the
-/// next appends use it again.
-const POOLED: [(usize, usize); 3] = [(64 << 10, 256), (256 << 10, 32), (LOG_PIECE_BYTES, 128)];
-
+/// The same for large commits. It consists of huge pages, which the kernel hands to the disk 512
+/// times less often.
+pub const BULK_PIECE_BYTES: usize = 4 << 20;
+/// The pooled sizes, and the most free allocations of each that a thread keeps. For log memory,
+/// that is more than a memtable: a dropped one frees its memory at once, and the next appends use
+/// it again. The odd sizes are for reads of tables.
+const POOLED: [(usize, usize); 8] = [
+    (64 << 10, 256),
+    (256 << 10, 32),
+    (640 << 10, 4),
+    (832 << 10, 4),
+    (LOG_PIECE_BYTES, 96),
+    (1_152 << 10, 8),
+    (1_344 << 10, 8),
+    (BULK_PIECE_BYTES, 24),
+];
 /// Larger allocations are mapped directly from the kernel.
-const LARGEST_POOLED: usize = LOG_PIECE_BYTES;
-
-/// The index of log memory in `POOLED`.
-const LOG_PIECES: usize = POOLED.len() - 1;
+const HEAP_BYTES_MAX: usize = 1_344 << 10;
 
 /// Free allocations of each pooled size.
 struct Pool([Vec<Raw>; POOLED.len()]);
@@ -70,7 +78,7 @@ impl Raw {
     }
 
     fn new(capacity: usize) -> Raw {
-        if capacity > LARGEST_POOLED {
+        if capacity > HEAP_BYTES_MAX {
             return Raw::mapped(capacity);
         }
         let layout = Raw::layout(capacity);
@@ -109,7 +117,7 @@ impl Raw {
     /// # Safety
     /// `new` gave it for this capacity, and nobody uses it any more.
     unsafe fn free(self, capacity: usize) {
-        if capacity > LARGEST_POOLED {
+        if capacity > HEAP_BYTES_MAX {
             // SAFETY: `mapped` mapped so much there; the caller has it alone.
             let freed = unsafe { libc::munmap(self.allocation.as_ptr().cast(), capacity) };
             assert_eq!(freed, 0, "{capacity} bytes were mapped");
@@ -172,7 +180,7 @@ impl Drop for Block {
             raw: self.raw,
             capacity: self.capacity,
         };
-        if self.capacity <= LARGEST_POOLED {
+        if self.capacity <= HEAP_BYTES_MAX {
             return;
         }
         if let Some(uring) = Uring::existing() {
@@ -211,34 +219,34 @@ async fn empty(uring: Rc<Uring>, freed: SpareMemory) {
     drop(freed);
 }
 
+/// The next pooled size, unless it is over a quarter larger.
+pub(super) fn pooled_size(bytes: usize) -> usize {
+    let mut sizes = POOLED.iter().map(|(size, _)| *size);
+    let near = sizes.find(|size| (bytes..=bytes + bytes / 4).contains(size));
+    near.unwrap_or(bytes)
+}
+
 fn class_of(capacity: usize) -> Option<usize> {
     POOLED.iter().position(|(size, _)| *size == capacity)
 }
 
-/// Whether this thread has fewer than `pieces` free pieces of [`LOG_PIECE_BYTES`]. Always false in
-/// a simulation, because the pool may hold memory from another seed, which must not influence this
+/// Whether this thread has fewer than `pieces` free pieces of a pooled size. Always false in a
+/// simulation, because the pool may hold memory from another seed, which must not influence this
 /// one.
-pub fn log_memory_is_short(pieces: usize) -> bool {
+pub fn log_memory_is_short(piece_bytes: usize, pieces: usize) -> bool {
     if world::current().is_some() {
         return false;
     }
-    POOL.try_with(|pool| pool.borrow().0[LOG_PIECES].len() < pieces)
+    let class = class_of(piece_bytes).expect("log memory is pooled");
+    POOL.try_with(|pool| pool.borrow().0[class].len() < pieces.min(POOLED[class].1))
         .unwrap_or(false)
 }
 
-/// Lets the kernel prepare memory until this thread has `pieces` free pieces of
-/// [`LOG_PIECE_BYTES`]. A buffer of that size then causes no page faults. Does nothing in a
-/// simulation. With it, commits from new memory reach 0.8 of the disk's speed instead of 0.6.
-///
-/// # Panics
-/// If the pool keeps fewer pieces.
-pub async fn stock_log_memory(pieces: usize) {
-    assert!(
-        pieces <= POOLED[LOG_PIECES].1,
-        "{pieces} pieces are more than a thread keeps"
-    );
-    while log_memory_is_short(pieces) {
-        let capacity = LOG_PIECE_BYTES;
+/// Lets the kernel prepare memory until this thread has `pieces` free pieces of a pooled size. A
+/// buffer of that size then causes no page faults. Does nothing in a simulation. With it, commits
+/// from new memory reach 0.8 of the disk's speed instead of 0.6.
+pub async fn stock_log_memory(capacity: usize, pieces: usize) {
+    while log_memory_is_short(capacity, pieces) {
         let raw = Raw::new(capacity);
         // The piece goes to the pool when the kernel has finished.
         if populate(Block { raw, capacity }).await.is_err() {
@@ -312,11 +320,17 @@ mod tests {
         let outcome = run_alone(async {
             let pages = i64::try_from(PIECES * LOG_PIECE_BYTES / BLOCK_BYTES).expect("some");
             let (new, _held) = faults_of_filling(PIECES);
-            assert!(log_memory_is_short(1));
-            stock_log_memory(PIECES).await;
-            assert!(!log_memory_is_short(PIECES) && log_memory_is_short(PIECES + 1));
+            assert!(log_memory_is_short(LOG_PIECE_BYTES, 1));
+            stock_log_memory(LOG_PIECE_BYTES, PIECES).await;
+            assert!(
+                !log_memory_is_short(LOG_PIECE_BYTES, PIECES)
+                    && log_memory_is_short(LOG_PIECE_BYTES, PIECES + 1)
+            );
             let (stocked, _held) = faults_of_filling(PIECES);
-            assert!(log_memory_is_short(1), "all of it was taken");
+            assert!(
+                log_memory_is_short(LOG_PIECE_BYTES, 1),
+                "all of it was taken"
+            );
             (new, stocked, pages)
         });
         let (new, stocked, pages) = outcome.expect("a core to run on");
@@ -364,10 +378,10 @@ mod tests {
     #[test]
     fn memory_is_never_short_in_the_simulated_world() {
         // Proves that a seed does the same whatever its thread did before.
-        let pieces = POOLED[LOG_PIECES].1;
+        let pieces = 16;
         let report = run(Simulation::new(1), move |_| async move {
-            stock_log_memory(pieces).await;
-            log_memory_is_short(pieces)
+            stock_log_memory(LOG_PIECE_BYTES, pieces).await;
+            log_memory_is_short(LOG_PIECE_BYTES, pieces)
         });
         assert_eq!(report.result, Ok(false));
     }

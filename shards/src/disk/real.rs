@@ -104,6 +104,25 @@ pub(super) async fn write(file: &RealFile, position: u64, bytes: Buf) -> io::Res
     result
 }
 
+pub(super) async fn write_vectored(
+    file: &RealFile,
+    position: u64,
+    pieces: Vec<Buf>,
+) -> io::Result<usize> {
+    if scheduler::is_running() {
+        return threaded::write_vectored(file, position, pieces).await;
+    }
+    let vectors = threaded::vectors(&pieces);
+    let count = u32::try_from(vectors.len()).expect("the caller limits them");
+    let entry = opcode::Writev::new(fd(file), vectors.as_ptr(), count)
+        .offset(position)
+        .build();
+    // SAFETY: the entry points to the vectors' heap memory, and those into the pieces. The ring
+    // keeps both.
+    let (result, _) = unsafe { uring().await?.run(entry, (vectors, pieces)).await };
+    result
+}
+
 /// Writes, and syncs with the same call if everything was written. Returns both results.
 pub(super) async fn write_and_sync(
     file: &RealFile,
@@ -173,6 +192,24 @@ pub(super) fn len(file: &RealFile) -> io::Result<u64> {
     // SAFETY: fstat succeeded, so it is filled.
     let stat = unsafe { stat.assume_init() };
     Ok(u64::try_from(stat.st_size).unwrap_or(0))
+}
+
+pub(super) async fn resize(file: &RealFile, len: u64) -> io::Result<()> {
+    if scheduler::is_running() {
+        return threaded::resize(file, len).await;
+    }
+    let entry = opcode::Ftruncate::new(fd(file), len).build();
+    // SAFETY: the entry points to nothing.
+    let (result, ()) = unsafe { uring().await?.run(entry, ()).await };
+    match result {
+        // Rings know this operation from Linux 6.9 on.
+        Err(error) if error.raw_os_error() == Some(libc::EINVAL) => {
+            let shared = Arc::clone(file);
+            let moved_off = crate::off_core::off_core(move || set_len(&shared, len)).await;
+            moved_off.unwrap_or_else(|_| set_len(file, len))
+        }
+        result => result.map(drop),
+    }
 }
 
 pub(super) fn set_len(file: &RealFile, len: u64) -> io::Result<()> {

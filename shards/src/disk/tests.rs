@@ -145,8 +145,8 @@ fn a_read_asks_the_disk_for_a_piece_at_a_time() {
             let mut taken = Vec::new();
             for piece_bytes in [BYTES, 64 << 10, 0] {
                 let began = now();
-                let memory = BufMut::with_capacity(BYTES);
-                let read = file.read_behind(memory, 0, BYTES, piece_bytes).await;
+                let all = 0..BYTES as u64;
+                let read = file.read_ranges(&[all], piece_bytes).await;
                 assert_eq!(read.unwrap()[..], vec![7; BYTES]);
                 taken.push(began.elapsed().as_micros());
             }

@@ -48,6 +48,36 @@ pub(super) async fn write(file: &Arc<File>, position: u64, bytes: Buf) -> io::Re
     written
 }
 
+/// The pieces as the kernel takes them. They are valid while the pieces live.
+pub(super) fn vectors(pieces: &[Buf]) -> Vec<libc::iovec> {
+    let vector = |piece: &Buf| libc::iovec {
+        iov_base: piece.as_ptr().cast_mut().cast(),
+        iov_len: piece.len(),
+    };
+    pieces.iter().map(vector).collect()
+}
+
+pub(super) async fn write_vectored(
+    file: &Arc<File>,
+    position: u64,
+    pieces: Vec<Buf>,
+) -> io::Result<usize> {
+    let write = move |file: &File| {
+        let vectors = vectors(&pieces);
+        let count = libc::c_int::try_from(vectors.len()).expect("the caller limits them");
+        let position = position.cast_signed();
+        // SAFETY: the descriptor is open, and the kernel only reads the pieces, which live here.
+        let written = unsafe { libc::pwritev(file.as_raw_fd(), vectors.as_ptr(), count, position) };
+        let written = usize::try_from(written).map_err(|_| io::Error::last_os_error());
+        (written, pieces)
+    };
+    on(file, write).await.0
+}
+
+pub(super) async fn resize(file: &Arc<File>, len: u64) -> io::Result<()> {
+    on(file, move |file| file.set_len(len)).await
+}
+
 /// Writes, and syncs in the same job if everything was written. A sync that did not run returns
 /// `ECANCELED`.
 pub(super) async fn write_and_sync(

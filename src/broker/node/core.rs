@@ -11,6 +11,7 @@ use streambus_shards::sync::either;
 use streambus_shards::{
     CoreContext, Queue, disk, halt, now, spawn, spawn_in, stop_requested, timeout, upkeep_pause,
 };
+use streambus_storage::LaneConfig;
 use streambus_storage::offline::{self, Depth};
 use streambus_storage::{Lane, RecoveredPartition, Recovery, StorageError};
 use streambus_telemetry::{CoreMetrics, State, WalMetrics, core_stats};
@@ -288,6 +289,7 @@ async fn report(shard: Rc<Shard>, start: Arc<Start>) {
             }
         }
         shard.space().look(shard.metrics());
+        shard.tend_lanes();
         shard.report();
         shard.image(|image| (start.around.metadata)(image));
         health.set_troubles(core, shard.troubles());
@@ -422,7 +424,11 @@ async fn open_lane(
     number: u16,
 ) -> Result<(Rc<Lane>, Recovery), String> {
     let (config, directory) = (&start.config, lane_directory(start, number));
-    let open = || Lane::open(&directory, lane_config(&config.storage));
+    let settings = LaneConfig {
+        device: Arc::clone(&start.device),
+        ..lane_config(&config.storage)
+    };
+    let open = || Lane::open(&directory, settings.clone());
     let mut opened = open().await;
     // The first repair leaves damaged blocks alone, because the running node can restore them.
     for depth in [Depth::Listing, Depth::Everything] {

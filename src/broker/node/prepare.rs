@@ -9,6 +9,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use streambus_settings::Config;
+use streambus_shards::disk::DiskScheduler;
 use streambus_shards::{DirLock, Instant, LockError, disk, memory_bytes, probe, rng_u64};
 use streambus_storage::Lane;
 use streambus_telemetry::{BreakerMetrics, Health, Registry, State};
@@ -85,6 +86,8 @@ pub struct Start {
     pub(super) config: Arc<Config>,
     pub(super) identity: Identity,
     pub(super) lanes: u16,
+    /// The scheduler of the data directory's device.
+    pub(super) device: Arc<DiskScheduler>,
     pub(super) connections: Arc<ConnectionLimits>,
     pub(super) listeners: Vec<TakenListener>,
     /// `None` if the node is alone.
@@ -198,6 +201,7 @@ async fn lock_and_check(
         config: Arc::new(config),
         identity,
         lanes,
+        device: Arc::default(),
         listeners,
         cluster,
         cores,

@@ -452,6 +452,8 @@ impl Shard {
         if let Some(producer) = facts.producer.filter(|_| producer_is_new) {
             self.producers.entered(key, producer.producer_id, now_ms);
         }
+        // Followers need not wait for the commit before this one.
+        led.send_up_to(key, led.partition.log_end());
         let record_count = facts.record_count.unsigned_abs();
         led.figures
             .appended(records.len() as u64, record_count.into());

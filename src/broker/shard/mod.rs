@@ -337,6 +337,12 @@ impl LaneObserver for Shard {
         hosted.is_some_and(|hosted| hosted.partition.producers().is_recent(batch))
     }
 
+    fn must_erase(&self, key: PartitionKey) -> bool {
+        self.partitions
+            .get(key)
+            .is_none_or(|hosted| !hosted.is_internal)
+    }
+
     fn failed(&self, error: &StorageError) {
         self.lifecycle.fail(error.to_string());
         self.wake_writers();

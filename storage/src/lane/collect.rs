@@ -84,11 +84,7 @@ impl Lane {
     async fn drop_tables(&self, dead: &[u64]) -> Result<(), StorageError> {
         // The manifest lists them as obsolete, so that the next start deletes the files if a crash
         // prevents it now.
-        let manifest = {
-            let state = self.state.borrow();
-            state.manifest(state.wal.floor(), &[])
-        };
-        self.write_manifest(&manifest).await?;
+        self.rewrite_manifest().await?;
         for id in dead {
             if planted::on("keep-dead-tables") {
                 break;

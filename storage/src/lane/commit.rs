@@ -4,9 +4,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use streambus_shards::{
-    DiskError, File, Instant, log_memory_is_short, now, stock_log_memory, yield_if_needed,
-};
+use streambus_shards::{DiskError, File, Instant, log_memory_is_short, now, yield_if_needed};
 
 use super::Lane;
 use super::wal::QueuedCommit;
@@ -18,9 +16,6 @@ use crate::observer::{CommitMeasurement, LaneObserver};
 const STRETCH: Duration = Duration::from_micros(200);
 /// How long the time of a commit says something about the disk.
 const MEASURE_HOLDS: Duration = Duration::from_secs(2);
-/// The number of buffers that are prepared for commits on each core. A fast disk writes this much
-/// in a few milliseconds.
-const READY_PIECES: usize = 16;
 
 /// The task that writes the WAL. Ends when the lane has stopped, or is closed and everything is
 /// written. Until then it keeps the owner alive, because it informs the owner of each commit and
@@ -92,27 +87,19 @@ impl Lane {
             return Ok(());
         }
         let measured = CommitMeasurement {
-            bytes: commit.bytes.len(),
+            bytes: commit.pieces.iter().map(|piece| piece.len()).sum(),
             records: commit.records,
             sync: begun.elapsed(),
         };
         self.last_commit.set(Some((begun, measured.sync)));
+        self.state.borrow_mut().measured(begun, measured);
         self.acknowledge(commit, measured);
         Ok(())
     }
 
     /// Called after the sync. Updates the state, and informs the owner and all waiting calls.
     fn acknowledge(&self, commit: QueuedCommit, measured: CommitMeasurement) {
-        let durable = {
-            let mut state = self.state.borrow_mut();
-            let counters = &mut state.stats;
-            counters.commits += 1;
-            counters.commit_bytes += measured.bytes as u64;
-            counters.commit_records += u64::from(measured.records);
-            counters.sync_ns += u64::try_from(measured.sync.as_nanos()).unwrap_or(u64::MAX);
-            state.committed(commit.next, commit.ends)
-        };
-        self.cache.note_commit();
+        let durable = self.state.borrow_mut().committed(commit.next, commit.ends);
         if let Some(observer) = self.observer() {
             observer.measured(measured);
             if !durable.is_empty() {
@@ -120,11 +107,16 @@ impl Lane {
             }
         }
         self.durable_wake.notify_all();
-        if self.state.borrow().memtables.frozen().len() > 0 {
+        let state = self.state.borrow();
+        if state.memtables.frozen().len() > 0 {
             self.keeper_wake.notify_one(); // It may wait until a frozen memtable is durable.
         }
-        self.prepare_wake.notify_one();
-        if log_memory_is_short(READY_PIECES) {
+        // A background task that runs after each commit would keep the core from spinning.
+        if state.files_need_care() {
+            self.prepare_wake.notify_one();
+        }
+        let (piece_bytes, pieces) = state.ready_memory();
+        if log_memory_is_short(piece_bytes, pieces) {
             self.memory_wake.notify_one();
         }
     }
@@ -158,6 +150,7 @@ impl Lane {
         let snapshots = keys.into_iter().map(|key| (key, observer.snapshot(key)));
         let snapshots = snapshots.collect();
         self.state.borrow_mut().freeze(snapshots);
+        self.prepare_wake.notify_one();
         self.keeper_wake.notify_one();
         self.writable_wake.notify_all();
     }
@@ -168,73 +161,14 @@ async fn write_and_sync(
     commit: &QueuedCommit,
     sync: SyncMode,
 ) -> Result<(), DiskError> {
-    let (position, bytes) = (commit.place.position, &commit.bytes);
-    match sync {
-        SyncMode::Dsync => file.write_at(position, bytes).await,
-        SyncMode::WriteThenSync => file.write_synced(position, bytes).await,
-    }
-}
-
-/// Prepares the next WAL file while the current one fills.
-pub(super) async fn keep_files_ready(lane: Rc<Lane>) {
-    loop {
-        let missing = lane.state.borrow().wal.missing_epoch();
-        // A closing lane may still need a file for its last commits.
-        let wanted = missing.filter(|epoch| !lane.is_ending() || lane.commits_wait_for(*epoch));
-        let Some(epoch) = wanted else {
-            let is_written = lane.state.borrow().wal.is_written();
-            if lane.is_stopped() || (lane.is_ending() && is_written) {
-                return;
-            }
-            lane.prepare_wake.notified().await;
-            continue;
-        };
-        if let Err(error) = lane.make_ready(epoch).await {
-            lane.fail(&error);
-            return;
-        }
-    }
-}
-
-/// Prepares memory for the next commits, so that an append need not wait for the kernel to provide
-/// it.
-pub(super) async fn keep_memory_ready(lane: Rc<Lane>) {
-    while !lane.is_ending() {
-        stock_log_memory(READY_PIECES).await;
-        lane.memory_wake.notified().await;
-    }
-}
-
-impl Lane {
-    fn commits_wait_for(&self, epoch: u64) -> bool {
-        let state = self.state.borrow();
-        !self.is_stopped() && !state.wal.is_written() && state.wal.place().epoch >= epoch
-    }
-
-    /// Reuses or creates a file for `epoch`. Waits while the disk is full.
-    async fn make_ready(&self, epoch: u64) -> Result<(), StorageError> {
-        loop {
-            match self.obtain_file(epoch).await {
-                Ok(file) => {
-                    self.state.borrow_mut().wal.add_file(epoch, file);
-                    self.space_came_back();
-                    self.wal_ready.notify_all();
-                    return Ok(());
-                }
-                Err(error) if error.is_no_space() && !self.is_ending() => {
-                    self.wal_files.abandon(epoch).await;
-                    self.wait_for_space(&error).await;
-                }
-                Err(error) => return Err(error),
-            }
-        }
-    }
-
-    async fn obtain_file(&self, epoch: u64) -> Result<Rc<File>, StorageError> {
-        let spare = self.state.borrow_mut().wal.take_spare(epoch);
-        match spare {
-            Some((old_epoch, file)) => self.wal_files.recycle(old_epoch, epoch, file).await,
-            None => self.wal_files.create(epoch).await,
+    let position = commit.place.position;
+    match (sync, commit.pieces.as_slice()) {
+        (SyncMode::Dsync, [bytes]) => file.write_at(position, bytes).await,
+        (SyncMode::WriteThenSync, [bytes]) => file.write_synced(position, bytes).await,
+        (SyncMode::Dsync, pieces) => file.write_all_at(position, pieces).await,
+        (SyncMode::WriteThenSync, pieces) => {
+            file.write_all_at(position, pieces).await?;
+            file.datasync().await
         }
     }
 }

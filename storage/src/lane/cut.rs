@@ -104,10 +104,7 @@ impl Lane {
     /// The first offset of the batch that contains `offset`, or `offset` if there is none.
     async fn batch_start(&self, key: PartitionKey, offset: Offset) -> Result<Offset, StorageError> {
         let range = {
-            let mut state = self.state.borrow_mut();
-            // The batches of the open commit can only be found after it is sealed. The record of
-            // the truncation wakes the writer.
-            state.seal();
+            let state = self.state.borrow();
             let partition = state.partition(key);
             let partition = partition.ok_or(StorageError::UnknownPartition(key))?;
             let range = partition

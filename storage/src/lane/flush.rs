@@ -11,16 +11,19 @@
 
 use std::path::Path;
 use std::rc::Rc;
-use std::time::Duration;
 
+use streambus_planted as planted;
 use streambus_proto::partition::PartitionKey;
 use streambus_proto::records::AbortedTransaction;
+use streambus_shards::disk::DiskWork;
+use streambus_shards::now;
 use streambus_shards::{Buf, File, OpenOptions, disk, sleep, wall_ms, yield_if_needed};
 
 use super::Lane;
 use super::state::State;
 use super::tables::LiveTable;
 use crate::error::StorageError;
+use crate::manifest::AdoptedFile;
 use crate::manifest::{Manifest, TableEntry};
 use crate::memtable::{MemBatch, Memtable};
 use crate::names;
@@ -29,27 +32,27 @@ use crate::table::notes::{Epochs, ProducerState};
 use crate::table::reader::Table;
 use crate::table::writer::{TableWriter, WrittenTable};
 
-/// A flush that is ahead pauses after this many bytes: one write of a table.
-const PAUSE_EVERY_BYTES: usize = 256 << 10;
-/// The length of a pause. A flush that makes all of them writes at most 128 MiB a second.
-const PAUSE: Duration = Duration::from_millis(2);
+/// A flush takes a turn at the disk for this many bytes: one write of a table.
+const TURN_BYTES: usize = 256 << 10;
 
 /// How far a flush has come.
 #[derive(Default)]
 struct FlushPace {
+    all_bytes: usize,
     flushed_bytes: usize,
-    paused_at_bytes: usize,
+    charged: usize,
 }
 
 /// The part of a table for one partition of the memtable.
-struct Part {
-    key: PartitionKey,
-    keyed: bool,
-    bytes: u64,
-    batches: Vec<MemBatch>,
-    epochs: Epochs,
-    producers: Option<ProducerState>,
-    aborted: Vec<AbortedTransaction>,
+pub(super) struct Part {
+    pub(super) slot: usize,
+    pub(super) key: PartitionKey,
+    pub(super) keyed: bool,
+    pub(super) bytes: u64,
+    pub(super) batches: Vec<MemBatch>,
+    pub(super) epochs: Epochs,
+    pub(super) producers: Option<ProducerState>,
+    pub(super) aborted: Vec<AbortedTransaction>,
 }
 
 /// The oldest frozen memtable, if all of it is durable.
@@ -74,31 +77,54 @@ impl Lane {
     async fn flush(
         &self,
         memtable: &Memtable,
-        parts: Vec<Part>,
+        mut parts: Vec<Part>,
         ids: &mut Vec<u64>,
     ) -> Result<(), StorageError> {
+        let wal_end = memtable.wal_end.expect("frozen memtables know their end");
+        let floor = self.state.borrow().wal.ring.skip_ends(wal_end);
+        let adoption = self
+            .state
+            .borrow_mut()
+            .adoption(memtable, floor, &mut parts);
+        let entry = |id, file_bytes, merges| TableEntry {
+            id,
+            file_bytes,
+            sequence_end: floor.sequence,
+            merges,
+            replaced_parts: Vec::new(),
+            clipped_parts: Vec::new(),
+            written_ms: Some(memtable.appended_ms),
+        };
         let (mut entries, mut pace) = (Vec::new(), FlushPace::default());
+        let all_bytes: u64 = parts.iter().map(|part| part.bytes).sum();
+        pace.all_bytes = usize::try_from(all_bytes).expect("they are in memory");
         for group in self.group(parts) {
             let id = self.state.borrow_mut().tables.take_id();
             ids.push(id);
             let file_bytes = self.write_table(id, &group, &mut pace).await?.file_bytes;
-            let wal_end = memtable.wal_end.expect("frozen memtables know their end");
-            entries.push(TableEntry {
-                id,
-                file_bytes,
-                sequence_end: wal_end.sequence,
-                merges: 0,
-                replaced_parts: Vec::new(),
-                clipped_parts: Vec::new(),
-                written_ms: Some(memtable.appended_ms),
-            });
+            entries.push(entry(id, file_bytes, 0));
             self.state.borrow_mut().stats.flushed_bytes += file_bytes;
         }
-        let floor = memtable.wal_end.expect("frozen memtables know their end");
-        let manifest = self.state.borrow().manifest(floor, &entries);
+        self.note_progress(100);
+        let mut adopted = None;
+        if let Some(adoption) = adoption {
+            let (table, epoch) = (self.state.borrow_mut().tables.take_id(), adoption.epoch);
+            let file_bytes = self.write_index(table, memtable, &adoption).await?;
+            entries.push(entry(table, file_bytes, adoption.merges));
+            adopted = Some(AdoptedFile { table, epoch });
+        }
+        let mut manifest = self.state.borrow().manifest(floor, &entries);
+        if !planted::on("forget-the-adopted-name") {
+            manifest.adopted = adopted;
+        }
         self.write_manifest(&manifest).await?;
         ids.clear(); // The manifest names them now, so they must not be deleted.
-        let tables = self.name_tables(&entries).await?;
+        let tables = self.name_tables(&entries, adopted).await?;
+        // Only together with the floor. A file that is missing above it would be created again.
+        self.state
+            .borrow_mut()
+            .wal
+            .give_away(adopted.map(|file| file.epoch));
         self.install(&tables, &entries);
         self.state.borrow_mut().flushed(floor);
         self.space_came_back();
@@ -125,18 +151,35 @@ impl Lane {
     /// At full speed it would fill the disk's queue, and each commit would wait in it.
     async fn pause_if_ahead(&self, pace: &mut FlushPace, bytes: usize) {
         pace.flushed_bytes += bytes;
-        if pace.flushed_bytes < pace.paused_at_bytes + PAUSE_EVERY_BYTES {
+        let bytes = pace.flushed_bytes - pace.charged;
+        if bytes < TURN_BYTES {
             return;
         }
-        pace.paused_at_bytes = pace.flushed_bytes;
-        let is_ahead = {
-            let state = self.state.borrow();
-            let memtables = &state.memtables;
-            memtables.flush_is_ahead(pace.flushed_bytes, &state.config)
+        pace.charged = pace.flushed_bytes;
+        self.note_progress(pace.flushed_bytes * 100 / pace.all_bytes);
+        let wait = {
+            let State {
+                memtables, config, ..
+            } = &*self.state.borrow();
+            let is_ahead = memtables.flush_is_ahead(pace.flushed_bytes, config);
+            let work = if is_ahead && !self.is_ending() {
+                DiskWork::Flush
+            } else {
+                DiskWork::Urgent
+            };
+            config.device.charge(work, bytes as u64, now())
         };
-        if is_ahead && !self.is_ending() && !self.commit_time().is_zero() {
-            sleep(PAUSE).await;
+        if !wait.is_zero() {
+            sleep(wait).await;
         }
+    }
+
+    fn note_progress(&self, percent: usize) {
+        self.state.borrow_mut().memtables.note_progress(percent);
+        if planted::on("wake-nobody-after-space") {
+            return;
+        }
+        self.writable_wake.notify_all();
     }
 
     async fn write_table(
@@ -169,7 +212,12 @@ impl Lane {
     pub(super) async fn name_tables(
         &self,
         entries: &[TableEntry],
+        adopted: Option<AdoptedFile>,
     ) -> Result<Vec<Rc<Table>>, StorageError> {
+        let (files, stride_bytes) = (
+            &self.table_files,
+            self.state.borrow().config.read_stride_bytes,
+        );
         let mut tables = Vec::with_capacity(entries.len());
         for entry in entries {
             let path = self.dir.join(names::table(entry.id));
@@ -177,10 +225,13 @@ impl Lane {
                 file: path.clone(),
                 source,
             };
-            let unnamed = self.dir.join(names::table_new(entry.id));
+            let unnamed = self.dir.join(match adopted {
+                Some(file) if file.table == entry.id => names::wal(file.epoch),
+                _ => names::table_new(entry.id),
+            });
             disk::rename(&unnamed, &path).await.map_err(failed)?;
             let opened =
-                Table::open(&self.table_files, &self.dir, self.nonce, entry, wall_ms()).await?;
+                Table::open(files, &self.dir, self.nonce, entry, wall_ms(), stride_bytes).await?;
             tables.push(Rc::new(opened));
         }
         Ok(tables)
@@ -196,12 +247,21 @@ impl Lane {
         Ok(())
     }
 
+    /// Replaces the manifest with one of the current state.
+    pub(super) async fn rewrite_manifest(&self) -> Result<(), StorageError> {
+        let manifest = {
+            let state = self.state.borrow();
+            state.manifest(state.wal.floor(), &[])
+        };
+        self.write_manifest(&manifest).await
+    }
+
     /// Adds the parts of the new tables to their partitions.
     fn install(&self, tables: &[Rc<Table>], entries: &[TableEntry]) {
         let mut state = self.state.borrow_mut();
         for (table, entry) in tables.iter().zip(entries) {
             assert!(table.id() == entry.id, "installing another table");
-            let mut live = LiveTable::new(Rc::clone(table), entry.sequence_end, 0);
+            let mut live = LiveTable::new(Rc::clone(table), entry.sequence_end, entry.merges);
             for (at, part) in table.footer.parts.iter().enumerate() {
                 let created_before = entry.sequence_end;
                 let partition = state.partition_mut(part.key);
@@ -255,12 +315,20 @@ impl Lane {
     }
 
     /// Keeps a few unneeded WAL files for reuse, and deletes the others.
-    async fn remove_spare_files(&self) -> Result<(), StorageError> {
+    pub(super) async fn remove_spare_files(&self) -> Result<(), StorageError> {
         loop {
             let surplus = {
                 let mut state = self.state.borrow_mut();
-                let spare_max = state.config.wal_files_spare_max;
-                state.wal.take_surplus(spare_max)
+                // On a full disk, the next file can only be a spare one.
+                let frees_all =
+                    state.conditions.is_short_of_space && state.wal.missing_epoch().is_none();
+                let kept = if frees_all {
+                    0
+                } else {
+                    state.config.wal_files_spare_max
+                };
+                let floor = state.wal.floor().epoch;
+                state.wal.ring.take_surplus(floor, kept)
             };
             let Some(epoch) = surplus else { return Ok(()) };
             let path = self.wal_files.path(epoch);
@@ -273,11 +341,8 @@ impl Lane {
 impl State {
     /// The parts of the memtable that its partitions still need, sorted.
     fn parts_of(&self, memtable: &Memtable) -> Vec<Part> {
-        let partitions = memtable.slots.iter();
-        let partitions = partitions.filter_map(|slot| self.partitions.in_slot(*slot));
-        let mut parts: Vec<Part> = partitions
-            .filter_map(|known| Part::of(known, memtable.id))
-            .collect();
+        let part = |slot: &usize| Part::of(*slot, self.partitions.in_slot(*slot)?, memtable.id);
+        let mut parts: Vec<Part> = memtable.slots.iter().filter_map(part).collect();
         parts.sort_unstable_by_key(|part| part.key);
         parts
     }
@@ -286,7 +351,7 @@ impl State {
 impl Part {
     /// The part of a partition. `None` if the partition needs nothing of the memtable. An empty log
     /// may still need the state of its producers.
-    fn of(partition: &Partition, memtable: u64) -> Option<Part> {
+    fn of(slot: usize, partition: &Partition, memtable: u64) -> Option<Part> {
         let batches = partition.mem.batches_of(memtable);
         let notes = partition
             .frozen
@@ -303,7 +368,7 @@ impl Part {
                 !state.bytes.is_empty() && state.offset <= partition.log_start
             };
             let producers = producers.filter(is_needed);
-            return producers.map(|state| Part::without_batches(partition, state));
+            return producers.map(|state| Part::without_batches(slot, partition, state));
         };
         assert!(
             partition.durable_end > last.last_offset,
@@ -313,6 +378,7 @@ impl Part {
         let aborted = notes.map_or(&[][..], |notes| &notes.aborted);
         let needed = |one: &&AbortedTransaction| one.last_offset >= partition.log_start;
         Some(Part {
+            slot,
             key: partition.key,
             keyed: partition.keyed,
             bytes: batches.iter().map(|batch| batch.bytes.len() as u64).sum(),
@@ -323,8 +389,9 @@ impl Part {
         })
     }
 
-    fn without_batches(partition: &Partition, producers: ProducerState) -> Part {
+    fn without_batches(slot: usize, partition: &Partition, producers: ProducerState) -> Part {
         Part {
+            slot,
             key: partition.key,
             keyed: partition.keyed,
             bytes: 0,
@@ -336,27 +403,30 @@ impl Part {
     }
 }
 
-/// Writes `MANIFEST.new`, syncs it, and renames it to `MANIFEST`. Returns its size.
-///
-/// The directory is synced twice. The first sync makes the names of the new tables durable, the
-/// second that of the manifest.
-pub(crate) async fn write_manifest(dir: &Path, manifest: &Manifest) -> Result<u64, StorageError> {
-    let encoded = manifest.encode();
-    let unfinished = dir.join(names::MANIFEST_NEW);
-    let failed = |source| StorageError::disk(&unfinished, source);
+/// Writes and syncs a whole file. Returns its size.
+pub(super) async fn write_synced(path: &Path, bytes: Vec<u8>) -> Result<u64, StorageError> {
+    let failed = |source| StorageError::disk(path, source);
     let options = OpenOptions {
         write: true,
         create: true,
         ..OpenOptions::default()
     };
-    let file = File::open(&unfinished, options).await.map_err(failed)?;
-    let length = encoded.len() as u64;
-    file.write_at(0, &Buf::from(encoded))
-        .await
-        .map_err(failed)?;
-    file.set_len(length).map_err(failed)?;
+    let file = File::open(path, options).await.map_err(failed)?;
+    let length = bytes.len() as u64;
+    file.write_at(0, &Buf::from(bytes)).await.map_err(failed)?;
+    file.resize(length).await.map_err(failed)?;
     file.datasync().await.map_err(failed)?;
-    drop(file);
+    Ok(length)
+}
+
+/// Writes `MANIFEST.new`, syncs it, and renames it to `MANIFEST`. Returns its size.
+///
+/// The directory is synced twice. The first sync makes the names of the new tables durable, the
+/// second that of the manifest.
+pub(crate) async fn write_manifest(dir: &Path, manifest: &Manifest) -> Result<u64, StorageError> {
+    let unfinished = dir.join(names::MANIFEST_NEW);
+    let failed = |source| StorageError::disk(&unfinished, source);
+    let length = write_synced(&unfinished, manifest.encode()).await?;
     disk::sync_dir(dir).await.map_err(failed)?;
     let path = dir.join(names::MANIFEST);
     let failed = |source| StorageError::disk(&path, source);

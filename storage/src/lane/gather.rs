@@ -4,7 +4,7 @@
 //! read, but their number would grow with the data. When they are as large as two large tables, the
 //! oldest ranges are rewritten as one table, including ranges between them in shared tables. This
 //! is done in steps, like a merge. It writes each byte once more, and uses the same budget as
-//! merges.
+//! merges. It only saves files, so it waits for an idle disk, and leaves adopted tables alone.
 
 use streambus_proto::partition::PartitionKey;
 use streambus_shards::{disk, now};
@@ -76,7 +76,9 @@ impl Lane {
     /// Begins to gather the next partition that is due.
     pub(super) fn begin_gathering(&self) -> Option<GatherJob> {
         let mut state = self.state.borrow_mut();
-        if state.space.merges_rest(now()) {
+        // Without a catalog, each table makes each manifest larger, so that can't wait.
+        let can_wait = state.writes_once || state.tables.len() < state.config.manifest_tables_max;
+        if state.space.merges_rest(now()) || (can_wait && !state.config.device.is_idle(now())) {
             return None;
         }
         let budget = state.merge_budget();
@@ -169,7 +171,8 @@ impl State {
         let (mut first, mut bytes) = (0, 0);
         for (at, range) in partition.ranges.iter().enumerate() {
             let live = self.tables.get(range.table.id())?;
-            let gathered = live.merges >= MERGES_MAX && live.table.footer.parts.len() == 1;
+            let gathered = live.merges >= MERGES_MAX
+                && (live.table.footer.parts.len() == 1 || live.table.is_adopted());
             if gathered || live.unreadable || range.batch_bytes() >= large {
                 (first, bytes) = (at + 1, 0);
                 continue;

@@ -6,7 +6,9 @@
 //! wait for a whole rewrite that frees space.
 
 use std::rc::Rc;
+use std::time::Duration;
 
+use streambus_shards::disk::DiskWork;
 use streambus_shards::{Instant, now, sleep, yield_if_needed};
 
 use super::Lane;
@@ -15,6 +17,9 @@ use super::flush::flushable;
 use super::gather::GatherJob;
 use super::merge::MergeJob;
 use crate::error::StorageError;
+
+/// While work waits for its turn at the disk, the keeper looks for a flush this often.
+const FLUSH_LOOK: Duration = Duration::from_millis(2);
 
 /// Work that is done in steps. There is only one at a time.
 enum Work {
@@ -50,11 +55,17 @@ struct Keeper {
     flush_waits: bool,
     /// Whether the last work was a cleaning, so that a merge is next.
     cleaned_last: bool,
+    /// Whether it was a rewrite for a sweep.
+    swept_last: bool,
+    /// When the work may take its next step.
+    turn: Option<Instant>,
 }
 
 /// Runs the keeper until the lane is closed or stops.
 pub(super) async fn keep(lane: Rc<Lane>) {
     let mut keeper = Keeper::default();
+    // What the start has read is no work of the keeper.
+    lane.table_files.scanned_bytes.set(0);
     loop {
         if lane.is_ending() {
             lane.abandon(keeper.work.take()).await;
@@ -99,11 +110,30 @@ impl Lane {
             keeper.flush_waits = false;
             return Ok(true);
         }
+        self.remove_spare_files().await?;
+        self.take_formats().await?;
+        if self.renew_catalog().await? {
+            return Ok(true);
+        }
+        if let Some(turn) = keeper.turn.filter(|turn| *turn > now()) {
+            sleep(turn.since(now()).min(FLUSH_LOOK)).await;
+            return Ok(true);
+        }
         if keeper.work.is_none() {
             if std::mem::take(&mut keeper.flush_waits) {
                 return Ok(true);
             }
-            keeper.work = self.begin_work(keeper.cleaned_last);
+            // A sweep may take hours, so its rewrites take turns with the other work.
+            let is_sweeping = self.state.borrow().sweeps.is_under_way();
+            if std::mem::take(&mut keeper.swept_last) || !is_sweeping {
+                keeper.work = self.begin_work(keeper.cleaned_last);
+            }
+            if is_sweeping && keeper.work.is_none() {
+                let Some(rewrite) = Box::pin(self.sweep_step()).await else {
+                    return Ok(true);
+                };
+                (keeper.work, keeper.swept_last) = (Some(Work::Merge(Box::new(rewrite))), true);
+            }
             keeper.began = Some((now(), self.rewritten_bytes()));
             match &keeper.work {
                 Some(Work::Clean(_)) => keeper.cleaned_last = true,
@@ -113,11 +143,26 @@ impl Lane {
         }
         let name = keeper.work.as_ref().map(Work::name);
         let has_stepped = self.work_step(&mut keeper.work).await?;
+        keeper.turn = self.pay_for_step(keeper.flush_waits);
         let ended = keeper.began.take_if(|_| keeper.work.is_none());
         if let Some((name, (began, before))) = name.zip(ended) {
             self.worked(name, began, self.rewritten_bytes() - before);
         }
         Ok(has_stepped)
+    }
+
+    /// Charges what the last step has read, and as much for its writes. Returns the next turn.
+    fn pay_for_step(&self, flush_waits: bool) -> Option<Instant> {
+        let bytes = self.table_files.scanned_bytes.take();
+        let state = self.state.borrow();
+        let is_urgent =
+            flush_waits || state.is_short_of_space() || state.tables.merges_are_behind();
+        let work = if is_urgent {
+            DiskWork::Urgent
+        } else {
+            DiskWork::Merge
+        };
+        (bytes > 0).then(|| now() + state.config.device.charge(work, 2 * bytes, now()))
     }
 
     fn rewritten_bytes(&self) -> u64 {

@@ -9,11 +9,15 @@ use crate::memtable::{MemBatch, Memtable};
 use crate::partition::Partition;
 use crate::wal::WalPlace;
 use crate::wal::buffer::FramedBatch;
+use crate::wal::placement::Placement;
 
 /// How much is freed between two yields, in batches and in bytes. This takes about 10 µs, plus the
 /// time to free a block of log memory.
 const DROPPED_AT_ONCE: usize = 1_024;
 const DROPPED_BYTES_AT_ONCE: usize = 1 << 20;
+
+/// How far appends may be ahead of a flush that they wait for.
+const HEAD_START_PERCENT: usize = 12;
 
 /// The memtables of a lane.
 ///
@@ -33,6 +37,10 @@ pub(super) struct Memtables {
     unneeded: VecDeque<VecDeque<MemBatch>>,
     /// Whether to freeze the active memtable even if it is not full.
     freeze_wanted: bool,
+    /// Whether appends wait for that, because the memtable ends with its WAL file.
+    is_closed: bool,
+    /// How much of the oldest frozen memtable is in tables, in percent.
+    flushed_percent: usize,
 }
 
 impl Memtables {
@@ -44,12 +52,23 @@ impl Memtables {
             kept_bytes: 0,
             unneeded: VecDeque::new(),
             freeze_wanted: false,
+            is_closed: false,
+            flushed_percent: 0,
         }
     }
 
     /// The number of the active memtable.
     pub(super) fn active_id(&self) -> u64 {
         self.active.id
+    }
+
+    /// Where the batches of the active memtable are in the WAL.
+    pub(super) fn placement(&self) -> &Placement {
+        &self.active.placement
+    }
+
+    pub(super) fn placement_mut(&mut self) -> &mut Placement {
+        &mut self.active.placement
     }
 
     /// The slots of the partitions with batches in the active memtable.
@@ -84,9 +103,8 @@ impl Memtables {
     }
 
     /// Adds a batch of `partition` to the active memtable.
-    pub(super) fn push(&mut self, partition: &mut Partition, batch: FramedBatch, now_ms: i64) {
+    pub(super) fn push(&mut self, partition: &mut Partition, batch: FramedBatch) {
         self.include(partition, batch.slot);
-        partition.note_time(now_ms);
         partition.mem.push(self.active.id, batch);
     }
 
@@ -102,8 +120,35 @@ impl Memtables {
         let held = self.active.held_bytes + open_bytes;
         let frozen_full = self.frozen.len() >= config.memtables_frozen_max;
         // The active memtable may grow to twice its size, because it is only frozen between two
-        // commits.
-        held >= config.memtable_bytes * if frozen_full { 1 } else { 2 }
+        // commits. If flushes are behind, it grows as they proceed. Then many appends wait briefly,
+        // and none waits for a whole flush.
+        let percent = if frozen_full {
+            (self.flushed_percent + HEAD_START_PERCENT).min(100)
+        } else {
+            200
+        };
+        self.is_closed || held * 100 >= config.memtable_bytes * percent
+    }
+
+    /// Called while the oldest frozen memtable is flushed.
+    pub(super) fn note_progress(&mut self, percent: usize) {
+        self.flushed_percent = percent;
+    }
+
+    /// Lets appends wait until the active memtable is frozen.
+    pub(super) fn close(&mut self) {
+        (self.is_closed, self.freeze_wanted) = (true, true);
+    }
+
+    /// Has the floor of the WAL move to its end, even without batches. Returns `false` if a flush
+    /// is due already.
+    pub(super) fn force_flush(&mut self) -> bool {
+        if !self.frozen.is_empty() || (self.freeze_wanted && self.active.held_bytes > 0) {
+            return false;
+        }
+        self.active.held_bytes += 1;
+        self.freeze_wanted = true;
+        true
     }
 
     /// Whether the flush of the oldest frozen memtable may pause after `flushed_bytes`. It must
@@ -147,7 +192,7 @@ impl Memtables {
         frozen.wal_end = Some(wal_end);
         let id = frozen.id;
         self.frozen.push_back(Rc::new(frozen));
-        self.freeze_wanted = false;
+        (self.is_closed, self.freeze_wanted) = (false, false);
         id
     }
 
@@ -163,7 +208,9 @@ impl Memtables {
     /// Called when the oldest frozen memtable is in tables. Keeps it for readers.
     pub(super) fn flushed(&mut self, floor: WalPlace) -> Rc<Memtable> {
         let memtable = self.frozen.pop_front().expect("a memtable was flushed");
-        assert!(memtable.wal_end == Some(floor), "flushed another memtable");
+        let end = memtable.wal_end.map(|end| end.commit_id);
+        assert!(end == Some(floor.commit_id), "flushed another memtable");
+        self.flushed_percent = 0;
         self.kept_bytes += memtable.held_bytes;
         self.kept.push_back(Rc::clone(&memtable));
         memtable

@@ -109,8 +109,10 @@ impl Lane {
     /// Begins to rewrite a table without its unneeded parts.
     pub(super) fn begin_rewrite(&self) -> Option<MergeJob> {
         let state = self.state.borrow();
-        let live = state.tables.to_rewrite().next()?;
-        Some(state.merging(MergePurpose::Rewrite, &[live.table.id()], live.merges))
+        let at = (!state.is_short_of_space()).then(now);
+        let is_due = |live: &&LiveTable| live.grace_end.zip(at).is_none_or(|(end, at)| end <= at);
+        let live = state.tables.to_rewrite().find(is_due)?;
+        Some(state.rewriting(live))
     }
 
     /// Begins the rewrite that frees the most space, among those that fit into the free space.
@@ -125,7 +127,7 @@ impl Lane {
             live.live_bytes + around + state.space.manifest_bytes() <= free
         };
         let live = tables.filter(fits).max_by_key(|live| live.dead_bytes())?;
-        Some(state.merging(MergePurpose::Rewrite, &[live.table.id()], live.merges))
+        Some(state.rewriting(live))
     }
 
     /// Begins the next merge, if one is due.
@@ -261,7 +263,7 @@ impl Lane {
         };
         self.write_manifest(&manifest).await?;
         merging.unpublished.clear();
-        let named = self.name_tables(&entries).await?;
+        let named = self.name_tables(&entries, None).await?;
         let mut state = self.state.borrow_mut();
         let written: u64 = entries.iter().map(|entry| entry.file_bytes).sum();
         match merging.purpose {
@@ -378,11 +380,21 @@ impl State {
         let burst = 2 * self.config.memtable_bytes as u64 * self.config.merge_fan_in as u64;
         let percent = self.config.merge_budget_percent;
         budget(
-            self.stats.flushed_bytes,
+            self.stats.flushed_bytes + self.stats.adopted_bytes,
             self.stats.merged_bytes,
             percent,
             burst,
         )
+    }
+
+    /// Creates the rewrite of a table.
+    pub(super) fn rewriting(&self, live: &LiveTable) -> MergeJob {
+        let merges = if live.table.is_adopted() {
+            0
+        } else {
+            live.merges
+        };
+        self.merging(MergePurpose::Rewrite, &[live.table.id()], merges)
     }
 
     /// Creates a merge of these tables with their current ranges.

@@ -13,6 +13,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use streambus_proto::ids::{LeaderEpoch, Offset};
@@ -20,7 +21,7 @@ use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_shards::{disk, now, rng_u64, wall_ms};
 
 use self::directory::Directory;
-pub(crate) use self::directory::free_name;
+pub(crate) use self::directory::{free_name, name_adopted};
 use self::wal::FoundWal;
 use super::drops::DropWatches;
 use super::producers::ProducedBatch;
@@ -147,7 +148,7 @@ impl Lane {
             let second = lane.state.borrow().manifest(manifest.floor, &[]);
             lane.with_reserve(|| lane.write_manifest(&second)).await?;
         }
-        if manifest.version != MANIFEST_VERSION {
+        if manifest.version < MANIFEST_VERSION {
             let (from, to) = (manifest.version, MANIFEST_VERSION);
             tracing::info!(dir = %dir.display(), from, to, "converted the lane to the format of this version; earlier versions can no longer open it");
         }
@@ -162,7 +163,7 @@ fn is_to_be_converted(manifest: &Manifest) -> bool {
     // start. The new version also prevents earlier builds from opening the lane.
     let mut tables = manifest.tables.iter();
     let ageless = tables.any(|entry| entry.written_ms.is_none());
-    manifest.generation == 1 || ageless || manifest.version != MANIFEST_VERSION
+    manifest.generation == 1 || ageless || manifest.version < MANIFEST_VERSION
 }
 
 fn buffer(config: &LaneConfig, nonce: Nonce, place: WalPlace) -> WalBuffer {
@@ -222,7 +223,10 @@ impl LaneOpener {
             dir: dir.to_owned(),
             nonce: state.wal.nonce(),
             wal_files,
-            cache: Rc::new(BlockCache::new(state.config.cache_bytes)),
+            cache: Rc::new(BlockCache::new(
+                state.config.cache_bytes,
+                Arc::clone(&state.config.device),
+            )),
             state: RefCell::new(state),
             observer: RefCell::default(),
             wal_wake: Notify::new(),

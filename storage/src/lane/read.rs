@@ -7,12 +7,17 @@ use streambus_planted as planted;
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
 use streambus_shards::Buf;
+use streambus_shards::disk::DiskWork;
 
 use super::Lane;
 use super::state::State;
 use crate::error::StorageError;
 use crate::partition::{Partition, TableRange};
-use crate::table::reader::{BatchRange, PickError, Table, TableRead};
+use crate::table::reader::{BatchRange, Table, TableRead};
+
+/// How many full strides are read ahead of a sequential reader, and how many small ones at most.
+const STRIDES_AHEAD: u64 = 3;
+const STRIDES_AHEAD_MAX: usize = 32;
 
 /// Whole batches of a partition, in order.
 ///
@@ -79,12 +84,38 @@ pub struct ColdRead {
     from: Offset,
     max_bytes: usize,
     upto: Offset,
+    work: DiskWork,
+    /// Whether a first batch above `max_bytes` is returned.
+    whole_first: bool,
 }
 
-/// The source of the next batches.
-enum Source {
-    Table { range: TableRange },
-    Memory,
+/// The batches between two entries of a table's index. Cold reads take them as a whole.
+struct ReadStride {
+    range: TableRange,
+    bytes: Range<u64>,
+    /// The offset from which the next stride has the log.
+    end: Offset,
+}
+
+impl ReadStride {
+    /// The stride with `offset` or the next batch after it. `None` if that is in memory.
+    fn at(partition: &Partition, offset: Offset) -> Option<ReadStride> {
+        let range = partition
+            .range_at(offset)
+            .filter(|_| !partition.mem.reaches(offset))?;
+        let part = range.part();
+        let (at, entry) = part.index_before(offset);
+        let next = part.index.get(at + 1);
+        Some(ReadStride {
+            bytes: entry.position..part.stride_end(at),
+            end: next.map_or(range.end, |next| next.offset.min(range.end)),
+            range: range.clone(),
+        })
+    }
+
+    fn len(&self) -> u64 {
+        self.bytes.end - self.bytes.start
+    }
 }
 
 impl Lane {
@@ -115,6 +146,8 @@ impl Lane {
                 from,
                 max_bytes,
                 upto,
+                work: DiskWork::ColdRead,
+                whole_first: true,
             }));
         }
         batches.push_from_memory(partition, from, max_bytes, upto);
@@ -138,118 +171,188 @@ impl Lane {
 }
 
 impl ColdRead {
+    /// Marks it as a read for a replica, which has a share of the disk beside consumers.
+    #[must_use]
+    pub fn for_replica(self) -> ColdRead {
+        ColdRead {
+            work: DiskWork::CatchUp,
+            ..self
+        }
+    }
+
+    /// Without `whole_first`, it returns nothing if the first batch is too large. If the caller
+    /// dropped that batch instead, the cache would take the next read for another consumer's.
+    #[must_use]
+    pub fn whole_first(self, whole_first: bool) -> ColdRead {
+        ColdRead {
+            whole_first,
+            ..self
+        }
+    }
+
     /// Reads the batches.
     ///
     /// # Errors
     /// If the partition was deleted, the disk fails, or the bytes are damaged. Damaged bytes are
     /// never returned.
     pub async fn read(self) -> Result<Batches, StorageError> {
-        let read = self.read_batches().await;
-        read.inspect_err(|error| self.lane.note_error(error))
+        let mut batches = Batches::none_at(self.from);
+        if let Err(error) = self.read_into(&mut batches).await {
+            self.lane.note_error(&error);
+            // After some batches, the next read reports the error.
+            if batches.bytes == 0 {
+                return Err(error);
+            }
+        }
+        Ok(batches)
     }
 
-    async fn read_batches(&self) -> Result<Batches, StorageError> {
-        let mut batches = Batches::none_at(self.from);
-        let mut next = self.from;
-        loop {
-            let source = match self.source(next) {
-                Ok(source) => source,
-                // The log start moved during the read. Return the batches that were already read.
-                Err(_) if batches.bytes > 0 => return Ok(batches),
-                Err(error) => return Err(error),
-            };
-            let Source::Table { range } = source else {
+    async fn read_into(&self, batches: &mut Batches) -> Result<(), StorageError> {
+        let (mut next, mut is_sequential) = (self.from, false);
+        while next < self.upto {
+            let stride = {
                 let state = self.lane.state.borrow();
-                if let Some(partition) = state.partition(self.key) {
+                let partition = state.readable(self.key, next)?;
+                let Some(stride) = ReadStride::at(partition, next) else {
                     batches.push_from_memory(partition, next, self.max_bytes, self.upto);
-                }
-                return Ok(batches);
+                    return Ok(());
+                };
+                stride
             };
             let left = self.max_bytes.saturating_sub(batches.bytes);
-            let mut range_end = range.end;
-            if planted::on("clip-too-late") {
-                range_end = range_end.next();
+            // The rest of a stride may leave the cache before the next read. So that read gets all
+            // of it.
+            if batches.bytes > 0 && stride.len() > left as u64 {
+                break;
             }
-            let wanted = BatchRange {
-                from: next,
-                upto: self.upto.min(range_end),
-                max_bytes: left,
-            };
-            let Some(read) = self.read_range(&range, wanted).await? else {
-                // The log was truncated at a gap. Continue after it.
-                next = range.end;
-                if next < self.upto {
-                    continue;
-                }
-                return Ok(batches);
-            };
-            if batches.bytes > 0 && read.bytes.len() > left {
-                return Ok(batches); // The batch is too large. The next read begins with it.
+            let read = self.read_stride(&stride, next, left).await?;
+            next = stride.end;
+            // Compaction and truncation leave gaps.
+            let Some(read) = read else { continue };
+            if !self.whole_first && read.range.end - read.range.start > left as u64 {
+                break;
             }
-            let part = range.part();
-            let whole = part.position..part.position + part.bytes;
-            self.lane.cache.note(&range.table, &whole, &read.range);
-            let whole_range = read.next_offset >= range.end;
-            batches.push(unpinned(read.bytes), read.next_offset);
-            next = batches.next_offset;
-            if !whole_range || batches.bytes >= self.max_bytes || next >= self.upto {
-                return Ok(batches);
+            is_sequential |= self.lane.cache.note_read(&stride.range.table, &read.range);
+            is_sequential |= read.range.start == stride.range.part().position;
+            assert!(
+                read.next_offset > batches.next_offset,
+                "a read that goes back"
+            );
+            batches.next_offset = read.next_offset;
+            batches.bytes += read.pieces.iter().map(|piece| piece.len()).sum::<usize>();
+            batches.bufs.extend(unpinned(read.pieces));
+            if read.is_full {
+                break;
             }
         }
-    }
-
-    fn source(&self, offset: Offset) -> Result<Source, StorageError> {
-        let state = self.lane.state.borrow();
-        let partition = state.readable(self.key, offset)?;
-        if partition.mem.reaches(offset) {
-            return Ok(Source::Memory);
+        if is_sequential {
+            let ahead = STRIDES_AHEAD * self.lane.state.borrow().config.read_stride_bytes;
+            self.read_ahead(next, ahead.max(2 * batches.bytes as u64));
         }
-        let range = partition.range_at(offset).cloned();
-        Ok(range.map_or(Source::Memory, |range| Source::Table { range }))
+        Ok(())
     }
 
-    async fn read_range(
+    async fn read_stride(
         &self,
-        range: &TableRange,
-        wanted: BatchRange,
+        stride: &ReadStride,
+        from: Offset,
+        max_bytes: usize,
     ) -> Result<Option<TableRead>, StorageError> {
-        let (table, part) = (&range.table, range.part());
-        let mut span = table.range_for(part, wanted);
-        loop {
-            let fetched = self.lane.cache.fetch(table, span.clone()).await;
-            if matches!(&fetched, Err(StorageError::Disk { source, .. }) if source.is_of_medium()) {
-                Box::pin(self.lane.find_unreadable(table, &span)).await;
+        let table = &stride.range.table;
+        let pending = self.lane.cache.begin(table, &stride.bytes, self.work);
+        self.read_ahead(stride.end, (max_bytes as u64).saturating_sub(stride.len()));
+        let pieces = pending.pieces().await;
+        if matches!(&pieces, Err(StorageError::Disk { source, .. }) if source.is_of_medium()) {
+            Box::pin(self.lane.find_unreadable(table, &stride.bytes)).await;
+        }
+        let mut end = stride.range.end;
+        if planted::on("clip-too-late") {
+            end = end.next();
+        }
+        let wanted = BatchRange {
+            from,
+            upto: self.upto.min(end),
+            max_bytes,
+        };
+        let pieces = match pieces {
+            Ok(pieces) => pieces,
+            Err(error) => {
+                self.lane.note_error(&error);
+                return Box::pin(self.read_beside_damage(stride, wanted))
+                    .await
+                    .map(Some)
+                    .ok_or(error);
             }
-            let bytes = fetched?;
-            match Table::pick(part, &bytes, span.start, wanted) {
-                Ok(Some(read)) => return Ok(Some(read)),
-                Ok(None) => return Ok(None),
-                Err(PickError::Cut(further)) => span = further_span(&span, further),
-                Err(PickError::NoBatch { position }) => {
-                    let what = "there is no batch where the index names one";
-                    return Err(StorageError::corrupt(table.path(), position, what));
-                }
+        };
+        Table::pick(&pieces, stride.bytes.start, wanted).map_err(|position| {
+            let what = "there is no batch where the index names one";
+            StorageError::corrupt(table.path(), position, what)
+        })
+    }
+
+    /// Reads the first wanted batches of a damaged stride, if those are sound. The index on disk
+    /// has shorter strides.
+    async fn read_beside_damage(
+        &self,
+        stride: &ReadStride,
+        wanted: BatchRange,
+    ) -> Option<TableRead> {
+        let (known, nonce) = (&stride.range.table, self.lane.nonce);
+        let table = Table::open_file(known.path().to_owned(), known.id(), nonce, known.file_bytes);
+        let table = table.await.ok()?;
+        let part = table.part(stride.range.part);
+        // The first of them may end with a gap.
+        let entries = part
+            .index
+            .iter()
+            .enumerate()
+            .skip(part.index_before(wanted.from).0);
+        for (at, entry) in entries.take(2) {
+            let bytes = table
+                .read_exactly(entry.position..part.stride_end(at))
+                .await
+                .ok()?;
+            if let Some(read) = Table::pick(&[bytes], entry.position, wanted).ok()? {
+                return Some(TableRead {
+                    is_full: true,
+                    ..read
+                });
             }
+        }
+        None
+    }
+
+    /// Begins to read the strides from `from` on that fit into `bytes`.
+    fn read_ahead(&self, mut from: Offset, mut bytes: u64) {
+        let state = self.lane.state.borrow();
+        let partition = state.partition(self.key);
+        for _ in 0..STRIDES_AHEAD_MAX {
+            let stride = partition.and_then(|partition| ReadStride::at(partition, from));
+            let Some(stride) = stride.filter(|next| from < self.upto && next.len() <= bytes) else {
+                return;
+            };
+            if !self
+                .lane
+                .cache
+                .read_ahead(&stride.range.table, &stride.bytes, self.work)
+            {
+                return;
+            }
+            (from, bytes) = (stride.end, bytes - stride.len());
         }
     }
 }
 
-/// Copies the bytes if they are less than three quarters of their buffer. Otherwise a response with
-/// many small batches would keep a whole block of 64 KiB for each, even after the cache has freed
-/// it.
-fn unpinned(bytes: Buf) -> Buf {
-    if bytes.len() + bytes.len() / 3 < bytes.backing_capacity() {
-        Buf::from(bytes.to_vec())
-    } else {
-        bytes
+/// Copies pieces that are less than three quarters of the buffer that they share. Otherwise a
+/// response with many small batches would keep a whole stride for each, even after the cache has
+/// freed it.
+fn unpinned(pieces: Vec<Buf>) -> Vec<Buf> {
+    let bytes: usize = pieces.iter().map(|piece| piece.len()).sum();
+    if bytes + bytes / 3 >= pieces.first().map_or(0, Buf::backing_capacity) {
+        return pieces;
     }
-}
-
-/// Returns the larger span to read instead of `span`.
-fn further_span(span: &Range<u64>, further: Range<u64>) -> Range<u64> {
-    let progress = further.start > span.start || further.end > span.end;
-    assert!(progress, "a read that would be repeated as it was");
-    further
+    let slices: Vec<&[u8]> = pieces.iter().map(Buf::as_ref).collect();
+    vec![Buf::from(slices.concat())]
 }
 
 impl State {

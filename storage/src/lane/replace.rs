@@ -50,7 +50,10 @@ impl Lane {
         written: &WrittenTable,
     ) -> Result<(), StorageError> {
         let (entry, manifest) = {
-            let state = self.state.borrow();
+            let mut state = self.state.borrow_mut();
+            for (table, _) in replacement.parts() {
+                state.tables.touch(table);
+            }
             let entry = state.replacing_entry(replacement, id, written);
             let mut manifest = state.manifest(state.wal.floor(), std::slice::from_ref(&entry));
             replacement.note_in(&mut manifest);
@@ -60,7 +63,7 @@ impl Lane {
             self.abandon_after(&error, &[id]).await;
             return Err(error);
         }
-        let named = self.name_tables(std::slice::from_ref(&entry)).await?;
+        let named = self.name_tables(std::slice::from_ref(&entry), None).await?;
         let mut state = self.state.borrow_mut();
         for table in named {
             let live = LiveTable::new(table, entry.sequence_end, entry.merges);

@@ -16,9 +16,11 @@ use streambus_shards::{Buf, BufMut, DiskError, File, OpenOptions};
 use super::Lane;
 use crate::error::StorageError;
 use crate::salvage::read_around;
+use crate::table::adopted::FileRun;
 use crate::table::footer::{TablePart, checksum};
 use crate::table::reader::Table;
 use crate::wal::record::BLOCK_BYTES;
+use crate::wal::record::record_bytes;
 
 /// A block of a table that can't be read, or does not match its checksum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,31 +72,110 @@ impl Lane {
             ..OpenOptions::default()
         };
         let file = File::open(table.path(), options).await.map_err(failed)?;
-        let length = within_memory(block.end - block.start);
-        let read = read_around(&file, block.start, length.next_multiple_of(BLOCK_BYTES)).await;
-        let found = read.map_err(failed)?.0.slice(0..length);
-        let mut bytes = found.to_vec();
-        let parts = table.footer.parts.iter();
-        let mut strides = parts.flat_map(|part| strides_in(part, &block));
-        while !self.matches(&table, block.start, &bytes) {
-            let Some(stride) = strides.next() else {
+        if let Some(list) = table.run_list().await? {
+            let mut are_sound = true;
+            for run in list.within(&block) {
+                let restored = self.restore_run(&table, &file, run, &mut copy).await;
+                are_sound &= restored.map_err(failed)?;
+            }
+            if !are_sound {
                 return Ok(false);
-            };
-            if let Some((at, batches)) = stride.fetch(&block, &mut copy).await {
-                // An earlier stride may have replaced sound bytes with those of another epoch.
-                let mut alone = found.to_vec();
-                alone.splice(at..at + batches.len(), batches.clone());
-                bytes.splice(at..at + batches.len(), batches);
-                if self.matches(&table, block.start, &alone) {
-                    bytes = alone;
-                }
+            }
+        } else {
+            // The index on disk has shorter strides, so the replica needs fewer of the batches.
+            let path = table.path().to_owned();
+            let whole = Table::open_file(path, table.id(), self.nonce, table.file_bytes).await;
+            let restoring =
+                self.restore_block(whole.as_ref().unwrap_or(&table), &file, &block, copy);
+            if !restoring.await.map_err(failed)? {
+                return Ok(false);
             }
         }
-        write(&file, block.start, &bytes).await.map_err(failed)?;
         table.read_blocks(block.clone()).await?;
         self.note_sound(&table, &block);
         self.state.borrow_mut().stats.damage_restored += 1;
         Ok(true)
+    }
+
+    /// Restores a run of an adopted table, unless it is sound. The WAL's headers between its
+    /// batches differ from node to node, but nothing reads them any more.
+    async fn restore_run(
+        &self,
+        table: &Table,
+        file: &File,
+        run: &FileRun,
+        copy: &mut impl AsyncFnMut(PartitionKey, Offset) -> Option<Buf>,
+    ) -> Result<bool, DiskError> {
+        let pages = run.pages();
+        let place = |position: u64| within_memory(position - pages.start);
+        let is_sound = |bytes: &Buf| {
+            let stored = bytes.slice(place(run.in_file.start)..place(run.in_file.end));
+            run.verified(&stored, self.nonce, table.id()).is_some()
+        };
+        let (found, unreadable) = read_around(file, pages.start, place(pages.end)).await?;
+        if unreadable.is_none() && is_sound(&found) {
+            return Ok(true);
+        }
+        let part = table
+            .footer
+            .parts
+            .iter()
+            .rfind(|part| part.position <= run.bytes.start);
+        let Some((key, offset)) = part.map(|part| part.key).zip(run.offset) else {
+            return Ok(false);
+        };
+        let stride = Stride {
+            key,
+            offset,
+            bytes: run.bytes.clone(),
+        };
+        let Some((_, batches)) = stride.fetch(&run.bytes, copy).await else {
+            return Ok(false);
+        };
+        let (mut bytes, mut at) = (found.to_vec(), place(run.in_file.start));
+        for batch in streambus_proto::records::Batches::new(&batches).map_while(Result::ok) {
+            let batch = batch.as_bytes();
+            let Some(room) = bytes.get_mut(at..at + batch.len()) else {
+                return Ok(false);
+            };
+            room.copy_from_slice(batch);
+            at += record_bytes(batch.len());
+        }
+        let bytes = Buf::from(bytes);
+        if !is_sound(&bytes) {
+            return Ok(false);
+        }
+        write(file, pages.start, &bytes).await.map(|()| true)
+    }
+
+    async fn restore_block(
+        &self,
+        table: &Table,
+        file: &File,
+        block: &Range<u64>,
+        mut copy: impl AsyncFnMut(PartitionKey, Offset) -> Option<Buf>,
+    ) -> Result<bool, DiskError> {
+        let length = within_memory(block.end - block.start);
+        let read = read_around(file, block.start, length.next_multiple_of(BLOCK_BYTES)).await;
+        let found = read?.0.slice(0..length);
+        let mut bytes = found.to_vec();
+        let parts = table.footer.parts.iter();
+        let mut strides = parts.flat_map(|part| strides_in(part, block));
+        while !self.matches(table, block.start, &bytes) {
+            let Some(stride) = strides.next() else {
+                return Ok(false);
+            };
+            if let Some((at, batches)) = stride.fetch(block, &mut copy).await {
+                // An earlier stride may have replaced sound bytes with those of another epoch.
+                let mut alone = found.to_vec();
+                alone.splice(at..at + batches.len(), batches.clone());
+                bytes.splice(at..at + batches.len(), batches);
+                if self.matches(table, block.start, &alone) {
+                    bytes = alone;
+                }
+            }
+        }
+        write(file, block.start, &bytes).await.map(|()| true)
     }
 
     fn matches(&self, table: &Table, position: u64, block: &[u8]) -> bool {

@@ -6,6 +6,7 @@
 use std::ops::Range;
 use std::rc::Rc;
 
+use streambus_shards::disk::DiskWork;
 use streambus_shards::{now, timeout};
 
 use super::Lane;
@@ -24,7 +25,7 @@ pub(super) async fn scrub(lane: Rc<Lane>, pace: ScrubPace) {
                 // Continue in both cases, after the time or after the wake-up.
                 let _ = timeout(wait, lane.scrub_wake.notified()).await;
             }
-            ScrubStep::Blocks { table, blocks } => lane.scrub_blocks(table, blocks).await,
+            ScrubStep::Blocks { table, blocks } => lane.scrub_range(table, blocks).await,
             ScrubStep::End { table } => lane.scrub_end(table).await,
         }
     }
@@ -85,6 +86,36 @@ impl Lane {
         }
     }
 
+    /// Verifies the blocks that begin in `range`, when it is their turn at the disk.
+    async fn scrub_range(&self, id: u64, range: Range<u64>) {
+        let Some(blocks) = self.table(id).map(|table| {
+            let first = table.footer.block_at(range.start);
+            let start = if first.start < range.start {
+                first.end
+            } else {
+                first.start
+            };
+            start..table.blocks_of(&range).end
+        }) else {
+            return;
+        };
+        if blocks.is_empty() {
+            return;
+        }
+        let bytes = blocks.end - blocks.start;
+        let wait = self
+            .state
+            .borrow()
+            .config
+            .device
+            .charge(DiskWork::Scrub, bytes, now());
+        if !wait.is_zero() {
+            // A wake-up means that the lane closes.
+            let _ = timeout(wait, self.scrub_wake.notified()).await;
+        }
+        self.scrub_blocks(id, blocks).await;
+    }
+
     async fn scrub_blocks(&self, id: u64, blocks: Range<u64>) {
         let Some(table) = self.table(id) else { return };
         if table.read_blocks(blocks.clone()).await.is_ok() {
@@ -105,7 +136,8 @@ impl Lane {
         let end = table.footer.data_bytes..table.file_bytes;
         let path = table.path().to_owned();
         let files = &self.table_files;
-        match Table::open_in(files, path, id, self.nonce, table.file_bytes).await {
+        let opened = Table::open_in(files, path, id, self.nonce, table.file_bytes).await;
+        match async { opened?.run_list().await }.await {
             Ok(_) => self.note_sound(&table, &end),
             Err(error) => self.note_damaged(&table, end.start, &error),
         }

@@ -7,6 +7,7 @@ use streambus_planted as planted;
 use streambus_shards::{DiskError, File, Instant, OpenOptions, disk, sleep};
 
 use super::Lane;
+use super::state::State;
 use crate::error::StorageError;
 use crate::names;
 
@@ -57,6 +58,13 @@ impl Space {
         let enough = manifest + manifest / 2;
         let wanted = (manifest * 2).max(RESERVE_BYTES_MIN);
         (self.reserve_bytes < enough.max(RESERVE_BYTES_MIN)).then_some(wanted)
+    }
+}
+
+impl State {
+    /// Whether freeing space comes before sparing the disk.
+    pub(super) fn is_short_of_space(&self) -> bool {
+        self.conditions.is_short_of_space || self.space.is_out
     }
 }
 

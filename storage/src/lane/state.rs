@@ -7,23 +7,28 @@ use std::collections::VecDeque;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_proto::records::BatchView;
+use streambus_shards::disk::CommitMeter;
 use streambus_shards::{Buf, wall_ms};
+use streambus_shards::{Instant, now};
 
 use super::clean::CleanRequest;
+use super::erase::Sweeps;
 use super::memtables::Memtables;
 use super::partitions::Partitions;
 use super::space::Space;
 use super::tables::Tables;
+use super::tend::LaneConditions;
 use super::wal::{Purpose, QueuedCommit, Wal};
 use crate::config::LaneConfig;
 use crate::damage::KnownDamage;
 use crate::error::AppendError;
-use crate::manifest::{MANIFEST_VERSION, Manifest, TableEntry};
+use crate::manifest::{MANIFEST_VERSION, Manifest, TableEntry, WRITE_ONCE_VERSION};
+use crate::observer::CommitMeasurement;
 use crate::observer::Snapshot;
 use crate::partition::{FrozenNotes, Partition, ReleasedData};
 use crate::stats::LaneStats;
 use crate::wal::WalPlace;
-use crate::wal::buffer::{BufferRoom, FramedBatch, WalBuffer};
+use crate::wal::buffer::{BufferRoom, WalBuffer};
 use crate::wal::record::RecordKind;
 
 /// Whether the lane accepts batches and writes commits.
@@ -52,6 +57,13 @@ pub(super) struct State {
     /// The known damage in tables.
     pub(super) damage: KnownDamage,
     pub(super) stats: LaneStats,
+    /// Whether the lane has the formats of cluster version 3.
+    pub(super) writes_once: bool,
+    pub(super) conditions: LaneConditions,
+    pub(super) sweeps: Sweeps,
+    meter: CommitMeter,
+    /// The partitions in the open commit: slot, key and log end.
+    open_ends: Vec<(usize, PartitionKey, Offset)>,
 }
 
 impl State {
@@ -66,6 +78,11 @@ impl State {
             cleans: VecDeque::new(),
             damage: KnownDamage::default(),
             stats: LaneStats::default(),
+            writes_once: manifest.version >= WRITE_ONCE_VERSION,
+            conditions: LaneConditions::default(),
+            sweeps: Sweeps::default(),
+            meter: CommitMeter::default(),
+            open_ends: Vec::new(),
             config,
         }
     }
@@ -98,6 +115,9 @@ impl State {
     pub(super) fn apply_log_start(&mut self, key: PartitionKey, offset: Offset, sequence: u64) {
         let (_, partition) = self.partitions.get_or_create(key, sequence);
         let released = partition.move_log_start(offset);
+        for part in &released.parts {
+            self.tables.note_expiry(part.table, now());
+        }
         self.release(released);
     }
 
@@ -134,13 +154,29 @@ impl State {
             None => (RecordKind::ReplicaBatch, partition.place_of_replica(batch)?),
         };
         let (base_offset, leader_epoch) = place;
-        partition.log_end = self.wal.append_batch(kind, key, slot, place, batch);
+        let (position, batch) = self.wal.append_batch(kind, key, slot, place, batch);
+        partition.log_end = batch.last_offset.next();
         assert!(
             partition.log_end > base_offset,
             "an append that moved nothing"
         );
         partition.note_epoch(leader_epoch, base_offset);
         self.stats.appended_bytes += bytes as u64;
+        let (commit_id, end) = (self.wal.place().commit_id, partition.log_end);
+        match partition.commit {
+            Some((id, at)) if id == commit_id => {
+                let known = self.open_ends.get_mut(at).expect("its end in this commit");
+                assert!(known.0 == slot && known.2 < end, "commit ends go back");
+                known.2 = end;
+            }
+            _ => {
+                partition.commit = Some((commit_id, self.open_ends.len()));
+                self.open_ends.push((slot, key, end));
+            }
+        }
+        let placement = self.memtables.placement_mut();
+        placement.note_batch((slot, key), base_offset, position, bytes);
+        self.memtables.push(partition, batch);
         Ok(partition.ends())
     }
 
@@ -169,6 +205,11 @@ impl State {
             Some(BufferRoom::Seal) => self.seal(),
             Some(BufferRoom::Roll) => {
                 self.seal();
+                if purpose == Purpose::Batch && !self.space.is_out() && self.wants_own_file() {
+                    // The owner gives no snapshots during its own call, so the writer freezes.
+                    self.memtables.close();
+                    return Err(AppendError::Full);
+                }
                 self.wal.roll();
             }
             Some(BufferRoom::Never) => {
@@ -199,7 +240,7 @@ impl State {
         self.status == Status::Running && !self.memory_is_full() && !self.wal.is_full()
     }
 
-    /// Seals the open commit and queues it. Its batches can be read from now on.
+    /// Seals the open commit and queues it.
     pub(super) fn seal(&mut self) {
         let now_ms = wall_ms();
         let Some(commit) = self.wal.seal(now_ms) else {
@@ -207,51 +248,40 @@ impl State {
         };
         self.memtables.hold(commit.held_bytes);
         self.memtables.note_time(now_ms);
-        let mut ends = Vec::new();
-        for batch in commit.batches {
-            self.take_in(commit.place.commit_id, now_ms, batch, &mut ends);
+        self.memtables
+            .placement_mut()
+            .note_commit(commit.place, commit.bytes);
+        let ends = std::mem::take(&mut self.open_ends);
+        for (slot, ..) in &ends {
+            if let Some(partition) = self.partitions.in_slot_mut(*slot) {
+                partition.note_time(now_ms);
+            }
         }
         self.wal.enqueue(QueuedCommit {
             place: commit.place,
-            bytes: commit.bytes,
+            pieces: commit.pieces,
             records: commit.records,
             next: self.wal.place(),
             ends,
         });
     }
 
-    fn take_in(
-        &mut self,
-        commit_id: u64,
-        now_ms: i64,
-        batch: FramedBatch,
-        ends: &mut Vec<(usize, PartitionKey, Offset)>,
-    ) {
-        let slot = batch.slot;
-        let Some(partition) = self.partitions.in_slot_mut(slot) else {
-            return; // The partition was dropped after the append.
-        };
-        let end = Offset(batch.last_offset.0 + 1);
-        match partition.commit {
-            Some((id, at)) if id == commit_id => {
-                let known = ends
-                    .get_mut(at)
-                    .expect("the partition's end of this commit");
-                assert!(known.0 == slot && known.2 < end, "commit ends go back");
-                known.2 = end;
-            }
-            _ => {
-                partition.commit = Some((commit_id, ends.len()));
-                ends.push((slot, partition.key, end));
-            }
-        }
-        // The log start may have moved past the batch after the append.
-        if end > partition.log_start {
-            self.memtables.push(partition, batch, now_ms);
-        } else {
-            // The flush must store the log end. It shows that older snapshots lack this batch.
-            self.memtables.include(partition, slot);
-        }
+    /// Counts a commit that `began` then, and adapts the WAL to the load.
+    pub(super) fn measured(&mut self, began: Instant, commit: CommitMeasurement) {
+        let bytes = commit.bytes as u64;
+        self.stats.commits += 1;
+        self.stats.commit_bytes += bytes;
+        self.stats.commit_records += u64::from(commit.records);
+        self.stats.sync_ns += u64::try_from(commit.sync.as_nanos()).unwrap_or(u64::MAX);
+        self.meter
+            .committed(&self.config.device, bytes, began, commit.sync);
+        self.note_commit_bytes(bytes);
+        self.wal.tune(self.ready_memory().0, self.writes_once);
+    }
+
+    pub(super) fn note_commit_bytes(&mut self, bytes: u64) {
+        let rules = self.config.adoption.unwrap_or_default();
+        self.wal.ring.note_commit(bytes, rules.commit_bytes_min);
     }
 
     /// Returns the next commit to write. Seals the open one if no other is queued.
@@ -306,7 +336,11 @@ impl State {
     /// Freezes the active memtable, with the owner's snapshots of its partitions.
     pub(super) fn freeze(&mut self, snapshots: Vec<(PartitionKey, Snapshot)>) {
         assert!(self.wal.open_bytes() == 0, "freezing under an open commit");
+        let ends_its_file = self.wal.can_roll() && self.wants_own_file();
         let memtable = self.memtables.freeze(self.wal.place());
+        if ends_its_file {
+            self.wal.roll();
+        }
         for (key, snapshot) in snapshots {
             if let Some(partition) = self.partition_mut(key) {
                 let Snapshot {
@@ -358,7 +392,13 @@ impl State {
         let partitions = self.partitions.iter();
         let partitions = partitions.filter(|known| known.created_sequence < floor.sequence);
         Manifest {
-            version: MANIFEST_VERSION,
+            version: if self.writes_once {
+                WRITE_ONCE_VERSION
+            } else {
+                MANIFEST_VERSION
+            },
+            adopted: None,
+            catalog: self.tables.catalog(),
             nonce: self.wal.nonce().0,
             generation: self.tables.generation() + 1,
             floor,

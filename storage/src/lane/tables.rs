@@ -7,15 +7,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::{Rc, Weak};
+use std::time::Duration;
 
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
+use streambus_shards::Instant;
 
 use crate::config::LaneConfig;
+use crate::manifest::CatalogLink;
 use crate::manifest::{Manifest, TableEntry};
 use crate::merge::{Merge, MergeQueue, MergeRules, TableFacts};
 use crate::partition::{Clip, PartBytes};
 use crate::table::reader::Table;
+
+/// The parts of an adopted table have the same age, and usually expire in one or two rounds of
+/// retention, which are five minutes apart. A rewrite in between would write them a second time.
+const EXPIRY_GRACE: Duration = Duration::from_mins(6);
 
 /// A table of the lane, and how much of it is still needed.
 #[derive(Debug)]
@@ -34,6 +41,8 @@ pub(crate) struct LiveTable {
     pub(crate) clips: BTreeMap<u32, Offset>,
     /// Whether background work could not read it. Then it is not merged, rewritten or cleaned.
     pub(crate) unreadable: bool,
+    /// Until when a rewrite waits for the rest of it to expire.
+    pub(crate) grace_end: Option<Instant>,
 }
 
 impl LiveTable {
@@ -48,6 +57,7 @@ impl LiveTable {
             replaced_parts: BTreeSet::new(),
             clips: BTreeMap::new(),
             unreadable: false,
+            grace_end: None,
         }
     }
 
@@ -74,6 +84,18 @@ impl LiveTable {
         );
         self.live_bytes -= bytes;
         self.live_parts -= 1;
+    }
+
+    fn entry(&self) -> TableEntry {
+        TableEntry {
+            id: self.table.id(),
+            file_bytes: self.table.file_bytes,
+            sequence_end: self.sequence_end,
+            merges: self.merges,
+            replaced_parts: self.replaced_parts.iter().copied().collect(),
+            clipped_parts: self.clips.iter().map(|(part, end)| (*part, *end)).collect(),
+            written_ms: Some(self.table.written_ms()),
+        }
     }
 
     fn facts(&self) -> TableFacts {
@@ -119,6 +141,9 @@ pub(crate) struct Tables {
     obsolete: Vec<ObsoleteTable>,
     /// Incomplete tables that no manifest names, and whose files still exist.
     abandoned: Vec<u64>,
+    catalog: Option<CatalogLink>,
+    /// While a new catalog is written, the tables that change meanwhile.
+    changed_meanwhile: Option<BTreeSet<u64>>,
 }
 
 impl Tables {
@@ -141,6 +166,8 @@ impl Tables {
             generation: manifest.generation,
             obsolete: Vec::new(),
             abandoned: Vec::new(),
+            catalog: None,
+            changed_meanwhile: None,
         }
     }
 
@@ -167,17 +194,71 @@ impl Tables {
         self.generation = generation;
     }
 
-    /// The entries of all tables for a manifest.
+    /// The entries for a manifest: those that its catalog lacks.
     pub(crate) fn entries(&self) -> impl Iterator<Item = TableEntry> {
-        self.iter().map(|live| TableEntry {
-            id: live.table.id(),
-            file_bytes: live.table.file_bytes,
-            sequence_end: live.sequence_end,
-            merges: live.merges,
-            replaced_parts: live.replaced_parts.iter().copied().collect(),
-            clipped_parts: live.clips.iter().map(|(part, end)| (*part, *end)).collect(),
-            written_ms: Some(live.table.written_ms()),
-        })
+        let all = self.catalog.is_none().then(|| self.iter());
+        let changed = self.catalog.iter().flat_map(|link| &link.changed);
+        let changed = changed.filter_map(|id| self.get(*id));
+        all.into_iter()
+            .flatten()
+            .chain(changed)
+            .map(LiveTable::entry)
+    }
+
+    pub(crate) fn catalog(&self) -> Option<CatalogLink> {
+        self.catalog.clone()
+    }
+
+    /// Continues the catalog of a start, once all its tables are inserted.
+    pub(crate) fn resume_catalog(&mut self, catalog: Option<CatalogLink>) {
+        self.catalog = catalog;
+    }
+
+    /// The number of tables that a manifest must list.
+    pub(crate) fn changes(&self) -> usize {
+        self.catalog
+            .as_ref()
+            .map_or(self.len(), |link| link.changed.len())
+    }
+
+    /// Returns the entries for a new catalog.
+    pub(crate) fn begin_catalog(&mut self) -> Vec<TableEntry> {
+        self.changed_meanwhile = Some(BTreeSet::new());
+        self.iter().map(LiveTable::entry).collect()
+    }
+
+    /// Continues with that catalog, if it was `written`. Returns the id of the one before.
+    pub(crate) fn end_catalog(&mut self, written: Option<u64>) -> Option<u64> {
+        let changed = self.changed_meanwhile.take().expect("it was begun");
+        let old = self.catalog.replace(CatalogLink {
+            id: written?,
+            changed,
+        });
+        old.map(|link| link.id)
+    }
+
+    /// The table's entry in the catalog is outdated.
+    pub(crate) fn touch(&mut self, id: u64) {
+        let since_catalog = self.catalog.as_mut().map(|link| &mut link.changed);
+        for changed in since_catalog.into_iter().chain(&mut self.changed_meanwhile) {
+            changed.insert(id);
+        }
+    }
+
+    /// A log start has passed a part of the table.
+    pub(crate) fn note_expiry(&mut self, id: u64, now: Instant) {
+        if let Some(live) = self
+            .live
+            .get_mut(&id)
+            .filter(|live| live.table.is_adopted())
+        {
+            live.grace_end.get_or_insert(now + EXPIRY_GRACE);
+        }
+    }
+
+    /// Whether the backlog of merges is too long to pace them.
+    pub(crate) fn merges_are_behind(&self) -> bool {
+        self.merges.is_behind()
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -240,6 +321,7 @@ impl Tables {
         let id = live.table.id();
         assert!(id < self.next_id, "a table id from the future");
         self.file_bytes += live.table.file_bytes;
+        self.touch(id);
         self.take_place(&live);
         let before = self.live.insert(id, live);
         assert!(before.is_none(), "table {id} was there already");
@@ -251,6 +333,7 @@ impl Tables {
     pub(crate) fn retire(&mut self, id: u64) -> Option<Rc<Table>> {
         let live = self.live.remove(&id)?;
         self.file_bytes -= live.table.file_bytes;
+        self.touch(id);
         self.leave_place(&live);
         self.obsolete.push(ObsoleteTable {
             id,
@@ -268,6 +351,7 @@ impl Tables {
 
     /// Called when the files of these retired tables are deleted.
     pub(crate) fn deleted(&mut self, ids: &[u64]) {
+        let ids: BTreeSet<&u64> = ids.iter().collect();
         self.obsolete.retain(|table| !ids.contains(&table.id));
     }
 
@@ -316,6 +400,7 @@ impl Tables {
     pub(crate) fn note_replaced(&mut self, id: u64, part: u32) {
         if let Some(live) = self.live.get_mut(&id) {
             live.replaced_parts.insert(part);
+            self.touch(id);
         }
     }
 
@@ -323,6 +408,7 @@ impl Tables {
     pub(crate) fn clip(&mut self, clip: Clip) {
         if let Some(live) = self.live.get_mut(&clip.table) {
             live.clips.insert(clip.part, clip.end);
+            self.touch(clip.table);
         }
     }
 
@@ -405,6 +491,7 @@ mod tests {
                 max_timestamp: 0,
             }],
             filters: Vec::new(),
+            segment_starts: None,
             epochs: Vec::new(),
             notes: Notes::default(),
         };
@@ -415,6 +502,7 @@ mod tests {
             data_bytes: parts.len() as u64 * 100,
             block_crcs: Vec::new(),
             parts,
+            run_list: None,
         }))
     }
 

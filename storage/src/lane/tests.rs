@@ -8,6 +8,7 @@ use std::rc::Rc;
 use streambus_proto::ids::{LeaderEpoch, Offset, TopicId};
 use streambus_proto::partition::LogEnds;
 use streambus_proto::records::{AbortedTransaction, BatchHeader, BatchView};
+use streambus_shards::sim::World;
 use streambus_shards::{Buf, run_alone, yield_now};
 
 use super::*;
@@ -16,11 +17,13 @@ use crate::names;
 use crate::observer::Snapshot;
 use crate::samples::{batch, produced};
 
+mod adopting;
 mod ages;
 mod caching;
 mod cleaning;
 mod cutting;
 mod dropping;
+mod erasing;
 mod histories;
 mod keeping;
 mod lookup;
@@ -101,6 +104,7 @@ pub(super) fn small() -> LaneConfig {
         memtables_frozen_max: 2,
         block_bytes: 4 << 10,
         index_stride_bytes: 2 << 10,
+        read_stride_bytes: 6 << 10,
         hot_table_bytes: 24 << 10,
         merge_fan_in: 3,
         merge_table_bytes_max: 150 << 10,
@@ -120,6 +124,38 @@ pub(super) fn keeping(seed: u64) -> LaneConfig {
         memtables_kept_bytes: memtables * small().memtable_bytes,
         ..small()
     }
+}
+
+/// Half of the simulated histories have the formats of cluster version 3, and some have sweeps.
+pub(super) fn drawn(world: &World, config: LaneConfig) -> LaneConfig {
+    let draw = |end| world.below(streambus_shards::sim::RandomStream::Workload, end);
+    let erase_deadline = std::time::Duration::from_millis([60, 1 << 30, 1 << 30][draw(3) as usize]);
+    let config = LaneConfig {
+        erase_deadline,
+        adoption: None,
+        ..config
+    };
+    if draw(2) == 0 {
+        crate::samples::adopting(config)
+    } else {
+        config
+    }
+}
+
+/// Tends a simulated lane until its host dies.
+pub(super) fn keep_tending(lane: &Rc<Lane>) {
+    let lane = Rc::clone(lane);
+    let may_write_once = lane.state.borrow().config.adoption.is_some();
+    let tending = async move {
+        loop {
+            streambus_shards::sleep(std::time::Duration::from_millis(5)).await;
+            lane.tend(LaneConditions {
+                may_write_once,
+                is_short_of_space: false,
+            });
+        }
+    };
+    streambus_shards::spawn(tending).detach();
 }
 
 pub(super) async fn started(dir: &Path, config: LaneConfig) -> (Rc<Lane>, Rc<Owner>, Recovery) {

@@ -13,8 +13,10 @@ use streambus_shards::{Buf, File};
 use super::cut::CutUnderWay;
 use crate::config::LaneConfig;
 use crate::wal::WalPlace;
+use crate::wal::buffer::FramedBatch;
 use crate::wal::buffer::{BufferRoom, SealedCommit, WalBuffer};
 use crate::wal::record::{Nonce, RecordKind};
+use crate::wal::ring::{RingFile, WalRing};
 
 /// The bytes at the end of the last WAL file that only control records may use. This is room for
 /// hundreds of deletions while the disk is full and everything else waits.
@@ -33,7 +35,7 @@ pub(super) enum Purpose {
 #[derive(Debug)]
 pub(super) struct QueuedCommit {
     pub(super) place: WalPlace,
-    pub(super) bytes: Buf,
+    pub(super) pieces: Vec<Buf>,
     pub(super) records: u32,
     /// The place in the WAL after it.
     pub(super) next: WalPlace,
@@ -52,8 +54,10 @@ pub(super) struct Wal {
     durable: WalPlace,
     /// Everything before this place is in tables.
     floor: WalPlace,
-    /// The files by epoch. Those before the floor can be reused.
-    files: BTreeMap<u64, Rc<File>>,
+    /// The files. Those before the floor are no longer needed.
+    pub(super) ring: WalRing,
+    /// Whether the last flush kept its file as a table.
+    adopts: bool,
     /// The most files from the floor on.
     files_max: u64,
     /// The epoch of the file that the next commit waits for.
@@ -73,7 +77,8 @@ impl Wal {
             buffer,
             queue: VecDeque::new(),
             floor,
-            files: BTreeMap::new(),
+            ring: WalRing::default(),
+            adopts: false,
             files_max: config.wal_files_max,
             file_awaited: None,
             is_full: false,
@@ -82,7 +87,7 @@ impl Wal {
     }
 
     /// Continues after a restart: with the files that were found, at the place of `buffer`.
-    pub(super) fn resume(&mut self, files: BTreeMap<u64, Rc<File>>, buffer: WalBuffer) {
+    pub(super) fn resume(&mut self, files: BTreeMap<u64, RingFile>, buffer: WalBuffer) {
         assert!(self.queue.is_empty(), "resuming a log that is in use");
         assert!(
             buffer.place().commit_id >= self.floor.commit_id,
@@ -90,7 +95,16 @@ impl Wal {
         );
         self.durable = buffer.place();
         self.buffer = buffer;
-        self.files = files;
+        for (epoch, mut file) in files {
+            // Bulk work may have left it without zeros.
+            file.is_written &= !self.ring.is_bulk();
+            self.ring.add(epoch, file);
+        }
+    }
+
+    /// See [`WalBuffer::tune`].
+    pub(super) fn tune(&mut self, chunk_bytes: usize, head_only: bool) {
+        self.buffer.tune(chunk_bytes, head_only);
     }
 
     /// See [`Manifest::nonce`](crate::manifest::Manifest::nonce).
@@ -164,7 +178,7 @@ impl Wal {
         self.is_full = false;
     }
 
-    /// Copies a batch into the open commit. See [`WalBuffer::append_batch`].
+    /// Copies a batch into the open commit. Returns its position in the file, and the copy.
     pub(super) fn append_batch(
         &mut self,
         kind: RecordKind,
@@ -172,8 +186,12 @@ impl Wal {
         slot: usize,
         place: (Offset, LeaderEpoch),
         batch: &BatchView<'_>,
-    ) -> Offset {
-        self.buffer.append_batch(kind, key, slot, place, batch)
+    ) -> (u64, FramedBatch) {
+        let position = self.buffer.next_payload_position();
+        (
+            position,
+            self.buffer.append_batch(kind, key, slot, place, batch),
+        )
     }
 
     /// Adds a control record to the open commit. Returns its sequence number.
@@ -196,7 +214,14 @@ impl Wal {
 
     /// Continues in the next file.
     pub(super) fn roll(&mut self) {
+        self.ring.note_end(self.place(), self.buffer.file_bytes());
         self.buffer.roll();
+    }
+
+    /// Whether the next file is ready, so that the log can leave this one early.
+    pub(super) fn can_roll(&self) -> bool {
+        let next = self.place().epoch + 1;
+        next - self.floor.epoch < self.files_max && self.ring.get(next).is_some()
     }
 
     /// Adds a sealed commit to the queue of the writer.
@@ -231,6 +256,7 @@ impl Wal {
         );
         assert!(floor.epoch >= self.floor.epoch, "the floor goes back");
         self.floor = floor;
+        self.ring.note_floor(floor.epoch);
         self.is_full = false;
     }
 
@@ -246,9 +272,13 @@ impl Wal {
         (oldest.sequence() < durable).then(|| self.cuts.pop_front())?
     }
 
-    /// The number of files.
-    pub(super) fn file_count(&self) -> usize {
-        self.files.len()
+    /// Called when a manifest names the tables of a flush. Removes the file that it `adopted`.
+    pub(super) fn give_away(&mut self, adopted: Option<u64>) {
+        self.adopts = adopted.is_some();
+
+        if let Some(epoch) = adopted {
+            self.ring.take(epoch).expect("it was not below the floor");
+        }
     }
 
     /// Whether a commit waits for its file.
@@ -259,7 +289,7 @@ impl Wal {
     /// Returns the file of `epoch` to write a commit. If there is none yet, the commit waits for it
     /// from now on.
     pub(super) fn file_to_write(&mut self, epoch: u64) -> Option<Rc<File>> {
-        let file = self.files.get(&epoch).map(Rc::clone);
+        let file = self.ring.get(epoch).map(|ready| Rc::clone(&ready.file));
         self.file_awaited = file.is_none().then_some(epoch);
         file
     }
@@ -268,30 +298,26 @@ impl Wal {
     pub(super) fn missing_epoch(&self) -> Option<u64> {
         let ahead = self.place().epoch + 1;
         let limit = self.floor.epoch + self.files_max;
-        (self.floor.epoch..limit.min(ahead + 1)).find(|epoch| !self.files.contains_key(epoch))
+        (self.floor.epoch..limit.min(ahead + 1)).find(|epoch| self.ring.get(*epoch).is_none())
     }
 
-    /// Adds a file that was prepared.
-    pub(super) fn add_file(&mut self, epoch: u64, file: Rc<File>) {
-        let before = self.files.insert(epoch, file);
-        assert!(before.is_none(), "WAL file {epoch} was ready already");
+    /// Makes room for another file of `epoch`. Returns `false` if the log has entered the old one.
+    pub(super) fn vacate(&mut self, epoch: u64) -> bool {
+        if self.place().epoch < epoch {
+            self.ring.take(epoch);
+        }
+        // A file before the floor is gone because it was needed, and is no longer.
+        self.ring.get(epoch).is_none() && epoch >= self.durable.epoch.max(self.floor.epoch)
     }
 
-    /// Removes the oldest file, if it is no longer needed, to reuse it for `epoch`.
-    pub(super) fn take_spare(&mut self, epoch: u64) -> Option<(u64, Rc<File>)> {
+    /// Removes a file that is no longer needed, to reuse it for `epoch`.
+    pub(super) fn take_spare(&mut self, epoch: u64) -> Option<(u64, RingFile)> {
         let mut floor = self.floor.epoch;
         if planted::on("recycle-too-early") {
             floor = self.durable.epoch.min(epoch);
         }
-        let oldest = self.files.first_entry()?;
-        (*oldest.key() < floor).then(|| oldest.remove_entry())
-    }
-
-    /// Removes the oldest file, if there are more than `spare_max` that are no longer needed.
-    /// Returns its epoch.
-    pub(super) fn take_surplus(&mut self, spare_max: usize) -> Option<u64> {
-        let spare = self.files.range(..self.floor.epoch).count();
-        let oldest = self.files.first_entry().filter(|_| spare > spare_max)?;
-        Some(oldest.remove_entry().0)
+        // A table would keep the last written file, which small commits need after bulk work.
+        let kept = usize::from(self.adopts && self.ring.is_bulk());
+        self.ring.take_spare(floor, kept)
     }
 }

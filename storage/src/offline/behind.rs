@@ -138,7 +138,11 @@ impl LaterCommits {
         let mut bytes = Vec::new();
         let mut seal = |wal: &mut WalBuffer| {
             let sealed = wal.seal(0);
-            bytes.extend(sealed.into_iter().flat_map(|commit| commit.bytes.to_vec()));
+            bytes.extend(
+                sealed
+                    .into_iter()
+                    .flat_map(|commit| streambus_shards::Buf::concat(&commit.pieces).to_vec()),
+            );
         };
         let mut last = None;
         for (key, kind, offset) in self.removals() {

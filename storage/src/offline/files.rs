@@ -7,7 +7,8 @@ use streambus_shards::{DiskError, File, OpenOptions, disk};
 use super::reading;
 use super::{Examination, Finding, Remedy};
 use crate::error::StorageError;
-use crate::manifest::{MANIFEST_VERSION, Manifest, ManifestError};
+use crate::lane::read_catalog;
+use crate::manifest::{Manifest, ManifestError, WRITE_ONCE_VERSION};
 use crate::names::{self, FileKind};
 use crate::salvage::twice;
 
@@ -38,7 +39,7 @@ pub(super) fn list(dir: &Path) -> Result<Vec<FoundFile>, StorageError> {
     let names = disk::list(dir).map_err(|source| StorageError::disk(dir, source))?;
     let files = names.iter().filter_map(|name| {
         let kind = match FileKind::of(name) {
-            FileKind::Manifest => FileRole::Manifest,
+            FileKind::Manifest | FileKind::Catalog { .. } => FileRole::Manifest,
             FileKind::Wal { epoch } => FileRole::Wal { epoch },
             FileKind::Table { id } => FileRole::Table { id },
             FileKind::Incomplete | FileKind::Reserve => FileRole::Idle,
@@ -75,11 +76,14 @@ pub(super) async fn read_manifest(
         |file: &FoundFile| matches!(file.kind, FileRole::Wal { .. } | FileRole::Table { .. });
     let error = match twice(|| disk::read_file(&path)).await {
         Ok(bytes) => match Manifest::decode(&bytes) {
-            Ok(manifest) => return Some(manifest),
+            Ok(mut manifest) => match read_catalog(dir, &mut manifest).await {
+                Ok(()) => return Some(manifest),
+                Err(error) => error,
+            },
             Err(ManifestError::OtherVersion(found)) => StorageError::OtherVersion {
                 file: path.clone(),
                 found,
-                supported: MANIFEST_VERSION,
+                supported: WRITE_ONCE_VERSION,
             },
             Err(ManifestError::Damaged) => StorageError::corrupt(
                 &path,
@@ -101,7 +105,7 @@ pub(super) async fn read_manifest(
 
 /// Finds files that the manifest does not name.
 pub(super) fn find_strangers(found: &[FoundFile], manifest: &Manifest, examined: &mut Examination) {
-    let known = |id| manifest.tables.iter().any(|table| table.id == id);
+    let known = |id| manifest.has_table(id);
     for file in found {
         match file.kind {
             FileRole::Unknown => examined.unknown.push(file.path.clone()),

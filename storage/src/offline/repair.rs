@@ -14,6 +14,7 @@ use super::tables::{self, DamagedRange, Step, Walk, hits};
 use super::{Examination, Finding, LeaderEpochs, LostRange, Remedy, aborted, files};
 use crate::config::LaneConfig;
 use crate::error::StorageError;
+use crate::lane::name_adopted;
 use crate::lane::{free_name, write_manifest};
 use crate::manifest::{Manifest, TableEntry};
 use crate::memtable::MemBatch;
@@ -115,6 +116,11 @@ async fn mend_tables(
     if rewritten.is_empty() && gone.is_empty() {
         return Ok(());
     }
+    if let Some(adopted) = manifest.adopted.take() {
+        name_adopted(dir, adopted).await?;
+    }
+    // The new manifest lists all tables itself.
+    manifest.catalog = None;
     let mut tables = BTreeMap::new();
     for entry in std::mem::take(&mut manifest.tables) {
         if gone.contains(&entry.id) {
@@ -247,7 +253,7 @@ async fn rewrite(
                     base_offset: info.base_offset,
                     last_offset: info.last_offset(),
                     max_timestamp: info.max_timestamp,
-                    bytes: read(&table, at).await?,
+                    bytes: table.read_exactly(at).await?,
                 }],
                 Step::Lost { from, to, .. } => {
                     let (key, start, end) = (part.key, from, to);
@@ -309,14 +315,6 @@ async fn keep_notes(
         writer.add_aborted(&aborted).await?;
     }
     Ok(())
-}
-
-async fn read(table: &Table, range: std::ops::Range<u64>) -> Result<Buf, StorageError> {
-    let blocks = table.blocks_of(&range);
-    let start = usize::try_from(range.start - blocks.start).expect("within a block");
-    let length = usize::try_from(range.end - range.start).expect("a batch fits memory");
-    let bytes = table.read_blocks(blocks).await?;
-    Ok(bytes.slice(start..start + length))
 }
 
 /// Ends the WAL before `position` in the file of `epoch`, and adds the commits in `removals` there.

@@ -131,10 +131,14 @@ async fn examine_data(
         }
     }
     let lost = lost_with(table, entry, &examined.logs, &bad).await?;
+    let run_list = table.run_list().await?;
     for (bad, lost) in bad.iter().zip(lost) {
+        let run = run_list
+            .as_ref()
+            .and_then(|list| list.within(&bad.at).first());
         let mut finding = Finding {
             file: table.path().to_owned(),
-            position: bad.at.start,
+            position: run.map_or(bad.at.start, |run| run.in_file.start),
             what: bad.what(),
             remedy: Remedy::RewriteTable { id: entry.id },
             lost,
@@ -153,7 +157,11 @@ pub(super) async fn open(
     manifest: &Manifest,
     file_bytes: u64,
 ) -> Result<Table, StorageError> {
-    let (named, unnamed) = (dir.join(names::table(id)), dir.join(names::table_new(id)));
+    let named = dir.join(names::table(id));
+    let unnamed = dir.join(match manifest.adopted {
+        Some(file) if file.table == id => names::wal(file.epoch),
+        _ => names::table_new(id),
+    });
     let path = if !disk::exists(&named) && disk::exists(&unnamed) {
         unnamed
     } else {

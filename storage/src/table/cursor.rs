@@ -78,7 +78,7 @@ impl TableCursor {
         let least_end = (position + least).max(start + WINDOW_BYTES);
         let wanted = position..least_end.min(self.table.footer.data_bytes);
         let blocks = self.table.blocks_of(&wanted);
-        let bytes = self.table.read_blocks(blocks).await?;
+        let bytes = self.table.scan_blocks(blocks).await?;
         let slice = slice_of(&bytes, start, position, end);
         self.window = Some((start, bytes));
         Ok(slice)

@@ -5,13 +5,21 @@
 //! because a read needs only one file at a time. The name of a table may be deleted while the table
 //! is still being read. Then its file is held open until the last read ends.
 
+use std::cell::Cell;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::collections::VecDeque;
 use std::path::Path;
 use std::rc::Rc;
 
 use streambus_shards::sync::Notify;
 use streambus_shards::{DiskError, File, OpenOptions};
+
+use super::adopted::RunList;
+
+/// The most runs whose lists stay in memory, at 56 bytes each. They locate 3 GiB or more.
+const RUNS_KEPT_MAX: usize = 1 << 18;
+const LISTS_KEPT_MAX: usize = 1_024;
 
 /// The open files of a lane's tables.
 #[derive(Debug)]
@@ -21,6 +29,10 @@ pub(crate) struct TableFiles {
     released: Notify,
     /// Wakes the task that deletes tables, when a table is no longer being read.
     closed: Rc<Notify>,
+    /// The run lists that were read last, oldest first.
+    run_lists: RefCell<VecDeque<Rc<RunList>>>,
+    /// The bytes that cursors have read since the keeper last paid for them.
+    pub(crate) scanned_bytes: Cell<u64>,
 }
 
 /// Invariants: `idle` has exactly the open files that are not in use, by the number of their last
@@ -90,6 +102,19 @@ impl TableFiles {
             }),
             released: Notify::new(),
             closed,
+            run_lists: RefCell::default(),
+            scanned_bytes: Cell::new(0),
+        }
+    }
+
+    /// Keeps a run list in memory, in place of the oldest ones.
+    pub(crate) fn keep_run_list(&self, list: Rc<RunList>) {
+        let mut kept = self.run_lists.borrow_mut();
+        kept.push_back(list);
+        let size = |list: &Rc<RunList>| list.runs.len() + list.shadows.len();
+        let mut runs: usize = kept.iter().map(size).sum();
+        while kept.len() > LISTS_KEPT_MAX || (runs > RUNS_KEPT_MAX && kept.len() > 1) {
+            runs -= kept.pop_front().as_ref().map_or(0, size);
         }
     }
 

@@ -2,6 +2,8 @@
 //! indexes, and the trailer, which has the position of the footer. The crate's documentation
 //! describes the format.
 
+use std::ops::Range;
+
 use crc32fast::Hasher;
 use streambus_proto::ids::{LeaderEpoch, Offset, TopicId};
 use streambus_proto::partition::PartitionKey;
@@ -14,6 +16,8 @@ use crate::wal::record::{BLOCK_BYTES, Nonce};
 /// The version of the format that this build writes. It also reads version 1, which has no filters,
 /// and version 2, which has no notes.
 pub(crate) const TABLE_VERSION: u16 = 3;
+/// The version of adopted tables.
+pub(crate) const ADOPTED_VERSION: u16 = 4;
 const VERSION_BEFORE_FILTERS: u16 = 1;
 const VERSION_BEFORE_NOTES: u16 = 2;
 /// The size of the trailer. It has its own block at the end of the file.
@@ -70,6 +74,8 @@ pub(crate) struct TablePart {
     pub(crate) index: Vec<IndexEntry>,
     /// The filters, by segment. Segments without a filter may contain any key.
     pub(crate) filters: Vec<KeyFilter>,
+    /// The positions of the filters' segments, if the index no longer shows them.
+    pub(crate) segment_starts: Option<Box<[u64]>>,
     /// The leader epochs of its batches, each with its first offset. Empty in tables of earlier
     /// versions.
     pub(crate) epochs: Epochs,
@@ -106,14 +112,42 @@ impl TablePart {
         )
     }
 
-    /// The number of segments. Each has [`SEGMENT_ENTRIES`] entries of the index.
+    /// Joins entries of the index, as long as their stride has at most `stride_bytes`.
+    pub(crate) fn thin(&mut self, stride_bytes: u64) {
+        let is_keyed = !self.filters.is_empty();
+        if is_keyed {
+            let firsts = self.index.iter().step_by(SEGMENT_ENTRIES);
+            self.segment_starts = Some(firsts.map(|entry| entry.position).collect());
+        }
+        let mut thinned: Vec<IndexEntry> = Vec::new();
+        for (at, entry) in self.index.iter().enumerate() {
+            // Key compaction takes the time of the first entry for the age of the part.
+            let may_join = !is_keyed || at != 1;
+            match thinned.last_mut().filter(|_| may_join) {
+                Some(last) if self.stride_end(at) - last.position <= stride_bytes => {
+                    last.max_timestamp = last.max_timestamp.max(entry.max_timestamp);
+                }
+                _ => thinned.push(*entry),
+            }
+        }
+        thinned.shrink_to_fit();
+        self.index = thinned;
+    }
+
+    /// The number of segments. Each has [`SEGMENT_ENTRIES`] entries of the index on disk.
     pub(crate) fn segments(&self) -> u32 {
-        let segments = self.index.len().div_ceil(SEGMENT_ENTRIES);
+        let listed = self.segment_starts.as_ref().map(|starts| starts.len());
+        let segments = listed.unwrap_or(self.index.len().div_ceil(SEGMENT_ENTRIES));
         u32::try_from(segments).expect("an index has fewer than 2^32 entries")
     }
 
     /// The range of a segment in the table.
-    pub(crate) fn segment_range(&self, segment: u32) -> std::ops::Range<u64> {
+    pub(crate) fn segment_range(&self, segment: u32) -> Range<u64> {
+        if let Some(starts) = &self.segment_starts {
+            let start = |at: u32| starts.get(at as usize).copied();
+            let end = start(segment + 1).unwrap_or(self.position + self.bytes);
+            return start(segment).expect("a segment of the part")..end;
+        }
         let first = segment as usize * SEGMENT_ENTRIES;
         let start = self.index.get(first).map(|entry| entry.position);
         let start = start.expect("a segment of the part");
@@ -129,6 +163,14 @@ impl TablePart {
     }
 }
 
+/// Where the run list of an adopted table is in its file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct RunListPlace {
+    pub(crate) position: u64,
+    pub(crate) bytes: u32,
+    pub(crate) crc: u32,
+}
+
 /// The content of a table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Footer {
@@ -140,9 +182,35 @@ pub(crate) struct Footer {
     pub(crate) block_crcs: Vec<u32>,
     /// Sorted by partition.
     pub(crate) parts: Vec<TablePart>,
+    /// Only adopted tables have one. It has their checksums.
+    pub(crate) run_list: Option<RunListPlace>,
 }
 
 impl Footer {
+    /// The block with this position: the least that can be read. In an adopted table, each stride
+    /// of the index is a block.
+    pub(crate) fn block_at(&self, position: u64) -> Range<u64> {
+        let block = self.block_bytes as u64;
+        let within = |all: Range<u64>| {
+            let start = position - (position - all.start) % block;
+            start..all.end.min(start + block)
+        };
+        if self.run_list.is_none() {
+            return within(0..self.data_bytes);
+        }
+        let end = |part: &TablePart| part.position + part.stored_bytes();
+        let at = self.parts.partition_point(|part| end(part) <= position);
+        let part = self.parts.get(at).expect("a position within the data");
+        if position >= part.position + part.bytes {
+            return within(part.position + part.bytes..end(part));
+        }
+        let at = part
+            .index
+            .partition_point(|entry| entry.position <= position)
+            - 1;
+        part.index.get(at).expect("just found").position..part.stride_end(at)
+    }
+
     /// The size of all parts, without the filters.
     pub(crate) fn part_bytes(&self) -> u64 {
         self.parts
@@ -165,6 +233,11 @@ impl Footer {
         for part in &self.parts {
             encode_part(&mut encoder, part);
         }
+        if let Some(list) = self.run_list {
+            encoder.u64(list.position);
+            encoder.u32(list.bytes);
+            encoder.u32(list.crc);
+        }
         encoder.finish()
     }
 
@@ -182,6 +255,14 @@ impl Footer {
         let parts = (0..parts)
             .map(|_| decode_part(&mut decoder, version))
             .collect::<Result<Vec<_>, _>>()?;
+        let run_list = match version {
+            ADOPTED_VERSION => Some(RunListPlace {
+                position: decoder.u64()?,
+                bytes: decoder.u32()?,
+                crc: decoder.u32()?,
+            }),
+            _ => None,
+        };
         decoder.finish()?;
         let footer = Footer {
             id,
@@ -189,6 +270,7 @@ impl Footer {
             data_bytes,
             block_crcs,
             parts,
+            run_list,
         };
         if footer.agrees() {
             Ok(footer)
@@ -199,7 +281,14 @@ impl Footer {
 
     fn agrees(&self) -> bool {
         let aligned = self.block_bytes > 0 && self.block_bytes.is_multiple_of(BLOCK_BYTES);
-        if !aligned || self.data_bytes.div_ceil(self.block_bytes as u64) != self.blocks() {
+        let is_covered = || match self.run_list {
+            None => self.data_bytes.div_ceil(self.block_bytes as u64) == self.blocks(),
+            Some(list) => {
+                list.position.is_multiple_of(BLOCK_BYTES as u64)
+                    && self.parts.iter().all(|part| part.filters.is_empty())
+            }
+        };
+        if !aligned || !is_covered() {
             return false;
         }
         let mut end = 0;
@@ -361,6 +450,7 @@ fn decode_part(decoder: &mut Decoder<'_>, version: u16) -> Result<TablePart, Mal
         max_timestamp,
         index,
         filters,
+        segment_starts: None,
         epochs,
         notes,
     })
@@ -418,7 +508,9 @@ impl Trailer {
             return TrailerRead::Invalid;
         }
         match Trailer::fields(fields) {
-            Ok(trailer) if !(VERSION_BEFORE_FILTERS..=TABLE_VERSION).contains(&trailer.version) => {
+            Ok(trailer)
+                if !(VERSION_BEFORE_FILTERS..=ADOPTED_VERSION).contains(&trailer.version) =>
+            {
                 TrailerRead::OtherVersion(trailer.version)
             }
             Ok(trailer) if trailer.id == id => TrailerRead::Valid(trailer),

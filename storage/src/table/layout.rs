@@ -93,6 +93,7 @@ impl Layout {
                     max_timestamp,
                     index: vec![entry],
                     filters: Vec::new(),
+                    segment_starts: None,
                     epochs: Epochs::new(),
                     notes: Notes::default(),
                 });
@@ -123,6 +124,7 @@ impl Layout {
                 max_timestamp: -1,
                 index: Vec::new(),
                 filters: Vec::new(),
+                segment_starts: None,
                 epochs: Epochs::new(),
                 notes: Notes::default(),
             });
@@ -231,6 +233,7 @@ impl Layout {
             data_bytes: self.data_bytes,
             block_crcs: self.block_crcs,
             parts: self.parts,
+            run_list: None,
         }
     }
 }

@@ -117,7 +117,7 @@ impl Table {
     }
 
     /// Reads these bytes, and verifies the blocks that contain them.
-    async fn read_exactly(&self, range: Range<u64>) -> Result<Buf, StorageError> {
+    pub(crate) async fn read_exactly(&self, range: Range<u64>) -> Result<Buf, StorageError> {
         if range.is_empty() {
             return Ok(Buf::empty());
         }

@@ -1,26 +1,29 @@
 //! Reads a sorted table. Each block is verified each time it is read from the disk.
 
 use std::cell::OnceCell;
+use std::cell::RefCell;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::rc::Weak;
 
 use streambus_planted as planted;
 use streambus_proto::ids::Offset;
-use streambus_proto::records::{BATCH_BYTES_MIN, BatchHeader};
+use streambus_proto::records::BatchHeader;
 use streambus_shards::disk::READ_PIECE_BYTES;
-use streambus_shards::{Buf, BufMut, DiskError, File, yield_if_needed};
+use streambus_shards::{Buf, DiskError, File, yield_if_needed};
 
+use super::adopted::{RunList, plan_reads};
 use super::files::{TableFile, TableFiles};
-use super::footer::{Footer, TABLE_VERSION, TablePart, Trailer, TrailerRead, checksum};
+use super::footer::{ADOPTED_VERSION, Footer, TablePart, Trailer, TrailerRead, checksum};
 use crate::error::StorageError;
 use crate::manifest::TableEntry;
 use crate::names;
 use crate::wal::record::{BLOCK_BYTES, Nonce};
 
 /// A table. Its file is opened for reads, and may be closed when other tables need the file
-/// descriptor. Its footer stays in memory: 24 bytes for each `index_stride_bytes` of data, 4 for
-/// each `block_bytes`, and about 140 for each partition.
+/// descriptor. Its footer stays in memory: 24 bytes for each `read_stride_bytes` of data, about 170
+/// for each partition, and unless it is adopted, 4 for each `block_bytes`.
 #[derive(Debug)]
 pub(crate) struct Table {
     pub(crate) footer: Footer,
@@ -31,12 +34,16 @@ pub(crate) struct Table {
     files: Rc<TableFiles>,
     /// The open file, if its name was deleted.
     held: OnceCell<TableFile>,
+    /// Its run list, while the lane keeps that.
+    run_list: RefCell<Weak<RunList>>,
 }
 
 /// Whole batches of a partition from a table.
 #[derive(Debug)]
 pub(crate) struct TableRead {
-    pub(crate) bytes: Buf,
+    pub(crate) pieces: Vec<Buf>,
+    /// Whether the next batch was left out because of its size.
+    pub(crate) is_full: bool,
     /// The offset after the last batch.
     pub(crate) next_offset: Offset,
     /// The range of the batches in the table.
@@ -63,14 +70,18 @@ impl Table {
         nonce: Nonce,
         entry: &TableEntry,
         now_ms: i64,
+        stride_bytes: u64,
     ) -> Result<Table, StorageError> {
         let path = dir.join(names::table(entry.id));
         let mut table = Table::open_in(files, path, entry.id, nonce, entry.file_bytes).await?;
         table.written_ms = entry.written_ms.unwrap_or(now_ms);
+        for part in &mut table.footer.parts {
+            part.thin(stride_bytes);
+        }
         Ok(table)
     }
 
-    /// Opens a single table, which may have any name.
+    /// Opens a single table, which may have any name, with its whole index.
     pub(crate) async fn open_file(
         path: PathBuf,
         id: u64,
@@ -78,7 +89,11 @@ impl Table {
         file_bytes: u64,
     ) -> Result<Table, StorageError> {
         let files = Rc::new(TableFiles::new(1, Rc::default()));
-        Table::open_in(&files, path, id, nonce, file_bytes).await
+        let mut table = Table::open_in(&files, path, id, nonce, file_bytes).await?;
+        if let Some(list) = table.run_list().await? {
+            list.refine(&mut table.footer);
+        }
+        Ok(table)
     }
 
     /// Opens a table. `files` manages its file.
@@ -110,6 +125,7 @@ impl Table {
             written_ms: 0,
             files: Rc::clone(files),
             held: OnceCell::new(),
+            run_list: RefCell::default(),
         })
     }
 
@@ -142,6 +158,7 @@ impl Table {
             written_ms: 0,
             files: Rc::new(TableFiles::new(1, Rc::default())),
             held: OnceCell::new(),
+            run_list: RefCell::default(),
         }
     }
 
@@ -165,18 +182,24 @@ impl Table {
             .expect("ranges name parts of their table")
     }
 
-    /// The range of the blocks that contain `range`.
+    pub(crate) fn is_adopted(&self) -> bool {
+        self.footer.run_list.is_some()
+    }
+
+    /// The range of the blocks that contain `range`, which is not empty.
     pub(crate) fn blocks_of(&self, range: &Range<u64>) -> Range<u64> {
-        let block = self.footer.block_bytes as u64;
-        let end = range.end.div_ceil(block) * block;
-        self.block_start(range.start)..end.min(self.footer.data_bytes)
+        self.block_start(range.start)..self.footer.block_at(range.end - 1).end
+    }
+
+    /// The start of the block that contains `position`.
+    pub(crate) fn block_start(&self, position: u64) -> u64 {
+        self.footer.block_at(position).start
     }
 
     /// The range of each single block in `blocks`.
     pub(crate) fn single_blocks(&self, blocks: Range<u64>) -> impl Iterator<Item = Range<u64>> {
-        let (block_bytes, end) = (self.footer.block_bytes, blocks.end);
-        let starts = (blocks.start..end).step_by(block_bytes);
-        starts.map(move |start| start..(start + block_bytes as u64).min(end))
+        let from = move |start| (start < blocks.end).then(|| self.footer.block_at(start));
+        std::iter::successors(from(blocks.start), move |block| from(block.end))
     }
 
     /// Reads whole blocks and verifies each.
@@ -184,58 +207,61 @@ impl Table {
     /// # Panics
     /// If `blocks` does not come from [`Table::blocks_of`].
     pub(crate) async fn read_blocks(&self, blocks: Range<u64>) -> Result<Buf, StorageError> {
-        self.read_blocks_behind(&[], blocks, READ_PIECE_BYTES).await
+        Ok(Buf::concat(
+            &self.read_pieces(&blocks, READ_PIECE_BYTES / 2).await?,
+        ))
     }
 
-    /// Like [`Table::read_blocks`], if the first blocks are already in memory and verified:
-    /// `front`. Each request to the disk has `piece_bytes`.
-    ///
-    /// # Panics
-    /// If `front` does not end between two blocks, or contains all of them.
-    pub(crate) async fn read_blocks_behind(
+    /// As [`Table::read_blocks`], for work that the keeper paces.
+    pub(crate) async fn scan_blocks(&self, blocks: Range<u64>) -> Result<Buf, StorageError> {
+        let scanned = &self.files.scanned_bytes;
+        scanned.set(scanned.get() + (blocks.end - blocks.start));
+        self.read_blocks(blocks).await
+    }
+
+    /// As [`Table::read_blocks`], without a copy. Up to `window_bytes` are on the device at a time.
+    pub(crate) async fn read_pieces(
         &self,
-        front: &[u8],
-        blocks: Range<u64>,
-        piece_bytes: usize,
+        blocks: &Range<u64>,
+        window_bytes: usize,
+    ) -> Result<Vec<Buf>, StorageError> {
+        assert!(
+            self.blocks_of(blocks) == *blocks,
+            "{blocks:?} are not whole blocks"
+        );
+        let Some(list) = self.run_list().await? else {
+            return Ok(vec![self.read_sorted(blocks, window_bytes).await?]);
+        };
+        let runs = list.within(blocks);
+        let (ranges, places) = plan_reads(runs);
+        let read = self.read_file(&ranges, window_bytes).await?;
+        let mut pieces = Vec::with_capacity(runs.len());
+        for (run, place) in runs.iter().zip(places) {
+            let what = "a run does not match its checksum (the position is that in sorted order)";
+            let damaged = || StorageError::corrupt(&self.path, run.bytes.start, what);
+            pieces.extend(
+                run.verified(&read.slice(place), self.nonce, self.id())
+                    .ok_or_else(damaged)?,
+            );
+            yield_if_needed().await;
+        }
+        Ok(pieces)
+    }
+
+    async fn read_sorted(
+        &self,
+        blocks: &Range<u64>,
+        window_bytes: usize,
     ) -> Result<Buf, StorageError> {
-        let block_bytes = self.footer.block_bytes as u64;
-        assert!(
-            blocks.start.is_multiple_of(block_bytes),
-            "range begins within a block"
-        );
-        assert!(
-            blocks.start < blocks.end && blocks.end <= self.footer.data_bytes,
-            "empty range"
-        );
-        assert!(
-            front.len().is_multiple_of(self.footer.block_bytes) && front.len() < length(&blocks),
-            "{} bytes are known of {blocks:?}",
-            front.len()
-        );
-        let wanted = length(&blocks);
-        let aligned = wanted.next_multiple_of(BLOCK_BYTES);
-        let failed = |source| StorageError::disk(&self.path, source);
-        let mut memory = BufMut::with_capacity(aligned);
-        memory.extend_from_slice(front);
-        let rest = blocks.start + front.len() as u64..blocks.end;
-        let file = self.files.get(self.id(), &self.path).await;
-        let file = file.map_err(|source| not_opened(&self.path, source))?;
-        let read = file
-            .read_behind(memory, rest.start, aligned - front.len(), piece_bytes)
-            .await
-            .map_err(failed)?;
-        assert!(
-            read.len() == aligned,
-            "read {} bytes of {aligned}",
-            read.len()
-        );
-        drop(file);
-        let bytes = read.slice(0..wanted);
-        let first = usize::try_from(rest.start / block_bytes).expect("blocks fit memory");
+        let pages = blocks.start..blocks.end.next_multiple_of(BLOCK_BYTES as u64);
+        let bytes = self
+            .read_file(&[pages], window_bytes)
+            .await?
+            .slice(0..length(blocks));
+        let first = length(&(0..blocks.start)) / self.footer.block_bytes;
         let crcs = self.footer.block_crcs.iter().skip(first);
-        let mut position = rest.start;
-        let unknown = bytes.slice(front.len()..wanted);
-        for (block, crc) in unknown.chunks(self.footer.block_bytes).zip(crcs) {
+        let mut position = blocks.start;
+        for (block, crc) in bytes.chunks(self.footer.block_bytes).zip(crcs) {
             let mut holds = checksum(self.nonce, self.id(), position, block) == *crc;
             if planted::on("skip-table-crc") {
                 holds = true;
@@ -252,68 +278,79 @@ impl Table {
         Ok(bytes)
     }
 
-    /// The range to read for `wanted`: the batch at `from`, and about `max_bytes` after it. It ends
-    /// with a whole block, so that a read of 1 MiB needs exactly 1 MiB of pooled memory.
-    pub(crate) fn range_for(&self, part: &TablePart, wanted: BatchRange) -> Range<u64> {
-        let (at, entry) = part.index_before(wanted.from);
-        let end = part.position + part.bytes;
-        let blocks_end = self.block_start(entry.position) + wanted.max_bytes as u64;
-        entry.position..part.stride_end(at).max(blocks_end).min(end)
+    async fn read_file(
+        &self,
+        ranges: &[Range<u64>],
+        window_bytes: usize,
+    ) -> Result<Buf, StorageError> {
+        let file = self.files.get(self.id(), &self.path).await;
+        let file = file.map_err(|source| not_opened(&self.path, source))?;
+        let read = file.read_ranges(ranges, window_bytes).await;
+        read.map_err(|source| StorageError::disk(&self.path, source))
     }
 
-    /// The start of the block that contains `position`.
-    pub(crate) fn block_start(&self, position: u64) -> u64 {
-        let block = self.footer.block_bytes as u64;
-        position / block * block
+    /// The run list of an adopted table, from memory or from the disk. `None` for other tables.
+    pub(crate) async fn run_list(&self) -> Result<Option<Rc<RunList>>, StorageError> {
+        let known = self.run_list.borrow().upgrade();
+        let Some(place) = self.footer.run_list.filter(|_| known.is_none()) else {
+            return Ok(known);
+        };
+        let end = place.position + u64::from(place.bytes);
+        let pages = place.position..end.next_multiple_of(BLOCK_BYTES as u64);
+        let read = self.read_file(&[pages], READ_PIECE_BYTES).await?;
+        let encoded = read.slice(0..place.bytes as usize);
+        let damaged = |what| StorageError::corrupt(&self.path, place.position, what);
+        if checksum(self.nonce, self.id(), place.position, &encoded) != place.crc {
+            return Err(damaged("the run list does not match its checksum"));
+        }
+        let list = RunList::decode(&encoded, &self.footer);
+        let list = Rc::new(list.map_err(|_| damaged("the run list is not consistent"))?);
+        self.run_list.replace(Rc::downgrade(&list));
+        self.files.keep_run_list(Rc::clone(&list));
+        Ok(Some(list))
     }
 
-    /// Selects the wanted batches from `bytes`, which begin with a batch at `position`. Returns
-    /// `Ok(None)` if there is no such batch before `wanted.upto`.
+    /// Selects the wanted batches from pieces with whole batches, which begin at `position`.
+    /// Returns `Ok(None)` if there is no such batch before `wanted.upto`.
+    ///
+    /// # Errors
+    /// The position of verified bytes that are no batch. This is a bug, or the table is forged.
     pub(crate) fn pick(
-        part: &TablePart,
-        bytes: &Buf,
-        position: u64,
+        pieces: &[Buf],
+        mut position: u64,
         wanted: BatchRange,
-    ) -> Result<Option<TableRead>, PickError> {
-        let part_end = part.position + part.bytes;
-        let mut at = 0;
-        let mut picked: Option<(usize, usize, Offset)> = None;
-        loop {
-            let rest = bytes.get(at..).unwrap_or_default();
-            let batch = position + at as u64;
-            if rest.len() < BATCH_BYTES_MIN {
-                if picked.is_none() && batch < part_end {
-                    let end = part_end.min(batch + wanted.max_bytes.max(BLOCK_BYTES) as u64);
-                    return Err(PickError::Cut(batch..end));
+    ) -> Result<Option<TableRead>, u64> {
+        let mut read = TableRead {
+            pieces: Vec::new(),
+            is_full: false,
+            next_offset: wanted.from,
+            range: position..position,
+        };
+        for piece in pieces {
+            let mut taken = 0..0;
+            while let Some(rest) = piece.get(taken.end..).filter(|rest| !rest.is_empty()) {
+                let info = BatchHeader::read(rest).filter(|info| info.size_bytes <= rest.len());
+                let info = info.ok_or(position)?;
+                let is_first = read.range.is_empty();
+                read.is_full =
+                    !is_first && length(&read.range) + info.size_bytes > wanted.max_bytes;
+                if read.is_full || info.next_offset() > wanted.upto {
+                    break;
                 }
+                position += info.size_bytes as u64;
+                (taken.end, read.range.end) = (taken.end + info.size_bytes, position);
+                if is_first && info.last_offset() < wanted.from {
+                    (taken.start, read.range.start) = (taken.end, position);
+                }
+                read.next_offset = info.next_offset();
+            }
+            read.pieces
+                .extend((!taken.is_empty()).then(|| piece.slice(taken.clone())));
+            if taken.end < piece.len() {
                 break;
             }
-            let info = BatchHeader::read(rest).ok_or(PickError::NoBatch { position: batch })?;
-            let end = at + info.size_bytes;
-            if position + end as u64 > part_end {
-                return Err(PickError::NoBatch { position: batch });
-            }
-            if info.last_offset() >= wanted.from {
-                let start = picked.map_or(at, |(start, ..)| start);
-                let too_much = picked.is_some() && end - start > wanted.max_bytes;
-                if info.next_offset() > wanted.upto || too_much {
-                    break;
-                }
-                if end > bytes.len() {
-                    if picked.is_none() {
-                        return Err(PickError::Cut(batch..batch + info.size_bytes as u64));
-                    }
-                    break;
-                }
-                picked = Some((start, end, info.next_offset()));
-            }
-            at = end;
         }
-        Ok(picked.map(|(start, end, next_offset)| TableRead {
-            bytes: bytes.slice(start..end),
-            next_offset,
-            range: position + start as u64..position + end as u64,
-        }))
+        Ok((!read.range.is_empty()).then_some(read))
     }
 }
 
@@ -328,15 +365,6 @@ fn not_opened(path: &Path, source: DiskError) -> StorageError {
         DiskError::NotFound { .. } => StorageError::corrupt(path, 0, "the table is missing"),
         source => StorageError::disk(path, source),
     }
-}
-
-/// Why no batches could be selected.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum PickError {
-    /// The first wanted batch is not complete. Read this range.
-    Cut(Range<u64>),
-    /// The bytes are verified, but are not a batch. This is a bug, or the table is forged.
-    NoBatch { position: u64 },
 }
 
 async fn read_trailer(
@@ -366,7 +394,7 @@ async fn read_trailer(
         TrailerRead::OtherVersion(found) => Err(StorageError::OtherVersion {
             file: path.to_owned(),
             found,
-            supported: TABLE_VERSION,
+            supported: ADOPTED_VERSION,
         }),
         TrailerRead::Invalid => Err(damaged("the trailer does not match its checksum")),
     }
@@ -395,7 +423,10 @@ async fn read_footer(
     }
     let footer = Footer::decode(encoded, trailer.version);
     let footer = footer.map_err(|_| damaged("the footer is not consistent"))?;
-    if footer.id != trailer.id || footer.data_bytes > position {
+    let list_end = footer
+        .run_list
+        .map_or(0, |list| list.position.saturating_add(list.bytes.into()));
+    if footer.id != trailer.id || footer.data_bytes.max(list_end) > position {
         return Err(damaged("the footer belongs to another table"));
     }
     Ok(footer)

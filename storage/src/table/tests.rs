@@ -8,11 +8,9 @@ use streambus_proto::records::{AbortedTransaction, BatchBuilder, Codec, NewRecor
 use streambus_shards::{Buf, run_alone};
 
 use super::filter::{FilterKey, SEGMENT_ENTRIES};
-use super::footer::{
-    Footer, IndexEntry, KeyFilter, TABLE_VERSION, TablePart, Trailer, TrailerRead, checksum,
-};
+use super::footer::{Footer, KeyFilter, TABLE_VERSION, Trailer, TrailerRead, checksum};
 use super::layout::Layout;
-use super::notes::{Notes, ProducerState, encode_aborted};
+use super::notes::{ProducerState, encode_aborted};
 use super::reader::{BatchRange, Table};
 use super::writer::TableWriter;
 use crate::config::LaneConfig;
@@ -20,7 +18,7 @@ use crate::error::StorageError;
 use crate::key_hash::KeyHash;
 use crate::memtable::MemBatch;
 use crate::names;
-use crate::samples::{batch, place};
+use crate::samples::{place, without_crc};
 use crate::wal::record::Nonce;
 
 const NONCE: Nonce = Nonce(0xab1e);
@@ -33,7 +31,7 @@ fn key(index: i32) -> PartitionKey {
 }
 
 fn mem_batch(base: i64, records: i32, timestamp: i64, bytes: usize) -> MemBatch {
-    let mut one = batch(
+    let mut one = without_crc(
         records,
         timestamp,
         &vec![u8::try_from(base % 251).unwrap(); bytes],
@@ -84,22 +82,10 @@ async fn open(dir: &Path, id: u64, file_bytes: u64) -> Result<Table, StorageErro
 
 async fn read(table: &Table, part: usize, wanted: BatchRange) -> Option<(Vec<u8>, Offset)> {
     let part = table.part(part);
-    let mut span = table.range_for(part, wanted);
-    loop {
-        let blocks = table.blocks_of(&span);
-        let start = usize::try_from(span.start - blocks.start).unwrap();
-        let length = usize::try_from(span.end - span.start).unwrap();
-        let bytes = table
-            .read_blocks(blocks)
-            .await
-            .unwrap()
-            .slice(start..start + length);
-        match Table::pick(part, &bytes, span.start, wanted) {
-            Ok(found) => return found.map(|found| (found.bytes.to_vec(), found.next_offset)),
-            Err(super::reader::PickError::Cut(further)) => span = further,
-            Err(error) => panic!("{error:?}"),
-        }
-    }
+    let start = part.index_before(wanted.from).1.position;
+    let bytes = table.read_exactly(start..part.position + part.bytes).await;
+    let found = Table::pick(&[bytes.unwrap()], start, wanted).unwrap()?;
+    Some((Buf::concat(&found.pieces).to_vec(), found.next_offset))
 }
 
 #[test]
@@ -335,11 +321,11 @@ fn the_format_is_what_it_was() {
         );
     }
     let mut newer = trailer;
-    newer.version = 4;
+    newer.version = 5;
     let newer = newer.encode(NONCE);
     assert_eq!(
         Trailer::decode(&newer, NONCE, 3),
-        TrailerRead::OtherVersion(4)
+        TrailerRead::OtherVersion(5)
     );
 }
 
@@ -491,22 +477,7 @@ fn no_bytes_are_too_much_for_reads_of_batches() {
     let batches: Vec<u8> = (0..5)
         .flat_map(|nth| mem_batch(100 + 2 * nth, 2, 7, 90).bytes.to_vec())
         .collect();
-    let part = TablePart {
-        key: key(0),
-        start: Offset(100),
-        end: Offset(110),
-        position: 0,
-        bytes: batches.len() as u64,
-        max_timestamp: 7,
-        index: vec![IndexEntry {
-            offset: Offset(100),
-            position: 0,
-            max_timestamp: 7,
-        }],
-        filters: Vec::new(),
-        epochs: Vec::new(),
-        notes: Notes::default(),
-    };
+
     streambus_shards::sim::mutated(&[batches], |bytes| {
         let bytes = Buf::from(bytes.clone());
         for (from, max_bytes) in [(100, 0), (100, 1 << 20), (105, 200), (109, 1)] {
@@ -515,8 +486,8 @@ fn no_bytes_are_too_much_for_reads_of_batches() {
                 upto: Offset(110),
                 max_bytes,
             };
-            if let Ok(Some(read)) = Table::pick(&part, &bytes, 0, wanted) {
-                assert!(read.range.end <= part.bytes && read.next_offset <= Offset(110));
+            if let Ok(Some(read)) = Table::pick(std::slice::from_ref(&bytes), 0, wanted) {
+                assert!(read.range.end <= bytes.len() as u64 && read.next_offset <= Offset(110));
             }
         }
     });

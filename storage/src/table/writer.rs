@@ -166,7 +166,7 @@ impl TableWriter {
         self.settle().await?;
         let failed = |source| StorageError::disk(&self.path, source);
         // The reserved space may be larger than the table.
-        self.file.set_len(self.position).map_err(failed)?;
+        self.file.resize(self.position).await.map_err(failed)?;
         self.file.datasync().await.map_err(failed)?;
         Ok(WrittenTable {
             file_bytes: self.position,

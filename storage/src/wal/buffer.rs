@@ -1,13 +1,10 @@
 //! Collects appends into commits. The same memory is later written to the disk and used by readers.
 //!
-//! An append copies its batch once, to the end of the open commit. Sealing a commit pads it to
-//! whole blocks and writes its header. Its memory is then shared by the disk write and the
-//! memtable. The next commit uses the rest of the chunk, so it can be filled while the last one is
-//! written.
+//! An append copies its batch once, to the end of the open commit, where it can be read at once.
+//! Sealing a commit pads it to whole blocks and writes its header. The next commit uses the rest of
+//! the chunk, so it can be filled while the last one is written. A commit may span several chunks.
 //!
 //! It has no I/O and no clock.
-
-use std::ops::Range;
 
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
@@ -17,15 +14,11 @@ use streambus_shards::{Buf, BufMut, LOG_PIECE_BYTES};
 use super::WalPlace;
 use super::record::{
     BLOCK_BYTES, COMMIT_HEADER_BYTES, CommitHeader, FIRST_COMMIT_POSITION, Nonce, RECORD_ALIGN,
-    RECORD_HEADER_BYTES, RecordHeader, RecordKind,
+    RECORD_HEADER_BYTES, RecordHeader, RecordKind, record_bytes,
 };
 
-/// The size of a chunk of memory.
-pub(crate) const CHUNK_BYTES: usize = LOG_PIECE_BYTES;
-
-/// A new commit uses a new chunk if less than this is left. Wasting a sixteenth of a chunk is
-/// better than a sync for only a few records.
-const CHUNK_REST_BYTES_MIN: usize = CHUNK_BYTES / 16;
+/// The size of the first chunk of memory. An idle lane needs no other.
+const FIRST_CHUNK_BYTES: usize = 64 << 10;
 
 /// The limits of the WAL.
 #[derive(Debug, Clone, Copy)]
@@ -49,7 +42,7 @@ pub(crate) enum BufferRoom {
     Never,
 }
 
-/// A batch of a sealed commit, for the memtable.
+/// A batch in a commit, for the memtable.
 #[derive(Debug, Clone)]
 pub(crate) struct FramedBatch {
     /// The slot of its partition.
@@ -64,26 +57,29 @@ pub(crate) struct FramedBatch {
 #[derive(Debug)]
 pub(crate) struct SealedCommit {
     pub(crate) place: WalPlace,
-    /// The bytes to write: whole blocks in aligned memory.
-    pub(crate) bytes: Buf,
+    /// The bytes to write. Each piece has whole blocks in aligned memory.
+    pub(crate) pieces: Vec<Buf>,
+    pub(crate) bytes: usize,
     /// The memory that its batches use, including padding and unused rests of chunks.
     pub(crate) held_bytes: usize,
     pub(crate) records: u32,
-    pub(crate) batches: Vec<FramedBatch>,
 }
 
-struct PendingBatch {
-    slot: usize,
-    base_offset: Offset,
-    last_offset: Offset,
-    max_timestamp: i64,
-    range: Range<usize>,
+/// The memory of the open commit. In this order: its header, the pieces, and the tail.
+struct OpenCommit {
+    /// Room for the header, directly before what follows.
+    header: BufMut,
+    /// Its bytes in earlier chunks. Each piece ends with a block of the commit.
+    pieces: Vec<Buf>,
+    /// Its bytes in the current chunk.
+    tail: Buf,
+    bytes: usize,
 }
 
 /// The open commit, and the rest of its chunk.
 ///
 /// Invariants: `place` never goes back. All bytes before `place` belong to sealed commits. The
-/// filled part of the chunk is the open commit, so a commit is contiguous and needs one write.
+/// free part of the chunk begins as far into a block as the open commit ends.
 pub(crate) struct WalBuffer {
     nonce: Nonce,
     run: u32,
@@ -95,7 +91,10 @@ pub(crate) struct WalBuffer {
     chunk: BufMut,
     /// Unused memory at the end of earlier chunks. The next sealed commit counts it.
     unused_bytes: usize,
-    pending: Vec<PendingBatch>,
+    open: Option<OpenCommit>,
+    chunk_bytes: usize,
+    /// See [`RecordHeader::head_only`].
+    head_only: bool,
 }
 
 impl WalBuffer {
@@ -119,10 +118,23 @@ impl WalBuffer {
             place,
             next_sequence: place.sequence,
             records: 0,
-            chunk: BufMut::with_capacity(CHUNK_BYTES),
+            chunk: BufMut::with_capacity(FIRST_CHUNK_BYTES),
             unused_bytes: 0,
-            pending: Vec::new(),
+            open: None,
+            chunk_bytes: LOG_PIECE_BYTES,
+            head_only: false,
         }
+    }
+
+    /// Sets the size of the next chunks, and the format of the next batches.
+    pub(crate) fn tune(&mut self, chunk_bytes: usize, head_only: bool) {
+        (self.chunk_bytes, self.head_only) = (chunk_bytes, head_only);
+    }
+
+    /// The position in the file that the payload of the next record gets, if it fits.
+    pub(crate) fn next_payload_position(&self) -> u64 {
+        let before = self.open_bytes().max(COMMIT_HEADER_BYTES) + RECORD_HEADER_BYTES;
+        self.place.position + before as u64
     }
 
     pub(crate) fn nonce(&self) -> Nonce {
@@ -149,7 +161,7 @@ impl WalBuffer {
 
     /// The size of the open commit, without the padding at its end.
     pub(crate) fn open_bytes(&self) -> usize {
-        self.chunk.len()
+        self.open.as_ref().map_or(0, |open| open.bytes)
     }
 
     pub(crate) fn room_for(&self, payload_bytes: usize) -> BufferRoom {
@@ -161,11 +173,10 @@ impl WalBuffer {
             return BufferRoom::Never;
         }
         if self.records > 0 {
-            let open = self.chunk.len();
+            let open = self.open_bytes();
             let after = (open + record).next_multiple_of(BLOCK_BYTES);
             let fits = self.place.position + after as u64 <= self.bounds.file_bytes
-                && after <= self.bounds.commit_bytes_max
-                && after - open <= self.chunk.remaining();
+                && after <= self.bounds.commit_bytes_max;
             if fits {
                 return BufferRoom::Fits;
             }
@@ -195,7 +206,7 @@ impl WalBuffer {
     }
 
     /// Copies `batch` into the open commit, and sets its offset and leader epoch in the copy.
-    /// Returns the offset after it.
+    /// Returns the copy.
     ///
     /// # Panics
     /// If [`WalBuffer::room_for`] does not return [`BufferRoom::Fits`].
@@ -206,27 +217,21 @@ impl WalBuffer {
         slot: usize,
         (base_offset, leader_epoch): (Offset, LeaderEpoch),
         batch: &BatchView<'_>,
-    ) -> Offset {
-        let bytes = batch.as_bytes();
-        let range = self.begin_record(bytes.len());
-        self.chunk.extend_from_slice(bytes);
-        let placed = self
-            .chunk
-            .as_mut_slice()
-            .get_mut(range.clone())
-            .expect("just appended");
+    ) -> FramedBatch {
+        debug_assert!(
+            !self.head_only || batch.matches_crc(),
+            "a replay would refuse this batch"
+        );
+        let placed = self.begin_record(batch.as_bytes());
         set_base_offset(placed, base_offset);
         set_partition_leader_epoch(placed, leader_epoch);
-        let last_offset = Offset(base_offset.0 + i64::from(batch.last_offset_delta()));
-        self.end_record(kind, key, range.clone());
-        self.pending.push(PendingBatch {
+        FramedBatch {
             slot,
             base_offset,
-            last_offset,
+            last_offset: Offset(base_offset.0 + i64::from(batch.last_offset_delta())),
             max_timestamp: batch.max_timestamp(),
-            range,
-        });
-        last_offset.next()
+            bytes: self.end_record(kind, key),
+        }
     }
 
     /// Adds a control record to the open commit. Its payload is `offset`, if it has one.
@@ -241,85 +246,95 @@ impl WalBuffer {
         let payload = field
             .as_ref()
             .map_or([].as_slice(), |bytes| bytes.as_slice());
-        let range = self.begin_record(payload.len());
-        self.chunk.extend_from_slice(payload);
-        self.end_record(kind, key, range);
+        self.begin_record(payload);
+        self.end_record(kind, key);
     }
 
-    /// Reserves the header of a record. Returns the range of its payload.
-    fn begin_record(&mut self, payload_bytes: usize) -> Range<usize> {
+    /// Reserves the header of a record, and copies its payload. Returns the copy.
+    fn begin_record(&mut self, payload: &[u8]) -> &mut [u8] {
         assert!(
-            self.room_for(payload_bytes) == BufferRoom::Fits,
+            self.room_for(payload.len()) == BufferRoom::Fits,
             "no room for the record"
         );
-        if self.records == 0 {
-            self.begin_commit(record_bytes(payload_bytes));
+        let header = if self.open.is_none() {
+            COMMIT_HEADER_BYTES
+        } else {
+            0
+        };
+        let needed = header + record_bytes(payload.len());
+        if self.chunk.remaining() < needed {
+            self.next_chunk(needed);
         }
-        let start = self.chunk.len() + RECORD_HEADER_BYTES;
+        self.open.get_or_insert_with(|| OpenCommit {
+            header: self.chunk.split_spare(COMMIT_HEADER_BYTES),
+            pieces: Vec::new(),
+            tail: self.chunk.split(),
+            bytes: COMMIT_HEADER_BYTES,
+        });
         self.chunk.put_zeros(RECORD_HEADER_BYTES);
-        start..start + payload_bytes
+        self.chunk.extend_from_slice(payload);
+        self.chunk
+            .as_mut_slice()
+            .split_at_mut(RECORD_HEADER_BYTES)
+            .1
     }
 
-    fn begin_commit(&mut self, record: usize) {
-        assert!(self.chunk.is_empty(), "leftovers of a sealed commit");
-        let needed = (COMMIT_HEADER_BYTES + record).next_multiple_of(BLOCK_BYTES);
-        if self.chunk.remaining() < needed.max(CHUNK_REST_BYTES_MIN) {
-            self.unused_bytes += self.chunk.remaining();
-            self.chunk = BufMut::with_capacity(needed.max(CHUNK_BYTES));
+    /// Continues in a chunk with `needed` free bytes. The last block of the open commit is not full
+    /// yet, so it is copied there.
+    fn next_chunk(&mut self, needed: usize) {
+        let begun = self.open_bytes() % BLOCK_BYTES;
+        self.unused_bytes += self.chunk.remaining() + begun;
+        self.chunk = BufMut::pooled((begun + needed).max(self.chunk_bytes));
+        let Some(open) = &mut self.open else { return };
+        if open.bytes < BLOCK_BYTES {
+            open.header = self.chunk.split_spare(COMMIT_HEADER_BYTES);
         }
-        self.chunk.put_zeros(COMMIT_HEADER_BYTES);
+        let whole = open.tail.len().saturating_sub(begun);
+        open.pieces
+            .extend((whole > 0).then(|| open.tail.slice(0..whole)));
+        self.chunk.extend_from_slice(open.tail.split_at(whole).1);
+        open.tail = self.chunk.split();
     }
 
-    fn end_record(&mut self, kind: RecordKind, key: PartitionKey, payload: Range<usize>) {
-        assert!(self.chunk.len() == payload.end, "payload of another length");
-        let header_start = payload.start - RECORD_HEADER_BYTES;
+    /// Completes the record, and returns its payload.
+    fn end_record(&mut self, kind: RecordKind, key: PartitionKey) -> Buf {
+        let open = self.open.as_mut().expect("a record was begun");
+        let (front, payload) = self.chunk.as_mut_slice().split_at_mut(RECORD_HEADER_BYTES);
         let header = RecordHeader {
             kind,
+            head_only: self.head_only && kind.is_batch(),
             payload_bytes: u32::try_from(payload.len()).expect("checked by room_for"),
             file_epoch: self.place.epoch,
             commit_id: self.place.commit_id,
-            position_in_commit: u32::try_from(header_start).expect("commits stay below 4 GiB"),
+            position_in_commit: u32::try_from(open.bytes).expect("commits stay below 4 GiB"),
             sequence: self.next_sequence,
             key,
             run: self.run,
         };
-        let bytes = self.chunk.as_mut_slice();
-        let (front, tail) = bytes.split_at_mut(payload.start);
-        let encoded = header.encode(
-            self.nonce,
-            tail.get(..payload.len()).expect("just appended"),
-        );
-        front
-            .get_mut(header_start..)
-            .expect("just reserved")
-            .copy_from_slice(&encoded);
-        pad_to(&mut self.chunk, RECORD_ALIGN);
+        front.copy_from_slice(&header.encode(self.nonce, payload));
+        let payload = RECORD_HEADER_BYTES..self.chunk.len();
         self.next_sequence += 1;
         self.records += 1;
+        open.take_padded(&mut self.chunk, RECORD_ALIGN)
+            .slice(payload)
     }
 
     /// Seals the open commit. Returns `None` if it has no records.
     pub(crate) fn seal(&mut self, now_ms: i64) -> Option<SealedCommit> {
-        if self.records == 0 {
-            return None;
-        }
-        pad_to(&mut self.chunk, BLOCK_BYTES);
-        let place = self.place;
-        self.write_commit_header(now_ms);
-        let bytes = self.chunk.split();
-        let length = bytes.len();
-        let held_bytes = length + std::mem::take(&mut self.unused_bytes);
-        let batches = self
-            .pending
-            .drain(..)
-            .map(|pending| pending.framed(&bytes))
-            .collect();
+        let mut open = self.open.take()?;
+        open.take_padded(&mut self.chunk, BLOCK_BYTES);
+        let (place, length) = (self.place, open.bytes);
+        open.header
+            .extend_from_slice(&self.commit_header(length, now_ms));
+        open.pieces.push(open.tail);
+        let first = open.pieces.first_mut().expect("just pushed");
+        *first = open.header.freeze().join(first);
         let sealed = SealedCommit {
             place,
-            bytes,
-            held_bytes,
+            pieces: open.pieces,
+            bytes: length,
+            held_bytes: length + std::mem::take(&mut self.unused_bytes),
             records: self.records,
-            batches,
         };
         self.place = WalPlace {
             epoch: place.epoch,
@@ -335,42 +350,30 @@ impl WalBuffer {
         Some(sealed)
     }
 
-    fn write_commit_header(&mut self, now_ms: i64) {
+    fn commit_header(&self, length: usize, now_ms: i64) -> [u8; COMMIT_HEADER_BYTES] {
         let header = CommitHeader {
             file_epoch: self.place.epoch,
             commit_id: self.place.commit_id,
             position: self.place.position,
-            length: u32::try_from(self.chunk.len()).expect("commits stay below 4 GiB"),
+            length: u32::try_from(length).expect("commits stay below 4 GiB"),
             record_count: self.records,
             first_sequence: self.place.sequence,
             run: self.run,
             // A time before 1970 counts as unknown.
             sealed_ms: u64::try_from(now_ms).unwrap_or(0),
         };
-        let encoded = header.encode(self.nonce);
-        let front = self.chunk.as_mut_slice().get_mut(..COMMIT_HEADER_BYTES);
-        let front = front.expect("reserved front");
-        front.copy_from_slice(&encoded);
+        header.encode(self.nonce)
     }
 }
 
-impl PendingBatch {
-    fn framed(self, commit: &Buf) -> FramedBatch {
-        FramedBatch {
-            slot: self.slot,
-            base_offset: self.base_offset,
-            last_offset: self.last_offset,
-            max_timestamp: self.max_timestamp,
-            bytes: commit.slice(self.range),
-        }
+impl OpenCommit {
+    /// Adds the filled bytes of the chunk, and zeros up to a multiple of `align`. Returns both.
+    fn take_padded(&mut self, chunk: &mut BufMut, align: usize) -> Buf {
+        let end = self.bytes + chunk.len();
+        self.bytes = end.next_multiple_of(align);
+        chunk.put_zeros(self.bytes - end);
+        let added = chunk.split();
+        self.tail = self.tail.join(&added);
+        added
     }
-}
-
-fn record_bytes(payload_bytes: usize) -> usize {
-    (RECORD_HEADER_BYTES + payload_bytes).next_multiple_of(RECORD_ALIGN)
-}
-
-fn pad_to(chunk: &mut BufMut, align: usize) {
-    let padding = chunk.len().next_multiple_of(align) - chunk.len();
-    chunk.put_zeros(padding);
 }

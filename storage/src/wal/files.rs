@@ -1,4 +1,4 @@
-//! The files of the WAL. A new file is filled with zeros, so that commits only overwrite blocks.
+//! The files of the WAL. For small commits, a new file is filled with zeros first.
 //!
 //! A file that is no longer needed is renamed and reused with a new epoch. Its space is already
 //! allocated and written, so a commit changes no metadata of the file system. This makes a sync 46
@@ -69,6 +69,17 @@ impl WalFiles {
 
     /// Creates a new file. Writes and syncs all blocks before the file gets its name.
     pub(crate) async fn create(&self, epoch: u64) -> Result<Rc<File>, StorageError> {
+        self.begin(epoch, async |_| true).await?;
+        self.finish(epoch).await
+    }
+
+    /// Creates and syncs a file under a temporary name. Writes zeros for as long as `wants_zeros`
+    /// agrees to more bytes. Returns whether all blocks were written.
+    pub(crate) async fn begin(
+        &self,
+        epoch: u64,
+        wants_zeros: impl AsyncFn(usize) -> bool,
+    ) -> Result<bool, StorageError> {
         let unfinished = self.dir.join(names::wal_new(epoch));
         let failed = |source| StorageError::disk(&unfinished, source);
         // Without O_DSYNC, because one sync at the end is cheaper than one for each write.
@@ -83,7 +94,7 @@ impl WalFiles {
         zeros.put_zeros(ZEROS_BYTES);
         let zeros = zeros.freeze();
         let mut position = 0;
-        while position < self.file_bytes {
+        while position < self.file_bytes && wants_zeros(ZEROS_BYTES).await {
             let left = self.file_bytes - position;
             let take = usize::try_from(left).map_or(ZEROS_BYTES, |left| left.min(ZEROS_BYTES));
             file.write_at(position, &zeros.slice(0..take))
@@ -94,7 +105,12 @@ impl WalFiles {
         }
         self.write_header(&file, epoch).await.map_err(failed)?;
         file.datasync().await.map_err(failed)?;
-        drop(file);
+        Ok(position == self.file_bytes)
+    }
+
+    /// Gives that file its name, and opens it.
+    pub(crate) async fn finish(&self, epoch: u64) -> Result<Rc<File>, StorageError> {
+        let unfinished = self.dir.join(names::wal_new(epoch));
         let path = self.path(epoch);
         let failed = |source| StorageError::disk(&path, source);
         disk::rename(&unfinished, &path).await.map_err(failed)?;
@@ -124,8 +140,8 @@ impl WalFiles {
         &self,
         old_epoch: u64,
         epoch: u64,
-        file: Rc<File>,
-    ) -> Result<Rc<File>, StorageError> {
+        file: &File,
+    ) -> Result<(), StorageError> {
         assert!(old_epoch < epoch, "recycling a file into the past");
         let path = self.path(epoch);
         let failed = |source| StorageError::disk(&path, source);
@@ -133,8 +149,7 @@ impl WalFiles {
             .await
             .map_err(failed)?;
         self.sync_names().await?;
-        self.stamp(&file, epoch).await?;
-        Ok(file)
+        self.stamp(file, epoch).await
     }
 
     /// Writes the header of `epoch` into a file without commits of this epoch.

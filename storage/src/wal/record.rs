@@ -10,6 +10,7 @@ use crc32fast::Hasher;
 use streambus_planted as planted;
 use streambus_proto::ids::TopicId;
 use streambus_proto::partition::PartitionKey;
+use streambus_proto::records::{BATCH_BYTES_MIN, BatchView};
 
 use crate::codec::{Decoder, Encoder, MalformedBytes};
 
@@ -37,6 +38,24 @@ const CRC_POSITION: usize = 60;
 const _: () = assert!(COMMIT_HEADER_BYTES.is_multiple_of(RECORD_ALIGN));
 const _: () = assert!(RECORD_HEADER_BYTES.is_multiple_of(RECORD_ALIGN));
 const _: () = assert!(BLOCK_BYTES > COMMIT_HEADER_BYTES + RECORD_HEADER_BYTES);
+
+/// The flag of a record whose CRC leaves the records of its batch to the batch's own checksum.
+const HEAD_ONLY: u8 = 1;
+
+/// The bytes from the start of a record to that of the next one.
+pub(crate) fn record_bytes(payload_bytes: usize) -> usize {
+    (RECORD_HEADER_BYTES + payload_bytes).next_multiple_of(RECORD_ALIGN)
+}
+
+/// The header of a batch. It has all that the batch's checksum leaves out, and that checksum.
+pub(crate) fn batch_head(batch: &[u8]) -> &[u8] {
+    batch.get(..BATCH_BYTES_MIN).unwrap_or(batch)
+}
+
+/// Whether the bytes are a batch that matches its own checksum.
+pub(crate) fn batch_is_intact(batch: &[u8]) -> bool {
+    BatchView::whole(batch).is_ok_and(|batch| batch.matches_crc())
+}
 
 /// A random number of a lane. All its CRCs start from it, so they do not match for files of another
 /// lane, or for bytes that a client creates.
@@ -175,6 +194,8 @@ impl CommitHeader {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RecordHeader {
     pub(crate) kind: RecordKind,
+    /// Whether the CRC covers only the header of the batch. That saves a pass over its records.
+    pub(crate) head_only: bool,
     /// The size of the payload, without the padding to [`RECORD_ALIGN`].
     pub(crate) payload_bytes: u32,
     pub(crate) file_epoch: u64,
@@ -205,7 +226,7 @@ impl RecordHeader {
                 .copy_from_slice(field);
             at = end;
         };
-        put(&[self.kind as u8, 0]);
+        put(&[self.kind as u8, if self.head_only { HEAD_ONLY } else { 0 }]);
         put(&RECORD_MAGIC.to_le_bytes());
         put(&self.payload_bytes.to_le_bytes());
         put(&self.file_epoch.to_le_bytes());
@@ -216,17 +237,23 @@ impl RecordHeader {
         put(&self.position_in_commit.to_le_bytes());
         put(&self.run.to_le_bytes());
         assert!(at == CRC_POSITION, "record header fields take {at} bytes");
-        let crc = record_crc(&bytes, nonce, payload);
+        let crc = record_crc(&bytes, nonce, self.covered(payload));
         *bytes.last_chunk_mut::<4>().expect("fixed header") = crc.to_le_bytes();
         bytes
     }
 
+    /// The part of the payload that the CRC covers.
+    fn covered<'a>(&self, payload: &'a [u8]) -> &'a [u8] {
+        if self.head_only {
+            batch_head(payload)
+        } else {
+            payload
+        }
+    }
+
     fn fields(bytes: &[u8]) -> Result<RecordHeader, MalformedBytes> {
         let mut decoder = Decoder::new(bytes);
-        let kind = decoder
-            .raw(2)?
-            .first()
-            .and_then(|byte| RecordKind::of(*byte));
+        let [kind, flags] = decoder.u16()?.to_le_bytes();
         if decoder.u16()? != RECORD_MAGIC {
             return Err(MalformedBytes);
         }
@@ -240,9 +267,9 @@ impl RecordHeader {
         };
         let position_in_commit = decoder.u32()?;
         let run = decoder.u32()?;
-        let kind = kind.ok_or(MalformedBytes)?;
         Ok(RecordHeader {
-            kind,
+            kind: RecordKind::of(kind).ok_or(MalformedBytes)?,
+            head_only: flags == HEAD_ONLY,
             payload_bytes,
             file_epoch,
             commit_id,
@@ -308,7 +335,9 @@ fn read_record(
         && header.run == commit.run
         && header.position_in_commit as usize == at
         && header.sequence == sequence;
-    let mut holds = record_crc(head, nonce, bytes.get(payload.clone())?) == stored;
+    let content = bytes.get(payload.clone())?;
+    let mut holds = record_crc(head, nonce, header.covered(content)) == stored
+        && (!header.head_only || batch_is_intact(content));
     if planted::on("skip-wal-crc") {
         holds = true;
     }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use streambus_proto::ids::{LeaderEpoch, Offset, TopicId};
 use streambus_proto::partition::PartitionKey;
 use streambus_proto::records::BatchView;
+use streambus_shards::Buf;
 
 use super::WalPlace;
 use super::buffer::{BufferRoom, SealedCommit, WalBounds, WalBuffer};
@@ -56,7 +57,7 @@ impl Disk {
     fn write_sectors(&mut self, commit: &SealedCommit, mut lands: impl FnMut(usize) -> bool) {
         let start = commit.place.position as usize;
         let file = self.file(commit.place.epoch);
-        for (nth, sector) in commit.bytes.chunks(SECTOR_BYTES).enumerate() {
+        for (nth, sector) in Buf::concat(&commit.pieces).chunks(SECTOR_BYTES).enumerate() {
             if lands(nth) {
                 let at = start + nth * SECTOR_BYTES;
                 file[at..at + sector.len()].copy_from_slice(sector);
@@ -167,13 +168,13 @@ fn a_torn_last_commit_is_cut_whatever_sectors_landed() {
         let end_before = wal.place();
         let last = commit(&mut wal, 4, 2500);
         // The sectors after the last record are padding, and make no difference.
-        let sectors = (last.bytes.len() - 4096) / SECTOR_BYTES;
+        let sectors = (last.bytes - 4096) / SECTOR_BYTES;
         let missing = chance.below(sectors as u64) as usize;
         disk.write_sectors(&last, |nth| nth != missing && chance.below(2) == 0);
         let (sequences, end) = disk.replay(WalPlace::START).unwrap();
         assert_eq!(sequences, vec![1, 2, 3, 4], "seed {seed}");
         assert_eq!(end.place, end_before, "seed {seed}");
-        let expected = [0, last.bytes.len() as u64];
+        let expected = [0, last.bytes as u64];
         assert!(
             expected.contains(&end.cut_bytes),
             "seed {seed}: cut {}",
@@ -205,7 +206,7 @@ fn a_damaged_commit_before_a_later_one_is_corruption() {
             // The first commit of a file might have been at the end of the previous file, so the
             // damage may be reported there.
             let before = commits[nth.saturating_sub(1)].place;
-            let length = commits[nth.saturating_sub(1)].bytes.len() as u64;
+            let length = commits[nth.saturating_sub(1)].bytes as u64;
             let places = [
                 (damaged.epoch, damaged.position),
                 (before.epoch, before.position + length),
@@ -276,7 +277,7 @@ fn a_commit_in_another_place_does_not_count() {
     let second = commit(&mut wal, 1, 3000);
     disk.write(&first);
     let at = second.place.position as usize + 4096;
-    disk.file(1)[at..at + second.bytes.len()].copy_from_slice(&second.bytes);
+    disk.file(1)[at..at + second.bytes].copy_from_slice(&Buf::concat(&second.pieces));
     let (sequences, end) = disk.replay(WalPlace::START).unwrap();
     assert_eq!(
         (sequences, end),
@@ -299,8 +300,8 @@ fn two_torn_commits_of_one_id_are_never_mixed() {
         let mut disk = Disk::default();
         let torn = commit(&mut buffer(WalPlace::START, 1), 3, 1500);
         let again = commit(&mut buffer(WalPlace::START, 2), 3, 1500);
-        assert_eq!(torn.bytes.len(), again.bytes.len());
-        let sectors = torn.bytes.len() / SECTOR_BYTES;
+        assert_eq!(torn.bytes, again.bytes);
+        let sectors = torn.bytes / SECTOR_BYTES;
         let lost = chance.below(8) as usize;
         disk.write_sectors(&torn, |nth| nth != lost);
         disk.write_sectors(&again, |nth| {
@@ -309,8 +310,9 @@ fn two_torn_commits_of_one_id_are_never_mixed() {
         let (sequences, _) = disk.replay(WalPlace::START).unwrap();
         let whole = [&torn, &again].iter().any(|sealed| {
             let start = sealed.place.position as usize;
-            let records = ..sealed.bytes.len() - SECTOR_BYTES;
-            disk.files[&1][start..start + sealed.bytes.len()][records] == sealed.bytes[records]
+            let records = ..sealed.bytes - SECTOR_BYTES;
+            disk.files[&1][start..start + sealed.bytes][records]
+                == Buf::concat(&sealed.pieces)[records]
         });
         assert!(
             sequences.is_empty() || whole,
@@ -353,7 +355,7 @@ fn the_format_is_what_it_was() {
     );
 
     let mut wal = buffer(WalPlace::START, 7);
-    let one = batch(2, 99, b"golden");
+    let one = crate::samples::without_crc(2, 99, b"golden");
     let one = BatchView::whole(&one).unwrap();
     let place = (Offset(40), LeaderEpoch(3));
     wal.append_batch(RecordKind::Batch, key(5), 0, place, &one);
@@ -366,7 +368,7 @@ fn the_format_is_what_it_was() {
     let sealed = wal.seal(0).unwrap();
     let mut bytes = FileHeader { epoch: 1 }.encode(NONCE).to_vec();
     bytes.resize(4096, 0);
-    bytes.extend_from_slice(&sealed.bytes);
+    bytes.extend_from_slice(&Buf::concat(&sealed.pieces));
     let golden = include_bytes!("../../golden/wal-v2.bin");
     assert_eq!(bytes, golden, "a changed format needs a new version");
     assert_eq!(replay(golden), vec![1, 2, 3, 4, 5, 6]);
@@ -401,7 +403,11 @@ fn no_bytes_are_too_much_for_the_commit_decoder() {
     let one = commit(&mut buffer, 1, 100);
     let three = commit(&mut buffer, 3, 1_000);
     let header = FileHeader { epoch: 1 }.encode(NONCE).to_vec();
-    let samples = [one.bytes.to_vec(), three.bytes.to_vec(), header];
+    let samples = [
+        Buf::concat(&one.pieces).to_vec(),
+        Buf::concat(&three.pieces).to_vec(),
+        header,
+    ];
     let try_it = |bytes: &[u8]| {
         let _ = FileHeader::decode(bytes, NONCE);
         for at in [one.place, three.place] {
@@ -446,6 +452,25 @@ fn a_replay_of_any_bytes_makes_nothing_up() {
 }
 
 #[test]
+fn a_commit_across_chunks_has_the_same_bytes() {
+    // Proves it for each place of the border, also within the first block of a commit.
+    for bytes in (0..9_000).step_by(131) {
+        let written = |chunk_bytes| {
+            let mut buffer = buffer(WalPlace::START, 7);
+            buffer.tune(chunk_bytes, true);
+            let commits = (0..40).map(|nth| commit(&mut buffer, 1 + nth % 3, bytes));
+            commits.map(|sealed| sealed.pieces).collect::<Vec<_>>()
+        };
+        for (small, large) in written(4_096).iter().zip(written(1 << 20)) {
+            assert_eq!(Buf::concat(small)[..], Buf::concat(&large)[..]);
+            let is_aligned =
+                |piece: &Buf| (piece.len() | piece.as_ptr().addr()).is_multiple_of(4_096);
+            assert!(small.iter().all(is_aligned));
+        }
+    }
+}
+
+#[test]
 fn a_commit_takes_no_more_than_is_set() {
     // Proves that a record begins a new commit if the open one would exceed `commit_bytes_max`.
     let mut buffer = buffer(WalPlace::START, 7);
@@ -458,6 +483,6 @@ fn a_commit_takes_no_more_than_is_set() {
         offset += 1;
     }
     assert_eq!(buffer.room_for(one.len()), BufferRoom::Seal);
-    let bytes = buffer.seal(0).expect("it has records").bytes.len();
+    let bytes = buffer.seal(0).expect("it has records").bytes;
     assert!((28 << 10..=32 << 10).contains(&bytes), "{bytes} bytes");
 }

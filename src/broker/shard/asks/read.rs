@@ -10,7 +10,7 @@ use streambus_proto::records::AbortedTransaction;
 use streambus_rules::lease::Certainty;
 use streambus_rules::partition::Isolation;
 use streambus_shards::Buf;
-use streambus_storage::{Lane, PartitionKey, ReadPlan};
+use streambus_storage::{Batches, Lane, PartitionKey, ReadPlan};
 
 use super::Ask;
 use super::owners::{AboutPartition, CORE_ENDED};
@@ -157,7 +157,7 @@ impl Shard {
         let mut outcomes = Vec::with_capacity(items.len());
         let mut left = bytes_max;
         let mut work = LongWork::default();
-        let mut found_any = false;
+        let (mut found_any, mut is_full) = (false, false);
         for (turn, item) in items.into_iter().enumerate() {
             // Reads from memory never wait, so yield here.
             if turn % READS_PER_STEP == READS_PER_STEP - 1 {
@@ -170,12 +170,13 @@ impl Shard {
                 whole_first: item.whole_first && !found_any,
                 ..item
             };
-            let mut outcome = self.read_one(&item).await;
+            let mut outcome = self.read_one(&item, is_full).await;
             if outcome.end == ReadEnd::PartitionLimit && left < own_max {
                 outcome.end = ReadEnd::AnswerLimit;
             }
             let bytes = outcome.bytes();
             found_any |= bytes > 0;
+            is_full |= found_any && outcome.end == ReadEnd::AnswerLimit;
             left = left.saturating_sub(bytes);
             outcomes.push(outcome);
         }
@@ -221,7 +222,9 @@ impl Shard {
     }
 
     /// Reads one partition up to the last record that the client may see.
-    async fn read_one(&self, item: &ReadItem) -> ReadOutcome {
+    ///
+    /// The last bytes of a response that `is_full` are not worth a read from the disk.
+    async fn read_one(&self, item: &ReadItem, is_full: bool) -> ReadOutcome {
         let (mut outcome, records) = self.bounds(item);
         let Some((lane, until)) = records else {
             return outcome;
@@ -236,11 +239,12 @@ impl Shard {
         }
         let read = match lane.read(item.key, from, item.bytes_max, until) {
             Ok(ReadPlan::Ready(batches)) => Ok(batches),
-            Ok(ReadPlan::Cold(cold)) => cold.read().await,
+            Ok(ReadPlan::Cold(_)) if is_full => Ok(Batches::default()),
+            Ok(ReadPlan::Cold(cold)) => cold.whole_first(item.whole_first).read().await,
             Err(failed) => Err(failed),
         };
         match read {
-            Ok(batches) if item.whole_first || batches.bytes <= item.bytes_max => {
+            Ok(batches) if item.whole_first || (1..=item.bytes_max).contains(&batches.bytes) => {
                 if batches.next_offset < until {
                     outcome.end = ReadEnd::PartitionLimit;
                 }

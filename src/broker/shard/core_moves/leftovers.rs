@@ -159,6 +159,10 @@ impl LaneObserver for WithoutStrays {
         self.with(|shard| shard.is_recent_of_producer(key, batch))
     }
 
+    fn must_erase(&self, key: PartitionKey) -> bool {
+        self.with(|shard| shard.must_erase(key))
+    }
+
     fn failed(&self, error: &StorageError) {
         self.with(|shard| shard.failed(error));
     }

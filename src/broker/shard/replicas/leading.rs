@@ -312,7 +312,7 @@ impl Shard {
         let (stretch, lane) = self.next_stretch(outbox, key)?;
         let read = match stretch.read(&lane, bytes_max) {
             Ok(ReadPlan::Ready(batches)) => Ok(batches),
-            Ok(ReadPlan::Cold(cold)) => cold.read().await,
+            Ok(ReadPlan::Cold(cold)) => cold.for_replica().read().await,
             Err(failed) => Err(failed),
         };
         let bytes = read.as_ref().map_or(0, |batches| batches.bytes);

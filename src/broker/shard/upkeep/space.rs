@@ -5,11 +5,14 @@ use std::cell::Cell;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use streambus_metadata::THIRD_VERSION;
 use streambus_proto::error_code::ErrorCode;
 use streambus_shards::{CoreId, Instant, disk, now};
+use streambus_storage::LaneConditions;
 use streambus_telemetry::{CoreMetrics, LowSpace};
 
 use super::gauge;
+use crate::shard::Shard;
 use crate::shard::asks::AppendRefusal;
 
 /// The highest age of the last look at the file system when a batch is appended. A fast disk writes
@@ -87,6 +90,17 @@ impl Watermark {
             );
             AppendRefusal::new(ErrorCode::KafkaStorageError, message)
         })
+    }
+}
+
+impl Shard {
+    /// Tells the lanes of the cluster's version and of the free space. Call it about once a second.
+    pub fn tend_lanes(&self) {
+        let conditions = LaneConditions {
+            may_write_once: self.image(|image| image.version()) >= THIRD_VERSION,
+            is_short_of_space: self.space.watermark.get().is_low,
+        };
+        self.lanes.each().for_each(|lane| lane.tend(conditions));
     }
 }
 

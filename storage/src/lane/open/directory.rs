@@ -1,13 +1,15 @@
 //! The directory of a lane that is being opened: finds its files, and removes those that do not
 //! belong to it.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use streambus_shards::{disk, rng_u64};
 
 use crate::error::StorageError;
+use crate::lane::catalog::read_catalog;
 use crate::lane::write_manifest;
-use crate::manifest::{MANIFEST_VERSION, Manifest, ManifestError};
+use crate::manifest::{AdoptedFile, Manifest, ManifestError, WRITE_ONCE_VERSION};
 use crate::names::{self, FileKind};
 
 /// The files in the lane's directory, by kind.
@@ -16,7 +18,8 @@ pub(super) struct Directory {
     manifest: bool,
     /// The epochs of the WAL files, in order.
     pub(super) wal: Vec<u64>,
-    tables: Vec<u64>,
+    tables: BTreeSet<u64>,
+    catalogs: Vec<u64>,
     incomplete: Vec<String>,
     unknown: Vec<String>,
 }
@@ -33,7 +36,8 @@ impl Directory {
             path: path.to_owned(),
             manifest: false,
             wal: Vec::new(),
-            tables: Vec::new(),
+            tables: BTreeSet::new(),
+            catalogs: Vec::new(),
             incomplete: Vec::new(),
             unknown: Vec::new(),
         };
@@ -41,7 +45,8 @@ impl Directory {
             match FileKind::of(&name) {
                 FileKind::Manifest => found.manifest = true,
                 FileKind::Wal { epoch } => found.wal.push(epoch),
-                FileKind::Table { id } => found.tables.push(id),
+                FileKind::Table { id } => found.tables.extend([id]),
+                FileKind::Catalog { id } => found.catalogs.push(id),
                 FileKind::Incomplete => found.incomplete.push(name),
                 FileKind::Quarantine | FileKind::Reserve | FileKind::LostAndFound => {}
                 FileKind::Unknown => found.unknown.push(name),
@@ -68,18 +73,24 @@ impl Directory {
         let bytes = disk::read_file(&path)
             .await
             .map_err(|error| StorageError::disk(&path, error))?;
-        Manifest::decode(&bytes).map_err(|error| match error {
+        let mut manifest = Manifest::decode(&bytes).map_err(|error| match error {
             ManifestError::OtherVersion(found) => StorageError::OtherVersion {
                 file: path,
                 found,
-                supported: MANIFEST_VERSION,
+                supported: WRITE_ONCE_VERSION,
             },
             ManifestError::Damaged => StorageError::corrupt(&path, 0, "the manifest is not valid"),
-        })
+        })?;
+        read_catalog(&self.path, &mut manifest).await?;
+        Ok(manifest)
     }
 
     /// Renames tables that the manifest names, if a crash prevented that.
     pub(super) async fn name_tables(&mut self, manifest: &Manifest) -> Result<(), StorageError> {
+        if let Some(adopted) = manifest.adopted {
+            name_adopted(&self.path, adopted).await?;
+            self.wal.retain(|epoch| *epoch != adopted.epoch);
+        }
         for entry in &manifest.tables {
             let unnamed = names::table_new(entry.id);
             let named = self.tables.contains(&entry.id);
@@ -89,7 +100,7 @@ impl Directory {
                 let renamed = disk::rename(&self.path.join(&unnamed), &path).await;
                 renamed.map_err(|source| StorageError::disk(&path, source))?;
                 self.incomplete.swap_remove(at);
-                self.tables.push(entry.id);
+                self.tables.insert(entry.id);
             }
         }
         Ok(())
@@ -103,11 +114,13 @@ impl Directory {
     ) -> Result<Vec<String>, StorageError> {
         let dir = self.path.as_path();
         let failed = |source| StorageError::disk(dir, source);
-        let wanted = |id: &u64| manifest.tables.iter().any(|table| table.id == *id);
         let (mut removed, mut quarantined) = (self.incomplete, self.unknown);
-        for id in self.tables.iter().filter(|id| !wanted(id)) {
-            let obsolete = manifest.obsolete.contains(id);
-            let list = if obsolete {
+        let current = manifest.catalog.as_ref().map(|catalog| catalog.id);
+        let outdated = self.catalogs.into_iter().filter(|id| Some(*id) != current);
+        removed.extend(outdated.map(names::catalog));
+        let obsolete: BTreeSet<&u64> = manifest.obsolete.iter().collect();
+        for id in self.tables.iter().filter(|id| !manifest.has_table(**id)) {
+            let list = if obsolete.contains(id) {
                 &mut removed
             } else {
                 &mut quarantined
@@ -132,6 +145,19 @@ impl Directory {
         }
         Ok(quarantined)
     }
+}
+
+/// Gives an adopted file the name of its table, if a crash prevented that.
+pub(crate) async fn name_adopted(dir: &Path, adopted: AdoptedFile) -> Result<(), StorageError> {
+    let old = dir.join(names::wal(adopted.epoch));
+    let new = dir.join(names::table(adopted.table));
+    let named = match (disk::exists(&old), disk::exists(&new)) {
+        (false, _) => Ok(()),
+        (true, false) => disk::rename(&old, &new).await,
+        // Without a journal, a file system may keep both names. The WAL must not reuse the file.
+        (true, true) => disk::remove_file(&old).await,
+    };
+    named.map_err(|source| StorageError::disk(&new, source))
 }
 
 /// Returns an unused name in the quarantine, so that no file there is replaced.

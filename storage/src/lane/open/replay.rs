@@ -33,6 +33,7 @@ impl LaneOpener {
                 ReplayStep::Commit { records, sealed_ms } => {
                     self.note_time(sealed_ms);
                     self.recovery.replayed_commits += 1;
+                    self.state.note_commit_bytes(bytes.len() as u64);
                     self.recovery.replayed_bytes += bytes.len() as u64;
                     for record in &records {
                         self.apply_record(&bytes, record).map_err(|what| {
@@ -135,8 +136,8 @@ impl LaneOpener {
             max_timestamp: info.max_timestamp,
             bytes: bytes.clone(),
         };
-        let memtables = &mut self.state.memtables;
-        memtables.push(partition, batch, self.commit_ms);
+        partition.note_time(self.commit_ms);
+        self.state.memtables.push(partition, batch);
         if let Some(produced) = produced {
             self.produced.entry(slot).or_default().push(produced);
         }

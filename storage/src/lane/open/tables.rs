@@ -39,7 +39,8 @@ impl LaneOpener {
         let nonce = self.state.wal.nonce();
         let mut ranges = Vec::new();
         for entry in &manifest.tables {
-            let table = Table::open(&self.table_files, dir, nonce, entry, self.now_ms).await?;
+            let (files, stride_bytes) = (&self.table_files, self.state.config.read_stride_bytes);
+            let table = Table::open(files, dir, nonce, entry, self.now_ms, stride_bytes).await?;
             let table = Rc::new(table);
             let mut live = LiveTable::new(Rc::clone(&table), entry.sequence_end, entry.merges);
             live.replaced_parts.extend(&entry.replaced_parts);
@@ -59,6 +60,7 @@ impl LaneOpener {
             self.state.tables.insert(live);
         }
         self.recovery.tables = manifest.tables.len();
+        self.state.tables.resume_catalog(manifest.catalog.clone());
         ranges.sort_by_key(|(_, range)| (range.part().key, range.start));
         for (sequence_end, range) in ranges {
             self.take_range(sequence_end, range)?;

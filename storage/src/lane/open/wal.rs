@@ -13,6 +13,7 @@ use crate::wal::record::{
     BLOCK_BYTES, FIRST_COMMIT_POSITION, FileHeader, FileHeaderRead, Nonce, WAL_VERSION,
 };
 use crate::wal::replay::Need;
+use crate::wal::ring::RingFile;
 use crate::wal::{WalPlace, missing_file};
 
 /// The bytes of one read of the WAL. With the default settings this is larger than any commit, so
@@ -118,18 +119,24 @@ impl FoundWal {
         self,
         floor: u64,
         mut place: WalPlace,
-    ) -> Result<(BTreeMap<u64, Rc<File>>, WalPlace), StorageError> {
+    ) -> Result<(BTreeMap<u64, RingFile>, WalPlace), StorageError> {
         let FoundWal { names, files, .. } = self;
         let right = |found: &FoundWalFile| found.bytes == names.file_bytes();
-        // If the size in the settings was changed, old files are read but not written.
+        // A file has another size after a change of the settings, or a crash during its adoption.
+        // It is read but not written.
         if files.get(&place.epoch).is_some_and(|found| !right(found)) {
             place.epoch += 1;
             place.position = FIRST_COMMIT_POSITION;
         }
         let mut kept = BTreeMap::new();
+        let ready = |is_right: bool, file| RingFile {
+            file,
+            is_written: is_right,
+            erasures: is_right.then_some(0),
+        };
         for (epoch, found) in files {
             if right(&found) || (floor..place.epoch).contains(&epoch) {
-                kept.insert(epoch, found.file);
+                kept.insert(epoch, ready(right(&found), found.file));
                 continue;
             }
             // The file is not needed: it is before the floor, or has no commits.
@@ -138,7 +145,7 @@ impl FoundWal {
             let failed = |source| StorageError::disk(&path, source);
             disk::remove_file(&path).await.map_err(failed)?;
         }
-        for (epoch, file) in kept.range(place.epoch..) {
+        for (epoch, RingFile { file, .. }) in kept.range(place.epoch..) {
             // A crash may have prevented the new header of a renamed file, so write it again. Do
             // not change the header of a file with commits.
             if *epoch > place.epoch || place.position == FIRST_COMMIT_POSITION {
@@ -146,7 +153,7 @@ impl FoundWal {
             }
         }
         if let Entry::Vacant(missing) = kept.entry(place.epoch) {
-            missing.insert(names.create(place.epoch).await?);
+            missing.insert(ready(true, names.create(place.epoch).await?));
         }
         Ok((kept, place))
     }

@@ -5,14 +5,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_proto::ids::{LeaderEpoch, Offset};
-use streambus_shards::disk::READ_PIECE_BYTES;
+use streambus_shards::disk::COMMITS_EXPECTED;
 use streambus_shards::sim::{self, Simulation};
 use streambus_shards::{Buf, now, run_alone, sleep, spawn};
 
 use super::{append, durable, key, read, settled, small, started};
-use crate::cache::{BESIDE_COMMITS_BYTES, COMMITS_EXPECTED};
+use crate::cache::{BESIDE_COMMITS, WITHOUT_COMMITS};
 use crate::config::LaneConfig;
-use crate::lane::Lane;
+use crate::lane::{Lane, ReadPlan};
 use crate::samples::{batch, place};
 
 const CACHE_BYTES: usize = 512 << 10;
@@ -20,6 +20,7 @@ const CACHE_BYTES: usize = 512 << 10;
 fn caching() -> LaneConfig {
     LaneConfig {
         cache_bytes: CACHE_BYTES,
+        read_stride_bytes: 96 << 10,
         ..small()
     }
 }
@@ -60,17 +61,36 @@ fn the_disk_is_asked_for_little_at_a_time_beside_commits() {
             world.boot(host);
             let on_host = world.spawn_on(host, async {
                 let (lane, _, _) = started(Path::new("/data/lane"), caching()).await;
-                assert_eq!(lane.cache.piece_bytes(), READ_PIECE_BYTES);
+                assert_eq!(lane.cache.depth(), WITHOUT_COMMITS);
                 let end = append(&lane, key(0), &batch(1, 5, b"one")).await;
                 durable(&lane, key(0), end).await;
-                assert_eq!(lane.cache.piece_bytes(), BESIDE_COMMITS_BYTES);
+                assert_eq!(lane.cache.depth(), BESIDE_COMMITS);
                 sleep(COMMITS_EXPECTED).await;
-                assert_eq!(lane.cache.piece_bytes(), READ_PIECE_BYTES);
+                assert_eq!(lane.cache.depth(), WITHOUT_COMMITS);
             });
             on_host.await;
         });
         assert_eq!(report.result, Ok(()), "seed {seed}");
     }
+}
+
+#[test]
+fn a_batch_that_does_not_fit_the_answer_does_not_end_reading_ahead() {
+    let dir = tempfile::tempdir().unwrap();
+    run_alone(async {
+        let (lane, _, _) = started(dir.path(), caching()).await;
+        filled(&lane).await;
+        let mut from = Offset(0);
+        while from < Offset(2_500) {
+            from = read(&lane, key(0), from, 100_000).await.next_offset;
+            if let ReadPlan::Cold(cold) = lane.read(key(0), from, 100, Offset(3_000)).unwrap() {
+                assert_eq!(cold.whole_first(false).read().await.unwrap().bytes, 0);
+            }
+        }
+        assert!(lane.stats().cache_misses <= 2, "{:?}", lane.stats());
+        lane.close().await.unwrap();
+    })
+    .unwrap();
 }
 
 #[test]
@@ -135,15 +155,14 @@ fn a_reader_of_a_long_backlog_evicts_nobody() {
 
 #[test]
 fn a_reader_of_a_long_backlog_reads_each_block_once() {
-    // Proves that if a run ends within a batch, the next run does not read the same block again,
-    // and that the bytes are correct.
+    // Proves that readers share the strides that are read ahead, and that the bytes are correct.
     let dir = tempfile::tempdir().unwrap();
     run_alone(async {
         let (lane, _, _) = started(dir.path(), caching()).await;
         filled(&lane).await;
         let begun = lane.stats().table_read_bytes;
         let (mut from, mut bytes) = (Offset(0), 0);
-        while from < Offset(2_500) {
+        while from < Offset(3_000) {
             let read = read(&lane, key(0), from, 30_000).await;
             let mut expected = batch(1, 5, &[1; 1_500]);
             for held in &read.bufs {
@@ -217,9 +236,8 @@ async fn time_of(lane: &Rc<Lane>, offsets: &[i64]) -> Duration {
 }
 
 #[test]
-fn runs_are_read_one_at_a_time_however_many_readers_there_are() {
-    // Proves that only one read is in the disk's queue at a time: on a disk that handles any number
-    // of reads at once, eight parallel readers take as long as eight sequential ones.
+fn readers_use_the_disk_in_parallel() {
+    // The simulated disk handles any number of reads at once.
     let report = sim::run(Simulation::new(7), |world| async move {
         let host = world.add_host([10, 0, 0, 1].into());
         let disk = world.disk(host);
@@ -231,7 +249,11 @@ fn runs_are_read_one_at_a_time_however_many_readers_there_are() {
             let (lane, _, _) = started(dir, caching()).await;
             filled(&lane).await;
             lane.close().await.unwrap();
-            let (lane, _, _) = started(dir, caching()).await;
+            let config = LaneConfig {
+                table_files_max: 64,
+                ..caching()
+            };
+            let (lane, _, _) = started(dir, config).await;
             slow.slow("/data", 1_000);
             let mut in_turn = Duration::ZERO;
             for reader in 0..8 {
@@ -244,7 +266,7 @@ fn runs_are_read_one_at_a_time_however_many_readers_there_are() {
             (in_turn, at_once)
         });
         let (in_turn, at_once) = timed.await;
-        assert!(at_once * 2 > in_turn, "{at_once:?} at once, {in_turn:?}");
+        assert!(at_once * 2 < in_turn, "{at_once:?} at once, {in_turn:?}");
     });
     report.result.unwrap();
 }

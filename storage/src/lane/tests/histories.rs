@@ -26,7 +26,7 @@ use crate::observer::Snapshot;
 const DIR: &str = "/data/lane";
 const LIVES: u64 = 5;
 /// The number of seeds in a normal test run.
-const SEEDS: u64 = 60;
+const SEEDS: u64 = 100;
 /// Partitions below this are not compacted, those below [`REPLICAS`] are.
 const PLAIN: i32 = 3;
 /// Partitions from this on are replicas: their logs have gaps, and are truncated.
@@ -70,6 +70,7 @@ impl LaneObserver for Promises {
 #[derive(Debug, Clone, Copy, Default)]
 struct HistoryCounts {
     merges: u64,
+    adopted_bytes: u64,
     cleanings: u64,
     cleaned_away_bytes: u64,
     lookups: u64,
@@ -79,6 +80,7 @@ struct HistoryCounts {
 impl HistoryCounts {
     fn add(&mut self, stats: &LaneStats) {
         self.merges += stats.merges;
+        self.adopted_bytes += stats.adopted_bytes;
         self.cleanings += stats.cleanings;
         self.cleaned_away_bytes += stats.cleaned_away_bytes;
         self.lookups += stats.key_lookups;
@@ -536,6 +538,7 @@ async fn lives(world: World, met: Rc<RefCell<HistoryCounts>>) {
         clean_keys_max: 4 + usize::try_from(world.below(RandomStream::Workload, 60)).unwrap(),
         ..keeping(world.below(RandomStream::Workload, 3))
     };
+    let config = super::drawn(&world, config);
     for life in 0..=LIVES {
         world.boot(host);
         let stats = Rc::new(RefCell::new(LaneStats::default()));
@@ -547,6 +550,7 @@ async fn lives(world: World, met: Rc<RefCell<HistoryCounts>>) {
             assert!(recovery.quarantined.is_empty(), "life {life}: {recovery:?}");
             check(&lane, &known, &recovery).await;
             lane.start(Rc::new(Promises(Rc::clone(&known))));
+            super::keep_tending(&lane);
             let life = Life {
                 world: of_life,
                 lane,
@@ -556,7 +560,7 @@ async fn lives(world: World, met: Rc<RefCell<HistoryCounts>>) {
             streambus_shards::spawn(life.live(of_lane)).detach();
         });
         opened.await;
-        let us = world.below(RandomStream::Faults, 150_000);
+        let us = world.below(RandomStream::Faults, 230_000);
         sleep(Duration::from_micros(us)).await;
         if world.below(RandomStream::Faults, 4) == 0 {
             one_fault(&world, host);
@@ -600,6 +604,7 @@ fn random_histories_match_the_reference() {
             "{met:?}"
         );
         assert!(met.cleaned_away_bytes > count * 5_000, "{met:?}");
+        assert!(met.adopted_bytes > count * 100_000, "{met:?}");
         assert!(
             met.lookups > count * 20 && met.tables_read > count,
             "{met:?}"
@@ -609,7 +614,9 @@ fn random_histories_match_the_reference() {
 
 /// Planted bugs in storage, each with the number of seeds within which it must be found, and
 /// the seed that found it last. That one is tried first: update it when the test gets slow.
-const PLANTED: [(&str, u64, u64); 4] = [
+const PLANTED: [(&str, u64, u64); 6] = [
+    ("adopt-before-sync", 100, 0),
+    ("forget-the-adopted-name", 100, 0),
     ("no-directory-sync", 400, 174),
     ("truncate-before-durable", 100, 2),
     ("clip-too-late", 400, 4),

@@ -27,6 +27,10 @@ async fn write(lane: &Rc<Lane>, indexes: &[i32], from: i64, count: i64) {
         for index in indexes {
             append(lane, key(*index), &batch(1, nth, &[7; 1_500])).await;
         }
+        // Without a pause, a memtable grows to twice its size.
+        if nth % 10 == 0 {
+            super::settled(lane).await;
+        }
     }
     for index in indexes {
         let end = lane.ends(key(*index)).unwrap().end;

@@ -200,8 +200,16 @@ fn run_seed(seed: u64) -> u64 {
             references: BTreeMap::new(),
         };
         let mut at = dir.path().join("0");
-        let config = keeping(seed);
+        let writes_once = seed % 2 == 1;
+        let config = if writes_once {
+            crate::samples::adopting(keeping(seed))
+        } else {
+            keeping(seed)
+        };
         let (mut lane, mut owner, _) = started(&at, config.clone()).await;
+        if writes_once {
+            lane.tend(crate::samples::WRITE_ONCE);
+        }
         for round in 1..5 {
             for _ in 0..25 {
                 world.step(&lane, &owner).await;

@@ -174,6 +174,7 @@ async fn lives(world: World, with_faults: bool) {
             [usize::from(world.below(RandomStream::Faults, 2) == 0)],
         ..keeping(world.below(RandomStream::Workload, 3))
     };
+    let config = super::drawn(&world, config);
     for life in 0..=LIVES {
         world.boot(host);
         let (of_life, logs_of_life, config) = (world.clone(), Rc::clone(&logs), config.clone());
@@ -186,6 +187,7 @@ async fn lives(world: World, with_faults: bool) {
                 failed: RefCell::default(),
             };
             lane.start(Rc::new(observer));
+            super::keep_tending(&lane);
             streambus_shards::spawn(work(of_life, lane, logs_of_life)).detach();
         });
         opened.await;
@@ -224,13 +226,13 @@ fn over(seeds: std::ops::Range<u64>, with_faults: bool) {
 fn what_was_promised_survives_power_failures_and_kills() {
     // Proves that a lane recovers all durable batches unchanged and no others, after many kills and
     // power failures at any moment.
-    over(0..60, false);
+    over(0..120, false);
 }
 
 #[test]
 fn what_was_promised_survives_a_disk_that_goes_wrong() {
     // Proves the same with failing syncs, writes, opens and renames, and with a full or slow disk.
-    over(1_000..1_060, true);
+    over(1_000..1_120, true);
 }
 
 #[test]

@@ -9,7 +9,7 @@ use streambus_shards::{File, OpenOptions};
 use super::*;
 use crate::wal::tests::Chance;
 
-const SEEDS: u64 = 60;
+const SEEDS: u64 = 120;
 const DIR: &str = "/data/lane";
 
 /// A lane, and what it must have.
@@ -28,7 +28,7 @@ fn config() -> LaneConfig {
         wal_files_max: 8,
         memtable_bytes: 24 << 10,
         merge_fan_in: 3,
-        ..super::config()
+        ..crate::samples::adopting(super::config())
     }
 }
 
@@ -42,6 +42,10 @@ async fn started() -> (Rc<Lane>, Rc<Owner>) {
 impl History {
     async fn begin(seed: u64) -> History {
         let (lane, owner) = started().await;
+        // The lane keeps these formats across restarts.
+        if seed % 2 == 1 {
+            lane.tend(crate::samples::WRITE_ONCE);
+        }
         History {
             chance: Chance(seed),
             lane,

@@ -1,0 +1,58 @@
+//! What the owner tells a lane regularly. A lane has no timers of its own for this work, so an idle
+//! core wakes once for all its lanes.
+
+use streambus_shards::disk::COMMITS_EXPECTED;
+
+use super::Lane;
+use crate::error::StorageError;
+use crate::manifest::WRITE_ONCE_VERSION;
+
+/// What a lane can't know by itself.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct LaneConditions {
+    /// Whether the lane may take the formats of cluster version 3. That can't be undone.
+    pub may_write_once: bool,
+    /// Whether the disk is nearly full. The lane then frees all that it can, at once.
+    pub is_short_of_space: bool,
+}
+
+impl Lane {
+    /// Begins the work that depends on time and on `conditions`. Call it about once a second.
+    pub fn tend(&self, conditions: LaneConditions) {
+        let mut state = self.state.borrow_mut();
+        state.conditions = conditions;
+        let last = self.last_commit.get().map(|(begun, _)| begun.elapsed());
+        if last.is_none_or(|last| last >= COMMITS_EXPECTED) && !self.commit_under_way.get() {
+            state.wal.ring.note_rest();
+        }
+        let holds_files = state.wal.floor().epoch < state.wal.place().epoch;
+        if conditions.is_short_of_space && holds_files && state.memtables.force_flush() {
+            self.wal_wake.notify_one();
+        }
+        state.sweep_if_due();
+        self.prepare_wake.notify_one();
+        self.keeper_wake.notify_one();
+    }
+
+    /// Takes the newest formats, if the owner allows them. The manifest goes first, so that a
+    /// release that would misread the other files refuses the lane.
+    pub(super) async fn take_formats(&self) -> Result<(), StorageError> {
+        let mut manifest = {
+            let state = self.state.borrow();
+            if state.writes_once || !state.conditions.may_write_once || state.space.is_out() {
+                return Ok(());
+            }
+            state.manifest(state.wal.floor(), &[])
+        };
+        manifest.version = WRITE_ONCE_VERSION;
+        match self.write_manifest(&manifest).await {
+            Ok(()) => self.state.borrow_mut().writes_once = true,
+            // The old formats work. The owner's next call brings another attempt.
+            Err(error) if error.is_no_space() => {
+                self.state.borrow_mut().conditions.may_write_once = false;
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,194 @@
+//! Computes what is appended to a WAL file to make it a table. Without I/O.
+
+use streambus_proto::partition::PartitionKey;
+use streambus_proto::records::AbortedTransaction;
+use streambus_shards::{BLOCK_BYTES, Buf, BufMut};
+
+use super::{FileRun, RunList, Shadow, batches_checksum};
+use crate::config::LaneConfig;
+use crate::memtable::MemBatch;
+use crate::table::footer::{
+    ADOPTED_VERSION, Footer, IndexEntry, RunListPlace, TablePart, Trailer, checksum,
+};
+use crate::table::notes::{Epochs, Notes, ProducerState, encode_aborted};
+use crate::wal::placement::CommitRun;
+use crate::wal::record::{Nonce, record_bytes};
+
+/// The batches of a partition in the file, with their notes.
+#[derive(Clone, Copy)]
+pub(crate) struct AdoptedPart<'a> {
+    pub(crate) key: PartitionKey,
+    /// At least one.
+    pub(crate) batches: &'a [MemBatch],
+    /// Where they are.
+    pub(crate) runs: &'a [CommitRun],
+    pub(crate) epochs: &'a Epochs,
+    pub(crate) producers: Option<&'a ProducerState>,
+    pub(crate) aborted: &'a [AbortedTransaction],
+}
+
+/// The end of an adopted table. Parts must be added in the order of their partitions.
+pub(crate) struct AdoptedIndex {
+    nonce: Nonce,
+    stride_bytes: u64,
+    footer: Footer,
+    list: RunList,
+    /// The position in the file behind the last commit, and the bytes from there on.
+    position: u64,
+    appended: Vec<u8>,
+}
+
+impl AdoptedIndex {
+    pub(crate) fn new(nonce: Nonce, id: u64, position: u64, config: &LaneConfig) -> AdoptedIndex {
+        assert!(
+            position.is_multiple_of(BLOCK_BYTES as u64),
+            "within a commit"
+        );
+        AdoptedIndex {
+            nonce,
+            stride_bytes: config.read_stride_bytes,
+            footer: Footer {
+                id,
+                block_bytes: config.block_bytes,
+                data_bytes: 0,
+                block_crcs: Vec::new(),
+                parts: Vec::new(),
+                run_list: None,
+            },
+            list: RunList::default(),
+            position,
+            appended: Vec::new(),
+        }
+    }
+
+    pub(crate) fn add(&mut self, part: AdoptedPart<'_>) {
+        let ends = part.batches.first().zip(part.batches.last());
+        let (first, last) = ends.expect("an adopted part has batches");
+        let sorted = self
+            .footer
+            .parts
+            .last()
+            .is_none_or(|last| last.key < part.key);
+        assert!(sorted, "partitions out of order in a table");
+        let (position, mut index, mut rest) = (self.footer.data_bytes, Vec::new(), part.batches);
+        for run in part.runs {
+            let (batches, later) = rest.split_at(run.batches as usize);
+            self.add_batches(batches, run.position.into(), &mut index);
+            rest = later;
+        }
+        assert!(rest.is_empty(), "batches without a place in the file");
+        let state = part.producers.map_or(&[][..], |state| &state.bytes);
+        let count = |count: usize| u32::try_from(count).expect("notes stay below 4 GiB");
+        let times = index.iter().map(|entry| entry.max_timestamp);
+        let mut added = TablePart {
+            key: part.key,
+            start: first.base_offset,
+            end: last.last_offset.next(),
+            position,
+            bytes: self.footer.data_bytes - position,
+            max_timestamp: times.fold(first.max_timestamp, i64::max),
+            index,
+            filters: Vec::new(),
+            segment_starts: None,
+            epochs: part.epochs.clone(),
+            notes: Notes {
+                producers_at: part.producers.map(|state| state.offset),
+                producers_bytes: count(state.len()),
+                aborted_count: count(part.aborted.len()),
+            },
+        };
+        added.thin(self.stride_bytes);
+        self.footer.parts.push(added);
+        self.add_notes(&[state, &encode_aborted(part.aborted)].concat());
+    }
+
+    /// Adds adjacent batches as runs of up to a block, so that damage costs few of them.
+    fn add_batches(&mut self, batches: &[MemBatch], mut at: u64, index: &mut Vec<IndexEntry>) {
+        let mut rest = batches;
+        while let Some(first) = rest.first() {
+            let position = self.footer.data_bytes;
+            let (mut bytes, mut count, mut in_file) = (0, 0, at..at);
+            for size in rest.iter().map(|batch| batch.bytes.len()) {
+                if count > 0 && bytes + size > self.footer.block_bytes {
+                    break;
+                }
+                (bytes, count, in_file.end) = (bytes + size, count + 1, at + size as u64);
+                at += record_bytes(size) as u64;
+            }
+            assert!(in_file.end <= self.position, "a batch behind the commits");
+            let (run, later) = rest.split_at(count);
+            let times = run.iter().map(|batch| batch.max_timestamp);
+            index.push(IndexEntry {
+                offset: first.base_offset,
+                position,
+                max_timestamp: times.fold(first.max_timestamp, i64::max),
+            });
+            self.footer.data_bytes += bytes as u64;
+            let run = run.iter().map(|batch| &batch.bytes);
+            self.list.runs.push(FileRun {
+                offset: Some(first.base_offset),
+                bytes: position..self.footer.data_bytes,
+                in_file,
+                crc: batches_checksum(self.nonce, self.footer.id, position, run),
+            });
+            rest = later;
+        }
+    }
+
+    fn add_notes(&mut self, notes: &[u8]) {
+        for block in notes.chunks(self.footer.block_bytes) {
+            let (position, at) = (self.footer.data_bytes, self.end());
+            self.footer.data_bytes += block.len() as u64;
+            self.appended.extend_from_slice(block);
+            self.list.runs.push(FileRun {
+                offset: None,
+                bytes: position..self.footer.data_bytes,
+                in_file: at..self.end(),
+                crc: checksum(self.nonce, self.footer.id, position, block),
+            });
+        }
+    }
+
+    /// Returns the bytes to write behind the last commit. The file ends with them.
+    pub(crate) fn finish(mut self, shadows: Vec<Shadow>) -> Buf {
+        assert!(!self.footer.parts.is_empty(), "a table of nothing");
+        self.list.shadows = shadows;
+        let (position, bytes, crc) = self.append(&self.list.encode());
+        self.footer.run_list = Some(RunListPlace {
+            position,
+            bytes,
+            crc,
+        });
+        let (footer_position, footer_bytes, footer_crc) = self.append(&self.footer.encode());
+        let trailer = Trailer {
+            version: ADOPTED_VERSION,
+            id: self.footer.id,
+            footer_position,
+            footer_bytes,
+            footer_crc,
+        };
+        self.append(&trailer.encode(self.nonce));
+        let mut aligned = BufMut::with_capacity(self.appended.len());
+        aligned.extend_from_slice(&self.appended);
+        aligned.put_zeros(aligned.remaining());
+        aligned.freeze()
+    }
+
+    /// Appends bytes in a new block. Returns their position, their length and their checksum.
+    fn append(&mut self, bytes: &[u8]) -> (u64, u32, u32) {
+        let padded = self.appended.len().next_multiple_of(BLOCK_BYTES);
+        self.appended.resize(padded, 0);
+        let position = self.end();
+        self.appended.extend_from_slice(bytes);
+        let length = u32::try_from(bytes.len()).expect("footers stay below 4 GiB");
+        (
+            position,
+            length,
+            checksum(self.nonce, self.footer.id, position, bytes),
+        )
+    }
+
+    fn end(&self) -> u64 {
+        self.position + self.appended.len() as u64
+    }
+}
