@@ -11,8 +11,8 @@ section! {
         /// node runs no task.
         threads: usize = 1, Between(0, 256), File,
             Tested("a_worker_of_its_own_takes_over_when_another_is_killed");
-        /// The most state that all tasks on this node keep together. Above it, the query with the
-        /// most state pauses.
+        /// The most state that all tasks on this node keep together. Above it, the tenant with the
+        /// most state has its largest query paused.
         state_bytes_max: usize = 256 << 20, Between(1 << 10, 1 << 40), File,
             Tested("a_query_pauses_at_its_limit_of_state_and_says_so");
     }
