@@ -449,6 +449,10 @@ impl RequestReader {
             self.grown = Some(charge);
         }
         let mut larger = BufMut::with_capacity(bytes);
+        if wanted > READ_BYTES / 2 {
+            // The start of the next frame would only have to be copied out of it again.
+            larger = larger.split_spare(wanted.min(bytes));
+        }
         let mut work = LongWork::default();
         for part in buf.as_slice().chunks(COPIED_PER_STEP) {
             larger.extend_from_slice(part);
@@ -465,7 +469,8 @@ impl RequestReader {
         broker: &Broker,
         limit: Duration,
     ) -> Result<Option<()>, ConnectionEnd> {
-        if self.sends_much {
+        // The start of a large frame is copied, so it should be short.
+        if self.sends_much && self.last_frame_bytes <= READ_BYTES {
             self.buf = Some(BufMut::with_capacity(READ_BYTES));
             if let Ok(done) = timeout(KEEP_MEMORY, self.fill(broker)).await {
                 return done.map(Some);
