@@ -43,6 +43,9 @@ pub(super) async fn read_everything(
 ) -> Result<(), Breach> {
     faults::heal(scene);
     revive(scene).await?;
+    if backup.is_some() && restore::end_the_copied_run(scene).await {
+        revive(scene).await?;
+    }
     sleep(SETTLE).await;
     revive(scene).await?;
     scene.settled.set(true);

@@ -12,6 +12,7 @@ use streambus_shards::sleep;
 
 use super::Scene;
 use crate::cluster::{DATA_DIR, Node};
+use crate::swarm::compacts;
 
 /// How long it takes to put a copy back. The others have elected a controller by then.
 const RESTORE_TAKES: Duration = Duration::from_secs(2);
@@ -32,6 +33,16 @@ pub(super) fn back_up_if_due(scene: &Scene, left: Duration, backup: &mut Option<
     if scene.mix.restores && backup.is_none() && left <= scene.mix.length * quarters / 4 {
         *backup = Some(scene.world.disk(node(scene).host()).back_up(DATA_DIR));
     }
+}
+
+/// Stops the node if topics are compacted, and returns whether it did. A copy of a node's last run
+/// looks like a crash, so the manual allows it only within `delete.retention.ms`.
+pub(super) async fn end_the_copied_run(scene: &Scene) -> bool {
+    let must_end = compacts(scene.world.seed());
+    if must_end {
+        node(scene).stop().await;
+    }
+    must_end
 }
 
 /// Ends the node, alone or with all others, and puts the copy back.
