@@ -6,6 +6,7 @@ import contextlib
 import itertools
 import json
 import random
+import threading
 import time
 
 import confluent_kafka as kafka
@@ -19,6 +20,24 @@ RULES = ["--operation=read --topic=*", "--operation=write --topic=e --prefix", "
          "--operation=all --topic=secret- --prefix --deny", "--operation=read --topic=strict --deny"]
 numbers = itertools.count()
 done = collections.Counter()
+
+
+def within(seconds, call, *arguments):
+    """Fails like a step if the call does not return in time, and leaves it behind."""
+    outcome = concurrent.futures.Future()
+
+    def run():
+        try:
+            outcome.set_result(call(*arguments))
+        except kafka.KafkaException as error:
+            outcome.set_exception(error)
+
+    threading.Thread(target=run, daemon=True).start()
+    try:
+        return outcome.result(seconds)
+    except TimeoutError:
+        print(f"  {call.__name__} hangs in the client")
+        raise RuntimeError(f"{call.__name__} took more than {seconds} s") from None
 
 
 class Worker:
@@ -64,7 +83,8 @@ class Worker:
             job.begin_transaction()
             job.produce("invoices", str(self.billed + 1))
             position = [kafka.TopicPartition("orders", 0, self.billed + 1)]
-            job.send_offsets_to_transaction(position, consumer.consumer_group_metadata(), 30)
+            # While a node restarts, librdkafka may ignore its timeout for good (its issues 5456 and 5511).
+            within(32, job.send_offsets_to_transaction, position, consumer.consumer_group_metadata(), 30)
         job.flush()
         return job
 
