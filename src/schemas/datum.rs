@@ -164,9 +164,9 @@ impl<'a> Datum<'a> {
             Datum::Double(number) if number.is_finite() => {
                 Json::Number(format!("{number:?}").into())
             }
-            Datum::Double(number) => {
-                Json::String(number.to_string().replace("inf", "Infinity").into())
-            }
+            Datum::Double(number) if number.is_nan() => Json::String("NaN".into()),
+            Datum::Double(number) if *number < 0.0 => Json::String("-Infinity".into()),
+            Datum::Double(_) => Json::String("Infinity".into()),
             Datum::Decimal(units, scale) => {
                 Json::Number(decimal_text(*units, (*scale).into()).into())
             }

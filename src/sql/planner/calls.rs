@@ -331,7 +331,10 @@ fn is_without_zone(ast: &Ast) -> Option<bool> {
             &function.args,
         ) {
             ("epoch_ms" | "make_timestamp" | "make_timestamp_ns", _) => Some(true),
-            ("strptime", args) => Some(!args.to_string().contains("%z")),
+            ("strptime", FunctionArguments::List(list)) => {
+                let format = list.args.last()?.to_string();
+                Some(!format.contains("%z"))
+            }
             ("to_timestamp", _) => Some(false),
             ("date_trunc" | "datetrunc" | "time_bucket", FunctionArguments::List(list)) => {
                 match list.args.last()? {
