@@ -604,6 +604,7 @@ pub(super) mod tests {
             },
             Change::NodeRemoved { node: NodeId(1) },
             Change::VersionFinalized { version: 2 },
+            Change::VersionFinalized { version: 3 },
         ];
         changes.extend(AnyEdit::samples().into_iter().map(Change::Record));
         changes.push(Change::remove::<GroupConfigs>("readers".to_owned()));
