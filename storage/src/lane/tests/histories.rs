@@ -106,7 +106,7 @@ impl Life {
     }
 
     /// Runs random operations until the host dies.
-    async fn live(mut self, stats: Rc<RefCell<LaneStats>>) {
+    async fn live(mut self, stats: Rc<RefCell<LaneStats>>, pause_us_max: u64) {
         let asked = |(key, known): (&PartitionKey, &Reference)| known.drop_asked.then_some(*key);
         let again: Vec<_> = self.references.borrow().iter().filter_map(asked).collect();
         for key in again {
@@ -126,7 +126,7 @@ impl Life {
             }
             self.now_ms += 50;
             *stats.borrow_mut() = self.lane.stats();
-            sleep(Duration::from_micros(self.below(400))).await;
+            sleep(Duration::from_micros(self.below(pause_us_max))).await;
         }
     }
 
@@ -528,7 +528,8 @@ async fn check(lane: &Rc<Lane>, references: &References, recovery: &Recovery) {
     }
 }
 
-async fn lives(world: World, met: Rc<RefCell<HistoryCounts>>) {
+/// A busy writer leaves the keeper time only for flushes. So the `calm` lives have a slow one.
+async fn lives(world: World, met: Rc<RefCell<HistoryCounts>>, calm: &'static [u64]) {
     let host = world.add_host([10, 0, 0, 1].into());
     let disk = world.disk(host);
     disk.create_dir_all("/data");
@@ -544,6 +545,7 @@ async fn lives(world: World, met: Rc<RefCell<HistoryCounts>>) {
         let stats = Rc::new(RefCell::new(LaneStats::default()));
         let (of_life, known, of_lane) = (world.clone(), Rc::clone(&references), Rc::clone(&stats));
         let config = config.clone();
+        let pause_us_max = if calm.contains(&life) { 4_000 } else { 400 };
         let opened = world.spawn_on(host, async move {
             let opened = Lane::open(Path::new(DIR), config).await;
             let (lane, recovery) = opened.unwrap_or_else(|error| panic!("life {life}: {error}"));
@@ -557,7 +559,7 @@ async fn lives(world: World, met: Rc<RefCell<HistoryCounts>>) {
                 references: known,
                 now_ms: 1_000 + i64::try_from(life).unwrap() * 100_000,
             };
-            streambus_shards::spawn(life.live(of_lane)).detach();
+            streambus_shards::spawn(life.live(of_lane, pause_us_max)).detach();
         });
         opened.await;
         let us = world.below(RandomStream::Faults, 230_000);
@@ -591,7 +593,9 @@ fn random_histories_match_the_reference() {
     let (count, begun) = (seeds.end - seeds.start, seeds.start);
     for seed in seeds {
         let of_seed = Rc::clone(&met);
-        let report = sim::run(Simulation::new(seed), move |world| lives(world, of_seed));
+        let report = sim::run(Simulation::new(seed), move |world| {
+            lives(world, of_seed, &[1, 3])
+        });
         if let Err(failure) = report.result {
             panic!("seed {seed}: {failure}\n{:#?}", report.notes);
         }
@@ -615,10 +619,10 @@ fn random_histories_match_the_reference() {
 /// Planted bugs in storage, each with the number of seeds within which it must be found, and
 /// the seed that found it last. That one is tried first: update it when the test gets slow.
 const PLANTED: [(&str, u64, u64); 6] = [
-    ("adopt-before-sync", 100, 0),
-    ("forget-the-adopted-name", 100, 0),
-    ("no-directory-sync", 400, 174),
-    ("truncate-before-durable", 100, 2),
+    ("adopt-before-sync", 100, 3),
+    ("forget-the-adopted-name", 100, 3),
+    ("no-directory-sync", 400, 195),
+    ("truncate-before-durable", 100, 0),
     ("clip-too-late", 400, 4),
     ("keep-a-younger-snapshot", 100, 0),
 ];
@@ -631,7 +635,9 @@ fn planted_bugs_are_caught() {
     for (bug, within, last) in PLANTED {
         streambus_planted::plant(Some(bug));
         let fails = |seed: &u64| {
-            let run = sim::run(Simulation::new(*seed), |world| lives(world, Rc::default()));
+            let run = sim::run(Simulation::new(*seed), |world| {
+                lives(world, Rc::default(), &[])
+            });
             run.result.is_err()
         };
         let mut seeds: Vec<u64> = (0..within).collect();
