@@ -213,6 +213,16 @@ spec:
       for: 1m
       labels:
         severity: warning
+  - name: streambus-queries
+    rules:
+    - alert: StreamBusQueryFailing
+      annotations:
+        runbook_url: ops/manual/runbooks/error-rate.md
+        summary: '{{ $value }} tasks of queries on {{ $labels.instance }} fail, or reject nearly all their rows.'
+      expr: sum without (state) (streambus_query_tasks{state="failing"}) > 0
+      for: 5m
+      labels:
+        severity: warning
   - name: streambus-security
     rules:
     - alert: StreamBusLoginFailures

@@ -223,6 +223,17 @@ groups:
           summary: "{{ $value }} topics of the mirror {{ $labels.link }} have stopped."
           runbook_url: ops/manual/runbooks/mirror-lag.md
 
+  - name: streambus-queries
+    rules:
+      - alert: StreamBusQueryFailing
+        expr: sum without (state) (streambus_query_tasks{state="failing"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} tasks of queries on {{ $labels.instance }} fail, or reject nearly all their rows."
+          runbook_url: ops/manual/runbooks/error-rate.md
+
   - name: streambus-security
     rules:
       - alert: StreamBusLoginFailures
