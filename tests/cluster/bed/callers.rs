@@ -67,12 +67,10 @@ fn beside_throttled_writers(bed: &Bed) {
     let slow = bed.add_tenant("slow", "--bytes-per-second=1024");
     slow.good("topic create t -p 3 -r 3");
     let (slow, body) = (slow.http(), record(&"v".repeat(60_000)));
-    let (written, began) = (AtomicUsize::new(0), Instant::now());
+    let written = AtomicUsize::new(0);
     thread::scope(|scope| {
         let write = || match slow.text("POST /topics/t/records", &body) {
             (200, _) => drop(written.fetch_add(1, Ordering::Relaxed)),
-            // The broker closes a new connection that has waited this long for its rate.
-            (503, _) if began.elapsed() >= Duration::from_secs(20) => {}
             (status, text) => assert_eq!(status, 429, "{text}"),
         };
         let writers: Vec<_> = (0..80).map(|_| scope.spawn(write)).collect();
