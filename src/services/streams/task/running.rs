@@ -10,7 +10,7 @@ use streambus_settings::units::bytes;
 use streambus_sql::{Halt, Output, Task};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::pace::{self, Lead};
+use super::pace::Lead;
 use super::rejections::RejectionWatch;
 use super::{STOP_WITHIN, TaskSpec};
 use crate::changelog::{Checkpoint, SourceTime, halted};
@@ -162,12 +162,12 @@ impl<'a> RunningTask<'a> {
         }
     }
 
-    /// Whether it must wait for another source.
+    /// Whether it must wait for another source, or for the next stage.
     async fn is_ahead(&mut self, client: &mut AsyncClient) -> Result<bool> {
         let Some(lead) = self.lead.as_mut().filter(|lead| lead.is_spent()) else {
             return Ok(false);
         };
-        lead.shrink(pace::slowest(client, self.spec).await?);
+        lead.update(client, self.spec).await?;
         Ok(lead.is_spent())
     }
 
@@ -323,7 +323,12 @@ impl<'a> RunningTask<'a> {
         if let Some(lead) = &mut self.lead {
             let (watermark_ms, is_idle) = (status.watermark_ms, status.is_idle);
             // An idle source goes on sending marks, which the others may wait for.
-            lead.add(watermark_ms, if is_idle { 0 } else { self.output.bytes() });
+            let (bytes, records) = if is_idle {
+                (0, 0)
+            } else {
+                (self.output.bytes(), self.output.len())
+            };
+            lead.add(watermark_ms, bytes, records);
             self.next.time = self.spec.plan.is_typed().then_some(SourceTime {
                 watermark_ms,
                 is_idle,
