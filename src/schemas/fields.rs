@@ -1,5 +1,6 @@
 //! What the fields of a schema give and take, so that a query is checked before it has a row.
 
+use crate::TimeForm;
 use crate::json::{Dialect, Json};
 
 /// A family of values.
@@ -30,6 +31,8 @@ pub struct FieldOutline {
     pub is_required: bool,
     /// What it is read as, if that is always the same.
     pub gives: Option<ValueKind>,
+    /// The unit of a [`ValueKind::CountedTime`].
+    pub time_form: Option<TimeForm>,
     /// The kinds of which it takes at least one value. `None` if that is not known.
     pub takes: Option<Vec<ValueKind>>,
     /// Its type, for a message.
@@ -68,6 +71,7 @@ pub(crate) fn of_json_schema(text: &str) -> Option<(Vec<FieldOutline>, bool)> {
                 names: vec![name.to_string()],
                 is_required: required.iter().any(|one| one == name),
                 gives: takes.as_ref().map(|kinds| kinds[0]),
+                time_form: None,
                 takes,
                 type_name: type_name.unwrap_or_default().to_owned(),
             }

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use crate::functions::Function;
 use crate::functions::pattern::Pattern;
 use crate::functions::zone::Zone;
-use crate::values::arithmetic::Arithmetic;
+use crate::values::arithmetic::{Arithmetic, DurationForm};
 use crate::values::cast::Type;
 use crate::values::{Failure, Value};
 use crate::work::{self, COUNTED_FROM_BYTES};
@@ -74,6 +74,8 @@ pub(crate) enum Comparison {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Op {
     Arithmetic(Arithmetic),
+    /// Its argument is a difference that is used as a duration.
+    Duration(DurationForm),
     Compare(Comparison),
     And,
     Or,
@@ -183,6 +185,13 @@ impl Op {
         let truth = |value: Option<bool>| value.map_or(Value::Null, Value::Bool);
         Ok(match self {
             Op::Arithmetic(operator) => operator.apply(&arg(0)?, &arg(1)?)?,
+            Op::Duration(form) => match &args[0] {
+                Expr::Node(Op::Arithmetic(Arithmetic::Subtract), times) => {
+                    form.between(&times[0].eval(row)?, &times[1].eval(row)?)?
+                }
+                // It has become the key of a group.
+                other => other.eval(row)?,
+            },
             Op::Compare(operator) => {
                 truth(compare(&arg(0)?, &arg(1)?)?.map(|order| operator.accepts(order)))
             }

@@ -18,13 +18,7 @@ impl Plan {
         else {
             return Ok(());
         };
-        let sources = sources
-            .iter()
-            .filter_map(|(topic, it)| Some((&**topic, it.fields()?.0)));
-        let kinds = Kinds {
-            plan: self,
-            sources: sources.collect(),
-        };
+        let kinds = Kinds::new(self, sources);
         let (columns, is_complete) = kinds.columns(last);
         for (name, kind) in &columns {
             let (field, name) = (
@@ -84,12 +78,22 @@ fn words(kind: ValueKind) -> &'static str {
 }
 
 /// Tells what an expression gives. `None` if that depends on the records.
-struct Kinds<'a> {
+pub(crate) struct Kinds<'a> {
     plan: &'a Plan,
     sources: Vec<(&'a str, Vec<FieldOutline>)>,
 }
 
-impl Kinds<'_> {
+impl<'a> Kinds<'a> {
+    pub(crate) fn new(plan: &'a Plan, sources: &'a [(String, Schema)]) -> Self {
+        let sources = sources
+            .iter()
+            .filter_map(|(topic, it)| Some((&**topic, it.fields()?.0)));
+        Kinds {
+            plan,
+            sources: sources.collect(),
+        }
+    }
+
     /// The columns that are known, and whether there are no others.
     fn columns(&self, last: &Stage) -> (Vec<(String, Option<ValueKind>)>, bool) {
         let Exit::Sink(sink) = &last.exit else {
@@ -120,14 +124,14 @@ impl Kinds<'_> {
         (known, is_complete)
     }
 
-    fn fields(&self, stage: &Stage) -> &[FieldOutline] {
+    pub(crate) fn fields(&self, stage: &Stage) -> &[FieldOutline] {
         self.sources
             .iter()
             .find(|it| stage.topic() == Some(it.0))
             .map_or(&[], |it| &it.1)
     }
 
-    fn of(&self, stage: &Stage, expr: &Expr) -> Option<ValueKind> {
+    pub(crate) fn of(&self, stage: &Stage, expr: &Expr) -> Option<ValueKind> {
         use ValueKind::{Bool, Number, Text, Time};
         match expr {
             Expr::Slot(slot) => self.of_leaf(stage, &stage.leaves[*slot]),

@@ -12,6 +12,7 @@ mod error;
 mod expr;
 mod fit;
 mod functions;
+mod join_keys;
 mod local;
 mod plan;
 mod planner;

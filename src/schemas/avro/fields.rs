@@ -36,6 +36,7 @@ impl AvroSchema {
             names: names(field).cloned().collect(),
             is_required: field.default.is_none(),
             gives: kinds(kind).map(|kinds| kinds[0]),
+            time_form: kind.epoch.map(|it| it.form),
             takes: kinds(kind).map(|kinds| kinds.iter().copied().chain(wrapped).collect()),
             type_name: expectation(kind),
         }

@@ -8,6 +8,9 @@ use crate::json::Json;
 use crate::{Datum, Moment, Spelling, TimeForm};
 
 pub(super) trait Input: Sized {
+    /// Whether a field that it lacks is null, as in a row of a query.
+    const OMITS_NULLS: bool = false;
+
     fn entries(&self) -> Option<Vec<(&str, &Self)>>;
     fn items(&self) -> Option<&[Self]>;
     /// The exact value in the units of `kind`, if it has no parts.
@@ -40,6 +43,8 @@ impl Input for Json<'_> {
 }
 
 impl Input for Datum<'_> {
+    const OMITS_NULLS: bool = true;
+
     fn entries(&self) -> Option<Vec<(&str, &Self)>> {
         Some(
             self.members()?

@@ -180,10 +180,10 @@ impl<'a> AvroWriter<'a> {
         self.out.extend(bytes);
     }
 
-    fn record(
+    fn record<I: Input>(
         &mut self,
         fields: &Fields,
-        members: &[(&str, &impl Input)],
+        members: &[(&str, &I)],
         depth: usize,
     ) -> Result<(), DataError> {
         self.budget.spend(fields.list.len() + members.len())?;
@@ -203,6 +203,10 @@ impl<'a> AvroWriter<'a> {
                 }
             }
         }
+        // Elsewhere, a missing field may tell the records of a union apart.
+        let is_root =
+            depth == 0 && matches!(self.schema.types[self.schema.root].shape, Shape::Record(_));
+        let missing = || DataError::new("the field is missing, and has no default");
         for (field, value) in fields.list.iter().zip(given) {
             let written = match (value, &field.default) {
                 (Some(value), _) => self.value(field.kind, value, depth + 1),
@@ -212,7 +216,10 @@ impl<'a> AvroWriter<'a> {
                     self.in_default = outer;
                     written
                 }
-                (None, None) => Err(DataError::new("the field is missing, and has no default")),
+                (None, None) if I::OMITS_NULLS && is_root => self
+                    .value(field.kind, &Json::Null, 1)
+                    .map_err(|_| missing()),
+                (None, None) => Err(missing()),
             };
             written.map_err(|error| error.within(&field.name))?;
         }

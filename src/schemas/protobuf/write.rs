@@ -31,6 +31,7 @@ impl ProtobufSchema {
             names: vec![field.name().to_owned(), field.json_name().to_owned()],
             is_required: field.is_required(),
             gives: kinds(&field).map(|kinds| kinds[0]).filter(|_| is_alone),
+            time_form: None,
             takes: kinds(&field).map(Vec::from),
             type_name: format!(
                 "{}{:?}",

@@ -2,6 +2,8 @@
 
 use std::fmt::Write;
 
+use streambus_schemas::TimeForm;
+
 use super::{Function, Outcome, size, strict};
 use crate::values::time::{self, DAY, HOUR, MINUTE, SECOND};
 use crate::values::{Failure, Value};
@@ -48,8 +50,10 @@ pub(super) const TABLE: &[Function] = &[
     strict("second", (1, 1), |a| part("second", &a[0])),
     strict("epoch", (1, 1), |a| part("epoch", &a[0])),
     strict("epoch_ms", (1, 1), |a| match &a[0] {
-        number if number.is_number() || number.count().is_some() => {
-            number.timestamp().map(Value::Timestamp)
+        number if number.is_number() => number.timestamp().map(Value::Timestamp),
+        // Queries use this on Avro's milliseconds as on any other number.
+        Value::Moment(time) if time.form == TimeForm::Millis => {
+            a[0].timestamp().map(Value::Timestamp)
         }
         other => micros(other).map(|micros| Value::Int(micros / 1000 + micros % 1000 / 500)),
     }),
@@ -68,13 +72,15 @@ pub(super) const TABLE: &[Function] = &[
     }),
     strict("make_timestamp_ns", (1, 1), |a| {
         Ok(Value::of_time(time::ExactTime::of_nanos(
-            a[0].integer()?.into(),
+            counted(&a[0], TimeForm::Nanos)?.into(),
         )))
     }),
     strict("to_timestamp", (1, 1), |a| {
         checked(Value::Double(a[0].double()? * SECOND as f64).integer()?)
     }),
-    strict("make_timestamp", (1, 1), |a| checked(a[0].integer()?)),
+    strict("make_timestamp", (1, 1), |a| {
+        checked(counted(&a[0], TimeForm::Micros)?)
+    }),
     strict("date_trunc datetrunc", (2, 2), |a| {
         let (unit, at) = (a[0].text(), a[1].timestamp()?);
         let Some(months) = months_in(&unit) else {
@@ -120,6 +126,17 @@ pub(super) const TABLE: &[Function] = &[
 
 fn checked(micros: i64) -> Outcome {
     Value::Timestamp(micros).timestamp().map(Value::Timestamp)
+}
+
+/// The number of `unit` since 1970. An Avro time has a unit of its own.
+fn counted(value: &Value<'_>, unit: TimeForm) -> Result<i64, Failure> {
+    match value {
+        Value::Moment(time) if time.form.unit() != unit.unit() => Err(format!(
+            "{} is a time in another unit; cast it to TIMESTAMP",
+            value.described()
+        )),
+        _ => value.integer(),
+    }
 }
 
 fn micros(value: &Value<'_>) -> Result<i64, Failure> {

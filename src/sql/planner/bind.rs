@@ -83,7 +83,9 @@ impl<'a> Binder<'a> {
         self.charge((1, 0))?;
         let expr = self.predicate(ast);
         self.depth -= 1;
-        expr
+        let mut expr = expr?;
+        self.mark_durations(&mut expr);
+        Ok(expr)
     }
 
     pub(super) fn bind_all<'b>(
@@ -152,12 +154,7 @@ impl<'a> Binder<'a> {
                 negated,
                 low,
                 high,
-            } => {
-                let value = self.bind(expr)?;
-                let low = compare(Comparison::AtLeast, self.copy(&value)?, self.bind(low)?);
-                let high = compare(Comparison::AtMost, value, self.bind(high)?);
-                (Expr::Node(Op::And, vec![low, high]), *negated)
-            }
+            } => (self.between(expr, low, high)?, *negated),
             Ast::Like {
                 negated,
                 any: false,
@@ -189,6 +186,17 @@ impl<'a> Binder<'a> {
         } else {
             expr
         })
+    }
+
+    fn between(&mut self, expr: &Ast, low: &Ast, high: &Ast) -> Planned<Expr> {
+        let value = self.bind(expr)?;
+        let low = compare(Comparison::AtLeast, self.copy(&value)?, self.bind(low)?);
+        let high = compare(Comparison::AtMost, value, self.bind(high)?);
+        let mut bounds = vec![low, high];
+        for bound in &mut bounds {
+            self.mark_durations(bound);
+        }
+        Ok(Expr::Node(Op::And, bounds))
     }
 
     fn term(&mut self, ast: &Ast) -> Planned<Expr> {
@@ -464,6 +472,12 @@ impl<'a> Binder<'a> {
             "UUID" => require_typed(self.at, &text).map(|()| Type::Uuid)?,
             "DATE" => Type::Date,
             "JSON" => Type::Json,
+            "TIME" => {
+                return refuse(
+                    self.at,
+                    "the type TIME is not supported; write strftime(ts, '%H:%M:%S') >= '09:30:00'",
+                );
+            }
             _ => {
                 return refuse(
                     self.at,

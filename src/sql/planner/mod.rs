@@ -7,6 +7,7 @@
 mod aggregates;
 mod bind;
 mod calls;
+mod durations;
 mod from;
 mod group;
 mod join;

@@ -27,6 +27,12 @@ fn rows_are_chosen_by_their_exact_values() {
             "count(*) AS n FROM t WHERE ts BETWEEN '2024-03-01 10:00:00' AND '2024-03-01 11:00'",
             3,
         ),
+        (
+            "count(*) AS n FROM t WHERE ts > '2024-2-9' AND '2024/03/01' < ts",
+            3,
+        ),
+        ("count(try(ts > '09:30')) AS n FROM t", 0),
+        ("epoch_us(min(ts) - '2024-03-01 10:30') AS n FROM t", 1),
         ("max([n, px])[1] AS n FROM t", 11),
         ("n FROM t ORDER BY ts DESC LIMIT 1", 10),
     ] {

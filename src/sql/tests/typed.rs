@@ -126,6 +126,37 @@ fn a_record_keeps_its_json_and_survives_a_copy() {
 fn expressions_see_the_types() {
     let [avro, proto] = &sources();
     for (source, expr, wanted) in [
+        (
+            avro,
+            "[epoch(us + 5000 - us), epoch(ms + 5 - ms)]",
+            "[0.005,0.005]",
+        ),
+        (
+            avro,
+            "[epoch_us(us - ms), epoch_ns(abs(ms - us))]",
+            "[456,456000]",
+        ),
+        (avro, "extract(epoch FROM day + 1 - day)", "86400.0"),
+        (
+            avro,
+            "[epoch_ms(us + 5000 - us), epoch_ms(ms + 5 - ms)]",
+            "[5,5]",
+        ),
+        (
+            avro,
+            "[epoch_ms(us), epoch_ms(day)]",
+            "[1709289000123,1709251200000]",
+        ),
+        (
+            avro,
+            "us - ms BETWEEN INTERVAL '456 us' AND INTERVAL '1 ms'",
+            "true",
+        ),
+        (
+            avro,
+            "[try(make_timestamp(ms)), try(make_timestamp_ns(us))]",
+            "[null,null]",
+        ),
         (avro, "px * 3", "3702.370370367037037034"),
         (
             avro,
@@ -290,4 +321,42 @@ fn equal_values_of_two_schemas_are_one_group_that_keeps_a_form() {
         super::texts(&out, crate::Destination::Sink),
         [r#"{"day":19783,"n":2}"#]
     );
+}
+
+#[test]
+fn a_join_of_an_avro_time_with_a_number_names_the_cast() {
+    let [(one, _), (two, _)] = sources();
+    let schemas = [("a".to_owned(), one), ("p".to_owned(), two)];
+    for (topic, on, wanted) in [
+        (
+            "plain",
+            "a.day = b.n",
+            "BIGINT to join its days, or to DATE",
+        ),
+        ("plain", "b.o.n = a.DAY - 1", "its days"),
+        ("plain", "a.us = b.n * 1000", "its microseconds"),
+        ("p", "a.us = b.n", "TIMESTAMP_NS"),
+        ("p", "a.day = b._key", "its days"),
+        ("a", "a.px = b.us", "its microseconds"),
+        ("plain", "a.day::BIGINT = b.n AND a.day::DATE = b.d", "Ok"),
+        ("plain", "a.ms = b.n AND a.day = b.d::DATE", "Ok"),
+        ("p", "a.us = b.a AND a.day = b.day", "Ok"),
+        ("a", "a.us = b.ms AND a.day = b.l[1]", "Ok"),
+    ] {
+        for left in ["a", "a ASOF JOIN c ON a.ms >= c.ms"] {
+            let sql = format!("SELECT 1 FROM {left} ASOF JOIN {topic} b ON {on} AND a.ms >= b.ms");
+            let verdict = format!("{:?}", super::planned(&sql, 2).check_join_keys(&schemas));
+            assert!(verdict.contains(wanted), "{sql}: {verdict}");
+            assert_eq!(super::planned(&sql, 1).check_join_keys(&schemas), Ok(()));
+        }
+    }
+}
+
+#[test]
+fn a_field_that_a_record_lacks_is_null_in_an_avro_sink() {
+    let source = (proto("optional int32 x = 1;"), "{}");
+    let [nullable, required] = [r#"["int","null"]"#, r#""int""#].map(|it| avro(&[("x", it)]));
+    assert_eq!(row(2, "*", &source, Some(&nullable)), r#"{"x":null}"#);
+    assert!(row(2, "*", &source, Some(&required)).contains("default"));
+    assert!(nullable.encode_framed(1, &[], "{}").is_err());
 }

@@ -3,7 +3,7 @@
 use streambus_schemas::TimeForm;
 
 use super::decimal::Decimal;
-use super::{Failure, Value, time, whole};
+use super::{Failure, Value, edition, time, whole};
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Arithmetic {
@@ -154,6 +154,11 @@ impl Arithmetic {
             (Subtract, Timestamp(_) | Moment(_), _) | (Subtract, _, Timestamp(_) | Moment(_)) => {
                 Some(Interval(one.timestamp()? - two.timestamp()?))
             }
+            (Subtract, Value::Text(later), Value::Text(earlier))
+                if is_instant(later) && is_instant(earlier) =>
+            {
+                Some(Interval(one.timestamp()? - two.timestamp()?))
+            }
             (Multiply, Interval(length), by) | (Multiply, by, Interval(length)) => {
                 whole((*length as f64 * by.double()?).round()).map(Interval)
             }
@@ -162,5 +167,41 @@ impl Arithmetic {
             }
             _ => return Err(self.failure("wrong types", one, two, "add a CAST")),
         })
+    }
+}
+
+/// A date alone is none, because the difference of two dates counts days.
+fn is_instant(text: &str) -> bool {
+    edition::is_typed() && text.contains(':') && time::spelled(text).is_some()
+}
+
+/// What the difference of two Avro times becomes where a query uses it as a duration.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum DurationForm {
+    Interval,
+    /// With the fraction, so that nanoseconds stay.
+    Millis,
+}
+
+impl DurationForm {
+    pub(crate) fn between(
+        self,
+        one: &Value<'_>,
+        two: &Value<'_>,
+    ) -> Result<Value<'static>, Failure> {
+        let nanos = match (one, two) {
+            (Value::Moment(later), Value::Moment(earlier))
+                if one.count().and(two.count()).is_some()
+                    && later.form.is_of_day() == earlier.form.is_of_day() =>
+            {
+                later.nanos - earlier.nanos
+            }
+            _ => return Subtract.apply(one, two),
+        };
+        match self {
+            DurationForm::Interval => (nanos / 1000).try_into().ok().map(Value::Interval),
+            DurationForm::Millis => Decimal::new(nanos, 6).map(Value::Decimal),
+        }
+        .ok_or_else(|| Subtract.failure("overflow", one, two, "cast to DOUBLE"))
     }
 }

@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 use streambus_schemas::Spelling;
 
 use super::time::{self, ExactTime};
-use super::{Failure, Value, nested};
+use super::{Failure, Value, edition, nested};
 
 impl Value<'_> {
     /// Compares two values that are not NULL. Text takes the type of the other side.
@@ -16,8 +16,13 @@ impl Value<'_> {
         match (self, other) {
             (Int(one), Int(two)) | (Interval(one), Interval(two)) => Ok(one.cmp(two)),
             (Text(one), Text(two)) => {
-                let as_times = || Some(time::spelled(one)?.cmp(&time::spelled(two)?));
-                Ok(as_times().unwrap_or_else(|| one.cmp(two)))
+                let as_times = match (time::spelled(one), time::spelled(two)) {
+                    (None, None) => None,
+                    (Some(first), Some(second)) => Some(first.cmp(&second)),
+                    (Some(first), None) => beside_time(two)?.map(|second| first.cmp(&second)),
+                    (None, Some(second)) => beside_time(one)?.map(|first| first.cmp(&second)),
+                };
+                Ok(as_times.unwrap_or_else(|| one.cmp(two)))
             }
             _ => self.compare_converted(other),
         }
@@ -117,6 +122,22 @@ impl Value<'_> {
             Value::Null => 6,
             _ => 5,
         }
+    }
+}
+
+/// The time that a text such as `2026-3-1` means when it is compared with one in ISO 8601.
+fn beside_time(text: &str) -> Result<Option<ExactTime>, Failure> {
+    match text.as_bytes() {
+        _ if !edition::is_typed() => Ok(None),
+        [_, _, b'0'..=b'9', b'0'..=b'9', b'-' | b'/', ..] => Ok(time::parse_exact(text)),
+        [_, b':', ..] | [_, _, b':', ..]
+            if time::parse(&format!("1970-01-01 {text}")).is_some() =>
+        {
+            Err(format!(
+                "{text:.40?} has no date; compare it with strftime(ts, '%H:%M:%S')"
+            ))
+        }
+        _ => Ok(None),
     }
 }
 
