@@ -381,7 +381,16 @@ fn a_worker_of_its_own_takes_over_when_another_is_killed() {
         "out",
         &json!([{"k": "a", "n": 1}, {"k": "a", "n": 2}]),
     );
-    assert!(!scrape(broker.admin).contains("streambus_query_tasks"));
+    let counts = |state: &str, count: u8| {
+        scrape(broker.admin).contains(&format!("query_tasks{{state=\"{state}\"}} {count}"))
+    };
+    produce(&broker, vec![json!({"ts": "never"}); 100]);
+    eventually("the node counts the rejecting task", || {
+        counts("failing", 1)
+    });
+    assert!(counts("running", 0));
+    produce(&broker, vec![event("a", 22); 100]);
+    eventually("the task has recovered", || counts("failing", 0));
     streambus_shards::ask_to_stop(second.0.id());
     assert_eq!(second.0.wait().unwrap().code(), Some(0));
 }

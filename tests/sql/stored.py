@@ -205,3 +205,48 @@ def backlog(backend, *_):
     finally:
         for worker in workers:
             worker.kill()
+
+
+def burst(backend, *_):
+    """An order ends a quiet time while the look-up is behind with more quotes than its state can hold."""
+    topics, user, count = Topics(backend), backend.user, 15_000
+    for topic in ["orders", "quotes"]:
+        user.run("topic", "create", topic, "--partitions=1")
+    sql = "SELECT o.ts - q.ts AS age FROM orders o ASOF JOIN quotes q ON o.ts >= q.ts WITH (idle_timeout = '1 second')"
+    topics.write({topic: [(0, {"ts": generate.START})] for topic in ["orders", "quotes"]})
+    user.run("query", "create", "priced", "--state-limit=2MiB", f"--sql=INSERT INTO priced {sql}")
+    failures = topics.compare("priced", [{"age": 0}])
+    # As the open transaction of a dead worker does, this one keeps the look-up from reading on.
+    [shuffle] = [name for name in topics.consumer.list_topics(timeout=PATIENCE_SECONDS).topics if "shuffle" in name]
+    blocker = Producer({**user.librdkafka(), "transactional.id": "blocker", "log_level": 3})
+    blocker.init_transactions(PATIENCE_SECONDS)
+    blocker.begin_transaction()
+    blocker.produce(shuffle, b"")
+    assert blocker.flush(PATIENCE_SECONDS) == 0
+    topics.write({"quotes": [(0, {"ts": generate.START + n * 100}) for n in range(count)]})
+
+    def has_stopped():
+        query = user.call("GET /queries/priced")
+        return query["read"] > 2 and query["read_per_second"] == 0
+
+    wait_until("the source of quotes rests", has_stopped, PATIENCE_SECONDS, 0.5)
+    topics.write({"orders": [(0, {"ts": generate.START + count * 100})]})
+    blocker.abort_transaction(PATIENCE_SECONDS)
+    return failures + topics.compare("priced", [{"age": 0}, {"age": 100}])
+
+
+def units(backend, *_):
+    """The unit of an Avro time is never guessed: in the key of a join, and in a duration."""
+    topics, user = Topics(backend), backend.user
+    for topic in ["typed", "plain"]:
+        user.run("topic", "create", topic, "--partitions=1")
+    topics.register("typed", Avro(layout("sent:us got:us")))
+    topics.write({"typed": [(0, {"sent": 1_000, "got": 2_000_001_000})], "plain": [(0, {"n": 1})]})
+    sql = "SELECT p.n FROM typed t ASOF JOIN plain p ON t.got >= p.n AND p.n = t.sent"
+    for command in [["sql", sql], ["query", "create", "joined", f"--sql=INSERT INTO joined {sql}"]]:
+        refused = user.attempt(*command)
+        assert refused.returncode == 1 and "BIGINT" in refused.stderr, refused
+    assert backend.rows(f"{sql}::BIGINT") == [{"n": 1}]
+    sql = "SELECT epoch(avg(got - sent)) AS s, max(got - sent) AS us, epoch_ms(max(got) - min(sent)) AS ms FROM typed"
+    assert backend.rows(sql) == [{"s": 2, "us": 2_000_000, "ms": 2_000}]
+    return []

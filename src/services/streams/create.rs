@@ -81,6 +81,10 @@ pub(crate) async fn create(
             "rows between its stages stay for {ms} ms, the tenant's quota retention_ms; after a longer pause, the query may have to be created again"
 ));
     }
+    Box::pin(crate::join_keys::check_stored(
+        service, visitor, &query, &plan,
+    ))
+    .await?;
     if !new.plain {
         query.sink_schema = sink_schema(service, visitor, sink, &mut notes).await?;
         Box::pin(check_sink(service, visitor, &query, sink)).await?;

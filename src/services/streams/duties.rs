@@ -32,6 +32,7 @@ pub(crate) async fn fulfil(service: &Arc<Service>, runs_tasks: bool) {
         keep_sweeping(service),
         tenants::keep_watching(service),
         ownership::keep_watching(service),
+        service.external_failures.keep_counting(&service.sql),
         working
     );
 }

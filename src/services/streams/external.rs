@@ -22,6 +22,8 @@ use crate::worker::{LOOK_EVERY, Worker, WorkerConfig};
 
 /// How long a worker that must stop waits for its last transactions.
 const STOP_WITHIN: Duration = Duration::from_secs(10);
+/// Each report has the name of its worker.
+pub(crate) const NAME_BYTES_MAX: usize = 200;
 
 /// What `streambus query worker` runs.
 pub struct ExternalWorker {
@@ -49,7 +51,11 @@ impl ExternalWorker {
             limit_name: "--state-limit",
             buffer_bytes: usize::MAX,
         };
-        within("the length of --name", config.name.len(), &(1..=200))?;
+        within(
+            "the length of --name",
+            config.name.len(),
+            &(1..=NAME_BYTES_MAX),
+        )?;
         Ok(ExternalWorker { config, queries })
     }
 

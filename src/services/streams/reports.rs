@@ -20,7 +20,7 @@ use crate::error::Result;
 /// A worker reports at least this often, also if nothing has changed.
 pub(crate) const REPORT_EVERY: Duration = Duration::from_secs(4);
 /// An older report is of a dead worker. Two may be missed.
-const VALID_MS: i64 = 12_000;
+pub(crate) const VALID_MS: i64 = 12_000;
 /// A batch takes no further report from this size on, and so stays below `max.message.bytes`.
 const BATCH_BYTES: usize = 256 << 10;
 
@@ -31,6 +31,9 @@ pub(crate) struct WorkerReport {
     pub(crate) id: String,
     pub(crate) revision: u64,
     pub(crate) worker: String,
+    /// Whether the worker is not a node.
+    #[serde(default)]
+    pub(crate) is_external: bool,
     /// Why the worker cannot take part.
     pub(crate) error: Option<String>,
     pub(crate) tasks: Vec<TaskReport>,
@@ -63,6 +66,17 @@ pub(crate) struct TaskReport {
     /// Whether nearly all its recent rows went to the side topic.
     pub(crate) is_rejecting: bool,
     pub(crate) status: TaskStatus,
+}
+
+impl TaskReport {
+    /// Its phase in the metrics.
+    pub(crate) fn counted_phase(&self) -> TaskPhase {
+        if self.is_rejecting {
+            TaskPhase::Failing
+        } else {
+            self.phase
+        }
+    }
 }
 
 /// What a task has done. It is part of the changelog, so fields may only be added.

@@ -262,6 +262,7 @@ impl Reporter {
             id,
             revision,
             worker: run.workshop.name.clone(),
+            is_external: run.workshop.is_external,
             error,
             tasks: tasks.into_values().collect(),
         });

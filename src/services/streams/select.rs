@@ -130,6 +130,7 @@ impl Select {
                 open.insert(partition, range);
             }
         }
+        Box::pin(crate::join_keys::check_one_off(client, &plan)).await?;
         Ok(Select {
             engine: Local::new(&plan, &counts, extent == Extent::Stored, state_bytes_max)?,
             plan,

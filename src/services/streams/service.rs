@@ -24,6 +24,7 @@ use crate::child::{ChildLimits, SqlProcess};
 use crate::connector::Connector;
 use crate::definition::{Definition, key};
 use crate::error::{MET_A_BUG, RefusalKind, Result};
+use crate::external_failures::ExternalFailures;
 use crate::owner::Owner;
 use crate::reports::WorkerReport;
 use crate::rights::Visitor;
@@ -83,6 +84,7 @@ pub(crate) struct Service {
     pub(crate) registry: RegistryGet,
     pub(crate) sql: SqlProcess,
     pub(crate) alarm: Alarm,
+    pub(crate) external_failures: ExternalFailures,
     /// Among the tenants that have queries.
     pub(crate) suspended: watch::Sender<BTreeSet<String>>,
     reporter: mpsc::Sender<reports::KeyedReport>,
@@ -125,6 +127,7 @@ impl Queries {
             registry,
             sql,
             alarm: Alarm::default(),
+            external_failures: ExternalFailures::default(),
             suspended: watch::Sender::default(),
             reporter,
             reported: Mutex::new((Instant::now(), HashMap::new())),
@@ -322,6 +325,8 @@ Err(_) => Err(RefusalKind::Unavailable.because(
         if !query.is_some_and(|query| query.owner.is(who) && query.id == report.id) {
             return Err(crate::rights::no_query(&report.name));
         }
+        self.external_failures
+            .record(report, Instant::now().into_std());
         let value = serde_json::to_vec(report).expect("all keys are text");
         let full = |_| RefusalKind::Unavailable.because("too many reports wait for their topic");
         self.reporter.try_send((key, value)).map_err(full)

@@ -139,8 +139,31 @@ pub(crate) async fn check_sink(
     if query.sink_schema.is_none() {
         return Ok(());
     }
-    let (mut schemas, mut bytes, mut topics) = (Vec::new(), 0, vec![sink]);
+    let mut topics = vec![sink];
     topics.extend(query.sources.iter().map(|one| &*one.topic));
+    let schemas = latest_schemas(service, visitor, topics).await?;
+    if schemas.first().is_none_or(|first| first.0 != sink) {
+        return Ok(());
+    }
+    service
+        .sql
+        .check_sink(
+            &visitor.who,
+            SinkCheck {
+                query: Box::new(query.clone()),
+                schemas,
+            },
+        )
+        .await
+}
+
+/// Each with its topic and its id, as far as the visitor may read them and they fit a check.
+pub(crate) async fn latest_schemas(
+    service: &Service,
+    visitor: &mut Visitor,
+    topics: Vec<&str>,
+) -> Result<Vec<(String, i32, SchemaTexts)>> {
+    let (mut schemas, mut bytes) = (Vec::new(), 0);
     for topic in topics {
         let subject = TopicSchemas::of(&service.registry, visitor, topic).await?;
         let latest = match subject.latest().await {
@@ -153,18 +176,7 @@ pub(crate) async fn check_sink(
         {
             bytes += texts.bytes();
             schemas.push((topic.to_owned(), id, texts));
-        } else if topic == sink {
-            return Ok(());
         }
     }
-    service
-        .sql
-        .check_sink(
-            &visitor.who,
-            SinkCheck {
-                query: Box::new(query.clone()),
-                schemas,
-            },
-        )
-        .await
+    Ok(schemas)
 }

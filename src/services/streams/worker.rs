@@ -16,7 +16,7 @@ use crate::child::{Suspect, Trail};
 use crate::connector::Connector;
 use crate::definition::Definition;
 use crate::error::Result;
-use crate::reports::{TaskPhase, Totals};
+use crate::reports::Totals;
 use crate::runner::{self, QueryRun};
 use crate::slices::SlicedThread;
 
@@ -64,6 +64,7 @@ pub(crate) struct Figures {
 /// What the tasks of a worker share.
 pub(crate) struct Workshop {
     pub(crate) name: String,
+    pub(crate) is_external: bool,
     pub(crate) tasks: AtomicUsize,
     counts: Mutex<Counts>,
     threads: Vec<SlicedThread>,
@@ -76,6 +77,8 @@ impl Workshop {
         let start = |number| SlicedThread::start(&format!("query-{number}"), trail.cloned());
         Ok(Workshop {
             name: config.name.clone(),
+            // Only a node's SQL process leaves a trail.
+            is_external: trail.is_none(),
             tasks: AtomicUsize::new(0),
             counts: Mutex::default(),
             threads: (0..config.threads).map(start).collect::<Result<_>>()?,
@@ -182,12 +185,7 @@ impl Worker {
         for joined in self.joined.values() {
             let (postings, mut size) = (joined.board.lock(), 0);
             for task in postings.tasks.values() {
-                let phase = if task.is_rejecting {
-                    TaskPhase::Failing
-                } else {
-                    task.phase
-                };
-                figures.tasks[phase as usize] += 1;
+                figures.tasks[task.counted_phase() as usize] += 1;
                 size += task.status.state_bytes;
             }
             // A query that is about to pause frees its memory already.

@@ -158,6 +158,10 @@ async fn carry_out(
             check.run()?;
             answer(node, ()).await
         }
+        Job::CheckJoins(check) => {
+            check.run()?;
+            answer(node, ()).await
+        }
         Job::CheckReplacement(replacement) => {
             replacement.compare_plans()?;
             answer(node, ()).await

@@ -6,6 +6,7 @@ use streambus_sql::TaskStatus;
 use super::Suspect;
 use super::rows::SelectJob;
 use crate::definition::Definition;
+use crate::join_keys::JoinCheck;
 use crate::owner::Owner;
 use crate::replace::Replacement;
 use crate::sink_format::SinkCheck;
@@ -28,6 +29,8 @@ pub(super) enum Job {
     Outline { sql: String, version: u32 },
     /// Answers with `()`.
     CheckSink(SinkCheck),
+    /// Answers with `()`.
+    CheckJoins(JoinCheck),
     /// Answers with `()`.
     CheckReplacement(Box<Replacement>),
     /// Answers with an `Explanation`.

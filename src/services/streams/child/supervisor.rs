@@ -23,9 +23,11 @@ use crate::connector::PATIENCE;
 use crate::create::QUERIES_MAX;
 use crate::definition::Definition;
 use crate::error::{QueryError, RefusalKind, Result};
+use crate::join_keys::JoinCheck;
 use crate::outline::{Explanation, Outline};
 use crate::owner::Owner;
 use crate::replace::Replacement;
+use crate::reports::TaskPhase;
 use crate::sink_format::SinkCheck;
 use crate::worker::Figures;
 
@@ -55,6 +57,14 @@ struct Supervisor {
     registry: Registry,
     /// Created with the first task.
     metrics: OnceLock<QueryMetrics>,
+    gauges: Mutex<TaskGauges>,
+}
+
+/// The last figures of the process, and those of the workers that report to this node.
+#[derive(Default)]
+struct TaskGauges {
+    own: Figures,
+    external_failures: usize,
 }
 
 /// One run of the process.
@@ -88,6 +98,7 @@ impl SqlProcess {
             outlines: Mutex::default(),
             registry,
             metrics: OnceLock::new(),
+            gauges: Mutex::default(),
         }))
     }
 
@@ -95,6 +106,10 @@ impl SqlProcess {
     pub(crate) async fn supervise(self, service: Service) {
         let run = || self.0.run(&service);
         service.clone().keep_running(run).await;
+    }
+
+    pub(crate) fn count_external_failures(&self, tasks: usize) {
+        self.0.set_gauges(|it| it.external_failures = tasks);
     }
 
     /// Plans the text of a new query.
@@ -111,6 +126,11 @@ impl SqlProcess {
 
     pub(crate) async fn check_sink(&self, who: &Owner, check: SinkCheck) -> Result<()> {
         self.ask(who, Suspect::user(who), Job::CheckSink(check))
+            .await
+    }
+
+    pub(crate) async fn check_joins(&self, who: &Owner, check: JoinCheck) -> Result<()> {
+        self.ask(who, Suspect::user(who), Job::CheckJoins(check))
             .await
     }
 
@@ -293,8 +313,8 @@ impl Supervisor {
         let ended = tokio::task::spawn_blocking(move || process.end()).await;
         let (cause, running) = ended.map_err(|error| error.to_string())?;
         let largest = lock(&self.largest).take();
-        if let Some(metrics) = self.metrics.get() {
-            metrics.set_tasks([0; 3], 0);
+        if self.metrics.get().is_some() {
+            self.set_gauges(|it| it.own = Figures::default());
         }
         if is_idle {
             tracing::info!("the SQL process ends, because it has no work");
@@ -325,6 +345,14 @@ impl Supervisor {
             .get_or_init(|| QueryMetrics::new(&self.registry))
     }
 
+    fn set_gauges(&self, change: impl FnOnce(&mut TaskGauges)) {
+        let mut gauges = lock(&self.gauges);
+        change(&mut gauges);
+        let mut tasks = gauges.own.tasks;
+        tasks[TaskPhase::Failing as usize] += gauges.external_failures;
+        self.metrics().set_tasks(tasks, gauges.own.state_bytes);
+    }
+
     fn count(&self, figures: &Figures) {
         let (metrics, new) = (self.metrics(), &figures.counts);
         metrics.read.increment(new.records.read);
@@ -333,7 +361,7 @@ impl Supervisor {
         metrics.commits.increment(new.commits);
         metrics.restarts.increment(new.restarts);
         metrics.pauses.increment(new.pauses);
-        metrics.set_tasks(figures.tasks, figures.state_bytes);
+        self.set_gauges(|it| it.own = *figures);
         *lock(&self.largest) = figures.largest;
     }
 }
