@@ -8,6 +8,7 @@
 //! requests that wait.
 
 mod peer;
+mod senders;
 mod tickets;
 
 #[cfg(test)]
@@ -22,17 +23,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Waker};
 
-use atomic_waker::AtomicWaker;
-
 use crate::ring::{Consumer, Producer, ring};
 use crate::sim::world;
 use crate::spin;
 use crate::task::spawn;
 use peer::{Message, Peer};
+use senders::Senders;
 use tickets::{Ticket, TicketsMax};
 
 /// The most messages that a core takes from each ring before its other tasks run.
 const TURN_MESSAGES: usize = 64;
+/// The most slots in all rings to one core, so that their memory does not grow with the square of
+/// the cores. Messages that find a ring full wait at their sender.
+const PLACES_PER_CORE: usize = 4_096;
 
 /// The number of a core of this node, starting at 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -97,7 +100,7 @@ struct Inner<Q, R> {
     core: CoreId,
     /// The other cores by number; `None` for this core.
     peers: Vec<Option<Peer<Q, R>>>,
-    own_wake: Arc<AtomicWaker>,
+    own_wake: Arc<Senders>,
     own_stopped: Arc<AtomicBool>,
     /// The waker of the task that serves requests, for this core itself.
     serving: RefCell<Option<Waker>>,
@@ -124,7 +127,7 @@ impl<Q, R> Drop for Inner<Q, R> {
 impl<Q: Send, R: Send> Inner<Q, R> {
     /// Wakes the calling task when another core has sent something.
     fn register(&self, waker: &Waker) {
-        self.own_wake.register(waker);
+        self.own_wake.waker.register(waker);
         let mut serving = self.serving.borrow_mut();
         if !serving.as_ref().is_some_and(|known| known.will_wake(waker)) {
             *serving = Some(waker.clone());
@@ -133,7 +136,10 @@ impl<Q: Send, R: Send> Inner<Q, R> {
 
     /// Whether another core has sent something. If so, wakes the task that handles it.
     fn look(&self) -> bool {
-        let came = self.peers.iter().flatten().any(Peer::has_mail);
+        let came = self
+            .own_wake
+            .any()
+            .unwrap_or_else(|| self.peers.iter().flatten().any(Peer::has_mail));
         if let Some(waker) = self.serving.borrow().as_ref().filter(|_| came) {
             // The sender's own wake-up may be on its way, but the executor notices it later.
             waker.wake_by_ref();
@@ -165,7 +171,7 @@ impl<Q, R> Clone for Mesh<Q, R> {
 pub struct MeshSeed<Q, R> {
     core: CoreId,
     ends: Vec<Option<SeedEnd<Q, R>>>,
-    wakes: Vec<Arc<AtomicWaker>>,
+    wakes: Vec<Arc<Senders>>,
     stopped: Vec<Arc<AtomicBool>>,
     tickets_max: TicketsMax,
 }
@@ -178,7 +184,11 @@ struct SeedEnd<Q, R> {
 /// The seeds of all ends of a mesh with `cores` cores, in the order of the cores.
 pub fn mesh_seeds<Q: Send, R: Send>(cores: usize) -> Vec<MeshSeed<Q, R>> {
     let size = size();
-    let wakes: Vec<_> = (0..cores).map(|_| Arc::new(AtomicWaker::new())).collect();
+    let places = size
+        .ring_places
+        .min(PLACES_PER_CORE / cores.next_power_of_two())
+        .max(1);
+    let wakes: Vec<_> = (0..cores).map(|_| Arc::new(Senders::new(cores))).collect();
     let stopped: Vec<_> = (0..cores).map(|_| Arc::default()).collect();
     let mut seeds: Vec<MeshSeed<Q, R>> = (0..cores)
         .map(|core| MeshSeed {
@@ -191,8 +201,8 @@ pub fn mesh_seeds<Q: Send, R: Send>(cores: usize) -> Vec<MeshSeed<Q, R>> {
         .collect();
     for low in 0..cores {
         for high in low + 1..cores {
-            let (up, up_out) = ring(size.ring_places);
-            let (down, down_out) = ring(size.ring_places);
+            let (up, up_out) = ring(places);
+            let (down, down_out) = ring(places);
             seeds[low].ends[high] = Some(SeedEnd {
                 send: up,
                 receive: down_out,
@@ -220,7 +230,13 @@ impl<Q: Send + 'static, R: Send + 'static> MeshSeed<Q, R> {
         let peers = peers.map(|(core, (end, (wake, stopped)))| {
             let shared = (Arc::clone(wake), Arc::clone(stopped));
             let SeedEnd { send, receive } = end?;
-            let peer = Peer::new(core_id(core), send, receive, shared, self.tickets_max);
+            let peer = Peer::new(
+                (self.core, core_id(core)),
+                send,
+                receive,
+                shared,
+                self.tickets_max,
+            );
             Some(peer)
         });
         Mesh {
@@ -317,7 +333,11 @@ impl<Q: Send + 'static, R: Send + 'static> Mesh<Q, R> {
         F: Future<Output = R> + Unpin + 'static,
     {
         let (mut more, mut came) = (false, false);
-        for peer in self.inner.peers.iter().flatten() {
+        let senders = &self.inner.own_wake;
+        for peer in senders
+            .take()
+            .filter_map(|core| self.inner.peers[core].as_ref())
+        {
             // Check this before the ring. Then the ring contains everything that the other core
             // sent before it stopped.
             let stopped = peer.has_stopped();
@@ -341,7 +361,10 @@ impl<Q: Send + 'static, R: Send + 'static> Mesh<Q, R> {
             if stopped && taken < TURN_MESSAGES {
                 peer.stop();
             }
-            more |= taken == TURN_MESSAGES;
+            if taken == TURN_MESSAGES {
+                senders.add(peer.core().0.into());
+                more = true;
+            }
             came |= taken > 0;
         }
         if came {

@@ -8,8 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
-use atomic_waker::AtomicWaker;
-
+use super::senders::Senders;
 use super::tickets::{Ticket, Tickets, TicketsMax};
 use super::{CoreId, CoreStopped, Traffic};
 use crate::ring::{Consumer, Producer};
@@ -60,11 +59,13 @@ enum Work {
 
 /// The rings and tickets between this core and another one.
 pub(super) struct Peer<Q, R> {
+    /// The core that has this end.
+    own: CoreId,
     core: CoreId,
     outbox: RefCell<Outbox<Q, R>>,
     inbox: RefCell<Consumer<Message<Q, R>>>,
     /// Wakes the other core's task that handles messages.
-    wake: Arc<AtomicWaker>,
+    wake: Arc<Senders>,
     /// Set by the other core when it stops, before it wakes this one.
     stopped: Arc<AtomicBool>,
     /// Whether this core has noticed that, and expects no more answers.
@@ -82,19 +83,21 @@ pub(super) struct Peer<Q, R> {
 impl<Q, R> Peer<Q, R> {
     /// Wakes the other core, so that it checks its ring.
     pub(super) fn wake(&self) {
-        self.wake.wake();
+        self.wake.add(self.own.0.into());
+        self.wake.waker.wake();
     }
 }
 
 impl<Q: Send, R: Send> Peer<Q, R> {
     pub(super) fn new(
-        core: CoreId,
+        (own, core): (CoreId, CoreId),
         ring: Producer<Message<Q, R>>,
         inbox: Consumer<Message<Q, R>>,
-        (wake, stopped): (Arc<AtomicWaker>, Arc<AtomicBool>),
+        (wake, stopped): (Arc<Senders>, Arc<AtomicBool>),
         tickets_max: TicketsMax,
     ) -> Peer<Q, R> {
         Peer {
+            own,
             core,
             outbox: RefCell::new(Outbox {
                 ring,
