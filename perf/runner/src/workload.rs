@@ -27,6 +27,9 @@ pub(crate) struct TopicShape {
     /// `None` for the broker's default.
     pub(crate) replicas: Option<u16>,
     pub(crate) is_compacted: bool,
+    /// Settings of the topic. They replace those that the load would choose.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) configs: Vec<(String, String)>,
     /// Written before the measurement.
     pub(crate) fill_bytes: u64,
     /// Written to another topic after that, to push the records out of the broker's memory.

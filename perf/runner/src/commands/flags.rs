@@ -56,6 +56,9 @@ macro_rules! with_shared_flags {
             /// the replicas of each partition (default: the broker's)
             #[argh(option)]
             replicas: Option<u16>,
+            /// a setting of the topic as NAME=VALUE, such as write.caching=true; may be repeated
+            #[argh(option, from_str_fn(crate::commands::flags::topic_config))]
+            topic_config: Vec<(String, String)>,
             /// the size of a value, or a range such as 100..10KiB
             #[argh(option, from_str_fn(units::size_range))]
             record_size: Option<(u64, u64)>,
@@ -191,6 +194,14 @@ fn set<T>(field: &mut T, flag: Option<T>) {
     if let Some(value) = flag {
         *field = value;
     }
+}
+
+pub(super) fn topic_config(text: &str) -> Result<(String, String), String> {
+    let pair = text
+        .split_once('=')
+        .filter(|(name, _)| !name.trim().is_empty());
+    let (name, value) = pair.ok_or("expected NAME=VALUE, such as write.caching=true")?;
+    Ok((name.trim().to_owned(), value.trim().to_owned()))
 }
 
 impl SharedFlags {
@@ -341,6 +352,7 @@ impl SharedFlags {
     /// What the measured load and a background have in common.
     fn change_topic(&self, workload: &mut Workload) {
         set(&mut workload.topic.replicas, self.replicas.map(Some));
+        workload.topic.configs.clone_from(&self.topic_config);
         if workload.topic.displace_bytes > 0 {
             set(&mut workload.topic.displace_bytes, self.displace);
         }

@@ -251,6 +251,10 @@ fn new_topic(workload: &Workload) -> NewTopic {
         // Kafka compacts only segments that are closed.
         set("segment.bytes", &(16 * MIB));
     }
+    for given in &workload.topic.configs {
+        configs.retain(|(name, _)| *name != given.0);
+        configs.push(given.clone());
+    }
     let replicas = workload.topic.replicas;
     NewTopic {
         name: format!("streambus-perf-{:x}-{number}", since_1970.as_micros()),
