@@ -13,6 +13,10 @@ use std::collections::BTreeMap;
 use super::image::{Image, Replica};
 use super::node::NodeId;
 
+/// From this many lanes on, followers get the lane number of their leader. A core then copies from
+/// one core of each other node. Otherwise the connections grow with the square of the cores.
+const ALIGNED_LANES_MIN: usize = 8;
+
 /// Chooses places for the partitions of one command.
 pub(super) struct Placement<'a> {
     image: &'a Image,
@@ -22,6 +26,8 @@ pub(super) struct Placement<'a> {
     absent: Vec<NodeId>,
     /// The position in the ring where the next partition starts.
     next: usize,
+    /// The partitions that this command has placed.
+    placed: usize,
     lanes: BTreeMap<NodeId, Turn<'a>>,
 }
 
@@ -112,6 +118,7 @@ impl Placement<'_> {
         Placement {
             image,
             next: next.unwrap_or(0),
+            placed: 0,
             ring,
             absent,
             lanes,
@@ -144,7 +151,19 @@ impl Placement<'_> {
             self.nodes()
         );
         let nodes = self.ring.len();
-        let from_here = || (0..nodes).map(|step| self.ring[(self.next + step) % nodes]);
+        // Each round of the ring has other followers, so that all nodes can take over.
+        let shift = if present.is_empty() && count < nodes {
+            self.placed / nodes
+        } else {
+            0
+        };
+        self.placed += 1;
+        let from_here = || {
+            let followers = (1..nodes).map(|step| 1 + (step - 1 + shift) % (nodes - 1));
+            [0].into_iter()
+                .chain(followers)
+                .map(|step| self.ring[(self.next + step) % nodes])
+        };
         let with_rack = |replica: &Replica| (replica.node, self.image.rack(replica.node));
         let mut chosen: Vec<(NodeId, Option<&str>)> = present.iter().map(with_rack).collect();
         for (node, rack) in from_here() {
@@ -166,10 +185,23 @@ impl Placement<'_> {
             .take(count)
             .skip(present.len())
         {
-            let lane = self.lane(node, rank);
+            let aligned = replicas
+                .first()
+                .and_then(|first| self.aligned_lane(node, *first));
+            let lane = aligned.unwrap_or_else(|| self.lane(node, rank));
             replicas.push(Replica { node, lane });
         }
         replicas
+    }
+
+    /// The lane of the first replica, if both nodes are large and alike.
+    fn aligned_lane(&mut self, node: NodeId, first: Replica) -> Option<u16> {
+        let lanes = self.image.lane_partitions(first.node).len();
+        let turn = self.lanes.get_mut(&node)?;
+        (lanes >= ALIGNED_LANES_MIN && turn.given.len() == lanes).then(|| {
+            turn.given[usize::from(first.lane)] += 1;
+            first.lane
+        })
     }
 
     /// The next lane of a node, for a replica with this place in the list of its partition.
