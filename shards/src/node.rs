@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use glommio::{LocalExecutor, LocalExecutorBuilder, Placement};
 
-use crate::affinity::{cpus_of, pin, unpin};
+use crate::affinity::{cpus_of, data_cpus, pin, unpin};
 use crate::backend::{Backend, chosen_backend};
 use crate::epoll::EpollExecutor;
 use crate::file_threads::FileThreads;
@@ -88,7 +88,10 @@ where
     F: Future<Output = T> + 'static,
 {
     heartbeat::start();
-    let (cpus, backend) = (online_cpus(), chosen_backend().backend);
+    let (cpus, backend) = (
+        data_cpus().unwrap_or_else(online_cpus),
+        chosen_backend().backend,
+    );
     let (started, all_started) = mpsc::channel();
     let mut threads = Vec::new();
     for (core, seed) in mesh_seeds::<Q, R>(plan.cores).into_iter().enumerate() {

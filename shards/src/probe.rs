@@ -116,14 +116,6 @@ pub fn kernel_release() -> String {
         .map_or_else(|_| "unknown".to_owned(), |text| text.trim().to_owned())
 }
 
-/// The frequency governor of the first CPU, if known.
-pub fn cpu_governor() -> Option<String> {
-    let path = "/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor";
-    std::fs::read_to_string(path)
-        .ok()
-        .map(|text| text.trim().to_owned())
-}
-
 /// The type of the file system of `path`.
 ///
 /// # Errors

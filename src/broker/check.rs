@@ -2,6 +2,8 @@
 //!
 //! It runs before a node or without one. It writes one probe file beside the data and removes it.
 
+mod host;
+
 use std::net::UdpSocket;
 use std::path::{Path, PathBuf};
 
@@ -15,6 +17,7 @@ use streambus_settings::Config;
 use streambus_settings::node::{Advertise, ListenerConfig};
 
 use crate::config::{CorePlan, LoadedConfig};
+pub use host::host;
 
 /// Older kernels lack what the rings need.
 const KERNEL_MIN: (u32, u32) = (5, 15);
@@ -86,9 +89,9 @@ impl Finding {
     }
 }
 
-/// Runs all checks for the data directory `data_dir`, the given number of executors, and the
+/// Runs all checks for these data directories, the given number of executors, and the
 /// backend that the settings demand.
-pub fn run(data_dir: &Path, executors: usize, wanted: Option<Backend>) -> Vec<Finding> {
+pub fn run(directories: &[&str], executors: usize, wanted: Option<Backend>) -> Vec<Finding> {
     let chosen = choose_backend(wanted, executors);
     let allowed = chosen.is_ok();
     let refusal = match &chosen {
@@ -99,11 +102,11 @@ pub fn run(data_dir: &Path, executors: usize, wanted: Option<Backend>) -> Vec<Fi
     findings.extend(io_uring(wanted, refusal));
     // As a start does, before it counts them.
     findings.push(open_files(probe::raise_open_files()));
-    findings.push(governor(probe::cpu_governor().as_deref()));
-    let holder = existing(data_dir);
-    findings.push(file_system(&holder));
-    if allowed {
-        findings.extend(disk(&holder));
+    for holder in directories.iter().map(|path| existing(Path::new(path))) {
+        findings.push(file_system(&holder));
+        if allowed {
+            findings.extend(disk(&holder));
+        }
     }
     findings
 }
@@ -572,7 +575,11 @@ mod tests {
     fn a_check_leaves_nothing_behind() {
         // Proves: neither the data directory nor the probe file exists after it.
         let parent = tempfile::tempdir().unwrap();
-        let findings = run(&parent.path().join("not/there"), 1, None);
+        let findings = run(
+            &[parent.path().join("not/there").to_str().unwrap()],
+            1,
+            None,
+        );
         assert_eq!(std::fs::read_dir(parent.path()).unwrap().count(), 0);
         assert!(
             findings

@@ -17,16 +17,19 @@ mod show;
 mod source;
 #[cfg(test)]
 mod tests;
+mod topology;
 mod variables;
 
-pub use cores::CorePlan;
+pub use check::LANES_MAX;
+pub use cores::{CONTROL_CPU_FILE, CORE_MEMORY_BYTES, CorePlan};
 pub use load::{LoadedConfig, load};
 pub use show::{SettingView, to_toml};
 pub use source::{FlagSetting, Origin, SettingsFile, Sources};
+pub use topology::{Topology, parse_cpus, show_cpus};
 
 /// The number of threads with an executor: the cores, and in a cluster the control thread.
 pub fn executor_count(config: &Config) -> usize {
-    CorePlan::here(&config.node).cores + usize::from(config.cluster.address.is_some())
+    CorePlan::here(config).cores + usize::from(config.cluster.address.is_some())
 }
 
 /// The backend that `node.io` demands. `None` leaves the choice open.

@@ -5,7 +5,7 @@
 
 use std::any::Any;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,8 +17,8 @@ use streambus_proto::validation::Validators;
 use streambus_security::{NodeSecurity, ServerTls, advice};
 use streambus_settings::security::{AuditOutput, WhenFull};
 use streambus_shards::{
-    NodePlan, abort_on_panic, catch_stop_signals, keep_large_allocations, now, probe, run_alone,
-    run_node, watch_stop,
+    NodePlan, abort_on_panic, assign_cpus, catch_stop_signals, disk, keep_large_allocations, now,
+    probe, run_alone, run_node, watch_stop,
 };
 use streambus_telemetry::audit::{AuditLines, audit_queue};
 use streambus_telemetry::{Doorbell, Health, Registry};
@@ -26,6 +26,8 @@ use streambus_telemetry::{Doorbell, Health, Registry};
 mod control_link;
 mod control_thread;
 mod core;
+mod disks;
+mod lane_count;
 mod listeners;
 mod metrics;
 mod prepare;
@@ -33,11 +35,12 @@ mod repair;
 mod starts;
 
 pub use self::core::run_core;
+pub use self::disks::Disks;
 pub use self::listeners::{TakenAddresses, take_listeners};
 use self::prepare::refuse_in_use;
 pub use self::prepare::{LANE_PREFIX, METADATA_DIR, PreparedNode, Start, Surroundings, prepare};
 pub use self::repair::{mark_repaired, repair_lane};
-use crate::config::{CorePlan, choose_io, executor_count};
+use crate::config::{CONTROL_CPU_FILE, CorePlan, Topology, choose_io, executor_count};
 use crate::kafka::Guard;
 use streambus_metadata::{Image, Versions};
 use streambus_settings::Config;
@@ -92,8 +95,8 @@ pub struct Ready {
     /// The part of it that keeps recent records for consumers after they are in tables:
     /// `storage.memtables_kept_bytes` for each lane.
     pub memtables_kept_bytes: usize,
-    /// The data directory.
-    pub data_dir: PathBuf,
+    /// The data directories.
+    pub data_dirs: Vec<PathBuf>,
     /// The listeners that accept connections.
     pub listeners: Vec<ReadyListener>,
     /// The admin HTTP address, if it is on.
@@ -172,7 +175,9 @@ pub fn run(
     keep_large_allocations();
     config.limits.connections_max = connections_within(probe::raise_open_files(), &config.limits)?;
     catch_stop_signals().map_err(|failed| NodeError::Machine(failed.to_string()))?;
-    let CorePlan { cores, pin, .. } = CorePlan::here(&config.node);
+    let CorePlan {
+        cores, pin, roles, ..
+    } = take_cpus(&config)?;
     choose_io(&config, executor_count(&config)).map_err(NodeError::Machine)?;
     // If the same broker is started twice, its ports are in use too. The error should name the
     // directory, so check it first.
@@ -212,13 +217,49 @@ pub fn run(
         pin,
         spin: Duration::from_micros(config.node.spin_us),
     };
-    let prepared = run_alone(prepare(config, cores, listeners, around))
-        .map_err(|failed| NodeError::Machine(failed.to_string()))??;
+    let preparing = async {
+        if roles.control != config.node.control_cpu {
+            note_reserved_cpu(Path::new(&config.data.dir)).await?;
+        }
+        prepare(config, cores, listeners, around).await
+    };
+    let prepared =
+        run_alone(preparing).map_err(|failed| NodeError::Machine(failed.to_string()))??;
     let start = prepared.start();
     let ended = run_node(&plan, move |context| run_core(Arc::clone(&start), context));
     let ended = ended.map_err(|failed| NodeError::Machine(failed.to_string()))?;
     drop(services);
     ended.into_iter().collect()
+}
+
+/// Decides which threads run where. Call this before any service starts.
+fn take_cpus(config: &Config) -> Result<CorePlan, NodeError> {
+    let plan = CorePlan::here(config);
+    plan.check(Topology::here()).map_err(NodeError::Machine)?;
+    if plan.has_lost_pinning(&config.node) {
+        tracing::warn!(
+            cores = plan.cores,
+            cpus = plan.cpus,
+            "with this node.cores, the cores are not pinned and do not spin, which costs latency; name their CPUs in node.cpus, or set node.pin=false to accept that"
+        );
+    }
+    if plan.pin || plan.roles.control.is_some() {
+        assign_cpus(plan.roles.clone());
+    }
+    Ok(plan)
+}
+
+/// Lets later starts reserve a CPU too. This comes before the metadata exist.
+async fn note_reserved_cpu(directory: &Path) -> Result<(), NodeError> {
+    // The lock of the directory says why it can't be created.
+    if disk::exists(&directory.join(CONTROL_CPU_FILE)) || disk::create_dir_all(directory).is_err() {
+        return Ok(());
+    }
+    let marked = repair::mark(directory, CONTROL_CPU_FILE).await;
+    marked.map_err(|reason| NodeError::Directory {
+        path: directory.display().to_string(),
+        reason,
+    })
 }
 
 /// Loads certificates and passwords, and makes the queue of the audit log.

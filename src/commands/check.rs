@@ -2,7 +2,6 @@
 
 mod production;
 
-use std::path::Path;
 use std::process::ExitCode;
 
 use argh::{ArgsInfo, FromArgs};
@@ -53,17 +52,23 @@ pub(crate) fn run(check: &Check) -> ExitCode {
     };
     let config = &loaded.config;
     let mut findings = check::run(
-        Path::new(&config.data.dir),
+        &config.data.directories(),
         config::executor_count(config),
         config::wanted_backend(config),
     );
-    findings.extend(check::resources(&config::CorePlan::here(&config.node)));
+    let plan = config::CorePlan::here(config);
+    findings.extend(check::resources(&plan));
+    findings.extend(check::host(&plan));
     findings.extend(check::listeners(config));
     findings.extend(check::security(config));
     findings.extend(check::settings(&loaded));
     if check.production {
         production::tighten(&mut findings);
-        findings.extend(production::node(config, space(&config.data.dir)));
+        let spaces = config.data.directories().into_iter().filter_map(space);
+        findings.extend(production::node(
+            config,
+            spaces.min_by_key(|(_, free)| *free),
+        ));
     }
     // A profile alone names a cluster only here, because the ordinary check never needed one.
     if check.production || check.bootstrap.is_some() {

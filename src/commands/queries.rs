@@ -20,8 +20,13 @@ pub(super) fn start(
         let schemas = schemas.clone();
         Box::pin(async move { schemas.get(caller, &path).await })
     });
-    let plan = CorePlan::here(&settings.node);
-    let lanes = u16::try_from(plan.cores.max(settings.data.lanes)).unwrap_or(u16::MAX);
+    let plan = CorePlan::here(settings);
+    let lanes = u16::try_from(
+        plan.cores
+            .max(settings.data.lanes)
+            .max(settings.data.dirs.0.len()),
+    )
+    .unwrap_or(u16::MAX);
     let queries = Queries::start(
         settings,
         (lanes, plan.resources.memory_bytes),

@@ -121,6 +121,9 @@ fn expand_data_dir(loaded: &mut LoadedConfig) -> Result<(), String> {
         ));
     }
     loaded.config.data.dir = dir;
+    for dir in &mut loaded.config.data.dirs.0 {
+        *dir = expand_home(dir).map_err(|why| format!("{dir:?} in data.dirs is refused: {why}"))?;
+    }
     Ok(())
 }
 

@@ -89,7 +89,7 @@ impl StartCommand {
         catch_stop_signals().map_err(|error| format!("signals can't be caught: {error}"))?;
         let log = logs::start(&config.log.level, format).map_err(|error| error.to_string())?;
         loaded.log_warnings();
-        let plan = CorePlan::here(&config.node);
+        let plan = CorePlan::here(&config);
         let has_console = config.admin.console != ConsoleMode::Off;
         let ready = Box::new(move |ready| {
             let io = chosen_backend().to_string();
@@ -206,7 +206,9 @@ fn banner(ready: &Ready, plan: &CorePlan, io: &str, program: &str, has_console: 
     let _ = writeln!(out, "  cpus      {}", plan.cpus_in_words());
     let _ = writeln!(out, "  ram       {}", plan.memory_in_words());
     let _ = writeln!(out, "  io        {io}");
-    let _ = writeln!(out, "  data      {}", ready.data_dir.display());
+    for directory in &ready.data_dirs {
+        let _ = writeln!(out, "  data      {}", directory.display());
+    }
     let _ = writeln!(
         out,
         "  memory    up to {} for records under load, {} of it for what tables have (storage.memtables_kept_bytes, for each lane)",
@@ -302,7 +304,7 @@ mod tests {
             lanes: 5,
             memory_bytes: 7 << 29,
             memtables_kept_bytes: 100 << 20,
-            data_dir: "./streambus-data".into(),
+            data_dirs: vec!["./streambus-data".into()],
             listeners: vec![
                 ReadyListener {
                     name: "main".to_owned(),

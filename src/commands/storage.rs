@@ -11,10 +11,10 @@ use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
 use streambus::config::choose_io;
 use streambus::control::log::{LogError, MetadataLog};
-use streambus::node::{LANE_PREFIX, METADATA_DIR, mark_repaired, repair_lane};
+use streambus::node::{Disks, METADATA_DIR, mark_repaired, repair_lane};
 use streambus_metadata::{Identity, Image};
 use streambus_proto::ids::TopicId;
-use streambus_shards::{DirLock, DiskError, LockError, disk, run_alone};
+use streambus_shards::{DirLock, LockError, disk, run_alone};
 use streambus_storage::offline::{Depth, Examination, Finding, LanePart, Remedy};
 use streambus_storage::{PartitionKey, offline};
 use streambus_terminal::Format;
@@ -184,7 +184,7 @@ fn repair(verb: &Repair) -> Result<u8, CommandFailure> {
     let mut failed = false;
     for lane in lanes {
         let name = lane.dir.display().to_string();
-        match run_alone(repair_lane(lane)).map_err(|error| machine(&error))? {
+        match run_alone(repair_lane(&directory.path, lane)).map_err(|error| machine(&error))? {
             Ok(findings) => left += findings.len(),
             Err(error) => {
                 failed = true;
@@ -205,7 +205,9 @@ struct Directory {
     path: PathBuf,
     lanes: Vec<PathBuf>,
     metadata: Result<Option<(Identity, Image)>, MetadataFault>,
-    _lock: Option<DirLock>,
+    /// See [`DirectoryReport::missing`].
+    missing: Vec<(PathBuf, usize)>,
+    _locks: Vec<DirLock>,
 }
 
 impl Directory {
@@ -219,32 +221,24 @@ impl Directory {
         let config = flags.load(config).map_err(usage)?.config;
         choose_io(&config, 1).map_err(|line| CommandFailure(line, EXIT_UNREAD))?;
         let path = PathBuf::from(&config.data.dir);
-        let lanes = lanes(&path).map_err(usage)?;
+        let mut disks = Disks::find(&config.data).map_err(usage)?;
+        if config.data.dirs.0.is_empty() && !disks.missing().is_empty() {
+            return Err(usage(format!(
+                "{} is one of several data directories; name all in data.dirs, with --config or STREAMBUS_DATA__DIRS",
+                path.display()
+            )));
+        }
+        let lanes = disks.lane_directories();
         if lanes.is_empty() && !disk::exists(&path.join(METADATA_DIR)) {
             return Err(usage(format!(
                 "{} has no StreamBus data; set the data directory with --data-dir",
                 path.display()
             )));
         }
-        let locked = if changes {
-            DirLock::acquire(&path).map(Some)
-        } else {
-            DirLock::acquire_to_look(&path)
-        };
-        let lock = match locked {
-            Ok(lock) => lock,
-            Err(LockError::Held { holder, .. }) => {
-                return Err(usage(format!(
-                    "a broker (process {holder}) uses {}; stop it first, or check it with `streambus health`",
-                    path.display()
-                )));
-            }
-            Err(error @ LockError::Io { .. }) => {
-                return Err(usage(format!(
-                    "{error}; the lock is needed to be sure that no broker uses the directory: run this command as the user of the broker"
-                )));
-            }
-        };
+        let mut locks = Vec::new();
+        for directory in disks.directories().filter(|one| disk::exists(one)) {
+            locks.extend(lock(directory, changes).map_err(usage)?);
+        }
         let metadata = match read_metadata(&path.join(METADATA_DIR))? {
             Ok(None) if !lanes.iter().all(|lane| offline::is_empty(lane)) => Err(MetadataFault {
                 reason: "it is missing, but there are lanes, whose partitions only it can name"
@@ -256,11 +250,19 @@ impl Directory {
                 is_damage: error.is_damage(),
             }),
         };
+        let mut missing = Vec::new();
+        if let Ok(Some((identity, image))) = &metadata {
+            run_alone(disks.check_owners(identity))
+                .map_err(|error| machine(&error))?
+                .map_err(usage)?;
+            missing = missing_lanes(&mut disks, image.lane_partitions(identity.node));
+        }
         Ok(Self {
             path,
             lanes,
             metadata,
-            _lock: lock,
+            missing,
+            _locks: locks,
         })
     }
 
@@ -274,18 +276,6 @@ impl Directory {
     }
 
     fn report(&self) -> DirectoryReport {
-        let numbers = (0_u16..).zip(
-            self.metadata
-                .iter()
-                .flatten()
-                .flat_map(|(identity, image)| image.lane_partitions(identity.node).to_vec()),
-        );
-        let missing = numbers
-            .filter(|(_, partitions)| *partitions > 0)
-            .map(|(number, partitions)| {
-                (self.path.join(format!("{LANE_PREFIX}{number}")), partitions)
-            })
-            .filter(|(lane, _)| offline::is_empty(lane));
         DirectoryReport {
             metadata: match &self.metadata {
                 Ok(image) => Ok(image
@@ -293,7 +283,7 @@ impl Directory {
                     .map(|(_, image)| (image.topic_count(), image.partition_count()))),
                 Err(fault) => Err(fault.clone()),
             },
-            missing: missing.collect(),
+            missing: self.missing.clone(),
             lanes: Vec::new(),
             topics: self.topics(),
         }
@@ -339,17 +329,36 @@ fn read_metadata(
     found.map_err(|error| machine(&error))
 }
 
-/// The directories of the lanes. None if the data directory does not exist.
-fn lanes(path: &Path) -> Result<Vec<PathBuf>, String> {
-    let number = |name: &str| name.strip_prefix(LANE_PREFIX)?.parse::<u16>().ok();
-    let names = match disk::list(path) {
-        Err(DiskError::NotFound { .. }) => Vec::new(),
-        listed => listed.map_err(|error| error.to_string())?,
+fn lock(path: &Path, changes: bool) -> Result<Option<DirLock>, String> {
+    let locked = if changes {
+        DirLock::acquire(path).map(Some)
+    } else {
+        DirLock::acquire_to_look(path)
     };
-    let mut numbers: Vec<u16> = names.iter().filter_map(|name| number(name)).collect();
-    numbers.sort_unstable();
-    let lane = |number: &u16| path.join(format!("{LANE_PREFIX}{number}"));
-    Ok(numbers.iter().map(lane).collect())
+    locked.map_err(|error| match error {
+        LockError::Held { holder, .. } => format!(
+            "a broker (process {holder}) uses {}; stop it first, or check it with `streambus health`",
+            path.display()
+        ),
+        LockError::Io { .. } => format!(
+            "{error}; the lock is needed to be sure that no broker uses the directory: run this command as the user of the broker"
+        ),
+    })
+}
+
+/// Where a repair would create lanes. `partitions` counts those of each lane.
+fn missing_lanes(disks: &mut Disks, partitions: &[usize]) -> Vec<(PathBuf, usize)> {
+    let mut needed: BTreeMap<u16, usize> =
+        disks.missing().into_iter().map(|lane| (lane, 0)).collect();
+    needed.extend(
+        (0..)
+            .zip(partitions.iter().copied())
+            .filter(|(_, count)| *count > 0),
+    );
+    let placed = needed
+        .into_iter()
+        .map(|(lane, count)| (disks.place(lane), count));
+    placed.filter(|(lane, _)| offline::is_empty(lane)).collect()
 }
 
 fn look(

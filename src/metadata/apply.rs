@@ -20,7 +20,8 @@ use super::placement::Placement;
 use super::tables::{GroupConfigs, UncleanElection, clean_stops, core_moves, wanted_replicas};
 use super::view::NodeFile;
 use super::{
-    availability, eligible, members, plans, reassignments, replication, topic_name, versions,
+    availability, eligible, members, plans, reassignments, replication, successors, topic_name,
+    versions,
 };
 
 /// The limits on the size of the metadata.
@@ -96,13 +97,15 @@ fn decide(image: &Image, command: &Command, file: &NodeFile) -> Result<Vec<Chang
         } => {
             let fenced = cluster::set_fenced(image, *node, *broker_epoch, *is_fenced)?;
             let stop = clean_stops::with_fence(image, (*node, *broker_epoch), *is_fenced, file);
-            stop.into_iter().chain(fenced).collect()
+            stop.into_iter()
+                .chain(successors::spread(image, fenced))
+                .collect()
         }
         Command::ChangeInSync { leader, changes } => {
             cluster::change_in_sync(image, *leader, changes)?
         }
         Command::Barrier => Vec::new(),
-        Command::BalanceLeaders => availability::balance(image, file)?,
+        Command::BalanceLeaders => successors::spread(image, availability::balance(image, file)?),
         Command::ReassignPartition {
             id,
             index,
@@ -207,6 +210,7 @@ pub(crate) fn create_topic(
     }
     let replicas = partitions.first().map_or(0, |place| place.replicas.len());
     replication::default_in_sync_min(image, file, replicas, &mut configs);
+    replication::prepare_caching(image, file, &mut configs)?;
     let created = Change::TopicCreated {
         name: name.to_owned(),
         id,
@@ -514,7 +518,8 @@ fn alter_topic_config(
     let topic = existing(image, name)?;
     let layers = file.layers(image);
     let current = |name: &str| topic_value(&layers, Some(&topic.configs), name);
-    let configs = alteration::altered(&topic.configs, alteration, &topic_rules(&current))?;
+    let mut configs = alteration::altered(&topic.configs, alteration, &topic_rules(&current))?;
+    replication::prepare_caching(image, file, &mut configs)?;
     check_internal(topic, &configs)?;
     check_validation(image, name, &configs)?;
     topics::check_together(&configs)

@@ -7,6 +7,7 @@
 //! A restart alone takes no replica out of an ISR: what the replica reported was durable. After a
 //! power failure of all nodes, any of them can lead. It first compares its log with the others',
 //! and asks for a [succession](InSyncChange::succession) if one of them has more.
+//! Topics with `write.caching` differ: see [`crate::tables::awaited_logs`].
 //!
 //! Elections prefer the front of the ISR, and of the eligible replicas. A replica whose log had
 //! a torn tail goes to the back, because a damaged acknowledged commit looks the same as a torn
@@ -23,6 +24,7 @@ use super::command::Refusal;
 use super::delta::Change;
 use super::image::{Image, PartitionPlace};
 use super::node::{CLUSTER_ENDPOINT, NodeId, Registration};
+use super::tables::AwaitedLogs;
 use super::{places, reassignments};
 
 /// A change of the ISR of a partition, requested by its leader.
@@ -251,6 +253,7 @@ pub(super) fn register(
         broker_epoch: image.index().next().0,
         ..registration.clone()
     };
+    let rebalance = image.rebalance_for(node, &registration, image.version());
     let mut changes = vec![
         Change::NodeRegistered { node, registration },
         Change::NodeFenced {
@@ -258,7 +261,7 @@ pub(super) fn register(
             is_fenced: true,
         },
     ];
-    changes.extend(image.rebalance_for(node, image.version()));
+    changes.extend(rebalance);
     changes.extend(places(image).filter_map(|(id, index, place)| {
         if planted::on("reuse-the-leader-epoch") && is_whole {
             return None;
@@ -268,8 +271,14 @@ pub(super) fn register(
         let is_leader = place.leader == node && !place.in_sync.is_empty();
         let torn = || has_torn_tail.then(|| place.with_torn_tail(node)).flatten();
         let led_anew = || torn().or_else(|| is_leader.then(|| place.led_by(node)));
-        let offline =
-            || (is_leader && place.replicas.len() > 1).then(|| place.offline(place.leader));
+        // Other logs must not be judged by one that has lost synced records.
+        let is_awaited = || {
+            place.leader == node
+                && AwaitedLogs::of(image, PartitionKey { topic: id, index }).is_some()
+        };
+        let offline = || {
+            ((is_leader && place.replicas.len() > 1) || is_awaited()).then(|| place.offline(node))
+        };
         let without = || place.without_lost(node, image).or_else(offline);
         let place = (!is_whole).then(without).flatten().or_else(led_anew)?;
         Some(Change::PartitionChanged { id, index, place })

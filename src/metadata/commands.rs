@@ -8,6 +8,7 @@ mod suspect_node;
 use crate::tables::acls;
 use crate::tables::address_quotas;
 use crate::tables::auto_rebalance;
+use crate::tables::awaited_logs;
 use crate::tables::client_quotas;
 use crate::tables::core_moves;
 use crate::tables::longest_lease;
@@ -38,6 +39,8 @@ crate::command::commands! {
     73 => mirror_steps::PrepareMirror since 2;
     74 => mirror_steps::SettleMirror since 2;
     80 => registry_topics::ClaimRegistryTopic since 3;
+    90 => awaited_logs::LoseCache since 3;
+    91 => awaited_logs::ReportLogs since 3;
     #[cfg(test)]
     65_535 => tests::WriteNote since 2;
 }

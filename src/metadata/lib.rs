@@ -30,6 +30,7 @@ mod reassignments;
 mod record;
 mod replication;
 pub mod snapshot;
+mod successors;
 mod table;
 pub mod tables;
 mod takeover;

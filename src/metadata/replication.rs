@@ -1,9 +1,16 @@
 //! How many replicas a topic gets, and how many of them must be in sync, if nobody says so.
 
+use streambus_planted as planted;
+use streambus_settings::caching;
 use streambus_settings::layers::ConfigMap;
-use streambus_settings::topics::{DEFAULT_REPLICATION_FACTOR, IN_SYNC_MIN, TopicsConfig};
+use streambus_settings::topics::{
+    DEFAULT_REPLICATION_FACTOR, IN_SYNC_MIN, TopicSettings, TopicsConfig,
+};
 
-use super::image::Image;
+use super::command::Refusal;
+use super::eligible;
+use super::image::{Image, Topic};
+use super::versions::THIRD_VERSION;
 use super::view::NodeFile;
 
 /// With this many replicas and two of them in sync, a topic takes records while any one node is
@@ -12,11 +19,44 @@ const SAFE_REPLICAS: usize = 3;
 const SAFE_IN_SYNC: &str = "2";
 
 impl Image {
+    /// Whether the replicas of a partition may count batches before their sync. Only the minimum in
+    /// the metadata counts, because only that keeps a second replica eligible.
+    pub fn may_cache(&self, topic: &Topic, index: i32) -> bool {
+        if !caching::is_asked(&topic.configs) {
+            return false;
+        }
+        if planted::on("cache-on-one-replica") {
+            return true;
+        }
+        let replicas = self.settled_replicas(topic.id, index);
+        caching::obstacle(&topic.name, replicas, eligible::minimum(self, topic)).is_none()
+    }
+
     /// The replication factor of a new topic if `default.replication.factor` is not set. Fenced
     /// nodes count, so that a topic which is created during a restart is as safe as the others.
     pub fn usual_replication_factor(&self) -> usize {
         self.nodes().len().clamp(1, SAFE_REPLICAS)
     }
+}
+
+/// Checks a topic that sets `write.caching`. A `min.insync.replicas` that only a node knows becomes
+/// the topic's own: see [`Image::may_cache`].
+pub(super) fn prepare_caching(
+    image: &Image,
+    file: &NodeFile,
+    configs: &mut ConfigMap,
+) -> Result<(), Refusal> {
+    if !configs.contains_key(caching::WRITE_CACHING) {
+        return Ok(());
+    }
+    image.require_version(THIRD_VERSION)?;
+    let least = TopicSettings::resolve(&file.layers(image), configs).min_insync_replicas;
+    if caching::is_asked(configs) && least > eligible::cluster_minimum(image).unwrap_or(1) {
+        configs
+            .entry(IN_SYNC_MIN.to_owned())
+            .or_insert_with(|| least.to_string());
+    }
+    Ok(())
 }
 
 /// The replication factor of a new topic whose creator names none.

@@ -9,6 +9,7 @@
 pub mod acls;
 pub mod address_quotas;
 pub mod auto_rebalance;
+pub mod awaited_logs;
 pub mod clean_stops;
 pub mod client_quotas;
 pub mod core_moves;
@@ -45,6 +46,7 @@ crate::table::tables! {
     172 => mirror_steps::MirrorStep since 2 as Links;
     173 => mirror_steps::SkippedProducerIds since 2 as Producers;
     180 => registry_topics::RegistryTopic since 3 as Nodes;
+    190 => awaited_logs::AwaitedLogs since 3 as Nodes;
     #[cfg(test)]
     65_535 => tests::Note since 2 as Nodes;
 }

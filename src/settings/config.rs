@@ -217,7 +217,7 @@ impl Config {
     pub fn by_kafkas_names(&self) -> ConfigMap {
         let mut given = ConfigMap::from([
             ("process.roles".to_owned(), "broker,controller".to_owned()),
-            ("log.dirs".to_owned(), self.data.dir.clone()),
+            ("log.dirs".to_owned(), self.data.directories().join(",")),
             ("log.dir".to_owned(), self.data.dir.clone()),
         ]);
         for (_, section) in self.sections() {

@@ -20,6 +20,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod caching;
 pub mod cluster;
 mod config;
 mod field;

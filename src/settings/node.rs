@@ -1,5 +1,7 @@
 //! Settings of a node: its number, data, listeners, and what operators see of it.
 
+use std::path::Path;
+
 use crate::field::{TextList, choice};
 use crate::section::section;
 use crate::security::{ClientAuth, MECHANISMS};
@@ -42,6 +44,14 @@ section! {
         /// its CPU quota, and at most one for each 256 MiB of its memory.
         cores: usize = 0, Between(0, 256), File,
             Tested("three_and_eight_cores_serve_on_any_machine");
+        /// The CPUs of the cores, such as "2-7,10". The node starts one pinned core on each. Other
+        /// threads and the SQL process keep off them, if the process has other CPUs.
+        cpus: TextList = TextList(Vec::new()), Any, File,
+            Tested("cores_raft_and_services_keep_to_their_cpus");
+        /// The CPU of Raft and the controller. No core runs on it. When unset, a new node reserves
+        /// one if it has 8 CPUs or more, and no setting names its cores.
+        control_cpu: Option<usize> = None, Between(0, 1_023), File,
+            Tested("cores_raft_and_services_keep_to_their_cpus");
         /// Whether each core's thread stays on one CPU. When unset, it does if the cores use all
         /// CPUs that the process may run on, within its quota. Ignored if there are fewer CPUs than
         /// cores.
@@ -73,9 +83,13 @@ section! {
         /// `~` at its start is the home directory.
         dir: String = "./streambus-data".to_owned(), TextBytes(PATH_BYTES_MAX), File,
             Tested("second_broker_on_one_directory_is_refused_with_the_first_ones_process");
-        /// The number of lanes (one log with its tables each) in the data directory. 0 creates one
-        /// per core in a new directory, and keeps the number of an existing one. Lanes can be
-        /// added, never removed.
+        /// The directories for lanes, one on each disk. The first also holds the metadata, unless
+        /// data.dir is set. A second directory needs cluster version 3.
+        dirs: TextList = TextList(Vec::new()), Any, File,
+            Tested("disks_are_added_missed_and_replaced");
+        /// The number of lanes (one log with its tables each). 0 creates one per core in a new
+        /// directory, and adds lanes for new disks and for the cores that node.cores or node.cpus
+        /// names. Lanes can be added, never removed.
         lanes: usize = 0, Between(0, 256), File,
             Tested("cores_change_and_lanes_are_added_without_a_copy");
         /// The size of a metadata log file, which limits the size of one change of the metadata. A
@@ -83,6 +97,27 @@ section! {
         /// reserved, so that topics can be deleted on a full disk.
         metadata_log_bytes: usize = 16 << 20, Between(256 << 10, 1 << 30), File,
             Tested("a_raised_size_is_that_of_the_next_file");
+    }
+}
+
+impl DataConfig {
+    /// All data directories. The first one has the metadata.
+    pub fn directories(&self) -> Vec<&str> {
+        let further = self
+            .dirs
+            .0
+            .iter()
+            .filter(|one| Path::new(one) != Path::new(&self.dir));
+        [&self.dir]
+            .into_iter()
+            .chain(further)
+            .map(String::as_str)
+            .collect()
+    }
+
+    /// Whether new lanes may be created in one of these directories.
+    pub fn takes_lanes(&self, directory: &Path) -> bool {
+        self.dirs.0.is_empty() || self.dirs.0.iter().any(|one| Path::new(one) == directory)
     }
 }
 

@@ -25,6 +25,7 @@ pub fn is_placement(name: &str) -> bool {
         "remote.",
         "local.retention.",
         "streambus.replication.",
+        crate::caching::WRITE_CACHING,
     ];
     prefixes.iter().any(|prefix| name.starts_with(prefix)) || name.ends_with(".throttled.replicas")
 }

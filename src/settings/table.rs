@@ -17,7 +17,7 @@ use crate::topics::{TopicSettings, TopicsConfig};
 use crate::tracing::{ProfilingConfig, TracingConfig};
 use crate::transactions::TransactionsConfig;
 use crate::value::suggestion;
-use crate::{Effect, Scope, Setting, kafka, validation};
+use crate::{Effect, Scope, Setting, caching, kafka, validation};
 
 /// The tables. Rows are shown in this order in `streambus.toml`.
 const TABLES: &[&[Setting]] = &[
@@ -45,6 +45,7 @@ const TABLES: &[&[Setting]] = &[
     cluster::STATES,
     cluster::THROTTLES,
     validation::SETTINGS,
+    caching::SETTINGS,
     kafka::SHOWN,
     kafka::ABSENT,
 ];
@@ -121,9 +122,10 @@ pub fn topics() -> impl ExactSizeIterator<Item = &'static Setting> {
     KAFKAS.iter().copied()
 }
 
-/// The settings that a topic lists, by name: Kafka's, and those of validation that it sets.
+/// The settings that a topic lists, by name: Kafka's, and those of ours that it sets.
 pub fn of_topic(own: &ConfigMap) -> impl Iterator<Item = &'static Setting> {
-    let is_listed = |name: &str| !validation::is_setting(name) || own.contains_key(name);
+    let is_ours = |name: &str| validation::is_setting(name) || name == caching::WRITE_CACHING;
+    let is_listed = move |name: &str| !is_ours(name) || own.contains_key(name);
     let listed = TOPICS.iter().filter(move |(name, _)| is_listed(name));
     listed.map(|(_, setting)| *setting)
 }

@@ -20,13 +20,14 @@ fn started(data: &Path, cores: &str, lanes: &str) -> (Broker, Client) {
     let settings = [
         ("STREAMBUS_NODE__CORES", cores),
         ("STREAMBUS_DATA__LANES", lanes),
+        ("STREAMBUS_CLUSTER__AUTO_REBALANCE", "false"),
     ];
     let broker = Broker::start(data, &settings);
     let client = Client::connect(&broker.core.to_string(), ClientConfig::default()).unwrap();
     (broker, client)
 }
 
-fn fill(client: &mut Client, topic: &str) {
+pub(crate) fn fill(client: &mut Client, topic: &str) {
     client.create_topic(topic, PARTITIONS, 1).unwrap();
     client.wait_for_topic(topic).unwrap();
     let mut producer = client.producer(ProducerConfig::default());
@@ -39,7 +40,7 @@ fn fill(client: &mut Client, topic: &str) {
 }
 
 /// Reads all of a topic: each record once, in order.
-fn holds_all(client: &mut Client, topic: &str) {
+pub(crate) fn holds_all(client: &mut Client, topic: &str) {
     client.wait_for_topic(topic).unwrap();
     let mut consumer = client.consumer(ConsumerConfig::default());
     for partition in 0..PARTITIONS {

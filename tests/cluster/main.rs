@@ -27,6 +27,7 @@ mod kept;
 mod kept_cluster;
 mod kept_services;
 mod listeners;
+mod machine;
 mod manual;
 mod members;
 mod metrics;

@@ -12,6 +12,14 @@ use crate::history::Acks;
 /// Seeds from this one on have a cluster. Lower ones have a node that is alone.
 pub const FIRST_CLUSTER_SEED: u64 = 1_000_000;
 
+/// The million seeds from this one on have topics with `write.caching`, unless they upgrade. Only
+/// one of their nodes crashes, so no record may be lost.
+pub const FIRST_CACHING_SEED: u64 = 7_000_000;
+
+fn caches(seed: u64) -> bool {
+    (FIRST_CACHING_SEED..FIRST_CACHING_SEED + 1_000_000).contains(&seed) && !upgrades(seed)
+}
+
 /// What a cluster is made with.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ClusterMix {
@@ -376,6 +384,8 @@ pub(crate) struct Mix {
     pub(crate) cores_change: bool,
     /// Whether a disk goes back in time, after the other faults.
     pub(crate) restores: bool,
+    /// Whether the topics that stay have `write.caching`.
+    pub(crate) caches: bool,
     /// What goes wrong.
     pub(crate) faults: FaultMix,
     /// How long there is work and faults.
@@ -419,6 +429,7 @@ impl Mix {
             has_sharers: has_sharers(seed),
             cores_change: work.percent(30),
             restores: false,
+            caches: caches(seed),
             faults: fault_mix(seed, faults),
             length: work.time(1_500, 6_000),
         };
@@ -428,8 +439,28 @@ impl Mix {
             // Only one disk may lose records, and only if another one has each committed record.
             let is_wiped = mix.faults.kinds.contains(&FaultKind::Wipe);
             mix.restores = may_restore(seed) && cluster.in_sync_min > 1 && !is_wiped;
+            if mix.caches {
+                mix.make_caching(cluster);
+            }
         }
         mix
+    }
+
+    fn make_caching(&mut self, cluster: ClusterMix) {
+        self.cluster = Some(ClusterMix {
+            in_sync_min: 2,
+            ..cluster
+        });
+        self.restores = false;
+        self.faults
+            .kinds
+            .retain(|kind| *kind != FaultKind::Blackout);
+        self.faults
+            .kinds
+            .extend([FaultKind::SlowDisk, FaultKind::KillPower]);
+        for topic in &mut self.topics {
+            topic.configs.push(("write.caching", "true".to_owned()));
+        }
     }
 
     fn make_cluster(&mut self, cluster: ClusterMix, faults: &Dice) {

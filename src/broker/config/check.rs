@@ -1,18 +1,24 @@
 //! What no bound on a single setting can say: settings that exclude one another.
 
 use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
 
 use streambus_settings::node::{Advertise, ListenerConfig};
 
+use super::cores::{named_cores, named_cpus};
 use super::{ConfigError, LoadedConfig, lane_config};
 
 /// How many heartbeats a session must have time for. One may be late.
 const HEARTBEATS_PER_SESSION: u64 = 3;
+/// The most lanes of a node. Each core and each disk needs one.
+pub const LANES_MAX: u16 = 256;
 
 impl LoadedConfig {
     /// Checks relations between settings.
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         self.check_sizes()?;
+        self.check_cpus()?;
+        self.check_dirs()?;
         self.check_heartbeats()?;
         self.check_seeds()?;
         self.check_lane()?;
@@ -93,6 +99,54 @@ impl LoadedConfig {
             )));
         }
         Ok(())
+    }
+
+    fn check_cpus(&self) -> Result<(), ConfigError> {
+        let (node, origin) = (&self.config.node, self.origin("node.cpus"));
+        let value = node.cpus.0.join(",");
+        let Some(cpus) = named_cpus(node).filter(|cpus| cpus.len() <= LANES_MAX.into()) else {
+            return Err(ConfigError::Value {
+                path: "node.cpus".to_owned(),
+                value,
+                origin,
+                wants: format!(
+                    "a list of up to {LANES_MAX} different CPUs below 1024, such as 2-7,10"
+                ),
+            });
+        };
+        let (other, remedy) = match node.control_cpu {
+            _ if cpus.is_empty() => return Ok(()),
+            Some(cpu) if cpus.contains(&cpu) => {
+                ("node.control_cpu", "give it a CPU without a core")
+            }
+            _ if ![0, cpus.len()].contains(&node.cores) => ("node.cores", "set that to 0"),
+            _ if node.pin == Some(false) => ("node.pin", "unset one of them"),
+            _ => return Ok(()),
+        };
+        Err(conflict(format!(
+            "node.cpus = {value} ({origin}) pins one core to each of these CPUs, which contradicts {other} ({}); {remedy}",
+            self.origin(other)
+        )))
+    }
+
+    fn check_dirs(&self) -> Result<(), ConfigError> {
+        let dirs = &self.config.data.dirs.0;
+        let is_sound = |(nth, dir): (usize, &String)| {
+            !dir.is_empty()
+                && !dir.contains(char::is_control)
+                && dirs[..nth]
+                    .iter()
+                    .all(|other| Path::new(other) != Path::new(dir))
+        };
+        if dirs.len() <= LANES_MAX.into() && dirs.iter().enumerate().all(is_sound) {
+            return Ok(());
+        }
+        Err(ConfigError::Value {
+            path: "data.dirs".to_owned(),
+            value: format!("{dirs:?}"),
+            origin: self.origin("data.dirs"),
+            wants: format!("a list of up to {LANES_MAX} different directories"),
+        })
     }
 
     fn check_heartbeats(&self) -> Result<(), ConfigError> {
@@ -194,7 +248,7 @@ impl LoadedConfig {
             return refused("advertised_host", format!("{host:?}"), &wants);
         }
         if listener.advertise == Advertise::Core {
-            let last = self.config.node.cores.saturating_sub(1);
+            let last = named_cores(&self.config.node).saturating_sub(1);
             if listener.core_port(last).is_none() {
                 return refused(
                     "core_port_first",
@@ -213,7 +267,7 @@ impl LoadedConfig {
         let mut taken: Vec<(u16, String)> = Vec::new();
         for (name, listener) in &self.config.listeners {
             let cores = match listener.advertise {
-                Advertise::Core => self.config.node.cores.max(1),
+                Advertise::Core => named_cores(&self.config.node).max(1),
                 Advertise::Node => 0,
             };
             let bootstrap = (Some(listener.port), format!("listeners.{name}.port"));

@@ -1,14 +1,25 @@
 //! How many cores a node starts on this machine, and whether it pins them.
 
+use std::path::Path;
+
+use streambus_settings::Config;
 use streambus_settings::node::NodeConfig;
-use streambus_shards::{Resources, online_cpus, resources};
+use streambus_shards::{CpuRoles, Resources, resources};
+
+use super::topology::{Topology, parse_cpus, show_cpus};
+
+/// A file that says that the node has reserved a CPU since its first start. Without it, a node that
+/// has run before reserves none, because it would lose a broker id and a port.
+pub const CONTROL_CPU_FILE: &str = "RESERVES-A-CPU";
+/// From this many CPUs on, a new node reserves one. That costs at most an eighth of them.
+const RESERVING_CPUS_MIN: usize = 8;
 
 /// By default a node starts at most one core for this much memory. Its lane then has room for
 /// memtables of 16 MiB.
-const CORE_MEMORY_BYTES: u64 = 256 << 20;
+pub const CORE_MEMORY_BYTES: u64 = 256 << 20;
 
 /// The cores of a node, and what they were chosen from.
-#[derive(Copy, Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CorePlan {
     /// How many cores serve data.
     pub cores: usize,
@@ -18,30 +29,110 @@ pub struct CorePlan {
     pub cpus: usize,
     /// The quota and the memory of the process.
     pub resources: Resources,
+    /// Which threads run where.
+    pub roles: CpuRoles,
 }
 
 impl CorePlan {
-    /// The plan for this machine. Call it before the cores start: a pinned thread sees one CPU.
-    pub fn here(node: &NodeConfig) -> CorePlan {
-        CorePlan::new(node, online_cpus().len(), resources())
+    /// The plan for this machine and this data directory.
+    pub fn here(config: &Config) -> CorePlan {
+        let has = |name| Path::new(&config.data.dir).join(name).exists();
+        let may_reserve = has(CONTROL_CPU_FILE) || !has("metadata");
+        CorePlan::on(&config.node, Topology::here(), resources(), may_reserve)
     }
 
-    /// The plan for a process with these CPUs and limits.
+    /// The plan for a node that reserves no CPU by itself, with this many CPUs and these limits.
     pub fn new(node: &NodeConfig, cpus: usize, resources: Resources) -> CorePlan {
+        CorePlan::on(
+            node,
+            &Topology::read((0..cpus).collect(), &|_| None),
+            resources,
+            false,
+        )
+    }
+
+    fn on(
+        node: &NodeConfig,
+        topology: &Topology,
+        resources: Resources,
+        may_reserve: bool,
+    ) -> CorePlan {
+        let cpus = topology.cpus.len();
         let mut plan = CorePlan {
-            cores: node.cores,
+            cores: named_cores(node),
             pin: false,
             cpus,
             resources,
+            roles: CpuRoles::default(),
         };
-        if node.cores == 0 {
-            plan.cores = plan.usable_cpus().min(plan.cores_in_memory());
+        let most = plan.usable_cpus().min(plan.cores_in_memory());
+        let reserves = may_reserve
+            && plan.cores == 0
+            && node.pin != Some(false)
+            && most == cpus
+            && cpus >= RESERVING_CPUS_MIN;
+        // The first CPU does most of the kernel's own work, so it is the worst one for a core.
+        let control = node
+            .control_cpu
+            .or_else(|| reserves.then(|| topology.cpus[0]));
+        let free = topology.best_first(control);
+        if plan.cores == 0 {
+            plan.cores = most.min(free.len()).max(1);
         }
         // With more CPUs than cores, nothing says which of them are ours. All such nodes of a host
         // would crowd on the first ones.
-        let are_ours = plan.cores == cpus && plan.usable_cpus() == cpus;
-        plan.pin = node.pin.unwrap_or(are_ours) && plan.cores <= cpus;
+        let are_ours = plan.cores == free.len() && plan.usable_cpus() == cpus;
+        let mut data = named_cpus(node).unwrap_or_default();
+        if data.is_empty() && node.pin.unwrap_or(are_ours) {
+            data = free.get(..plan.cores).unwrap_or_default().to_vec();
+        }
+        plan.pin = !data.is_empty();
+        let spare: Vec<usize> = free.into_iter().filter(|cpu| !data.contains(cpu)).collect();
+        let apart = spare
+            .iter()
+            .copied()
+            .filter(|cpu| !topology.shares_core(*cpu, &data))
+            .collect();
+        let mut choices = [apart, spare, Vec::from_iter(control)].into_iter();
+        let mut services = choices
+            .find(|cpus| !cpus.is_empty())
+            .unwrap_or_else(|| data.clone());
+        services.sort_unstable();
+        plan.roles = CpuRoles {
+            data,
+            control,
+            services,
+            is_numa: topology.numa_nodes > 1,
+        };
         plan
+    }
+
+    /// Checks that the process has the CPUs that the settings name.
+    ///
+    /// # Errors
+    /// A line with the remedy.
+    pub fn check(&self, topology: &Topology) -> Result<(), String> {
+        let CpuRoles { data, control, .. } = &self.roles;
+        for (setting, named) in [
+            ("node.cpus", data.as_slice()),
+            ("node.control_cpu", control.as_slice()),
+        ] {
+            if let Some(cpu) = named.iter().find(|cpu| !topology.cpus.contains(cpu)) {
+                return Err(format!(
+                    "{setting} names CPU {cpu}, but this process may run only on {}; choose among those, or widen its cpuset",
+                    show_cpus(&topology.cpus)
+                ));
+            }
+        }
+        if topology.cpus == control.as_slice() {
+            return Err("node.control_cpu leaves no CPU for the cores; unset it".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Whether `node.cores` has ended the pinning that the node would have without it.
+    pub fn has_lost_pinning(&self, node: &NodeConfig) -> bool {
+        !self.pin && node.cores > 0 && node.pin != Some(false) && self.usable_cpus() == self.cpus
     }
 
     /// How many CPUs the process can keep busy. A quota is rounded down, because the kernel stops
@@ -68,14 +159,30 @@ impl CorePlan {
             let number = number.trim_end_matches('0').trim_end_matches('.');
             format!(" with a quota of {number}")
         });
+        let CpuRoles {
+            data,
+            control,
+            services,
+            ..
+        } = &self.roles;
+        let places = (self.pin && self.cores < self.cpus).then(|| {
+            format!(
+                " to {}; services on {}",
+                show_cpus(data),
+                show_cpus(services)
+            )
+        });
+        let control = control.map(|cpu| format!("; control on {cpu}"));
         format!(
-            "{} CPU{}{}; {} core{}, {}",
+            "{} CPU{}{}; {} core{}, {}{}{}",
             self.cpus,
             plural(self.cpus),
             quota.unwrap_or_default(),
             self.cores,
             plural(self.cores),
             if self.pin { "pinned" } else { "not pinned" },
+            places.unwrap_or_default(),
+            control.unwrap_or_default(),
         )
     }
 
@@ -88,6 +195,17 @@ impl CorePlan {
         };
         format!("{} MiB, {whose}", self.resources.memory_bytes >> 20)
     }
+}
+
+/// The CPUs in `node.cpus`. `None` if that is malformed.
+pub(super) fn named_cpus(node: &NodeConfig) -> Option<Vec<usize>> {
+    parse_cpus(&node.cpus.0.join(","))
+}
+
+/// The number of cores that the settings name, or 0.
+pub(super) fn named_cores(node: &NodeConfig) -> usize {
+    node.cores
+        .max(named_cpus(node).map_or(0, |cpus| cpus.len()))
 }
 
 #[cfg(test)]
@@ -141,6 +259,42 @@ mod tests {
             (10_000, "64 CPUs with a quota of 10; 10 cores, not pinned"),
         ] {
             assert_eq!(words(64, Some(quota)), expected);
+        }
+    }
+
+    #[test]
+    fn cores_raft_and_services_share_a_machine_with_sibling_threads() {
+        // CPUs 0 and 1 are one physical core, and so on.
+        let read = |path: &str| {
+            let Some((_, rest)) = path.split_once("cpu/cpu") else {
+                return Some("0-1".to_owned());
+            };
+            let cpu: usize = rest.split('/').next()?.parse().ok()?;
+            Some(format!("{}-{}", cpu & !1, cpu | 1))
+        };
+        let resources = plan((0, None), 8, None, 64).resources;
+        for (cpus, is_new, settings, expected) in [
+            (8, true, "", "2,4,6,1,3,5,7|0|0"),
+            (8, false, "", "0,2,4,6,1,3,5,7||0-7"),
+            (4, true, "", "0,2,1,3||0-3"),
+            (8, true, "cores=8", "0,2,4,6,1,3,5,7||0-7"),
+            (8, true, "pin=false", "||0-7"),
+            (8, true, "cores=2 pin=true", "0,2||4-7"),
+            (8, true, "cores=2 control_cpu=7", "|7|0-6"),
+            (8, false, "cpus=5,2 control_cpu=0", "5,2|0|1,6-7"),
+            (2, false, "control_cpu=1", "0|1|1"),
+        ] {
+            let mut node = NodeConfig::default();
+            for (key, value) in settings.split(' ').filter_map(|one| one.split_once('=')) {
+                streambus_settings::Section::set(&mut node, key, value);
+            }
+            let topology = Topology::read((0..cpus).collect(), &read);
+            let plan = CorePlan::on(&node, &topology, resources, is_new);
+            let roles = &plan.roles;
+            let shown = [&roles.data, roles.control.as_slice(), &roles.services].map(show_cpus);
+            assert_eq!(shown.join("|"), expected, "{settings}");
+            assert!(roles.is_numa && plan.check(&topology).is_ok());
+            assert_eq!(plan.has_lost_pinning(&node), expected == "|7|0-6");
         }
     }
 }

@@ -56,6 +56,12 @@ pub fn load(sources: &Sources) -> Result<LoadedConfig, ConfigError> {
         apply(&mut config, &assignment)?;
         origins.insert(assignment.path, assignment.origin);
     }
+    if let (Some(first), Some(origin)) = (config.data.dirs.0.first(), origins.get("data.dirs"))
+        && !origins.contains_key("data.dir")
+    {
+        config.data.dir.clone_from(first);
+        origins.insert("data.dir".to_owned(), origin.clone());
+    }
     if config.listeners.is_empty() {
         config
             .listeners

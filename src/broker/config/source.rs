@@ -82,6 +82,8 @@ pub(super) enum Raw {
     String(String),
     /// A TOML array of strings.
     List(Vec<String>),
+    /// An array of whole numbers.
+    Numbers(Vec<String>),
     /// A TOML integer.
     Integer(i64),
     /// A TOML float, as it is written.
@@ -103,10 +105,14 @@ impl Raw {
         match self {
             Raw::Text(text) if kind.is_whole_number() => Some(number(text)),
             Raw::String(text) if kind.is_whole_number() => Unit::of(key).map(|_| number(text)),
+            // The only list of numbers.
+            Raw::Integer(cpu) if key == "cpus" => Some(cpu.to_string()),
+            Raw::Numbers(items) => (key == "cpus").then(|| items.join(",")),
             // A variable or a flag may hold an array as the file does.
             Raw::Text(text) if kind == Kind::List => {
                 match DeValue::parse(text.trim()).as_ref().map(read_value) {
                     Ok(Raw::List(items)) => Some(items.join(",")),
+                    Ok(Raw::Numbers(items)) if key == "cpus" => Some(items.join(",")),
                     _ => Some(text.clone()),
                 }
             }
@@ -135,6 +141,7 @@ impl Display for Raw {
             Self::String(text) => write!(out, "{text:?}"),
             Self::List(items) => write!(out, "{items:?}"),
             Self::Integer(number) => write!(out, "{number}"),
+            Self::Numbers(_) => write!(out, "of type array with items that are not text"),
             Self::Float(_) => write!(out, "of type float"),
             Self::Boolean(truth) => write!(out, "{truth}"),
             Self::Other(kind) => write!(out, "of type {kind}"),
@@ -233,6 +240,16 @@ fn read_value(value: &Spanned<DeValue<'_>>) -> Raw {
         DeValue::Integer(number) => i64::from_str_radix(number.as_str(), number.radix())
             .map_or(Raw::Other("integer beyond 64 bits"), Raw::Integer),
         DeValue::Float(number) => Raw::Float(number.as_str().to_owned()),
+        DeValue::Array(items)
+            if !items.is_empty() && items.iter().all(|item| item.get_ref().is_integer()) =>
+        {
+            Raw::Numbers(
+                items
+                    .iter()
+                    .map(|item| read_value(item).to_string())
+                    .collect(),
+            )
+        }
         DeValue::Array(items) => {
             let texts = items.iter().map(|item| item.get_ref().as_str());
             let texts: Option<_> = texts.map(|text| text.map(str::to_owned)).collect();

@@ -265,11 +265,12 @@ impl MetadataLog {
         let index = image.index().next();
         registration.broker_epoch = index.0;
         let version = registration.versions.newest;
+        let rebalance = image.rebalance_for(node, &registration, version);
         let mut changes = vec![Change::NodeRegistered { node, registration }];
         if version > image.version() {
             changes.push(Change::VersionFinalized { version });
         }
-        changes.extend(image.rebalance_for(node, version));
+        changes.extend(rebalance);
         let delta = Delta {
             after: image.index(),
             index,

@@ -1,6 +1,7 @@
 //! The control thread of a node in a cluster: it votes, registers the node, and sends heartbeats.
 //!
-//! It is not pinned. So a busy core does not delay Raft, and a large decision delays no client.
+//! It runs beside the cores, on `node.control_cpu` if there is one. So a busy core does not delay
+//! Raft, and a large decision delays no client.
 
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
@@ -9,12 +10,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use streambus_metadata::commands::SuspectNode;
+use streambus_metadata::commands::{LoseCache, SuspectNode};
 use streambus_metadata::{Command, DataDirectory, Decision, NodeFile, SECOND_VERSION};
 use streambus_planted as planted;
 use streambus_rules::lease::Lease;
 use streambus_shards::{
-    DiskError, Queue, Task, disk, halt, sleep, spawn, spawn_in, spawn_thread, timeout,
+    DiskError, Queue, Task, disk, halt, sleep, spawn, spawn_in, spawn_thread, take_control_cpu,
+    timeout,
 };
 
 use super::control_link::{ControlAsk, ControlLink, CoresLink, LinkSeed, link_seeds};
@@ -25,7 +27,7 @@ use crate::control::log::OpenedLog;
 use crate::control::quorum::{ClusterRules, Quorum, QuorumHandle};
 use crate::control::{Controller, Leaseholder};
 use crate::shard::Shard;
-use crate::shard::replicas::Holes;
+use crate::shard::replicas::{Holes, LeftMarks};
 
 /// How long each step may take when other nodes take over from one that stops.
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(1);
@@ -33,6 +35,8 @@ const HAND_OVER_WITHIN: Duration = Duration::from_secs(1);
 /// the address counts as running until its session ends. If that one is the controller, it counts
 /// until it has registered again, and it may wait for a third one itself.
 const COLLISIONS_MAX: u32 = 8;
+/// The most topics in one request to the controller.
+const TOPICS_MAX: usize = 1_000;
 /// Why a node ends that the cluster no longer has.
 const REMOVED: &str = "this node was removed from the cluster, or another data directory has taken its place; to join again, choose an empty directory";
 
@@ -46,6 +50,7 @@ pub(super) fn begin(
     let [own, other] = link_seeds();
     let (start, file) = (Arc::clone(start), shard.image(|image| image.file().clone()));
     let spawned = spawn_thread("control", move || async move {
+        take_control_cpu();
         match run(start, file, other).await {
             Ok(()) => std::future::pending().await,
             Err(reason) => halt(&reason).await,
@@ -172,7 +177,7 @@ impl ControlThread {
         for lane in 0..self.start.lanes {
             let keys = self.handle.own_replicas(lane).into_iter();
             let lost = keys.map(|key| (key, Holes::AT_THE_END)).collect();
-            let holes = Holes::of(&super::core::lane_directory(&self.start, lane)).await?;
+            let holes = Holes::of(&self.start.disks.notes_of(lane)).await?;
             holes.add(&lost).await?;
         }
         Ok(())
@@ -181,9 +186,13 @@ impl ControlThread {
     async fn stay_registered(&self, cores: &CoresLink) -> Result<(), String> {
         let member = member(&self.start);
         let mut marks = marks(Path::new(&self.start.config.data.dir));
+        let mut is_first = true;
         // A late request of an earlier start may replace the registration. Then it is made again.
         while !self.handle.has_left() {
             self.register(marks.is_empty()).await?;
+            if std::mem::take(&mut is_first) {
+                self.report_lost_cache().await?;
+            }
             let removed = self.remove_marks(&std::mem::take(&mut marks)).await;
             removed
                 .map_err(|error| format!("{error}; check the disk, and start the node again"))?;
@@ -192,6 +201,26 @@ impl ControlThread {
                 .await;
         }
         Ok(())
+    }
+
+    /// Tells the cluster which topics may have lost cached records here. The node serves only after
+    /// this, so the cores have not written marks of their own yet.
+    async fn report_lost_cache(&self) -> Result<(), String> {
+        let failed = |error| format!("{error}; check the disk, and start the node again");
+        let marks = LeftMarks::of(Path::new(&self.start.config.data.dir)).map_err(failed)?;
+        let (node, topics) = (self.start.identity.node, marks.topics());
+        if topics.is_empty() {
+            return Ok(());
+        }
+        tracing::warn!(
+            topics = topics.len(),
+            "the node has crashed, so its replicas of topics with write.caching copy what they lack before they count again"
+        );
+        for topics in topics.chunks(TOPICS_MAX).map(<[_]>::to_vec) {
+            self.submit_at_start(LoseCache { node, topics }.into())
+                .await?;
+        }
+        marks.remove().await.map_err(failed)
     }
 
     async fn register(&self, is_whole: bool) -> Result<(), String> {

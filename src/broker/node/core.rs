@@ -21,18 +21,19 @@ use super::control_link::{ControlAsk, ControlLink};
 use super::control_thread;
 use super::listeners::listen;
 use super::metrics::{metadata_metrics, report_metadata};
-use super::prepare::{LANE_PREFIX, METADATA_DIR, Membership, Start, open_metadata};
+use super::prepare::{METADATA_DIR, Start, open_metadata};
 use super::repair::repair_at_start;
 use crate::config::lane_config;
 use crate::control::log::{MetadataLog, OpenedLog};
+use crate::control::quorum::Rebalancer;
 use crate::control::repair_check::can_spare;
-use crate::control::{Controller, limits};
+use crate::control::{Controller, Submit, limits};
 use crate::kafka::Broker;
 use crate::replication;
 use crate::shard::asks::{AnyAnswer, AnyAsk};
 use crate::shard::remote::OtherNodes;
 use crate::shard::replicas::Holes;
-use crate::shard::{OpenedLane, Shard, Space, check_other_lane, gauge, saved_producers};
+use crate::shard::{DiskSpace, OpenedLane, Shard, Space, check_other_lane, gauge, saved_producers};
 use streambus_metadata::{FIRST_VERSION, Image, NodeFile, NodeView};
 
 /// Opens the lanes of a core, serves until the node stops, and then completes open requests.
@@ -66,7 +67,7 @@ async fn open_and_serve(
         settings: Arc::new(start.config.by_kafkas_names()),
         limits: limits(&start.config),
     };
-    let space = Space::new(context.core, directory, start.config.storage.min_free_bytes);
+    let space = Space::of_disks(context.core, disks_of(&start, &lanes));
     let shard = Shard::new(
         context.mesh,
         NodeView::new(image, start.identity.clone(), file),
@@ -178,6 +179,9 @@ fn begin_control(
         return control_thread::begin(start, shard, controller).map(Some);
     };
     spawn_in(Queue::Background, Rc::clone(shard).keep_forgetting()).detach();
+    if is_rebalancing(&image) {
+        spawn_in(Queue::Background, fill_new_lanes(Rc::clone(shard))).detach();
+    }
     let publisher = Rc::clone(shard);
     spawn(async move {
         let Err(failed) = controller.run(image, log, &publisher).await else {
@@ -187,6 +191,28 @@ fn begin_control(
     })
     .detach();
     Ok(None)
+}
+
+fn is_rebalancing(image: &Image) -> bool {
+    image
+        .auto_rebalance()
+        .is_some_and(|state| state.is_due || !state.moving.is_empty())
+}
+
+/// Runs the rebalancer of a node that is alone, until its cores are even.
+async fn fill_new_lanes(shard: Rc<Shard>) {
+    let mut rebalancer = Rebalancer::default();
+    while shard.image(|image| is_rebalancing(image)) && !shard.lifecycle().is_stopping() {
+        for command in
+            shard.image(|image| rebalancer.next(image, image.file(), now().since_start()))
+        {
+            if shard.submit(command).await.is_err() {
+                // The next plan has what is dropped here.
+                break;
+            }
+        }
+        upkeep_pause(REPORT_EVERY).await;
+    }
 }
 
 /// Waits until the cluster has accepted the node, and begins to copy partitions.
@@ -202,7 +228,7 @@ async fn meet_other_nodes(
     let read_holes = async || {
         let mut holes = Vec::new();
         for lane in lanes_of(start, core) {
-            holes.push(or_halt(Holes::of(&lane_directory(start, lane)).await).await);
+            holes.push(or_halt(Holes::of(&start.disks.notes_of(lane)).await).await);
         }
         holes
     };
@@ -223,6 +249,7 @@ async fn meet_other_nodes(
         member.is_suspect.load(Ordering::Acquire),
         Duration::from_millis(start.config.cluster.restart_wait_ms),
     );
+    shard.begin_caching(Path::new(&start.config.data.dir));
     let network = start.around.network(&start.config, core);
     broker.reach_nodes_by(Rc::clone(&network));
     if shard.image(|image| image.version()) == FIRST_VERSION {
@@ -345,7 +372,7 @@ async fn open_lanes(
 ) -> Result<Vec<OpenedLane>, String> {
     let mut opened = Vec::new();
     for number in lanes_of(start, core) {
-        let directory = lane_directory(start, number);
+        let directory = start.disks.lane(number);
         let known = image.lane_partitions(start.identity.node);
         let known = known.get(usize::from(number));
         let known = known.copied().unwrap_or(0);
@@ -413,8 +440,27 @@ fn lanes_of(start: &Start, core: usize) -> impl Iterator<Item = u16> {
     (0..start.lanes).filter(move |lane| usize::from(*lane) % start.cores == core)
 }
 
-pub(super) fn lane_directory(start: &Start, number: u16) -> PathBuf {
-    Path::new(&start.config.data.dir).join(format!("{LANE_PREFIX}{number}"))
+/// The disks that have these lanes. A core without lanes watches the first.
+fn disks_of(start: &Start, lanes: &[OpenedLane]) -> Vec<DiskSpace> {
+    let disks = start
+        .disks
+        .directories()
+        .enumerate()
+        .filter_map(|(nth, path)| {
+            let own = lanes
+                .iter()
+                .filter(|one| start.disks.disk_of(one.number) == nth);
+            let own: Vec<_> = own.map(|one| Rc::clone(&one.lane)).collect();
+            let is_watched = !own.is_empty() || (nth == 0 && lanes.is_empty());
+            is_watched.then(|| {
+                DiskSpace::new(
+                    (nth, path.to_owned()),
+                    own,
+                    start.config.storage.min_free_bytes,
+                )
+            })
+        });
+    disks.collect()
 }
 
 /// Opens a lane. Repairs it first if it is damaged and other nodes have its records.
@@ -423,27 +469,24 @@ async fn open_lane(
     image: &Image,
     number: u16,
 ) -> Result<(Rc<Lane>, Recovery), String> {
-    let (config, directory) = (&start.config, lane_directory(start, number));
+    let (config, directory) = (&start.config, start.disks.lane(number));
     let settings = LaneConfig {
-        device: Arc::clone(&start.device),
+        device: start.disks.scheduler(number),
         ..lane_config(&config.storage)
     };
     let open = || Lane::open(&directory, settings.clone());
     let mut opened = open().await;
     // The first repair leaves damaged blocks alone, because the running node can restore them.
     for depth in [Depth::Listing, Depth::Everything] {
-        let member = start
-            .cluster
-            .as_ref()
-            .filter(|_| config.cluster.repair_at_start);
+        let repairs = start.cluster.is_some() && config.cluster.repair_at_start;
         let damage = opened.as_ref().err().filter(|error| is_damage(error));
-        let (Some(error), Some(member)) = (damage, member) else {
+        let Some(error) = damage.filter(|_| repairs) else {
             break;
         };
         tracing::warn!(lane = number, %error, "a lane is damaged; it is repaired if other nodes lead all partitions of this one");
         let examined = Box::pin(offline::examine(&directory, depth, &mut |_| {})).await;
         let Some(id) = examined.id() else { break };
-        check_identity(&directory, number, id, member).await?;
+        check_identity(start, number, id).await?;
         let network = start
             .around
             .network(config, usize::from(number) % start.cores);
@@ -454,8 +497,10 @@ async fn open_lane(
         opened = open().await;
     }
     let (lane, recovery) = opened.map_err(|error| error.to_string())?;
+    if start.cluster.is_some() || start.disks.is_several() {
+        check_identity(start, number, lane.id()).await?;
+    }
     if let Some(member) = &start.cluster {
-        check_identity(&directory, number, lane.id(), member).await?;
         member
             .has_torn_tail
             .fetch_or(recovery.cut_bytes > 0, Ordering::Release);
@@ -474,16 +519,15 @@ fn is_damage(error: &StorageError) -> bool {
 
 /// Checks that a lane is the one that this node had at its last start. With another one, the node
 /// would lead its partitions without their records, and the other replicas would remove theirs.
-async fn check_identity(
-    directory: &Path,
-    number: u16,
-    id: u64,
-    member: &Membership,
-) -> Result<(), String> {
-    let path = directory.with_file_name(format!("ID-OF-LANE-{number}"));
+async fn check_identity(start: &Start, number: u16, id: u64) -> Result<(), String> {
+    let (directory, path) = (start.disks.lane(number), start.disks.id_file(number));
+    let may_be_new = start
+        .cluster
+        .as_ref()
+        .is_some_and(|member| member.may_have_new_lanes);
     let id = format!("{id:016x}\n").into_bytes();
     let failed = |error| format!("{}: {error}", path.display());
-    if !disk::exists(&path) || member.may_have_new_lanes {
+    if !disk::exists(&path) || may_be_new {
         return disk::replace_file(&path, id).await.map_err(failed);
     }
     if disk::read_file(&path).await.map_err(failed)? == id {

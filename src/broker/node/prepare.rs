@@ -9,11 +9,13 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use streambus_settings::Config;
-use streambus_shards::disk::DiskScheduler;
+
 use streambus_shards::{DirLock, Instant, LockError, disk, memory_bytes, probe, rng_u64};
 use streambus_storage::Lane;
 use streambus_telemetry::{BreakerMetrics, Health, Registry, State};
 
+use super::disks::Disks;
+use super::lane_count;
 use super::listeners::{TakenAddresses, TakenCluster, TakenListener};
 use super::{NodeError, Ready, ReadyListener};
 use crate::control::founding;
@@ -86,8 +88,7 @@ pub struct Start {
     pub(super) config: Arc<Config>,
     pub(super) identity: Identity,
     pub(super) lanes: u16,
-    /// The scheduler of the data directory's device.
-    pub(super) device: Arc<DiskScheduler>,
+    pub(super) disks: Disks,
     pub(super) connections: Arc<ConnectionLimits>,
     pub(super) listeners: Vec<TakenListener>,
     /// `None` if the node is alone.
@@ -125,7 +126,7 @@ pub(super) fn marks(directory: &Path) -> Vec<PathBuf> {
 /// A node that is ready to start. Its data directory is locked until this is dropped.
 pub struct PreparedNode {
     start: Arc<Start>,
-    _lock: DirLock,
+    _locks: Vec<DirLock>,
 }
 
 impl PreparedNode {
@@ -156,7 +157,7 @@ async fn lock_and_check(
     around: Surroundings,
 ) -> Result<PreparedNode, NodeError> {
     let directory = PathBuf::from(&config.data.dir);
-    let lock = lock(&directory)?;
+    let (mut disks, locks) = lock_disks(&config)?;
     let TakenAddresses {
         clients: listeners,
         cluster,
@@ -173,9 +174,16 @@ async fn lock_and_check(
     }
     let mut opened = identify(&directory, &config).await?;
     let identity = opened.identity.clone();
-    let registration =
-        registration(&opened, &config, cores, endpoints, around.versions).map_err(failed)?;
+    let registration = registration(
+        &opened,
+        (&config, &disks),
+        cores,
+        endpoints,
+        around.versions,
+    )
+    .map_err(failed)?;
     let lanes = registration.lanes;
+    disks.claim(&identity, lanes).await.map_err(failed)?;
     let cluster = if let Some(taken) = cluster {
         let begun = begin_cluster(&directory, &mut opened, &taken).await;
         begun.map_err(failed)?;
@@ -189,6 +197,7 @@ async fn lock_and_check(
     } else {
         let registered = register(opened, registration).await;
         registered.map_err(failed)?;
+        disks.accept_repair().await.map_err(failed)?;
         None
     };
     config
@@ -201,7 +210,7 @@ async fn lock_and_check(
         config: Arc::new(config),
         identity,
         lanes,
-        device: Arc::default(),
+        disks,
         listeners,
         cluster,
         cores,
@@ -209,7 +218,7 @@ async fn lock_and_check(
     };
     Ok(PreparedNode {
         start: Arc::new(start),
-        _lock: lock,
+        _locks: locks,
     })
 }
 
@@ -237,6 +246,21 @@ fn in_use(directory: &Path, holder: &str) -> NodeError {
         path: directory.display().to_string(),
         reason: format!("{holder}; stop that broker or choose another directory"),
     }
+}
+
+/// Locks all data directories, unless a disk is missing.
+fn lock_disks(config: &Config) -> Result<(Disks, Vec<DirLock>), NodeError> {
+    let failed = |reason| NodeError::Directory {
+        path: config.data.dir.clone(),
+        reason,
+    };
+    let mut locks = vec![lock(Path::new(&config.data.dir))?];
+    let disks = Disks::find(&config.data).map_err(failed)?;
+    disks.refuse_missing().map_err(failed)?;
+    for further in disks.directories().skip(1) {
+        locks.push(lock(further)?);
+    }
+    Ok((disks, locks))
 }
 
 fn lock(directory: &Path) -> Result<DirLock, NodeError> {
@@ -439,7 +463,7 @@ fn node_id(config: &Config) -> Option<NodeId> {
 /// What the node announces at this start.
 fn registration(
     opened: &OpenedLog,
-    config: &Config,
+    (config, disks): (&Config, &Disks),
     cores: usize,
     listeners: Vec<Endpoint>,
     versions: Versions,
@@ -449,19 +473,12 @@ fn registration(
     let registered = opened.image.registration(opened.identity.node);
     let before = registered.map_or(0, |registered| registered.lanes);
     let cores = u16::try_from(cores).expect("bounded by the settings");
-    let lanes = match u16::try_from(config.data.lanes).expect("bounded by the settings") {
-        0 if before > 0 => before,
-        0 => cores,
-        fewer if fewer < before => {
-            return Err(format!(
-                "it has {before} lanes, but data.lanes is {fewer}; lanes contain partitions and can't be removed: set data.lanes={before}, or 0 to keep the present number"
-            ));
-        }
-        lanes => lanes,
+    // A node that is alone finalizes with this registration.
+    let version = match config.cluster.address {
+        Some(_) => opened.image.version(),
+        None => versions.newest,
     };
-    if before > 0 && lanes > before {
-        tracing::info!(lanes, before, "adding lanes");
-    }
+    let lanes = lane_count::decide(config, disks, (cores, before), version)?;
     Ok(Registration {
         cores,
         lanes,
@@ -542,7 +559,7 @@ impl Start {
             cluster_id: self.identity.cluster_id.clone(),
             cores: self.cores,
             lanes: self.lanes,
-            data_dir: PathBuf::from(&self.config.data.dir),
+            data_dirs: self.disks.directories().map(PathBuf::from).collect(),
             listeners: self
                 .listeners
                 .iter()

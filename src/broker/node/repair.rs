@@ -16,7 +16,8 @@ pub async fn mark_repaired(directory: &Path) -> Result<(), String> {
     mark(directory, REPAIRED).await
 }
 
-async fn mark(directory: &Path, name: &str) -> Result<(), String> {
+/// Creates an empty file, durably.
+pub(super) async fn mark(directory: &Path, name: &str) -> Result<(), String> {
     let mark = directory.join(name);
     // Several cores may do this at once.
     let marked = async {
@@ -41,9 +42,11 @@ async fn mark(directory: &Path, name: &str) -> Result<(), String> {
 ///
 /// # Errors
 /// If the disk fails. A part of the repair may be done then.
-pub async fn repair_lane(examined: Examination) -> Result<Vec<Finding>, String> {
+pub async fn repair_lane(data_dir: &Path, examined: Examination) -> Result<Vec<Finding>, String> {
     if !examined.holes.is_empty() {
-        Holes::of(&examined.dir).await?.add(&examined.holes).await?;
+        // The notes about a lane are in the first directory, whichever disk has the lane.
+        let notes = data_dir.join(examined.dir.file_name().unwrap_or_default());
+        Holes::of(&notes).await?.add(&examined.holes).await?;
     }
     offline::repair(examined)
         .await
@@ -72,5 +75,5 @@ pub(super) async fn repair_at_start(directory: &Path, examined: Examination) -> 
         tracing::error!(file = %file.display(), position, what, "a file is damaged and moves to quarantine/; its records are copied from other nodes; check the disk");
     }
     mark(directory, REPAIRED_AT_START).await?;
-    repair_lane(examined).await.map(drop)
+    repair_lane(directory, examined).await.map(drop)
 }

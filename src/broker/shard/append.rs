@@ -21,6 +21,7 @@ use streambus_storage::{AppendError, Lane, PartitionKey};
 use super::asks::{Acks, AppendItem, AppendOrigin, AppendOutcome, AppendReceipt, AppendRefusal};
 use super::hosted::HostedPartition;
 use super::inspect::{InspectionOutcome, SoundBatch, coordinated, inspect, too_large};
+use super::replicas::Caching;
 use super::tenant_header::passes_at_once;
 use super::validation::RETRY;
 use super::waiters::End;
@@ -374,9 +375,11 @@ impl Shard {
     /// The refusal of a batch for a reason that passes, so that its client sends it again.
     fn passing_refusal(&self, led: &HostedPartition, item: &AppendItem) -> Option<AppendRefusal> {
         let no_space = match item.origin {
-            AppendOrigin::Coordinator(_) => self.space.coordinator_refusal(self.metrics()),
+            AppendOrigin::Coordinator(_) => {
+                self.space.coordinator_refusal(&led.lane, self.metrics())
+            }
             AppendOrigin::Client | AppendOrigin::ClientAt(_) | AppendOrigin::VerifiedClient(_) => {
-                self.space.refusal(self.metrics())
+                self.space.refusal(&led.lane, self.metrics())
             }
         };
         no_space.or_else(|| lacks_replicas(led, item.acks))
@@ -431,7 +434,10 @@ impl Shard {
             records::set_max_timestamp(&mut replica, max_timestamp);
             records = &replica;
         }
-        let leader_epoch = led.partition.leader_epoch();
+        let mut leader_epoch = led.partition.leader_epoch();
+        if planted::on("reuse-offsets-in-their-epoch") {
+            leader_epoch = led.tail_at(key, base_offset).epoch.unwrap_or(leader_epoch);
+        }
         let stored = BatchView::whole(records).expect("it was looked at before");
         match led.lane.append(key, leader_epoch, &stored) {
             Ok(ends) => assert_eq!(
@@ -451,6 +457,10 @@ impl Shard {
         let producer_is_new = led.partition.appended(facts, base_offset, now_ms);
         if let Some(producer) = facts.producer.filter(|_| producer_is_new) {
             self.producers.entered(key, producer.producer_id, now_ms);
+        }
+        if led.caching == Caching::On {
+            led.partition
+                .cache(base_offset, &stored, now().since_start());
         }
         // Followers need not wait for the commit before this one.
         led.send_up_to(key, led.partition.log_end());

@@ -20,7 +20,7 @@ use streambus_telemetry::TopicMetrics;
 
 use super::Shard;
 use super::asks::ReadFrom;
-use super::replicas::{HostedMirror, ReplicaRole};
+use super::replicas::{Caching, HostedMirror, ReplicaRole};
 use super::roles::{Role, RoleEvent};
 use super::waiters::{End, Waiters};
 use streambus_metadata::tables::MirrorTopic;
@@ -50,6 +50,7 @@ pub(super) struct HostedPartition {
     /// Whether the log is known to have lost nothing while the node was down. With other replicas,
     /// the partition is not led before: see `replicas::checks`.
     pub(super) is_proven: bool,
+    pub(super) caching: Caching,
     /// The offset from which a repair may have dropped records.
     pub(super) hole: Option<Offset>,
     /// Requests that wait for the partition to reach an offset.
@@ -82,16 +83,29 @@ impl HostedPartition {
         match end {
             End::HighWatermark => self.partition.high_watermark(),
             End::LastStable => self.partition.last_stable_offset(),
-            End::Durable => self.partition.durable_end(),
+            // With `write.caching`, a commit may come first, and is as good.
+            End::Durable => self
+                .partition
+                .durable_end()
+                .max(self.partition.high_watermark()),
         }
     }
 
     /// Changes the partition, and wakes the requests whose offset it has now reached.
     pub(super) fn advance(&mut self, key: PartitionKey, change: impl FnOnce(&mut Partition)) {
-        let ends = [End::HighWatermark, End::LastStable, End::Durable];
-        let before = ends.map(|end| self.end(end));
+        let before = self.ends();
         change(&mut self.partition);
-        for (end, before) in ends.into_iter().zip(before) {
+        self.wake_since(key, before);
+    }
+
+    /// The ends that requests wait for.
+    pub(super) fn ends(&self) -> [(End, Offset); 3] {
+        [End::HighWatermark, End::LastStable, End::Durable].map(|end| (end, self.end(end)))
+    }
+
+    /// Wakes the requests whose offset the partition has reached since it had these ends.
+    pub(super) fn wake_since(&self, key: PartitionKey, ends: [(End, Offset); 3]) {
+        for (end, before) in ends {
             let now = self.end(end);
             if now > before {
                 let bytes = || self.lane.bytes_between(key, before, now);
@@ -219,6 +233,8 @@ impl Shard {
         for edit in delta.edits::<MirrorTopic>() {
             self.refresh(edit.key, 0..i32::MAX);
         }
+        self.tend_marks();
+        self.follow_awaited_logs(delta);
         self.coordinators.observers.absorbed(delta, &deleted);
         self.lifecycle.cluster_changed();
     }
@@ -247,6 +263,7 @@ impl Shard {
         if let Some(topic) = topic {
             let events = self.host(&topic, partitions, &mut RecoveredPartitions::default());
             self.tell_observers(&topic.name, &events);
+            self.tend_marks();
         }
     }
 
@@ -301,6 +318,7 @@ impl Shard {
                     is_being_cut: false,
                     is_proven: !self.cluster.checks.is_starting(),
                     hole: None,
+                    caching: Caching::Off,
                     lane: Rc::clone(lane),
                     settings: Rc::clone(&settings),
                     validation: None,
@@ -314,6 +332,8 @@ impl Shard {
             hosted.settings = Rc::clone(&settings);
             hosted.validation.clone_from(&validation);
             hosted.mirror.state = mirror_state;
+            let may_cache = self.image(|image| image.may_cache(topic, index));
+            hosted.caching = self.caching(topic.id, may_cache && hosted.mirror.refusal().is_none());
             hosted.figures = Arc::clone(&figures);
             if before.is_none() {
                 for (id, at_ms) in hosted.partition.producers().last_appends() {
@@ -384,6 +404,7 @@ impl Shard {
         };
         hosted.waiters.wake_all();
         self.refused.remember_uncommitted(key, &hosted.partition);
+        self.caching(key.topic, false);
         self.drop_partition(hosted.lane, key);
         RoleEvent::between(key, Some(hosted.role), None).collect()
     }

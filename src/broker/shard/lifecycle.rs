@@ -128,6 +128,7 @@ impl Shard {
             last_checkpoint.await;
         }
         self.lanes.close().await;
+        self.end_caching().await;
         // Let the responses to the last commit leave first.
         yield_now().await;
         self.mesh.stop();

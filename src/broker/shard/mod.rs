@@ -49,7 +49,7 @@ mod waiters;
 #[cfg(test)]
 pub(crate) mod tests;
 
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -78,13 +78,13 @@ pub(crate) use long_work::LongWork;
 use producers::KnownProducers;
 pub(crate) use refused::RefusedBatches;
 use remote::NodeConnections;
-use replicas::{LogChecks, Outbox, ReplicaSources};
+use replicas::{CacheMarks, LogChecks, Outbox, ReplicaSources};
 pub use rights::Rights;
 use roles::Observers;
 pub use roles::{AnswerFuture, LeadershipObserver};
 use streambus_metadata::{NodeView, Topic};
 use upkeep::ShardMetrics;
-pub use upkeep::Space;
+pub use upkeep::{DiskSpace, Space};
 pub(crate) use upkeep::{gauge, nanos};
 use verify::Verifications;
 
@@ -119,6 +119,9 @@ struct Cluster {
     /// Partitions whose ISR may have to change.
     in_sync_due: Outbox,
     checks: LogChecks,
+    marks: CacheMarks,
+    /// Whether a task reports the logs that the controller waits for.
+    is_reporting_logs: Cell<bool>,
     /// The tasks that write checkpoints. They end with the node.
     checkpoints: RefCell<Vec<Task<()>>>,
     nodes: NodeConnections,
@@ -241,7 +244,7 @@ impl Shard {
         &self.lifecycle
     }
 
-    /// The free space of the data directory.
+    /// The free space of the data directories.
     pub fn space(&self) -> &Space {
         &self.space
     }
@@ -309,8 +312,11 @@ impl LaneObserver for Shard {
         for (key, ends) in moved {
             let hosted = self.partitions.get_mut(*key);
             if let Some(mut hosted) = hosted.filter(|hosted| !hosted.is_being_cut) {
+                let is_reported = hosted.has_reported(ends.durable_end);
                 hosted.durable(*key, ends.durable_end);
-                hosted.tell_replicas(*key);
+                if !is_reported {
+                    hosted.tell_replicas(*key);
+                }
             }
         }
     }

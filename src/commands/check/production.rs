@@ -74,10 +74,15 @@ pub(super) fn node(config: &Config, space: Option<(u64, u64)>) -> Vec<Finding> {
 
 fn data(config: &Config, space: Option<(u64, u64)>) -> [Rule; 4] {
     let (capacity, free) = space.unwrap_or((0, u64::MAX));
-    let (dir, reserve) = (&config.data.dir, config.storage.min_free_bytes);
+    let relative = config
+        .data
+        .directories()
+        .into_iter()
+        .find(|dir| Path::new(dir).is_relative());
+    let (dir, reserve) = (relative.unwrap_or_default(), config.storage.min_free_bytes);
     [
         rule(
-            !Path::new(dir).is_absolute(),
+            relative.is_some(),
             Fail,
             format!("{dir} depends on the directory that the node starts in"),
             "set data.dir to an absolute path",

@@ -4,14 +4,17 @@ use rkyv::{Archive, Deserialize, Serialize};
 use streambus_proto::ids::TopicId;
 
 use crate::derived::AsPlain;
-use crate::{Change, Decide, Image, NodeFile, NodeId, Record, Refusal, SECOND_VERSION};
+use crate::{
+    Change, Decide, Image, NodeFile, NodeId, Record, Refusal, Registration, SECOND_VERSION,
+    THIRD_VERSION,
+};
 
 /// The state of the automatic rebalance. There is at most one such record.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct AutoRebalance {
     /// Whether it runs if no setting says so. A cluster that was upgraded behaves as it always did.
     pub is_default: bool,
-    /// Whether a node has joined, and the cluster is not even yet.
+    /// Whether a node has joined or has got lanes, and the cluster is not even yet.
     pub is_due: bool,
     /// The partitions that it moves now. Their new replicas are throttled.
     #[rkyv(with = AsPlain)]
@@ -29,8 +32,10 @@ impl Image {
     }
 
     /// What the registration of a node means for the rebalance, in a cluster of `version`.
-    pub fn rebalance_for(&self, node: NodeId, version: u8) -> Option<Change> {
-        if version < SECOND_VERSION || self.registration(node).is_some() {
+    pub fn rebalance_for(&self, node: NodeId, new: &Registration, version: u8) -> Option<Change> {
+        let has_idle_cores =
+            |old: &Registration| version >= THIRD_VERSION && new.lanes.min(new.cores) > old.lanes;
+        if version < SECOND_VERSION || !self.registration(node).is_none_or(has_idle_cores) {
             return None;
         }
         let before = self.auto_rebalance().cloned().unwrap_or_default();

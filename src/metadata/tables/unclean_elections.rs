@@ -10,6 +10,7 @@ use streambus_proto::ids::{LeaderEpoch, TopicId};
 use streambus_proto::partition::PartitionKey;
 
 use crate::derived::AsPlain;
+use crate::tables::AwaitedLogs;
 use crate::{Change, Command, Image, Record, SECOND_VERSION};
 
 /// The election of a replica that may lack committed records, by topic and partition.
@@ -48,11 +49,18 @@ impl UncleanElection {
             let before = image.topic_by_id(*id)?.partition(*index)?;
             let is_unclean = !place.in_sync.is_empty() && !before.is_complete_on(place.leader);
             let leader_epoch = place.leader_epoch;
-            is_unclean.then(|| Change::put((*id, *index), UncleanElection { leader_epoch }))
+            is_unclean.then(|| {
+                let key = (*id, *index);
+                let has_waited = image.table::<AwaitedLogs>().contains_key(&key);
+                let ended = has_waited.then(|| Change::remove::<AwaitedLogs>(key));
+                [Change::put(key, UncleanElection { leader_epoch })]
+                    .into_iter()
+                    .chain(ended)
+            })
         };
         let with_note = |change| {
             let noted = note(&change);
-            std::iter::once(change).chain(noted)
+            std::iter::once(change).chain(noted.into_iter().flatten())
         };
         changes.into_iter().flat_map(with_note).collect()
     }

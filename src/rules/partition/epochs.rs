@@ -80,6 +80,21 @@ pub fn compare(
     }
 }
 
+/// Whether a log with this `history` and these ends has all records of another one, and more.
+///
+/// A later epoch alone does not show that. Its leader may have failed before it sent a record, and
+/// the next one may have committed older records in their place.
+pub fn extends(
+    other: LogTail,
+    history: &[(LeaderEpoch, Offset)],
+    (log_start, log_end): (Offset, Offset),
+) -> bool {
+    // An empty log has deleted the records before its end, and they must not come back.
+    let has_all = log_start >= other.end
+        || (other.epoch.is_some() && compare(other, history, (log_start, log_end)) == Overlap::All);
+    has_all && log_end > other.end
+}
+
 /// The first offset in a follower's log that the leader's log does not have, if the leader's has
 /// `epoch` up to `end`. The follower removes everything from there on and compares again (KIP-279).
 pub fn first_foreign(
@@ -247,6 +262,32 @@ mod tests {
             };
             let found = compare(tail, &history, (Offset(10), Offset(90)));
             assert_eq!(found, expected, "{end}");
+        }
+    }
+
+    #[test]
+    fn a_log_extends_another_only_with_all_its_records() {
+        let history =
+            [(1, 5), (3, 10), (9, 20)].map(|(epoch, at)| (LeaderEpoch(epoch), Offset(at)));
+        for (epoch, end, expected) in [
+            (Some(1), 10, true),
+            (Some(3), 19, true),
+            (Some(3), 20, false),
+            (Some(1), 11, false),
+            (Some(2), 8, false),
+            (Some(0), 4, true),
+            (None, 5, true),
+            (None, 6, false),
+        ] {
+            let other = LogTail {
+                end: Offset(end),
+                epoch: epoch.map(LeaderEpoch),
+            };
+            assert_eq!(
+                extends(other, &history, (Offset(5), Offset(20))),
+                expected,
+                "{other:?}"
+            );
         }
     }
 }

@@ -23,17 +23,21 @@ pub mod producers;
 pub mod refusals;
 pub mod replicas;
 mod unstable;
+mod write_cache;
 
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
 use streambus_planted as planted;
 use streambus_proto::ids::{LeaderEpoch, Offset, ProducerId};
-use streambus_proto::records::{AbortedTransaction, BatchHeader, EndTransactionMarker};
+use streambus_proto::records::{AbortedTransaction, BatchHeader, BatchView, EndTransactionMarker};
 
-pub use epochs::{LogTail, Overlap, compare, epoch_end, first_foreign, first_missing};
+pub use epochs::{LogTail, Overlap, compare, epoch_end, extends, first_foreign, first_missing};
 pub use markers::{MarkerAdmission, MarkerRefusal};
 use producers::{ForgetOutcome, Producer, ProducerBatch, Producers, Verdict};
+use write_cache::WriteCache;
 
 /// The facts about a produced batch that the rules need.
 #[derive(Debug, Clone, Copy)]
@@ -120,14 +124,17 @@ pub struct OutOfRange;
 
 /// The state of one partition on the core that leads it.
 ///
-/// `log_start ≤ last_stable_offset ≤ high_watermark ≤ durable_end ≤ log_end` holds between any two
-/// calls. None of the five ever goes back.
+/// `log_start ≤ last_stable_offset ≤ high_watermark ≤ accepted_end ≤ log_end` holds between any two
+/// calls. None of the five ever goes back. The accepted end is the durable end, unless the topic
+/// has `write.caching`: then it may be later.
 #[derive(Debug)]
 pub struct Partition {
     leader_epoch: LeaderEpoch,
     log_start: Offset,
     high_watermark: Offset,
     durable_end: Offset,
+    accepted_end: Offset,
+    cache: Option<Box<WriteCache>>,
     log_end: Offset,
     producers: Producers,
 }
@@ -163,6 +170,8 @@ impl Partition {
             log_start,
             high_watermark,
             durable_end: log_end,
+            accepted_end: log_end,
+            cache: None,
             log_end,
             producers,
         }
@@ -188,7 +197,7 @@ impl Partition {
         self.log_start
     }
 
-    /// The offset after the last record that is durable on every in-sync replica.
+    /// The offset after the last record that every in-sync replica has accepted.
     pub fn high_watermark(&self) -> Offset {
         self.high_watermark
     }
@@ -210,6 +219,35 @@ impl Partition {
     /// The offset after the last record that is durable on this node.
     pub fn durable_end(&self) -> Offset {
         self.durable_end
+    }
+
+    /// The offset after the last record that counts for a commit on this node.
+    pub fn accepted_end(&self) -> Offset {
+        self.accepted_end
+    }
+
+    /// Whether records count, or will count, that are not durable here.
+    pub fn has_cached(&self) -> bool {
+        self.cache.as_ref().is_some_and(|cache| !cache.is_empty())
+    }
+
+    /// Lets the newest batch count before its sync, if it may. The log ended at `from` before it.
+    pub fn cache(&mut self, from: Offset, batch: &BatchView<'_>, now: Duration) {
+        let attributes = batch.attributes();
+        let mut must_sync = attributes.is_transactional() || attributes.is_control();
+        if planted::on("cache-transactions") {
+            must_sync = false;
+        }
+        if must_sync {
+            return;
+        }
+        let cache = self.cache.get_or_insert_default();
+        cache.offer(from..self.log_end, batch.as_bytes().len(), now);
+        self.accepted_end = cache.reach(self.accepted_end);
+        if planted::on("accepted-is-durable") {
+            self.durable(self.accepted_end);
+        }
+        self.assert_order();
     }
 
     /// The offset of the next record.
@@ -386,15 +424,20 @@ impl Partition {
             self.log_end
         );
         self.durable_end = self.durable_end.max(end);
+        self.accepted_end = self.accepted_end.max(end);
+        if let Some(cache) = &mut self.cache {
+            cache.synced(end);
+            self.accepted_end = cache.reach(self.accepted_end);
+        }
     }
 
-    /// Records that everything before `to` is durable on every in-sync replica. Returns whether
+    /// Records that every in-sync replica has accepted everything before `to`. Returns whether
     /// consumers can now see more. Never goes back.
     pub fn advance_high_watermark(&mut self, to: Offset) -> bool {
         assert!(
-            to <= self.durable_end,
-            "committed up to {to}, but durable up to {} here",
-            self.durable_end
+            to <= self.accepted_end,
+            "committed up to {to}, but durable or cached up to {} here",
+            self.accepted_end
         );
         if to <= self.high_watermark {
             return false;
@@ -461,12 +504,12 @@ impl Partition {
             self.log_start,
             self.last_stable_offset(),
             self.high_watermark,
-            self.durable_end,
+            self.accepted_end,
             self.log_end,
         ];
         assert!(
             positions.is_sorted(),
-            "log start, last stable offset, high watermark, durable end and log end out of order: {positions:?}"
+            "log start, last stable offset, high watermark, accepted end and log end out of order: {positions:?}"
         );
     }
 }

@@ -6,6 +6,8 @@
 //! leader has asked for count too (KIP-497), because the controller may elect any of them. They
 //! count until the partition epoch changes: a late request may be accepted until then.
 //!
+//! With `write.caching`, a report may include records that the follower has only in memory.
+//!
 //! An earlier leader may not know that it was replaced, and still have its lease. It would hide
 //! records that are committed without it. So a replica leaves the set only once it has joined in
 //! this leader epoch, or one session after the epoch began (see [`crate::lease`]).

@@ -181,6 +181,11 @@ impl NodeFacts<'_> {
     fn replication(&self) -> Problem {
         let problems = [
             (
+                families::CLUSTER_AWAITING_REPLICAS,
+                ComponentStatus::Unhealthy,
+                "partitions with write.caching that wait for all their replicas after a crash, or for an unclean election",
+            ),
+            (
                 families::OFFLINE_PARTITIONS,
                 ComponentStatus::Unhealthy,
                 "partitions of the cluster without a leader",

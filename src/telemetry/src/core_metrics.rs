@@ -174,6 +174,10 @@ pub struct ClusterMetrics {
     pub under_replicated: Gauge,
     /// Led partitions with too few replicas in sync.
     pub under_minimum: Gauge,
+    /// Partitions that wait for the logs of all replicas. Only core 0 counts them.
+    pub awaiting_replicas: Gauge,
+    /// Elections that may have lost cached records.
+    pub cache_losses: Counter,
     /// Messages to followers.
     pub sends: Counter,
     /// Records that the slowest follower of any led partition lacks.
@@ -187,6 +191,9 @@ impl ClusterMetrics {
             cut_off: registry.gauge(families::CLUSTER_CUT_OFF, &labels),
             under_replicated: registry.readable_gauge(families::CLUSTER_UNDER_REPLICATED, &labels),
             under_minimum: registry.readable_gauge(families::CLUSTER_UNDER_MINIMUM, &labels),
+            awaiting_replicas: registry
+                .readable_gauge(families::CLUSTER_AWAITING_REPLICAS, &labels),
+            cache_losses: registry.counter(families::CLUSTER_CACHE_LOSSES, &labels),
             sends: registry.counter(families::CLUSTER_SENDS, &labels),
             replica_lag: registry.gauge(families::REPLICA_LAG, &labels),
         }

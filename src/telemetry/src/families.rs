@@ -136,6 +136,10 @@ families! {
         "Partitions led here with replicas that are not in sync.";
     CLUSTER_UNDER_MINIMUM = "streambus_cluster_under_min_in_sync_partitions", Kind::Gauge,
         "Partitions led here with fewer replicas in sync than min.insync.replicas.";
+    CLUSTER_AWAITING_REPLICAS = "streambus_cluster_awaiting_replicas_partitions", Kind::Gauge,
+        "Partitions of the cluster with write.caching that wait for all replicas after a crash.";
+    CLUSTER_CACHE_LOSSES = "streambus_cluster_cache_losses_total", Kind::Counter,
+        "Elections here after which a partition with write.caching may lack its last records.";
     CLUSTER_SENDS = "streambus_cluster_sends_total", Kind::Counter,
         "Messages to cores that copy from this one. Each may have batches of many partitions.";
     REPLICA_LAG = "streambus_cluster_replica_lag_records", Kind::Gauge,

@@ -3,9 +3,11 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panic")]
 
 mod answers;
+mod caching;
 mod checkers;
 mod cluster;
 mod damage;
+mod disks;
 mod failover;
 mod faults;
 mod large_topic;
@@ -17,5 +19,6 @@ mod quotas;
 mod reassignments;
 mod restore;
 mod rig;
+mod scale;
 mod seeds;
 mod versions;

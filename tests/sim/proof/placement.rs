@@ -26,7 +26,7 @@ fn two_cores(config: &mut Config) {
 
 impl Rig {
     /// Starts a node again with other settings.
-    async fn reconfigure(&self, node: &Node, change: fn(&mut Config)) {
+    pub(crate) async fn reconfigure(&self, node: &Node, change: fn(&mut Config)) {
         assert!(node.stop().await);
         node.configure(change);
         node.start();

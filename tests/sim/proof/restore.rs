@@ -35,11 +35,11 @@ fn needing(replicas: &str) -> Vec<(&'static str, String)> {
 }
 
 impl Rig {
-    fn nth(&self, nth: usize) -> &Node {
+    pub(crate) fn nth(&self, nth: usize) -> &Node {
         self.nodes().nth(nth).unwrap()
     }
 
-    async fn write(&self, count: u32) {
+    pub(crate) async fn write(&self, count: u32) {
         assert_eq!(self.produce(count, 30_000).await, count as usize);
     }
 
@@ -56,14 +56,14 @@ impl Rig {
         self.world.disk(self.nth(nth).host()).restore(backup);
     }
 
-    fn start_all(&self) {
+    pub(crate) fn start_all(&self) {
         self.nodes()
             .filter(|node| !node.is_alive())
             .for_each(Node::start);
     }
 
     /// A client without connections to earlier starts. It knows only node 2, which always runs.
-    fn new_client(&self) -> Rc<Client> {
+    pub(crate) fn new_client(&self) -> Rc<Client> {
         Client::new(
             vec![self.nth(2).bootstrap(CORE_PORT)],
             ClientConfig::default(),
@@ -71,7 +71,7 @@ impl Rig {
     }
 
     /// The brokers in the ISR of each partition.
-    async fn isrs(&self) -> Vec<Vec<BrokerId>> {
+    pub(crate) async fn isrs(&self) -> Vec<Vec<BrokerId>> {
         let client = self.new_client();
         let topics = self
             .on_client(async move { client.all_topics().await })
@@ -82,7 +82,7 @@ impl Rig {
     }
 
     /// Checks that all nodes serve, that nothing is lost, and that all replicas are in sync.
-    async fn all_is_well(&self, replicas: usize) {
+    pub(crate) async fn all_is_well(&self, replicas: usize) {
         self.start_all();
         self.all_serve().await;
         self.write(30).await;
@@ -92,8 +92,11 @@ impl Rig {
         assert!(isrs.iter().all(|isr| isr.len() == replicas), "{isrs:?}");
     }
 
-    async fn elect_uncleanly(&self) {
-        let client = self.new_client();
+    pub(crate) async fn elect_uncleanly_at(&self, nth: usize) {
+        let client = Client::new(
+            vec![self.nth(nth).bootstrap(CORE_PORT)],
+            ClientConfig::default(),
+        );
         let electing = async move {
             let unclean = ElectLeadersRequest {
                 election_type: 1,
@@ -113,7 +116,7 @@ impl Rig {
     }
 
     /// The number of records of each producer.
-    async fn records(&self, reader: u32) -> Vec<(u32, usize)> {
+    pub(crate) async fn records(&self, reader: u32) -> Vec<(u32, usize)> {
         assert!(self.read_all(reader).await.is_some());
         let mut read: BTreeMap<u32, usize> = BTreeMap::new();
         self.recorder.with(|history| {
@@ -287,7 +290,7 @@ fn an_operator_chooses_between_two_replicas_with_committed_records() {
         assert_eq!(rig.records(700).await, [(1, 60), (3, 30)]);
         // The other replica has kept its records.
         assert!(rig.nth(0).stop().await);
-        rig.elect_uncleanly().await;
+        rig.elect_uncleanly_at(2).await;
         rig.all_serve().await;
         sleep(2 * SETTLED).await;
         assert!(rig.isrs().await.iter().all(|isr| isr.len() == 2));
@@ -319,7 +322,7 @@ fn an_operator_keeps_the_records_of_one_replica_of_three_without_losing_the_quor
         rig.move_to(&[0, 2]).await;
         assert!(rig.nth(0).stop().await);
         sleep(WAIT).await;
-        rig.elect_uncleanly().await;
+        rig.elect_uncleanly_at(2).await;
         rig.all_serve().await;
         rig.move_to(&[0, 1, 2]).await;
         rig.set_in_sync_min("2").await;

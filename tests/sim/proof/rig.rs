@@ -37,7 +37,7 @@ pub(crate) struct Rig {
 }
 
 /// One core and one lane, so that a fault of that lane meets every record.
-fn one_lane(address: IpAddr, id: u32) -> Config {
+pub(crate) fn one_lane(address: IpAddr, id: u32) -> Config {
     let mut config = small_config(address, id);
     config.node.cores = 1;
     config.data.lanes = 1;
@@ -147,7 +147,7 @@ where
     run_rig(seed, nodes, 3, Vec::new(), body)
 }
 
-fn run_rig<T, F>(
+pub(crate) fn run_rig<T, F>(
     seed: u64,
     nodes: impl FnOnce(&World) -> Vec<Node> + 'static,
     replicas: i16,
@@ -224,17 +224,23 @@ impl Rig {
     /// Produces `count` records idempotently and waits for their outcomes. Returns how many were
     /// acknowledged.
     pub(crate) async fn produce(&self, count: u32, timeout_ms: u64) -> usize {
+        self.produce_with(Acks::All, count, timeout_ms).await
+    }
+
+    /// As [`Rig::produce`]. Only records with `acks=all` are idempotent.
+    pub(crate) async fn produce_with(&self, acks: Acks, count: u32, timeout_ms: u64) -> usize {
         let number = self.producers.get() + 1;
         self.producers.set(number);
         let config = ProducerConfig {
             batch_bytes_max: 4 << 10,
             linger_ms: 1,
+            idempotent: acks == Acks::All,
             delivery_timeout_ms: timeout_ms,
             ..ProducerConfig::default()
         };
         let plan = ProducerPlan {
             number,
-            acks: Acks::All,
+            acks,
             config,
         };
         let (client, recorder) = (Rc::clone(&self.client), self.recorder.clone());
@@ -344,6 +350,15 @@ impl Rig {
             held
         };
         self.on_client(looking).await
+    }
+
+    /// The sum of a metric over all nodes and cores.
+    pub(crate) fn sum_of(&self, metric: &str) -> u64 {
+        let text: String = self.nodes().map(Node::metrics).collect();
+        let series = text.lines().filter(|line| line.starts_with(metric));
+        series
+            .map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap())
+            .sum()
     }
 
     /// What the history breaks, after everything was read.

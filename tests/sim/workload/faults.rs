@@ -114,8 +114,25 @@ async fn restart(scene: &Rc<Scene>, node: &Node) {
     }
 }
 
+/// Topics with `write.caching` may lose records if several nodes crash.
+fn victim(scene: &Scene, kind: FaultKind) -> &Node {
+    let keeps_memory = matches!(
+        kind,
+        FaultKind::Stop
+            | FaultKind::SlowDisk
+            | FaultKind::Stall
+            | FaultKind::Isolate
+            | FaultKind::Partition
+            | FaultKind::Reset
+    );
+    if scene.mix.caches && !keeps_memory {
+        return &scene.nodes[0];
+    }
+    scene.any_node()
+}
+
 async fn happen(scene: &Rc<Scene>, kind: FaultKind, passing: &TransientFaults) {
-    let node = scene.any_node();
+    let node = victim(scene, kind);
     let (world, host) = (&scene.world, node.host());
     let disk = world.disk(host);
     let lane = Node::lane_dir(scene.trouble.count(0, scene.mix.node.lanes - 1));

@@ -69,6 +69,9 @@ pub(super) async fn read_everything(
         }
     }
     if scene.trouble.percent(60) {
+        if scene.mix.caches {
+            sleep(Duration::from_secs(1)).await;
+        }
         // What was acknowledged is on the disk, not only in memory.
         for node in &scene.nodes {
             node.kill(Kill::Power);

@@ -10,6 +10,7 @@ use streambus_operations::topics::Shortfall;
 use streambus_operations::{partitions, topics};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::BrokerId;
+use streambus_settings::caching::{self, WRITE_CACHING};
 use streambus_settings::topics::IN_SYNC_MIN;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
@@ -204,7 +205,10 @@ fn describe(
     let shortfalls = Shortfall::among(client, std::slice::from_ref(&topic))?;
     Ok(match format {
         Format::Text => {
-            to_text(&topic, &described, &configs, sections) + &shortfall::to_text(&shortfalls)
+            let note = caching_note(&topic, &configs).map(|note| note + "\n");
+            to_text(&topic, &described, &configs, sections)
+                + &shortfall::to_text(&shortfalls)
+                + &note.unwrap_or_default()
         }
         Format::Json => to_json(&topic, &described, &configs, &shortfalls, &gaps),
     })
@@ -242,6 +246,23 @@ fn mark_default(config: &mut ConfigEntry) {
     if is_one && config.source == SOURCE_CLUSTER {
         config.source = SOURCE_DEFAULT;
     }
+}
+
+/// Says why a topic that sets `write.caching` does not cache.
+fn caching_note(topic: &Topic, configs: &[ConfigEntry]) -> Option<String> {
+    let value = |name: &str| {
+        configs
+            .iter()
+            .find(|one| one.name == name)?
+            .value
+            .as_deref()
+    };
+    value(WRITE_CACHING).filter(|value| caching::is_on(value))?;
+    let least = value(IN_SYNC_MIN)?.trim().parse().ok()?;
+    let why = caching::obstacle(&topic.name, replicas(topic), least)?;
+    Some(format!(
+        "{WRITE_CACHING} has no effect, because {why}: records are synced as usual"
+    ))
 }
 
 /// The source of a setting, by the protocol's number.
@@ -372,6 +393,9 @@ fn to_json(
         "partitions": rows.collect::<Vec<_>>(),
         "settings": settings.collect::<Vec<_>>(),
     });
+    if let Some(note) = caching_note(topic, configs) {
+        value["write_caching_note"] = note.into();
+    }
     shortfall::add_to(shortfalls, &mut value);
     gaps::add_to(gaps, &mut value);
     format!("{value}\n")

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use streambus_metadata::tables::AwaitedLogs;
 use streambus_metadata::tables::longest_lease::LongestLease;
 use streambus_metadata::{
     Alteration, Change, Command, ConfigEdit, ConfigOp, ConfigScope, Delta, Image, Member,
@@ -177,6 +178,7 @@ impl ControllerState {
 
     /// Absorbs a delta that Raft has accepted.
     pub(super) fn decided(&mut self, delta: &Delta) {
+        let awaits_logs = delta.edits::<AwaitedLogs>().next().is_some();
         for change in &delta.changes {
             match change {
                 // Its first heartbeat follows.
@@ -189,7 +191,9 @@ impl ControllerState {
                     let Some(topic) = self.image.topic_by_id(*id) else {
                         continue;
                     };
-                    if place.in_sync.is_empty() {
+                    if place.in_sync.is_empty() && awaits_logs {
+                        tracing::warn!(topic = %topic.name, index, "all complete replicas of a partition with write.caching have crashed; it has no leader until all its replicas run, or until an unclean election");
+                    } else if place.in_sync.is_empty() {
                         tracing::error!(topic = %topic.name, index, node = place.leader.0, "the last complete replica of a partition was repaired and may lack acknowledged records; the partition has no leader until an unclean election; that prefers this node, so stop it first if the other replicas have more");
                     } else if let Some(before) = topic.partition(*index)
                         && !place

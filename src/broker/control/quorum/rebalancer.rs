@@ -1,5 +1,6 @@
-//! Rebalances the cluster after a node has joined. The controller asks for the next commands every
-//! few seconds. The metadata says whether a rebalance is due, so a new controller plans again.
+//! Rebalances the cluster after a node has joined or has got lanes. The controller asks for the
+//! next commands every few seconds. The metadata says whether a rebalance is due, so a new
+//! controller plans again.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -25,7 +26,7 @@ const STEPS_MAX: usize = 2_000;
 
 /// See the module.
 #[derive(Default)]
-pub(super) struct Rebalancer {
+pub(crate) struct Rebalancer {
     /// The nodes that take work, and since when they are the same.
     steady: Option<(Vec<NodeId>, Duration)>,
     /// What is left of the plan.
@@ -40,7 +41,7 @@ struct PlannedReassignment {
 
 impl Rebalancer {
     /// The commands to decide now, in order. After one that is not decided, drop the others.
-    pub(super) fn next(&mut self, image: &Image, file: &NodeFile, now: Duration) -> Vec<Command> {
+    pub(crate) fn next(&mut self, image: &Image, file: &NodeFile, now: Duration) -> Vec<Command> {
         let Some(state) = image.auto_rebalance() else {
             return Vec::new();
         };
@@ -131,7 +132,10 @@ impl Rebalancer {
         match self.waiting.len() {
             0 if is_catching_up => {}
             0 => tracing::info!("the cluster is rebalanced"),
-            partitions => tracing::info!(partitions, "rebalancing, because a node has joined"),
+            partitions => tracing::info!(
+                partitions,
+                "rebalancing, because a node has joined or has new lanes"
+            ),
         }
         is_catching_up || !self.waiting.is_empty()
     }
@@ -266,7 +270,10 @@ mod tests {
             };
             let node = NodeId(node);
             let mut changes = vec![Change::NodeRegistered { node, registration }];
-            changes.extend(self.image.rebalance_for(node, version));
+            changes.extend(
+                self.image
+                    .rebalance_for(node, &Registration::default(), version),
+            );
             self.absorb(changes);
         }
 

@@ -22,7 +22,7 @@ use crate::kafka::request_memory::Steps;
 /// The memory for a partition: its size, its struct in the response, and the encoded struct.
 const PARTITION_BYTES: usize = 80;
 
-/// The data directory, with the partitions of the answering broker.
+/// A data directory, with the partitions of the answering broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct LogDir {
     /// Where it is.
@@ -64,7 +64,7 @@ pub(crate) async fn describe_log_dirs(
 ) -> Result<DescribeLogDirsResponse<'static>, CloseReason> {
     let asked = asked(request).await;
     let room = ResponseRoom::new(call);
-    let dirs = [data_dir(call, &room).await?];
+    let dirs = data_dirs(call, &room).await?;
     let find = |id| {
         let topic = call.resolve(Operation::Describe, id).ok()?;
         Some(call.name_of(&topic).into())
@@ -72,31 +72,35 @@ pub(crate) async fn describe_log_dirs(
     describe(call.version, find, &asked, &dirs).await
 }
 
-/// The data directory, with the logs of this broker as the listener shows it.
-async fn data_dir(call: &Call, room: &ResponseRoom<'_>) -> Result<LogDir, CloseReason> {
-    let mut sizes = Vec::new();
+/// The data directories, with the logs of this broker as the listener shows it.
+async fn data_dirs(call: &Call, room: &ResponseRoom<'_>) -> Result<Vec<LogDir>, CloseReason> {
+    let dir = |path: &str, (total_bytes, usable_bytes)| LogDir {
+        path: path.to_owned(),
+        total_bytes,
+        usable_bytes,
+        sizes: Vec::new(),
+    };
+    // The disks are the cluster's, and their use tells of the other tenants.
+    let is_hidden = call.conn.tenant.is_some();
+    let mut dirs = if is_hidden {
+        vec![dir("/", (0, 0))]
+    } else {
+        let paths = call.config().data.directories().into_iter();
+        paths
+            .map(|path| dir(path, disk::space(Path::new(path)).unwrap_or((0, 0))))
+            .collect()
+    };
     for core in call.cores() {
         let own = call.partition_sizes(core).await;
         room.take(own.len() * PARTITION_BYTES)?;
-        sizes.extend(
-            own.iter()
-                .map(|size| (size.key.topic, size.key.index, size.size_bytes)),
-        );
+        for size in own {
+            let shown = &mut dirs[if is_hidden { 0 } else { size.directory }];
+            shown
+                .sizes
+                .push((size.key.topic, size.key.index, size.size_bytes));
+        }
     }
-    let mut path = call.config().data.dir.clone();
-    let space = disk::space(Path::new(&path)).ok();
-    // The disk is the cluster's, and its use tells of the other tenants.
-    let space = space.filter(|_| call.conn.tenant.is_none());
-    if call.conn.tenant.is_some() {
-        "/".clone_into(&mut path);
-    }
-    let (total_bytes, usable_bytes) = space.unwrap_or((0, 0));
-    Ok(LogDir {
-        path,
-        total_bytes,
-        usable_bytes,
-        sizes,
-    })
+    Ok(dirs)
 }
 
 async fn describe(

@@ -342,16 +342,18 @@ async fn reassign(
     call.submit(command).await.map(drop)
 }
 
-/// `AlterReplicaLogDirs`: there is one data directory, and every partition is in it.
+/// `AlterReplicaLogDirs`: a replica is on the disk of its lane, so this moves none. It succeeds
+/// only on a node with one data directory.
 pub(crate) async fn alter_replica_log_dirs(
     call: &Call<impl Host>,
     request: &AlterReplicaLogDirsRequest<'_>,
 ) -> Result<AlterReplicaLogDirsResponse<'static>, CloseReason> {
     let mut steps = Steps::default();
     let mut results = ArrayBuilder::new(call.version, AlterReplicaLogDirsResponse::FLEXIBLE_FROM);
+    let directories = call.config().data.directories();
     for dir in &request.dirs {
         steps.next().await;
-        let known_dir = dir.path == call.config().data.dir;
+        let known_dir = directories.contains(&&*dir.path);
         for topic in &dir.topics {
             steps.next().await;
             let name = topic.name.into_owned();
@@ -363,6 +365,7 @@ pub(crate) async fn alter_replica_log_dirs(
                     .and_then(|topic| partition(&topic, partition_index));
                 let code = match found {
                     _ if !known_dir => ErrorCode::LogDirNotFound,
+                    Ok(_) if directories.len() > 1 => ErrorCode::PolicyViolation,
                     Ok(_) => ErrorCode::None,
                     Err(code) => code,
                 };

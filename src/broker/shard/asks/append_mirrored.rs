@@ -306,7 +306,7 @@ impl Shard {
             let message = "the controller has not answered; send the batches again".to_owned();
             return Err(AppendRefusal::new(ErrorCode::RequestTimedOut, message));
         }
-        if let Some(refusal) = self.space.refusal(self.metrics()) {
+        if let Some(refusal) = self.space.refusal(&led.lane, self.metrics()) {
             return Err(refusal);
         }
         if !led.has_enough_replicas() {

@@ -1,10 +1,11 @@
 //! Moves the log start of a partition forward, for `DeleteRecords`.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
-use streambus_shards::{Instant, now, spawn, timeout};
+use streambus_shards::{Instant, now, sleep, spawn, timeout};
 use streambus_storage::PartitionKey;
 
 use super::owners::{AboutPartition, Question};
@@ -13,6 +14,8 @@ use crate::shard::Shard;
 
 /// The offset that means the high watermark.
 const HIGH_WATERMARK: i64 = -1;
+/// How often a deletion looks whether its records are synced.
+const SYNC_LOOK_EVERY: Duration = Duration::from_millis(1);
 
 /// A log start to move.
 #[derive(Debug, Clone, Copy)]
@@ -54,7 +57,7 @@ impl DeleteRecords {
     /// Moves the log start of the leader, and returns it.
     async fn delete_here(self, shard: &Rc<Shard>) -> Result<Offset, ErrorCode> {
         let DeleteRecords { key, before, .. } = self;
-        let (lane, to) = {
+        let (lane, to, leader_epoch) = {
             let led = shard
                 .partitions
                 .led(key)
@@ -73,8 +76,22 @@ impl DeleteRecords {
             if to <= log_start {
                 return Ok(log_start);
             }
-            (Rc::clone(&led.lane), to)
+            (Rc::clone(&led.lane), to, led.partition.leader_epoch())
         };
+        // A log starts within its synced records. With `write.caching`, later ones are committed.
+        while lane.ends(key).is_some_and(|ends| ends.durable_end < to) {
+            if now() >= self.deadline {
+                return Err(ErrorCode::RequestTimedOut);
+            }
+            sleep(SYNC_LOOK_EVERY).await;
+            if !shard
+                .partitions
+                .get(key)
+                .is_some_and(|led| led.is_led_since(leader_epoch))
+            {
+                return Err(ErrorCode::NotLeaderOrFollower);
+            }
+        }
         let shard = Rc::clone(shard);
         // This runs to its end even if the client disconnects, because the lane and the partition
         // must agree on the log start.

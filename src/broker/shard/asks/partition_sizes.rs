@@ -18,6 +18,8 @@ pub struct PartitionSize {
     pub key: PartitionKey,
     /// Bytes of its batches.
     pub size_bytes: u64,
+    /// The position of its data directory among the node's.
+    pub directory: usize,
 }
 
 impl Ask for PartitionSizes {
@@ -28,15 +30,17 @@ impl Ask for PartitionSizes {
         let mut sizes = Vec::with_capacity(keys.len());
         let mut work = LongWork::default();
         for key in keys {
-            let size_bytes = shard
-                .partitions
-                .get(key)
-                .filter(|_| !shard.is_incoming(key))
-                .map(|hosted| hosted.lane.size_bytes(key));
-            sizes.extend(size_bytes.map(|bytes| PartitionSize {
-                key,
-                size_bytes: bytes.unwrap_or(0),
-            }));
+            sizes.extend(
+                shard
+                    .partitions
+                    .get(key)
+                    .filter(|_| !shard.is_incoming(key))
+                    .map(|hosted| PartitionSize {
+                        key,
+                        size_bytes: hosted.lane.size_bytes(key).unwrap_or(0),
+                        directory: shard.space.position_of(&hosted.lane),
+                    }),
+            );
             work.yield_if_needed().await;
         }
         sizes

@@ -34,7 +34,7 @@ impl Ask for RenewLease {
             .cluster
             .cut_off
             .set(u8::from(shard.is_cut_off()));
-        if shard.space.refusal(shard.metrics()).is_some() {
+        if shard.space.is_low(shard.metrics()) {
             return Duration::MAX;
         }
         let times = shard.lanes.each().map(|lane| lane.commit_time());

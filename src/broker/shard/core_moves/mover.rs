@@ -165,7 +165,7 @@ impl Mover {
     /// Appends the next batches of the replica to its copy.
     async fn copy(&self, key: PartitionKey) -> Result<CopyProgress, MoveObstacle> {
         let shard = &self.shard;
-        if shard.space.refusal(shard.metrics()).is_some() {
+        if shard.lacks_space_for(key) {
             return Err(MoveObstacle::Failed("the disk is full".to_owned()));
         }
         let from = shard.replica_lane(key).ok_or(MoveObstacle::NotReady)?;

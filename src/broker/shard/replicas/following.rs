@@ -14,11 +14,12 @@ use streambus_proto::records::{BatchView, EndTransactionMarker, RecordsError};
 use streambus_rules::partition::producers::Producers;
 use streambus_rules::partition::{Overlap, Partition, first_foreign};
 use streambus_shards::sync::Notify;
-use streambus_shards::{sleep, spawn, wall_ms, yield_if_needed};
+use streambus_shards::{now, sleep, spawn, wall_ms, yield_if_needed};
 use streambus_storage::{AppendError, Lane, ProducerReplay, StorageError};
 
 use super::{
-    Comparison, Content, OFFSET_MAX, Outbox, Positions, ReplicaRole, ReplicateAck, ReplicateRequest,
+    Caching, Comparison, Content, OFFSET_MAX, Outbox, Positions, ReplicaRole, ReplicateAck,
+    ReplicateRequest,
 };
 use crate::shard::Shard;
 use crate::shard::hosted::HostedPartition;
@@ -216,7 +217,7 @@ impl Shard {
         let mut hosted = self.partitions.get_mut(key)?;
         self.follow_log_start(&mut hosted, key);
         let leader_epoch = hosted.partition.leader_epoch();
-        let (end, durable_end) = (hosted.partition.log_end(), hosted.partition.durable_end());
+        let (end, accepted_end) = (hosted.partition.log_end(), hosted.partition.accepted_end());
         let start = hosted.partition.log_start();
         let followed = followed(&mut hosted, &source.outbox, leader_epoch)?;
         followed.is_listed = false;
@@ -234,7 +235,7 @@ impl Shard {
             Step::Copy => Some(ReplicateAck::Durable(
                 key,
                 leader_epoch,
-                (start, durable_end),
+                (start, accepted_end),
             )),
         }
     }
@@ -371,7 +372,7 @@ impl Shard {
     /// Asks the leader again after a pause, and ignores what it sends until then.
     fn ask_later(self: &Rc<Self>, source: &Source, key: PartitionKey, leader_epoch: LeaderEpoch) {
         let (shard, outbox) = (Rc::clone(self), Rc::clone(&source.outbox));
-        let mut is_lasting = self.space.refusal(self.metrics()).is_some();
+        let mut is_lasting = self.lacks_space_for(key);
         if let Some(mut hosted) = self.partitions.get_mut(key)
             && let Some(followed) = followed(&mut hosted, &outbox, leader_epoch)
         {
@@ -440,7 +441,9 @@ impl Shard {
         }
         assert!(!hosted.is_led(), "{key} has two writers");
         // Nobody waits for a replica that is not in sync, so it leaves the last free space alone.
-        let appended = if self.space.refusal(self.metrics()).is_some() && !self.is_in_sync(key) {
+        let appended = if self.space.refusal(&hosted.lane, self.metrics()).is_some()
+            && !self.is_in_sync(key)
+        {
             Err(AppendError::NoSpace)
         } else {
             hosted.lane.append_replica(key, batch)
@@ -467,6 +470,12 @@ impl Shard {
         }
         let now_ms = wall_ms();
         let is_new = hosted.partition.copied(&batch.header(), marker, now_ms);
+        if hosted.caching == Caching::On {
+            hosted.partition.cache(end, batch, now().since_start());
+            if hosted.partition.accepted_end() > end {
+                hosted.tell_replicas(key);
+            }
+        }
         if planted::on("report-before-durable") {
             hosted.durable(key, batch.next_offset());
             hosted.tell_replicas(key);
@@ -490,7 +499,7 @@ impl Shard {
         let to = followed.leader.log_start;
         if followed.is_moving_start
             || to <= partition.log_start()
-            || to > partition.high_watermark()
+            || to > partition.high_watermark().min(partition.durable_end())
         {
             return;
         }

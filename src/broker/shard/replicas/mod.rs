@@ -7,7 +7,10 @@
 //! A follower first compares its log with the leader's, and removes records that the leader does
 //! not have. Everything that a leader and a follower tell each other belongs to one leader epoch.
 //! After a restart, a leader first makes sure that its disk has lost nothing: see `checks`.
+//! With `write.caching`, replicas report batches before their sync: see `cache_marks`.
 
+mod awaited_logs;
+mod cache_marks;
 mod checks;
 mod following;
 mod holes;
@@ -27,6 +30,8 @@ use super::asks::Acks;
 use super::hosted::HostedPartition;
 use super::roles::Role;
 use super::waiters::End;
+pub use cache_marks::LeftMarks;
+pub(super) use cache_marks::{CacheMarks, Caching};
 pub(super) use checks::LogChecks;
 pub use following::Source;
 pub(super) use following::{FollowerReplica, ReplicaSources};
@@ -119,7 +124,7 @@ pub struct CommittedLog {
 pub enum ReplicateAck {
     /// It wants to copy the partition.
     Compare(Comparison),
-    /// Its log is durable from the first of these offsets to the second.
+    /// Its log is durable, or cached, from the first of these offsets to the second.
     Durable(PartitionKey, LeaderEpoch, (Offset, Offset)),
 }
 
@@ -267,7 +272,12 @@ impl HostedPartition {
     /// Everything before `end` is durable on this node. Moves the high watermark as far as the
     /// other replicas allow.
     pub(super) fn durable(&mut self, key: PartitionKey, end: Offset) {
-        let end = end.max(self.partition.durable_end());
+        let before = self.ends();
+        self.partition.durable(end);
+        let end = match self.caching {
+            Caching::On => self.partition.accepted_end(),
+            Caching::Off | Caching::Unmarked => self.partition.durable_end(),
+        };
         let committed = match &self.replicas {
             ReplicaRole::None => Some(end),
             // The metadata may be old, and the records of this log not those that count.
@@ -275,15 +285,21 @@ impl HostedPartition {
             ReplicaRole::Led(led) => led.replicas.committed(end, self.in_sync_min(led)),
             ReplicaRole::Followed(followed) => Some(followed.leader.high_watermark.min(end)),
         };
-        self.advance(key, |partition| {
-            partition.durable(end);
-            if let Some(committed) = committed {
-                partition.advance_high_watermark(committed);
-            }
-        });
+        if let Some(committed) = committed {
+            self.partition.advance_high_watermark(committed);
+        }
+        self.wake_since(key, before);
         if matches!(&self.replicas, ReplicaRole::Led(led) if led.followers_serve) {
             self.tell_positions(key);
         }
+    }
+
+    /// Whether a sync up to `end` is no news to the leader, because the batches have counted
+    /// before. A new log start may have waited for that sync.
+    pub(super) fn has_reported(&self, end: Offset) -> bool {
+        self.caching == Caching::On
+            && self.partition.accepted_end() >= end
+            && matches!(&self.replicas, ReplicaRole::Followed(followed) if followed.leader.log_start <= self.partition.log_start())
     }
 
     /// Looks again at what is committed, because something is new about the other replicas.
@@ -345,7 +361,7 @@ impl HostedPartition {
     pub(super) fn tell_replicas(&mut self, key: PartitionKey) {
         match &mut self.replicas {
             ReplicaRole::None => {}
-            ReplicaRole::Led(led) => led.send_up_to(key, self.partition.durable_end()),
+            ReplicaRole::Led(led) => led.send_up_to(key, self.partition.accepted_end()),
             ReplicaRole::Followed(followed) => followed.tell(key),
         }
     }

@@ -86,7 +86,9 @@ impl Shard {
                     .get(key)
                     .filter(|one| one.is_replicated() && !one.is_being_cut)
                 {
-                    present.extend(Checkpoint::of(lane, key, hosted.partition.high_watermark()));
+                    let log = &hosted.partition;
+                    let synced = log.high_watermark().min(log.durable_end());
+                    present.extend(Checkpoint::of(lane, key, synced));
                 }
                 work.yield_if_needed().await;
             }

@@ -11,4 +11,4 @@ mod space;
 
 pub(super) use metrics::ShardMetrics;
 pub(crate) use metrics::{gauge, nanos};
-pub use space::Space;
+pub use space::{DiskSpace, Space};

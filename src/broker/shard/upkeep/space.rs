@@ -3,12 +3,13 @@
 
 use std::cell::Cell;
 use std::path::PathBuf;
+use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_metadata::THIRD_VERSION;
 use streambus_proto::error_code::ErrorCode;
 use streambus_shards::{CoreId, Instant, disk, now};
-use streambus_storage::LaneConditions;
+use streambus_storage::{Lane, LaneConditions, PartitionKey};
 use streambus_telemetry::{CoreMetrics, LowSpace};
 
 use super::gauge;
@@ -96,84 +97,166 @@ impl Watermark {
 impl Shard {
     /// Tells the lanes of the cluster's version and of the free space. Call it about once a second.
     pub fn tend_lanes(&self) {
-        let conditions = LaneConditions {
-            may_write_once: self.image(|image| image.version()) >= THIRD_VERSION,
-            is_short_of_space: self.space.watermark.get().is_low,
-        };
-        self.lanes.each().for_each(|lane| lane.tend(conditions));
+        let may_write_once = self.image(|image| image.version()) >= THIRD_VERSION;
+        for lane in self.lanes.each() {
+            lane.tend(LaneConditions {
+                may_write_once,
+                is_short_of_space: self.space.disk(lane).watermark.get().is_low,
+            });
+        }
+    }
+
+    /// Whether the disk of a hosted partition refuses batches.
+    pub(in crate::shard) fn lacks_space_for(&self, key: PartitionKey) -> bool {
+        let hosted = self.partitions.get(key);
+        hosted.is_some_and(|hosted| self.space.refusal(&hosted.lane, self.metrics()).is_some())
     }
 }
 
-/// The free space of the data directory, as of the last look.
-#[derive(Debug)]
+/// The free space of the disks that have a core's lanes, as of the last look.
 pub struct Space {
     core: CoreId,
-    directory: PathBuf,
-    watermark: Cell<Watermark>,
+    disks: Vec<DiskSpace>,
     looked: Cell<Instant>,
 }
 
+/// The free space of one data directory.
+pub struct DiskSpace {
+    /// Its position among the node's directories.
+    position: usize,
+    directory: PathBuf,
+    lanes: Vec<Rc<Lane>>,
+    watermark: Cell<Watermark>,
+}
+
 impl Space {
-    /// Accepts all batches until the first look.
+    /// That of a core with one disk.
     pub fn new(core: CoreId, directory: PathBuf, min_free_bytes: u64) -> Space {
+        Space::of_disks(
+            core,
+            vec![DiskSpace::new((0, directory), Vec::new(), min_free_bytes)],
+        )
+    }
+
+    /// Accepts all batches until the first look.
+    ///
+    /// # Panics
+    /// Without a disk.
+    pub fn of_disks(core: CoreId, disks: Vec<DiskSpace>) -> Space {
+        assert!(!disks.is_empty(), "core {core} has no disk");
         Space {
             core,
-            directory,
-            watermark: Cell::new(Watermark::new(min_free_bytes)),
+            disks,
             looked: Cell::new(now()),
         }
     }
 
-    /// What operators see while batches are refused.
-    pub(super) fn low(&self) -> Option<LowSpace> {
-        let directory = self.directory.display().to_string();
-        self.watermark.get().low(&directory)
+    fn disk(&self, lane: &Rc<Lane>) -> &DiskSpace {
+        let has_it = |disk: &&DiskSpace| disk.lanes.iter().any(|one| Rc::ptr_eq(one, lane));
+        self.disks[1..]
+            .iter()
+            .find(has_it)
+            .unwrap_or(&self.disks[0])
     }
 
-    /// The refusal of a batch, if there is no space for it. Looks at the disk if the last look is
-    /// too old.
-    pub(in crate::shard) fn refusal(&self, metrics: &CoreMetrics) -> Option<AppendRefusal> {
-        if self.looked.get().elapsed() >= LOOK_AGE_MAX {
-            self.look(metrics);
-        }
-        self.watermark.get().refusal()
+    /// The position of a lane's directory among the node's.
+    pub(in crate::shard) fn position_of(&self, lane: &Rc<Lane>) -> usize {
+        self.disk(lane).position
+    }
+
+    /// What operators see while batches are refused: the disk with the least space.
+    pub(super) fn low(&self) -> Option<LowSpace> {
+        let low = |disk: &DiskSpace| disk.watermark.get().low(&disk.directory.to_string_lossy());
+        self.disks
+            .iter()
+            .filter_map(low)
+            .min_by_key(|low| low.free_bytes)
+    }
+
+    /// Whether any disk refuses batches.
+    pub(in crate::shard) fn is_low(&self, metrics: &CoreMetrics) -> bool {
+        self.look_if_due(metrics);
+        self.low().is_some()
+    }
+
+    /// The refusal of a batch, if its lane has no space for it.
+    pub(in crate::shard) fn refusal(
+        &self,
+        lane: &Rc<Lane>,
+        metrics: &CoreMetrics,
+    ) -> Option<AppendRefusal> {
+        self.look_if_due(metrics);
+        self.disk(lane).watermark.get().refusal()
     }
 
     /// The same for the records of a coordinator. They may use half of the space that must stay
     /// free, so that consumers can go on reading.
     pub(in crate::shard) fn coordinator_refusal(
         &self,
+        lane: &Rc<Lane>,
         metrics: &CoreMetrics,
     ) -> Option<AppendRefusal> {
-        let refusal = self.refusal(metrics)?;
-        let watermark = self.watermark.get();
+        let refusal = self.refusal(lane, metrics)?;
+        let watermark = self.disk(lane).watermark.get();
         (watermark.free_bytes < watermark.min_free_bytes / 2).then_some(refusal)
     }
 
-    /// Reads the free space. Batches are refused while it is below the limit.
+    fn look_if_due(&self, metrics: &CoreMetrics) {
+        if self.looked.get().elapsed() >= LOOK_AGE_MAX {
+            self.look(metrics);
+        }
+    }
+
+    /// Reads the free space. The metrics show the fullest disk.
     pub fn look(&self, metrics: &CoreMetrics) {
         self.looked.set(now());
-        // A file system that can't be asked fails writes too, and those failures are handled.
-        let Ok((capacity_bytes, free_bytes)) = disk::space(&self.directory) else {
-            return;
-        };
+        let sizes = self.disks.iter().filter_map(|one| {
+            // A file system that can't be asked fails writes too, and those failures are handled.
+            let (capacity_bytes, free_bytes) = disk::space(&one.directory).ok()?;
+            one.note(self.core.0, free_bytes);
+            Some((gauge(free_bytes), gauge(capacity_bytes)))
+        });
+        let fullest = sizes.min_by(|one, other| (one.0 / one.1).total_cmp(&(other.0 / other.1)));
+        if let Some((free_bytes, capacity_bytes)) = fullest {
+            let storage = &metrics.storage;
+            storage.disk_free_bytes.set(free_bytes);
+            storage.disk_capacity_bytes.set(capacity_bytes);
+            storage.low_space.set(u8::from(self.low().is_some()));
+        }
+    }
+}
+
+impl DiskSpace {
+    /// A directory with its position among the node's, and the core's lanes in it.
+    pub fn new(
+        (position, directory): (usize, PathBuf),
+        lanes: Vec<Rc<Lane>>,
+        min_free_bytes: u64,
+    ) -> DiskSpace {
+        DiskSpace {
+            position,
+            directory,
+            lanes,
+            watermark: Cell::new(Watermark::new(min_free_bytes)),
+        }
+    }
+
+    fn note(&self, core: u16, free_bytes: u64) {
         let mut space = self.watermark.get();
         let turn = space.look(free_bytes);
         self.watermark.set(space);
-        let storage = &metrics.storage;
-        storage.disk_free_bytes.set(gauge(free_bytes));
-        storage.disk_capacity_bytes.set(gauge(capacity_bytes));
-        storage.low_space.set(f64::from(u8::from(space.is_low)));
-        let (core, min_free_bytes) = (self.core.0, space.min_free_bytes);
+        let (directory, min_free_bytes) = (self.directory.to_str(), space.min_free_bytes);
         match turn {
             Some(Turn::Low) => tracing::error!(
                 core,
+                directory,
                 free_bytes,
                 min_free_bytes,
                 "the disk is almost full: produce is refused until there is space"
             ),
             Some(Turn::Recovered) => tracing::info!(
                 core,
+                directory,
                 free_bytes,
                 min_free_bytes,
                 "there is space again: produce is taken"

@@ -1,0 +1,291 @@
+//! The data directories of a node, and which of them has each lane.
+//!
+//! A lane is where it is found, so an operator may move it while the node is stopped. The first
+//! directory has the metadata and the notes about all lanes, such as their ids. A lane with an id
+//! that no directory has is missing. Only a repair replaces it, because a disk that is not mounted
+//! looks like a new one.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use streambus_metadata::Identity;
+use streambus_settings::node::DataConfig;
+use streambus_shards::disk::DiskScheduler;
+use streambus_shards::{DiskError, disk};
+use streambus_storage::offline;
+
+use super::prepare::{LANE_PREFIX, METADATA_DIR, REPAIRED};
+use super::repair::mark;
+
+/// An empty file in the first directory: the node has, or had, further ones.
+const SEVERAL: &str = "SEVERAL-DISKS";
+/// A file in each further directory that names its node.
+const OWNER: &str = "OWNER";
+const ID_PREFIX: &str = "ID-OF-LANE-";
+
+/// See the module.
+pub struct Disks {
+    all: Vec<DataDisk>,
+    /// The position in `all` of each lane's directory.
+    lanes: BTreeMap<u16, usize>,
+    /// The lanes that the node has opened before, as far as it has noted their ids.
+    noted: Vec<u16>,
+    is_several: bool,
+}
+
+struct DataDisk {
+    path: PathBuf,
+    takes_lanes: bool,
+    scheduler: Arc<DiskScheduler>,
+}
+
+impl Disks {
+    /// Looks for the lanes. Writes nothing.
+    ///
+    /// # Errors
+    /// A line with the remedy, if the directories are not those of one node.
+    pub fn find(data: &DataConfig) -> Result<Disks, String> {
+        let (home, directories) = (Path::new(&data.dir), data.directories());
+        let mut disks = Disks {
+            all: Vec::new(),
+            lanes: BTreeMap::new(),
+            noted: numbered(home, ID_PREFIX)?,
+            is_several: directories.len() > 1 || disk::exists(&home.join(SEVERAL)),
+        };
+        if disk::exists(&home.join(OWNER)) && !disk::exists(&home.join(METADATA_DIR)) {
+            return Err(format!(
+                "{} is a further disk of a node; put the directory with {METADATA_DIR}/ first in data.dirs",
+                data.dir
+            ));
+        }
+        for (nth, name) in directories.into_iter().enumerate() {
+            let path = PathBuf::from(name);
+            let mut lanes = numbered(&path, LANE_PREFIX)?;
+            lanes.retain(|lane| !disks.is_several || !offline::is_empty(&lane_in(&path, *lane)));
+            if nth > 0 && disk::exists(&path.join(METADATA_DIR)) {
+                return Err(format!(
+                    "{name} has the metadata of a node; if that is this node, put it first in data.dirs, and unset data.dir"
+                ));
+            }
+            if nth > 0 && !lanes.is_empty() && !disk::exists(&home.join(METADATA_DIR)) {
+                return Err(format!(
+                    "{name} has lanes, but {} has no metadata: mount that disk; if it is lost, empty all directories of data.dirs, and the node begins anew",
+                    data.dir
+                ));
+            }
+            for lane in lanes {
+                if let Some(other) = disks.lanes.insert(lane, nth) {
+                    return Err(format!(
+                        "both {} and {name} have {LANE_PREFIX}{lane}; move the older or foreign one away",
+                        disks.all[other].path.display()
+                    ));
+                }
+            }
+            disks.all.push(DataDisk {
+                takes_lanes: data.takes_lanes(&path),
+                path,
+                scheduler: Arc::default(),
+            });
+        }
+        Ok(disks)
+    }
+
+    /// The directories. The first one has the metadata.
+    pub fn directories(&self) -> impl ExactSizeIterator<Item = &Path> {
+        self.all.iter().map(|one| one.path.as_path())
+    }
+
+    /// The directories of the lanes, by their numbers.
+    pub fn lane_directories(&self) -> Vec<PathBuf> {
+        self.lanes.keys().map(|lane| self.lane(*lane)).collect()
+    }
+
+    /// The lanes that a node with several disks had, and that are in no directory.
+    pub fn missing(&self) -> Vec<u16> {
+        let noted = self.noted.iter().copied();
+        noted
+            .filter(|lane| self.is_several && !self.lanes.contains_key(lane))
+            .collect()
+    }
+
+    /// The directory of a lane. One that was not found goes to the disk with the fewest.
+    pub fn place(&mut self, lane: u16) -> PathBuf {
+        let emptiest = self.open().min_by_key(|nth| self.lanes_on(*nth));
+        self.lanes.entry(lane).or_insert(emptiest.unwrap_or(0));
+        self.lane(lane)
+    }
+
+    /// Checks that the further directories belong to no other node.
+    ///
+    /// # Errors
+    /// A line with the remedy.
+    pub async fn check_owners(&self, identity: &Identity) -> Result<(), String> {
+        let files = self.directories().skip(1).map(|path| path.join(OWNER));
+        for file in files.filter(|file| disk::exists(file)) {
+            let found = disk::read_file(&file)
+                .await
+                .map_err(|error| failed(&error))?;
+            let (found, own) = (String::from_utf8_lossy(&found), owner(identity));
+            if found.trim() != own {
+                return Err(format!(
+                    "{} names {:.200}, but this is {own}: mount the right disk, or empty this one",
+                    file.display(),
+                    found.trim().escape_debug().to_string()
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn refuse_missing(&self) -> Result<(), String> {
+        let missing = self.missing();
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let all: Vec<_> = self.directories().map(Path::to_string_lossy).collect();
+        Err(format!(
+            "lanes {missing:?} are in none of {}: mount their disk, and list it in data.dirs; if it is lost, `streambus storage repair` creates empty lanes, which other replicas refill",
+            all.join(", ")
+        ))
+    }
+
+    /// Makes the further directories this node's, and places its new lanes.
+    pub(super) async fn claim(&mut self, identity: &Identity, lanes: u16) -> Result<(), String> {
+        self.check_owners(identity).await?;
+        if self.is_several && !disk::exists(&self.home().join(SEVERAL)) {
+            mark(self.home(), SEVERAL).await?;
+        }
+        for file in self.directories().skip(1).map(|path| path.join(OWNER)) {
+            if !disk::exists(&file) {
+                let written = disk::replace_file(&file, (owner(identity) + "\n").into_bytes());
+                written.await.map_err(|error| failed(&error))?;
+            }
+        }
+        for lane in 0..lanes {
+            self.place(lane);
+        }
+        for nth in self.open().filter(|nth| self.lanes_on(*nth) == 0) {
+            tracing::warn!(directory = %self.all[nth].path.display(), "a directory of data.dirs has no lane, so it stays empty; raise data.lanes");
+        }
+        Ok(())
+    }
+
+    /// Lets a node that is alone accept the lanes that a repair has created, once.
+    pub(super) async fn accept_repair(&self) -> Result<(), String> {
+        let repaired = self.home().join(REPAIRED);
+        if !self.is_several || !disk::exists(&repaired) {
+            return Ok(());
+        }
+        for file in self
+            .noted
+            .iter()
+            .map(|lane| self.id_file(*lane))
+            .chain([repaired])
+        {
+            disk::remove_file(&file)
+                .await
+                .map_err(|error| failed(&error))?;
+            disk::sync_dir(self.home())
+                .await
+                .map_err(|error| failed(&error))?;
+        }
+        Ok(())
+    }
+
+    /// Whether lanes may be, or may have been, outside the first directory.
+    pub(super) fn is_several(&self) -> bool {
+        self.is_several
+    }
+
+    /// How many lanes the node has opened before, at least. Its metadata may not know the last.
+    pub(super) fn noted_lanes(&self) -> u16 {
+        self.noted.last().map_or(0, |last| last.saturating_add(1))
+    }
+
+    /// How many directories have lanes, or get one of the `registered` lanes that do not exist yet,
+    /// and how many others wait for their first.
+    pub(super) fn used_and_new(&self, registered: u16) -> (usize, usize) {
+        let used = (0..self.all.len()).filter(|nth| self.lanes_on(*nth) > 0);
+        let empty = self.open().filter(|nth| self.lanes_on(*nth) == 0).count();
+        let served = usize::from(registered)
+            .saturating_sub(self.lanes.len())
+            .min(empty);
+        (used.count() + served, empty - served)
+    }
+
+    /// How many more lanes of this size fit, if each disk keeps `reserve` bytes free.
+    pub(super) fn room_for_lanes(&self, lane_bytes: u64, reserve: u64) -> u64 {
+        // New lanes go to the disks with the fewest, so only those count.
+        let fewest = self.open().map(|nth| self.lanes_on(nth)).min();
+        let next = self
+            .open()
+            .filter(|nth| Some(self.lanes_on(*nth)) == fewest);
+        let free = next.map(|nth| disk::free_bytes(&self.all[nth].path).unwrap_or(0));
+        free.map(|bytes| bytes.saturating_sub(reserve) / lane_bytes)
+            .sum()
+    }
+
+    /// The position of a lane's disk among [`Disks::directories`].
+    pub(super) fn disk_of(&self, lane: u16) -> usize {
+        self.lanes[&lane]
+    }
+
+    pub(super) fn lane(&self, lane: u16) -> PathBuf {
+        lane_in(&self.all[self.disk_of(lane)].path, lane)
+    }
+
+    pub(super) fn scheduler(&self, lane: u16) -> Arc<DiskScheduler> {
+        Arc::clone(&self.all[self.disk_of(lane)].scheduler)
+    }
+
+    /// The path that the notes about a lane are next to, wherever the lane is.
+    pub(super) fn notes_of(&self, lane: u16) -> PathBuf {
+        lane_in(self.home(), lane)
+    }
+
+    pub(super) fn id_file(&self, lane: u16) -> PathBuf {
+        self.home().join(format!("{ID_PREFIX}{lane}"))
+    }
+
+    fn home(&self) -> &Path {
+        &self.all[0].path
+    }
+
+    fn open(&self) -> impl Iterator<Item = usize> {
+        (0..self.all.len()).filter(|nth| self.all[*nth].takes_lanes)
+    }
+
+    fn lanes_on(&self, disk: usize) -> usize {
+        self.lanes.values().filter(|nth| **nth == disk).count()
+    }
+}
+
+fn lane_in(directory: &Path, lane: u16) -> PathBuf {
+    directory.join(format!("{LANE_PREFIX}{lane}"))
+}
+
+fn owner(identity: &Identity) -> String {
+    format!(
+        "node {} of cluster {}",
+        identity.node.0,
+        identity.cluster_id.trim()
+    )
+}
+
+fn failed(error: &DiskError) -> String {
+    format!("{error}; check the disk, and make it writable for this user")
+}
+
+/// The numbers behind `prefix` in the names of a directory, in order.
+fn numbered(directory: &Path, prefix: &str) -> Result<Vec<u16>, String> {
+    let names = match disk::list(directory) {
+        Err(DiskError::NotFound { .. }) => Vec::new(),
+        listed => listed.map_err(|error| error.to_string())?,
+    };
+    let number = |name: &String| name.strip_prefix(prefix)?.parse().ok();
+    let mut numbers: Vec<u16> = names.iter().filter_map(number).collect();
+    numbers.sort_unstable();
+    numbers.dedup();
+    Ok(numbers)
+}

@@ -1,0 +1,125 @@
+//! Reports the logs that the controller waits for: see
+//! [`streambus_metadata::tables::awaited_logs`].
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+use streambus_metadata::Delta;
+use streambus_metadata::commands::ReportLogs;
+use streambus_metadata::tables::awaited_logs::{LogReport, ReportedLog};
+use streambus_metadata::tables::{AwaitedLogs, UncleanElection};
+use streambus_proto::ids::{LeaderEpoch, Offset};
+use streambus_proto::partition::PartitionKey;
+use streambus_rules::partition::{LogTail, extends};
+use streambus_shards::{sleep, spawn, yield_if_needed};
+
+use super::{Caching, Holes};
+use crate::control::Submit;
+use crate::shard::roles::Role;
+use crate::shard::{Shard, gauge};
+
+/// How often a core looks at the partitions that wait.
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// The most partitions in one request to the controller.
+const REPORTS_MAX: usize = 1_000;
+
+impl Shard {
+    /// Looks for waits that begin or end. Call this after the roles have changed.
+    pub(in crate::shard) fn follow_awaited_logs(self: &Rc<Self>, delta: &Delta) {
+        if self.cluster.checks.is_starting() {
+            return;
+        }
+        let edited: BTreeSet<_> = delta.edits::<AwaitedLogs>().map(|edit| edit.key).collect();
+        for (topic, index) in delta.edits::<UncleanElection>().map(|edit| edit.key) {
+            let key = PartitionKey { topic, index };
+            if let Some(hosted) = self.partitions.get(key)
+                && let Role::Leader(leader_epoch) = hosted.role()
+                && (hosted.caching != Caching::Off || edited.contains(&(topic, index)))
+            {
+                self.metrics().cluster.cache_losses.increment(1);
+                tracing::error!(
+                    partition = self.name_of(key),
+                    offset = hosted.partition.log_end().0,
+                    leader_epoch = leader_epoch.0,
+                    "a partition with write.caching may have lost acknowledged records from this offset on; new records reuse their offsets"
+                );
+            }
+        }
+        if !edited.is_empty() {
+            self.report_awaited_logs();
+        }
+    }
+
+    /// Reports in the background, until no partition waits.
+    pub(super) fn report_awaited_logs(self: &Rc<Self>) {
+        let is_idle = self.image(|image| image.table::<AwaitedLogs>().is_empty());
+        if !is_idle && !self.cluster.is_reporting_logs.replace(true) {
+            spawn(Rc::clone(self).keep_reporting_logs()).detach();
+        }
+    }
+
+    async fn keep_reporting_logs(self: Rc<Self>) {
+        loop {
+            let keys: Vec<_> = self.image(|image| AwaitedLogs::partitions(image).collect());
+            if self.core().0 == 0 {
+                self.metrics()
+                    .cluster
+                    .awaiting_replicas
+                    .set(gauge(keys.len() as u64));
+            }
+            if keys.is_empty() {
+                return self.cluster.is_reporting_logs.set(false);
+            }
+            for some in keys.chunks(REPORTS_MAX) {
+                let reports: Vec<_> = some
+                    .iter()
+                    .filter_map(|key| self.log_report(*key))
+                    .collect();
+                if !reports.is_empty() {
+                    // After a refusal, the next look reports again.
+                    let _ = self.submit(ReportLogs { reports }.into()).await;
+                }
+                yield_if_needed().await;
+            }
+            sleep(LOOK_EVERY).await;
+        }
+    }
+
+    /// `None` if the controller has the report, or if it is too early for one.
+    fn log_report(&self, key: PartitionKey) -> Option<LogReport> {
+        let mut hosted = self.partitions.get_mut(key)?;
+        let (start, end) = (hosted.partition.log_start(), hosted.partition.log_end());
+        if hosted.is_being_cut || hosted.partition.durable_end() < end || self.is_incoming(key) {
+            return None;
+        }
+        let is_whole =
+            self.hole(&mut hosted, key).is_none() || hosted.hole == Some(Holes::AT_THE_END);
+        self.image(|image| {
+            let (node, (awaited, place)) = (image.node(), AwaitedLogs::of(image, key)?);
+            let first = awaited.log_of(image, place.leader);
+            if awaited.log_of(image, node).is_some() || (first.is_none() && node != place.leader) {
+                return None;
+            }
+            let extended = first.filter(|first| {
+                let tail = LogTail {
+                    end: Offset(first.end),
+                    epoch: first.last_epoch.map(LeaderEpoch),
+                };
+                is_whole && extends(tail, &hosted.epochs(key), (start, end))
+            });
+            let log = ReportedLog {
+                node,
+                broker_epoch: image.registration(node)?.broker_epoch,
+                last_epoch: hosted.tail_at(key, end).epoch.map(|epoch| epoch.0),
+                end: end.0,
+                extends: extended.map(|first| first.broker_epoch),
+            };
+            Some(LogReport {
+                key,
+                leader_epoch: awaited.leader_epoch,
+                log,
+            })
+        })
+    }
+}

@@ -1,0 +1,248 @@
+//! Marks on disk for the topics whose batches count before their sync (`write.caching`).
+//!
+//! A core syncs a mark before its first early report, and removes it after the last sync. So a mark
+//! at a start means that the node may have lost acknowledged records of that topic. The setting
+//! can't tell, because it may have changed, and a lost commit need not leave a torn tail.
+//!
+//! A mark is the empty file `caching/TOPIC-CORE`, with the topic's id in hexadecimal.
+
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::time::Duration;
+
+use streambus_planted as planted;
+use streambus_proto::ids::TopicId;
+use streambus_proto::partition::PartitionKey;
+use streambus_shards::sync::Line;
+use streambus_shards::{DiskError, File, OpenOptions, disk, sleep, spawn, yield_if_needed};
+
+use crate::shard::Shard;
+
+const DIRECTORY: &str = "caching";
+/// How long a mark waits for the last sync of its topic, or after a failure.
+const RETRY_AFTER: Duration = Duration::from_millis(500);
+
+/// Whether the batches of a replica count before their sync.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::shard) enum Caching {
+    Off,
+    /// They will, once the mark is durable.
+    Unmarked,
+    On,
+}
+
+/// The marks of one core.
+#[derive(Default)]
+pub(in crate::shard) struct CacheMarks {
+    /// Set once the cluster knows of the marks of earlier starts.
+    directory: OnceCell<PathBuf>,
+    durable: RefCell<BTreeSet<TopicId>>,
+    /// The topics that may need a mark, or may no longer need theirs.
+    due: RefCell<BTreeSet<TopicId>>,
+    has_task: Cell<bool>,
+    /// Keeps that task and the stop from changing a mark at the same time.
+    line: Rc<Line>,
+}
+
+/// The marks that earlier starts have left in a data directory.
+pub struct LeftMarks {
+    directory: PathBuf,
+    marks: Vec<(TopicId, String)>,
+}
+
+impl LeftMarks {
+    /// Finds them.
+    ///
+    /// # Errors
+    /// If the disk fails. The node must not serve then.
+    pub fn of(data_dir: &Path) -> Result<LeftMarks, DiskError> {
+        let directory = data_dir.join(DIRECTORY);
+        let names = match disk::list(&directory) {
+            Err(DiskError::NotFound { .. }) => Vec::new(),
+            listed => listed?,
+        };
+        let marks = names
+            .into_iter()
+            .filter_map(|name| Some((topic_of(&name)?, name)))
+            .collect();
+        Ok(LeftMarks { directory, marks })
+    }
+
+    /// Their topics.
+    pub fn topics(&self) -> Vec<TopicId> {
+        let topics: BTreeSet<TopicId> = self.marks.iter().map(|(topic, _)| *topic).collect();
+        topics.into_iter().collect()
+    }
+
+    /// Removes them, once the cluster knows.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub async fn remove(self) -> Result<(), DiskError> {
+        for (_, name) in &self.marks {
+            disk::remove_file(&self.directory.join(name)).await?;
+        }
+        disk::sync_dir(&self.directory).await
+    }
+}
+
+fn file_name(topic: TopicId, core: u16) -> String {
+    format!("{:032x}-{core}", u128::from_be_bytes(topic.0))
+}
+
+fn topic_of(name: &str) -> Option<TopicId> {
+    let bits = u128::from_str_radix(name.split_once('-')?.0, 16).ok()?;
+    Some(TopicId(bits.to_be_bytes()))
+}
+
+impl Shard {
+    /// Begins to write marks. Call this once the cluster has accepted this start.
+    pub fn begin_caching(self: &Rc<Self>, data_dir: &Path) {
+        self.cluster
+            .marks
+            .directory
+            .get_or_init(|| data_dir.join(DIRECTORY));
+        self.tend_marks();
+        self.report_awaited_logs();
+    }
+
+    /// The state of a replica of this topic. Call [`Shard::tend_marks`] afterwards.
+    pub(in crate::shard) fn caching(&self, topic: TopicId, is_wanted: bool) -> Caching {
+        let marks = &self.cluster.marks;
+        let is_marked = marks.durable.borrow().contains(&topic);
+        if is_marked != is_wanted {
+            marks.due.borrow_mut().insert(topic);
+        }
+        match (is_wanted, is_marked) {
+            (false, _) => Caching::Off,
+            (true, false) => Caching::Unmarked,
+            (true, true) => Caching::On,
+        }
+    }
+
+    /// Writes and removes the marks that are due, in the background.
+    pub(in crate::shard) fn tend_marks(self: &Rc<Self>) {
+        let marks = &self.cluster.marks;
+        if marks.directory.get().is_none()
+            || marks.due.borrow().is_empty()
+            || marks.has_task.replace(true)
+        {
+            return;
+        }
+        let shard = Rc::clone(self);
+        spawn(async move {
+            let marks = &shard.cluster.marks;
+            while !marks.due.borrow().is_empty() && !shard.lifecycle.is_stopping() {
+                let mut is_done = true;
+                for topic in marks.due.take() {
+                    if !shard.settle_mark(topic).await {
+                        marks.due.borrow_mut().insert(topic);
+                        is_done = false;
+                    }
+                    yield_if_needed().await;
+                }
+                if !is_done {
+                    sleep(RETRY_AFTER).await;
+                }
+            }
+            marks.has_task.set(false);
+        })
+        .detach();
+    }
+
+    /// Removes the marks of synced topics. Call this after the lanes are closed.
+    pub(in crate::shard) async fn end_caching(&self) {
+        let topics = self.cluster.marks.durable.borrow().clone();
+        for topic in topics {
+            self.settle_mark(topic).await;
+        }
+    }
+
+    /// Returns whether the mark of a topic is as it should be.
+    async fn settle_mark(&self, topic: TopicId) -> bool {
+        let marks = &self.cluster.marks;
+        let turn = marks.line.join();
+        turn.first().await;
+        let (mut is_wanted, mut has_cached) = (false, false);
+        for hosted in self
+            .keys_of(topic)
+            .filter_map(|key| self.partitions.get(key))
+        {
+            is_wanted |= hosted.caching != Caching::Off && !self.lifecycle.is_stopping();
+            has_cached |= hosted.partition.has_cached();
+        }
+        if planted::on("unmark-before-the-sync") {
+            has_cached = false;
+        }
+        if is_wanted == marks.durable.borrow().contains(&topic) {
+            return true;
+        }
+        if !is_wanted && has_cached {
+            return false;
+        }
+        let changed = self.change_mark(topic, is_wanted).await;
+        if let Err(error) = &changed {
+            tracing::warn!(%error, "a mark of write.caching was not changed, so its topic syncs as usual; check the disk");
+        }
+        changed.is_ok()
+    }
+
+    async fn change_mark(&self, topic: TopicId, is_wanted: bool) -> Result<(), DiskError> {
+        let marks = &self.cluster.marks;
+        let directory = marks
+            .directory
+            .get()
+            .expect("no mark changes before it is set");
+        let path = directory.join(file_name(topic, self.core().0));
+        if !is_wanted {
+            marks.durable.borrow_mut().remove(&topic);
+            self.switch_caching(topic, Caching::Unmarked);
+            disk::remove_file(&path).await?;
+            return disk::sync_dir(directory).await;
+        }
+        disk::make_dir_all(directory).await?;
+        let options = OpenOptions {
+            write: true,
+            create: true,
+            ..OpenOptions::default()
+        };
+        File::open(&path, options).await?.datasync().await?;
+        disk::sync_dir(directory).await?;
+        marks.durable.borrow_mut().insert(topic);
+        self.switch_caching(topic, Caching::On);
+        // The setting may have changed meanwhile.
+        marks.due.borrow_mut().insert(topic);
+        Ok(())
+    }
+
+    fn switch_caching(&self, topic: TopicId, to: Caching) {
+        for mut hosted in self
+            .keys_of(topic)
+            .filter_map(|key| self.partitions.get_mut(key))
+        {
+            if hosted.caching != Caching::Off {
+                hosted.caching = to;
+            }
+        }
+    }
+
+    fn keys_of(&self, topic: TopicId) -> impl Iterator<Item = PartitionKey> {
+        let count = self.image(|image| Some(image.topic_by_id(topic)?.partition_count()));
+        (0..count.unwrap_or(0)).map(move |index| PartitionKey { topic, index })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_name_of_a_mark_never_changes() {
+        let (topic, name) = (TopicId([1; 16]), "01010101010101010101010101010101-7");
+        assert_eq!(file_name(topic, 7), name);
+        assert_eq!(topic_of(name), Some(topic));
+        assert_eq!(topic_of("read-me"), None);
+    }
+}

@@ -1,0 +1,87 @@
+//! Spreads the partitions that a node stops leading over the other nodes.
+//!
+//! An election takes the front of the ISR, and that is often the same node for all partitions of a
+//! leader. Any replica in the ISR may lead instead: one that has restarted compares its log first.
+
+use std::collections::BTreeMap;
+
+use crate::{Change, Image, NodeId};
+
+/// Up to this many elections keep the order of the ISR, as Kafka does. Operators may have chosen
+/// that order, and so few partitions leave little to even out.
+const IN_ORDER_MAX: usize = 3;
+
+/// The same changes, with new leaders that take turns. A first replica keeps its election.
+pub(crate) fn spread(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
+    let elections = changes.iter_mut().filter_map(|change| {
+        let Change::PartitionChanged { id, index, place } = change else {
+            return None;
+        };
+        let before = image.topic_by_id(*id)?.partition(*index)?.leader;
+        let passed_over = [before, place.replicas.first()?.node];
+        let is_open =
+            !passed_over.contains(&place.leader) && image.reassignment(*id, *index).is_none();
+        is_open.then_some((place, passed_over))
+    });
+    let elections: Vec<_> = elections.collect();
+    if elections.len() <= IN_ORDER_MAX {
+        return changes;
+    }
+    let mut taken: BTreeMap<NodeId, usize> = BTreeMap::new();
+    for (place, passed_over) in elections {
+        let best = image.availability(place.leader);
+        let equals = place.in_sync.iter().copied().filter(|node| {
+            !passed_over.contains(node) && image.serves(*node) && image.availability(*node) == best
+        });
+        place.leader = equals
+            .min_by_key(|node| taken.get(node).copied())
+            .unwrap_or(place.leader);
+        *taken.entry(place.leader).or_default() += 1;
+    }
+    changes
+}
+
+#[cfg(test)]
+mod tests {
+    use streambus_settings::cluster::MAINTENANCE;
+
+    use crate::test_cluster::TestCluster;
+    use crate::{Command, ConfigScope, Layout, NodeId};
+
+    #[test]
+    fn the_survivors_share_the_partitions_of_a_node() {
+        for (nodes, replication_factor, dies) in
+            [(3, 3, true), (3, 3, false), (3, 2, true), (5, 3, true)]
+        {
+            let mut cluster = TestCluster::new(3, nodes, &[]);
+            cluster
+                .create(
+                    Layout::Auto {
+                        partitions: 60,
+                        replication_factor,
+                    },
+                    &[],
+                )
+                .unwrap();
+            if dies {
+                cluster.fence(0, true);
+            } else {
+                cluster.set(ConfigScope::Node(NodeId(0)), &[(MAINTENANCE, "true")]);
+                cluster.decide(&Command::BalanceLeaders).unwrap();
+            }
+            for node in 1..nodes {
+                let places = cluster.0.topic("t").unwrap().partitions.iter();
+                let led = places.filter(|place| place.leader == NodeId(node)).count();
+                assert_eq!(
+                    led,
+                    60 / usize::from(nodes - 1),
+                    "{nodes} nodes, {replication_factor} replicas"
+                );
+            }
+            assert!(
+                cluster.decide(&Command::BalanceLeaders).is_err(),
+                "they stay"
+            );
+        }
+    }
+}

@@ -1,0 +1,321 @@
+//! What follows a crash of replicas that have acknowledged unsynced records (`write.caching`).
+//!
+//! Such a replica stops being complete. If it was the last complete one, the partition has no
+//! leader until every replica has reported its log. The last one reports first: it has all records
+//! that had to be synced, such as those of transactions. The longest log that extends this one
+//! leads. That election is recorded as unclean, because no disk may have the last records.
+
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+
+use rkyv::{Archive, Deserialize, Serialize};
+use streambus_planted as planted;
+use streambus_proto::ids::TopicId;
+use streambus_proto::partition::PartitionKey;
+
+use crate::derived::AsPlain;
+use crate::{
+    Change, Decide, Image, NodeFile, NodeId, PartitionPlace, Record, Refusal, places, successors,
+};
+
+/// A partition that waits for the logs of its replicas, by topic and partition.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct AwaitedLogs {
+    /// The leader epoch of the wait. In a later one, only an operator elects a leader.
+    pub leader_epoch: i32,
+    /// At most one for each replica. The first is that of the last complete one.
+    pub logs: Vec<ReportedLog>,
+}
+
+/// The durable end of a replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct ReportedLog {
+    /// Its node.
+    pub node: NodeId,
+    /// The start of that node. After another one, the disk may have other records.
+    pub broker_epoch: u64,
+    /// The leader epoch of its last record.
+    pub last_epoch: Option<i32>,
+    /// The offset after that record.
+    pub end: i64,
+    /// If it extends the first log: the broker epoch of that report.
+    pub extends: Option<u64>,
+}
+
+impl Record for AwaitedLogs {
+    type Key = (TopicId, i32);
+
+    fn of_topic(id: TopicId) -> Option<RangeInclusive<(TopicId, i32)>> {
+        Some((id, 0)..=(id, i32::MAX))
+    }
+}
+
+impl AwaitedLogs {
+    /// The wait of a partition, and its place.
+    pub fn of(image: &Image, key: PartitionKey) -> Option<(&AwaitedLogs, &PartitionPlace)> {
+        let awaited = image.table::<Self>().get(&(key.topic, key.index))?;
+        let place = image.topic_by_id(key.topic)?.partition(key.index)?;
+        (place.in_sync.is_empty() && place.leader_epoch.0 == awaited.leader_epoch)
+            .then_some((awaited, place))
+    }
+
+    /// The partitions that wait.
+    pub fn partitions(image: &Image) -> impl Iterator<Item = PartitionKey> {
+        let keys = image.table::<Self>().keys();
+        keys.map(|&(topic, index)| PartitionKey { topic, index })
+            .filter(|key| Self::of(image, *key).is_some())
+    }
+
+    /// What a node has reported since its latest start.
+    pub fn log_of(&self, image: &Image, node: NodeId) -> Option<&ReportedLog> {
+        let start = (node, image.registration(node)?.broker_epoch);
+        self.logs
+            .iter()
+            .find(|log| (log.node, log.broker_epoch) == start)
+    }
+
+    /// The replica that leads, once all have reported.
+    fn winner(&self, image: &Image, place: &PartitionPlace) -> Option<NodeId> {
+        if planted::on("elect-without-all-logs") {
+            return Some(place.leader);
+        }
+        let logs = place
+            .replicas
+            .iter()
+            .map(|one| self.log_of(image, one.node));
+        let logs: Vec<&ReportedLog> = logs.collect::<Option<_>>()?;
+        let longer = logs.into_iter().filter(|log| log.extends.is_some());
+        let longest = longer.max_by_key(|log| (log.last_epoch, log.end));
+        Some(longest.map_or(place.leader, |log| log.node))
+    }
+}
+
+/// A node has crashed while it cached these topics. It says so after its registration, which voids
+/// its earlier reports to leaders, and before its first heartbeat.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct LoseCache {
+    /// The node.
+    pub node: NodeId,
+    /// The topics.
+    #[rkyv(with = AsPlain)]
+    pub topics: Vec<TopicId>,
+}
+
+impl Decide for LoseCache {
+    const MAY_REPEAT: bool = true;
+
+    fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
+        let mut changes = Vec::new();
+        if planted::on("trust-a-lost-cache") {
+            return Ok(changes);
+        }
+        if image.serves(self.node) {
+            // This is a late copy of the command.
+            return Ok(changes);
+        }
+        let ids: BTreeSet<TopicId> = self.topics.iter().copied().collect();
+        let topics = ids.into_iter().filter_map(|id| image.topic_by_id(id));
+        for (topic, index, place) in topics.flat_map(|topic| places::of(topic)) {
+            let id = topic.id;
+            if !place.is_complete_on(self.node) {
+                continue;
+            }
+            if let Some(place) = place.without_lost(self.node, image) {
+                changes.push(Change::PartitionChanged { id, index, place });
+            } else {
+                let place = place.offline(self.node);
+                let awaited = AwaitedLogs {
+                    leader_epoch: place.leader_epoch.0,
+                    logs: Vec::new(),
+                };
+                changes.push(Change::PartitionChanged { id, index, place });
+                changes.push(Change::put((id, index), awaited));
+            }
+        }
+        Ok(successors::spread(image, changes))
+    }
+}
+
+/// Replicas report their logs. Outdated reports are ignored.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct ReportLogs {
+    /// One for each partition.
+    pub reports: Vec<LogReport>,
+}
+
+/// See [`ReportLogs`].
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct LogReport {
+    /// The partition.
+    #[rkyv(with = AsPlain)]
+    pub key: PartitionKey,
+    /// See [`AwaitedLogs::leader_epoch`].
+    pub leader_epoch: i32,
+    /// The log.
+    pub log: ReportedLog,
+}
+
+impl Decide for ReportLogs {
+    const MAY_REPEAT: bool = true;
+
+    fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
+        let mut seen = BTreeSet::new();
+        let reports = self.reports.iter().filter(|one| seen.insert(one.key));
+        Ok(reports.filter_map(|one| one.change(image)).collect())
+    }
+}
+
+impl LogReport {
+    fn change(&self, image: &Image) -> Option<Change> {
+        let (awaited, place) = AwaitedLogs::of(image, self.key)?;
+        let (log, id, index) = (self.log, self.key.topic, self.key.index);
+        let is_news = awaited.leader_epoch == self.leader_epoch
+            && image.registration(log.node)?.broker_epoch == log.broker_epoch
+            && place.lane_on(log.node).is_some()
+            && awaited.log_of(image, log.node).is_none();
+        let mut awaited = is_news.then(|| awaited.clone())?;
+        if log.node == place.leader {
+            // The others were compared with what it had before its restart.
+            awaited.logs.clear();
+        } else {
+            let first = awaited.log_of(image, place.leader)?.broker_epoch;
+            if log.extends.is_some_and(|compared| compared != first) {
+                return None;
+            }
+            awaited.logs.retain(|other| other.node != log.node);
+        }
+        awaited.logs.push(log);
+        Some(match awaited.winner(image, place) {
+            // The record of the unclean election replaces this one.
+            Some(leader) => Change::PartitionChanged {
+                id,
+                index,
+                place: place.led_by(leader),
+            },
+            None => Change::put((id, index), awaited),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Edit;
+    use crate::derived::Golden;
+    use crate::tables::UncleanElection;
+    use crate::test_cluster::{ID, TestCluster, auto};
+
+    const KEY: PartitionKey = PartitionKey {
+        topic: ID,
+        index: 0,
+    };
+    const LOG: ReportedLog = ReportedLog {
+        node: NodeId(2),
+        broker_epoch: 3,
+        last_epoch: Some(4),
+        end: 5,
+        extends: Some(6),
+    };
+
+    impl Golden for Edit<AwaitedLogs> {
+        const BYTES: &'static [u8] = b"\xbe\0A\0\0\0\x02\0\x03\0\0\0\0\0\0\0\x01\x04\0\0\0\x05\0\0\0\0\0\0\0\x01\x06\0\0\0\0\0\0\0\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x02\0\0\0\x01\x07\0\0\0\xc7\xff\xff\xff\x01\0\0\0";
+
+        fn sample() -> Self {
+            Edit {
+                key: (ID, 2),
+                record: Some(AwaitedLogs {
+                    leader_epoch: 7,
+                    logs: vec![LOG],
+                }),
+            }
+        }
+    }
+
+    impl Golden for LoseCache {
+        const BYTES: &'static [u8] = b"Z\0\x1a\0\0\0\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x03\0\xee\xff\xff\xff\x01\0\0\0";
+
+        fn sample() -> Self {
+            LoseCache {
+                node: NodeId(3),
+                topics: vec![ID],
+            }
+        }
+    }
+
+    impl Golden for ReportLogs {
+        const BYTES: &'static [u8] = b"[\0@\0\0\0\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\0\0\0\0\x07\0\0\0\x02\0\x03\0\0\0\0\0\0\0\x01\x04\0\0\0\x05\0\0\0\0\0\0\0\x01\x06\0\0\0\0\0\0\0\xc8\xff\xff\xff\x01\0\0\0";
+
+        fn sample() -> Self {
+            ReportLogs {
+                reports: vec![LogReport {
+                    key: KEY,
+                    leader_epoch: 7,
+                    log: LOG,
+                }],
+            }
+        }
+    }
+
+    #[test]
+    fn the_longest_log_that_extends_the_last_complete_one_leads() {
+        // Each row: whether the logs of nodes 0 and 1 extend that of node 2, and who leads.
+        for (extends, leader) in [([true, true], 0), ([false, true], 1), ([false, false], 2)] {
+            let mut cluster = TestCluster::new(3, 3, &[]);
+            cluster
+                .create(auto(3), &[("write.caching", "true")])
+                .unwrap();
+            for node in 0..3 {
+                cluster.fence(node, true);
+                let lost = LoseCache {
+                    node: NodeId(node),
+                    topics: vec![ID],
+                };
+                cluster.decide(&lost.into()).unwrap();
+                assert!(!cluster.place().is_complete_on(NodeId(node)));
+                cluster.fence(node, false);
+            }
+            let leader_epoch = cluster.place().leader_epoch.0;
+            // The first report is too early, and the third is of another start.
+            for (node, broker_epoch) in [(1, 0), (2, 0), (1, 9), (0, 0), (1, 0)] {
+                assert!(AwaitedLogs::of(&cluster.0, KEY).is_some());
+                let extends = (extends.get(usize::from(node)) == Some(&true)).then_some(0);
+                let log = ReportedLog {
+                    node: NodeId(node),
+                    broker_epoch,
+                    end: 9 - i64::from(node),
+                    extends,
+                    ..LOG
+                };
+                let reports = vec![LogReport {
+                    key: KEY,
+                    leader_epoch,
+                    log,
+                }];
+                cluster.decide(&ReportLogs { reports }.into()).unwrap();
+            }
+            assert_eq!(cluster.place().in_sync, [NodeId(leader)]);
+            assert_eq!(
+                UncleanElection::of(&cluster.0, KEY).unwrap().0,
+                leader_epoch + 1
+            );
+            assert!(cluster.0.table::<AwaitedLogs>().is_empty());
+        }
+    }
+
+    #[test]
+    fn caching_needs_version_3_and_a_minimum_that_the_controller_knows() {
+        let asked = [("write.caching", "true")];
+        let refusal = TestCluster::new(2, 3, &[])
+            .create(auto(3), &asked)
+            .unwrap_err();
+        assert!(refusal.message.contains("cluster version 3"), "{refusal}");
+        for (of_file, caches) in [("1", false), ("2", true)] {
+            let mut cluster = TestCluster::new(3, 3, &[("min.insync.replicas", of_file)]);
+            cluster.create(auto(3), &asked).unwrap();
+            assert_eq!(
+                cluster.0.may_cache(cluster.0.topic("t").unwrap(), 0),
+                caches
+            );
+        }
+    }
+}
