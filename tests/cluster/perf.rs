@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use serde_json::Value;
+use streambus_harness::skips::skip;
 
 use crate::cli::{CommandOutput, client};
 use crate::process::{Broker, eventually};
@@ -134,6 +135,25 @@ fn spawn(words: &str) -> Running {
     let mut command = Command::new(PROGRAM);
     command.arg("perf").args(words.split(' '));
     Running(command.stdout(Stdio::piped()).spawn().unwrap())
+}
+
+#[test]
+fn an_agent_of_the_last_release_works_and_the_report_says_what_it_lacks() {
+    let Some(released) = std::env::var_os("STREAMBUS_RELEASED_BINARY") else {
+        return skip("STREAMBUS_RELEASED_BINARY is not set");
+    };
+    let home = tempfile::tempdir().unwrap();
+    let broker = Broker::start(home.path(), &[]);
+    let mut command = Command::new(released);
+    command.args(["perf", "agent", "--listen", "127.0.0.1:0"]);
+    let mut agent = Running(command.stdout(Stdio::piped()).spawn().unwrap());
+    let mut lines = BufReader::new(agent.0.stdout.take().unwrap()).lines();
+    let said = lines.next().unwrap().unwrap();
+    let (bootstrap, address) = (broker.core, said.rsplit(' ').next().unwrap());
+    let words = format!("run end-to-end --rate 100 --no-probe -b {bootstrap} --agent {address}");
+    let report = perf(home.path(), &format!("{words} --duration 500ms"));
+    assert!(positive(&report["runs"][0]["verified_records"]), "{report}");
+    assert!(report.to_string().contains("upgrade it"), "{report}");
 }
 
 #[test]

@@ -17,8 +17,8 @@ use crate::connect::Endpoint;
 use crate::error::{Context, PerfError};
 use crate::load::{Crew, Job, Lines, Order, Status, Tally};
 
-/// Raise it when a message or the content of records changes.
-const PROTOCOL: u32 = 2;
+/// Raise it when an older release can no longer read a message or the content of records.
+const PROTOCOL: u32 = 1;
 /// What a peer may send before it has shown the token, and how long it may take.
 const GREETING_BYTES_MAX: u64 = 4 << 10;
 const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
@@ -224,7 +224,19 @@ impl RemoteCrew {
     }
 
     pub(crate) fn finish(mut self) -> Result<Tally, PerfError> {
-        self.ask(&AgentRequest::Finish)
+        let answer: serde_json::Value = self.ask(&AgentRequest::Finish)?;
+        // Release 0.2 does not send this field.
+        let is_older = answer["events"]["in_flight"].is_null();
+        let address = self.address;
+        let mut tally: Tally = serde_json::from_value(answer)
+            .cannot(format_args!("read the results of the agent at {address}"))?;
+        if is_older {
+            tally.notes.push(format!(
+                "agent {address} leaves unsent records out of end-to-end latencies, and opens one \
+                 connection for each leader; upgrade it"
+            ));
+        }
+        Ok(tally)
     }
 
     fn ask<T: DeserializeOwned>(&mut self, request: &impl Serialize) -> Result<T, PerfError> {

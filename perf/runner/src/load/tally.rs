@@ -97,6 +97,7 @@ pub(crate) struct Events {
     /// Producers that the broker refused.
     pub(crate) refusals: u64,
     /// The requests that producers may have in flight.
+    #[serde(default)]
     pub(crate) in_flight: u64,
 }
 
