@@ -35,11 +35,33 @@ pub(crate) async fn read_catalog(dir: &Path, manifest: &mut Manifest) -> Result<
 }
 
 impl Lane {
+    /// Has a damaged catalog replaced from memory. Otherwise only the next start would find it.
+    pub(super) async fn verify_catalog(&self) {
+        let mut manifest = Manifest {
+            catalog: self.state.borrow().tables.catalog(),
+            ..Manifest::new(self.nonce.0)
+        };
+        let Some(id) = manifest.catalog.as_ref().map(|link| link.id) else {
+            return;
+        };
+        let Err(error) = read_catalog(&self.dir, &mut manifest).await else {
+            return;
+        };
+        let tables = &mut self.state.borrow_mut().tables;
+        tables.note_damaged_catalog(id);
+        // It may have been replaced and deleted meanwhile.
+        if tables.has_damaged_catalog() {
+            tracing::warn!(%error, "the catalog of tables can't be verified; writing a new one");
+            self.keeper_wake.notify_one();
+        }
+    }
+
     /// Writes a new catalog if one is due. Returns whether it was.
     pub(super) async fn renew_catalog(&self) -> Result<bool, StorageError> {
         let catalog = {
             let state = &mut *self.state.borrow_mut();
-            let is_due = state.tables.changes() > state.config.manifest_tables_max;
+            let is_due = state.tables.changes() > state.config.manifest_tables_max
+                || state.tables.has_damaged_catalog();
             if !is_due || !state.writes_once || state.space.merges_rest(now()) {
                 return Ok(false);
             }

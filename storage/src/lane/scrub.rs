@@ -20,7 +20,13 @@ use crate::table::reader::Table;
 pub(super) async fn scrub(lane: Rc<Lane>, pace: ScrubPace) {
     let mut scrub = Scrub::new(pace, now());
     while !lane.is_ending() {
-        match lane.next_step(&mut scrub) {
+        let (passes, step) = (scrub.passes(), lane.next_step(&mut scrub));
+        if scrub.passes() > passes {
+            Box::pin(lane.verify_catalog()).await;
+        }
+        match step {
+            // The wake-up of a closing lane may have come meanwhile.
+            _ if lane.is_ending() => {}
             ScrubStep::Wait(wait) => {
                 // Continue in both cases, after the time or after the wake-up.
                 let _ = timeout(wait, lane.scrub_wake.notified()).await;

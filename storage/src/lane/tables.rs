@@ -142,6 +142,8 @@ pub(crate) struct Tables {
     /// Incomplete tables that no manifest names, and whose files still exist.
     abandoned: Vec<u64>,
     catalog: Option<CatalogLink>,
+    /// The last catalog that could not be verified.
+    damaged_catalog: Option<u64>,
     /// While a new catalog is written, the tables that change meanwhile.
     changed_meanwhile: Option<BTreeSet<u64>>,
 }
@@ -167,6 +169,7 @@ impl Tables {
             obsolete: Vec::new(),
             abandoned: Vec::new(),
             catalog: None,
+            damaged_catalog: None,
             changed_meanwhile: None,
         }
     }
@@ -219,6 +222,16 @@ impl Tables {
         self.catalog
             .as_ref()
             .map_or(self.len(), |link| link.changed.len())
+    }
+
+    pub(crate) fn note_damaged_catalog(&mut self, id: u64) {
+        self.damaged_catalog = Some(id);
+    }
+
+    pub(crate) fn has_damaged_catalog(&self) -> bool {
+        self.catalog
+            .as_ref()
+            .is_some_and(|link| Some(link.id) == self.damaged_catalog)
     }
 
     /// Returns the entries for a new catalog.

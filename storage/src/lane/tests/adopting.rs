@@ -257,6 +257,43 @@ fn a_damaged_run_is_never_served_and_comes_back_from_a_replica() {
 }
 
 #[test]
+fn the_scrub_has_a_damaged_catalog_replaced() {
+    in_both_worlds(0..2, |dir| async move {
+        let config = |scrub_bytes_per_second| LaneConfig {
+            manifest_tables_max: 8,
+            merge_budget_percent: 0,
+            scrub_bytes_per_second,
+            scrub_interval: Duration::from_millis(20),
+            ..adopting(small())
+        };
+        let lane = writing_once(&dir, config(64 << 20)).await;
+        load(&lane, 0..50).await;
+        let passes = lane.stats().scrub_passes;
+        while lane.stats().scrub_passes < passes + 3 {
+            sleep(Duration::from_millis(10)).await;
+        }
+        let catalog = async || manifest(&dir).await.catalog.unwrap().id;
+        let damaged = catalog().await;
+        let path = dir.join(crate::names::catalog(damaged));
+        super::super::flush::write_synced(&path, vec![7; 100])
+            .await
+            .unwrap();
+        let replaced = async {
+            while catalog().await == damaged {
+                sleep(Duration::from_millis(10)).await;
+            }
+        };
+        streambus_shards::timeout(Duration::from_mins(1), replaced)
+            .await
+            .unwrap();
+        lane.close().await.unwrap();
+        let (lane, ..) = started(&dir, config(0)).await;
+        verify(&lane, 50).await;
+        lane.close().await.unwrap();
+    });
+}
+
+#[test]
 fn a_manifest_stays_small_beside_many_tables() {
     in_both_worlds(0..2, |dir| async move {
         let config = || LaneConfig {
