@@ -183,8 +183,12 @@ impl Outlets {
             format.is_current = false;
         }
         let (now, mut state_key, mut slice) = (now_ms(), Vec::new(), Slice::begin());
-        for emitted in output.iter() {
-            slice.yield_if_over().await;
+        for (number, emitted) in output.iter().enumerate() {
+            // A look at the clock costs a tenth of a small record.
+            let bytes = [emitted.key, emitted.value].map(|part| part.map_or(0, <[u8]>::len));
+            if number % 16 == 0 || bytes[0] + bytes[1] > 1 << 10 {
+                slice.yield_if_over().await;
+            }
             let encoded;
             let headers = headers_of(&emitted);
             let mut record = NewRecord {

@@ -128,11 +128,12 @@ impl AsyncProducer<'_> {
                     // A batch was begun, so the one before it is full; or the linger time passed.
                     // Not for each record: looking for what is due visits every partition.
                     if ticket.offset_delta == 0 || now_ms >= self.dispatch_at_ms {
-                        self.poll().await?;
+                        // Boxed, because the caller moves this future for each record.
+                        Box::pin(self.poll()).await?;
                     }
                     return Ok(ticket);
                 }
-                Err(AppendError::Full) => self.turn(true).await?,
+                Err(AppendError::Full) => Box::pin(self.turn(true)).await?,
                 Err(error) => return Err(error.into()),
             }
         }
@@ -152,7 +153,7 @@ impl AsyncProducer<'_> {
         match self.core.append(partition, record, now_ms) {
             Ok(ticket) => {
                 if ticket.offset_delta == 0 || now_ms >= self.dispatch_at_ms {
-                    self.turn_within(false, Duration::ZERO).await?;
+                    Box::pin(self.turn_within(false, Duration::ZERO)).await?;
                 }
                 Ok(true)
             }

@@ -113,7 +113,11 @@ impl AsyncTransactionalProducer<'_> {
 
     async fn write_to(&mut self, partition: &TopicPartition) -> Result<(), ClientError> {
         self.core.write_to(partition)?;
-        self.coordinate().await
+        if self.core.next_request().is_none() {
+            return Ok(());
+        }
+        // Boxed, because the caller moves this future for each record.
+        Box::pin(self.coordinate()).await
     }
 
     /// Commits offsets in the transaction: of each partition the next one that the group will read.
