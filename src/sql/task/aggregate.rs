@@ -107,7 +107,9 @@ impl Keyed<'_> {
         let values = key.get(1..key.len().checked_sub(tail)?)?;
         let mut row = self.group_row(aggregates, (&key[1..], values), reader.0, bounds)?;
         self.emit(values, &mut row, false);
-        self.store.remove_all(&Shelf::Distinct.key(&[&key[1..]]));
+        if self.store.has_distinct() {
+            self.store.remove_all(&Shelf::Distinct.key(&[&key[1..]]));
+        }
         Some(())
     }
 
@@ -173,7 +175,8 @@ impl Keyed<'_> {
                 results[index] = self.quantile((name, index), fraction, interpolates)?;
             }
         }
-        for (index, key) in (aggregates.len() as u64..).zip(&mut keys) {
+        let with_forms = keys.iter_mut().filter(|_| self.store.has_distinct());
+        for (index, key) in (aggregates.len() as u64..).zip(with_forms) {
             let mut prefix = Shelf::Distinct.key(&[name]);
             codec::put_count(index, &mut prefix);
             if let Some(form) = self.store.next(&prefix, &prefix) {

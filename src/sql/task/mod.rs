@@ -12,6 +12,7 @@ mod emit;
 mod frames;
 mod idle;
 mod join;
+mod key;
 mod keyed;
 mod lookup;
 mod output;

@@ -3,10 +3,11 @@
 //! Operators keep nothing else, so a restored store is a restored task. A changelog record's key is
 //! the format's version and the entry's key. Its value is the entry's due time and its value.
 
+use std::collections::btree_map::Entry::{Occupied, Vacant};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound::{Excluded, Included, Unbounded};
-use std::sync::Arc;
 
+pub(super) use super::key::Key;
 use super::{Destination, Output};
 use crate::values::codec::{self, Reader};
 use crate::work::{self, Step};
@@ -43,8 +44,6 @@ impl Shelf {
     }
 }
 
-pub(super) type Key = Arc<[u8]>;
-
 #[derive(Debug)]
 pub(super) struct Entry {
     /// The entry is due when the watermark has passed this time.
@@ -59,6 +58,8 @@ pub(super) struct Store {
     entries: BTreeMap<Key, Entry>,
     /// One set for each shelf.
     timers: [BTreeSet<(i64, Key)>; 6],
+    /// The entries of [`Shelf::Distinct`]. Most queries have none, and need not search it.
+    distinct: usize,
     bytes: usize,
     has_changelog: bool,
     dirty: VecDeque<Key>,
@@ -83,7 +84,14 @@ impl Store {
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<&Entry> {
-        self.entries.get(key)
+        match Key::short(key) {
+            Some(short) => self.entries.get(&short),
+            None => self.entries.get(key),
+        }
+    }
+
+    pub(super) fn has_distinct(&self) -> bool {
+        self.distinct > 0
     }
 
     pub(super) fn range<'a>(
@@ -91,8 +99,7 @@ impl Store {
         first: &[u8],
         last: &[u8],
     ) -> impl DoubleEndedIterator<Item = (&'a Key, &'a Entry)> + use<'a> {
-        self.entries
-            .range::<[u8], _>((Included(first), Included(last)))
+        self.entries.range(Key::from(first)..=Key::from(last))
     }
 
     /// The entries that begin with `prefix`, in order.
@@ -123,30 +130,25 @@ impl Store {
         self.bytes += value.len();
         let is_dirty = self.has_changelog && !is_restored;
         let timers = &mut self.timers[usize::from(key[0])];
-        let (old_due, was_dirty, shared) = match self
-            .entries
-            .range_mut::<[u8], _>((Included(key), Unbounded))
-            .next()
-        {
-            Some((shared, entry)) if **shared == *key => {
+        let (old_due, was_dirty, shared) = match self.entries.entry(Key::from(key)) {
+            Occupied(found) => {
+                let (shared, entry) = (found.key().clone(), found.into_mut());
                 self.bytes -= entry.value.len();
-                let old = (entry.due, entry.is_dirty, Key::clone(shared));
+                let old = (entry.due, entry.is_dirty, shared);
                 (entry.due, entry.value, entry.is_dirty) = (due, value, is_dirty);
                 old
             }
-            _ => {
+            Vacant(place) => {
                 self.bytes += key.len() + ENTRY_BYTES;
-                let is_logged = self.removed.remove(key) || is_restored;
-                let shared = Key::from(key);
-                self.entries.insert(
-                    Key::clone(&shared),
-                    Entry {
-                        due,
-                        value,
-                        is_dirty,
-                        is_logged,
-                    },
-                );
+                self.distinct += usize::from(key[0] == Shelf::Distinct as u8);
+                let shared = place.key().clone();
+                let is_logged = self.removed.remove(&shared) || is_restored;
+                place.insert(Entry {
+                    due,
+                    value,
+                    is_dirty,
+                    is_logged,
+                });
                 (NEVER, false, shared)
             }
         };
@@ -162,7 +164,8 @@ impl Store {
     }
 
     pub(super) fn remove(&mut self, key: &[u8]) -> Option<Entry> {
-        let (key, entry) = self.entries.remove_entry(key)?;
+        let (key, entry) = self.entries.remove_entry(&Key::from(key))?;
+        self.distinct -= usize::from(key[0] == Shelf::Distinct as u8);
         self.bytes -= key.len() + entry.value.len() + ENTRY_BYTES;
         self.timers[usize::from(key[0])].remove(&(entry.due, Key::clone(&key)));
         if entry.is_logged {
