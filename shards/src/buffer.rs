@@ -8,6 +8,7 @@
 //! pool, because a new megabyte costs 256 page faults.
 
 mod block;
+mod uncached;
 
 use std::fmt;
 use std::ops::{Deref, Range};
@@ -149,6 +150,13 @@ impl BufMut {
     /// If they do not fit.
     pub fn extend_from_slice(&mut self, bytes: &[u8]) {
         self.spare_mut()[..bytes.len()].copy_from_slice(bytes);
+        self.len += bytes.len();
+    }
+
+    /// As [`BufMut::extend_from_slice`], for bytes that only the disk reads soon. The copy goes past
+    /// the CPU's caches, so the memory is not read before it is written.
+    pub fn extend_uncached(&mut self, bytes: &[u8]) {
+        uncached::copy(bytes, &mut self.spare_mut()[..bytes.len()]);
         self.len += bytes.len();
     }
 

@@ -272,7 +272,12 @@ impl WalBuffer {
             bytes: COMMIT_HEADER_BYTES,
         });
         self.chunk.put_zeros(RECORD_HEADER_BYTES);
-        self.chunk.extend_from_slice(payload);
+        // In bulk work no checksum reads the copy, and it would only displace the next request.
+        if self.head_only && self.chunk_bytes > LOG_PIECE_BYTES {
+            self.chunk.extend_uncached(payload);
+        } else {
+            self.chunk.extend_from_slice(payload);
+        }
         self.chunk
             .as_mut_slice()
             .split_at_mut(RECORD_HEADER_BYTES)
