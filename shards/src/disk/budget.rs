@@ -132,7 +132,11 @@ impl DiskScheduler {
         let own = SHARES[work as usize];
         let rate = self.rate() / busy.sum::<u64>().max(own) * own;
         match work {
-            DiskWork::Flush => rate.min(FLUSH_RATE_MAX),
+            DiskWork::Flush => match self.commit_rate.load(Relaxed) {
+                // A rare flush delays the fewest commits if it is short. Frequent ones go evenly.
+                ..RATE_MIN => rate.min(FLUSH_RATE_MAX),
+                commits => rate.min(FLUSH_RATE_MAX).min(commits + commits / 5 * 2),
+            },
             _ => rate,
         }
     }
@@ -281,6 +285,15 @@ mod tests {
         Outcome {
             commit_p99_ns: commits.get(commits.len() * 99 / 100).copied().unwrap_or(0),
             percents: states.iter().map(percent).collect(),
+        }
+    }
+
+    #[test]
+    fn frequent_flushes_are_only_a_little_faster_than_the_commits() {
+        let device = DiskScheduler::default();
+        for (commits, flush) in [(4, 128), (50, 70), (500, 128)] {
+            device.commit_rate.store(commits << 20, Relaxed);
+            assert_eq!(device.rate_of(DiskWork::Flush, SECOND) >> 20, flush);
         }
     }
 

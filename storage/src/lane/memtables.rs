@@ -152,12 +152,12 @@ impl Memtables {
     }
 
     /// Whether the flush of the oldest frozen memtable may pause after `flushed_bytes`. It must
-    /// stay twice as fast as the appends, so that it ends long before the next memtable is full.
+    /// stay a quarter faster than the appends, so that it ends before the next memtable is full.
     pub(super) fn flush_is_ahead(&self, flushed_bytes: usize, config: &LaneConfig) -> bool {
         let head_start = config.memtable_bytes / 8;
         self.frozen.len() == 1
             && !self.freeze_wanted
-            && 2 * self.active.held_bytes < flushed_bytes + head_start
+            && self.active.held_bytes + self.active.held_bytes / 4 < flushed_bytes + head_start
     }
 
     /// Freezes the active memtable as soon as possible, even if it is not full.
@@ -255,17 +255,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_flush_pauses_only_while_it_is_twice_as_fast_as_the_appends() {
+    fn a_flush_pauses_only_while_it_is_a_quarter_faster_than_the_appends() {
         let config = LaneConfig {
             memtable_bytes: 64 << 20,
             ..LaneConfig::default()
         };
         // Frozen memtables, MiB flushed and appended since, and whether the flush may pause.
         for (frozen, flushed, appended, expected) in [
-            (1, 0, 3, true),
-            (1, 0, 4, false),
-            (1, 40, 23, true),
-            (1, 40, 24, false),
+            (1, 0, 6, true),
+            (1, 0, 7, false),
+            (1, 40, 38, true),
+            (1, 40, 39, false),
             (2, 40, 0, false),
         ] {
             let mut memtables = Memtables::new();
