@@ -7,6 +7,9 @@ use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
+/// A [`Notify`] keeps room for this many waiters.
+const KEPT_WAITERS_MAX: usize = 4;
+
 /// Waits for the first of two futures, and drops the other.
 pub async fn either(one: impl Future<Output = ()>, other: impl Future<Output = ()>) {
     let (mut one, mut other) = (pin!(one), pin!(other));
@@ -72,8 +75,13 @@ impl Notify {
     /// Wakes every waiting task.
     pub fn notify_all(&self) {
         self.rings.set(self.rings.get() + 1);
-        for (_, waker) in self.waiting.take() {
+        let mut waiting = self.waiting.take();
+        for (_, waker) in waiting.drain(..) {
             waker.wake();
+        }
+        // The next wait then allocates nothing.
+        if (1..=KEPT_WAITERS_MAX).contains(&waiting.capacity()) && !self.is_awaited() {
+            self.waiting.replace(waiting);
         }
     }
 

@@ -275,7 +275,8 @@ async fn places(
                 }
                 (_, Ok(_), None) => PartitionResult::Refused(ErrorCode::InvalidRecord),
                 (Ok(writer), Ok(key), Some(records)) => {
-                    if seen.insert(key) {
+                    let is_only = request.topic_data.len() == 1 && data.partition_data.len() == 1;
+                    if is_only || seen.insert(key) {
                         let records = within(frame, records);
                         items.push(AppendItem {
                             key,

@@ -14,7 +14,7 @@ use streambus_shards::{Buf, Instant, now};
 use streambus_storage::PartitionKey;
 use streambus_telemetry::traces::tracer;
 
-use super::owners::{AboutPartition, CORE_ENDED};
+use super::owners::{AboutPartition, CORE_ENDED, PARTITIONS_PER_STEP};
 use super::{Ask, RemoteAnswer};
 use crate::shard::append::AppendState;
 use crate::shard::{CommitStages, Shard};
@@ -200,10 +200,13 @@ impl PendingAppends {
 
     /// The same, with the stages on the core that took longest.
     pub async fn committed_in_stages(self) -> (Vec<AppendOutcome>, CommitStages) {
-        let unanswered = || Err(CORE_ENDED.into());
-        let mut outcomes: Vec<AppendOutcome> = (0..self.count).map(|_| unanswered()).collect();
         let (places, pending) = self.here.unwrap_or_default();
         let (here, mut slowest) = self.shard.committed_in_stages(pending, self.appended).await;
+        if self.remote.is_empty() {
+            return (here, slowest);
+        }
+        let unanswered = || Err(CORE_ENDED.into());
+        let mut outcomes: Vec<AppendOutcome> = (0..self.count).map(|_| unanswered()).collect();
         for (place, outcome) in places.into_iter().zip(here) {
             outcomes[place] = outcome;
         }
@@ -229,13 +232,19 @@ impl Shard {
             here: None,
             remote: Vec::new(),
         };
-        let mut by_owner = self.by_owner(items).await;
-        let own = by_owner.remove(&self.core());
-        for (core, (places, items)) in by_owner {
-            self.remember_if_moving(&items);
-            let asked = self.send(core, Append(items)).await;
-            appending.remote.push((places, asked));
-        }
+        let is_here = |item: &AppendItem| self.owner(item.key) == self.core();
+        let own = if items.len() < PARTITIONS_PER_STEP && items.iter().all(is_here) {
+            (!items.is_empty()).then(|| ((0..items.len()).collect(), items))
+        } else {
+            let mut by_owner = self.by_owner(items).await;
+            let own = by_owner.remove(&self.core());
+            for (core, (places, items)) in by_owner {
+                self.remember_if_moving(&items);
+                let asked = self.send(core, Append(items)).await;
+                appending.remote.push((places, asked));
+            }
+            own
+        };
         if let Some((places, items)) = own {
             appending.here = Some((places, self.append_counted(items, None).await));
             appending.appended = traced_now();

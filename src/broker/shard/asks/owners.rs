@@ -49,7 +49,7 @@ impl<Q: Question> Ask for Vec<Q> {
 pub(super) type ByOwner<T> = BTreeMap<CoreId, (Vec<usize>, Vec<T>)>;
 
 /// Partitions that a core looks up before other tasks run. Each takes well under a microsecond.
-const PARTITIONS_PER_STEP: usize = 1_024;
+pub(super) const PARTITIONS_PER_STEP: usize = 1_024;
 
 /// Lets other tasks run after each step of partitions. `place` is the partition's place in the
 /// request.
