@@ -8,11 +8,13 @@ use crate::ring_memory::try_ring_memory;
 
 static CHOICE: OnceLock<BackendChoice> = OnceLock::new();
 
-/// How real executors do their I/O. Both ways give the same guarantees.
+/// How real executors do their I/O. All ways give the same guarantees.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Backend {
-    /// glommio runs the tasks, and each core has a ring for files.
+    /// Our own scheduler runs the tasks, and each core has a ring for files.
     Uring,
+    /// The same ring, but glommio runs the tasks. Each of its sleeps costs several system calls.
+    Glommio,
     /// Our own scheduler runs the tasks, and threads work on files. Makes no call of `io_uring`.
     Epoll,
 }
@@ -33,7 +35,7 @@ impl BackendChoice {
     ) -> Result<BackendChoice, UringRefused> {
         let (backend, refusal) = match wanted {
             Some(Backend::Epoll) => (Backend::Epoll, None),
-            Some(Backend::Uring) => try_uring().map(|()| (Backend::Uring, None))?,
+            Some(with_ring) => try_uring().map(|()| (with_ring, None))?,
             None => match try_uring() {
                 Ok(()) => (Backend::Uring, None),
                 Err(refused) => (Backend::Epoll, Some(refused)),
@@ -47,6 +49,7 @@ impl fmt::Display for BackendChoice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.backend, &self.refusal) {
             (Backend::Uring, _) => write!(f, "io_uring"),
+            (Backend::Glommio, _) => write!(f, "io_uring, with glommio"),
             (Backend::Epoll, None) => write!(f, "epoll"),
             (Backend::Epoll, Some(refused)) => write!(f, "epoll, as a fallback; {refused}"),
         }
@@ -65,7 +68,10 @@ pub fn choose_backend(
     wanted: Option<Backend>,
     executors: usize,
 ) -> Result<&'static BackendChoice, UringRefused> {
-    let try_uring = || probe::io_uring().and_then(|()| try_ring_memory(executors));
+    let try_uring = || {
+        probe::io_uring()
+            .and_then(|()| try_ring_memory(executors, wanted == Some(Backend::Glommio)))
+    };
     let choice = BackendChoice::new(wanted, try_uring)?;
     Ok(CHOICE.get_or_init(|| choice))
 }

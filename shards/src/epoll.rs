@@ -1,8 +1,8 @@
-//! The executor that needs no `io_uring`.
+//! Our own executor.
 //!
-//! It runs tasks with `scheduler`, works on files with `file_threads`, and sleeps in the epoll set
-//! of its sockets. That set also has a doorbell for other threads and an alarm for timers. So a
-//! sleep is one system call.
+//! It runs tasks with `scheduler`, works on files with `uring` or with `file_threads`, and sleeps
+//! in the epoll set of its sockets. That set also has the ring, a doorbell for other threads and an
+//! alarm for timers. So a sleep is one system call.
 
 mod alarm;
 
@@ -18,8 +18,10 @@ use crate::doorbell::Doorbell;
 use crate::file_threads::FileThreads;
 use crate::scheduler::Scheduler;
 use crate::sockets::Sockets;
+use crate::spin;
 use crate::task::SHARES;
 use crate::timers;
+use crate::uring::Uring;
 use alarm::Alarm;
 
 /// Tokens that no socket has. Their events only end a sleep: the executor checks its mail and the
@@ -32,16 +34,19 @@ pub(crate) struct EpollExecutor {
     sockets: Sockets,
     doorbell: Arc<Doorbell>,
     alarm: Alarm,
-    files: FileThreads,
+    /// `None` if files go through the ring.
+    files: Option<FileThreads>,
 }
 
 impl EpollExecutor {
-    pub(crate) fn new() -> io::Result<EpollExecutor> {
+    pub(crate) fn new(has_ring: bool) -> io::Result<EpollExecutor> {
         let sockets = Sockets::new()?;
         let doorbell = Arc::new(sockets.with_set(|set| Doorbell::new(set, DOORBELL))?);
         Ok(EpollExecutor {
             alarm: sockets.with_set(|set| Alarm::new(set, ALARM))?,
-            files: FileThreads::new(Arc::clone(&doorbell))?,
+            files: (!has_ring)
+                .then(|| FileThreads::new(Arc::clone(&doorbell)))
+                .transpose()?,
             sockets,
             doorbell,
         })
@@ -50,7 +55,7 @@ impl EpollExecutor {
     /// Runs `future` as a task, and the tasks that it spawns. Drops those that remain at its end.
     pub(crate) fn run<T>(self, future: impl Future<Output = T>) -> T {
         let scheduler = Scheduler::start(&SHARES, Arc::clone(&self.doorbell));
-        self.files.start();
+        self.files.map_or_else(Uring::begin, FileThreads::start);
         let mut running = EventLoop {
             scheduler: Rc::clone(&scheduler),
             sockets: self.sockets.adopt(),
@@ -75,11 +80,19 @@ impl EventLoop {
         let next_timer = timers::wake_own();
         let look_at_threads = || {
             self.scheduler.take_mail();
-            FileThreads::reap_own();
+            spin::reap_files();
         };
         if self.scheduler.has_ready_tasks() {
             self.sockets.wake_ready(Some(Duration::ZERO));
             return look_at_threads();
+        }
+        let has_work = spin::before_sleep(next_timer, || {
+            self.sockets.wake_ready(Some(Duration::ZERO));
+            look_at_threads();
+            self.scheduler.has_ready_tasks()
+        });
+        if has_work {
+            return;
         }
         if let Some(deadline) = next_timer {
             self.alarm.ring_by(deadline);
@@ -97,7 +110,9 @@ impl EventLoop {
 impl Drop for EventLoop {
     fn drop(&mut self) {
         FileThreads::end();
+        Uring::end();
         self.scheduler.end();
+        FileThreads::forget();
     }
 }
 

@@ -36,6 +36,8 @@ type JobOutput = Box<dyn Any + Send>;
 type FileJob = Box<dyn FnOnce() -> JobOutput + Send>;
 
 thread_local! {
+    /// Whether this thread's executor has no ring. It stays set while the executor ends.
+    static ARE_USED: Cell<bool> = const { Cell::new(false) };
     static FILE_THREADS: RefCell<Option<Rc<FileThreads>>> = const { RefCell::new(None) };
 }
 
@@ -135,7 +137,18 @@ impl FileThreads {
 
     /// Makes these the threads of this thread's executor.
     pub(crate) fn start(self) {
+        ARE_USED.set(true);
         FILE_THREADS.set(Some(Rc::new(self)));
+    }
+
+    /// Whether this thread's executor works on files with threads.
+    pub(crate) fn are_used() -> bool {
+        ARE_USED.get()
+    }
+
+    /// Called when the executor of this thread has ended.
+    pub(crate) fn forget() {
+        ARE_USED.set(false);
     }
 
     /// Waits for the jobs that have begun, and ends the threads, because the executor is about to

@@ -15,7 +15,7 @@
 //! So an executor sleeps over ready tasks for at most [`PERIOD`] on a busy node, [`PERIOD_MAX`] on
 //! a quiet one, and [`EXCUSED_MAX`] after a pause by the hypervisor or during a [`rest`].
 //!
-//! An executor on epoll has no such bug. It joins for the other result, [`shares_cpu`].
+//! Our own executor has no such bug. It joins for the other result, [`shares_cpu`].
 
 use std::cell::RefCell;
 use std::fs::File;
@@ -69,6 +69,8 @@ struct Core {
     served: AtomicU64,
     /// Whether other threads use the core's CPU.
     shares_cpu: AtomicBool,
+    /// Whether glommio runs its tasks.
+    may_oversleep: bool,
 }
 
 impl Core {
@@ -220,9 +222,12 @@ impl WatchedCore {
     fn look(&mut self, now: Instant) -> bool {
         let counts = self.core.counts();
         let served = self.core.served.load(Ordering::Relaxed);
-        let look = self
-            .pulse
-            .look(counts.map(|counts| counts.runs), served, now);
+        let look = if self.core.may_oversleep {
+            self.pulse
+                .look(counts.map(|counts| counts.runs), served, now)
+        } else {
+            self.pulse.look(Some(0), 0, now)
+        };
         if look.beat {
             self.waker.wake_by_ref();
         }
@@ -240,6 +245,7 @@ pub(crate) async fn join() {
         counts: File::open("/proc/thread-self/schedstat").ok(),
         served: AtomicU64::new(0),
         shares_cpu: AtomicBool::new(false),
+        may_oversleep: !crate::scheduler::is_running(),
     });
     OWN.set(Some(Arc::clone(&core)));
     // The caller handles wake-ups until the task has run for the first time.

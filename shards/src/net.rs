@@ -291,6 +291,10 @@ impl DetachedStream {
     pub fn attach(self) -> io::Result<Stream> {
         match self.0 {
             DetachedEnd::Real(socket) => RealStream::new(socket).map(Ends::Real).map(Stream),
+            #[allow(
+                unreachable_code,
+                reason = "without the simulator, there is no such socket"
+            )]
             DetachedEnd::Sim(socket) => Ok(Stream(Ends::Sim(socket.attach()))),
             DetachedEnd::Tls(parts) => {
                 let (raw, state) = *parts;

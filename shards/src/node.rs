@@ -204,19 +204,24 @@ pub(crate) fn executor(placement: &Placement) -> io::Result<LocalExecutor> {
 
 /// An executor of either backend that has not run yet.
 enum CoreExecutor {
-    Uring(LocalExecutor, Sockets),
+    Glommio(LocalExecutor, Sockets),
     Epoll(EpollExecutor),
 }
 
 impl CoreExecutor {
     fn new(backend: Backend, placement: &Placement) -> io::Result<CoreExecutor> {
-        if backend == Backend::Uring {
-            return Ok(CoreExecutor::Uring(executor(placement)?, Sockets::new()?));
-        }
+        // glommio would read the machine's topology to pin, and panics without `/sys`.
         if let Placement::Fixed(cpu) = placement {
             pin(*cpu)?;
         }
-        EpollExecutor::new().map(CoreExecutor::Epoll)
+
+        if backend == Backend::Glommio {
+            return Ok(CoreExecutor::Glommio(
+                executor(&Placement::Unbound)?,
+                Sockets::new()?,
+            ));
+        }
+        EpollExecutor::new(backend == Backend::Uring).map(CoreExecutor::Epoll)
     }
 
     fn run<T>(self, spin: Duration, future: impl Future<Output = T>) -> T {
@@ -224,7 +229,7 @@ impl CoreExecutor {
         let future = Box::pin(future);
         match self {
             CoreExecutor::Epoll(executor) => executor.run(first_task(spin, future)),
-            CoreExecutor::Uring(executor, sockets) => {
+            CoreExecutor::Glommio(executor, sockets) => {
                 let first_poll = FirstPoll::awaited();
                 executor.run(async move {
                     drop(first_poll);

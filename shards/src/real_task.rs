@@ -2,8 +2,8 @@
 //!
 //! glommio 0.12 leaks the memory of every task that is cancelled while it waits, because
 //! `JoinHandle::cancel` and `schedule` both count a reference. So tasks are never cancelled through
-//! glommio. They are asked to end, and then drop their future themselves. Tasks on the epoll
-//! backend end in the same way.
+//! glommio. They are asked to end, and then drop their future themselves. Tasks of our own
+//! scheduler end in the same way.
 
 use std::cell::Cell;
 use std::fmt;
@@ -87,7 +87,7 @@ impl<T: 'static> RealTask<T> {
         }
     }
 
-    /// Runs a future with the scheduler of the epoll backend, in `queue` or in the caller's.
+    /// Runs a future with our own scheduler, in `queue` or in the caller's.
     pub(crate) fn scheduled(
         queue: Option<usize>,
         background: bool,

@@ -14,8 +14,8 @@ use io_uring::IoUring;
 use crate::node::{RING_ENTRIES, executor};
 use crate::probe::{UringRefused, memlock_bytes};
 
-/// The locked memory of a core, in units of small rings: its four rings, and three buffers of 64
-/// KiB that glommio registers, which equal seven more rings of 28 KiB.
+/// The locked memory of a core with glommio, in units of small rings: its four rings, and three
+/// buffers of 64 KiB that glommio registers, which equal seven more rings of 28 KiB.
 const RINGS_PER_CORE: usize = 11;
 /// glommio's own minimum, which it checks even if the kernel has no limit for this process.
 const MEMLOCK_BYTES_MIN: u64 = 512 << 10;
@@ -30,15 +30,17 @@ const TRY_EVERY: Duration = Duration::from_millis(50);
 ///
 /// # Errors
 /// [`UringRefused`], usually [`UringRefused::Memlock`].
-pub fn try_ring_memory(cores: usize) -> Result<(), UringRefused> {
+pub fn try_ring_memory(cores: usize, with_glommio: bool) -> Result<(), UringRefused> {
     if memlock_bytes() < MEMLOCK_BYTES_MIN {
         return Err(io::Error::from_raw_os_error(libc::ENOMEM).into());
     }
-    // glommio checks only once whether it may create rings, and remembers a refusal. So let it
-    // check while there is room.
-    drop(executor(&Placement::Unbound)?);
+    if with_glommio {
+        // glommio checks only once whether it may create rings, and remembers a refusal. So let it
+        // check while there is room.
+        drop(executor(&Placement::Unbound)?);
+    }
     let mut rings = Vec::new();
-    for _ in 0..cores * RINGS_PER_CORE {
+    for _ in 0..cores * if with_glommio { RINGS_PER_CORE } else { 1 } {
         match patiently(|| IoUring::new(RING_ENTRIES)) {
             Ok(ring) => rings.push(ring),
             Err(error) if is_of_memory(&error) => return Err(error.into()),

@@ -1,4 +1,4 @@
-//! Runs the tasks of one thread on the epoll backend, by the same rules as glommio.
+//! Runs the tasks of one thread, by the same rules as glommio.
 //!
 //! Ready tasks of one queue run in the order in which they were woken. Queues with ready tasks
 //! divide the time by their shares. A task that another thread wakes arrives as mail, so the
@@ -22,13 +22,13 @@ use queues::RunQueues;
 pub(crate) use spawned::JoinHandle;
 use spawned::{Runnable, Spawned};
 
-/// How long tasks run before the executor looks for events. A look costs one system call, a
-/// thousandth of this.
-const SLICE: Duration = Duration::from_millis(1);
+/// How long tasks run before the executor looks for events. A request waits this long for
+/// background work. A look costs one system call, under a hundredth of this.
+const SLICE: Duration = Duration::from_micros(200);
 
 thread_local! {
     static SCHEDULER: RefCell<Option<Rc<Scheduler>>> = const { RefCell::new(None) };
-    /// Whether `SCHEDULER` is set. Cores on `io_uring` ask too, and this is one load.
+    /// Whether `SCHEDULER` is set. This is one load.
     static RUNNING: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -288,7 +288,7 @@ impl Scheduler {
     }
 }
 
-/// Whether this thread's executor is on epoll.
+/// Whether this thread's executor is our own.
 pub(crate) fn is_running() -> bool {
     RUNNING.get()
 }
@@ -314,9 +314,4 @@ pub(crate) fn spawn<T: 'static>(
 /// Whether the running task should yield.
 pub(crate) fn slice_is_over() -> bool {
     Instant::now() >= with_own(|scheduler| scheduler.slice_end.get())
-}
-
-/// [`Scheduler::take_mail`] for this thread.
-pub(crate) fn take_own_mail() {
-    with_own(Scheduler::take_mail);
 }

@@ -2,10 +2,10 @@
 //!
 //! All sockets of a core are in one `epoll` set, and glommio watches only that set. If glommio
 //! watched each socket, every turn of its loop would cost time for each connection: it cancels a
-//! timer, and the kernel then searches all polls of the ring. The executor on epoll sleeps in the
+//! timer, and the kernel then searches all polls of the ring. Our own executor sleeps in the
 //! set itself.
 //!
-//! The set reports changes only. So a task may wait only after its socket has said `WouldBlock`.
+//! The set reports changes only. So a task may wait only after it has emptied or filled its socket.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -24,6 +24,7 @@ use crate::task::{Queue, Task, spawn_in};
 
 /// The most sockets that one call reports. The others are reported by the next call.
 const EVENTS_MAX: usize = 512;
+const NO_SOCKET: Token = Token(usize::MAX - 3);
 
 thread_local! {
     static SOCKETS: RefCell<Option<Rc<Sockets>>> = const { RefCell::new(None) };
@@ -44,6 +45,10 @@ pub(crate) struct Sockets {
 struct Waiters {
     readers: Notify,
     writers: Notify,
+    /// Whether a read has emptied the socket, and the set has reported nothing since.
+    is_drained: Cell<bool>,
+    /// Whether the set has reported an end or an error. It does so only once.
+    has_ended: Cell<bool>,
 }
 
 impl Sockets {
@@ -80,6 +85,13 @@ impl Sockets {
         })));
     }
 
+    /// Lets a descriptor end the sleep of this core whenever it becomes readable.
+    pub(crate) fn wake_for(fd: std::os::fd::RawFd) -> io::Result<()> {
+        let sockets = SOCKETS.with_borrow(Clone::clone);
+        let sockets = sockets.ok_or_else(|| io::Error::other("the core has stopped"))?;
+        sockets.with_set(|set| set.register(&mut SourceFd(&fd), NO_SOCKET, Interest::READABLE))
+    }
+
     /// Stops watching, because the executor of this thread is about to end.
     pub(crate) async fn end() {
         SOCKETS.set(None);
@@ -109,7 +121,11 @@ impl Sockets {
                 continue;
             };
             any = true;
-            if event.is_readable() || event.is_read_closed() || event.is_error() {
+            if event.is_read_closed() || event.is_error() {
+                waiters.has_ended.set(true);
+            }
+            if event.is_readable() || waiters.has_ended.get() {
+                waiters.is_drained.set(false);
                 waiters.readers.notify_all();
             }
             if event.is_writable() || event.is_write_closed() || event.is_error() {
@@ -151,6 +167,15 @@ impl WatchedSocket {
             waiters,
             sockets,
         })
+    }
+
+    /// A read has returned less than it could. The next one would find nothing.
+    pub(crate) fn note_drained(&self) {
+        self.waiters.is_drained.set(!self.waiters.has_ended.get());
+    }
+
+    pub(crate) fn is_drained(&self) -> bool {
+        self.waiters.is_drained.get()
     }
 
     /// Waits until a read or an accept may succeed.

@@ -5,13 +5,13 @@
 //!
 //! * after work from outside (another core, a socket, the disk), not after a timer or a heartbeat,
 //!   and not after the request of a client that rarely sends one,
-//! * while it has paid off recently: enough of the last waits for such work were short,
-//! * while no other thread waits for the CPU, and no background task has just run.
+//! * while it has paid off recently: enough of the last waits were short, and few were long,
+//! * while no other thread waits for the CPU.
 //!
-//! glommio's own `spin_before_park` would look after every wake-up, so it is off. The task in this
-//! file runs when no other task of its queue is ready. It checks the mesh, the ring for files and
-//! the sockets directly. Now and then it lets glommio check its own rings and timers.
-//! On the epoll backend, it checks the threads for files, the mail and the timers instead.
+//! Our own executor calls [`before_sleep`]. glommio's `spin_before_park` would look after every
+//! wake-up, so it is off. Instead, the task in this file runs when no other task of its queue is
+//! ready, unless a background task has just run. It checks the mesh, the ring for files and the
+//! sockets directly. Now and then it lets glommio check its own rings and timers.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -28,7 +28,6 @@ use crate::sim::world;
 use crate::sockets::Sockets;
 use crate::task::{Queue, Task, spawn_in};
 use crate::time::{Instant, now};
-use crate::timers;
 use crate::uring::Uring;
 use crate::usage;
 
@@ -59,29 +58,39 @@ thread_local! {
     static BUSY_LOOKED: Cell<Option<Instant>> = const { Cell::new(None) };
 }
 
-/// Whether looking has paid off recently. One bit for each of the last waits for work, the newest
-/// in the lowest bit.
+/// How long the last 16 waits for work took. One bit for each, the newest in the lowest bit.
 #[derive(Debug, Clone, Copy)]
-struct Payoff(u16);
+struct Payoff {
+    /// Those within the limit, and those within twice the limit.
+    short: u16,
+    near: u16,
+}
 
 impl Payoff {
-    /// The number of waits that are remembered.
-    const OF: u32 = u16::BITS;
-    /// How many of them must have been short: one in four. If each request waits for the disk and
+    /// How many waits a look must have saved: one in four. If each request waits for the disk and
     /// then for the client, it is one in two.
-    const AT_LEAST: u32 = Payoff::OF / 4;
+    const AT_LEAST: u32 = 4;
+    /// A core is busy if this many of its waits were near the limit.
+    const BUSY: u32 = 14;
 
     /// Starts with the assumption that looking pays off.
     fn new() -> Payoff {
-        Payoff(u16::MAX)
+        Payoff {
+            short: u16::MAX,
+            near: u16::MAX,
+        }
     }
 
-    fn record(&mut self, paid: bool) {
-        self.0 = (self.0 << 1) | u16::from(paid);
+    fn record(&mut self, wait: Duration, limit: Duration) {
+        let add = |waits: &mut u16, bound| *waits = (*waits << 1) | u16::from(wait <= bound);
+        add(&mut self.short, limit);
+        add(&mut self.near, limit * 2);
     }
 
+    /// A core that often sleeps does not look: the kernel takes its CPU for a free one, and wakes
+    /// clients and its own workers there.
     fn pays(self) -> bool {
-        self.0.count_ones() >= Payoff::AT_LEAST
+        self.short.count_ones() >= Payoff::AT_LEAST && self.near.count_ones() >= Payoff::BUSY
     }
 }
 
@@ -116,7 +125,42 @@ pub(crate) fn start(limit: Duration) {
         looks: RefCell::default(),
     });
     SPIN.set(Some(Rc::clone(&spin)));
-    LOOKER.set(Some(spawn_in(Queue::Foreground, spin.run())));
+    if !scheduler::is_running() {
+        LOOKER.set(Some(spawn_in(Queue::Foreground, spin.run())));
+    }
+}
+
+/// Calls `look` until it finds work, if that pays. Returns whether there is work, or `next_timer`
+/// is due.
+pub(crate) fn before_sleep(next_timer: Option<Instant>, look: impl Fn() -> bool) -> bool {
+    let Some(spin) = SPIN.with_borrow(Clone::clone) else {
+        return false;
+    };
+    let began = now();
+    if spin.came.replace(false) {
+        spin.idle_since.set(Some(began));
+    }
+    let may_look = spin.payoff.get().pays() && !heartbeat::shares_cpu();
+    let Some(since) = spin.idle_since.get().filter(|_| may_look) else {
+        return false;
+    };
+    let end = since + spin.limit;
+    let mut at = began;
+    while at < end {
+        // Both each time, or a busy neighbour could keep the sockets waiting.
+        let from_cores = spin.looks.borrow().iter().any(|look| look());
+        let found = look() || from_cores;
+        if !found && FileThreads::are_working() {
+            // The thread whose job this core waits for may need this CPU.
+            std::thread::yield_now();
+        }
+        at = spun_since(at);
+        if found || next_timer.is_some_and(|due| due <= at) {
+            return true;
+        }
+        spin_loop();
+    }
+    false
 }
 
 /// Stops this, because the executor of this thread is about to end.
@@ -139,7 +183,7 @@ pub(crate) fn look_at(look: impl Fn() -> bool + 'static) {
 /// Wakes the tasks whose sockets or files are ready. They run at the caller's next yield. Returns
 /// whether there was any such event.
 ///
-/// Call it between the steps of long work: as long as any task is ready, a core looks by itself
+/// Call it between the steps of long work: as long as any task is ready, glommio looks by itself
 /// only every 5 ms. It looks at most every 250 µs. A simulated core needs no such call.
 pub fn look_for_work() -> bool {
     let is_recent = |looked: Instant| looked.elapsed() < BUSY_LOOKS_EVERY;
@@ -152,8 +196,8 @@ pub fn look_for_work() -> bool {
 }
 
 /// Wakes the tasks whose operations on files have ended. Returns whether there were any.
-fn reap_files() -> bool {
-    if scheduler::is_running() {
+pub(crate) fn reap_files() -> bool {
+    if FileThreads::are_used() {
         return FileThreads::reap_own();
     }
     Uring::reap_own()
@@ -198,7 +242,7 @@ impl Spin {
     fn work_came(&self) {
         if let Some(since) = self.idle_since.take() {
             let mut payoff = self.payoff.get();
-            payoff.record(since.elapsed() <= self.limit);
+            payoff.record(since.elapsed(), self.limit);
             self.payoff.set(payoff);
         }
         if !self.came.replace(true)
@@ -275,10 +319,7 @@ impl Spin {
             if began.elapsed() >= time {
                 return false;
             }
-            if scheduler::is_running() && FileThreads::are_working() {
-                // The thread whose job this core waits for may need this CPU.
-                std::thread::yield_now();
-            }
+
             spin_loop();
         }
     }
@@ -291,15 +332,8 @@ fn spun_since(at: Instant) -> Instant {
     present
 }
 
-/// Lets glommio check its rings once. A timer keeps it from sleeping. On epoll, checks the same
-/// things directly.
+/// Lets glommio check its rings once. A timer keeps it from sleeping.
 async fn glommio_looks() {
-    if scheduler::is_running() {
-        scheduler::take_own_mail();
-        timers::wake_own();
-        others_ran().await;
-        return;
-    }
     let mut timer = None;
     poll_fn(|cx| {
         if timer.is_some() {
@@ -337,23 +371,18 @@ mod tests {
 
     #[test]
     fn looking_stops_when_it_does_not_pay_and_begins_again_when_it_would() {
-        // Proves that a run of long waits ends it, that short ones bring it back, and that one
-        // short wait in two keeps it.
-        let mut payoff = Payoff::new();
-        let mut lasted = 0;
-        while payoff.pays() {
-            payoff.record(false);
-            lasted += 1;
-            assert!(lasted <= Payoff::OF, "it ends");
-        }
-        assert_eq!(lasted, Payoff::OF - Payoff::AT_LEAST + 1);
-        for _ in 0..Payoff::AT_LEAST {
-            payoff.record(true);
-        }
-        assert!(payoff.pays());
-        for round in 0..100 {
-            payoff.record(round % 2 == 0);
-            assert!(payoff.pays(), "round {round}");
+        let (limit, mut payoff) = (Duration::from_micros(200), Payoff::new());
+        for (load, waits_us, pays) in [
+            ("rare requests", &[5_000][..], false),
+            ("one request after the other", &[250, 60], true),
+            ("a light load", &[250, 60, 1_500], false),
+            ("each wait is just too long", &[250], false),
+            ("two cores answer each other", &[2], true),
+        ] {
+            for (round, wait) in waits_us.iter().cycle().take(40).enumerate() {
+                payoff.record(Duration::from_micros(*wait), limit);
+                assert!(round < 15 || payoff.pays() == pays, "{load}");
+            }
         }
     }
 }

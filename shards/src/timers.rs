@@ -1,5 +1,5 @@
-//! The timers of one core, which share a single timer of glommio, or the alarm of the executor on
-//! epoll.
+//! The timers of one core, which share a single timer of glommio, or the alarm of our own
+//! executor.
 //!
 //! glommio 0.12 keeps an entry for each time that a timer was polled, until the timer would have
 //! fired, and checks all entries in each turn of its loop. A broker has several timers for each of
@@ -80,7 +80,7 @@ impl Timers {
 pub(crate) fn start() {
     let timers = Rc::new(Timers::default());
     TIMERS.set(Some(Rc::clone(&timers)));
-    // The executor on epoll calls `wake_own` itself.
+    // Our own executor calls `wake_own` itself.
     if !scheduler::is_running() {
         DRIVER.set(Some(spawn_in(Queue::Foreground, drive(timers))));
     }

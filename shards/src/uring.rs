@@ -1,8 +1,8 @@
 //! The core's own `io_uring` for files.
 //!
 //! glommio's files write only buffers that glommio allocated. But the log must write the front of a
-//! buffer while the rest still fills. So each core has its own ring for files. glommio watches the
-//! ring's descriptor, which becomes readable when an operation has completed.
+//! buffer while the rest still fills. So each core has its own ring for files. The executor watches
+//! the ring's descriptor, which becomes readable when an operation has completed.
 //!
 //! Memory that an operation points to is kept here until the kernel has finished, even if the task
 //! that started it was dropped.
@@ -20,6 +20,8 @@ use glommio::io::PollableFd;
 use io_uring::{IoUring, squeue};
 
 use crate::ring_memory::patiently;
+use crate::scheduler;
+use crate::sockets::Sockets;
 use crate::spin;
 use crate::sync::{Line, Notify};
 use crate::task::{Queue, Task, spawn_in};
@@ -62,6 +64,8 @@ pub(crate) struct Uring {
     line: Rc<Line>,
     /// Notified when the first of them may check again.
     freed: Notify,
+    /// Whether operations are only queued, to be submitted together.
+    is_plugged: Cell<bool>,
 }
 
 thread_local! {
@@ -103,7 +107,13 @@ impl Uring {
             }),
             line: Rc::default(),
             freed: Notify::new(),
+            is_plugged: Cell::new(false),
         });
+        if scheduler::is_running() {
+            Sockets::wake_for(fd)?;
+            URING.set(Some(Rc::clone(&uring)));
+            return Ok(uring);
+        }
         let watched = Rc::clone(&uring);
         let readable = PollableFd::new(RingFd(fd)).map_err(io::Error::other)?;
         let reaper = spawn_in(Queue::Foreground, async move {
@@ -133,11 +143,28 @@ impl Uring {
     /// Drops this thread's ring, because its executor is about to end. A remaining task would keep
     /// the executor's rings alive too.
     pub(crate) async fn give_up() {
-        ENDING.set(true);
-        URING.set(None);
+        Uring::end();
         if let Some(reaper) = REAPER.take() {
             reaper.cancel().await;
         }
+    }
+
+    /// The same for an executor without a task for completions.
+    pub(crate) fn end() {
+        ENDING.set(true);
+        URING.set(None);
+    }
+
+    /// Submits the operations that `begin` starts with one call. It must close none of their files.
+    pub(crate) fn together<T>(begin: impl FnOnce() -> T) -> T {
+        let Some(uring) = Uring::existing() else {
+            return begin();
+        };
+        uring.is_plugged.set(true);
+        let value = begin();
+        uring.is_plugged.set(false);
+        uring.submit();
+        value
     }
 
     /// Handles the completions of this core's ring. Returns whether there were any.
@@ -268,6 +295,9 @@ impl Uring {
         loop {
             let mut inner = self.inner.borrow_mut();
             let queued = inner.ring.submission().len();
+            if queued == 0 || self.is_plugged.get() {
+                return;
+            }
             match inner.ring.submit() {
                 Ok(taken) => {
                     assert!(taken == queued, "io_uring took {taken} of {queued} entries");

@@ -5,6 +5,8 @@ use std::time::{Duration, Instant};
 
 use streambus_shards::{CoreContext, NodePlan, disk, run_alone, run_node};
 
+mod backends;
+
 /// Rings that this process has open.
 fn rings() -> usize {
     let open = fs::read_dir("/proc/self/fd").expect("procfs").flatten();
@@ -17,13 +19,15 @@ fn rings() -> usize {
 fn an_executor_that_has_ended_holds_no_rings() {
     // Proves that executors release their rings and locked memory when they end, both standalone
     // and in a node. A node reads its metadata in one executor and then serves in others.
+    // glommio has three rings beside the one for files.
+    let least = if backends::is_on_glommio() { 4 } else { 1 };
     let home = tempfile::tempdir().unwrap();
     let some = home.path().join("some");
     let at_work = run_alone(async {
         disk::make_dir_all(&some).await.unwrap();
         rings()
     });
-    assert!(at_work.unwrap() >= 4, "its three, and the one for files");
+    assert!(at_work.unwrap() >= least);
     let plan = NodePlan {
         cores: 2,
         pin: false,

@@ -11,6 +11,8 @@ use std::time::{Duration, Instant};
 
 use streambus_shards::{CoreContext, NodePlan, run_node, sleep};
 
+mod backends;
+
 /// How long a signal holds a core: longer than its preemption timer (5 ms).
 const HOLD: Duration = Duration::from_millis(7);
 /// How often a core must be found asleep with a task ready. About one signal in a few hundred
@@ -47,6 +49,7 @@ fn a_core_does_not_look_for_work_after_a_timer_or_a_heartbeat() {
         pin: true,
         spin,
     };
+    backends::is_on_glommio();
     let taken = run_node(&plan, move |_: CoreContext<(), ()>| async move {
         let before = cpu_time_of_thread();
         for _ in 0..wakes {
@@ -125,6 +128,9 @@ fn a_core_that_is_held_between_its_wake_up_and_its_first_task_goes_on() {
     // different delay after each wake-up. If the signal lands between the wake-up and the first
     // task, the core sleeps with that task ready. Only the heartbeat can wake the core then. The
     // test observes that sleep, and checks that the core always resumes.
+    if !backends::is_on_glommio() {
+        return;
+    }
     // SAFETY: the handler only reads a clock.
     let before = unsafe { libc::signal(libc::SIGUSR1, hold as *const () as libc::sighandler_t) };
     assert_ne!(before, libc::SIG_ERR);

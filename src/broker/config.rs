@@ -37,6 +37,7 @@ pub fn wanted_backend(config: &Config) -> Option<Backend> {
     match config.node.io {
         NodeIo::Auto => None,
         NodeIo::Uring => Some(Backend::Uring),
+        NodeIo::Glommio => Some(Backend::Glommio),
         NodeIo::Epoll => Some(Backend::Epoll),
     }
 }

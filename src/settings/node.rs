@@ -24,6 +24,8 @@ choice! {
         Auto = "auto",
         /// `io_uring`, or no start.
         Uring = "uring",
+        /// The same, with glommio's executor in place of ours.
+        Glommio = "glommio",
         /// epoll, and threads for files.
         Epoll = "epoll",
     }
@@ -66,7 +68,8 @@ section! {
         spin_us: u64 = 200, Between(0, 10_000), File,
             Tested("a_core_does_not_look_for_work_after_a_timer_or_a_heartbeat");
         /// How the cores do their I/O: "uring" is the fastest, "epoll" also works where a container
-        /// forbids that, and "auto" tries them in this order. Records are equally durable.
+        /// forbids that, and "auto" tries them in this order. "glommio" is "uring" with glommio's
+        /// executor. Records are equally durable.
         io: NodeIo = NodeIo::Auto, OneOf(NodeIo::NAMES), File,
             Tested("a_node_falls_back_to_epoll_and_says_so");
         /// The rack of this node, shown to clients. Replicas of a partition are placed in different

@@ -221,6 +221,7 @@ fn both_backends_run_under_the_profile_that_we_ship() {
     let filter = shipped_filter();
     assert!(work_under(&filter, "auto") > 0, "it takes the fast path");
     assert_eq!(work_under(&filter, "epoll"), 0);
+    assert!(work_under(&filter, "glommio") > 0);
     assert!(finding(&filter, "uring", "durable write").is_object());
     // The filter is in force: it refuses a call that the broker does not need.
     let mut sync = Command::new("sync");

@@ -117,7 +117,10 @@ fn memlock_alone(kib: u32) -> String {
 
 /// The same limit, for a node that may not fall back to epoll.
 fn memlock(kib: u32) -> String {
-    format!("export STREAMBUS_NODE__IO=uring && {}", memlock_alone(kib))
+    format!(
+        "export STREAMBUS_NODE__IO=glommio && {}",
+        memlock_alone(kib)
+    )
 }
 
 #[test]
@@ -133,11 +136,14 @@ fn locked_memory_that_does_not_suffice_is_named_with_the_remedy_and_nothing_is_w
     // below what these two need; enough, but used up by another process of the same user; and
     // barely enough, where whatever passed the check must also fit when the cores start. The cases
     // run in turn, because the kernel sums the locked memory of all of a user's processes.
+    // The sizes are those of glommio, which needs the most.
     let alone = [(64, false), (512, false)];
     let beside = [624, 640, 656].map(|kib| (kib, true));
     let mut refusals = [&alone[..], &beside].concat();
     // Not every kernel counts rings as locked memory. Then only glommio's own minimum applies.
     let home = tempfile::tempdir().unwrap();
+    let (_, errors) = refused_under(&memlock(64).replace("glommio", "uring"), home.path());
+    assert!(errors.contains("memlock limit 65536 bytes"), "{errors}");
     if Broker::start_under(&memlock(512), home.path()).is_some() {
         skip("refusals from 512 KiB on: two cores need no more on this kernel");
         refusals.truncate(1);

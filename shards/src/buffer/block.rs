@@ -14,7 +14,6 @@ use io_uring::opcode;
 
 use super::BLOCK_BYTES;
 use crate::file_threads::FileThreads;
-use crate::scheduler;
 use crate::sim::world;
 use crate::task::{Queue, spawn_in};
 use crate::uring::Uring;
@@ -28,7 +27,8 @@ pub const BULK_PIECE_BYTES: usize = 4 << 20;
 /// The pooled sizes, and the most free allocations of each that a thread keeps. For log memory,
 /// that is more than a memtable: a dropped one frees its memory at once, and the next appends use
 /// it again. The odd sizes are for reads of tables.
-const POOLED: [(usize, usize); 8] = [
+const POOLED: [(usize, usize); 9] = [
+    (BLOCK_BYTES, 256),
     (64 << 10, 256),
     (256 << 10, 32),
     (640 << 10, 4),
@@ -257,7 +257,7 @@ pub async fn stock_log_memory(capacity: usize, pieces: usize) {
 
 /// Lets another thread touch all pages of `block`.
 async fn populate(block: Block) -> io::Result<()> {
-    if scheduler::is_running() {
+    if FileThreads::are_used() {
         let (touched, _) = FileThreads::run(move || (touch(&block), block)).await;
         return touched;
     }
@@ -348,7 +348,7 @@ mod tests {
         let outcome = run_alone(async {
             let memory = std::fs::File::open("/proc/self/mem").expect("Linux has it");
             for with_ring in [false, true] {
-                let on_epoll = scheduler::is_running();
+                let on_epoll = FileThreads::are_used();
                 if with_ring && !on_epoll {
                     Uring::current().await.expect("a ring");
                 }

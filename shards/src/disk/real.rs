@@ -14,7 +14,7 @@ use io_uring::{opcode, types};
 
 use super::{OpenOptions, threaded};
 use crate::buffer::{Buf, BufMut};
-use crate::scheduler;
+use crate::file_threads::FileThreads;
 use crate::uring::Uring;
 
 const HERE: types::Fd = types::Fd(libc::AT_FDCWD);
@@ -53,7 +53,7 @@ pub(super) async fn open(path: &Path, options: OpenOptions) -> io::Result<RealFi
     flags |= if options.create_new { libc::O_EXCL } else { 0 };
     flags |= if options.direct { libc::O_DIRECT } else { 0 };
     flags |= if options.dsync { libc::O_DSYNC } else { 0 };
-    if scheduler::is_running() {
+    if FileThreads::are_used() {
         return threaded::open(path, flags, MODE).await.map(Arc::new);
     }
     let name = c_path(path)?;
@@ -75,7 +75,7 @@ pub(super) async fn read(
     want: usize,
     mut buf: BufMut,
 ) -> (io::Result<usize>, BufMut) {
-    if scheduler::is_running() {
+    if FileThreads::are_used() {
         return threaded::read(file, position, want, buf).await;
     }
     let start = buf.spare_mut().as_mut_ptr();
@@ -92,7 +92,7 @@ pub(super) async fn read(
 }
 
 pub(super) async fn write(file: &RealFile, position: u64, bytes: Buf) -> io::Result<usize> {
-    if scheduler::is_running() {
+    if FileThreads::are_used() {
         return threaded::write(file, position, bytes).await;
     }
     let len = u32::try_from(bytes.len()).expect("a write is below 4 GiB");
@@ -109,7 +109,7 @@ pub(super) async fn write_vectored(
     position: u64,
     pieces: Vec<Buf>,
 ) -> io::Result<usize> {
-    if scheduler::is_running() {
+    if FileThreads::are_used() {
         return threaded::write_vectored(file, position, pieces).await;
     }
     let vectors = threaded::vectors(&pieces);
@@ -129,7 +129,7 @@ pub(super) async fn write_and_sync(
     position: u64,
     bytes: Buf,
 ) -> (io::Result<usize>, io::Result<()>) {
-    if scheduler::is_running() {
+    if FileThreads::are_used() {
         return threaded::write_and_sync(file, position, bytes).await;
     }
     let len = u32::try_from(bytes.len()).expect("a write is below 4 GiB");
@@ -150,7 +150,7 @@ pub(super) async fn write_and_sync(
 }
 
 pub(super) async fn datasync(file: &RealFile) -> io::Result<()> {
-    if scheduler::is_running() {
+    if FileThreads::are_used() {
         return threaded::datasync(file).await;
     }
     let entry = opcode::Fsync::new(fd(file))
@@ -163,7 +163,7 @@ pub(super) async fn datasync(file: &RealFile) -> io::Result<()> {
 
 pub(super) async fn sync_dir(path: &Path) -> io::Result<()> {
     let directory = open(path, OpenOptions::default()).await?;
-    if scheduler::is_running() {
+    if FileThreads::are_used() {
         return threaded::sync(&directory).await;
     }
     let entry = opcode::Fsync::new(fd(&directory)).build();
@@ -173,7 +173,7 @@ pub(super) async fn sync_dir(path: &Path) -> io::Result<()> {
 }
 
 pub(super) async fn allocate(file: &RealFile, len: u64) -> io::Result<()> {
-    if scheduler::is_running() {
+    if FileThreads::are_used() {
         return threaded::allocate(file, len).await;
     }
     let entry = opcode::Fallocate::new(fd(file), len).build();
@@ -195,7 +195,7 @@ pub(super) fn len(file: &RealFile) -> io::Result<u64> {
 }
 
 pub(super) async fn resize(file: &RealFile, len: u64) -> io::Result<()> {
-    if scheduler::is_running() {
+    if FileThreads::are_used() {
         return threaded::resize(file, len).await;
     }
     let entry = opcode::Ftruncate::new(fd(file), len).build();
@@ -222,7 +222,7 @@ pub(super) fn set_len(file: &RealFile, len: u64) -> io::Result<()> {
 }
 
 pub(super) async fn remove_file(path: &Path) -> io::Result<()> {
-    if scheduler::is_running() {
+    if FileThreads::are_used() {
         return threaded::remove_file(path).await;
     }
     let name = c_path(path)?;
@@ -233,7 +233,7 @@ pub(super) async fn remove_file(path: &Path) -> io::Result<()> {
 }
 
 pub(super) async fn rename(from: &Path, to: &Path) -> io::Result<()> {
-    if scheduler::is_running() {
+    if FileThreads::are_used() {
         return threaded::rename(from, to).await;
     }
     let names = (c_path(from)?, c_path(to)?);

@@ -6,6 +6,7 @@ use std::task::Poll;
 
 use super::{DiskError, File, FileHandle, READ_PIECE_BYTES, again, failure, real};
 use crate::buffer::{BLOCK_BYTES, Buf, BufMut};
+use crate::uring::Uring;
 
 /// The most pieces of one call of the kernel (`UIO_MAXIOV`).
 const WRITTEN_PIECES_MAX: usize = 1_024;
@@ -71,14 +72,16 @@ impl File {
                 reads.push((Box::pin(read), None));
             }
             poll_fn(|cx| {
-                let mut polled = Poll::Ready(());
-                for (read, result) in reads.iter_mut().filter(|(_, result)| result.is_none()) {
-                    match read.as_mut().poll(cx) {
-                        Poll::Ready(done) => *result = Some(done),
-                        Poll::Pending => polled = Poll::Pending,
+                Uring::together(|| {
+                    let mut polled = Poll::Ready(());
+                    for (read, result) in reads.iter_mut().filter(|(_, result)| result.is_none()) {
+                        match read.as_mut().poll(cx) {
+                            Poll::Ready(done) => *result = Some(done),
+                            Poll::Pending => polled = Poll::Pending,
+                        }
                     }
-                }
-                polled
+                    polled
+                })
             })
             .await;
             for result in reads.into_iter().filter_map(|(_, result)| result) {

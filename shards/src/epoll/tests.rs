@@ -22,7 +22,7 @@ fn on_epoll<T>(future: impl Future<Output = T>) -> T {
 
 /// Without the heartbeat, which would hide a lost wake-up.
 fn without_heartbeat<T>(future: impl Future<Output = T>) -> T {
-    EpollExecutor::new().unwrap().run(async {
+    EpollExecutor::new(false).unwrap().run(async {
         timers::start();
         let value = future.await;
         timers::end().await;

@@ -112,8 +112,16 @@ impl RealStream {
             let room = unsafe {
                 std::slice::from_raw_parts_mut(spare.as_mut_ptr().cast::<MaybeUninit<u8>>(), length)
             };
-            match self.socket.recv(room) {
+            let received = if self.socket.is_drained() {
+                Err(io::ErrorKind::WouldBlock.into())
+            } else {
+                self.socket.recv(room)
+            };
+            match received {
                 Ok(count) => {
+                    if (1..length).contains(&count) {
+                        self.socket.note_drained();
+                    }
                     usage::received(count);
                     heartbeat::end_rest();
                     buf.advance(count);
@@ -173,6 +181,24 @@ impl RealStream {
 
     pub(crate) fn id(&self) -> i32 {
         self.socket.as_raw_fd()
+    }
+}
+
+/// Writes what the kernel takes at once.
+impl io::Write for &RealStream {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.write_vectored(&[IoSlice::new(bytes)])
+    }
+
+    fn write_vectored(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
+        let sent = self
+            .socket
+            .send_vectored_with_flags(pieces, libc::MSG_NOSIGNAL);
+        sent.inspect(|count| usage::sent(*count))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 

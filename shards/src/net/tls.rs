@@ -166,7 +166,21 @@ impl TlsStream {
     /// call, the next one completes those records.
     pub(super) async fn write(&self, slices: &[Buf], skip: usize) -> io::Result<usize> {
         if self.sending.borrow().is_none() {
-            self.sending.replace(Some(self.encrypt(slices, skip)?));
+            let text_bytes = self.encrypt(slices, skip)?;
+            let mut connection = self.connection.borrow_mut();
+            // Only the records that the kernel does not take at once are copied.
+            if let super::Ends::Real(socket) = &self.raw.0 {
+                match connection.write_tls(&mut &*socket) {
+                    Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
+                    _ if !connection.wants_write() => return Ok(text_bytes),
+                    _ => {}
+                }
+            }
+            let records = outgoing(&mut connection, text_bytes)?;
+            self.sending.replace(Some(Sending {
+                records,
+                text_bytes,
+            }));
         }
         loop {
             let left = self.sending.borrow().as_ref().map(|it| it.records.clone());
@@ -182,7 +196,8 @@ impl TlsStream {
         }
     }
 
-    fn encrypt(&self, slices: &[Buf], mut skip: usize) -> io::Result<Sending> {
+    /// Leaves records for the first bytes in the connection. Returns the number of those bytes.
+    fn encrypt(&self, slices: &[Buf], mut skip: usize) -> io::Result<usize> {
         let (mut parts, mut room) = (Vec::new(), WRITE_BYTES_MAX);
         for slice in slices {
             let part = &slice[std::mem::take(&mut skip)..];
@@ -195,14 +210,10 @@ impl TlsStream {
         }
         let mut connection = self.connection.borrow_mut();
         let text_bytes = connection.writer().write_vectored(&parts)?;
-        let records = outgoing(&mut connection, text_bytes)?;
-        if text_bytes == 0 || records.is_empty() {
+        if text_bytes == 0 || !connection.wants_write() {
             return Err(io::ErrorKind::BrokenPipe.into());
         }
-        Ok(Sending {
-            records,
-            text_bytes,
-        })
+        Ok(text_bytes)
     }
 
     /// The bytes that count as written and have not reached the other end.

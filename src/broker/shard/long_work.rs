@@ -1,6 +1,6 @@
 //! Lets a core serve its other clients while one task works for a long time.
 //!
-//! A yield runs only tasks that are ready. As long as any is, the core looks at its sockets and its
+//! A yield runs only tasks that are ready. As long as any is, glommio looks at its sockets and its
 //! disk only every 5 ms. So long work looks at them itself. It also pauses now and then, for timers
 //! and other cores. A pause alone is not enough: it may be over before the core is idle.
 
