@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Change, Image, NodeId};
+use crate::{Change, Image, NodeId, SECOND_VERSION};
 
 /// Up to this many elections keep the order of the ISR, as Kafka does. Operators may have chosen
 /// that order, and so few partitions leave little to even out.
@@ -13,6 +13,10 @@ const IN_ORDER_MAX: usize = 3;
 
 /// The same changes, with new leaders that take turns. A first replica keeps its election.
 pub(crate) fn spread(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
+    // In the first version, only its place at the back keeps an older copy from leading.
+    if image.version() < SECOND_VERSION {
+        return changes;
+    }
     let elections = changes.iter_mut().filter_map(|change| {
         let Change::PartitionChanged { id, index, place } = change else {
             return None;
@@ -47,6 +51,20 @@ mod tests {
 
     use crate::test_cluster::TestCluster;
     use crate::{Command, ConfigScope, Layout, NodeId};
+
+    #[test]
+    fn the_first_version_elects_the_front_of_the_isr() {
+        let mut cluster = TestCluster::new(1, 3, &[]);
+        let layout = Layout::Auto {
+            partitions: 60,
+            replication_factor: 3,
+        };
+        cluster.create(layout, &[]).unwrap();
+        cluster.fence(0, true);
+        for place in &cluster.0.topic("t").unwrap().partitions {
+            assert_eq!(place.leader, place.in_sync[0]);
+        }
+    }
 
     #[test]
     fn the_survivors_share_the_partitions_of_a_node() {

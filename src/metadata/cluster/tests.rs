@@ -213,6 +213,20 @@ fn suspects_leave_the_isr_but_for_the_last_one() {
 }
 
 #[test]
+fn reports_of_its_last_start_do_not_bring_a_suspect_back() {
+    let mut cluster = crate::test_cluster::TestCluster::new(2, 3, &[]);
+    cluster
+        .create(crate::test_cluster::assigned(&[0, 1_000, 2_000]), &[])
+        .unwrap();
+    let (node, raft_id) = (NodeId(2), 0);
+    cluster
+        .decide(&SuspectNode { node, raft_id }.into())
+        .unwrap();
+    cluster.catch_up();
+    assert_eq!(cluster.place().in_sync, [NodeId(0), NodeId(1)]);
+}
+
+#[test]
 fn the_epoch_of_an_unclean_election_is_kept_from_version_2_on() {
     for (version, expected) in [(1, None), (2, Some(LeaderEpoch(3)))] {
         let mut image = cluster();

@@ -29,7 +29,13 @@ impl Decide for SuspectNode {
             let (id, place) = (topic.id, place.without_lost(self.node, image)?);
             Some(Change::PartitionChanged { id, index, place })
         });
-        Ok(changes.collect())
+        // The session of the last start may still run. Leaders would then add the replicas again,
+        // by what that start has reported.
+        let fence = image.serves(self.node).then_some(Change::NodeFenced {
+            node: self.node,
+            is_fenced: true,
+        });
+        Ok(fence.into_iter().chain(changes).collect())
     }
 }
 
