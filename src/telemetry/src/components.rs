@@ -183,7 +183,7 @@ impl NodeFacts<'_> {
             (
                 families::CLUSTER_AWAITING_REPLICAS,
                 ComponentStatus::Unhealthy,
-                "partitions with write.caching that wait for all their replicas after a crash, or for an unclean election",
+                "partitions with write.caching and without a leader, which after a crash wait for all their replicas or for an unclean election",
             ),
             (
                 families::OFFLINE_PARTITIONS,

@@ -174,8 +174,6 @@ pub struct ClusterMetrics {
     pub under_replicated: Gauge,
     /// Led partitions with too few replicas in sync.
     pub under_minimum: Gauge,
-    /// Partitions that wait for the logs of all replicas. Only core 0 counts them.
-    pub awaiting_replicas: Gauge,
     /// Elections that may have lost cached records.
     pub cache_losses: Counter,
     /// Messages to followers.
@@ -191,8 +189,6 @@ impl ClusterMetrics {
             cut_off: registry.gauge(families::CLUSTER_CUT_OFF, &labels),
             under_replicated: registry.readable_gauge(families::CLUSTER_UNDER_REPLICATED, &labels),
             under_minimum: registry.readable_gauge(families::CLUSTER_UNDER_MINIMUM, &labels),
-            awaiting_replicas: registry
-                .readable_gauge(families::CLUSTER_AWAITING_REPLICAS, &labels),
             cache_losses: registry.counter(families::CLUSTER_CACHE_LOSSES, &labels),
             sends: registry.counter(families::CLUSTER_SENDS, &labels),
             replica_lag: registry.gauge(families::REPLICA_LAG, &labels),

@@ -137,7 +137,7 @@ families! {
     CLUSTER_UNDER_MINIMUM = "streambus_cluster_under_min_in_sync_partitions", Kind::Gauge,
         "Partitions led here with fewer replicas in sync than min.insync.replicas.";
     CLUSTER_AWAITING_REPLICAS = "streambus_cluster_awaiting_replicas_partitions", Kind::Gauge,
-        "Partitions of the cluster with write.caching that wait for all replicas after a crash.";
+        "Partitions of the cluster with write.caching that have no leader, and wait for replicas.";
     CLUSTER_CACHE_LOSSES = "streambus_cluster_cache_losses_total", Kind::Counter,
         "Elections here after which a partition with write.caching may lack its last records.";
     CLUSTER_SENDS = "streambus_cluster_sends_total", Kind::Counter,

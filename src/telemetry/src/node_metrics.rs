@@ -84,6 +84,8 @@ pub struct QuorumMetrics {
     pub elections: Counter,
     /// Partitions of the cluster without a leader.
     pub offline_partitions: Gauge,
+    /// Those of them with `write.caching`.
+    pub awaiting_replicas: Gauge,
     /// Replicas of this node that are not in their ISR.
     pub replicas_out_of_sync: Gauge,
     /// Times that this node has become the leader of a partition in place of another.
@@ -107,6 +109,7 @@ impl QuorumMetrics {
             commit_index: gauge(families::RAFT_COMMIT),
             elections: registry.counter(families::ELECTIONS, &[]),
             offline_partitions: readable(families::OFFLINE_PARTITIONS),
+            awaiting_replicas: readable(families::CLUSTER_AWAITING_REPLICAS),
             replicas_out_of_sync: readable(families::REPLICAS_OUT_OF_SYNC),
             leader_changes: registry.counter(families::LEADER_CHANGES, &[]),
             isr_shrinks: isr("shrink"),

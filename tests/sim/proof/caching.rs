@@ -267,6 +267,7 @@ async fn two_crash_and_the_third_is_cut_off(rig: Rc<Rig>) {
     rig.start_all();
     sleep(2 * SETTLED).await;
     assert_eq!(rig.produce(30, 8_000).await, 0, "led without the records");
+    assert_eq!(rig.sum_of(AWAITING), 2 * 3);
     rig.world.network().black_hole(rig.nth(2).host(), false);
     rig.all_is_well(3).await;
     assert_eq!(rig.sum_of(LOSSES), 0);
@@ -299,6 +300,8 @@ async fn an_operator_gives_up_the_tail(rig: Rc<Rig>) {
     rig.longest_log_is_away().await;
     rig.elect_uncleanly_at(0).await;
     rig.write(60).await;
+    // Nodes count their partitions once a second.
+    sleep(Duration::from_secs(2)).await;
     assert_eq!((rig.sum_of(LOSSES), rig.sum_of(AWAITING)), (3, 0));
     rig.all_serve().await;
     rig.replicas_are_equal().await;

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use raft::{Raft, StateRole};
+use streambus_metadata::tables::AwaitedLogs;
 use streambus_metadata::{Change, Delta, Image, MetadataIndex, NodeId};
 use streambus_shards::{Instant, now};
 use streambus_telemetry::{QuorumMetrics, Registry};
@@ -27,6 +28,20 @@ pub(super) struct QuorumReport {
 #[expect(clippy::cast_precision_loss, reason = "gauges are floats")]
 fn float(value: u64) -> f64 {
     value as f64
+}
+
+/// Counts the offline partitions that cache, or did at their crash. While the last complete replica
+/// is away, no record says that they wait, because only that replica knows of its crash.
+fn awaiting_replicas(image: &Image) -> u64 {
+    let (awaited, mut count) = (image.table::<AwaitedLogs>(), 0);
+    for topic in image.topics() {
+        for (index, place) in (0_i32..).zip(&topic.partitions) {
+            let caches =
+                || image.may_cache(topic, index) || awaited.contains_key(&(topic.id, index));
+            count += u64::from(!image.is_led(place) && caches());
+        }
+    }
+    count
 }
 
 impl QuorumReport {
@@ -67,6 +82,12 @@ impl QuorumReport {
             out_of_sync += u64::from(has_replica && !place.in_sync.contains(&self.node));
         }
         self.metrics.offline_partitions.set(float(offline));
+        let awaiting = if offline > 0 {
+            awaiting_replicas(image)
+        } else {
+            0
+        };
+        self.metrics.awaiting_replicas.set(float(awaiting));
         self.metrics.replicas_out_of_sync.set(float(out_of_sync));
         self.metrics.voters.set(float(image.voters().len() as u64));
     }

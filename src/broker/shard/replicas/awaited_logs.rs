@@ -16,8 +16,8 @@ use streambus_shards::{sleep, spawn, yield_if_needed};
 
 use super::{Caching, Holes};
 use crate::control::Submit;
+use crate::shard::Shard;
 use crate::shard::roles::Role;
-use crate::shard::{Shard, gauge};
 
 /// How often a core looks at the partitions that wait.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
@@ -62,12 +62,6 @@ impl Shard {
     async fn keep_reporting_logs(self: Rc<Self>) {
         loop {
             let keys: Vec<_> = self.image(|image| AwaitedLogs::partitions(image).collect());
-            if self.core().0 == 0 {
-                self.metrics()
-                    .cluster
-                    .awaiting_replicas
-                    .set(gauge(keys.len() as u64));
-            }
             if keys.is_empty() {
                 return self.cluster.is_reporting_logs.set(false);
             }
