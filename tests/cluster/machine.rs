@@ -110,7 +110,10 @@ fn disks_are_added_missed_and_replaced() {
     assert_eq!(held("a,b", "new", true), [2, 2]);
     let owner = fs::read_to_string(site.path("b/OWNER")).unwrap();
     assert!(owner.starts_with("node 0 of cluster "), "{owner}");
-    refuses("a,a/", "different directories");
+    std::os::unix::fs::symlink("b", site.path("link")).unwrap();
+    for twice in ["a,a/", "a,b,./b", "a,b,link", "a,b,new,./new"] {
+        refuses(twice, "different directories");
+    }
     refuses("b,a", "first in data.dirs");
     refuses("a", "lanes [1] are in none");
     refuses("unmounted,b", "mount that disk");

@@ -1,7 +1,7 @@
 //! What no bound on a single setting can say: settings that exclude one another.
 
 use std::net::{IpAddr, SocketAddr};
-use std::path::Path;
+use std::path::PathBuf;
 
 use streambus_settings::node::{Advertise, ListenerConfig};
 
@@ -131,12 +131,16 @@ impl LoadedConfig {
 
     fn check_dirs(&self) -> Result<(), ConfigError> {
         let dirs = &self.config.data.dirs.0;
+        // Under two names, a directory's lanes would look like copies that should be moved away.
+        let resolve = |dir: &String| {
+            let found = std::fs::canonicalize(dir).or_else(|_| std::path::absolute(dir));
+            found.unwrap_or_else(|_| PathBuf::from(dir))
+        };
+        let resolved: Vec<PathBuf> = dirs.iter().take(LANES_MAX.into()).map(resolve).collect();
         let is_sound = |(nth, dir): (usize, &String)| {
             !dir.is_empty()
                 && !dir.contains(char::is_control)
-                && dirs[..nth]
-                    .iter()
-                    .all(|other| Path::new(other) != Path::new(dir))
+                && !resolved[..nth].contains(&resolved[nth])
         };
         if dirs.len() <= LANES_MAX.into() && dirs.iter().enumerate().all(is_sound) {
             return Ok(());
