@@ -209,6 +209,7 @@ impl Dev {
         let settings = [
             ("node.id", node.to_string()),
             ("node.cores", "1".to_owned()),
+            ("node.pin", "false".to_owned()),
             ("data.dir", directory.display().to_string()),
             (
                 "listeners.main.port",
@@ -317,6 +318,7 @@ mod tests {
         let seeds = "127.0.0.1:9093,127.0.0.1:9193,127.0.0.1:9293";
         for node in 0..3 {
             assert_eq!(value(node, "cluster.seeds"), seeds);
+            assert_eq!(value(node, "node.pin"), "false");
         }
         for name in [
             "node.id",
