@@ -5,7 +5,7 @@
 //! ([`stock_log_memory`]).
 
 use std::alloc::{Layout, alloc_zeroed, dealloc, handle_alloc_error};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::io;
 use std::ptr::NonNull;
 use std::rc::Rc;
@@ -56,6 +56,9 @@ impl Drop for Pool {
 }
 
 thread_local! {
+    /// The bulk pieces that this thread has stocked and not given back. Its pool takes them all:
+    /// a deleted topic frees gigabytes, and new memory costs more than the rest of an append.
+    static BULK_STOCK: Cell<usize> = const { Cell::new(0) };
     static POOL: RefCell<Pool> =
         const { RefCell::new(Pool([const { Vec::new() }; POOLED.len()])) };
 }
@@ -166,7 +169,8 @@ impl Drop for Block {
         let keep = |class: usize| {
             POOL.try_with(|pool| {
                 let free = &mut pool.borrow_mut().0[class];
-                let room = free.len() < POOLED[class].1;
+                let is_stock = self.capacity == BULK_PIECE_BYTES && free.len() < BULK_STOCK.get();
+                let room = is_stock || free.len() < POOLED[class].1;
                 if room {
                     free.push(self.raw);
                 }
@@ -176,18 +180,11 @@ impl Drop for Block {
         if class_of(self.capacity).is_some_and(|class| keep(class).unwrap_or(false)) {
             return;
         }
-        let freed = SpareMemory {
+        SpareMemory {
             raw: self.raw,
             capacity: self.capacity,
-        };
-        if self.capacity <= HEAP_BYTES_MAX {
-            return;
         }
-        if let Some(uring) = Uring::existing() {
-            spawn_in(Queue::Background, empty(uring, freed)).detach();
-        } else if FileThreads::exist() {
-            spawn_in(Queue::Background, FileThreads::run(move || drop(freed))).detach();
-        }
+        .release();
     }
 }
 
@@ -199,6 +196,20 @@ struct SpareMemory {
 
 // SAFETY: as a Block, it is a plain owned allocation.
 unsafe impl Send for SpareMemory {}
+
+impl SpareMemory {
+    /// Frees it, on another thread if that takes long.
+    fn release(self) {
+        if self.capacity <= HEAP_BYTES_MAX {
+            return;
+        }
+        if let Some(uring) = Uring::existing() {
+            spawn_in(Queue::Background, empty(uring, self)).detach();
+        } else if FileThreads::exist() {
+            spawn_in(Queue::Background, FileThreads::run(move || drop(self))).detach();
+        }
+    }
+}
 
 impl Drop for SpareMemory {
     fn drop(&mut self) {
@@ -247,11 +258,30 @@ pub fn log_memory_is_short(piece_bytes: usize, pieces: usize) -> bool {
 /// from new memory reach 0.8 of the disk's speed instead of 0.6.
 pub async fn stock_log_memory(capacity: usize, pieces: usize) {
     while log_memory_is_short(capacity, pieces) {
+        if capacity == BULK_PIECE_BYTES {
+            BULK_STOCK.set(BULK_STOCK.get() + 1);
+        } else {
+            shrink_bulk_stock();
+        }
         let raw = Raw::new(capacity);
         // The piece goes to the pool when the kernel has finished.
         if populate(Block { raw, capacity }).await.is_err() {
             return;
         }
+    }
+}
+
+/// Gives a free bulk piece back, so that smaller pieces take its place and do not add to it.
+fn shrink_bulk_stock() {
+    let capacity = BULK_PIECE_BYTES;
+    let class = class_of(capacity).expect("log memory is pooled");
+    let surplus = POOL.with_borrow_mut(|pool| {
+        let free = &mut pool.0[class];
+        (free.len() > POOLED[class].1).then(|| free.pop())?
+    });
+    if let Some(raw) = surplus {
+        BULK_STOCK.set(BULK_STOCK.get().saturating_sub(1));
+        SpareMemory { raw, capacity }.release();
     }
 }
 
@@ -384,5 +414,25 @@ mod tests {
             log_memory_is_short(LOG_PIECE_BYTES, pieces)
         });
         assert_eq!(report.result, Ok(false));
+    }
+
+    #[test]
+    fn stocked_bulk_memory_stays_until_smaller_pieces_replace_it() {
+        let class = class_of(BULK_PIECE_BYTES).unwrap();
+        let free = move || POOL.with_borrow(|pool| pool.0[class].len());
+        crate::run_alone(async move {
+            let mut held = Vec::new();
+            for _ in 0..28 {
+                stock_log_memory(BULK_PIECE_BYTES, 1).await;
+                held.push(Block::new(BULK_PIECE_BYTES));
+            }
+            // The buffer of a request is not part of the stock.
+            held.push(Block::new(BULK_PIECE_BYTES));
+            drop(held);
+            assert_eq!(free(), 28);
+            stock_log_memory(LOG_PIECE_BYTES, 8).await;
+            assert_eq!(free(), POOLED[class].1);
+        })
+        .unwrap();
     }
 }
