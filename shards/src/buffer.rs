@@ -153,8 +153,8 @@ impl BufMut {
         self.len += bytes.len();
     }
 
-    /// As [`BufMut::extend_from_slice`], for bytes that only the disk reads soon. The copy goes past
-    /// the CPU's caches, so the memory is not read before it is written.
+    /// As [`BufMut::extend_from_slice`], for bytes that only the disk reads soon. The copy goes
+    /// past the CPU's caches, so the memory is not read before it is written.
     pub fn extend_uncached(&mut self, bytes: &[u8]) {
         uncached::copy(bytes, &mut self.spare_mut()[..bytes.len()]);
         self.len += bytes.len();

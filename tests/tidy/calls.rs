@@ -64,6 +64,8 @@ fn only_the_facade_touches_the_world() {
                 continue;
             }
             for (line, code) in source.code() {
+                // A value of `node.io` has this name.
+                let code = code.replace("\"glommio\"", "");
                 for banned in BANNED.iter().filter(|banned| code.contains(*banned)) {
                     breaches.push(format!("{}:{line}: {banned}", source.path));
                 }

@@ -25,8 +25,8 @@ pub(super) fn copy(from: &[u8], to: &mut [u8]) {
             _mm_stream_si128(
                 place.as_mut_ptr().cast(),
                 _mm_loadu_si128(word.as_ptr().cast()),
-            )
-        };
+            );
+        }
     }
     // SAFETY: every x86-64 has this instruction.
     unsafe { _mm_sfence() };

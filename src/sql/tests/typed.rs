@@ -191,11 +191,8 @@ fn expressions_see_the_types() {
             r#"[3.00,"1.50",2024,1]"#,
         ),
     ] {
-        assert_eq!(
-            row(2, &format!("{expr} AS x"), source, None),
-            format!(r#"{{"x":{wanted}}}"#),
-            "{expr}"
-        );
+        let found = row(2, &format!("{expr} AS x"), source, None);
+        assert_eq!(found, format!(r#"{{"x":{wanted}}}"#), "{expr}");
     }
 }
 
