@@ -196,11 +196,12 @@ fn listening_socket(address: &impl ToSocketAddrs) -> Option<PathBuf> {
         .filter(|one| UdpSocket::bind((one.ip(), 0)).is_ok());
     let any = [IpAddr::from([0; 4]), IpAddr::from([0_u8; 16])];
     let all = local.flat_map(|one| {
-        [
-            one,
-            (any[0], one.port()).into(),
-            (any[1], one.port()).into(),
-        ]
+        // Java listens on an IPv4 address with a socket of IPv6.
+        let mapped = match one.ip() {
+            IpAddr::V4(ip) => ip.to_ipv6_mapped().into(),
+            ip @ IpAddr::V6(_) => ip,
+        };
+        [one.ip(), mapped, any[0], any[1]].map(|ip| (ip, one.port()).into())
     });
     let names: Vec<String> = all.map(in_proc).collect();
     ["/proc/net/tcp", "/proc/net/tcp6"].iter().find_map(|path| {
@@ -223,6 +224,15 @@ mod tests {
     use std::net::TcpListener;
 
     use super::*;
+
+    #[test]
+    fn a_socket_of_ipv6_is_found_by_its_ipv4_address() {
+        let Ok(listener) = TcpListener::bind("[::ffff:127.0.0.1]:0") else {
+            return eprintln!("skipped: this machine has no IPv6");
+        };
+        let port = listener.local_addr().unwrap().port();
+        assert!(listening_socket(&("127.0.0.1", port)).is_some());
+    }
 
     #[test]
     fn nodes_that_share_a_port_have_different_sockets() {

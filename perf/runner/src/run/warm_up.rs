@@ -18,7 +18,9 @@ const SPAN_STEPS_MAX: usize = 5;
 const CHANGE_MAX: f64 = 0.1;
 /// A JVM that compiles at an even pace has an even cost, and is not warm.
 const COMPILER_SHARE_MAX: f64 = 0.1;
-/// The same holds for a broker that takes new memory at an even pace. This is for one step.
+/// Nor is one that is too slow to have begun: it optimizes a method after some 15,000 calls.
+const COMPILED_RECORDS_MIN: f64 = 20_000.0;
+/// Nor is a broker that takes new memory at an even pace. This is for one step.
 const GROWTH_BYTES_MAX: f64 = 100e6;
 /// The resolution of CPU time.
 const TICK_SECONDS: f64 = 0.01;
@@ -134,6 +136,10 @@ fn is_steady(steps: &[StepCost]) -> bool {
     }
     let (earlier, last) = steps[steps.len() - 2 * span..].split_at(span);
     let sum = |steps: &[StepCost], part: fn(&StepCost) -> f64| steps.iter().map(part).sum::<f64>();
+    let compiles = sum(steps, |step| step.compiler_seconds) > 0.0;
+    if compiles && sum(steps, |step| step.records) < COMPILED_RECORDS_MIN {
+        return false;
+    }
     let used = sum(last, |step| step.cpu_seconds);
     let cost = sum(earlier, |step| step.cpu_seconds) / sum(earlier, |step| step.records);
     let expected = cost * sum(last, |step| step.records);
@@ -166,6 +172,7 @@ mod tests {
             (0..60).find(|count| is_steady(&steps[..*count])).unwrap()
         };
         assert_eq!(steps_needed(|_, _| ()), 6);
+        assert_eq!(steps_needed(|step, _| step.compiler_seconds = 0.01), 20);
         for needed in [
             steps_needed(|step, left| step.cpu_seconds *= 1.1_f64.powf(left)),
             steps_needed(|step, left| step.records /= 1.1_f64.powf(left)),
