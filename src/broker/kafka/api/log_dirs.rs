@@ -80,7 +80,7 @@ async fn data_dirs(call: &Call, room: &ResponseRoom<'_>) -> Result<Vec<LogDir>, 
         usable_bytes,
         sizes: Vec::new(),
     };
-    // The disks are the cluster's, and their use tells of the other tenants.
+    // A tenant sees no real disks, because their use would show how much others store.
     let is_hidden = call.conn.tenant.is_some();
     let mut dirs = if is_hidden {
         vec![dir("/", (0, 0))]
