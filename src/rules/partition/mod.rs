@@ -124,9 +124,9 @@ pub struct OutOfRange;
 
 /// The state of one partition on the core that leads it.
 ///
-/// `log_start ≤ last_stable_offset ≤ high_watermark ≤ accepted_end ≤ log_end` holds between any two
-/// calls. None of the five ever goes back. The accepted end is the durable end, unless the topic
-/// has `write.caching`: then it may be later.
+/// `log_start ≤ last_stable_offset ≤ high_watermark ≤ accepted_end ≤ log_end` holds
+/// between any two calls. None of the five ever goes back. The accepted end is the durable end,
+/// unless the topic has `write.caching`: then it may be later.
 #[derive(Debug)]
 pub struct Partition {
     leader_epoch: LeaderEpoch,
