@@ -17,7 +17,7 @@ use crate::connect::Endpoint;
 use crate::error::{Context, PerfError};
 use crate::load::{Crew, Job, Lines, Order, Status, Tally};
 
-/// Raise it when an older release can no longer read a message or the content of records.
+/// Raise it for an incompatible change of a message, or of the content of records.
 const PROTOCOL: u32 = 1;
 /// What a peer may send before it has shown the token, and how long it may take.
 const GREETING_BYTES_MAX: u64 = 4 << 10;
