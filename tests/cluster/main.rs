@@ -35,6 +35,7 @@ mod mirror;
 mod monitoring;
 mod nodes;
 mod offsets;
+mod operators;
 mod outages;
 mod overload;
 mod peers;

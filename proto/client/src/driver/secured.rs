@@ -15,6 +15,7 @@ use crate::security::{Login, Security};
 
 /// The most bytes that are encrypted, or read, at once.
 const STEP_BYTES: usize = 256 << 10;
+const CLOSED_EARLY: &str = "TLS: the broker closed the connection during the handshake; it has stopped, or its listener has no TLS";
 
 /// A transport with TLS, a login, or both.
 #[derive(Debug)]
@@ -111,9 +112,11 @@ impl TlsStream {
             if self.unread.is_empty() {
                 let filled = self.fill(timeout.saturating_sub(began.elapsed())).await;
                 filled.map_err(|error| match error {
-                    TransportError::Closed => {
-                        broken("the broker closed the connection; does its listener have TLS?")
-                    }
+                    // A broker that dies looks the same as one without TLS, so this may pass.
+                    TransportError::Closed => TransportError::Io(io::Error::new(
+                        io::ErrorKind::ConnectionAborted,
+                        CLOSED_EARLY,
+                    )),
                     error => error,
                 })?;
             }
