@@ -184,6 +184,11 @@ impl Connection {
             .min()
     }
 
+    /// Sets how long the answers to further requests may take.
+    pub fn set_request_timeout(&mut self, timeout_ms: u64) {
+        self.config.request_timeout_ms = timeout_ms;
+    }
+
     /// An answer has said that a quota pauses the connection. Requests get their time after that.
     pub fn throttled(&mut self, throttle_time_ms: i32, now_ms: u64) {
         if let Ok(pause_ms @ 1..) = u64::try_from(throttle_time_ms) {

@@ -147,6 +147,20 @@ impl Client {
         done
     }
 
+    /// Runs calls that give up on a connection, and on each answer, after this time.
+    pub fn with_timeout<T>(
+        &mut self,
+        timeout: Duration,
+        calls: impl FnOnce(&mut Client) -> T,
+    ) -> T {
+        let connect = self.set_connect_timeout(timeout);
+        let request = self.set_request_timeout(timeout);
+        let done = calls(self);
+        self.set_connect_timeout(connect);
+        self.set_request_timeout(request);
+        done
+    }
+
     /// Repeats several calls as one, by the [policy](crate::retry) and with the client's patience.
     pub fn retrying<T>(
         &mut self,
@@ -379,6 +393,8 @@ impl Client {
             id: &str, force: bool, validate_only: bool
         ) -> Result<(), ClientError>;
         change fn set_patience(patience: Duration) -> Duration;
+        change fn set_connect_timeout(timeout: Duration) -> Duration;
+        change fn set_request_timeout(timeout: Duration) -> Duration;
     }
 }
 

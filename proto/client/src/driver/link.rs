@@ -102,6 +102,11 @@ impl Link {
         ))
     }
 
+    /// See [`Connection::set_request_timeout`].
+    pub(super) fn set_request_timeout(&mut self, timeout_ms: u64) {
+        self.connection.set_request_timeout(timeout_ms);
+    }
+
     /// See [`Connection::throttled`].
     pub(super) fn throttled(&mut self, throttle_time_ms: i32) {
         self.connection

@@ -254,6 +254,22 @@ impl AsyncClient {
         std::mem::replace(&mut self.config.patience, patience)
     }
 
+    /// Sets how long connecting to one address may take. Returns the timeout before.
+    pub fn set_connect_timeout(&mut self, timeout: Duration) -> Duration {
+        std::mem::replace(&mut self.config.connect_timeout, timeout)
+    }
+
+    /// Sets how long the answers to further requests may take, also on open connections. Returns
+    /// the timeout before.
+    pub fn set_request_timeout(&mut self, timeout: Duration) -> Duration {
+        let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
+        for link in self.links.values_mut().chain(&mut self.first) {
+            link.set_request_timeout(timeout_ms);
+        }
+        let own = &mut self.config.connection.request_timeout_ms;
+        Duration::from_millis(std::mem::replace(own, timeout_ms))
+    }
+
     /// Lets the time pass.
     async fn sleep(&self, time: Duration) {
         self.transport.sleep(time).await;
