@@ -6,11 +6,12 @@ use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
 use streambus_client::blocking::Client;
 use streambus_client::router::Topic;
+use streambus_operations::checkup::Checkup;
 use streambus_operations::nodes;
 use streambus_operations::nodes::{Node, known_topics};
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
-use streambus_terminal::output::{print, table};
+use streambus_terminal::output::{bytes, print, table};
 
 use crate::CliError;
 use crate::connect::connect_to_all;
@@ -59,8 +60,8 @@ struct DescribeNode {
     format: Format,
 }
 
-const NODE_COLUMNS: [&str; 7] = [
-    "node", "role", "state", "address", "rack", "leads", "copies",
+const NODE_COLUMNS: [&str; 8] = [
+    "node", "role", "state", "address", "rack", "leads", "copies", "free",
 ];
 const REPLICA_COLUMNS: [&str; 3] = ["topic", "partition", "copy"];
 
@@ -129,7 +130,11 @@ fn to_table(columns: &[&str], rows: &[Value]) -> String {
         Value::String(text) => text.clone(),
         other => other.to_string(),
     };
-    let cells = |row: &Value| columns.iter().map(|name| cell(&row[name])).collect();
+    let named = |row: &Value, name: &str| match row["free_bytes"].as_u64() {
+        Some(free) if name == "free" => bytes(free),
+        _ => cell(&row[name]),
+    };
+    let cells = |row: &Value| columns.iter().map(|name| named(row, name)).collect();
     let header = columns.join(" ").to_uppercase();
     let header: Vec<&str> = header.split(' ').collect();
     table(
@@ -141,10 +146,12 @@ fn to_table(columns: &[&str], rows: &[Value]) -> String {
 /// Without a controller, the topics are unknown.
 fn summary(client: &mut Client, node: &Node, topics: Option<&[Topic]>) -> Result<Value, CliError> {
     let (first, held) = (node.brokers.first(), topics.map(|all| node.holdings(all)));
+    let checkup = Checkup::with_disks(client, node);
     Ok(json!({
         "node": node.number,
         "role": node.role.as_str(),
-        "state": node.state(client)?.as_str(),
+        "state": checkup.state(node.state(client)?),
+        "free_bytes": checkup.free_bytes(),
         "address": first.map(|broker| format!("{}:{}", broker.host, broker.port)),
         "rack": first.and_then(|broker| broker.rack.clone()),
         "leads": held.map(|it| it.leaders),

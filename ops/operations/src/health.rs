@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use streambus_client::blocking::Client;
+use streambus_client::blocking::{Client, HealthProblem};
 use streambus_client::router::Topic;
 
 use crate::Result;
+use crate::checkup::Checkup;
 use crate::nodes::{Node, NodeState, Role, known_topics};
 
 /// The most nodes, topics or partitions of a topic that a line names.
@@ -54,8 +55,12 @@ pub struct HealthReport {
     pub moving: PartitionList,
     /// Nodes that are out of service.
     pub nodes_down: Vec<i32>,
-    /// Nodes whose replicas have left ISRs because of their disks.
+    /// Nodes that the controller spares, because their disks are slow.
     pub slow_disks: Vec<i32>,
+    /// Nodes that refuse records for lack of space.
+    pub full_disks: Vec<i32>,
+    /// What nodes in service say of themselves, and those that do not answer.
+    pub problems: Vec<(i32, HealthProblem)>,
     /// The voters, if no controller answers.
     pub silent_voters: Option<Vec<i32>>,
 }
@@ -76,11 +81,17 @@ impl HealthReport {
             report.moving.add(&one.partition.topic, one.partition.index);
         }
         for node in &nodes {
-            if node.brokers.is_empty() {
+            let checkup = Checkup::of(client, node);
+            if !node.runs() {
                 report.nodes_down.push(node.number);
+            } else if checkup.has_full_disk() {
+                report.full_disks.push(node.number);
             } else if report.incomplete.count() > 0 && node.state(client)? == NodeState::SlowDisk {
                 report.slow_disks.push(node.number);
             }
+            report
+                .problems
+                .extend(checkup.problems.into_iter().map(|one| (node.number, one)));
         }
         if topics.is_none() {
             let voters = nodes.iter().filter(|node| node.role == Role::Voter);
@@ -111,6 +122,7 @@ impl HealthReport {
         let lists = [&self.leaderless, &self.incomplete, &self.moving];
         lists.iter().all(|list| list.count() == 0)
             && self.nodes_down.is_empty()
+            && self.problems.is_empty()
             && self.silent_voters.is_none()
     }
 }

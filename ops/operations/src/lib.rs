@@ -16,6 +16,7 @@
 )]
 
 pub mod acls;
+pub mod checkup;
 pub mod decommission;
 mod error;
 pub mod groups;

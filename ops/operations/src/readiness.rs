@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use streambus_client::blocking::Client;
 use streambus_settings::topics::IN_SYNC_MIN;
 
+use crate::checkup::Checkup;
 use crate::nodes::{Node, NodeState, known_topics};
 use crate::{Result, settings};
 
@@ -42,9 +43,9 @@ impl ClusterReadiness {
             ..ClusterReadiness::default()
         };
         for node in &nodes {
-            let state = node.state(client)?;
-            if state != NodeState::Running {
-                let (number, state) = (node.number, state.as_str());
+            let state = Checkup::of(client, node).state(node.state(client)?);
+            if state != NodeState::Running.as_str() {
+                let number = node.number;
                 found.nodes_not_running.push(format!("{number} ({state})"));
             }
         }

@@ -12,6 +12,7 @@ use streambus_proto::acl::ResourceType;
 use streambus_proto::ids::BrokerId;
 use streambus_settings::topics::IN_SYNC_MIN;
 
+use crate::checkup::Checkup;
 use crate::health::PartitionList;
 use crate::nodes::{Node, Role, known_topics};
 use crate::{Result, acls, settings};
@@ -95,7 +96,14 @@ impl RestartSafety {
         let sets = settings::of_topics(client, &topics, &[IN_SYNC_MIN])?.into_iter();
         let minimums =
             sets.filter_map(|(name, set)| Some((name, set.value(IN_SYNC_MIN)?.parse().ok()?)));
-        Ok(judge(node, nodes, &topics, &minimums.collect()))
+        // The metadata still show a node in service that has just failed.
+        let mut present = nodes.to_vec();
+        for other in present.iter_mut().filter(|other| other.number != number) {
+            if Checkup::of(client, other).is_failing() {
+                other.brokers.clear();
+            }
+        }
+        Ok(judge(node, &present, &topics, &minimums.collect()))
     }
 
     /// Whether there is no reason against a stop.

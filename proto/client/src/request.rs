@@ -118,6 +118,7 @@ requests! {
     CheckRights: CheckRightsRequest<'_> => CheckRightsResponse;
     AppendAt: AppendAtRequest<'_> => AppendAtResponse<'f>;
     CatchUp: CatchUpRequest => CatchUpResponse;
+    DescribeHealth: DescribeHealthRequest => DescribeHealthResponse<'f>;
     AuthorizeSubjects: AuthorizeSubjectsRequest<'_> => AuthorizeSubjectsResponse<'f>;
     LogSubjectChange: LogSubjectChangeRequest<'_> => LogSubjectChangeResponse;
     PayCall: PayCallRequest => PayCallResponse<'f>;

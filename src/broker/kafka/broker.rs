@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use streambus_shards::{give_memory_back, rng_u64, sleep, spawn, wall_ms};
+use streambus_telemetry::{Health, Registry};
 
 use super::conn::{Conn, ConnAudit};
 use super::fetch_sessions::FetchSessions;
@@ -54,6 +55,8 @@ pub struct Broker {
     pub(super) network: OnceCell<Rc<Network>>,
     /// What answers the services of other nodes.
     pub reporter: OnceCell<Arc<dyn Reporter>>,
+    /// What the health of this node is judged by.
+    pub health: OnceCell<(Arc<Health>, Registry)>,
     /// The service of SQL queries, if the node has one.
     pub queries: OnceCell<Arc<dyn QueryService>>,
     pub(super) sessions: RefCell<FetchSessions>,
@@ -102,6 +105,7 @@ impl Broker {
             guard,
             network: OnceCell::new(),
             reporter: OnceCell::new(),
+            health: OnceCell::new(),
             queries: OnceCell::new(),
             sessions: RefCell::new(sessions),
             producer_ids,

@@ -125,6 +125,10 @@ async fn open_and_serve(
 
 /// Lets the handlers of this core reach the services that have APIs of their own.
 fn offer_services(start: &Start, broker: &Broker) {
+    let around = &start.around;
+    broker
+        .health
+        .get_or_init(|| (Arc::clone(&around.health), around.registry.clone()));
     if let Some(reporter) = &start.around.reporter {
         broker.reporter.get_or_init(|| Arc::clone(reporter));
     }

@@ -67,6 +67,43 @@ pub fn components(health: &Health, registry: &Registry) -> [Component; 5] {
     })
 }
 
+/// The problems that only this node knows of, each with a code for programs. Whoever asks reads
+/// the others from the metadata, which are newer than the gauges here. Not for cores.
+pub fn own_problems(
+    health: &Health,
+    registry: &Registry,
+) -> Vec<(&'static str, ComponentStatus, String)> {
+    let of_metadata = [families::SLOW_DISK.name, families::NODES_DOWN.name];
+    let facts = NodeFacts {
+        state: health.state(),
+        stalled: health.stalled(),
+        troubles: health.troubles(),
+        other_cluster: health.other_cluster(),
+        total: &|family| {
+            if of_metadata.contains(&family.name) {
+                0
+            } else {
+                registry.total(family)
+            }
+        },
+    };
+    let storage = if facts.troubles.low_space.is_some() {
+        "full_disk"
+    } else {
+        "storage"
+    };
+    let judged = [
+        (storage, facts.storage()),
+        ("network", facts.network()),
+        ("cluster", facts.cluster()),
+        ("services", services(registry)),
+    ];
+    let found = judged
+        .into_iter()
+        .filter_map(|(code, problem)| problem.map(|(status, reason)| (code, status, reason)));
+    found.collect()
+}
+
 type Problem = Option<(ComponentStatus, String)>;
 
 #[expect(clippy::unnecessary_wraps, reason = "it is the result of the callers")]

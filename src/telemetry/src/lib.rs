@@ -31,7 +31,7 @@ mod topic_metrics;
 pub mod traces;
 
 pub use cells::Seconds;
-pub use components::{Component, ComponentStatus, components};
+pub use components::{Component, ComponentStatus, components, own_problems};
 pub use core_metrics::{
     BreakerMetrics, ClusterMetrics, ConnectionMetrics, CoreMetrics, FetchMetrics, MeshMetrics,
     ProduceMetrics, RefusalReason, StorageMetrics, WalMetrics, WrittenMetrics,

@@ -18,6 +18,7 @@ use streambus_rules::rebalance::Load;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
+use super::nodes::NodeProblem;
 use super::reassignments::PlannedMove;
 use crate::jobs::JobName;
 use crate::rights::Right;
@@ -114,7 +115,8 @@ async fn get_cluster(session: Session) -> Response {
 
 #[derive(Serialize, ToSchema)]
 struct ClusterHealth {
-    /// Whether all nodes run, and each partition has a leader, all its replicas, and stays.
+    /// Whether all nodes run without a problem, and each partition has a leader, all its replicas,
+    /// and stays.
     healthy: bool,
     has_controller: bool,
     /// The numbers of partitions are null without a controller.
@@ -124,6 +126,9 @@ struct ClusterHealth {
     reassigning: Option<usize>,
     nodes_down: Vec<i32>,
     slow_disks: Vec<i32>,
+    /// Nodes that refuse records for lack of space.
+    full_disks: Vec<i32>,
+    problems: Vec<NodeProblem>,
     details: HealthDetails,
 }
 
@@ -151,6 +156,8 @@ async fn get_cluster_health(session: Session) -> Response {
             reassigning: known(report.moving.count()),
             nodes_down: report.nodes_down,
             slow_disks: report.slow_disks,
+            full_disks: report.full_disks,
+            problems: report.problems.into_iter().map(NodeProblem::of).collect(),
             details: HealthDetails {
                 leaderless: report.leaderless.0,
                 under_replicated: report.incomplete.0,

@@ -2,8 +2,9 @@
 
 use axum::response::Response;
 use serde::Serialize;
-use streambus_client::blocking::Client;
+use streambus_client::blocking::{Client, HealthProblem};
 use streambus_client::router::Topic;
+use streambus_operations::checkup::Checkup;
 use streambus_operations::membership::set_maintenance;
 use streambus_operations::nodes::{Holdings, Node, known_topics};
 use streambus_operations::{membership, nodes};
@@ -27,7 +28,7 @@ pub(super) fn routes() -> Routes {
 #[derive(Serialize, ToSchema)]
 struct NodeView {
     node: i32,
-    /// `running`, `down`, `maintenance` or `slow-disk`.
+    /// `running`, `down`, `unreachable`, `maintenance`, `full-disk` or `slow-disk`.
     state: &'static str,
     /// `controller`, `voter` or `observer`.
     role: &'static str,
@@ -38,6 +39,38 @@ struct NodeView {
     leaders: Option<usize>,
     /// Empty while the node is down. There is one if the listener shows the node as one broker.
     cores: Vec<CoreView>,
+    /// Its data directories. Empty if it does not answer.
+    disks: Vec<DiskView>,
+    problems: Vec<NodeProblem>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct DiskView {
+    path: String,
+    total_bytes: Option<i64>,
+    free_bytes: Option<i64>,
+}
+
+/// What a node in service says about itself.
+#[derive(Serialize, ToSchema)]
+pub(super) struct NodeProblem {
+    node: i32,
+    /// `no_answer`, `full_disk`, `storage`, `network`, `cluster` or `services`.
+    code: String,
+    /// Whether clients get errors because of it.
+    severe: bool,
+    message: String,
+}
+
+impl NodeProblem {
+    pub(super) fn of((node, problem): (i32, HealthProblem)) -> NodeProblem {
+        NodeProblem {
+            node,
+            code: problem.code,
+            severe: problem.is_severe,
+            message: problem.message,
+        }
+    }
 }
 
 #[derive(Serialize, ToSchema)]
@@ -65,15 +98,28 @@ fn view(client: &mut Client, node: &Node, topics: Option<&[Topic]>) -> Result<No
     });
     let held = topics.map(|all| node.holdings(all));
     let first = node.brokers.first();
+    let checkup = Checkup::with_disks(client, node);
+    let state = checkup.state(node.state(client)?);
+    let disks = checkup.disks.into_iter().map(|disk| DiskView {
+        path: disk.path,
+        total_bytes: disk.total_bytes,
+        free_bytes: disk.usable_bytes,
+    });
+    let problems = checkup
+        .problems
+        .into_iter()
+        .map(|one| NodeProblem::of((node.number, one)));
     Ok(NodeView {
         node: node.number,
-        state: node.state(client)?.as_str(),
+        state,
         role: node.role.as_str(),
         host: first.map(|broker| broker.host.clone()),
         rack: first.and_then(|broker| broker.rack.clone()),
         replicas: held.map(|it| it.replicas),
         leaders: held.map(|it| it.leaders),
         cores: cores.collect(),
+        disks: disks.collect(),
+        problems: problems.collect(),
     })
 }
 

@@ -10,7 +10,7 @@ use streambus_operations::health::{HealthReport, some_of};
 use streambus_operations::topics::Shortfall;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
-use streambus_terminal::output::{count, print};
+use streambus_terminal::output::{count, plain, print};
 
 use crate::connect::connect_to_all;
 use crate::gaps::note_hidden_topics;
@@ -19,8 +19,8 @@ use crate::{CliError, shortfall};
 /// How often `--watch` looks.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// Show whether all nodes run, and every partition has a leader and all its replicas;
-/// the exit code is 0 if so, else 1.
+/// Show whether all nodes run and answer, and every partition has a leader and all its
+/// replicas; the exit code is 0 if so, else 1.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "health")]
 pub(super) struct Health {
@@ -107,21 +107,28 @@ fn to_text(report: &HealthReport, shortfalls: &[Shortfall]) -> String {
     );
     let troubles = [
         ("nodes down", some_of(report.nodes_down.iter())),
-        (
-            "nodes with a full or slow disk",
-            some_of(report.slow_disks.iter()),
-        ),
+        ("nodes with a full disk", some_of(report.full_disks.iter())),
+        ("nodes with a slow disk", some_of(report.slow_disks.iter())),
         ("without a leader", report.leaderless.to_text()),
         ("with replicas out of sync", report.incomplete.to_text()),
         ("being reassigned", report.moving.to_text()),
     ];
     let troubles = troubles.iter().filter(|(_, names)| !names.is_empty());
     let lines = troubles.map(|(what, names)| format!("  {what}: {names}\n"));
-    let lines = lines.chain([shortfall::to_text(shortfalls)]);
+    let problems = report
+        .problems
+        .iter()
+        .map(|(node, one)| format!("  node {node}: {}\n", plain(&one.message)));
+    let lines = lines
+        .chain(problems)
+        .chain([shortfall::to_text(shortfalls)]);
     std::iter::once(summary).chain(lines).collect()
 }
 
 fn to_json(report: &HealthReport, shortfalls: &[Shortfall]) -> String {
+    let problems = report.problems.iter().map(|(node, one)| {
+json!({ "node": node, "code": one.code, "severe": one.is_severe, "message": one.message })
+});
     let mut value = json!({
         "healthy": report.is_healthy(),
         "partitions": report.partitions,
@@ -136,6 +143,8 @@ fn to_json(report: &HealthReport, shortfalls: &[Shortfall]) -> String {
             "moving": report.moving.0,
             "nodes_down": report.nodes_down,
             "slow_disks": report.slow_disks,
+            "full_disks": report.full_disks,
+            "problems": problems.collect::<Vec<_>>(),
         },
     });
     shortfall::add_to(shortfalls, &mut value);
@@ -192,7 +201,7 @@ mod tests {
         assert_eq!(
             to_json(&well, &[]),
             concat!(
-                r#"{"details":{"incomplete":{},"leaderless":{},"moving":{},"nodes_down":[],"slow_disks":[]},"#,
+                r#"{"details":{"full_disks":[],"incomplete":{},"leaderless":{},"moving":{},"nodes_down":[],"problems":[],"slow_disks":[]},"#,
                 r#""has_controller":true,"healthy":true,"incomplete":0,"leaderless":0,"moving":0,"nodes_down":0,"partitions":1}"#,
                 "\n"
             )

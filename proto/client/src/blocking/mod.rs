@@ -59,8 +59,8 @@ pub use crate::driver::{
 };
 pub use crate::driver::{
     CommittedOffset, ConfigOwner, ConfigSet, CreatedTopic, EpochEnds, EpochQuery, FetchOutcome,
-    FetchPosition, FetchedBatches, KeyRecord, LogRanges, Offsets, QuotaEntity, QuotaUse,
-    QuotaValues, RangeCursor, RightDecision, RightQuery, StoredCredential, TenantChange,
+    FetchPosition, FetchedBatches, HealthProblem, KeyRecord, LogRanges, Offsets, QuotaEntity,
+    QuotaUse, QuotaValues, RangeCursor, RightDecision, RightQuery, StoredCredential, TenantChange,
     TenantDescription, TenantUse,
 };
 pub use consumers::{BlockingConsumer, GroupConsumer};
@@ -375,6 +375,8 @@ impl Client {
         ) -> Result<(), ClientError>;
         wait fn cluster_version() -> Result<Option<i16>, ClientError>;
         wait fn mirror_bytes_max() -> Result<usize, ClientError>;
+        wait fn describe_health(broker: BrokerId) -> Result<Vec<HealthProblem>, ClientError>;
+        wait fn describe_disks(broker: BrokerId) -> Result<Vec<LogDir>, ClientError>;
         wait fn catch_up() -> Result<(), ClientError>;
         wait fn check_right(query: RightQuery<'_>) -> Result<RightDecision, ClientError>;
         wait fn append_at(

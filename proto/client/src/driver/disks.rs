@@ -99,6 +99,17 @@ impl AsyncClient {
         patiently!(self, |client| client.log_dirs_at(broker, &request).await)
     }
 
+    /// The directories of a broker with their space, and without their replicas.
+    ///
+    /// # Errors
+    /// As [`AsyncClient::describe_log_dirs`].
+    pub async fn describe_disks(&mut self, broker: BrokerId) -> Result<Vec<LogDir>, ClientError> {
+        let request = DescribeLogDirsRequest {
+            topics: Some(Vec::new().into()),
+        };
+        patiently!(self, |client| client.log_dirs_at(broker, &request).await)
+    }
+
     async fn log_dirs_at(
         &mut self,
         broker: BrokerId,

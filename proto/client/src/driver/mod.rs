@@ -21,6 +21,7 @@ mod features;
 mod fetch;
 mod group_consumer;
 mod groups;
+mod health;
 #[cfg(feature = "tokio")]
 mod in_process;
 mod keys;
@@ -65,6 +66,7 @@ pub use features::Feature;
 pub use fetch::{FetchOutcome, FetchPosition, FetchedBatches, fetch_request};
 pub use group_consumer::{AsyncGroupConsumer, RebalanceListener};
 pub use groups::{CommittedOffset, GroupDescription, GroupMember, ListedGroup};
+pub use health::HealthProblem;
 pub use keys::KeyRecord;
 pub use offsets::{ListedOffset, LogRanges, OffsetSpec, Offsets};
 pub use produce::ProduceReceipt;

@@ -7,12 +7,15 @@ use serde_json::{Value, json};
 use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::in_process::ProofType;
+use streambus_proto::messages::describe_health_response::ReportedProblem;
 use streambus_proto::messages::{
     AskServiceRequest, AskServiceResponse, CheckLoginRequest, CheckLoginResponse,
-    CheckRightsRequest, CheckRightsResponse, LogEventRequest, LogEventResponse, PayCallRequest,
-    PayCallResponse,
+    CheckRightsRequest, CheckRightsResponse, DescribeHealthRequest, DescribeHealthResponse,
+    LogEventRequest, LogEventResponse, PayCallRequest, PayCallResponse,
 };
 use streambus_rules::quota::Rate;
+use streambus_shards::off_core;
+use streambus_telemetry::{ComponentStatus, own_problems};
 
 use super::admin::shown;
 use crate::kafka::access::{Operation, ResourceName};
@@ -47,6 +50,30 @@ pub(crate) async fn ask_service(
         answer: answer.unwrap_or_default().into(),
         ..AskServiceResponse::default()
     })
+}
+
+/// `DescribeHealth`: the problems in this node's `/health` that the metadata do not show.
+pub(crate) async fn describe_health(
+    call: &Call,
+    _: &DescribeHealthRequest,
+) -> Result<DescribeHealthResponse<'static>, CloseReason> {
+    let (sources, mut response) = (call.health_sources(), DescribeHealthResponse::default());
+    // The judgement takes locks.
+    let judging =
+        off_core(move || sources.map(|(health, registry)| own_problems(&health, &registry)));
+    let Ok(Some(problems)) = judging.await else {
+        response.error_code = ErrorCode::BrokerNotAvailable.into();
+        return Ok(response);
+    };
+    let problems = problems
+        .into_iter()
+        .map(|(code, status, message)| ReportedProblem {
+            code: code.into(),
+            is_severe: status == ComponentStatus::Unhealthy,
+            message: message.into(),
+        });
+    response.problems = problems.collect();
+    Ok(response)
 }
 
 /// `CheckLogin`. Only for services of this node: over a socket, it would let clients try passwords

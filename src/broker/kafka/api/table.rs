@@ -196,6 +196,7 @@ pub(crate) const TABLE: &[Row] = table! {
     CheckRights                  0-0   STRUCTS  Request [Resources]                   InTurn services::check_rights;
     PayCall                      0-0   STRUCTS  Free    [Login]                       InTurn services::pay_call;
     LogEvent                     0-0   STRUCTS  Free    [Login]                       InTurn services::log_event;
+    DescribeHealth               0-0   STRUCTS  Request [Cluster(Describe)]           InTurn services::describe_health;
     AppendAt                     0-0   STRUCTS  Writes  [Resources]                   InTurn registry::append_at;
     CatchUp                      0-0   STRUCTS  Request [Cluster(Describe)]           InTurn registry::catch_up;
     AuthorizeSubjects            0-0   NAMED    Request [Login]                       InTurn registry::authorize_subjects;

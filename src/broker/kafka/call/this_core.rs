@@ -9,7 +9,7 @@ use streambus_proto::in_process::Reporter;
 use streambus_settings::Config;
 use streambus_shards::CoreId;
 use streambus_storage::CommitMeasurement;
-use streambus_telemetry::CoreMetrics;
+use streambus_telemetry::{CoreMetrics, Health, Registry};
 
 use super::Call;
 use crate::control::QuorumState;
@@ -52,6 +52,11 @@ impl Call {
     /// What answers the services of other nodes.
     pub(crate) fn reporter(&self) -> Option<&dyn Reporter> {
         self.broker.reporter.get().map(|reporter| &**reporter)
+    }
+
+    /// What the health of this node is judged by.
+    pub(crate) fn health_sources(&self) -> Option<(Arc<Health>, Registry)> {
+        self.broker.health.get().cloned()
     }
 
     /// Measurements of the last commit of this core.

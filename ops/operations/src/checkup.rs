@@ -1,0 +1,99 @@
+//! What a node in service says about itself. The metadata show a failure only after a session has
+//! ended, and the full disk of a single node never.
+
+use std::time::Duration;
+
+use streambus_client::blocking::{Client, HealthProblem, LogDir};
+use streambus_client::error::ClientError;
+
+use crate::nodes::{Node, NodeState};
+
+/// How long a node may take to answer.
+const ANSWER_WITHIN: Duration = Duration::from_secs(3);
+/// Enough to replace a connection that the node has closed.
+const PATIENCE: Duration = Duration::from_millis(100);
+
+const FULL_DISK: &str = "full_disk";
+const NO_ANSWER: &str = "no_answer";
+
+/// The answer of one node.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Checkup {
+    /// Its own problems, or one with the code `no_answer`.
+    pub problems: Vec<HealthProblem>,
+    /// Its data directories, if they were asked for.
+    pub disks: Vec<LogDir>,
+}
+
+fn briefly<T>(client: &mut Client, ask: impl FnOnce(&mut Client) -> T) -> T {
+    client.with_timeout(ANSWER_WITHIN, |client| client.with_patience(PATIENCE, ask))
+}
+
+impl Checkup {
+    /// Asks a node for its problems, unless it is out of service.
+    pub fn of(client: &mut Client, node: &Node) -> Checkup {
+        let Some(broker) = node.brokers.first() else {
+            return Checkup::default();
+        };
+        let problems = match briefly(client, |client| client.describe_health(broker.id)) {
+            Ok(problems) => problems,
+            // An earlier release has answered.
+            Err(ClientError::Unsupported(_)) => Vec::new(),
+            // In that version, a service has no way to other nodes.
+            Err(_) if matches!(briefly(client, Client::cluster_version), Ok(Some(1))) => Vec::new(),
+            Err(error) => vec![HealthProblem {
+                code: NO_ANSWER.to_owned(),
+                is_severe: true,
+                message: format!("it does not answer: {error}"),
+            }],
+        };
+        Checkup {
+            problems,
+            disks: Vec::new(),
+        }
+    }
+
+    /// Also asks for its disks.
+    pub fn with_disks(client: &mut Client, node: &Node) -> Checkup {
+        let mut found = Checkup::of(client, node);
+        if let Some(broker) = node.brokers.first().filter(|_| !found.has(NO_ANSWER)) {
+            found.disks =
+                briefly(client, |client| client.describe_disks(broker.id)).unwrap_or_default();
+        }
+        found
+    }
+
+    fn has(&self, code: &str) -> bool {
+        self.problems.iter().any(|one| one.code == code)
+    }
+
+    /// Whether it refuses records for lack of space.
+    pub fn has_full_disk(&self) -> bool {
+        self.has(FULL_DISK)
+    }
+
+    /// Whether it has failed, or has lost its controller.
+    pub(crate) fn is_failing(&self) -> bool {
+        self.has(NO_ANSWER)
+            || self
+                .problems
+                .iter()
+                .any(|one| one.code == "cluster" && one.is_severe)
+    }
+
+    /// The name of its state in all faces. `known` is the state in the metadata.
+    pub fn state(&self, known: NodeState) -> &'static str {
+        if self.has(NO_ANSWER) {
+            "unreachable"
+        } else if self.has_full_disk() {
+            "full-disk"
+        } else {
+            known.as_str()
+        }
+    }
+
+    /// The free bytes of its fullest disk.
+    pub fn free_bytes(&self) -> Option<i64> {
+        self.disks.iter().filter_map(|disk| disk.usable_bytes).min()
+    }
+}
