@@ -1,8 +1,10 @@
 //! What an operator sees is whole, or says what it lacks.
 
 mod client;
+mod figures;
 mod health;
 
+use serde_json::json;
 use streambus_harness::http::Http;
 use streambus_harness::site::Site;
 
@@ -47,5 +49,15 @@ impl Faces {
         let ran = self.run(line);
         assert_eq!(ran.code, Some(0), "{line}: {ran:?}");
         ran.out
+    }
+
+    /// Writes a record for each word.
+    fn write(&self, topic: &str, partition: i32, words: &str) {
+        let records = words
+            .split(' ')
+            .map(|value| json!({ "value": value, "partition": partition }));
+        let body = json!({ "records": records.collect::<Vec<_>>() });
+        self.http
+            .expect(200, &format!("POST /topics/{topic}/records"), &body);
     }
 }

@@ -48,6 +48,7 @@ use utoipa_axum::router::OpenApiRouter;
 use backend::Backend;
 pub use error::ApiError;
 pub use gate::{Gate, Policy};
+use reports::memory::PlotMemory;
 pub use reports::{ReportSources, start_reporter};
 
 /// What all paths begin with.
@@ -70,6 +71,8 @@ struct Api {
     writes: records::Transfers,
     reads: records::Transfers,
     streams: Turns,
+    loads: PlotMemory<reports::history::Interval>,
+    lags: PlotMemory<f64>,
 }
 
 type Routes = OpenApiRouter<Arc<Api>>;
@@ -107,6 +110,8 @@ pub fn router(
         writes,
         reads,
         streams: Turns::new(shares::STREAMS),
+        loads: PlotMemory::default(),
+        lags: PlotMemory::default(),
     });
     let document = async |State(api): State<Arc<Api>>| {
         ([(CONTENT_TYPE, "application/json")], api.document.text())

@@ -5,6 +5,7 @@
 
 mod audit_file;
 pub(crate) mod history;
+pub(crate) mod memory;
 mod sample;
 
 use std::path::PathBuf;
@@ -115,7 +116,7 @@ fn keep_answering(sources: &ReportSources, asked: &Receiver<Asked>) {
         }
         if sampled.is_none_or(|at| at.elapsed() >= FRESH_FOR) {
             sampled = Some(Instant::now());
-            history.add(now_ms(), Sample::parse(&sources.metrics.render()));
+            history.add(now_ms(), Sample::take(&sources.metrics));
         }
         let Some((question, reply)) = next.ok().filter(|(_, reply)| !reply.is_closed()) else {
             continue;

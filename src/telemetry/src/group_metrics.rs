@@ -24,6 +24,8 @@ struct GroupLag {
     sum: u64,
     max: u64,
     partitions: Vec<(Arc<str>, i32, u64)>,
+    /// The sum in each topic.
+    topics: Vec<(Arc<str>, u64)>,
 }
 
 /// The lag of the groups of one core.
@@ -41,17 +43,22 @@ impl GroupLags {
             sum: 0,
             max: 0,
             partitions: Vec::new(),
+            topics: Vec::new(),
         });
     }
 
     /// Adds a partition to the last started group. `lag` is the number of offsets from the
-    /// committed offset to the end of the partition.
+    /// committed offset to the end of the partition. Add those of one topic in a row.
     pub fn add(&mut self, topic: &Arc<str>, partition: i32, lag: u64) {
         let Some(group) = self.groups.last_mut() else {
             return;
         };
         group.sum = group.sum.saturating_add(lag);
         group.max = group.max.max(lag);
+        match group.topics.last_mut() {
+            Some((last, sum)) if last == topic => *sum = sum.saturating_add(lag),
+            _ => group.topics.push((Arc::clone(topic), lag)),
+        }
         if self.partitions < PARTITIONS_MAX {
             self.partitions += 1;
             group.partitions.push((Arc::clone(topic), partition, lag));
@@ -78,6 +85,19 @@ impl CoreGroups {
         let before = self.registry.groups().replace(self.core, lags);
         // The old figures are freed outside the lock.
         drop(before);
+    }
+}
+
+impl Registry {
+    /// The lag of the slowest group in each topic, also beyond `metrics.lag_partitions_max`.
+    pub fn topic_lags(&self) -> BTreeMap<Arc<str>, u64> {
+        let cores: Vec<Arc<GroupLags>> = self.groups().lock().values().map(Arc::clone).collect();
+        let (groups, mut lags) = (cores.iter().flat_map(|core| &core.groups), BTreeMap::new());
+        for (topic, lag) in groups.flat_map(|group| &group.topics) {
+            let most = lags.entry(Arc::clone(topic)).or_insert(0);
+            *most = (*lag).max(*most);
+        }
+        lags
     }
 }
 
@@ -249,6 +269,7 @@ mod tests {
         }
         let lines = lines(&registry);
         assert_eq!(lines[1], "streambus_group_lag_sum{group=\"b\"} 6");
+        assert_eq!(registry.topic_lags()["t"], 10);
         let expected = [("a", 1, 9), ("a", 2, 1), ("b", 2, 5)].map(|(group, partition, lag)| {
             format!("streambus_group_lag{{group=\"{group}\",topic=\"t\",partition=\"{partition}\"}} {lag}")
         });

@@ -51,7 +51,7 @@ pub use schema_metrics::SchemaMetrics;
 pub use security_metrics::{Outcomes, SecurityMetrics};
 pub use service_metrics::ServiceMetrics;
 pub use tenant_metrics::{CoreTenants, QuotaFigure, TenantFigures};
-pub use topic_metrics::{CoreTopics, TopicMetrics};
+pub use topic_metrics::{CoreTopics, TopicMetrics, TopicTraffic};
 
 #[cfg(test)]
 mod tests;

@@ -1,9 +1,10 @@
 //! Metrics by topic. Each core has its own counters, and rendering adds them up. A limited number
-//! of topics have their own series; all others share one. So the memory is bounded, and a series
-//! never goes back except when its topic is deleted.
+//! of topics have their own series; all others share one. So a scrape is bounded, and a series
+//! never goes back except when its topic is deleted. Those others still have counters of their own,
+//! for the REST API.
 
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     collections::BTreeMap,
     fmt::Write,
     sync::{
@@ -36,6 +37,8 @@ pub struct TopicMetrics {
     log_bytes: AtomicU64,
     /// The sum that becomes `log_bytes` once all partitions are counted.
     sized_bytes: AtomicU64,
+    /// Whether a scrape names the topic.
+    is_listed: bool,
 }
 
 fn add(cell: &AtomicU64, count: u64) {
@@ -90,7 +93,9 @@ pub struct CoreTopics {
     registry: Registry,
     topics_max: usize,
     own: RefCell<FxHashMap<TopicId, Arc<TopicMetrics>>>,
-    /// Created when the first topic has to share a series.
+    /// How many of them have their own series.
+    listed: Cell<usize>,
+    /// For the topics of tenants. Created with the first one.
     other: RefCell<Option<Arc<TopicMetrics>>>,
 }
 
@@ -100,6 +105,7 @@ impl CoreTopics {
             registry: registry.clone(),
             topics_max,
             own: RefCell::default(),
+            listed: Cell::new(0),
             other: RefCell::default(),
         }
     }
@@ -111,18 +117,22 @@ impl CoreTopics {
             return Arc::clone(known);
         }
         // Metrics need no login, so they name no topic of a tenant.
-        if own.len() < self.topics_max && streambus_proto::tenant::split(name).is_none() {
-            let series = self.registry.topics().begin(name);
+        if streambus_proto::tenant::split(name).is_none() {
+            let is_listed = self.listed.get() < self.topics_max;
+            self.listed.set(self.listed.get() + usize::from(is_listed));
+            let series = self.registry.topics().begin(name, is_listed);
             own.insert(id, Arc::clone(&series));
             return series;
         }
         let mut other = self.other.borrow_mut();
-        Arc::clone(other.get_or_insert_with(|| self.registry.topics().begin(OTHER)))
+        Arc::clone(other.get_or_insert_with(|| self.registry.topics().begin(OTHER, false)))
     }
 
     /// Removes the series of a deleted topic. The next new topic can take its place.
     pub fn end(&self, id: TopicId, name: &str) {
         if let Some(series) = self.own.borrow_mut().remove(&id) {
+            self.listed
+                .set(self.listed.get() - usize::from(series.is_listed));
             self.registry.topics().end(name, &series);
         }
     }
@@ -149,12 +159,60 @@ impl CoreTopics {
 
 /// The series of all cores by topic name.
 #[derive(Default)]
-pub(crate) struct TopicRegistry(Mutex<BTreeMap<Arc<str>, Vec<Arc<TopicMetrics>>>>);
+pub(crate) struct TopicRegistry(Mutex<CountersByName>);
+
+#[derive(Default)]
+struct CountersByName {
+    topics: BTreeMap<Arc<str>, Vec<Arc<TopicMetrics>>>,
+    /// What deleted topics have added to the shared series.
+    retired: Option<Figures>,
+}
+
+fn add_up(sum: &mut Figures, more: Figures) {
+    for (total, figure) in sum.iter_mut().zip(more) {
+        *total = total.wrapping_add(figure);
+    }
+}
+
+/// What a topic has moved on this node since its start.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TopicTraffic {
+    /// Bytes of appended batches.
+    pub bytes_in: u64,
+    /// Appended records.
+    pub records_in: u64,
+    /// Bytes of fetched batches.
+    pub bytes_out: u64,
+}
+
+impl Registry {
+    /// The topics outside tenants that have had traffic, also beyond `metrics.topics_max`.
+    pub fn topic_traffic(&self) -> Vec<(Arc<str>, TopicTraffic)> {
+        let all = self.topics().lock();
+        let used = all.topics.iter().filter_map(|(name, cores)| {
+            let mut sum = Figures::default();
+            for core in cores {
+                add_up(&mut sum, core.read());
+            }
+            let [bytes_in, records_in, bytes_out, ..] = sum;
+            let traffic = TopicTraffic {
+                bytes_in,
+                records_in,
+                bytes_out,
+            };
+            (bytes_in.max(bytes_out) > 0 && **name != *OTHER).then(|| (Arc::clone(name), traffic))
+        });
+        used.collect()
+    }
+}
 
 impl TopicRegistry {
-    fn begin(&self, name: &str) -> Arc<TopicMetrics> {
-        let series = Arc::new(TopicMetrics::default());
-        let mut topics = self.lock();
+    fn begin(&self, name: &str, is_listed: bool) -> Arc<TopicMetrics> {
+        let series = Arc::new(TopicMetrics {
+            is_listed,
+            ..TopicMetrics::default()
+        });
+        let topics = &mut self.lock().topics;
         match topics.get_mut(name) {
             Some(known) => known.push(Arc::clone(&series)),
             None => drop(topics.insert(name.into(), vec![Arc::clone(&series)])),
@@ -163,7 +221,7 @@ impl TopicRegistry {
     }
 
     fn end(&self, name: &str, series: &Arc<TopicMetrics>) {
-        let mut topics = self.lock();
+        let CountersByName { topics, retired } = &mut *self.lock();
         let Some(known) = topics.get_mut(name) else {
             return;
         };
@@ -171,30 +229,39 @@ impl TopicRegistry {
         if known.is_empty() {
             topics.remove(name);
         }
+        if !series.is_listed {
+            series.log_bytes.store(0, Relaxed);
+            add_up(retired.get_or_insert_default(), series.read());
+        }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Arc<str>, Vec<Arc<TopicMetrics>>>> {
+    fn lock(&self) -> MutexGuard<'_, CountersByName> {
         // A thread that panicked with the lock cannot have left a series half created.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The sum of each topic's counters over all cores. Values are formatted after the lock is
-    /// released, because a core may wait for it.
+    /// The sum of each series over all cores. Values are formatted after the lock is released,
+    /// because a core may wait for it.
     fn figures(&self) -> Vec<(Arc<str>, Figures)> {
-        let topics = self.lock();
-        let sum = |cores: &Vec<Arc<TopicMetrics>>| {
-            let mut sum = Figures::default();
+        let all = self.lock();
+        let (mut listed, mut shared) = (Vec::new(), all.retired);
+        for (name, cores) in &all.topics {
+            let mut own = None;
             for core in cores {
-                for (total, figure) in sum.iter_mut().zip(core.read()) {
-                    *total = total.wrapping_add(figure);
-                }
+                let sum = if core.is_listed {
+                    &mut own
+                } else {
+                    &mut shared
+                };
+                add_up(sum.get_or_insert_default(), core.read());
             }
-            sum
-        };
-        let figures = topics
-            .iter()
-            .map(|(name, cores)| (Arc::clone(name), sum(cores)));
-        figures.collect()
+            listed.extend(own.map(|sum| (Arc::clone(name), sum)));
+        }
+        shared
+            .map(|sum| (OTHER.into(), sum))
+            .into_iter()
+            .chain(listed)
+            .collect()
     }
 
     /// Appends all values in Prometheus's text format.

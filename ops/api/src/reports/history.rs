@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::memory::PlotMemory;
 use super::sample::Sample;
 
 /// How far back a node remembers.
@@ -55,7 +56,7 @@ impl TopicFigures {
 
 /// The load of a node between two samples.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-struct Interval {
+pub(crate) struct Interval {
     /// Its start and end: times in a [`History`], and ages in a [`RecentLoad`].
     from_ms: u64,
     until_ms: u64,
@@ -72,6 +73,36 @@ pub(crate) struct RecentLoad {
     pub(crate) cores: BTreeMap<u32, CoreFigures>,
     /// The oldest first.
     intervals: Vec<Interval>,
+}
+
+/// The answers, with the intervals that nodes have sent before they ended. A node that does not
+/// answer has no cores.
+pub(crate) fn with_the_past(
+    answers: &[(i32, RecentLoad)],
+    memory: &PlotMemory<Interval>,
+    now_ms: u64,
+) -> Vec<RecentLoad> {
+    // This turns ages into times, and back.
+    let mirrored = |one: &Interval| Interval {
+        from_ms: now_ms.saturating_sub(one.from_ms),
+        until_ms: now_ms.saturating_sub(one.until_ms),
+        ..one.clone()
+    };
+    let fresh = answers.iter().map(|(node, load)| {
+        let timed = load.intervals.iter().map(mirrored);
+        (*node, timed.map(|one| (one.until_ms, one)).collect())
+    });
+    let all = memory.complete("", now_ms, fresh.collect()).into_iter();
+    let loads = all.map(|(node, intervals)| {
+        let answer = answers.iter().find(|(number, _)| *number == node);
+        RecentLoad {
+            cores: answer
+                .map(|(_, load)| load.cores.clone())
+                .unwrap_or_default(),
+            intervals: intervals.iter().map(|(_, one)| mirrored(one)).collect(),
+        }
+    });
+    loads.collect()
 }
 
 #[derive(Default)]
@@ -195,7 +226,8 @@ pub(crate) struct LoadPoint {
 /// The sums of the nodes at the multiples of [`STEP_MS`] after `since_ms`, the oldest first. They
 /// end where the first node has no figures yet, so that the last point is not too low.
 pub(crate) fn points(nodes: &[&RecentLoad], now_ms: u64, since_ms: u64) -> Vec<LoadPoint> {
-    let newest = nodes.iter().filter_map(|node| node.intervals.last());
+    let answering = nodes.iter().filter(|node| !node.cores.is_empty());
+    let newest = answering.filter_map(|node| node.intervals.last());
     let end_ms = now_ms.saturating_sub(newest.map(|one| one.until_ms).max().unwrap_or(0));
     let first = since_ms.max(now_ms.saturating_sub(KEPT_MS)) / STEP_MS + 1;
     let point = |time_ms: u64| {
@@ -276,6 +308,15 @@ mod tests {
             (100_000, 120.0, Some(2.0), Some("7.92".to_owned()), 14.0),
         ];
         assert_eq!(found.collect::<Vec<_>>(), expected);
+        let (memory, answers) = (
+            PlotMemory::default(),
+            [(0, loads[0].clone()), (1, loads[1].clone())],
+        );
+        let [both, after_a_death] = [2, 1].map(|alive| {
+            let loads = with_the_past(&answers[..alive], &memory, 101_500);
+            points(&loads.iter().collect::<Vec<_>>(), 101_500, 0)
+        });
+        assert_eq!((both.len(), &both), (3, &after_a_death));
         assert_eq!(points(&[&loads[0]], 101_500, 98_000).len(), 1);
         assert_eq!(points(&[&loads[0]], 101_500, u64::MAX), []);
     }

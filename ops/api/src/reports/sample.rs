@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use streambus_telemetry::Registry;
+
 use super::history::{CoreFigures, TopicFigures};
 
 /// Counters are totals since the start of the node.
@@ -17,27 +19,33 @@ pub(super) struct Sample {
 type Labels<'a> = BTreeMap<&'a str, String>;
 
 impl Sample {
-    /// Lines that make no sense are left out.
-    pub(super) fn parse(text: &str) -> Sample {
-        let (mut sample, mut lags) = (Sample::default(), BTreeMap::<_, f64>::new());
-        for line in text.lines() {
-            let Some((name, rest)) = line.split_once('{') else {
-                continue;
+    /// The text names only some topics, so their figures come from the registry itself.
+    #[expect(clippy::cast_precision_loss, reason = "exact up to 2^53")]
+    pub(super) fn take(metrics: &Registry) -> Sample {
+        let mut sample = Sample::parse(&metrics.render());
+        for (name, traffic) in metrics.topic_traffic() {
+            let figures = TopicFigures {
+                bytes_in: traffic.bytes_in as f64,
+                bytes_out: traffic.bytes_out as f64,
+                records_in: traffic.records_in as f64,
+                lag: None,
             };
-            match name.strip_prefix("streambus_") {
-                Some("group_lag") => {
-                    if let Some((mut labels, lag)) = series(rest) {
-                        let key = (labels.remove("topic"), labels.remove("group"));
-                        *lags.entry(key).or_default() += lag;
-                    }
-                }
-                Some(name) => drop(sample.add(name, rest)),
-                None => {}
-            }
+            sample.topics.insert(name.to_string(), figures);
         }
-        for ((topic, _), lag) in lags {
-            let own = sample.topics.entry(topic.unwrap_or_default()).or_default();
-            own.lag = Some(own.lag.unwrap_or(0.0).max(lag));
+        for (name, lag) in metrics.topic_lags() {
+            sample.topics.entry(name.to_string()).or_default().lag = Some(lag as f64);
+        }
+        sample
+    }
+
+    /// Lines that make no sense are left out.
+    fn parse(text: &str) -> Sample {
+        let mut sample = Sample::default();
+        for (name, rest) in text
+            .lines()
+            .filter_map(|line| line.strip_prefix("streambus_")?.split_once('{'))
+        {
+            sample.add(name, rest);
         }
         sample
     }
@@ -48,9 +56,6 @@ impl Sample {
             let (labels, value) = series(rest)?;
             let core = labels.get("core")?.parse().ok()?;
             *field(self.cores.entry(core).or_default()) += value;
-        } else if let Some(field) = topic_field(name) {
-            let (mut labels, value) = series(rest)?;
-            *field(self.topics.entry(labels.remove("topic")?).or_default()) += value;
         } else if name == "group_lag_sum" {
             let (mut labels, value) = series(rest)?;
             self.group_lags.insert(labels.remove("group")?, value);
@@ -77,15 +82,6 @@ fn core_field(name: &str) -> Option<fn(&mut CoreFigures) -> &mut f64> {
         "leaders" => |core| &mut core.leaders,
         "replicas" => |core| &mut core.replicas,
         "disk_bytes" => |core| &mut core.disk_bytes,
-        _ => return None,
-    })
-}
-
-fn topic_field(name: &str) -> Option<fn(&mut TopicFigures) -> &mut f64> {
-    Some(match name {
-        "topic_bytes_in_total" => |topic| &mut topic.bytes_in,
-        "topic_bytes_out_total" => |topic| &mut topic.bytes_out,
-        "topic_records_in_total" => |topic| &mut topic.records_in,
         _ => return None,
     })
 }
@@ -119,19 +115,13 @@ streambus_requests_total{core="1",api="Produce"} 3
 streambus_request_duration_seconds_bucket{api="Fetch",le="0.001"} 9
 streambus_request_duration_seconds_bucket{api="Produce",le="0.001"} 1
 streambus_request_duration_seconds_bucket{api="Produce",le="+Inf"} 3
-streambus_topic_bytes_in_total{topic="t"} 1e3
 streambus_group_lag_sum{group="a\"} 7\\\n"} 11
-streambus_group_lag{group="a",topic="t",partition="0"} 4
-streambus_group_lag{group="a",topic="t",partition="1"} 7
-streambus_group_lag{group="b",topic="t",partition="0"} 8
 "#;
 
     #[test]
-    fn series_are_summed_and_the_slowest_group_is_the_lag_of_a_topic() {
+    fn series_are_summed_by_core() {
         let sample = Sample::parse(TEXT);
-        let topic = &sample.topics["t"];
-        let found = [sample.cores[&1].requests, topic.bytes_in];
-        assert_eq!((found.to_vec(), topic.lag), (vec![5.0, 1e3], Some(11.0)));
+        assert_eq!(sample.cores.get(&1).map(|core| core.requests), Some(5.0));
         assert_eq!(sample.produce_times, [(1.0, 1.0), (2.0, 3.0)]);
         assert_eq!(sample.group_lags.get("a\"} 7\\\n"), Some(&11.0));
     }

@@ -7,6 +7,7 @@ use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use streambus_client::blocking::Client;
 use streambus_client::partition::TopicPartition;
+use streambus_client::router::Topic;
 use streambus_operations::nodes::Node;
 use streambus_operations::partitions;
 use streambus_proto::acl::AclOperation;
@@ -15,7 +16,7 @@ use utoipa_axum::routes;
 
 use crate::page::Missing;
 use crate::reports::history::{
-    CoreFigures, KEPT_MS, LoadPoint, RecentLoad, STEP_MS, TopicFigures, points,
+    CoreFigures, KEPT_MS, LoadPoint, RecentLoad, STEP_MS, TopicFigures, points, with_the_past,
 };
 use crate::reports::{Question, ask_all};
 use crate::rights::Right;
@@ -39,12 +40,20 @@ fn now_ms() -> u64 {
     now.as_millis().try_into().unwrap_or(0)
 }
 
-/// The load of each topic that has series of its own in the metrics.
+/// The load of these topics. Nodes leave out those without traffic.
 pub(super) fn of_topics(
     session: &Session,
+    topics: &[Topic],
 ) -> Result<(BTreeMap<String, TopicFigures>, Option<Missing>), ApiError> {
     let mut sums: BTreeMap<String, TopicFigures> = BTreeMap::new();
     let answers = ask_all::<BTreeMap<String, TopicFigures>>(session, &Question::Topics)?;
+    if !answers.by_node.is_empty() {
+        sums.extend(
+            topics
+                .iter()
+                .map(|topic| (topic.name.to_string(), TopicFigures::default())),
+        );
+    }
     for (name, figures) in answers.by_node.into_iter().flat_map(|(_, all)| all) {
         sums.entry(name).or_default().add(&figures);
     }
@@ -68,7 +77,8 @@ struct ClusterLoad {
     /// Up to 15 minutes, the oldest first.
     points: Vec<LoadPoint>,
     cores: Vec<CoreLoad>,
-    /// The nodes that have not answered. The figures lack their share.
+    /// The nodes that have not answered. The figures have their share only as far as this node
+    /// has seen it before.
     silent_nodes: Vec<i32>,
 }
 
@@ -88,7 +98,8 @@ async fn get_load(session: Session, Params(query): Params<LoadQuery>) -> Respons
         let (now_ms, since_ms) = (now_ms(), query.since_ms.unwrap_or(0));
         let last_ms = now_ms.saturating_sub(since_ms).min(KEPT_MS) + STEP_MS;
         let answers = ask_all::<RecentLoad>(session, &Question::Load { last_ms })?;
-        let loads: Vec<&RecentLoad> = answers.by_node.iter().map(|(_, load)| load).collect();
+        let loads = with_the_past(&answers.by_node, &session.api.loads, now_ms);
+        let loads: Vec<&RecentLoad> = loads.iter().collect();
         let cores = answers.by_node.iter().flat_map(|(node, load)| {
             load.cores.iter().map(|(core, figures)| CoreLoad {
                 node: *node,
@@ -187,7 +198,7 @@ async fn list_core_partitions(
 struct LagHistory {
     /// Up to 15 minutes, the oldest first.
     points: Vec<LagPoint>,
-    /// The nodes that have not answered. The points of their time as coordinator are missing.
+    /// The nodes that have not answered. Points of their time as coordinator may be missing.
     silent_nodes: Vec<i32>,
 }
 
@@ -203,14 +214,28 @@ struct LagPoint {
 async fn get_lag_history(session: Session, Names(group): Names<String>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         Right::on_group(AclOperation::Describe, &group).require(client)?;
-        let (now_ms, question) = (now_ms(), Question::Lag { group });
+        let (now_ms, question) = (
+            now_ms(),
+            Question::Lag {
+                group: group.clone(),
+            },
+        );
         // The coordinator may have been on several nodes.
         let answers = ask_all::<Vec<(u64, f64)>>(session, &question)?;
-        let points = answers.by_node.into_iter().flat_map(|(_, points)| points);
-        let points = points.map(|(age_ms, lag)| LagPoint {
-            time_ms: now_ms.saturating_sub(age_ms),
-            lag,
-        });
+        let timed = |(age_ms, lag)| (now_ms.saturating_sub(age_ms), lag);
+        let fresh = answers
+            .by_node
+            .into_iter()
+            .map(|(node, points)| (node, points.into_iter().map(timed).collect()));
+        // A tenant's group may have the name of another one.
+        let all = match session.caller.principal.tenant() {
+            None => session.api.lags.complete(&group, now_ms, fresh.collect()),
+            Some(_) => BTreeMap::new(),
+        };
+        let points = all
+            .into_values()
+            .flatten()
+            .map(|(time_ms, lag)| LagPoint { time_ms, lag });
         let mut points: Vec<LagPoint> = points.collect();
         points.sort_by_key(|point| point.time_ms);
         Ok(LagHistory {

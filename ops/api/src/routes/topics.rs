@@ -53,8 +53,7 @@ struct TopicSummary {
     leaderless: usize,
     /// Of one replica. Null if a leader does not answer, or without Describe on the cluster.
     size_bytes: Option<i64>,
-    /// For each second. The rates are null unless `load` is asked for, and for topics beyond
-    /// `metrics.topics_max`.
+    /// For each second. The rates are null unless `load` is asked for, and for tenants.
     bytes_in: Option<f64>,
     bytes_out: Option<f64>,
     records_in: Option<f64>,
@@ -144,9 +143,10 @@ async fn list_topics(
     Params(query): Params<TopicQuery>,
 ) -> Response {
     let work = move |client: &mut Client, session: &Session| {
+        let all = client.list_topics()?;
         let by_load = matches!(query.sort, Some(TopicSort::Rate | TopicSort::Lag));
         let (loads, silent) = if by_load || query.load == Some(true) {
-            load::of_topics(session)?
+            load::of_topics(session, &all)?
         } else {
             Default::default()
         };
@@ -155,10 +155,7 @@ async fn list_topics(
             let figure = loads.get(&*topic.name).and_then(pick);
             padded(figure.map_or(0, |it| it.abs().to_bits() + 1)) + &topic.name
         };
-        let (all, search) = (
-            client.list_topics()?,
-            query.search.unwrap_or_default().to_lowercase(),
-        );
+        let search = query.search.unwrap_or_default().to_lowercase();
         let topics = all.iter().filter(|topic| {
             (query.internal == Some(true) || !topic.is_internal)
                 && (search.is_empty() || topic.name.to_lowercase().contains(&search))
@@ -233,7 +230,8 @@ async fn get_topic(
         let is_default = session.caller.principal.tenant().is_none();
         let job = is_default.then(|| session.api.jobs.state(&JobName::Resize(name.clone())));
         let topic = topics::find(client, &name)?;
-        let loads = (with.load == Some(true)).then(|| load::of_topics(session));
+        let loads = (with.load == Some(true))
+            .then(|| load::of_topics(session, std::slice::from_ref(&topic)));
         let (loads, silent) = loads.transpose()?.unwrap_or_default();
         let names = partitions::all(&topic);
         let ((ranges, sizes), gaps) = extents(client, &names)?.partial();

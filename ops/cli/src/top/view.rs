@@ -159,6 +159,22 @@ fn summed(pairs: &[(&Sample, &Sample)], columns: &[Column], by: Option<usize>) -
     all
 }
 
+/// Says so if the cluster has more nodes than were asked.
+fn unasked(samples: &[Result<Sample, String>]) -> Option<String> {
+    let column = ("", "", "cluster_nodes", Unit::Count);
+    let nodes = samples
+        .iter()
+        .flatten()
+        .map(|one| figure((one, one), &column, ""))
+        .max()?;
+    let asked = samples.len() as u64;
+    (asked < nodes).then(|| {
+        format!(
+            "only the traffic and groups of {asked} of {nodes} nodes; repeat --admin for the others"
+        )
+    })
+}
+
 impl Overview {
     pub(super) fn between(
         before: &[Result<Sample, String>],
@@ -204,6 +220,7 @@ impl Overview {
             problems: now
                 .iter()
                 .filter_map(|it| it.as_ref().err().cloned())
+                .chain(unasked(now))
                 .collect(),
         }
     }
