@@ -140,7 +140,7 @@ fn groups_are_shown_with_their_lag_and_deleted_when_nobody_is_in_them() {
     heartbeat(&mut client, coordinator, JOIN);
     let listed = group("list", &[]).out;
     assert_eq!(listed.lines().count(), 1 + ids.len(), "{listed}");
-    assert_row(&listed, &["mail", "Empty", "classic"]);
+    assert_row(&listed, &["mail", "Empty", "classic", "2"]);
     let described = group("describe", &["mail", "billing"]).out;
     assert_row(&described, &["orders", "0", "1", "3", "2", "-"]);
     assert_row(&described, &["orders", "0", "1", "3", "2", "m"]);

@@ -14,7 +14,7 @@ const CLIENT_ID: &str = "streambus-cli";
 /// How long to wait for a broker. Shorter than a service would wait, because a person is watching.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// A new leader knows its offsets within this time.
-const BRIEF_PATIENCE: Duration = Duration::from_secs(2);
+pub(crate) const BRIEF_PATIENCE: Duration = Duration::from_secs(2);
 
 /// Connects with the security of the current profile.
 ///

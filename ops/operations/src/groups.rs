@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use streambus_client::blocking::{Client, GroupDescription, ListedGroup, Offsets};
+use streambus_client::blocking::{Client, GroupDescription, ListedGroup, LogRanges, Offsets};
 use streambus_client::consumer::Isolation;
 use streambus_client::error::ClientError;
 use streambus_client::gathered::{Gap, Gathered, Part};
@@ -108,13 +108,13 @@ impl Group {
 
     /// Its progress in each partition.
     pub fn progress(&self, client: &mut Client) -> Result<Gathered<Vec<GroupProgress>>> {
-        let ends = Group::ends(client, std::slice::from_ref(self))?;
-        Ok(ends.map(|ends| progress(&self.description, &self.committed, &ends)))
+        let ranges = Group::ranges(client, std::slice::from_ref(self))?;
+        Ok(ranges.map(|ranges| progress(&self.description, &self.committed, &ranges)))
     }
 
-    /// The ends of the partitions of these groups. They are newer than the committed offsets, so no
-    /// group is ahead of them.
-    pub fn ends(client: &mut Client, groups: &[Group]) -> Result<Gathered<Offsets>> {
+    /// The starts and ends of the partitions of these groups. They are newer than the committed
+    /// offsets, so no group is ahead of them.
+    pub fn ranges(client: &mut Client, groups: &[Group]) -> Result<Gathered<LogRanges>> {
         let partitions = groups.iter().flat_map(|group| {
             let members = group.description.members.iter();
             group
@@ -123,7 +123,7 @@ impl Group {
                 .chain(members.flat_map(|member| &member.assignment))
         });
         let partitions = existing(client, partitions.cloned().collect())?;
-        Ok(client.end_offsets(&partitions, Isolation::ReadUncommitted))
+        Ok(client.log_ranges(&partitions, Isolation::ReadUncommitted))
     }
 }
 
@@ -156,14 +156,18 @@ pub struct GroupProgress {
     pub committed: Option<i64>,
     /// The offset after the last record. `None` if the partition is gone, or a gap.
     pub latest: Option<i64>,
+    /// The offset of the first record. `None` like the latest.
+    pub earliest: Option<i64>,
     /// The member that consumes it.
     pub member: Option<String>,
 }
 
 impl GroupProgress {
-    /// The number of records that the group has not consumed yet.
+    /// The number of records that the group has not consumed yet, and that still exist.
     pub fn lag(&self) -> Option<u64> {
-        let behind = self.latest?.saturating_sub(self.committed?);
+        let behind = self
+            .latest?
+            .saturating_sub(self.committed?.max(self.earliest?));
         // If a topic was deleted and created again, its end may be before the committed offset.
         Some(u64::try_from(behind).unwrap_or(0))
     }
@@ -173,7 +177,7 @@ impl GroupProgress {
 pub fn progress(
     group: &GroupDescription,
     committed: &Offsets,
-    latest: &Offsets,
+    ranges: &LogRanges,
 ) -> Vec<GroupProgress> {
     let mut readers: BTreeMap<&TopicPartition, Option<&str>> =
         committed.keys().map(|name| (name, None)).collect();
@@ -181,13 +185,13 @@ pub fn progress(
         let assigned = member.assignment.iter();
         readers.extend(assigned.map(|name| (name, Some(member.id.as_str()))));
     }
-    let at = |offsets: &Offsets, name| offsets.get(name).map(|offset| offset.0);
     readers
         .into_iter()
         .map(|(name, member)| GroupProgress {
             partition: name.clone(),
-            committed: at(committed, name),
-            latest: at(latest, name),
+            committed: committed.get(name).map(|offset| offset.0),
+            latest: ranges.get(name).map(|range| range.end.0),
+            earliest: ranges.get(name).map(|range| range.start.0),
             member: member.map(str::to_owned),
         })
         .collect()
@@ -197,6 +201,15 @@ pub fn progress(
 pub fn lags(progress: &[GroupProgress]) -> Option<(u64, u64)> {
     let lags = progress.iter().filter_map(GroupProgress::lag);
     lags.clone().max().map(|max| (lags.sum(), max))
+}
+
+/// The records in partitions that a member reads without a committed offset. Only the member knows
+/// where it began, so up to this many add to the lag.
+pub fn uncommitted(progress: &[GroupProgress]) -> u64 {
+    let unknown = progress.iter().filter(|one| one.committed.is_none());
+    unknown
+        .filter_map(|one| u64::try_from(one.latest? - one.earliest?).ok())
+        .sum()
 }
 
 /// Deletes a group without members, and its offsets.

@@ -24,18 +24,19 @@ struct GroupOffset {
 
 impl GroupCoordinator {
     /// Updates the lag of at most `groups_max` groups of this core, as long as the core runs.
-    pub async fn keep_lag(self: Rc<Self>, groups_max: usize) {
+    /// It asks for the starts of partitions only if the lag `is_shown` somewhere.
+    pub async fn keep_lag(self: Rc<Self>, groups_max: usize, is_shown: bool) {
         if groups_max == 0 {
             return;
         }
         loop {
             sleep(EVERY).await;
-            let lags = self.lags(groups_max).await;
+            let lags = self.lags(groups_max, is_shown).await;
             self.shard.metrics().groups.show(lags);
         }
     }
 
-    async fn lags(&self, groups_max: usize) -> GroupLags {
+    async fn lags(&self, groups_max: usize, is_shown: bool) -> GroupLags {
         let mut lags = GroupLags::default();
         let mut groups_left = groups_max;
         for runtime in self.runtimes_in_order() {
@@ -51,8 +52,14 @@ impl GroupCoordinator {
                 };
                 // Metrics need no login, so they name no group of a tenant.
                 if streambus_proto::tenant::split_marked(&group).is_none() {
-                    lags.begin(&group);
-                    add(&mut lags, &committed, &self.shard).await;
+                    let found = measure(&committed, &self.shard, is_shown).await;
+                    // A lag that is not known must not look like 0.
+                    if !found.is_empty() {
+                        lags.begin(&group);
+                    }
+                    for (one, lag) in found {
+                        lags.add(&one.topic, one.key.index, lag);
+                    }
                     groups_left -= 1;
                 }
                 last = Some(group);
@@ -90,15 +97,28 @@ fn existing<'a>(positions: impl Iterator<Item = Position<'a>>, shard: &Shard) ->
     })
 }
 
-/// Asks for the ends of the partitions and adds the lag of each.
-async fn add(lags: &mut GroupLags, committed: &[GroupOffset], shard: &Rc<Shard>) {
+/// The lag of each partition whose leader answers.
+async fn measure<'a>(
+    committed: &'a [GroupOffset],
+    shard: &Rc<Shard>,
+    asks_starts: bool,
+) -> Vec<(&'a GroupOffset, u64)> {
     let keys: Vec<PartitionKey> = committed.iter().map(|one| one.key).collect();
     let ends = shard.high_watermarks(&keys).await;
-    for (one, end) in committed.iter().zip(ends) {
-        // A partition without a leader shows no lag.
-        if let Some(end) = end {
-            let lag = u64::try_from(end.0.saturating_sub(one.offset)).unwrap_or(0);
-            lags.add(&one.topic, one.key.index, lag);
-        }
-    }
+    let ends = committed
+        .iter()
+        .zip(ends)
+        .filter_map(|(one, end)| Some((one, end?.0)));
+    let behind = ends
+        .clone()
+        .filter(|(one, end)| asks_starts && one.offset < *end);
+    let starts = shard
+        .log_starts(behind.map(|(one, _)| one.key).collect())
+        .await;
+    let lags = ends.map(|(one, end)| {
+        // Deleted records can't be read.
+        let next = one.offset.max(starts.get(&one.key).copied().unwrap_or(0));
+        (one, u64::try_from(end.saturating_sub(next)).unwrap_or(0))
+    });
+    lags.collect()
 }

@@ -150,7 +150,8 @@ fn start_upkeep(start: &Arc<Start>, shard: &Rc<Shard>) {
 
 /// Starts the tasks that measure the lag of groups and the use of quotas.
 fn start_counting(start: &Start, shard: &Rc<Shard>, broker: &Broker) {
-    let lag = Rc::clone(&broker.groups).keep_lag(start.config.metrics.groups_max);
+    let is_shown = start.config.admin.enabled || start.around.reporter.is_some();
+    let lag = Rc::clone(&broker.groups).keep_lag(start.config.metrics.groups_max, is_shown);
     spawn_in(Queue::Background, lag).detach();
     let census = Rc::clone(&broker.groups).keep_census(start.config.metrics.tenants_max);
     spawn_in(Queue::Background, census).detach();

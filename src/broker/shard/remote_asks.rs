@@ -1,5 +1,6 @@
 //! Asks to cores of other nodes, with a derived encoding. CONTRIBUTING.md has the steps to add one.
 
+mod log_starts;
 mod tenant_connections;
 #[cfg(test)]
 pub mod tests;
@@ -86,6 +87,7 @@ macro_rules! remote_asks {
 remote_asks! {
     50 => tenant_connections::CountNodeConnections since 2;
     60 => messages::ExchangeQuotas since 2;
+    200 => log_starts::FindLogStarts since 3;
     #[cfg(test)]
     65_535 => tests::CountPartitions since 2;
 }

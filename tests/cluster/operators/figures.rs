@@ -1,5 +1,8 @@
 //! Rates and lags.
 
+use serde_json::json;
+use streambus_harness::http::column;
+
 use super::Faces;
 use crate::process::eventually;
 
@@ -14,4 +17,40 @@ fn a_topic_without_series_of_its_own_has_rates() {
         assert_eq!(items[1]["bytes_in"], 0.0);
         items[0]["name"] == "busy"
     });
+}
+
+#[test]
+fn deleted_records_are_no_lag_and_groups_sort_by_theirs() {
+    let faces = Faces::of_three("metrics.lag_partitions_max=1");
+    let http = &faces.http;
+    faces.good("topic create t -p 3 -r 1");
+    for partition in 0..3 {
+        faces.write("t", partition, "a b c d e");
+    }
+    for (group, to) in [("a", "4"), ("b", "start"), ("c", "end")] {
+        http.expect(
+            200,
+            &format!("POST /groups/{group}/seek"),
+            &json!({ "to": to, "topics": ["t"] }),
+        );
+    }
+    for partition in 0..3 {
+        http.bare(
+            200,
+            &format!("DELETE /topics/t/partitions/{partition}/records?before=3"),
+        );
+    }
+    let sorted = http.get("/groups?sort=lag&order=desc&limit=2");
+    assert_eq!(
+        [column(&sorted, "id"), column(&sorted, "lag")],
+        [json!(["b", "a"]), json!([6, 3])]
+    );
+    crate::groups::assert_row(&faces.good("group list"), &["b", "Empty", "classic", "6"]);
+    // The coordinator measures this one, and leads only one of the partitions.
+    http.until("/topics/t?load=true", "/lag", &json!(6.0));
+    let top = faces.site.good(&format!(
+        "top --once --interval 100ms --admin {}",
+        faces.nodes[0].admin
+    ));
+    assert!(top.out.contains("of 1 of 3 nodes"), "{top:?}");
 }

@@ -15,9 +15,9 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
 use super::reassignments::PartitionName;
-use super::topics::Deleted;
+use super::topics::{Deleted, SortOrder};
 use crate::int64::Int64;
-use crate::page::{Missing, Page, Paging, Wholeness, partition_key};
+use crate::page::{Missing, Page, Paging, Wholeness, padded, partition_key};
 use crate::records::position;
 use crate::rights::Right;
 use crate::session::{Body, Names, Params, Session};
@@ -46,6 +46,9 @@ struct GroupSummary {
     lag_max: Option<Int64>,
     /// Whether these leave out partitions whose leaders do not answer.
     lag_is_partial: bool,
+    /// The records of partitions that a member reads without a committed offset. Up to this many
+    /// add to the lag.
+    uncommitted: Int64,
 }
 
 fn summary(group: &GroupDescription, progress: &[GroupProgress]) -> GroupSummary {
@@ -59,6 +62,7 @@ fn summary(group: &GroupDescription, progress: &[GroupProgress]) -> GroupSummary
         topics: topics.into_iter().map(str::to_owned).collect(),
         lag: lag.map(Int64::saturating),
         lag_max: lag_max.map(Int64::saturating),
+        uncommitted: Int64::saturating(groups::uncommitted(progress)),
         lag_is_partial: progress
             .iter()
             .any(|one| one.committed.is_some() && one.latest.is_none()),
@@ -74,6 +78,18 @@ struct GroupQuery {
     state: Option<String>,
     /// Only groups with committed offsets of this topic. Their lag is then that in the topic.
     topic: Option<String>,
+    /// Sorting by `lag` measures all groups, and counts `uncommitted` too.
+    #[param(inline)]
+    sort: Option<GroupSort>,
+    #[param(inline)]
+    order: Option<SortOrder>,
+}
+
+#[derive(Deserialize, ToSchema, PartialEq)]
+#[serde(rename_all = "snake_case")]
+enum GroupSort {
+    Id,
+    Lag,
 }
 
 /// The groups that the caller may see, with their lag.
@@ -85,6 +101,8 @@ async fn list_groups(
         search,
         state,
         topic,
+        sort,
+        order,
     }): Params<GroupQuery>,
     Params(wholeness): Params<Wholeness>,
 ) -> Response {
@@ -95,14 +113,17 @@ async fn list_groups(
             topic,
         };
         let (listed, unlisted) = wholeness.gather(client, |client| filter.list(client))?;
-        let page = paging.of(listed.into_iter().map(|group| group.id), String::clone)?;
+        let (by_lag, descends) = (sort == Some(GroupSort::Lag), order == Some(SortOrder::Desc));
+        let ids: Vec<String> = listed.into_iter().map(|group| group.id).collect();
+        let page = paging.in_order(ids.clone(), String::clone, descends)?;
+        let measured = if by_lag { &ids } else { &page.items };
         let ((found, hidden), undescribed) =
-            wholeness.gather(client, |client| Ok(Group::gather(client, &page.items)))?;
-        let (ends, unknown) = client
-            .impatiently(|client| Group::ends(client, &found))?
+            wholeness.gather(client, |client| Ok(Group::gather(client, measured)))?;
+        let (ranges, unknown) = client
+            .impatiently(|client| Group::ranges(client, &found))?
             .partial();
         let summaries = found.iter().map(|group| {
-            let mut progress = groups::progress(&group.description, &group.committed, &ends);
+            let mut progress = groups::progress(&group.description, &group.committed, &ranges);
             progress.retain(|one| {
                 filter
                     .topic
@@ -111,7 +132,18 @@ async fn list_groups(
             });
             summary(&group.description, &progress)
         });
-        let page = page.with(summaries.collect());
+        let page = if by_lag {
+            let most = |one: &GroupSummary| {
+                one.uncommitted
+                    .0
+                    .saturating_add(one.lag.as_ref().map_or(0, |lag| lag.0))
+            };
+            paging.in_order(summaries, |one| padded(most(one)) + &one.id, descends)?
+        } else if descends {
+            page.with(summaries.rev().collect())
+        } else {
+            page.with(summaries.collect())
+        };
         Ok(page
             .lacking(&unlisted)
             .lacking(&hidden)

@@ -130,7 +130,7 @@ enum TopicSort {
 
 #[derive(Deserialize, ToSchema, PartialEq)]
 #[serde(rename_all = "snake_case")]
-enum SortOrder {
+pub(super) enum SortOrder {
     Asc,
     Desc,
 }

@@ -1,22 +1,29 @@
 //! Lists and deletes groups.
 
+use std::collections::BTreeMap;
+
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
-use streambus_client::blocking::ListedGroup;
-use streambus_operations::groups::GroupFilter;
+use streambus_client::blocking::{Client, ListedGroup};
+use streambus_client::gathered::Gap;
+use streambus_operations::groups::{Group, GroupFilter};
 use streambus_operations::{ErrorKind, groups};
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{plain, print, table};
 
 use crate::confirm::confirm_deletion;
-use crate::connect::connect;
+use crate::connect::{BRIEF_PATIENCE, connect};
 use crate::{CliError, gaps};
 
-/// Show all groups.
+/// Show all groups, with their lag.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "list")]
 pub(super) struct ListGroups {
+    /// leave the lag unknown; it takes some requests for each group
+    #[argh(switch)]
+    no_lag: bool,
+
     /// text or json
     #[argh(option, default = "Format::Text")]
     format: Format,
@@ -28,24 +35,70 @@ pub(super) struct ListGroups {
 impl ListGroups {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let client = &mut connect(&self.bootstrap)?;
-        let (groups, gaps) = GroupFilter::default().list(client)?.partial();
-        print(&listed(&groups, self.format)).map_err(CliError::Output)?;
+        let (groups, mut gaps) = GroupFilter::default().list(client)?.partial();
+        let measured = if self.no_lag { &[][..] } else { &groups };
+        let lags = lags_of(client, measured, &mut gaps)?;
+        print(&listed(&groups, &lags, self.format)).map_err(CliError::Output)?;
         gaps::check(&gaps)
     }
 }
 
-fn listed(groups: &[ListedGroup], format: Format) -> String {
+/// By group: the lag if it is known, and whether it leaves out partitions.
+type Lags = BTreeMap<String, (u64, bool)>;
+
+fn lags_of(
+    client: &mut Client,
+    listed: &[ListedGroup],
+    gaps: &mut Vec<Gap>,
+) -> Result<Lags, CliError> {
+    let ids: Vec<String> = listed.iter().map(|group| group.id.clone()).collect();
+    let ((found, hidden), undescribed) = Group::gather(client, &ids).partial();
+    for gap in hidden {
+        eprintln!("note: the lag is unknown for {}", plain(&gap.to_string()));
+    }
+    let (ranges, unknown) = client
+        .with_patience(BRIEF_PATIENCE, |it| Group::ranges(it, &found))?
+        .partial();
+    gaps.extend(undescribed.into_iter().chain(unknown));
+    let lags = found.into_iter().filter_map(|group| {
+        let progress = groups::progress(&group.description, &group.committed, &ranges);
+        let is_partial =
+            progress.iter().any(|one| one.latest.is_none()) || groups::uncommitted(&progress) > 0;
+        Some((
+            group.description.id,
+            (groups::lags(&progress)?.0, is_partial),
+        ))
+    });
+    Ok(lags.collect())
+}
+
+fn listed(groups: &[ListedGroup], lags: &Lags, format: Format) -> String {
     match format {
         Format::Text => {
-            let rows = groups
-                .iter()
-                .map(|group| vec![group.id.clone(), group.state.clone(), group.kind.clone()]);
-            table(&["GROUP", "STATE", "TYPE"], &rows.collect::<Vec<_>>())
+            let rows = groups.iter().map(|group| {
+                let lag = match lags.get(&group.id) {
+                    None => "-".to_owned(),
+                    Some((lag, false)) => lag.to_string(),
+                    Some((lag, true)) => format!(">={lag}"),
+                };
+                vec![
+                    group.id.clone(),
+                    group.state.clone(),
+                    group.kind.clone(),
+                    lag,
+                ]
+            });
+            table(
+                &["GROUP", "STATE", "TYPE", "LAG"],
+                &rows.collect::<Vec<_>>(),
+            )
         }
         Format::Json => {
             let rows = groups.iter().map(|group| {
                 json!({
                     "id": group.id,
+                    "lag": lags.get(&group.id).map(|(lag, _)| lag),
+                    "lag_is_partial": lags.get(&group.id).is_some_and(|it| it.1),
                     "state": group.state,
                     "type": group.kind,
                     "protocol_type": group.protocol_type,
@@ -115,13 +168,14 @@ mod tests {
             protocol_type: "consumer".to_owned(),
         };
         let groups = [group];
+        let lags = [("billing".to_owned(), (7, true))].into();
         assert_eq!(
-            listed(&groups, Format::Text),
-            "GROUP    STATE   TYPE\nbilling  Stable  classic\n"
+            listed(&groups, &lags, Format::Text),
+            "GROUP    STATE   TYPE     LAG\nbilling  Stable  classic  >=7\n"
         );
         assert_eq!(
-            listed(&groups, Format::Json),
-            "[{\"id\":\"billing\",\"protocol_type\":\"consumer\",\"state\":\"Stable\",\"type\":\"classic\"}]\n"
+            listed(&groups, &lags, Format::Json),
+            "[{\"id\":\"billing\",\"lag\":7,\"lag_is_partial\":true,\"protocol_type\":\"consumer\",\"state\":\"Stable\",\"type\":\"classic\"}]\n"
         );
     }
 }

@@ -4,12 +4,12 @@ use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_client::blocking::GroupDescription;
 use streambus_client::gathered::Gap;
-use streambus_operations::groups::{Group, GroupProgress, lags};
+use streambus_operations::groups::{Group, GroupProgress, lags, uncommitted};
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{count, headline, print, table};
 
-use crate::connect::connect;
+use crate::connect::{BRIEF_PATIENCE, connect};
 use crate::{CliError, gaps};
 
 /// Show members, committed offsets, and lag: how many records are not consumed yet.
@@ -35,7 +35,9 @@ impl DescribeGroups {
         let (mut client, mut missing) = (connect(&self.bootstrap)?, Vec::new());
         for (place, group) in self.groups.iter().enumerate() {
             let group = Group::find(&mut client, group)?;
-            let (progress, gaps) = group.progress(&mut client)?.partial();
+            let (progress, gaps) = client
+                .with_patience(BRIEF_PATIENCE, |it| group.progress(it))?
+                .partial();
             let text = match self.format {
                 Format::Text => to_text(&group.description, &progress, &gaps),
                 Format::Json => to_json(&group.description, &progress, &gaps),
@@ -67,6 +69,9 @@ fn to_text(group: &GroupDescription, progress: &[GroupProgress], gaps: &[Gap]) -
             [] => format!("lag {sum} (at most {max} in a partition)"),
             _ => format!("lag at least {sum}"),
         });
+    }
+    if let records @ 1.. = uncommitted(progress) {
+        facts.push(format!("no commit for {}", count(records, "record")));
     }
     let mut out = headline(&facts);
     let rows = progress.iter().map(|at| {
@@ -126,6 +131,7 @@ fn to_json(group: &GroupDescription, progress: &[GroupProgress], gaps: &[Gap]) -
         "coordinator": group.coordinator.0,
         "lag_sum": lags.map(|(sum, _)| sum),
         "lag_max": lags.map(|(_, max)| max),
+        "uncommitted": uncommitted(progress),
         "members": members.collect::<Vec<_>>(),
         "partitions": partitions.collect::<Vec<_>>(),
     });
@@ -169,7 +175,8 @@ mod tests {
         };
         let committed = offsets(&[(0, 9), (1, 3), (3, 5)]);
         let latest = offsets(&[(0, 7), (1, 8), (2, 6)]);
-        let progress = progress(&group, &committed, &latest);
+        let ranges = latest.into_iter().map(|(name, end)| (name, Offset(0)..end));
+        let progress = progress(&group, &committed, &ranges.collect());
         (group, progress)
     }
 
@@ -180,7 +187,7 @@ mod tests {
         let (group, progress) = group();
         assert_eq!(
             to_text(&group, &progress, &[]),
-            "group billing  consumer  Stable  1 member  assignor uniform  lag 5 (at most 5 in a partition)\n\
+            "group billing  consumer  Stable  1 member  assignor uniform  lag 5 (at most 5 in a partition)  no commit for 6 records\n\
              TOPIC   PARTITION  COMMITTED  LATEST  LAG  MEMBER\n\
              orders  0          9          7       0    -\n\
              orders  1          3          8       5    m-1\n\

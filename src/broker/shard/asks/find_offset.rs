@@ -14,7 +14,7 @@ use crate::shard::Shard;
 /// `ListOffsets`: the high watermark, or the last stable offset for `read_committed`.
 pub const LATEST: i64 = -1;
 /// `ListOffsets`: the log start.
-const EARLIEST: i64 = -2;
+pub const EARLIEST: i64 = -2;
 /// `ListOffsets`: the record with the largest timestamp (KIP-734).
 const MAX_TIMESTAMP: i64 = -3;
 /// `ListOffsets`: the first offset on local disk (KIP-405).

@@ -54,7 +54,7 @@ pub use delete_records::DeleteRecords;
 pub use dropping_topics::DroppingTopics;
 pub use find_epoch_end::FindEpochEnd;
 pub use find_key::FindKey;
-pub use find_offset::{FindOffset, FoundOffset, LATEST};
+pub use find_offset::{EARLIEST, FindOffset, FoundOffset, LATEST};
 pub use find_transactions::{DescribeTransaction, ListTransactions};
 pub use list_producers::ListProducers;
 pub use owners::Question;

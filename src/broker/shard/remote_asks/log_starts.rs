@@ -1,0 +1,92 @@
+//! Finds where partitions begin, on any node.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use rkyv::{Archive, Deserialize, Serialize};
+use streambus_proto::ids::TopicId;
+use streambus_proto::partition::PartitionKey;
+use streambus_rules::partition::Isolation;
+
+use super::RemoteAsk;
+use crate::shard::Shard;
+use crate::shard::asks::{EARLIEST, FindOffset};
+
+/// Asks a leader about these topic ids and indexes.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct FindLogStarts(Vec<([u8; 16], i32)>);
+
+/// The answer to [`FindLogStarts`], in its order. An unknown start is 0.
+#[derive(Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct LogStarts(Vec<i64>);
+
+impl RemoteAsk for FindLogStarts {
+    type Answer = LogStarts;
+
+    async fn answer(self, shard: Rc<Shard>) -> LogStarts {
+        let questions = self.0.into_iter().map(|(id, index)| FindOffset {
+            key: PartitionKey {
+                topic: TopicId(id),
+                index,
+            },
+            timestamp: EARLIEST,
+            isolation: Isolation::ReadUncommitted,
+            current_leader_epoch: -1,
+        });
+        let starts = shard.ask_each(questions.collect()).await.into_iter();
+        LogStarts(
+            starts
+                .map(|start| start.map_or(0, |it| it.offset))
+                .collect(),
+        )
+    }
+}
+
+impl Shard {
+    /// The first offsets of those partitions whose leaders answer.
+    pub async fn log_starts(
+        self: &Rc<Self>,
+        keys: Vec<PartitionKey>,
+    ) -> BTreeMap<PartitionKey, i64> {
+        let (mut by_core, mut starts) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::new());
+        for key in keys {
+            by_core
+                .entry(self.remote_leader(key))
+                .or_default()
+                .push(key);
+        }
+        for (core, keys) in by_core {
+            let ask = FindLogStarts(keys.iter().map(|key| (key.topic.0, key.index)).collect());
+            let answer = match core {
+                Some(core) => self.ask_core(core, ask).await,
+                None => Some(ask.answer(Rc::clone(self)).await),
+            };
+            starts.extend(keys.into_iter().zip(answer.into_iter().flat_map(|it| it.0)));
+        }
+        starts
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use streambus_metadata::derived::Golden;
+
+    use super::*;
+
+    impl Golden for FindLogStarts {
+        const BYTES: &'static [u8] = b"\xc8\x00\x1c\x00\x00\x00tttttttttttttttt\x02\x00\x00\x00\xec\xff\xff\xff\x01\x00\x00\x00";
+
+        fn sample() -> FindLogStarts {
+            FindLogStarts(vec![([b't'; 16], 2)])
+        }
+    }
+
+    impl Golden for LogStarts {
+        const BYTES: &'static [u8] =
+            b"\x07\x00\x00\x00\x00\x00\x00\x00\xf8\xff\xff\xff\x01\x00\x00\x00";
+
+        fn sample() -> LogStarts {
+            LogStarts(vec![7])
+        }
+    }
+}
