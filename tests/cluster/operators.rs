@@ -3,6 +3,7 @@
 mod client;
 mod figures;
 mod health;
+mod records;
 
 use serde_json::json;
 use streambus_harness::http::Http;

@@ -1,6 +1,8 @@
 //! The routes that carry records, and what they share: bytes in JSON, and positions.
 
 mod codec;
+mod filter;
+mod group_records;
 mod key;
 mod produce;
 mod read;

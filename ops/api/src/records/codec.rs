@@ -7,9 +7,11 @@ use serde::Serialize;
 use streambus_client::blocking::{Client, ConfigResource};
 use streambus_proto::acl::AclOperation;
 use streambus_proto::records::Record;
+use streambus_proto::recovery::InternalTopic;
 use streambus_schemas::{Catalog, Framed, KEY_HEADER, Schema, SchemaId, VALUE_HEADER};
 use utoipa::ToSchema;
 
+use super::group_records;
 use crate::ApiError;
 use crate::rights::Right;
 use crate::session::Session;
@@ -23,7 +25,7 @@ const LOOKUPS_MAX: usize = 200;
 pub(super) struct DecodedPart {
     /// Null if a GUID names the schema.
     schema_id: Option<i32>,
-    /// `AVRO`, `PROTOBUF` or `JSON`.
+    /// `AVRO`, `PROTOBUF` or `JSON`; `KAFKA` in `__consumer_offsets`.
     format: Option<String>,
     /// JSON as text, so that large numbers stay exact.
     pub(super) json: Option<String>,
@@ -41,6 +43,7 @@ pub(super) struct SchemaCodec {
     /// It checks the caller's rights on subjects, while the call's own client fetches.
     client: Client,
     known: HashMap<SchemaId, Result<Schema, String>>,
+    has_group_records: bool,
 }
 
 impl SchemaCodec {
@@ -55,6 +58,7 @@ impl SchemaCodec {
             tenant: session.caller.principal.tenant().map(str::to_owned),
             client: session.api.backend.connect(session.caller.clone())?,
             known: HashMap::new(),
+            has_group_records: topic == InternalTopic::OFFSETS.name(),
         })
     }
 
@@ -93,6 +97,17 @@ impl SchemaCodec {
 
     /// The key and the value. Each is `None` if it names no schema.
     pub(super) fn decode(&mut self, record: &Record<'_>) -> [Option<DecodedPart>; 2] {
+        if self.has_group_records {
+            let (key, value) = group_records::decode(record).unzip();
+            return [key, value.flatten()].map(|json| {
+                Some(DecodedPart {
+                    schema_id: None,
+                    format: Some("KAFKA".to_owned()),
+                    json: Some(json?.to_string()),
+                    error: None,
+                })
+            });
+        }
         [(record.key, KEY_HEADER), (record.value, VALUE_HEADER)].map(|(data, name)| {
             let headers = record.headers.iter();
             let header = headers.filter(|one| one.key == name.as_bytes()).last();

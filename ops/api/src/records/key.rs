@@ -10,6 +10,7 @@ use streambus_proto::records::Header;
 use utoipa::IntoParams;
 use utoipa_axum::routes;
 
+use super::codec::SchemaCodec;
 use super::{Encoding, RecordView, transfer};
 use crate::rights::Right;
 use crate::session::{Names, Params, Session};
@@ -28,6 +29,8 @@ struct KeyQuery {
     /// How the path spells the key.
     #[param(inline)]
     key_encoding: Option<Encoding>,
+    /// The id of a schema in the registry. The key is then JSON, and is encoded with it.
+    key_schema_id: Option<i32>,
     /// With `base64`, the answer has no text.
     #[param(inline)]
     encoding: Option<Encoding>,
@@ -87,9 +90,16 @@ async fn get_key(
 
     let turn = session.api.reads.turn(&session).await?;
     let (topic, own) = (name.clone(), session.clone());
-    let partitions = session
-        .work(move |client, _| partitions_to_search(client, &topic, query.partition))
-        .await?;
+    let preparing = session.work(move |client, session| {
+        let partitions = partitions_to_search(client, &topic, query.partition)?;
+        let Some(id) = query.key_schema_id else {
+            return Ok((partitions, key));
+        };
+        let encoded = SchemaCodec::new(session, &topic)?.encode(id, &String::from_utf8_lossy(&key));
+        let wrong = |why| ApiError::bad_request(format!("the key is refused: {why}"));
+        Ok((partitions, encoded.map_err(wrong)?))
+    });
+    let (partitions, key) = preparing.await?;
     let reading = Box::pin(async move {
         let (clients, caller) = (&own.api.reads.clients, own.caller.without_port());
         let mut client = clients.take(&caller).await?;

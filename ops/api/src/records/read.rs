@@ -12,7 +12,7 @@ use utoipa_axum::routes;
 use super::scan::{HELD_BYTES_MAX, Scan, ScanQuery};
 use super::{RecordView, transfer};
 use crate::int64::Int64;
-use crate::page::Paging;
+use crate::page::{Missing, Paging};
 use crate::session::{Names, Params, Session};
 use crate::{ApiError, Routes};
 
@@ -33,6 +33,8 @@ struct ScanBound {
     scan_bytes: Option<usize>,
     /// Whether to find out `offsets_left`.
     progress: Option<bool>,
+    /// If a leader does not answer, read the other partitions and name the gap in `missing`.
+    partial: Option<bool>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -46,6 +48,12 @@ struct RecordPage {
     scanned_bytes: usize,
     /// With `progress`, the offsets between this page and the ends of the partitions.
     offsets_left: Option<Int64>,
+    /// The offsets behind open transactions, which only `uncommitted` shows. Left out if none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    offsets_held_back: Option<Int64>,
+    /// With `partial`, the partitions that were not read. It is left out if all were.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    missing: Vec<Missing>,
 }
 
 /// The records of a page, and whether the fetches knew of no further ones.
@@ -88,7 +96,15 @@ async fn read_records(
     let turn = session.api.reads.turn(&session).await?;
     let beginning = session.work(move |client, session| {
         let cursor = paging.cursor.as_deref();
-        let scan = Scan::new(client, session, &name, &query, cursor, Position::Earliest)?;
+        let scan = Scan::new(
+            client,
+            session,
+            &name,
+            &query,
+            cursor,
+            Position::Earliest,
+            bound.partial == Some(true),
+        )?;
         Ok((scan.ends(client), scan))
     });
     let ((ends, mut scan), own) = (beginning.await?, session.clone());
@@ -97,6 +113,7 @@ async fn read_records(
         let mut client = clients.take(&caller).await?;
         let filled = fill_page(&mut client, &mut scan, (limit, scan_bytes)).await;
         let (items, seems_at_end) = clients.give_back(&caller, client, filled)?;
+        let (ends, held_back) = ends.unzip();
         // The fetch of a new leader may end before records that were acknowledged.
         let left = ends.map(|ends| scan.offsets_before(&ends));
         let (cursor, is_at_end) = (scan.cursor.text(), seems_at_end && left == Some(0));
@@ -107,6 +124,8 @@ async fn read_records(
             scanned_records: scan.scanned_records,
             scanned_bytes: scan.scanned_bytes,
             offsets_left: left.filter(|_| bound.progress == Some(true)).map(Int64),
+            offsets_held_back: held_back.filter(|count| *count > 0).map(Int64),
+            missing: scan.missing,
         })
     });
     transfer::respond(&session, turn, reading).await

@@ -4,7 +4,7 @@
 //! that the filter refused, so pages never skip or repeat a record.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::sync::Arc;
 
 use serde::Deserialize;
@@ -21,10 +21,11 @@ use streambus_proto::ids::Offset;
 use streambus_proto::records::{BatchView, Record};
 use utoipa::IntoParams;
 
-use super::codec::{DecodedPart, SchemaCodec};
+use super::codec::SchemaCodec;
+use super::filter::{Filter, Needle};
 use super::{Encoding, RecordView, position, transfer};
 use crate::ApiError;
-use crate::page::wrong_cursor;
+use crate::page::{Missing, wrong_cursor};
 use crate::rights::Right;
 use crate::session::Session;
 
@@ -45,10 +46,13 @@ pub(super) struct ScanQuery {
     /// `-1h30m` (before now), a date and time, or `timestamp:MILLISECONDS`. A cursor wins.
     #[param(example = "start")]
     from: Option<String>,
-    /// Only records with exactly this key.
+    /// Only records with exactly this key. With `decode`, it may be the JSON of the key.
     key: Option<String>,
     key_contains: Option<String>,
+    /// Text is also found if the record spells it with JSON's escapes.
     value_contains: Option<String>,
+    /// Whether `key_contains` and `value_contains` match in any case.
+    ignore_case: Option<bool>,
     /// Only records with this header: `NAME`, or `NAME=VALUE`.
     header: Option<String>,
     /// Only records with an earlier timestamp.
@@ -68,66 +72,43 @@ pub(super) struct ScanQuery {
     cut_bytes: Option<usize>,
 }
 
-/// The conditions that a record must all meet.
-struct Filter {
-    key: Option<Vec<u8>>,
-    key_part: Option<Vec<u8>>,
-    value_part: Option<Vec<u8>>,
-    header: Option<String>,
-    before_ms: Option<i64>,
-}
-
-fn contains(bytes: Option<&[u8]>, part: Option<&Vec<u8>>) -> bool {
-    match (bytes, part) {
-        (_, None) => true,
-        (None, Some(_)) => false,
-        (Some(bytes), Some(part)) => match (str::from_utf8(bytes), str::from_utf8(part)) {
-            // The search in text takes linear time.
-            (Ok(text), Ok(part)) => text.contains(part),
-            _ => part.is_empty() || bytes.windows(part.len()).any(|window| window == part),
-        },
-    }
-}
-
-impl Filter {
-    fn of(query: &ScanQuery) -> Result<Filter, ApiError> {
-        let encoding = query.filter_encoding.unwrap_or_default();
+impl ScanQuery {
+    fn filter(&self) -> Result<Filter, ApiError> {
+        let encoding = self.filter_encoding.unwrap_or_default();
         let decode = |field, text: &Option<String>| {
             text.as_ref()
                 .map(|it| encoding.decode(field, it))
                 .transpose()
         };
+        let needle = |bytes| Needle::new(bytes, self.ignore_case == Some(true));
         Ok(Filter {
-            key: decode("key", &query.key)?,
-            key_part: decode("key_contains", &query.key_contains)?,
-            value_part: decode("value_contains", &query.value_contains)?,
-            header: query.header.clone(),
-            before_ms: query.before_ms,
+            key: decode("key", &self.key)?,
+            key_part: decode("key_contains", &self.key_contains)?.map(needle),
+            value_part: decode("value_contains", &self.value_contains)?.map(needle),
+            header: self.header.clone(),
+            before_ms: self.before_ms,
         })
     }
 
-    /// `decoded` has its key and its value.
-    fn takes(&self, record: &Record<'_>, decoded: &[Option<DecodedPart>; 2]) -> bool {
-        let [key_json, value_json] = decoded
-            .each_ref()
-            .map(|part| part.as_ref()?.json.as_deref().map(str::as_bytes));
-        let has = |bytes, json, part| contains(bytes, part) || contains(json, part);
-        let has_header = |wanted: &String| {
-            let (name, value) = wanted
-                .split_once('=')
-                .map_or((&**wanted, None), |(name, value)| (name, Some(value)));
-            let mut named = record
-                .headers
-                .iter()
-                .filter(|one| one.key == name.as_bytes());
-            named.any(|one| value.is_none_or(|value| one.value == Some(value.as_bytes())))
+    fn partitions(&self, topic: &Topic) -> Result<Vec<TopicPartition>, ApiError> {
+        let named = |text: &str| {
+            let wrong = |_| {
+                ApiError::bad_request(format!(
+                    "partition={text:?} is refused: use numbers with commas"
+                ))
+            };
+            Ok::<_, ApiError>(partitions::find(topic, text.parse().map_err(wrong)?)?)
         };
-        self.before_ms
-            .is_none_or(|before| record.timestamp < before)
-            && self.key.as_ref().is_none_or(|key| record.key == Some(key))
-            && has(record.key, key_json, self.key_part.as_ref())
-            && has(record.value, value_json, self.value_part.as_ref())
-            && self.header.as_ref().is_none_or(has_header)
+        let partitions = match &self.partition {
+            Some(list) => list.split(',').map(named).collect::<Result<_, _>>()?,
+            None => partitions::all(topic),
+        };
+        if partitions.len() > PARTITIONS_MAX {
+            return Err(ApiError::bad_request(format!(
+                "one call reads {PARTITIONS_MAX} partitions at most; choose some with `partition`"
+            )));
+        }
+        Ok(partitions)
     }
 }
 
@@ -209,6 +190,9 @@ pub(super) struct Scan {
     isolation: Isolation,
     /// Whether the caller has asked for all partitions.
     has_all: bool,
+    /// The partitions that it does not read, and why. They keep their places in the cursor.
+    skipped: BTreeSet<i32>,
+    pub(super) missing: Vec<Missing>,
     pub(super) cursor: Cursor,
     pub(super) scanned_records: u64,
     pub(super) scanned_bytes: usize,
@@ -223,7 +207,8 @@ pub(super) struct Round {
 }
 
 impl Scan {
-    /// Checks the query, and finds the first offsets.
+    /// Checks the query, and finds the first offsets. With `is_partial`, it skips the partitions
+    /// whose leaders do not answer.
     pub(super) fn new(
         client: &mut Client,
         session: &Session,
@@ -231,38 +216,32 @@ impl Scan {
         query: &ScanQuery,
         cursor: Option<&str>,
         by_default: Position,
+        is_partial: bool,
     ) -> Result<Scan, ApiError> {
-        let (filter, topic) = (Filter::of(query)?, topics::find(client, name)?);
+        let (filter, topic) = (query.filter()?, topics::find(client, name)?);
         Right::on_topic(AclOperation::Read, name).require(client)?;
         let from = query.from.as_deref().map_or(Ok(by_default), start)?;
-        let named = |text: &str| {
-            let wrong = |_| {
-                ApiError::bad_request(format!(
-                    "partition={text:?} is refused: use numbers with commas"
-                ))
-            };
-            Ok::<_, ApiError>(partitions::find(&topic, text.parse().map_err(wrong)?)?)
+        let mut partitions = query.partitions(&topic)?;
+        let (skipped, missing) = if is_partial {
+            unavailable(client, &partitions)?
+        } else {
+            Default::default()
         };
-        let partitions = match &query.partition {
-            Some(list) => list.split(',').map(named).collect::<Result<_, _>>()?,
-            None => partitions::all(&topic),
-        };
-        if partitions.len() > PARTITIONS_MAX {
-            return Err(ApiError::bad_request(format!(
-                "one call reads {PARTITIONS_MAX} partitions at most; choose some with `partition`"
-            )));
-        }
-        let offsets = if let Some(text) = cursor.filter(|text| !text.is_empty()) {
+        let mut offsets = BTreeMap::new();
+        if let Some(text) = cursor.filter(|text| !text.is_empty()) {
             let cursor = Cursor::parse(text).ok_or_else(wrong_cursor)?;
             cursor.check(&topic)?;
-            cursor.resumed(client, &partitions)?
-        } else {
-            let found = SeekPlan::at(client, partitions.clone(), &from, &Offsets::new())?.changes;
-            found
-                .iter()
-                .map(|one| (one.partition.index, one.after.0))
-                .collect()
-        };
+            // A partition that the pages before have skipped begins at `from`.
+            let begun = partitions.extract_if(.., |one| {
+                !is_partial || cursor.offsets.contains_key(&one.index)
+            });
+            offsets = cursor.resumed(client, &begun.collect::<Vec<_>>())?;
+        }
+        partitions.retain(|one| !skipped.contains(&one.index));
+        if !partitions.is_empty() {
+            let found = SeekPlan::at(client, partitions, &from, &Offsets::new())?.changes;
+            offsets.extend(found.iter().map(|one| (one.partition.index, one.after.0)));
+        }
         Ok(Scan {
             topic: topic.name.clone(),
             filter,
@@ -277,6 +256,8 @@ impl Scan {
                 Isolation::ReadCommitted
             },
             has_all: query.partition.is_none(),
+            skipped,
+            missing,
             cursor: Cursor {
                 tag: tag_of(&topic),
                 offsets,
@@ -286,13 +267,38 @@ impl Scan {
         })
     }
 
-    /// Where its partitions end now. `None` if a leader does not answer.
-    pub(super) fn ends(&self, client: &mut Client) -> Option<Offsets> {
-        let partitions: Vec<_> = (self.cursor.offsets.keys())
-            .map(|at| self.partition(*at))
-            .collect();
-        let ends = client.impatiently(|client| client.end_offsets(&partitions, self.isolation));
-        ends.whole().ok()
+    /// The partitions that it reads, with their next offsets.
+    fn places(&self) -> impl Iterator<Item = (TopicPartition, Offset)> {
+        let read = self
+            .cursor
+            .offsets
+            .iter()
+            .filter(|(index, _)| !self.skipped.contains(index));
+        read.map(|(index, offset)| (self.partition(*index), Offset(*offset)))
+    }
+
+    /// Where its partitions end now, and how many offsets open transactions hold back behind that.
+    /// `None` if a leader does not answer.
+    pub(super) fn ends(&self, client: &mut Client) -> Option<(Offsets, i64)> {
+        let partitions: Vec<_> = self.places().map(|(one, _)| one).collect();
+        let mut ask = |isolation| {
+            client
+                .impatiently(|client| client.end_offsets(&partitions, isolation))
+                .whole()
+                .ok()
+        };
+        // In this order, records that arrive in between do not count as held back.
+        let written = ask(Isolation::ReadUncommitted)?;
+        if self.isolation == Isolation::ReadUncommitted {
+            return Some((written, 0));
+        }
+        let stable = ask(self.isolation)?;
+        let held = written
+            .values()
+            .zip(stable.values())
+            .map(|(end, stable)| (end.0 - stable.0).max(0))
+            .sum();
+        Some((stable, held))
     }
 
     /// The offsets between the cursor and these ends.
@@ -338,8 +344,8 @@ impl Scan {
             ..FetchBounds::default()
         };
         let mut consumer = client.consumer(config).with_bounds(bounds);
-        for (index, offset) in &self.cursor.offsets {
-            consumer.assign(self.partition(*index), Start::Offset(Offset(*offset)));
+        for (partition, offset) in self.places() {
+            consumer.assign(partition, Start::Offset(offset));
         }
         Ok(consumer)
     }
@@ -406,6 +412,24 @@ impl Scan {
             is_full: !cuts.is_empty(),
         })
     }
+}
+
+/// The partitions whose leaders do not answer, and why. Fails if that leaves none.
+fn unavailable(
+    client: &mut Client,
+    all: &[TopicPartition],
+) -> Result<(BTreeSet<i32>, Vec<Missing>), ApiError> {
+    let (ends, gaps) = client
+        .impatiently(|client| partitions::ends(client, all))
+        .partial();
+    if let Some(gap) = gaps.first().filter(|_| ends.is_empty()) {
+        return Err(ApiError::unavailable(gap.to_string()));
+    }
+    let skipped = all
+        .iter()
+        .filter(|one| !ends.contains_key(*one))
+        .map(|one| one.index);
+    Ok((skipped.collect(), gaps.iter().map(Missing::of).collect()))
 }
 
 /// A position that needs no group.

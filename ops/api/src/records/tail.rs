@@ -140,7 +140,15 @@ async fn tail_records(
     let (cursor, topic) = (last_id.map(str::to_owned).or(own.cursor), name.clone());
     let beginning = session.work(move |client, session| {
         let cursor = cursor.as_deref();
-        Scan::new(client, session, &topic, &query, cursor, Position::Latest)
+        Scan::new(
+            client,
+            session,
+            &topic,
+            &query,
+            cursor,
+            Position::Latest,
+            false,
+        )
     });
     let (events, mut received) = channel(1);
     let tail = Tail {

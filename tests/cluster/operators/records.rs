@@ -1,0 +1,121 @@
+//! Records in the REST API and on the command line.
+
+use std::time::Duration;
+
+use serde_json::json;
+use streambus_client::blocking::{Client, ClientConfig};
+use streambus_client::partition::TopicPartition;
+use streambus_client::producer::ProducerConfig;
+use streambus_harness::http::{column, escaped};
+
+use super::Faces;
+
+#[test]
+fn keys_with_a_schema_escaped_text_and_commits_are_found() {
+    let faces = Faces::of_one("");
+    let http = &faces.http;
+    http.expect(
+        201,
+        "POST /topics",
+        &json!({ "name": "t", "settings": { "cleanup.policy": "compact" } }),
+    );
+    let schema = json!({ "schema": r#"{"type":"record","name":"K","fields":[{"name":"id","type":"long"}]}"# });
+    let id = &http
+        .outside_the_api()
+        .expect(200, "POST /registry/subjects/t-key/versions", &schema)["id"];
+    for (key, value) in [(r#"{"id":7}"#, r"M\u00fcller"), (r#"{"id":8}"#, "other")] {
+        let record = json!({ "key": key, "key_schema_id": id, "value": value });
+        http.expect(
+            200,
+            "POST /topics/t/records",
+            &json!({ "records": [record] }),
+        );
+    }
+    let key = escaped(r#"{ "id": 7 }"#);
+    assert_eq!(
+        http.get(&format!("/topics/t/keys/{key}?key_schema_id={id}"))["value"],
+        r"M\u00fcller"
+    );
+    http.bare(400, &format!("GET /topics/t/keys/7?key_schema_id={id}"));
+    for query in [
+        &format!("decode=true&key={key}"),
+        "ignore_case=true&value_contains=m%C3%9Cller",
+    ] {
+        let page = http.get(&format!("/topics/t/records?{query}"));
+        assert_eq!(column(&page, "value"), json!([r"M\u00fcller"]), "{query}");
+    }
+    http.expect(
+        200,
+        "POST /groups/g/seek",
+        &json!({ "to": "start", "topics": ["t"] }),
+    );
+    let commits = http.get("/topics/__consumer_offsets/records?decode=true&key_contains=partition");
+    assert_eq!(
+        commits["items"][0]["key_decoded"]["json"],
+        r#"{"group":"g","partition":0,"topic":"t"}"#
+    );
+}
+
+#[test]
+fn records_behind_an_open_transaction_are_counted() {
+    let faces = Faces::of_one("");
+    faces.good("topic create t -p 1");
+    faces.write("t", 0, "a");
+    let mut client =
+        Client::connect(&faces.nodes[0].core.to_string(), ClientConfig::default()).unwrap();
+    let mut producer = client
+        .transactional_producer("x", Duration::from_mins(2), ProducerConfig::default())
+        .unwrap();
+    producer.begin().unwrap();
+    producer
+        .send(&TopicPartition::new("t", 0), None, b"open")
+        .unwrap();
+    producer.flush().unwrap();
+    faces.write("t", 0, "b c");
+    for (query, values, held) in [
+        ("", json!(["a"]), json!(3)),
+        ("from=-1", json!([]), json!(3)),
+        ("from=-1&uncommitted=true", json!(["c"]), json!(null)),
+    ] {
+        let page = faces.http.get(&format!("/topics/t/records?{query}"));
+        assert_eq!(
+            [&column(&page, "value"), &page["offsets_held_back"]],
+            [&values, &held]
+        );
+        assert!(page["next_cursor"].is_null(), "{page}");
+    }
+}
+
+#[test]
+fn the_rest_of_a_topic_is_read_while_a_partition_is_offline() {
+    let mut faces = Faces::of_three("");
+    faces.good("topic create t -p 3 -r 1");
+    for partition in 0..3 {
+        faces.write("t", partition, "old new");
+    }
+    faces.http.expect(
+        200,
+        "POST /groups/g/seek",
+        &json!({ "to": "start", "topics": ["t"] }),
+    );
+    faces.nodes.pop().unwrap().stop();
+    faces.http.until("/topics/t", "/leaderless", &json!(1));
+    let path = "/topics/t/records?partial=true&from=-1";
+    let page = faces.http.get(path);
+    assert_eq!(column(&page, "value"), json!(["new", "new"]));
+    let gap = page["missing"][0]["parts"][0].as_str().unwrap();
+    for (line, rest) in [
+        ("group describe g", "lag at least 4"),
+        ("group list", ">=4"),
+    ] {
+        let ran = faces.run(line);
+        assert!(
+            ran.code == Some(1) && ran.out.contains(rest) && ran.errors.contains(gap),
+            "{ran:?}"
+        );
+    }
+    let _back = faces.site.member(2, "node.cores=1");
+    let next = format!("{path}&cursor={}", page["cursor"].as_str().unwrap());
+    faces.http.until(&next, "/items/0/value", &json!("new"));
+    assert_eq!(column(&faces.http.get(&next), "value"), json!(["new"]));
+}
