@@ -83,6 +83,11 @@ pub trait Reporter: Send + Sync {
     fn answer(&self, question: &[u8]) -> Answering;
 }
 
+/// How long a new connection waits for a debt of others, before the broker closes it. Otherwise a
+/// client that connects for each request would never pause. No answer announces this wait, and
+/// Kafka's clients wait for 30 s.
+pub const FIRST_WAIT_MAX: std::time::Duration = std::time::Duration::from_secs(20);
+
 /// The name of our client library in `ApiVersions`. Only it is offered our own APIs.
 pub const OWN_SOFTWARE: &str = "streambus-client";
 

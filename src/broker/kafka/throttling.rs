@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_metadata::tables::AddressQuota;
+use streambus_proto::in_process::FIRST_WAIT_MAX;
 use streambus_proto::tenant::Quota;
 use streambus_rules::quota::{Count, EXCHANGE_EVERY, Rate};
 use streambus_shards::{Instant, now, sleep, timeout};
@@ -16,10 +17,8 @@ use super::quotas::{Metering, Pays};
 use crate::shard::quotas::messages::QuotaOwner;
 use crate::shard::quotas::{Account, Held};
 
-/// How long a new connection waits for a debt of others. Otherwise a client that connects for each
-/// request would never pause. No answer announces this wait, and Kafka's clients wait for 30 s.
-const FIRST_WAIT_MAX: Duration = Duration::from_secs(20);
-/// How long it also waits for debts that arise meanwhile. Open connections may keep one up forever.
+/// How long a new connection also waits for debts that arise meanwhile. Open connections may keep
+/// one up forever.
 const FIRST_WAIT_USUAL: Duration = Duration::from_secs(5);
 /// How long a connection waits for the quota of its address, as in Kafka.
 const ADDRESS_WAIT_MAX: Duration = Duration::from_secs(1);

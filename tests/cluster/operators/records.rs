@@ -119,3 +119,30 @@ fn the_rest_of_a_topic_is_read_while_a_partition_is_offline() {
     faces.http.until(&next, "/items/0/value", &json!("new"));
     assert_eq!(column(&faces.http.get(&next), "value"), json!(["new"]));
 }
+
+#[test]
+fn a_write_that_waits_too_long_for_its_rate_gets_429() {
+    let faces = Faces::of_one("");
+    faces.good("topic create t -p 1");
+    faces.good("quota set --user ANONYMOUS --producer-byte-rate 1024");
+    let body = json!({ "records": [{ "value": "v".repeat(200_000) }] });
+    let (sender, received) = std::sync::mpsc::channel();
+    let mut answers = Vec::new();
+    std::thread::scope(|scope| {
+        for _ in 0..6 {
+            scope.spawn(|| sender.send(faces.http.text("POST /topics/t/records", &body)));
+        }
+        while answers.iter().all(|(status, _)| *status == 200) {
+            answers.push(received.recv_timeout(Duration::from_mins(1)).unwrap());
+        }
+        // Connections that have written pause until their debt is paid.
+        faces.good("quota set --user ANONYMOUS --producer-byte-rate 1GiB");
+    });
+    answers.extend(received.try_iter());
+    let count = |status| answers.iter().filter(|answer| answer.0 == status).count();
+    assert!(
+        count(429) > 0 && count(200) + count(429) == 6,
+        "{answers:?}"
+    );
+    assert_eq!(faces.http.get("/topics/t")["records"], count(200));
+}

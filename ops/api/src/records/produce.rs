@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::SystemTime;
+use std::time::{Instant, SystemTime};
 
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use streambus_client::blocking::{Acks, Client, ConfigResource, ProduceReceipt};
 use streambus_client::category::Category;
-use streambus_client::driver::AsyncClient;
+use streambus_client::driver::{AsyncClient, TransportError};
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
 use streambus_client::partitioner::Partitioner;
@@ -18,6 +18,8 @@ use streambus_client::router::Topic;
 use streambus_operations::{partitions, topics};
 use streambus_proto::acl::AclOperation;
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::LeaderEpoch;
+use streambus_proto::in_process::FIRST_WAIT_MAX;
 use streambus_proto::messages::ApiVersionsRequest;
 use streambus_proto::records::{BatchBuilder, Codec, Header, NewRecord};
 use utoipa::ToSchema;
@@ -29,6 +31,7 @@ use crate::clients::PATIENCE;
 use crate::int64::Int64;
 use crate::rights::Right;
 use crate::session::{Body, Names, Session};
+use crate::shares::busy;
 use crate::{ApiError, Routes};
 
 const RECORDS_MAX: usize = 10_000;
@@ -294,6 +297,13 @@ fn came_too_early(error: &ClientError) -> bool {
     )
 }
 
+fn leadership(client: &AsyncClient, partition: &TopicPartition) -> Option<LeaderEpoch> {
+    client
+        .router()
+        .partition(partition)
+        .map(|one| one.leader_epoch)
+}
+
 /// Sends a batch once. It is sent again only after an answer that says that nothing was written.
 async fn send(
     client: &mut AsyncClient,
@@ -302,12 +312,24 @@ async fn send(
 ) -> Result<ProduceReceipt, ApiError> {
     let retry = Retry::within(PATIENCE);
     let sent = loop {
-        let unwritten = match reach_leader(client, partition).await {
+        let reached = reach_leader(client, partition).await;
+        let (began, leader) = (Instant::now(), leadership(client, partition));
+        let unwritten = match reached {
             Err(error) if error.code == "unavailable" => error,
             Err(error) => return Err(error),
             Ok(()) => match client.produce_batch(partition, batch, Acks::All).await {
                 Err(error) if came_too_early(&error) => {
                     ApiError::unavailable(format!("{error}; try again"))
+                }
+                // A leader that has appended a batch answers it, unless it fails.
+                Err(ClientError::Transport(TransportError::Closed))
+                    if began.elapsed() >= FIRST_WAIT_MAX
+                        && reach_leader(client, partition).await.is_ok()
+                        && leadership(client, partition) == leader =>
+                {
+                    return Err(busy(format!(
+                        "a rate of the caller's quotas is used up, so {partition} took no further record; try again later"
+                    )));
                 }
                 sent => break sent,
             },
