@@ -27,6 +27,7 @@ const LONG: &str = "query worker, start, dev, perf run, perf suite, perf compare
 const ARGUMENTS: &[(&str, &str)] = &[
     ("topic describe", "t"),
     ("topic consume", "t"),
+    ("topic trim", "t --before=0 --dry-run"),
     ("backup list", "--from=b"),
     ("backup verify", "--from=b"),
     ("group describe", "g"),

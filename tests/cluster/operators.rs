@@ -1,6 +1,7 @@
 //! What an operator sees is whole, or says what it lacks.
 
 mod client;
+mod commands;
 mod figures;
 mod health;
 mod records;

@@ -10,6 +10,8 @@ mod describe;
 mod layout;
 mod produce;
 mod separator;
+mod span;
+mod trim;
 
 use argh::{ArgsInfo, FromArgs};
 
@@ -32,6 +34,7 @@ enum TopicVerb {
     Describe(describe::DescribeTopics),
     Alter(admin::Alter),
     Delete(admin::DeleteTopics),
+    Trim(trim::Trim),
     Produce(produce::Produce),
     Consume(consume::Consume),
 }
@@ -48,6 +51,7 @@ impl TopicCommand {
             TopicVerb::Describe(describe) => describe.run(),
             TopicVerb::Alter(alter) => alter.run(),
             TopicVerb::Delete(delete) => delete.run(),
+            TopicVerb::Trim(trim) => trim.run(),
             TopicVerb::Produce(produce) => produce.run(),
             TopicVerb::Consume(consume) => consume.run(),
         }

@@ -84,6 +84,15 @@ fn records_behind_an_open_transaction_are_counted() {
         );
         assert!(page["next_cursor"].is_null(), "{page}");
     }
+    let ran = faces.run("topic consume t --isolation committed");
+    assert!(
+        ran.out == "a\n" && ran.errors.contains("from offset 1 to 4"),
+        "{ran:?}"
+    );
+    producer.abort().unwrap();
+    crate::process::eventually("the marker is written", || {
+        faces.good("topic consume t --isolation read_committed") == "a\nb\nc\n"
+    });
 }
 
 #[test]
@@ -107,6 +116,7 @@ fn the_rest_of_a_topic_is_read_while_a_partition_is_offline() {
     for (line, rest) in [
         ("group describe g", "lag at least 4"),
         ("group list", ">=4"),
+        ("topic consume t -o -1", "new\nnew\n"),
     ] {
         let ran = faces.run(line);
         assert!(

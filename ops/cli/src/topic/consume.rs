@@ -1,18 +1,19 @@
-//! Prints the records of a topic.
+//! Prints the records of topics.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::io::{BufWriter, IsTerminal, Write, stdout};
+use std::time::{Duration, Instant};
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
-use streambus_client::blocking::{Client, OffsetSpec, Offsets};
+use streambus_client::blocking::{Client, LogRanges, Offsets};
 use streambus_client::consumer::{ConsumerConfig, Isolation, Start};
+use streambus_client::gathered::Gap;
 use streambus_client::partition::TopicPartition;
-use streambus_client::router::Topic;
 use streambus_operations::position::Position;
 use streambus_operations::time::ago;
-use streambus_operations::{partitions, topics};
+use streambus_operations::topics;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::Record;
 use streambus_terminal::bootstrap::local_broker;
@@ -22,9 +23,13 @@ use super::codecs::{DecodedRecord, RecordDecoder, subject_prefix};
 use super::consume_group::Membership;
 use super::layout::Layout;
 use super::separator::Separator;
-use crate::connect::connect;
+use super::span::{Span, chosen_partitions, in_file, offsets_at};
+use crate::connect::{BRIEF_PATIENCE, connect};
 use crate::registry::RegistryClient;
-use crate::{CliError, offsets_file};
+use crate::{CliError, gaps};
+
+/// After this time without progress, the leaders are asked whether they are still there.
+const STALL_MAX: Duration = Duration::from_secs(3);
 
 /// Read records up to the current end. With --count or --follow, continue with new records.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -33,12 +38,21 @@ pub(super) struct Consume {
     /// the topic's name
     #[argh(positional)]
     name: String,
+    /// further topics
+    #[argh(positional)]
+    more: Vec<String>,
     /// where to begin: start (or earliest, the default), end (or latest), an offset, -5 (before the
     /// end), -1h30m (before now), 2026-12-18 or 2026-12-18T10:30 (UTC, or with a zone such as
     /// +0200), timestamp:MILLISECONDS, or from-file:PATH with lines of TOPIC,PARTITION,OFFSET; with
-    /// --group, only for partitions without a committed offset
-    #[argh(option, short = 'o', default = "Position::Earliest")]
-    from: Position,
+    /// --group, only for partitions without a committed offset; 10:20 also gives --until
+    #[argh(option, short = 'o', default = "Span::ALL")]
+    from: Span,
+    /// stop before this position in each partition, or at its current end; written as --from
+    #[argh(option)]
+    until: Option<Position>,
+    /// committed hides aborted and open transactions (default: uncommitted)
+    #[argh(option, default = "Isolation::ReadUncommitted", from_str_fn(isolation))]
+    isolation: Isolation,
     /// stop after this many records, and wait for them if necessary
     #[argh(option, short = 'n')]
     count: Option<u64>,
@@ -55,7 +69,8 @@ pub(super) struct Consume {
     #[argh(option, short = 'K')]
     key_separator: Option<Separator>,
     /// text (values), json (everything, one object a line), or a pattern with %t (topic), %p
-    /// (partition), %o (offset), %d (timestamp), %k (key) and %v (value)
+    /// (partition), %o (offset), %d (timestamp), %k (key), %v (value) and %h (headers; with a
+    /// name in braces, that one)
     #[argh(option, short = 'f', default = "Layout::Text")]
     format: Layout,
     /// print keys and values as JSON, with the schemas that they name
@@ -74,6 +89,17 @@ pub(super) struct Consume {
     bootstrap: String,
 }
 
+/// Also takes Kafka's words.
+fn isolation(text: &str) -> Result<Isolation, String> {
+    match text {
+        "committed" | "read_committed" | "read-committed" => Ok(Isolation::ReadCommitted),
+        "uncommitted" | "read_uncommitted" | "read-uncommitted" => Ok(Isolation::ReadUncommitted),
+        _ => Err("expected committed or uncommitted".to_owned()),
+    }
+}
+
+type Starts = Vec<(TopicPartition, Start)>;
+
 /// Prints records, and knows when there are enough.
 pub(super) struct Printer<'c, W> {
     out: W,
@@ -87,7 +113,8 @@ pub(super) struct Printer<'c, W> {
     printed_to: Offsets,
     /// The first error of the output or the registry. Nothing is printed after it.
     failure: Option<CliError>,
-    decoder: Option<RecordDecoder>,
+    /// By topic, because each may have another context.
+    decoders: BTreeMap<String, RecordDecoder>,
 }
 
 impl<W: Write> Printer<'_, W> {
@@ -118,7 +145,7 @@ impl<W: Write> Printer<'_, W> {
     }
 
     fn write(&mut self, partition: &TopicPartition, record: &Record<'_>) -> Result<(), CliError> {
-        let decoded = match &mut self.decoder {
+        let decoded = match self.decoders.get_mut(&*partition.topic) {
             Some(decoder) => decoder.decode(partition, record)?,
             None => DecodedRecord::default(),
         };
@@ -174,7 +201,7 @@ impl<W: Write> Printer<'_, W> {
 }
 
 impl Consume {
-    pub(super) fn run(&self) -> Result<(), CliError> {
+    fn check_flags(&self) -> Result<(), CliError> {
         if self.group.is_some() && !self.partition.is_empty() {
             return Err(CliError::Refused(
                 "--partition is refused: the group says which partitions are read".to_owned(),
@@ -185,149 +212,293 @@ impl Consume {
                 "--key-separator is refused: in a pattern, %k prints the key".to_owned(),
             ));
         }
-        let mut client = connect(&self.bootstrap)?;
-        let topic = topics::find(&mut client, &self.name)?;
-        let partitions = self.partitions(&topic)?;
-        let (starts, ends) = self.bounds(&mut client, &partitions)?;
+        let ends = [self.until.is_some(), self.from.until.is_some(), self.follow];
+        if ends.into_iter().filter(|is_given| *is_given).count() > 1 {
+            return Err(CliError::Refused(
+                "give only one of --until, --follow and a range in --from".to_owned(),
+            ));
+        }
+        if let (Position::Offset(first), Some(Position::Offset(until))) =
+            (&self.from.first, self.until())
+            && until < first
+        {
+            return Err(CliError::Refused(format!(
+                "the range is refused: it ends at {until}, before its start at {first}"
+            )));
+        }
+        Ok(())
+    }
+
+    pub(super) fn run(&self) -> Result<(), CliError> {
+        self.check_flags()?;
+        let client = &mut connect(&self.bootstrap)?;
+        let mut names: Vec<&str> = self
+            .more
+            .iter()
+            .chain([&self.name])
+            .map(String::as_str)
+            .collect();
+        names.sort_unstable();
+        names.dedup();
+        let (mut partitions, mut decoders) = (Vec::new(), BTreeMap::new());
+        for name in names.iter().copied() {
+            partitions.extend(chosen_partitions(
+                &topics::find(client, name)?,
+                &self.partition,
+            )?);
+            decoders.extend(self.decoder(client, name)?.map(|it| (name.to_owned(), it)));
+        }
         let mut printer = Printer {
             out: BufWriter::new(stdout().lock()),
             format: self.format.clone(),
             key_separator: self.key_separator.as_ref().map(Separator::as_str),
             left: self.count,
-            ends,
+            ends: Offsets::new(),
             printed: 0,
             printed_to: Offsets::new(),
             failure: None,
-            decoder: self.decoder(&mut client)?,
+            decoders,
         };
         let progress = if stdout().is_terminal() {
             // A progress bar would appear between the records.
             Progress::hidden()
         } else {
-            Progress::start(format!("consuming {}", self.name), self.count)
+            Progress::start(format!("consuming {}", names.join(", ")), self.count)
         };
-        match &self.group {
+        let gaps = match &self.group {
             Some(group) => {
+                let (starts, gaps) = self.bounds(client, &partitions, &mut printer.ends)?;
+                // The group would commit a wrong start for a partition that returns.
+                if self.from != Span::ALL || self.until.is_some() {
+                    gaps::check(&gaps)?;
+                }
                 let membership = Membership {
                     group,
-                    topic: &self.name,
+                    topics: &names,
+                    config: self.config(),
                     starts,
                     is_open_ended: self.is_open_ended(),
                 };
-                membership.read(&mut client, &mut printer, &progress)?;
+                membership.read(client, &mut printer, &progress)?;
+                gaps
             }
-            None => self.read(&mut client, starts, &mut printer, &progress)?,
-        }
+            None => self.read_all(client, &partitions, &mut printer, &progress)?,
+        };
         progress.finish();
-        printer.decoder.iter().for_each(RecordDecoder::finish);
+        printer.decoders.values().for_each(RecordDecoder::finish);
         match printer.failure {
             // The reader has closed the output, for example `| head`.
             Some(CliError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
             Some(error) => Err(error),
-            None => Ok(()),
+            None => gaps::check(&gaps),
         }
     }
 
-    fn decoder(&self, client: &mut Client) -> Result<Option<RecordDecoder>, CliError> {
+    fn decoder(&self, client: &mut Client, topic: &str) -> Result<Option<RecordDecoder>, CliError> {
         if !self.decode && self.context.is_none() && self.registry.is_none() {
             return Ok(None);
         }
         let registry = RegistryClient::new(self.registry.as_deref(), &self.bootstrap)?;
-        let prefix = subject_prefix(client, &self.name, self.context.as_deref())?;
+        let prefix = subject_prefix(client, topic, self.context.as_deref())?;
         Ok(Some(RecordDecoder::new(registry, prefix)))
     }
 
+    fn config(&self) -> ConsumerConfig {
+        ConsumerConfig {
+            isolation: self.isolation,
+            ..ConsumerConfig::default()
+        }
+    }
+
+    /// Prints the partitions that have leaders, before it waits for the others.
+    fn read_all(
+        &self,
+        client: &mut Client,
+        partitions: &[TopicPartition],
+        printer: &mut Printer<'_, impl Write>,
+        progress: &Progress,
+    ) -> Result<Vec<Gap>, CliError> {
+        let (mut late, mut gaps) = (partitions.to_vec(), Vec::new());
+        if !self.is_open_ended() {
+            let (starts, absent) = client.with_patience(BRIEF_PATIENCE, |it| {
+                self.bounds(it, partitions, &mut printer.ends)
+            })?;
+            gaps = self.read(client, starts, printer, progress)?;
+            late = absent.iter().flat_map(Gap::partitions).cloned().collect();
+        }
+        if !late.is_empty() && !printer.is_done() {
+            let (starts, absent) = self.bounds(client, &late, &mut printer.ends)?;
+            for gap in absent.iter().filter(|_| self.is_open_ended()) {
+                progress.say(&format!("left out: {gap}"));
+            }
+            gaps.extend(absent);
+            gaps.extend(self.read(client, starts, printer, progress)?);
+        }
+        Ok(gaps)
+    }
+
+    /// Returns the partitions that have lost their leaders meanwhile.
     fn read(
         &self,
         client: &mut Client,
-        starts: Vec<(TopicPartition, Start)>,
+        mut starts: Starts,
+        printer: &mut Printer<'_, impl Write>,
+        progress: &Progress,
+    ) -> Result<Vec<Gap>, CliError> {
+        let mut gaps = Vec::new();
+        loop {
+            self.read_until_stalled(client, &mut starts, printer, progress)?;
+            if starts.is_empty() || printer.is_done() {
+                return Ok(gaps);
+            }
+            let stalled: Vec<_> = starts.iter().map(|(one, _)| one.clone()).collect();
+            let (led, lost) = client.end_offsets(&stalled, self.isolation).partial();
+            starts.retain(|(one, _)| led.contains_key(one));
+            gaps.extend(lost);
+        }
+    }
+
+    /// Leaves the partitions in `open` that have not ended, with their positions.
+    fn read_until_stalled(
+        &self,
+        client: &mut Client,
+        open: &mut Starts,
         printer: &mut Printer<'_, impl Write>,
         progress: &Progress,
     ) -> Result<(), CliError> {
-        let mut consumer = client.consumer(ConsumerConfig::default());
-        let partitions: Vec<_> = starts.iter().map(|(name, _)| name.clone()).collect();
-        for (partition, start) in starts {
-            consumer.assign(partition, start);
+        let mut consumer = client.consumer(self.config());
+        for (partition, start) in &*open {
+            consumer.assign(partition.clone(), *start);
         }
-        while !printer.is_done() {
-            let position = |partition: &TopicPartition| consumer.position(partition);
-            if !self.is_open_ended() && printer.is_at_end(partitions.iter(), position) {
-                break;
+        let mut advanced = Instant::now();
+        loop {
+            open.retain_mut(|(one, start)| {
+                let Some(position) = consumer.position(one) else {
+                    return true;
+                };
+                if std::mem::replace(start, Start::Offset(position)) != *start {
+                    advanced = Instant::now();
+                }
+                let goes_on = printer.ends.get(one).is_none_or(|end| position < *end);
+                if !goes_on {
+                    consumer.unassign(one);
+                }
+                goes_on
+            });
+            let is_stalled = !self.is_open_ended() && advanced.elapsed() >= STALL_MAX;
+            if open.is_empty() || is_stalled || printer.is_done() {
+                return Ok(());
             }
             let before = printer.printed;
             consumer.poll(&mut |partition, _, record| printer.take(partition, record))?;
             printer.flush();
             progress.advance(printer.printed - before);
         }
-        Ok(())
+    }
+
+    fn until(&self) -> Option<&Position> {
+        self.until.as_ref().or(self.from.until.as_ref())
     }
 
     /// Whether to continue with records that arrive later.
     fn is_open_ended(&self) -> bool {
-        self.follow || self.count.is_some() || self.from == Position::Latest
+        self.until().is_none()
+            && (self.follow || self.count.is_some() || self.from.first == Position::Latest)
     }
 
-    fn partitions(&self, topic: &Topic) -> Result<Vec<TopicPartition>, CliError> {
-        for index in &self.partition {
-            partitions::find(topic, *index)?;
-        }
-        let indexes = topic.partitions.keys().copied();
-        Ok(indexes
-            .filter(|index| self.partition.is_empty() || self.partition.contains(index))
-            .map(|index| TopicPartition::new(topic.name.clone(), index))
-            .collect())
-    }
-
-    /// The start and end offset of each partition. There are no ends if later records are included.
+    /// Where the partitions begin, and those whose leaders do not answer. It adds to `ends`, unless
+    /// later records are included.
     fn bounds(
         &self,
         client: &mut Client,
         partitions: &[TopicPartition],
-    ) -> Result<(Vec<(TopicPartition, Start)>, Offsets), CliError> {
-        let mut offsets = |spec: OffsetSpec| {
-            let wanted: Vec<_> = partitions.iter().map(|name| (name.clone(), spec)).collect();
-            let listed = client.list_offsets(&wanted, Isolation::ReadUncommitted)?;
-            let found = listed
-                .into_iter()
-                .filter_map(|(name, at)| Some((name, at.offset?)));
-            Ok::<Offsets, CliError>(found.collect())
+        ends: &mut Offsets,
+    ) -> Result<(Starts, Vec<Gap>), CliError> {
+        // A command that follows needs no ends, and can begin while a partition has no leader.
+        let needs_ends = matches!(
+            self.from.first,
+            Position::Offset(_) | Position::BeforeEnd(_) | Position::File(_)
+        );
+        if self.is_open_ended() && !needs_ends {
+            for one in partitions
+                .iter()
+                .filter(|one| client.router().leader(one).is_none())
+            {
+                eprintln!("{one} has no leader; its records follow once it has one");
+            }
+            return Ok((
+                self.starts(partitions, &LogRanges::new(), true)?,
+                Vec::new(),
+            ));
+        }
+        let (ranges, mut gaps) = client
+            .log_ranges(partitions, Isolation::ReadUncommitted)
+            .partial();
+        if let Some(lasting) = gaps.iter().position(|gap| !gap.cause.may_pass()) {
+            return Err(gaps.swap_remove(lasting).cause.into());
+        }
+        let led: Vec<_> = ranges.keys().cloned().collect();
+        let starts = self.starts(&led, &ranges, gaps.is_empty() && ends.is_empty())?;
+        if self.is_open_ended() {
+            return Ok((starts, gaps));
+        }
+        let until = self
+            .until()
+            .map(|at| offsets_at(client, &led, at, "--until"))
+            .transpose()?
+            .unwrap_or_default();
+        let stable = match self.isolation {
+            Isolation::ReadCommitted => client.end_offsets(&led, self.isolation).whole()?,
+            Isolation::ReadUncommitted => Offsets::new(),
         };
+        for (one, range) in ranges {
+            let mut end = until.get(&one).map_or(range.end, |at| range.end.min(*at));
+            if let Some(stable) = stable.get(&one).filter(|stable| **stable < end) {
+                eprintln!("an open transaction holds back {one} from offset {stable} to {end}");
+                end = *stable;
+            }
+            ends.insert(one, end);
+        }
+        Ok((starts, gaps))
+    }
+
+    /// `are_all` says that the command reads no other partitions.
+    fn starts(
+        &self,
+        partitions: &[TopicPartition],
+        ranges: &LogRanges,
+        are_all: bool,
+    ) -> Result<Starts, CliError> {
         let all = |start: Start| {
             partitions
                 .iter()
                 .map(|name| (name.clone(), start))
                 .collect()
         };
-        // A command that follows needs no ends, and can begin while a partition has no leader.
-        let needs_ends = matches!(
-            self.from,
-            Position::Offset(_) | Position::BeforeEnd(_) | Position::File(_)
-        );
-        let (mut first, mut ends) = (Offsets::new(), Offsets::new());
-        if needs_ends {
-            first = offsets(OffsetSpec::Earliest)?;
-        }
-        if needs_ends || !self.is_open_ended() {
-            ends = offsets(OffsetSpec::Latest)?;
-        }
-        let each = |offset: &dyn Fn(&TopicPartition, Offset) -> Offset| -> Offsets {
-            let wanted = ends.iter();
-            wanted
-                .map(|(name, end)| (name.clone(), offset(name, *end)))
+        let each = |offset: &dyn Fn(Offset, Offset) -> Offset| -> Offsets {
+            ranges
+                .iter()
+                .map(|(name, range)| (name.clone(), offset(range.start, range.end)))
                 .collect()
         };
-        let starts = match &self.from {
+        let at = |wanted: Offsets| {
+            starts_at(
+                &wanted,
+                &each(&|first, _| first),
+                &each(&|_, end| end),
+                are_all,
+            )
+        };
+        Ok(match &self.from.first {
             Position::Earliest => all(Start::Earliest),
             Position::Latest => all(Start::Latest),
             Position::Time(ms) => all(Start::Timestamp(*ms)),
             Position::Ago(ms) => all(Start::Timestamp(ago(*ms))),
-            Position::Offset(offset) => starts_at(&each(&|_, _| Offset(*offset)), &first, &ends)?,
+            Position::Offset(offset) => at(each(&|_, _| Offset(*offset)))?,
             Position::BeforeEnd(records) => {
-                let start = |name: &TopicPartition| first.get(name).copied().unwrap_or(Offset(0));
-                let wanted = each(&|name, end| Offset(end.0 - records).max(start(name)));
-                starts_at(&wanted, &first, &ends)?
+                at(each(&|first, end| Offset(end.0 - records).max(first)))?
             }
-            Position::File(path) => starts_at(&self.in_file(path, &ends)?, &first, &ends)?,
+            Position::File(path) => at(in_file(path, partitions)?)?,
             Position::Current | Position::ShiftBy(_) => {
                 return Err(CliError::Refused(
                     "--from is refused: it counts from a committed offset; move the group with \
@@ -335,25 +506,7 @@ impl Consume {
                         .to_owned(),
                 ));
             }
-        };
-        if self.is_open_ended() {
-            ends.clear();
-        }
-        Ok((starts, ends))
-    }
-
-    /// The offsets in a file of the partitions that are read. It may name other topics too.
-    fn in_file(&self, path: &str, ends: &Offsets) -> Result<Offsets, CliError> {
-        let mut offsets = offsets_file::read(path)?;
-        offsets.retain(|name, _| ends.contains_key(name));
-        match ends.keys().find(|name| !offsets.contains_key(*name)) {
-            None => Ok(offsets),
-            Some(missing) => Err(CliError::Refused(format!(
-                "{path} has no offset of {missing}; add one, or choose partitions of {} with \
-                 --partition",
-                self.name
-            ))),
-        }
+        })
     }
 }
 
@@ -362,8 +515,13 @@ fn starts_at(
     wanted: &Offsets,
     first: &Offsets,
     ends: &Offsets,
-) -> Result<Vec<(TopicPartition, Start)>, CliError> {
-    for line in outside(wanted, first, ends)? {
+    are_all: bool,
+) -> Result<Starts, CliError> {
+    let lines = match outside(wanted, first, ends) {
+        Err(unreached) if !are_all => vec![unreached.to_string()],
+        lines => lines?,
+    };
+    for line in lines {
         eprintln!("{line}");
     }
     let starts = wanted.iter().map(|(name, offset)| match ends.get(name) {
@@ -468,7 +626,7 @@ mod tests {
             printed: 0,
             printed_to: Offsets::new(),
             failure: None,
-            decoder: None,
+            decoders: BTreeMap::new(),
         }
     }
 
@@ -494,7 +652,7 @@ mod tests {
             printer.out,
             b"t-2@5 7\tk=\xff\x00\xff\x00 5% \\\xc3\xbc\r\n"
         );
-        for wrong in ["", "yaml", "%", "%x", r"%v\q", "%v{hex}"] {
+        for wrong in ["", "yaml", "%", "%x", r"%v\q", "%v{hex}", "%h{a", "%h{%k}"] {
             assert!(Layout::from_arg_value(wrong).is_err(), "{wrong}");
         }
     }

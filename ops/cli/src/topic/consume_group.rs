@@ -22,7 +22,8 @@ const IDLE_MAX: Duration = Duration::from_secs(3);
 /// What a member of a group prints.
 pub(super) struct Membership<'a> {
     pub(super) group: &'a str,
-    pub(super) topic: &'a str,
+    pub(super) topics: &'a [&'a str],
+    pub(super) config: ConsumerConfig,
     /// Where to start in partitions without a committed offset.
     pub(super) starts: Vec<(TopicPartition, Start)>,
     /// Whether to continue with records that arrive later.
@@ -37,10 +38,9 @@ impl Membership<'_> {
         printer: &mut Printer<'_, impl Write>,
         progress: &Progress,
     ) -> Result<(), CliError> {
-        let config = ConsumerConfig::default();
         // All records of a partition that is added meanwhile are new.
         let mut consumer = client
-            .group_consumer(self.group, &[self.topic], Start::Earliest, config)
+            .group_consumer(self.group, self.topics, Start::Earliest, self.config)
             .with_starts(self.starts.iter().cloned());
         let outcome = self.read_on(&mut consumer, printer, progress);
         let left = consumer.leave();

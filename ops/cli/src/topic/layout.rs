@@ -21,7 +21,7 @@ pub(super) enum Layout {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Pattern(Vec<Piece>);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 enum Piece {
     Literal(char),
     Topic,
@@ -30,9 +30,13 @@ enum Piece {
     Timestamp,
     Key,
     Value,
+    /// All, as `NAME=VALUE` with commas.
+    Headers,
+    /// The last value with this name.
+    Header(String),
 }
 
-const PIECES: &str = r"%t %p %o %d %k %v %% \n \r \t \\";
+const PIECES: &str = r"%t %p %o %d %k %v %h %h{NAME} %% \n \r \t \\";
 
 impl FromArgValue for Layout {
     fn from_arg_value(value: &str) -> Result<Self, String> {
@@ -57,6 +61,15 @@ impl Pattern {
                 ('%', Some(Some('o'))) => Piece::Offset,
                 ('%', Some(Some('d'))) => Piece::Timestamp,
                 ('%', Some(Some('k'))) => Piece::Key,
+                ('%', Some(Some('h'))) if chars.next_if_eq(&'{').is_some() => {
+                    let name: String =
+                        std::iter::from_fn(|| chars.next_if(|it| *it != '}')).collect();
+                    if chars.next().is_none() || name.contains('%') {
+                        return Err("write %h for all headers, or %h{NAME} for one".to_owned());
+                    }
+                    Piece::Header(name)
+                }
+                ('%', Some(Some('h'))) => Piece::Headers,
                 // kcat calls the value %s.
                 ('%', Some(Some('v' | 's'))) => Piece::Value,
                 ('\\', Some(Some('n'))) => Piece::Literal('\n'),
@@ -90,6 +103,21 @@ impl Pattern {
             Piece::Timestamp => write!(out, "{}", record.timestamp),
             Piece::Key => out.write_all(record.key.unwrap_or_default()),
             Piece::Value => out.write_all(record.value.unwrap_or_default()),
+            Piece::Headers => record
+                .headers
+                .iter()
+                .enumerate()
+                .try_for_each(|(nth, one)| {
+                    let comma: &[u8] = if nth == 0 { b"" } else { b"," };
+                    out.write_all(&[comma, one.key, b"=", one.value.unwrap_or_default()].concat())
+                }),
+            Piece::Header(name) => {
+                let named = record
+                    .headers
+                    .iter()
+                    .filter(|one| one.key == name.as_bytes());
+                out.write_all(named.last().and_then(|one| one.value).unwrap_or_default())
+            }
         })
     }
 }

@@ -1,0 +1,101 @@
+//! Deletes the oldest records of a topic.
+
+use argh::{ArgsInfo, FromArgs};
+use serde_json::{Value, json};
+use streambus_client::blocking::Offsets;
+use streambus_operations::partitions;
+use streambus_operations::position::Position;
+use streambus_operations::topics;
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::{count, print, table};
+
+use super::span::{chosen_partitions, offsets_at};
+use crate::CliError;
+use crate::confirm::confirm_deletion;
+use crate::connect::connect;
+
+/// Delete the records before a position. Later records keep their offsets.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "trim")]
+pub(super) struct Trim {
+    /// the topic's name
+    #[argh(positional)]
+    name: String,
+    /// the first record that stays: an offset, end (none stays), -5 (before the end), -1h30m
+    /// (before now), 2026-12-18T10:30, or from-file:PATH with lines of TOPIC,PARTITION,OFFSET
+    #[argh(option, short = 'o')]
+    before: Position,
+    /// a partition; may be repeated (default: all)
+    #[argh(option, short = 'p')]
+    partition: Vec<i32>,
+    /// only show what would be deleted
+    #[argh(switch)]
+    dry_run: bool,
+    /// do not ask (only a terminal is asked)
+    #[argh(switch, short = 'y')]
+    yes: bool,
+    /// text or json
+    #[argh(option, default = "Format::Text")]
+    format: Format,
+    /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
+    #[argh(option, short = 'b', default = "local_broker()")]
+    bootstrap: String,
+}
+
+impl Trim {
+    pub(super) fn run(&self) -> Result<(), CliError> {
+        let client = &mut connect(&self.bootstrap)?;
+        let chosen = chosen_partitions(&topics::find(client, &self.name)?, &self.partition)?;
+        let old = client.start_offsets(&chosen).whole()?;
+        // All partitions are checked before the first one loses a record.
+        let mut new = Offsets::new();
+        for (one, before) in offsets_at(client, &chosen, &self.before, "--before")? {
+            let start = partitions::trim(client, &one, before, true)?;
+            new.insert(one, start);
+        }
+        let total: i64 = new.iter().map(|(one, start)| start.0 - old[one].0).sum();
+        if self.dry_run {
+            eprintln!("this is a dry run: nothing is deleted");
+        } else if !self.yes && total > 0 {
+            confirm_deletion(&format!(
+                "up to {} of {}",
+                count(total.unsigned_abs(), "record"),
+                self.name
+            ))?;
+        }
+        let mut rows = Vec::new();
+        let trimmed = new.iter().try_for_each(|(one, start)| {
+            let start = if self.dry_run {
+                *start
+            } else {
+                partitions::trim(client, one, *start, false)?
+            };
+            rows.push([one.index.into(), old[one].0, start.0]);
+            Ok(())
+        });
+        // After a failure, these are the partitions that were trimmed.
+        if !rows.is_empty() {
+            print(&self.shown(&rows)).map_err(CliError::Output)?;
+        }
+        trimmed
+    }
+
+    fn shown(&self, rows: &[[i64; 3]]) -> String {
+        match self.format {
+            Format::Text => {
+                let cells = rows
+                    .iter()
+                    .map(|row| row.iter().map(i64::to_string).collect());
+                table(
+                    &["PARTITION", "OLD-START", "NEW-START"],
+                    &cells.collect::<Vec<Vec<String>>>(),
+                )
+            }
+            Format::Json => {
+                let object = |[at, old, new]: [i64; 3]| json!({ "partition": at, "old_start": old, "new_start": new });
+                format!("{}\n", rows.iter().copied().map(object).collect::<Value>())
+            }
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! The command line.
+
+use serde_json::json;
+
+use super::Faces;
+use crate::groups::{assert_refused, assert_row};
+
+#[test]
+fn ranges_of_topics_are_read_and_trimmed() {
+    let faces = Faces::of_one("");
+    faces.good("topic create t -p 2");
+    faces.good("topic create u -p 1");
+    faces.write("t", 0, "a b c d e");
+    faces.write("t", 1, "f");
+    let headers = json!([{ "name": "x", "value": "1" }, { "name": "y", "value": "2" }]);
+    faces.http.expect(
+        200,
+        "POST /topics/u/records",
+        &json!({ "records": [{ "value": "g", "headers": headers }] }),
+    );
+    let read = |flags: &str| {
+        let out = faces.good(&format!("topic consume {flags}"));
+        let mut lines: Vec<&str> = out.lines().collect();
+        lines.sort_unstable();
+        lines.concat()
+    };
+    for (flags, expected) in [
+        ("t -o 1:3", "bc"),
+        ("t -o 3:99 -n 50", "de"),
+        ("t --until -2", "abc"),
+        ("t u t", "abcdefg"),
+        ("t u -g g --until 1", "afg"),
+        ("t u -g g", "bcde"),
+        ("u -f %h/%h{y}/%h{z}", "x=1,y=2/2/"),
+    ] {
+        assert_eq!(read(flags), expected, "{flags}");
+    }
+    for (line, why) in [
+        ("consume t -o 3:1", "before its start"),
+        ("consume t --until 1 --follow", "only one of"),
+        ("trim t --before 3", "t-1 ends at 1"),
+        ("trim t --before current", "committed offset"),
+    ] {
+        assert_refused(&faces.run(&format!("topic {line}")), why);
+    }
+    assert_row(
+        &faces.good("topic trim t --before end --dry-run"),
+        &["0", "0", "5"],
+    );
+    assert_eq!(read("t"), "abcdef");
+    for (flags, left) in [
+        ("-1h", "abcdef"),
+        ("2 -p 0", "cdef"),
+        ("-1", "ef"),
+        ("end", ""),
+    ] {
+        faces.good(&format!("topic trim t --before {flags}"));
+        assert_eq!(read("t"), left, "{flags}");
+    }
+}
