@@ -3,9 +3,12 @@
 //! The script of a shell only passes on what was typed. The candidates come from the definitions
 //! of the commands, so a new command or release needs no new script.
 
+mod names;
+
 use argh::{ArgsInfo, FromArgValue, FromArgs, TopLevelCommand};
 
 use crate::arguments::CommandLine;
+use names::NameKind;
 
 const BASH: &str = r#"_streambus() {
     mapfile -t COMPREPLY < <("${1/#\~/$HOME}" completion bash -- "${COMP_WORDS[@]:1:COMP_CWORD}" 2>/dev/null)
@@ -61,11 +64,17 @@ pub struct CompletionCommand {
 }
 
 /// A word that may be typed, and what it means.
-type Candidate = (&'static str, &'static str);
+type Candidate = (String, &'static str);
+/// Finds the names of a cluster, which the typed arguments may choose.
+type NameSource = fn(NameKind, &[String]) -> Vec<String>;
 
 impl CompletionCommand {
     /// The script, or the candidates that the script asks for. `T` defines all commands.
     pub fn text<T: TopLevelCommand + ArgsInfo>(&self) -> String {
+        self.text_with::<T>(names::of_cluster)
+    }
+
+    fn text_with<T: TopLevelCommand + ArgsInfo>(&self, names: NameSource) -> String {
         let mut before = self.words.clone();
         let Some(last) = before.pop() else {
             return match self.shell {
@@ -77,6 +86,11 @@ impl CompletionCommand {
         };
         // bash passes `--format=j` as three words, the others as one.
         before.retain(|word| self.shell != Shell::Bash || word != "=");
+        // It also splits `HOST:PORT`.
+        while let Some(at) = (1..before.len().saturating_sub(1)).find(|at| before[*at] == ":") {
+            let rest: String = before.drain(at..=at + 1).collect();
+            before[at - 1].push_str(&rest);
+        }
         let (flag, start) = match last.split_once('=') {
             Some((flag, value)) if flag.starts_with("--") => {
                 before.push(flag.to_owned());
@@ -85,7 +99,7 @@ impl CompletionCommand {
             Some(("", value)) => (String::new(), value),
             _ => (String::new(), last.as_str()),
         };
-        let found = candidates::<T>(&before, start).into_iter();
+        let found = candidates::<T>(&before, start, names).into_iter();
         let lines = found.map(|(word, meaning)| match self.shell {
             Shell::Bash => format!("{word}\n"),
             Shell::Zsh => format!("{word}:{meaning}\n"),
@@ -96,23 +110,34 @@ impl CompletionCommand {
 }
 
 /// What may follow the words `before`, and begins with `start`.
-fn candidates<T: TopLevelCommand + ArgsInfo>(before: &[String], start: &str) -> Vec<Candidate> {
+fn candidates<T: TopLevelCommand + ArgsInfo>(
+    before: &[String],
+    start: &str,
+    names: NameSource,
+) -> Vec<Candidate> {
     let top = T::get_args_info();
     let line = CommandLine::new(&top, before);
     let command = line.command;
-    let mut found = if let Some(flag) = line.open_flag {
+    let mut found = if let Some(kind) = NameKind::after(&line).filter(|_| !start.starts_with('-')) {
+        names(kind, &line.arguments)
+            .into_iter()
+            .map(|name| (name, ""))
+            .collect()
+    } else if let Some(flag) = line.open_flag {
         values::<T>(&[&line.path[..], &[flag.long]].concat(), flag.description)
     } else if line.is_literal {
         Vec::new()
     } else if start.starts_with('-') {
         let flags = command.flags.iter().filter(|flag| !flag.hidden);
-        flags.map(|flag| (flag.long, flag.description)).collect()
+        flags
+            .map(|flag| (flag.long.to_owned(), flag.description))
+            .collect()
     } else if let Some(first) = command.positionals.first() {
         values::<T>(&line.path, first.description)
     } else {
         let verbs = command.commands.iter();
         verbs
-            .map(|verb| (verb.name, verb.command.description))
+            .map(|verb| (verb.name.to_owned(), verb.command.description))
             .collect()
     };
     found.retain(|(word, _)| word.starts_with(start));
@@ -137,7 +162,10 @@ fn values<T: TopLevelCommand>(before: &[&str], description: &'static str) -> Vec
     words.sort_unstable();
     words.dedup();
     words.retain(|word| *word != "help" && is_accepted(word));
-    words.into_iter().map(|word| (word, "")).collect()
+    words
+        .into_iter()
+        .map(|word| (word.to_owned(), ""))
+        .collect()
 }
 
 #[cfg(test)]
@@ -166,7 +194,7 @@ mod tests {
 
     fn completed(shell: Shell, typed: &str) -> String {
         let words = typed.split(' ').map(str::to_owned).collect();
-        CompletionCommand { shell, words }.text::<Top>()
+        CompletionCommand { shell, words }.text_with::<Top>(|kind, _| vec![format!("{kind:?}")])
     }
 
     #[test]
@@ -185,7 +213,9 @@ mod tests {
             ("topic produce t -Zz ", "gzip lz4 none snappy zstd"),
             ("topic consume t -o e", "earliest end"),
             ("topic produce t --key ", ""),
-            ("topic produce ", ""),
+            ("topic produce ", "Topic"),
+            ("topic consume t -g ", "Group"),
+            ("topic create ", ""),
             ("completion ", "bash fish zsh"),
         ] {
             let found = completed(Shell::Bash, typed).replace('\n', " ");

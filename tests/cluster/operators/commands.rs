@@ -58,3 +58,21 @@ fn ranges_of_topics_are_read_and_trimmed() {
         assert_eq!(read("t"), left, "{flags}");
     }
 }
+
+#[test]
+fn names_are_completed_unless_a_shell_would_read_them_as_commands() {
+    let faces = Faces::of_one("");
+    faces.good("topic create orders -p 1");
+    for group in ["office", "o%3Bls"] {
+        faces.http.expect(
+            200,
+            &format!("POST /groups/{group}/seek"),
+            &json!({ "to": "start", "topics": ["orders"] }),
+        );
+    }
+    let address = faces.nodes[0].core.to_string().replace(':', " : ");
+    for (noun, name) in [("topic", "orders\n"), ("group", "office\n")] {
+        let line = format!("completion bash -- {noun} describe -b {address} o");
+        crate::process::eventually(name, || faces.site.good(&line).out == name);
+    }
+}
