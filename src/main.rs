@@ -177,7 +177,11 @@ fn run(command: Command) -> ExitCode {
                 ExitCode::from(EXIT_USAGE)
             }
         },
-        Command::Debug(debug) => outcome(debug.run().map_err(|error| error.to_string())),
+        Command::Debug(debug) => outcome(
+            debug
+                .run(config::for_bundle)
+                .map_err(|error| error.to_string()),
+        ),
         Command::Top(top) => outcome(top.run().map_err(|error| error.to_string())),
         Command::Storage(storage) => storage.run(),
         Command::Mirror(mirror) => outcome(mirror.run().map_err(|error| error.to_string())),

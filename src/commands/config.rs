@@ -63,6 +63,17 @@ fn show_config(show: &ConfigShow) -> ExitCode {
     })
 }
 
+/// The settings that a stopped node would start with, without secrets.
+pub(crate) fn for_bundle(file: Option<&str>, data_dir: Option<&str>) -> Result<Value, String> {
+    let loaded = SettingFlags::of("--data-dir", "data.dir", data_dir).read(file)?;
+    Ok(as_json(
+        loaded
+            .shown()
+            .into_iter()
+            .map(config::SettingView::without_secrets),
+    ))
+}
+
 /// Each setting with its value and its origin.
 pub(super) fn as_json(settings: impl Iterator<Item = config::SettingView>) -> Value {
     let settings = settings.map(

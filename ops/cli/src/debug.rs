@@ -1,6 +1,7 @@
 //! `streambus debug bundle`: what a node knows, in one file for whoever helps with an incident.
 
 mod archive;
+mod local;
 
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::OpenOptionsExt;
@@ -20,9 +21,10 @@ use crate::health::ADMIN;
 /// The client waits 30 s for an answer, and the node needs some of that to name the functions.
 const SECONDS_MAX: u32 = 20;
 /// The files, and their routes. The first needs an admin, and must succeed.
-const PARTS: [(&str, &str); 13] = [
+const PARTS: [(&str, &str); 14] = [
     ("settings.json", "/debug/settings"),
     ("health.json", "/health"),
+    ("log.txt", "/debug/logs"),
     ("metrics.txt", "/metrics"),
     ("stats.json", "/debug/stats"),
     ("slow.json", "/debug/slow?limit=1000"),
@@ -31,12 +33,17 @@ const PARTS: [(&str, &str); 13] = [
     ("cluster-health.json", "/api/v1/cluster/health"),
     ("nodes.json", "/api/v1/nodes?limit=1000"),
     ("topics.json", "/api/v1/topics?limit=1000&internal=true"),
-    ("groups.json", "/api/v1/groups?limit=1000"),
+    ("groups.json", "/api/v1/groups?limit=1000&partial=true"),
     ("transactions.json", "/api/v1/transactions?limit=1000"),
     ("reassignments.json", "/api/v1/reassignments?limit=1000"),
 ];
 
-/// Look inside a running node.
+/// The settings without secrets that a node would have with this file and this data directory.
+pub type SettingsSource = fn(Option<&str>, Option<&str>) -> Result<Value, String>;
+/// The name of a file, and its content or why it has none.
+type BundleFile = (&'static str, Result<Vec<u8>, String>);
+
+/// Look inside a node.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "debug")]
 pub struct DebugCommand {
@@ -50,8 +57,8 @@ enum DebugVerb {
     Bundle(Bundle),
 }
 
-/// Pack a node's settings, metrics, state, slow requests and profiles into one file. It has no
-/// secrets and no records.
+/// Pack a node's settings, log, metrics, state, slow requests and profiles into one file. It has no
+/// secrets and no records. Of a stopped node, it packs what this machine has.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "bundle")]
 struct Bundle {
@@ -65,6 +72,15 @@ struct Bundle {
     /// how long the CPU is profiled, from 1 to 20 (default: 10)
     #[argh(option, default = "10")]
     seconds: u32,
+    /// the settings file of a stopped node
+    #[argh(option)]
+    config: Option<String>,
+    /// the data directory of a stopped node (default: the one that start would use)
+    #[argh(option)]
+    data_dir: Option<String>,
+    /// the log of a stopped node (default: the journal of the unit streambus)
+    #[argh(option)]
+    log_file: Option<String>,
 }
 
 impl DebugCommand {
@@ -72,9 +88,9 @@ impl DebugCommand {
     ///
     /// # Errors
     /// [`CliError`], ready to be printed.
-    pub fn run(&self) -> Result<(), CliError> {
+    pub fn run(&self, settings: SettingsSource) -> Result<(), CliError> {
         match &self.verb {
-            DebugVerb::Bundle(bundle) => bundle.run(),
+            DebugVerb::Bundle(bundle) => bundle.run(settings),
         }
     }
 }
@@ -97,7 +113,7 @@ fn fetch(http: &mut HttpClient, route: &str) -> Result<Vec<u8>, String> {
 }
 
 impl Bundle {
-    fn run(&self) -> Result<(), CliError> {
+    fn run(&self, settings: SettingsSource) -> Result<(), CliError> {
         let seconds = self.seconds;
         if !(1..=SECONDS_MAX).contains(&seconds) {
             let line = format!("--seconds is {seconds}; use 1 to {SECONDS_MAX}");
@@ -109,14 +125,25 @@ impl Bundle {
         let path = expand_home(self.output.as_ref().unwrap_or(&usual));
         let path = path.map_err(CliError::Refused)?;
         let mut http = self.client()?;
-        let settings = fetch(&mut http, PARTS[0].1)
-            .map_err(|why| CliError::Refused(format!("cannot ask {}: {why}", self.admin)))?;
+        let unasked = |why| format!("cannot ask {}: {why}", self.admin);
+        let runs = http.exchange("GET", "/health/live", "").is_ok();
+        let mut found = match fetch(&mut http, PARTS[0].1).map_err(unasked) {
+            Ok(body) => vec![(PARTS[0].0, Ok(body))],
+            Err(why) if runs => return Err(CliError::Refused(why)),
+            Err(why) => self.of_stopped_node(settings, why)?,
+        };
         let file = create(&path)?;
 
         let cpu = format!("/debug/pprof/profile?seconds={seconds}");
-        let (mut files, mut missing) = (vec![(PARTS[0].0, settings)], Vec::new());
-        for (name, route) in PARTS.into_iter().skip(1).chain([("cpu.pprof", &*cpu)]) {
-            match fetch(&mut http, route) {
+        let routes = PARTS
+            .into_iter()
+            .skip(1)
+            .chain([("cpu.pprof", &*cpu)])
+            .filter(|_| runs);
+        found.extend(routes.map(|(name, route)| (name, fetch(&mut http, route))));
+        let (mut files, mut missing) = (Vec::new(), Vec::new());
+        for (name, content) in found {
+            match content {
                 Ok(body) => files.push((name, body)),
                 Err(why) => {
                     eprintln!("{name} is left out: {why}");

@@ -78,6 +78,7 @@ pub(crate) fn router(state: Arc<Debugged>) -> Router {
         .route("/debug/slow", get(slow))
         .route("/debug/stats", get(all_stats))
         .route("/debug/settings", get(settings))
+        .route("/debug/logs", get(logs))
         .route("/debug/pprof/profile", get(cpu))
         .route("/debug/pprof/heap", get(heap))
         .with_state(state)
@@ -152,6 +153,11 @@ async fn all_stats(State(state): Shared) -> Json<Value> {
 
 async fn settings(State(state): Shared) -> Json<Value> {
     Json(state.settings.clone())
+}
+
+async fn logs() -> impl IntoResponse {
+    let lines = String::from_utf8_lossy(&streambus_telemetry::logs::recent()).into_owned();
+    ([(header::X_CONTENT_TYPE_OPTIONS, "nosniff")], lines)
 }
 
 async fn cpu(State(state): Shared, RawQuery(query): RawQuery) -> Result<Response, Refused> {

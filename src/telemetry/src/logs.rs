@@ -6,6 +6,7 @@
 //! metric. Lines that repeat are summed up: see `repeats`.
 
 mod level;
+mod recent;
 mod repeats;
 
 use std::{
@@ -23,6 +24,8 @@ use tracing_subscriber::{EnvFilter, fmt::MakeWriter, layer::SubscriberExt};
 
 use crate::LogError;
 pub use level::set_level;
+use recent::KeptOutput;
+pub use recent::recent;
 use repeats::{PERIOD, Repeats, Sameness};
 
 /// The most lines in the queue. With [`LINE_BYTES_MAX`] the queue holds at most 64 MiB, and in
@@ -103,7 +106,7 @@ pub fn start(level: &str, format: Format) -> Result<Logs, LogError> {
     let dropped = queue.dropped.clone();
     thread::Builder::new()
         .name("log".to_owned())
-        .spawn(move || write_lines(&lines, &dropped, &mut io::stderr(), text))
+        .spawn(move || write_lines(&lines, &dropped, &mut KeptOutput(io::stderr()), text))
         .map_err(LogError::Thread)?;
     let subscriber = subscriber(filter, text, io::stderr().is_terminal(), queue.clone());
     tracing::subscriber::set_global_default(subscriber).map_err(|_| LogError::LogsTwice)?;

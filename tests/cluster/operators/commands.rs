@@ -76,3 +76,36 @@ fn names_are_completed_unless_a_shell_would_read_them_as_commands() {
         crate::process::eventually(name, || faces.site.good(&line).out == name);
     }
 }
+
+#[test]
+fn a_bundle_has_the_log_of_a_running_node_and_of_a_stopped_one() {
+    let Faces {
+        mut nodes, site, ..
+    } = Faces::of_one("log.level=info");
+    let line = format!("debug bundle --seconds 1 --admin {}", nodes[0].admin);
+    let file = |bundle: &str, name: &str| {
+        let mut tar = std::process::Command::new("tar");
+        tar.arg("-xzOf")
+            .arg(site.path(bundle))
+            .arg(format!("streambus-bundle/{name}"));
+        String::from_utf8(tar.output().unwrap().stdout).unwrap()
+    };
+    site.good(&format!("{line} --output running"));
+    nodes.remove(0).stop();
+    assert_refused(&site.run(&line), "--data-dir");
+    site.good(&format!(
+        "{line} --output stopped --data-dir data-0 --log-file node-0-start-0.log"
+    ));
+    let early = file("running", "log.txt");
+    assert!(
+        early.contains("INFO") && file("stopped", "log.txt").contains(&early),
+        "{early}"
+    );
+    for (name, part) in [
+        ("settings.json", "data-0"),
+        ("storage.json", "lane"),
+        ("missing.txt", "cannot ask"),
+    ] {
+        assert!(file("stopped", name).contains(part), "{name}");
+    }
+}

@@ -1,0 +1,78 @@
+//! What a machine has of a node that does not run.
+
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom};
+use std::process::Command;
+
+use streambus_terminal::files::expand_home;
+use streambus_terminal::output::plain;
+
+use super::{Bundle, BundleFile, SettingsSource};
+use crate::CliError;
+use crate::health::ADMIN;
+
+/// How much of the end of a log file is packed.
+const LOG_BYTES_MAX: u64 = 4 << 20;
+const JOURNAL: [&str; 4] = [
+    "--unit=streambus",
+    "--lines=10000",
+    "--output=cat",
+    "--quiet",
+];
+
+impl Bundle {
+    /// `unasked` says why the node gave nothing.
+    pub(super) fn of_stopped_node(
+        &self,
+        settings: SettingsSource,
+        unasked: String,
+    ) -> Result<Vec<BundleFile>, CliError> {
+        let (config, data_dir) = (self.config.as_deref(), self.data_dir.as_deref());
+        let mut inspect =
+            Command::new(std::env::current_exe().unwrap_or_else(|_| "streambus".into()));
+        inspect.args(["storage", "inspect", "--format=json"]);
+        inspect.args(config.map(|path| format!("--config={path}")));
+        inspect.args(data_dir.map(|path| format!("--data-dir={path}")));
+        let storage = output_of(&mut inspect);
+        // Another address may be that of another machine.
+        if config.or(data_dir).is_none() && (storage.is_err() || self.admin != ADMIN) {
+            return Err(CliError::Refused(format!(
+                "{unasked} For a stopped node, give --config or --data-dir"
+            )));
+        }
+        let log = match &self.log_file {
+            Some(path) => expand_home(path)
+                .and_then(|path| end_of(&path).map_err(|error| format!("{path}: {error}"))),
+            None => output_of(Command::new("journalctl").args(JOURNAL))
+                .map_err(|why| format!("journalctl: {why}; give --log-file")),
+        };
+        Ok(vec![
+            (
+                "settings.json",
+                settings(config, data_dir).map(|all| all.to_string().into_bytes()),
+            ),
+            ("storage.json", storage),
+            ("log.txt", log),
+            ("the state of the running node", Err(unasked)),
+        ])
+    }
+}
+
+/// What a program prints. `storage inspect` also fails when it has found damage.
+fn output_of(command: &mut Command) -> Result<Vec<u8>, String> {
+    let ran = command.output().map_err(|error| error.to_string())?;
+    match String::from_utf8_lossy(&ran.stderr).trim() {
+        _ if !ran.stdout.is_empty() => Ok(ran.stdout),
+        "" => Err("it prints nothing".to_owned()),
+        why => Err(plain(why)),
+    }
+}
+
+fn end_of(path: &str) -> io::Result<Vec<u8>> {
+    let (mut file, mut end) = (File::open(path)?, Vec::new());
+    if let Some(before) = file.metadata()?.len().checked_sub(LOG_BYTES_MAX) {
+        file.seek(SeekFrom::Start(before))?;
+    }
+    file.take(LOG_BYTES_MAX).read_to_end(&mut end)?;
+    Ok(end)
+}
