@@ -16,6 +16,7 @@ mod old_log;
 pub mod quorum;
 pub mod recovery;
 pub mod repair_check;
+pub mod second_cluster;
 
 pub use controller::{Controller, Publish, Submit, stops};
 pub use quorum::{Leaseholder, QuorumState};

@@ -48,31 +48,50 @@ fn two_nodes_swap_their_addresses() {
 }
 
 #[test]
-fn a_second_cluster_with_the_same_id_is_reported() {
+fn a_second_cluster_ends_and_keeps_its_records() {
     // The first node is the only voter, so only an observer calls it.
     let site = Site::without_services();
     let addresses = [0, 1].map(|node| site.addresses(node).peers.to_string());
-    let start = |node: usize, directory: &str| {
-        let cluster = format!(
-            "cluster.address={} cluster.seeds={}",
+    let settings = |node: usize, directory: &str| {
+        format!(
+            "node.cluster_id=fixed data.dir=@{directory} cluster.address={} cluster.seeds={}",
             addresses[node], addresses[0]
-        );
-        site.start(
-            node,
-            &format!("node.cluster_id=fixed data.dir=@{directory} {cluster}"),
         )
     };
+    let start = |node, directory| site.start(node, &settings(node, directory));
     let (first, observer) = (start(0, "first"), start(1, "observer"));
     let signal = |name| crate::process::signal(observer.id(), name);
     signal("STOP");
     first.kill();
-    let wiped = start(0, "wiped");
+    let mut wiped = start(0, "wiped");
     assert_eq!(health(&wiped)["degraded"], false);
+    operate(&wiped, "topic create lines -p 1");
+    good(wiped.core, &["topic", "produce", "lines"], b"kept");
     signal("CONT");
-    eventually("it is degraded", || health(&wiped)["degraded"] == true);
-    assert_eq!(health(&wiped)["other_cluster"]["address"], addresses[1]);
-    let remedy = format!("cluster.seeds={}", addresses[1]);
-    is_logged(&site, &["ERROR", "another cluster", &remedy]);
+    assert_eq!(wiped.ended().code(), Some(1));
+    signal("STOP");
+    let again = settings(0, "wiped");
+    let (_, said) = crate::process::reported(&mut site.node_command(None, 0, &again));
+    assert!(
+        said.contains(&format!("cluster.seeds={}", addresses[1])),
+        "{said}"
+    );
+    let apart = site.start(
+        0,
+        &format!("{again} cluster.address={}", site.addresses(2).peers),
+    );
+    assert_eq!(consumed(&apart), ["kept".to_owned()].into());
+    apart.stop();
+
+    // A node with another number has only inherited the address, and goes on.
+    let heir = site.start(0, &format!("{} node.id=7", settings(0, "heir")));
+    signal("CONT");
+    eventually("it is degraded", || health(&heir)["degraded"] == true);
+    assert_eq!(health(&heir)["other_cluster"]["address"], addresses[1]);
+    is_logged(&site, &["ERROR", "another cluster"]);
+    operate(&heir, "topic create lines -p 1");
+    heir.stop();
+    assert!(!site.path("heir/SECOND-CLUSTER").exists());
 }
 
 #[test]

@@ -25,7 +25,7 @@ use super::starts::Starts;
 use crate::control::founding::foreign_seed;
 use crate::control::log::OpenedLog;
 use crate::control::quorum::{ClusterRules, Quorum, QuorumHandle};
-use crate::control::{Controller, Leaseholder};
+use crate::control::{Controller, Leaseholder, second_cluster};
 use crate::shard::Shard;
 use crate::shard::replicas::{Holes, LeftMarks};
 
@@ -88,6 +88,7 @@ fn member(start: &Start) -> &Membership {
 /// Takes part in the cluster. Returns when the node has left it, or must end.
 async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), String> {
     let (member, config) = (member(&start), &start.config);
+    second_cluster::check(Path::new(&config.data.dir), &member.own).await?;
     let opened = open_metadata(Path::new(&config.data.dir), &start.identity, config).await;
     let OpenedLog { image, log, .. } = opened.map_err(|error| error.to_string())?;
     let rules = ClusterRules {
@@ -106,7 +107,12 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
     let serving = Rc::clone(&handle);
     spawn(network.accept(listener, move |stream| Rc::clone(&serving).serve(stream))).detach();
     let (seeds, health) = (member.taken.seeds.clone(), Arc::clone(&start.around.health));
-    spawn(Rc::clone(&handle).keep_searching(seeds, health)).detach();
+    let searching = Rc::clone(&handle).keep_searching(seeds, health);
+    let (directory, own) = (PathBuf::from(&config.data.dir), member.own.clone());
+    spawn(async move {
+        halt::<()>(&second_cluster::mark(&directory, &own, &searching.await).await).await;
+    })
+    .detach();
     let quorum = Quorum::new(
         Rc::clone(&handle),
         log.into_journal(),

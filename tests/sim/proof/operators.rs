@@ -78,12 +78,12 @@ async fn late_members(rig: Rc<Rig>) {
         sleep(Duration::from_secs(15)).await;
         assert!(other.is_alive());
     }
-    rig.all_serve().await;
-    sleep(Duration::from_mins(1)).await;
-    let other = calls().expect("the node is degraded");
-    let remedy = format!("an empty directory and cluster.seeds={}", other.address);
-    assert!(other.to_string().contains(&remedy), "{other}");
-    assert!(rig.node.stop().await);
+    let said = rig.halted().await.expect("the node has ended");
+    assert!(
+        said.contains("an empty directory and cluster.seeds="),
+        "{said}"
+    );
+    let other = calls().expect("it has reported the call");
     rig.node.configure(|config| {
         "/third".clone_into(&mut config.data.dir);
         config.cluster.seeds.0 = vec![other.address];
@@ -93,7 +93,7 @@ async fn late_members(rig: Rc<Rig>) {
 }
 
 #[test]
-fn a_wiped_first_node_is_degraded_if_the_members_call_later() {
+fn a_wiped_first_node_ends_if_the_members_call_later() {
     growing(0, late_members);
 }
 

@@ -32,6 +32,8 @@ pub(super) struct Callers {
     nodes: RefCell<Vec<CallingNode>>,
     /// Another cluster that takes this node for one of its own, and when it last called.
     other_cluster: RefCell<Option<(OtherCluster, Instant)>>,
+    /// Another cluster that has confirmed that it lists this node, which has no other member.
+    pub(super) first_cluster: RefCell<Option<OtherCluster>>,
 }
 
 impl Callers {

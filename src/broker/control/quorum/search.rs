@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use streambus_shards::{Instant, now, sleep, spawn};
-use streambus_telemetry::Health;
+use streambus_telemetry::{Health, OtherCluster};
 
 use super::QuorumHandle;
 use crate::control::founding::ask_member;
@@ -36,11 +36,18 @@ pub(super) struct VoterSearch {
 
 impl QuorumHandle {
     /// Calls the voters whenever this node has no controller, and reports calls of another cluster.
-    /// Never returns.
-    pub async fn keep_searching(self: Rc<Self>, seeds: Vec<String>, health: Arc<Health>) {
+    /// Returns that cluster if this node must end: see [`crate::control::second_cluster`].
+    pub async fn keep_searching(
+        self: Rc<Self>,
+        seeds: Vec<String>,
+        health: Arc<Health>,
+    ) -> OtherCluster {
         loop {
             sleep(CALL_EVERY).await;
             health.set_other_cluster(self.callers.other_cluster());
+            if let Some(first) = self.callers.first_cluster.take() {
+                return first;
+            }
             let has_controller = self.leader().0.is_some() && self.session.has_lease();
             if has_controller || self.has_left() {
                 continue;

@@ -15,6 +15,7 @@ use crate::control::founding::{KnownCluster, answer_if_asked, ask_member};
 use crate::control::hello::MemberHello;
 use crate::control::joining::{JOIN, JoinSnapshot, encode_answer, number_in};
 use crate::control::repair_check::{self, SPARE};
+use crate::control::second_cluster;
 use crate::peers::{FrameReader, PeerStream, send_frame, show_life};
 
 /// The kinds of frames. [`crate::peers`] uses 0.
@@ -75,7 +76,7 @@ impl QuorumHandle {
         hello: &MemberHello,
     ) {
         if hello.cluster_id != self.own.cluster_id || self.is_of_twin_cluster(hello).await {
-            return self.report_other_cluster(hello);
+            return self.report_other_cluster(hello).await;
         }
         if let Err(first) = self.callers.connected(hello.raft_id, &hello.address) {
             tracing::warn!(
@@ -122,13 +123,23 @@ impl QuorumHandle {
         })
     }
 
-    fn report_other_cluster(&self, hello: &MemberHello) {
+    async fn report_other_cluster(&self, hello: &MemberHello) {
         let other = OtherCluster {
             cluster_id: hello.cluster_id.clone(),
             address: hello.address.clone(),
         };
         if self.callers.record_other_cluster(other.clone()) {
             tracing::error!(own = self.own.cluster_id, "{other}");
+        }
+        // Anybody can send a hello, so the caller's metadata decide.
+        let is_alone = || self.image.borrow().members().count() == 1;
+        if is_alone()
+            && let Some(known) = ask_member(self.network(), &hello.address).await
+            && known.cluster_id == hello.cluster_id
+            && second_cluster::is_listed(&self.own, &known)
+            && is_alone()
+        {
+            self.callers.first_cluster.replace(Some(other));
         }
     }
 
