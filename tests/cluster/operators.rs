@@ -5,6 +5,7 @@ mod commands;
 mod figures;
 mod health;
 mod records;
+mod stale_names;
 
 use serde_json::json;
 use streambus_harness::http::Http;

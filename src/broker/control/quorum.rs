@@ -17,6 +17,7 @@ mod leading;
 mod message;
 mod metrics;
 mod publisher;
+mod reach;
 mod rebalancer;
 mod search;
 mod serving;

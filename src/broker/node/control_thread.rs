@@ -133,6 +133,10 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
     thread.handle.network().pass_to_cores(pass);
     spawn(Rc::clone(&thread.handle).keep_publishing(cores.clone())).detach();
     thread.check_age(starts).await?;
+    thread
+        .handle
+        .wait_until_reached(&thread.start.around.health)
+        .await;
     thread.stay_registered(&cores).await
 }
 

@@ -193,6 +193,7 @@ impl NodeFacts<'_> {
     fn cluster(&self) -> Problem {
         match self.state {
             State::AwaitingSeeds => return unhealthy("the nodes of cluster.seeds do not answer"),
+            State::AwaitingPeers => return unhealthy("other nodes do not reach this one yet"),
             State::AwaitingController | State::CutOff => {
                 return unhealthy(
                     "no controller answers: more than half of the voters must run and reach each other",

@@ -32,6 +32,8 @@ pub enum State {
     AwaitingSeeds = 5,
     /// Has read its disk, and waits until a controller accepts it.
     AwaitingController = 6,
+    /// Has a controller, and waits until the other nodes reach it by its name.
+    AwaitingPeers = 7,
 }
 
 impl State {
@@ -39,7 +41,7 @@ impl State {
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Starting | Self::AwaitingSeeds => "starting",
-            Self::AwaitingController => "joining",
+            Self::AwaitingController | Self::AwaitingPeers => "joining",
             Self::Recovering => "recovering",
             Self::Ready => "ready",
             Self::Draining => "draining",
@@ -63,6 +65,7 @@ impl State {
             4 => Self::CutOff,
             5 => Self::AwaitingSeeds,
             6 => Self::AwaitingController,
+            7 => Self::AwaitingPeers,
             _ => Self::Draining,
         }
     }
@@ -166,13 +169,23 @@ impl Health {
 
     /// Moves between [`State::Ready`] and [`State::CutOff`]. Any other state stays.
     pub fn set_cut_off(&self, is_cut_off: bool) {
-        let (ready, cut_off) = (State::Ready as u8, State::CutOff as u8);
-        let (from, to) = if is_cut_off {
-            (ready, cut_off)
-        } else {
-            (cut_off, ready)
-        };
-        let _ = self.state.compare_exchange(from, to, Relaxed, Relaxed);
+        self.switch(State::Ready, State::CutOff, is_cut_off);
+    }
+
+    /// The same between [`State::AwaitingController`] and [`State::AwaitingPeers`].
+    pub fn set_unreached(&self, is_unreached: bool) {
+        self.switch(
+            State::AwaitingController,
+            State::AwaitingPeers,
+            is_unreached,
+        );
+    }
+
+    fn switch(&self, off: State, on: State, is_on: bool) {
+        let (from, to) = if is_on { (off, on) } else { (on, off) };
+        let _ = self
+            .state
+            .compare_exchange(from as u8, to as u8, Relaxed, Relaxed);
     }
 
     /// The current state.
@@ -431,7 +444,7 @@ mod tests {
     #[test]
     fn states_survive_their_number() {
         // Proves: the number in the atomic and the state are one to one.
-        for number in 0..=State::AwaitingController as u8 {
+        for number in 0..=State::AwaitingPeers as u8 {
             assert_eq!(State::from_number(number) as u8, number);
         }
     }

@@ -11,6 +11,7 @@ use streambus_telemetry::OtherCluster;
 
 use super::QuorumHandle;
 use super::heartbeats::{Grant, Heartbeat, QuorumState};
+use super::reach::CALL_BACK;
 use crate::control::founding::{KnownCluster, answer_if_asked, ask_member};
 use crate::control::hello::MemberHello;
 use crate::control::joining::{JOIN, JoinSnapshot, encode_answer, number_in};
@@ -43,6 +44,9 @@ impl QuorumHandle {
             // Without a controller, the metadata here may be old too.
             let is_spare = judge() && self.submit(Command::Barrier).await.is_ok() && judge();
             return repair_check::answer(&stream, is_spare).await;
+        }
+        if hello.kind == CALL_BACK {
+            return Box::pin(self.call_back(&stream, &hello.body)).await;
         }
         if hello.kind == JOIN {
             return self.admit(&stream, &hello.body).await;
