@@ -13,8 +13,10 @@ pub enum UringRefused {
         "io_uring is forbidden here ({0}): allow the io_uring system calls in the container's seccomp profile, or set kernel.io_uring_disabled=0"
     )]
     Forbidden(io::Error),
-    /// The kernel does not support it.
-    #[error("this kernel has no io_uring ({0}): run Linux 5.15 or later")]
+    /// The kernel does not support it. Podman's default profile gives the same error.
+    #[error(
+        "a seccomp profile hides io_uring, or this kernel has no io_uring ({0}): allow it in the container's profile, or run Linux 5.15 or later"
+    )]
     Missing(io::Error),
     /// The process may not lock enough memory for the rings.
     #[error(

@@ -219,7 +219,7 @@ fn http_risks(config: &Config, risk: &mut impl FnMut(bool, String, &'static str)
             "the metrics at {} show names of topics and groups to everybody",
             admin.address
         ),
-        "set admin.tls_client_auth = \"required\", or let a firewall guard the port",
+        "let a firewall or a NetworkPolicy guard the port; admin.tls_client_auth = \"required\" also does, but fails probes that have no certificate, as on Kubernetes",
     );
     let has_passwords = security.admin_user.is_some()
         || config.listeners.values().any(|one| !one.sasl.0.is_empty());
