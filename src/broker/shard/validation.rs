@@ -10,7 +10,7 @@ use std::rc::Rc;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::records::{BatchView, Codec, DecompressLimits, Progress};
 use streambus_proto::validation::{BatchValidator, RecordVerdict, TopicValidation, Validators};
-use streambus_shards::off_core;
+use streambus_shards::{now, off_core};
 use streambus_storage::Lane;
 
 use super::asks::{AppendItem, AppendRefusal};
@@ -41,6 +41,27 @@ impl Shard {
         topic: Rc<TopicValidation>,
         lane: &Lane,
     ) -> Result<(), AppendRefusal> {
+        let began = topic.has_schemas().then(now);
+        let verdict = self.check_records(item, topic, lane).await;
+        if let Some(began) = began {
+            let metrics = &self.metrics().produce.validation;
+            metrics.time.add(began.elapsed());
+            let batches = match &verdict {
+                Ok(()) => &metrics.valid,
+                Err(refusal) if refusal.code == RETRY => &metrics.undecided,
+                Err(_) => &metrics.invalid,
+            };
+            batches.increment(1);
+        }
+        verdict
+    }
+
+    async fn check_records(
+        &self,
+        item: &AppendItem,
+        topic: Rc<TopicValidation>,
+        lane: &Lane,
+    ) -> Result<(), AppendRefusal> {
         let schemas = || {
             let validator = self.validator.get();
             let validator = validator.ok_or_else(|| later("this node has no registry"))?;
@@ -66,6 +87,7 @@ impl Shard {
             match outcome {
                 PassOutcome::Valid => return Ok(()),
                 PassOutcome::Incomplete => {
+                    self.metrics().produce.validation.lookups.increment(1);
                     let look_up = Rc::clone(&pass.validator).look_up();
                     look_up.await.map_err(|why| later(&why))?;
                 }

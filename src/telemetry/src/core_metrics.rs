@@ -14,6 +14,7 @@ use crate::{
     histogram::Histogram,
     load_metrics::{CoordinatorMetrics, LoadMetrics},
     registry::Registry,
+    schema_metrics::ValidationMetrics,
     security_metrics::SecurityMetrics,
     topic_metrics::CoreTopics,
 };
@@ -80,6 +81,8 @@ pub struct ProduceMetrics {
     pub producers_evicted: Counter,
     /// Memory for the state of idempotent producers.
     pub producer_bytes: Gauge,
+    /// Checks against schemas.
+    pub validation: ValidationMetrics,
 }
 
 /// Fetch requests. Times are in nanoseconds.
@@ -356,6 +359,7 @@ impl CoreMetrics {
                 total_ns: produce("total"),
                 bytes: counter(families::PRODUCE_BYTES),
                 records: counter(families::PRODUCE_RECORDS),
+                validation: ValidationMetrics::new(registry, core),
                 batches: counter(families::PRODUCE_BATCHES),
                 producers_evicted: counter(families::PRODUCERS_EVICTED),
                 producer_bytes: gauge(families::PRODUCER_STATE_BYTES),

@@ -232,6 +232,12 @@ families! {
         "Changes of the schema registry that were decided again, because another node wrote first.";
     SCHEMA_SKIPPED = "streambus_registry_skipped_records_total", Kind::Counter,
         "Records of _schemas that could not be read.";
+    VALIDATED_BATCHES = "streambus_validation_batches_total", Kind::Counter,
+        "Produced batches that were checked against schemas, by result: valid, invalid, undecided.";
+    VALIDATION_LOOKUPS = "streambus_validation_lookups_total", Kind::Counter,
+        "Times that a check waited for the registry, because the core had not cached a schema.";
+    VALIDATION_SECONDS = "streambus_validation_seconds_total", Kind::Counter,
+        "Time that batches spent in these checks, with their waits.";
     MIRROR_LAG_RECORDS = "streambus_mirror_lag_records", Kind::Gauge,
         "Offsets that the source has and the mirror lacks, in the partitions that this node leads.";
     MIRROR_LAG_SECONDS = "streambus_mirror_lag_seconds", Kind::Gauge,

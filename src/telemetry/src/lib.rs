@@ -47,7 +47,7 @@ pub use mirror_metrics::MirrorMetrics;
 pub use node_metrics::{MetadataMetrics, NodeLimits, QuorumMetrics};
 pub use query_metrics::QueryMetrics;
 pub use registry::Registry;
-pub use schema_metrics::SchemaMetrics;
+pub use schema_metrics::{SchemaMetrics, ValidationMetrics};
 pub use security_metrics::{Outcomes, SecurityMetrics};
 pub use service_metrics::ServiceMetrics;
 pub use tenant_metrics::{CoreTenants, QuotaFigure, TenantFigures};

@@ -1,7 +1,10 @@
-//! The metrics of the schema registry.
+//! The metrics of the schema registry, and of validation.
+
+use std::sync::Arc;
 
 use metrics::{Counter, Gauge};
 
+use crate::cells::Seconds;
 use crate::families;
 use crate::registry::Registry;
 
@@ -46,5 +49,34 @@ impl SchemaMetrics {
     pub fn set_size(&self, subjects: usize, versions: usize) {
         self.subjects.set(subjects as f64);
         self.versions.set(versions as f64);
+    }
+}
+
+/// The batches that one core checks against their schemas.
+pub struct ValidationMetrics {
+    /// Those that pass.
+    pub valid: Counter,
+    /// Those that are refused for good.
+    pub invalid: Counter,
+    /// Those that their producers send again.
+    pub undecided: Counter,
+    /// Waits for the registry.
+    pub lookups: Counter,
+    /// The time of all checks.
+    pub time: Arc<Seconds>,
+}
+
+impl ValidationMetrics {
+    pub(crate) fn new(registry: &Registry, core: &str) -> ValidationMetrics {
+        let core = ("core", core);
+        let batches =
+            |result| registry.counter(families::VALIDATED_BATCHES, &[core, ("result", result)]);
+        ValidationMetrics {
+            valid: batches("valid"),
+            invalid: batches("invalid"),
+            undecided: batches("undecided"),
+            lookups: registry.counter(families::VALIDATION_LOOKUPS, &[core]),
+            time: registry.seconds(families::VALIDATION_SECONDS, &[core]),
+        }
     }
 }

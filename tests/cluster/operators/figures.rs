@@ -54,3 +54,31 @@ fn deleted_records_are_no_lag_and_groups_sort_by_theirs() {
     ));
     assert!(top.out.contains("of 1 of 3 nodes"), "{top:?}");
 }
+
+#[test]
+fn validation_is_counted_by_its_result() {
+    let faces = Faces::of_one("");
+    let http = &faces.http;
+    http.expect(
+        201,
+        "POST /topics",
+        &json!({ "name": "t", "settings": { "confluent.value.schema.validation": true } }),
+    );
+    let id = &http.outside_the_api().expect(
+        200,
+        "POST /registry/subjects/t-value/versions",
+        &json!({ "schema": "\"long\"" }),
+    )["id"];
+    for (status, id) in [(200, id), (200, id), (400, &json!(null))] {
+        http.expect(
+            status,
+            "POST /topics/t/records",
+            &json!({ "records": [{ "value": "7", "value_schema_id": id }] }),
+        );
+    }
+    let text = streambus_harness::metrics::scrape(faces.nodes[0].admin);
+    for (result, count) in [("valid", 2), ("invalid", 1)] {
+        let line = format!("validation_batches_total{{core=\"0\",result=\"{result}\"}} {count}\n");
+        assert!(text.contains(&line), "{line}");
+    }
+}
