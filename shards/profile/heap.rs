@@ -7,8 +7,9 @@ use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::time::{Duration, Instant};
 
-use crate::Stack;
+use crate::{ProfileError, Stack};
 
 /// On average, one allocation is sampled for this many bytes.
 pub const HEAP_SAMPLE_BYTES: u32 = 512 << 10;
@@ -32,9 +33,19 @@ struct Addresses([AtomicUsize; SLOTS]);
 static IS_ON: AtomicBool = AtomicBool::new(false);
 static ADDRESSES: Addresses = Addresses([const { AtomicUsize::new(FREE) }; SLOTS]);
 /// For each slot the size, then the frames up to a zero. Unused parts take no memory.
-static DETAILS: [[AtomicU64; 1 + FRAMES_MAX]; SLOTS] =
-    [const { [const { AtomicU64::new(0) }; 1 + FRAMES_MAX] }; SLOTS];
+static DETAILS: [Details; SLOTS] = [const { [const { AtomicU64::new(0) }; 1 + FRAMES_MAX] }; SLOTS];
 static DRAWS: AtomicU64 = AtomicU64::new(0);
+
+/// The most samples in a profile of allocations: those of about 8 GiB.
+const RECORDS_MAX: usize = 16 << 10;
+/// As [`DETAILS`], in the order of the allocations.
+static RECORDS: [Details; RECORDS_MAX] =
+    [const { [const { AtomicU64::new(0) }; 1 + FRAMES_MAX] }; RECORDS_MAX];
+/// The next free record. It is beyond the last one while no profile is taken.
+static NEXT_RECORD: AtomicUsize = AtomicUsize::new(RECORDS_MAX);
+static IS_RECORDING: AtomicBool = AtomicBool::new(false);
+
+type Details = [AtomicU64; 1 + FRAMES_MAX];
 
 thread_local! {
     /// The bytes until the next sample. 0 until the thread has drawn them.
@@ -141,6 +152,12 @@ fn count(address: usize, bytes: usize) {
         // SAFETY: on Linux the unwinder may run on many threads. The safe variant takes a lock.
         unsafe { backtrace::trace_unsynchronized(keep) };
         frames.for_each(|unused| unused.store(0, Relaxed));
+        if let Some(record) = RECORDS.get(NEXT_RECORD.fetch_add(1, Relaxed)) {
+            // The size comes last, and says that the record is whole.
+            for (to, from) in record.iter().zip(&DETAILS[slot]).rev() {
+                to.store(from.load(Relaxed), Release);
+            }
+        }
         ADDRESSES.0[slot].store(address, Release);
     }
     BYTES_LEFT.set(draw_distance());
@@ -151,7 +168,7 @@ pub fn sample_heap() {
     IS_ON.store(true, Relaxed);
 }
 
-/// A sampled allocation that lives.
+/// A sampled allocation.
 #[derive(Debug)]
 pub struct HeapSample {
     /// The calls that made it, from within the allocator.
@@ -162,27 +179,59 @@ pub struct HeapSample {
     pub bytes: u64,
 }
 
-/// The sampled allocations that live now.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_precision_loss,
     clippy::cast_sign_loss,
     reason = "these are estimates, and far below 2^53"
 )]
+fn sample_of([size, frames @ ..]: &Details) -> HeapSample {
+    let frames = frames.iter().map(|frame| frame.load(Relaxed));
+    let bytes = size.load(Relaxed).max(1) as f64;
+    let chance = -(-bytes / f64::from(HEAP_SAMPLE_BYTES)).exp_m1();
+    HeapSample {
+        stack: frames.take_while(|frame| *frame != 0).collect(),
+        objects: chance.recip().round() as u64,
+        bytes: (bytes / chance) as u64,
+    }
+}
+
+/// The sampled allocations that live now.
 pub fn heap_samples() -> Vec<HeapSample> {
     let slots = ADDRESSES.0.iter().zip(&DETAILS);
-    let samples = slots.filter_map(|(slot, [size, frames @ ..])| {
+    let samples = slots.filter_map(|(slot, details)| {
         let address = Some(slot.load(Acquire)).filter(|address| *address > CLAIMED)?;
-        let frames = frames.iter().map(|frame| frame.load(Relaxed));
-        let stack = frames.take_while(|frame| *frame != 0).collect();
-        let bytes = size.load(Relaxed).max(1) as f64;
-        let chance = -(-bytes / f64::from(HEAP_SAMPLE_BYTES)).exp_m1();
+        let sample = sample_of(details);
         // Otherwise the slot was reused during the read.
-        (slot.load(Acquire) == address).then_some(HeapSample {
-            stack,
-            objects: chance.recip().round() as u64,
-            bytes: (bytes / chance) as u64,
-        })
+        (slot.load(Acquire) == address).then_some(sample)
     });
     samples.collect()
+}
+
+/// The sampled allocations from now on, freed or not. `goes_on` gets the time so far. The profile
+/// also ends when its table is full.
+///
+/// # Errors
+/// [`ProfileError::Busy`] while another one is taken.
+pub fn profile_allocations(
+    mut goes_on: impl FnMut(Duration) -> bool,
+) -> Result<Vec<HeapSample>, ProfileError> {
+    if IS_RECORDING.swap(true, Acquire) {
+        return Err(ProfileError::Busy);
+    }
+    for record in RECORDS.iter().filter(|record| record[0].load(Relaxed) != 0) {
+        record[0].store(0, Relaxed);
+    }
+    let began = Instant::now();
+    NEXT_RECORD.store(0, Release);
+    while NEXT_RECORD.load(Relaxed) < RECORDS_MAX && goes_on(began.elapsed()) {
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    let taken = RECORDS.iter().take(NEXT_RECORD.swap(RECORDS_MAX, Relaxed));
+    let samples = taken
+        .filter(|record| record[0].load(Acquire) != 0)
+        .map(sample_of)
+        .collect();
+    IS_RECORDING.store(false, Release);
+    Ok(samples)
 }

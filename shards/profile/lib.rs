@@ -16,7 +16,10 @@ mod snapshots;
 mod unwind;
 
 pub use cpu::{CpuProfile, CpuSample, ProfileError, profile_cpu};
-pub use heap::{HEAP_SAMPLE_BYTES, HeapSample, SamplingAllocator, heap_samples, sample_heap};
+pub use heap::{
+    HEAP_SAMPLE_BYTES, HeapSample, SamplingAllocator, heap_samples, profile_allocations,
+    sample_heap,
+};
 pub use names::{Frame, frames_at};
 
 /// Addresses within instructions, the innermost call first.

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use streambus_profile::{
-    Frame, HEAP_SAMPLE_BYTES, ProfileError, Stack, frames_at, heap_samples, profile_cpu,
+    Frame, HEAP_SAMPLE_BYTES, HeapSample, ProfileError, Stack, frames_at, heap_samples,
+    profile_allocations, profile_cpu,
 };
 
 /// What a value counts, and its unit.
@@ -70,7 +71,23 @@ fn is_allocator(frame: &Frame) -> bool {
 }
 
 pub(crate) fn of_heap() -> Profile {
-    let samples = heap_samples().into_iter().map(|sample| Sample {
+    of_memory(heap_samples())
+}
+
+pub(crate) fn of_allocations(
+    goes_on: impl FnMut(Duration) -> bool,
+) -> Result<Profile, ProfileError> {
+    let began = Instant::now();
+    let samples = profile_allocations(goes_on)?;
+    Ok(Profile {
+        measures: [("alloc_objects", "count"), ("alloc_space", "bytes")],
+        duration: began.elapsed(),
+        ..of_memory(samples)
+    })
+}
+
+fn of_memory(samples: Vec<HeapSample>) -> Profile {
+    let samples = samples.into_iter().map(|sample| Sample {
         thread: None,
         stack: sample.stack,
         values: [sample.objects, sample.bytes],

@@ -81,6 +81,7 @@ pub(crate) fn router(state: Arc<Debugged>) -> Router {
         .route("/debug/logs", get(logs))
         .route("/debug/pprof/profile", get(cpu))
         .route("/debug/pprof/heap", get(heap))
+        .route("/debug/pprof/allocs", get(allocations))
         .with_state(state)
 }
 
@@ -173,6 +174,15 @@ async fn cpu(State(state): Shared, RawQuery(query): RawQuery) -> Result<Response
 async fn heap(State(state): Shared, RawQuery(query): RawQuery) -> Result<Response, Refused> {
     let parameters = Parameters::read(query.as_deref(), &["format"])?;
     let take = |_: &dyn Fn() -> bool| Ok(profiles::of_heap());
+    profile(&state, parameters.wants_flame_graph()?, take).await
+}
+
+async fn allocations(State(state): Shared, RawQuery(query): RawQuery) -> Result<Response, Refused> {
+    let parameters = Parameters::read(query.as_deref(), &["seconds", "format"])?;
+    let time = Duration::from_secs(parameters.number("seconds", 30, SECONDS)?.into());
+    let take = move |is_wanted: &dyn Fn() -> bool| {
+        profiles::of_allocations(|so_far| so_far < time && is_wanted())
+    };
     profile(&state, parameters.wants_flame_graph()?, take).await
 }
 

@@ -62,7 +62,7 @@ fn validation_is_counted_by_its_result() {
     http.expect(
         201,
         "POST /topics",
-        &json!({ "name": "t", "settings": { "confluent.value.schema.validation": true } }),
+        &json!({ "name": "t", "settings": { "value.schema.validation": "payload" } }),
     );
     let id = &http.outside_the_api().expect(
         200,
@@ -81,4 +81,26 @@ fn validation_is_counted_by_its_result() {
         let line = format!("validation_batches_total{{core=\"0\",result=\"{result}\"}} {count}\n");
         assert!(text.contains(&line), "{line}");
     }
+}
+
+#[test]
+fn a_profile_of_allocations_has_memory_that_was_freed() {
+    let faces = Faces::of_one("profiling.enabled=true");
+    faces.good("topic create t -p 1");
+    let http = faces.http.outside_the_api();
+    let taking = std::thread::spawn(move || {
+        http.text("GET /debug/pprof/allocs?seconds=2&format=svg", &json!(null))
+    });
+    while !taking.is_finished() {
+        faces.http.expect(
+            200,
+            "POST /topics/t/records?dry_run=true",
+            &json!({ "records": [{ "value": "v".repeat(900_000) }] }),
+        );
+    }
+    let (status, graph) = taking.join().unwrap();
+    assert!(
+        status == 200 && graph.contains("records::produce"),
+        "{graph:.500}"
+    );
 }
