@@ -11,7 +11,7 @@ use axum::http::header::{
     ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG,
     IF_NONE_MATCH, REFERRER_POLICY, VARY, X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS,
 };
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use flate2::read::GzDecoder;
@@ -34,8 +34,11 @@ static ASSETS: &[Asset] = include!(concat!(env!("OUT_DIR"), "/assets.rs"));
 
 /// The page at `/` and at each view's own address under `/ui`, and its files under `/console`.
 pub fn router() -> Router {
-    let page = get(async |headers: HeaderMap| serve("index.html", &headers));
-    let file = async |Path(path): Path<String>, headers: HeaderMap| serve(&path, &headers);
+    let page = get(async |uri: Uri, headers: HeaderMap| {
+        let depth = uri.path().matches('/').count().saturating_sub(1);
+        serve("index.html", depth, &headers)
+    });
+    let file = async |Path(path): Path<String>, headers: HeaderMap| serve(&path, 0, &headers);
     Router::new()
         .route("/", page.clone())
         .route("/ui", page.clone())
@@ -44,7 +47,9 @@ pub fn router() -> Router {
         .route("/console/{*path}", get(file))
 }
 
-fn serve(path: &str, request: &HeaderMap) -> Response {
+/// The page links to its files relative to its own address, which is `depth` folders deep. So it
+/// also works below a prefix that a proxy removes.
+fn serve(path: &str, depth: usize, request: &HeaderMap) -> Response {
     let Some(asset) = ASSETS.iter().find(|asset| asset.path == path) else {
         let message = "the console has no such file; load the page again";
         return error_response(StatusCode::NOT_FOUND, "not_found", message);
@@ -67,11 +72,17 @@ fn serve(path: &str, request: &HeaderMap) -> Response {
     if has(IF_NONE_MATCH, asset.tag) {
         return (StatusCode::NOT_MODIFIED, headers).into_response();
     }
-    if has(ACCEPT_ENCODING, "gzip") {
+    if depth == 0 && has(ACCEPT_ENCODING, "gzip") {
         return (headers, [(CONTENT_ENCODING, "gzip")], asset.gzipped).into_response();
     }
     let mut plain = Vec::new();
     let unpacked = GzDecoder::new(asset.gzipped).read_to_end(&mut plain);
     unpacked.expect("the build has compressed it");
+    if depth > 0 {
+        let folder = format!("\"{}console/", "../".repeat(depth));
+        plain = String::from_utf8_lossy(&plain)
+            .replace("\"console/", &folder)
+            .into_bytes();
+    }
     (headers, plain).into_response()
 }

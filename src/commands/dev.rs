@@ -190,9 +190,10 @@ impl Dev {
             |port| port.to_string(),
         );
         format!(
-            "{} at {}; Ctrl-C stops all\n  schema registry at http://127.0.0.1:{registry}\n  try  {} topic create hello{}",
+            "{} at {}; Ctrl-C stops all\n  console at http://127.0.0.1:{}/\n  schema registry at http://127.0.0.1:{registry}\n  try  {} topic create hello{}",
             count(self.nodes.into(), "node"),
             addresses.join(", "),
+            self.port + ADMIN_DISTANCE,
             program(),
             profile.unwrap_or_default()
         )
@@ -316,6 +317,10 @@ mod tests {
             found.next().map(str::to_owned).unwrap_or_default()
         };
         let seeds = "127.0.0.1:9093,127.0.0.1:9193,127.0.0.1:9293";
+        assert!(
+            dev.greeting(None)
+                .contains("console at http://127.0.0.1:9644/")
+        );
         for node in 0..3 {
             assert_eq!(value(node, "cluster.seeds"), seeds);
             assert_eq!(value(node, "node.pin"), "false");

@@ -137,7 +137,7 @@ function serveFromDisk(route) {
     file.split(".").pop()
   ];
   return route.fulfill({
-    body: readFileSync(join(WEB, file)),
+    body: readFileSync(join(WEB, file), "utf8").replaceAll('="console/', '="/console/'),
     contentType,
     headers: {
       "Content-Security-Policy":

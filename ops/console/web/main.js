@@ -1,6 +1,6 @@
 // The entry point: finds out who is logged in, and shows the login or the console.
 import { refusals } from "./kit/api.js";
-import { h, html, render } from "./kit/dom.js";
+import { BASE, h, html, render } from "./kit/dom.js";
 import { useQuery } from "./kit/query.js";
 import { address } from "./kit/router.js";
 import { identify, session } from "./kit/session.js";
@@ -12,9 +12,11 @@ function Console() {
   const identity = session.use();
   // Any call that is refused for lack of a login may mean that the session has ended.
   const asked = useQuery(identify, [refusals.use()]);
-  const wantsLogin = address.use().pathname === "/ui/login";
+  const wantsLogin = address.use().pathname === `${BASE}/ui/login`;
   if (identity === undefined) return asked.error ? html`<main>${failed(asked.error)}</main>` : null;
   return identity === null || wantsLogin ? h(Login, {}) : h(Shell, { identity, key: identity.user });
 }
 
+// A browser resolves a relative icon again for each view.
+document.querySelector("link[rel=icon]")?.setAttribute("href", `${BASE}/console/icon.svg`);
 render(h(Console, {}), /** @type {Element} */ (document.getElementById("console")));

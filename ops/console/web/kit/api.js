@@ -1,5 +1,5 @@
 // Calls of the REST API, typed by its OpenAPI document.
-import { Store } from "./dom.js";
+import { BASE, Store } from "./dom.js";
 
 /** @typedef {import("../api.js").Routes} Routes */
 
@@ -73,7 +73,7 @@ export async function send(method, url, { body, signal = AbortSignal.timeout(TIM
   if (body !== undefined) headers["Content-Type"] = "application/json";
   let response;
   try {
-    response = await fetch(url, { method, headers, body: JSON.stringify(body), signal });
+    response = await fetch(BASE + url, { method, headers, body: JSON.stringify(body), signal });
   } catch (error) {
     if (error instanceof DOMException && error.name === "AbortError") throw error;
     reachable.set(false);

@@ -61,3 +61,6 @@ export function preference(name, first) {
   }
   return store;
 }
+
+/** The prefix under which a proxy serves the node, such as `/bus`. Usually it is empty. */
+export const BASE = new URL("../..", import.meta.url).pathname.slice(0, -1);

@@ -1,7 +1,7 @@
 // The URL is the state of a view: its path chooses the view, and its query holds searches and sorting.
-import { Store } from "./dom.js";
+import { BASE, Store } from "./dom.js";
 
-const ROOT = "/ui/";
+const ROOT = `${BASE}/ui/`;
 
 export const address = new Store(new URL(location.href));
 

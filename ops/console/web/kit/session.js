@@ -1,6 +1,6 @@
 // Who is logged in. The session itself is a cookie that scripts cannot read.
 import { ApiError, api, send } from "./api.js";
-import { Store } from "./dom.js";
+import { BASE, Store } from "./dom.js";
 
 /** @typedef {import("../api.js").Identity & import("../api.js").Routes["GET /session"]["answer"]} Identity */
 
@@ -35,5 +35,5 @@ export async function logIn(proof) {
 export async function logOut() {
   await send("DELETE", "/api/v1/session");
   // A new page holds nothing that the last user has loaded.
-  location.assign("/");
+  location.assign(`${BASE}/`);
 }

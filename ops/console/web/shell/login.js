@@ -1,6 +1,6 @@
 // The login, by password or token. It keeps the URL, so a link leads to its view afterwards.
 import { ApiError } from "../kit/api.js";
-import { html, useEffect, useState } from "../kit/dom.js";
+import { BASE, html, useEffect, useState } from "../kit/dom.js";
 import { input, submitted } from "../kit/form.js";
 import { address, href, navigate } from "../kit/router.js";
 import { lastUser, logIn } from "../kit/session.js";
@@ -34,7 +34,7 @@ export function Login() {
       ];
   return html`<main class="login">
     <form class="card" onSubmit=${submitted(submit)}>
-      <img src="/console/icon.svg" alt="" width="44" height="44" />
+      <img src="${BASE}/console/icon.svg" alt="" width="44" height="44" />
       <div><h1>Log in to StreamBus</h1><p class="muted">${location.host}</p></div>
       ${lastUser && !problem && notice("info", "Your session has ended", "Log in again to continue where you were.")}
       ${controls} ${problem && notice("bad", problem)}

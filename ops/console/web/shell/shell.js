@@ -1,7 +1,7 @@
 // The frame around every view: the menu, the top bar, and the view that the URL names.
 import { messageOf, reachable } from "../kit/api.js";
 import { Overlays, closeDialog, openDialog } from "../kit/dialog.js";
-import { h, html, preference, useEffect, useErrorBoundary, useRef, useState } from "../kit/dom.js";
+import { BASE, h, html, preference, useEffect, useErrorBoundary, useRef, useState } from "../kit/dom.js";
 import { zone } from "../kit/format.js";
 import { icon } from "../kit/icons.js";
 import { address, href, match, navigate } from "../kit/router.js";
@@ -77,7 +77,7 @@ export function Shell({ identity }) {
 
 /** @param {{ identity: Identity, pathname: string }} props */
 function Menu({ identity, pathname }) {
-  const here = pathname.split("/")[2] ?? "";
+  const here = pathname.slice(BASE.length).split("/")[2] ?? "";
   const chosen = theme.use();
   const isDark = chosen ? chosen === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
   const [other, isUtc] = [isDark ? "light" : "dark", zone.value === "utc"];
@@ -96,7 +96,7 @@ function Menu({ identity, pathname }) {
   const leave = () => logOut().catch((error) => openDialog({ title: "You are still logged in" }, failed(error)));
   const quiet = /** @type {const} */ ({ kind: "quiet", small: true });
   return html`<aside class="menu" aria-label="Console">
-    <a class="brand" href=${href``}><img src="/console/icon.svg" alt="" width="28" height="28" />StreamBus</a>
+    <a class="brand" href=${href``}><img src="${BASE}/console/icon.svg" alt="" width="28" height="28" />StreamBus</a>
     <nav aria-label="Pages">${sections}</nav>
     <div class="row">
       ${button(`Switch to ${other}`, () => theme.set(other), { ...quiet, icon: isDark ? "sun" : "moon" })}
