@@ -57,3 +57,34 @@ export async function a_node_dies_while_the_console_is_open(visitor, cluster) {
   await cluster.startNode(2);
   await visitor.see("The cluster is healthy");
 }
+
+export async function a_node_that_hangs_is_not_shown_as_healthy(visitor, cluster) {
+  await cluster.healthy();
+  await visitor.open("");
+  await visitor.see("The cluster is healthy");
+  await visitor.page.route(/\/api\//, () => {});
+  await visitor.see("The health is unknown");
+  await visitor.see("has not answered since");
+  await visitor.page.unrouteAll({ behavior: "ignoreErrors" });
+}
+
+export async function problems_and_gaps_in_answers_are_shown(visitor) {
+  const amend = (url, more) =>
+    visitor.page.route(url, async (route) =>
+      route.fulfill({ json: { ...(await (await route.fetch()).json()), ...more } }),
+    );
+  const problems = [{ node: 1, code: "full_disk", severe: true, message: "produce is refused" }];
+  await amend(/health\?|nodes\/1\?/, { healthy: false, full_disks: [1], state: "full-disk", problems });
+  await amend(/v1\/(nodes|groups)\?/, { missing: [{ parts: ["broker 7"], message: "broker 7: no answer" }] });
+  await visitor.open("");
+  await visitor.see("Node 1 has a full disk");
+  await visitor.follow("See node 1");
+  await visitor.see("Free space");
+  await visitor.check("node-full");
+  await visitor.open("nodes");
+  await visitor.see("broker 7: no answer");
+  await visitor.page.keyboard.press("Control+k");
+  await visitor.fill({ Name: "nothing" });
+  await visitor.see("Names may be missing");
+  await visitor.page.unrouteAll({ behavior: "ignoreErrors" });
+}

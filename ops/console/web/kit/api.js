@@ -104,7 +104,7 @@ export async function api(route, params, body, signal) {
 }
 
 /**
- * The items of all pages of a list.
+ * The items of all pages of a list. The array has the `missing` of these pages, which `loaded` shows.
  * @template {keyof Routes} R
  * @param {R} route
  * @param {Routes[R]["params"]} [params]
@@ -113,11 +113,13 @@ export async function api(route, params, body, signal) {
 export async function all(route, params) {
   /** @type {any} */
   const items = [];
+  const gaps = new Map();
   let cursor;
   do {
     /** @type {any} */
     const page = await api(route, Object.assign({ limit: PAGE_MAX, cursor }, params));
     items.push(...page.items);
+    for (const gap of page.missing ?? []) gaps.set(gap.message, gap);
     cursor = page.next_cursor;
     if (cursor && items.length >= ITEMS_MAX) {
       throw new ApiError(
@@ -127,5 +129,6 @@ export async function all(route, params) {
       );
     }
   } while (cursor);
+  if (gaps.size > 0) items.missing = [...gaps.values()];
   return items;
 }

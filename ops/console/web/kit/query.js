@@ -1,6 +1,7 @@
 // Hooks that load data for a view, and keep it fresh.
 import { ApiError, api } from "./api.js";
 import { Store, useEffect, useState } from "./dom.js";
+import { time } from "./format.js";
 
 /** @typedef {import("../api.js").Routes} Routes */
 /**
@@ -10,6 +11,8 @@ import { Store, useEffect, useState } from "./dom.js";
  */
 
 const RETRY_MS = 2000;
+/** A frozen node keeps its connections open. After this time without an answer, the last data counts as old. */
+const OVERDUE_MS = 5000;
 const refreshes = new Store(0);
 
 /** Loads again everything that the page shows. Dialogs do this after each change. */
@@ -41,6 +44,11 @@ export function useQuery(load, inputs, everyMs) {
       timer = window.setTimeout(() => (document.hidden ? later(RETRY_MS) : run()), ms);
     };
     const run = async () => {
+      const late = new ApiError(504, "overdue", `The node has not answered since ${time(Date.now())}.`);
+      const overdue = setTimeout(
+        () => active && setState((last) => (last.data && !last.error ? { ...last, error: late } : last)),
+        OVERDUE_MS,
+      );
       try {
         const data = await load();
         if (!active) return;
@@ -50,6 +58,8 @@ export function useQuery(load, inputs, everyMs) {
         if (!active) return;
         setState((last) => ({ data: isTransient(error) && last.key === key ? last.data : undefined, error, key }));
         if (isTransient(error)) later(Math.max(RETRY_MS, everyMs ?? 0));
+      } finally {
+        clearTimeout(overdue);
       }
     };
     run();

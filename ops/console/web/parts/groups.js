@@ -1,6 +1,6 @@
 // What the views of groups share.
 import { count } from "../kit/format.js";
-import { href } from "../kit/router.js";
+import { href, param } from "../kit/router.js";
 import { table } from "../kit/table.js";
 import { badge, link, muted, row } from "../kit/ui.js";
 
@@ -11,8 +11,18 @@ export const groupState = (state) =>
   badge(state, state === "Stable" ? "good" : state === "Empty" || state === "Dead" ? "plain" : "warn");
 
 /** @param {import("../api.js").GroupSummary} group */
-export const groupLag = ({ lag, lag_is_partial }) =>
-  lag_is_partial && lag != null ? `at least ${count(lag)}` : count(lag);
+export function groupLag({ lag, lag_is_partial, uncommitted }) {
+  if (lag_is_partial && lag != null) return `at least ${count(lag)}`;
+  // Only a member that has not committed knows where it began.
+  return Number(uncommitted) > 0 ? `up to ${count(String(BigInt(lag ?? 0) + BigInt(uncommitted)))}` : count(lag);
+}
+
+/** The order that the URL asks for. */
+export const groupOrder = () =>
+  /** @type {const} */ ({
+    sort: param("sort") === "lag" ? "lag" : "id",
+    order: param("order") === "desc" ? "desc" : "asc",
+  });
 
 /**
  * @param {import("../api.js").GroupSummary[]} rows
@@ -27,10 +37,10 @@ export const groupTable = (rows, paging, empty) =>
     paging,
     empty,
     columns: [
-      { title: "Group", cell: ({ id }) => link(id, href`groups/${id}`) },
+      { title: "Group", sort: "id", cell: ({ id }) => link(id, href`groups/${id}`) },
       { title: "State", cell: ({ state }) => groupState(state) },
       { title: "Members", number: true, cell: ({ member_count }) => count(member_count) },
-      { title: "Lag", number: true, cell: groupLag },
+      { title: "Lag", sort: "lag", number: true, cell: groupLag },
       {
         title: "Topics",
         wide: true,

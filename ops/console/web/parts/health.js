@@ -19,7 +19,8 @@ export function HealthBadge() {
 }
 
 /** @param {import("../api.js").ClusterHealth} health */
-function verdictOf({ healthy, has_controller, leaderless }) {
+function verdictOf({ healthy, has_controller, leaderless, full_disks }) {
   if (healthy) return ["good", "Healthy"];
-  return !has_controller || leaderless ? ["bad", "Unavailable"] : ["warn", "Degraded"];
+  if (!has_controller || leaderless) return ["bad", "Unavailable"];
+  return full_disks.length > 0 ? ["bad", "Disk full"] : ["warn", "Degraded"];
 }

@@ -1,6 +1,6 @@
 // What the views of nodes share.
 import { useRef } from "../kit/dom.js";
-import { words } from "../kit/format.js";
+import { bytes, words } from "../kit/format.js";
 import { href } from "../kit/router.js";
 import { badge, page, tabs } from "../kit/ui.js";
 
@@ -19,7 +19,7 @@ export const nodesPage = (...body) =>
 
 /** @param {string} state */
 export const nodeState = (state) =>
-  badge(words(state), state === "running" ? "good" : state === "down" ? "bad" : "warn");
+  badge(words(state), state === "running" ? "good" : ["down", "unreachable", "full-disk"].includes(state) ? "bad" : "warn");
 
 /**
  * The share of a job that is done. The server says only what is left, so the most that was left counts as the whole.
@@ -30,3 +30,16 @@ export function useProgress(left = 0) {
   most.current = left === 0 ? 0 : Math.max(most.current, left);
   return left === 0 ? 1 : 1 - left / most.current;
 }
+
+/**
+ * The free space of the fullest disk.
+ * @param {import("../api.js").NodeView} node
+ */
+export function freeSpace({ disks }) {
+  const [disk] = disks.toSorted((a, b) => Number(a.free_bytes) - Number(b.free_bytes));
+  return bytes(disk?.free_bytes);
+}
+
+/** @param {import("../api.js").NodeProblem} problem */
+export const problemTitle = ({ node, code }) =>
+  `Node ${node} ${{ full_disk: "has a full disk", no_answer: "does not answer" }[code] ?? `has a problem with its ${code}`}`;

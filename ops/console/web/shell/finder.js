@@ -1,10 +1,11 @@
 // Jumps to a page, a topic or a group by its name.
-import { api } from "../kit/api.js";
+import { api, messageOf } from "../kit/api.js";
 import { closeDialog } from "../kit/dialog.js";
 import { html, useState } from "../kit/dom.js";
 import { icon } from "../kit/icons.js";
 import { useQuery } from "../kit/query.js";
 import { href, navigate } from "../kit/router.js";
+import { notice } from "../kit/ui.js";
 import { ownMenu } from "../pages.js";
 
 const FOUND_MAX = 6;
@@ -13,17 +14,17 @@ const FOUND_MAX = 6;
 
 /**
  * @param {string} search
- * @returns {Promise<Place[]>}
+ * @returns {Promise<{ places: Place[], gaps: string[] }>}
  */
 async function find(search) {
-  if (!search) return [];
+  if (!search) return { places: [], gaps: [] };
   const params = { search, limit: FOUND_MAX };
-  const none = () => ({ items: [] });
+  const none = (/** @type {unknown} */ error) => ({ items: [], missing: [{ message: messageOf(error) }] });
   const [topics, groups] = await Promise.all([
     api("GET /topics", params).catch(none),
     api("GET /groups", { ...params, partial: true }).catch(none),
   ]);
-  return [
+  const places = [
     ...topics.items.map(
       ({ name }) => /** @type {Place} */ ({ name, url: href`topics/${name}`, kind: "Topic", icon: "topics" }),
     ),
@@ -31,6 +32,11 @@ async function find(search) {
       ({ id }) => /** @type {Place} */ ({ name: id, url: href`groups/${id}`, kind: "Group", icon: "groups" }),
     ),
   ];
+  // Gaps in sizes and lags hide no name.
+  const lacks = (/** @type {{ message: string, parts?: string[] }} */ { parts }) =>
+    !parts || parts.some((part) => part.includes(" ") || part.startsWith("__consumer_offsets"));
+  const gaps = [...(topics.missing ?? []), ...(groups.missing ?? [])].filter(lacks);
+  return { places, gaps: [...new Set(gaps.map((gap) => gap.message))] };
 }
 
 export function Finder() {
@@ -40,8 +46,9 @@ export function Finder() {
   /** @type {Place[]} */
   const places = [
     ...ownMenu().map((entry) => ({ ...entry, url: href`${entry.path}`, kind: "Page" })),
-    ...(found.data ?? []),
+    ...(found.data?.places ?? []),
   ].filter(({ name }) => name.toLowerCase().includes(search.toLowerCase()));
+  const gaps = found.data?.gaps.join("; ");
   /** @param {Place} place */
   const go = (place) => {
     closeDialog();
@@ -74,6 +81,7 @@ export function Finder() {
         </div>`,
       )}
     </div>
-    ${places.length === 0 && html`<p class="muted">${found.pending ? "Searching…" : "Nothing has this name."}</p>`}
+    ${gaps && notice("warn", "Names may be missing", gaps)}
+    ${places.length === 0 && !gaps && html`<p class="muted">${found.pending ? "Searching…" : "Nothing has this name."}</p>`}
   </div>`;
 }

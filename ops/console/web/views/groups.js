@@ -4,11 +4,11 @@ import { usePages } from "../kit/query.js";
 import { param, setParams } from "../kit/router.js";
 import { empty, loaded } from "../kit/states.js";
 import { card, page, segments, toolbar } from "../kit/ui.js";
-import { groupTable } from "../parts/groups.js";
+import { groupOrder, groupTable } from "../parts/groups.js";
 
 export default function Groups() {
   const [search, state] = [param("search"), param("state")];
-  const groups = usePages("GET /groups", { search, state, partial: true }, 3000);
+  const groups = usePages("GET /groups", { ...groupOrder(), search, state, partial: true }, 3000);
   const none =
     search || state
       ? empty("No group fits", "Try a shorter search, or all states.", undefined, "search")

@@ -5,10 +5,10 @@ import { h, html } from "../kit/dom.js";
 import { count, plural, words } from "../kit/format.js";
 import { useApi } from "../kit/query.js";
 import { href, navigate } from "../kit/router.js";
-import { loaded } from "../kit/states.js";
+import { loaded, sentence } from "../kit/states.js";
 import { card, changeButton, columns, meter, notice, page, stats, tabs } from "../kit/ui.js";
 import { HeatMap } from "../parts/heat-map.js";
-import { nodeState, useProgress } from "../parts/nodes.js";
+import { freeSpace, nodeState, problemTitle, useProgress } from "../parts/nodes.js";
 import { Settings } from "../parts/settings.js";
 
 const REFRESH_MS = 2000;
@@ -22,16 +22,20 @@ export default function Node({ node: name, tab }) {
     {
       title: `Node ${name}`,
       parent: ["Nodes and cores", href`nodes`],
-      status: own && nodeState(own.state),
+      status: own && nodeState(details.error ? "unknown" : own.state),
       about: own?.host,
     },
     own
       ? [
+          loaded(details, ({ problems }) =>
+            problems.map((one) => notice(one.severe ? "bad" : "warn", problemTitle(one), sentence(one.message))),
+          ),
           stats([
             { label: "Role", value: words(own.role) },
             { label: "Cores", value: count(own.cores.length || null) },
             { label: "Leaders", value: count(own.leaders) },
             { label: "Replicas", value: count(own.replicas) },
+            { label: "Free space", value: freeSpace(own) },
           ]),
           tabs([
             ["Work", href`nodes/${node}`],

@@ -8,7 +8,7 @@ import { loaded } from "../kit/states.js";
 import { table } from "../kit/table.js";
 import { card, link, mono } from "../kit/ui.js";
 import { HeatMap } from "../parts/heat-map.js";
-import { nodeState, nodesPage } from "../parts/nodes.js";
+import { freeSpace, nodeState, nodesPage } from "../parts/nodes.js";
 
 export default function Nodes() {
   const nodes = useQuery(() => all("GET /nodes"), [], 3000);
@@ -27,6 +27,7 @@ export default function Nodes() {
             { title: "Role", cell: ({ role }) => words(role) },
             { title: "Rack", cell: ({ rack }) => rack ?? count(null) },
             { title: "Host", wide: true, cell: ({ host }) => mono(host ?? count(null)) },
+            { title: "Free space", number: true, cell: freeSpace },
             { title: "Cores", number: true, cell: ({ cores }) => count(cores.length || null) },
             {
               title: "Leaders",

@@ -5,10 +5,11 @@ import { byteRate, bytes, compact, count, duration, percent, plural } from "../k
 import { icon } from "../kit/icons.js";
 import { useApi } from "../kit/query.js";
 import { href, param, setParams } from "../kit/router.js";
-import { empty, loaded } from "../kit/states.js";
+import { empty, loaded, sentence } from "../kit/states.js";
 import { table } from "../kit/table.js";
 import { card, columns, link, page, muted, segments, stats } from "../kit/ui.js";
 import { clusterHealth } from "../parts/health.js";
+import { problemTitle } from "../parts/nodes.js";
 
 const REFRESH_MS = 2000;
 const LISTS_MS = 10_000;
@@ -40,7 +41,9 @@ export default function Overview() {
       ),
     },
     health.data
-      ? findingsOf(health.data).map(verdict)
+      ? health.error
+        ? verdict({ tone: "warn", title: "The health is unknown", advice: sentence(health.error) })
+        : findingsOf(health.data).map(verdict)
       : card(
           {},
           loaded(health, () => null),
@@ -86,7 +89,7 @@ export default function Overview() {
         ),
       ),
       card(
-        { title: "Most lag", actions: link("All groups", href`groups`) },
+        { title: "Most lag", actions: link("All groups", href`groups?sort=lag&order=desc`) },
         loaded(slowest, ({ items }) =>
           table({
             label: "Topics with the most lag",
@@ -148,6 +151,7 @@ function findingsOf({
   has_controller,
   nodes_down,
   slow_disks,
+  problems,
   leaderless,
   under_replicated,
   reassigning,
@@ -191,6 +195,10 @@ function findingsOf({
       `See node ${node}`,
       href`nodes/${node}`,
     ]);
+  }
+  for (const problem of problems) {
+    const { node, severe, message } = problem;
+    add(severe ? "bad" : "warn", problemTitle(problem), sentence(message), [`See node ${node}`, href`nodes/${node}`]);
   }
   for (const node of slow_disks) {
     add("warn", `Node ${node} has a slow disk`, "Other nodes lead its partitions meanwhile. Check its disk.", [

@@ -9,7 +9,7 @@ import { href, navigate } from "../kit/router.js";
 import { empty, loaded } from "../kit/states.js";
 import { table } from "../kit/table.js";
 import { badge, card, changeButton, mono, notice, page, row, stats, tabs } from "../kit/ui.js";
-import { groupTable } from "../parts/groups.js";
+import { groupOrder, groupTable } from "../parts/groups.js";
 import { Settings } from "../parts/settings.js";
 import { topicBadges } from "../parts/topics.js";
 import { Records } from "./records.js";
@@ -116,7 +116,7 @@ function Partitions({ topic }) {
 
 /** @param {{ topic: string }} props */
 function Consumers({ topic }) {
-  const groups = usePages("GET /groups", { topic, partial: true }, REFRESH_MS);
+  const groups = usePages("GET /groups", { ...groupOrder(), topic, partial: true }, REFRESH_MS);
   const none = empty("No group reads this topic", "A group appears here when it commits an offset.");
   return card(
     {},
