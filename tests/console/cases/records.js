@@ -158,3 +158,67 @@ export async function markup_formulas_and_huge_records_stay_text(visitor, cluste
   assert.ok(csv.includes(`,"gone;'=1+1;\n'@A1","text",`), "no formula if a spreadsheet splits at semicolons");
   assert.ok(csv.includes(`,"${btoa("deep\0")}","base64",`), "control characters are binary");
 }
+
+export async function the_newest_matches_are_not_those_of_an_idle_partition(visitor, cluster) {
+  await cluster.api("POST /topics", { name: "uneven", partitions: 2 });
+  const many = (length, partition, value, age) =>
+    Array.from({ length }, () => ({ partition, value, timestamp_ms: Date.now() - age }));
+  await cluster.api("POST /topics/uneven/records", {
+    records: [...many(60, 0, "hit old", 90_000), ...many(1, 1, "HIT today", 5000), ...many(200, 1, "noise", 0)],
+  });
+  await visitor.open("topics/uneven?text=hit");
+  await firstRow(visitor, "HIT today");
+  await visitor.fill({ "Match case": true });
+  await firstRow(visitor, "hit old");
+}
+
+export async function sql_filters_records_and_json_folds(visitor) {
+  await visitor.open("topics/orders?from=time&time=1000");
+  await visitor.fill({ Filter: "SQL condition", Text: "id BETWEEN 11 AND 13 -- three" });
+  await visitor.click("Search");
+  await visitor.see(/3 shown\..* That is all/);
+  await firstRow(visitor, "order-11");
+  await visitor.click("Newest");
+  await firstRow(visitor, "order-13");
+  await visitor.row("Records").first().click();
+  await visitor.dialog.getByText('"city":').waitFor();
+  await visitor.dialog.locator("summary").first().click();
+  await visitor.dialog.getByText('"city":').waitFor({ state: "hidden" });
+}
+
+export async function a_record_is_sent_again_with_the_bytes_that_were_not_edited(visitor, cluster) {
+  await cluster.api("POST /topics", { name: "again", partitions: 1 });
+  const headers = [{ name: "raw", value: "/w==", encoding: "base64" }];
+  const record = { key: "f/////////8=", key_encoding: "base64", value: "first", headers };
+  await cluster.api("POST /topics/again/records", { records: [record] });
+  await visitor.open("topics/again");
+  await visitor.fill({ "Keys as": "Int64" });
+  await visitor.row("Records", "9223372036854775807").click();
+  await visitor.click("Edit and send again");
+  await visitor.fill({ Value: "second" });
+  await visitor.submit("Produce");
+  const [, copy] = (await cluster.api("GET /topics/again/records")).items;
+  assert.deepEqual([copy.key, copy.value, copy.headers], [record.key, "second", headers]);
+}
+
+export async function a_key_with_a_schema_is_looked_up(visitor, cluster) {
+  await cluster.api("POST /topics", { name: "typed", partitions: 1, settings: { "cleanup.policy": "compact" } });
+  const url = `${cluster.nodes[0].url}/registry/subjects/typed-key/versions`;
+  const headers = { Authorization: `Basic ${btoa(`admin:${cluster.password}`)}` };
+  const { id } = await (await visitor.context.request.post(url, { headers, data: { schema: '"string"' } })).json();
+  await cluster.api("POST /topics/typed/records", { records: [{ key: '"k"', key_schema_id: id, value: "found it" }] });
+  visitor.expectError(/status of 404.*keys/);
+  await visitor.open("topics/typed");
+  await visitor.click("Look up a key");
+  await visitor.fill({ Key: "k" });
+  await visitor.click("Look up");
+  await visitor.dialog.getByText("found it").waitFor();
+}
+
+export async function seven_tabs_follow_a_topic(visitor, cluster) {
+  for (let tabs = 0; tabs < 7; tabs++) {
+    const tab = await visitor.context.newPage();
+    await tab.goto(`${cluster.nodes[0].url}/ui/topics/orders?from=live`);
+    await tab.getByText(`order-${ORDERS - 1}`).waitFor();
+  }
+}

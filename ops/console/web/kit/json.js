@@ -4,6 +4,8 @@ import { html } from "./dom.js";
 const TOKEN = /"(?:[^"\\]|\\.)*"?:?|[{[]\s*[}\]]|[{}[\],:]|[^\s"{}[\],:]+/g;
 /** Deeper levels are not indented further: the spaces would grow with the square of the depth. */
 const DEPTH_MAX = 20;
+/** Longer JSON does not fold: it would take too many elements. */
+const TREE_LINES_MAX = 5000;
 
 /** @param {string} text */
 export function isJson(text) {
@@ -41,3 +43,29 @@ export const highlight = (text) =>
     const kind = part.endsWith('":') ? "name" : part.startsWith('"') ? "string" : "value";
     return html`<span class="json-${kind}">${part}</span>`;
   });
+
+/**
+ * The result of `indent`, with objects and arrays that fold.
+ * @param {string} indented
+ */
+export function tree(indented) {
+  const lines = indented.split("\n").reverse();
+  /** @type {(depth: number) => import("./dom.js").Child[]} */
+  const level = (depth) => {
+    const parts = [];
+    // Levels beyond `DEPTH_MAX` are plain lines.
+    let unfolded = 0;
+    for (let line = lines.pop(); line !== undefined; line = lines.pop()) {
+      const opens = /[{[]$/.test(line);
+      if (opens && depth < DEPTH_MAX) {
+        parts.push(html`<details open><summary>${highlight(line)}</summary>${level(depth + 1)}</details>`);
+        continue;
+      }
+      parts.push(...highlight(`${line}\n`));
+      unfolded += Number(opens) - Number(/^ *[}\]]/.test(line));
+      if (unfolded < 0 && depth > 0) break;
+    }
+    return parts;
+  };
+  return lines.length > TREE_LINES_MAX ? highlight(indented) : level(0);
+}

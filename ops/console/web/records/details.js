@@ -6,7 +6,7 @@ import { useQuery } from "../kit/query.js";
 import { href } from "../kit/router.js";
 import { loaded, sentence } from "../kit/states.js";
 import { table } from "../kit/table.js";
-import { badge, facts, link, mono, muted, notice, row } from "../kit/ui.js";
+import { badge, changeButton, facts, link, mono, muted, notice, row } from "../kit/ui.js";
 import { save } from "./export.js";
 import { Payload, SHOWN_BYTES_MAX, payloadOf } from "./payload.js";
 import { readOne } from "./reader.js";
@@ -18,13 +18,14 @@ const HEADER_LENGTH_MAX = 2000;
 /**
  * @param {string} topic
  * @param {RecordView} record
+ * @param {(whole: RecordView) => void} resend
  * @param {boolean} [isComplete] whether `record` is decoded and not cut
  */
-export const showRecord = (topic, record, isComplete = !record.cut) =>
-  openDialog({ title: `Record of ${topic}`, size: "drawer" }, h(Details, { topic, listed: record, isComplete }));
+export const showRecord = (topic, record, resend, isComplete = !record.cut) =>
+  openDialog({ title: `Record of ${topic}`, size: "drawer" }, h(Details, { topic, listed: record, resend, isComplete }));
 
-/** @param {{ topic: string, listed: RecordView, isComplete: boolean }} props */
-function Details({ topic, listed, isComplete }) {
+/** @param {{ topic: string, listed: RecordView, resend: (whole: RecordView) => void, isComplete: boolean }} props */
+function Details({ topic, listed, resend, isComplete }) {
   const { partition, offset } = listed;
   const query = useQuery(async () => (isComplete ? listed : readOne(topic, listed, SHOWN_BYTES_MAX)), []);
   const [problem, setProblem] = useState("");
@@ -34,13 +35,15 @@ function Details({ topic, listed, isComplete }) {
       (whole) => save(`${topic}-${partition}-${offset}.${side}`, [payloadOf(whole, side).bytes()]),
       (error) => setProblem(sentence(error)),
     );
+  const edit = () => readOne(topic, listed).then(resend, (error) => setProblem(sentence(error)));
   return html`<div class="dialog-body">
     ${facts([
       ["Partition", partition],
       ["Offset", link(mono(offset), href`topics/${topic}?from=offset&offset=${offset}&partition=${partition}`)],
       ["Time", time(listed.timestamp_ms, { millis: true })],
     ])}
-    ${problem && notice("bad", "The download failed", problem)}
+    ${row(changeButton("Edit and send again", edit, { icon: "edit", small: true }))}
+    ${problem && notice("bad", "The record did not load", problem)}
     ${loaded(query, (record) => [
       h(Payload, { record, side: "key", download: download("key") }),
       h(Payload, { record, side: "value", download: download("value") }),

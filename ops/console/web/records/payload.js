@@ -2,8 +2,10 @@
 import { toast } from "../kit/dialog.js";
 import { html, useState } from "../kit/dom.js";
 import { bytes, cut } from "../kit/format.js";
-import { highlight, indent, isJson } from "../kit/json.js";
+import { highlight, indent, isJson, tree } from "../kit/json.js";
+import { param } from "../kit/router.js";
 import { badge, button, code, muted, notice, segments } from "../kit/ui.js";
+import { NUMBERS, numberIn } from "./numbers.js";
 
 /** @typedef {import("../api.js").RecordView} RecordView */
 /** @typedef {"key" | "value"} Side */
@@ -36,6 +38,9 @@ export function payloadOf(record, side) {
 }
 
 /** @param {Uint8Array} data */
+export const toBase64 = (data) => btoa(Array.from(data, (byte) => String.fromCharCode(byte)).join(""));
+
+/** @param {Uint8Array} data */
 const hex = (data) => Array.from(data, (byte) => byte.toString(16).padStart(2, "0")).join(" ");
 
 /** @param {Uint8Array} data */
@@ -58,7 +63,8 @@ export function preview(record, side) {
   const payload = payloadOf(record, side);
   if (payload.isNull) return side === "value" ? badge("Tombstone", "warn") : muted("null");
   if (payload.size === 0) return muted("empty");
-  const text = payload.decoded?.json ?? payload.text;
+  const chosen = param(`${side}_as`);
+  const text = chosen === "hex" ? undefined : (numberIn(chosen, payload) ?? payload.decoded?.json ?? payload.text);
   const line = cut(text ?? hex(payload.bytes().subarray(0, PREVIEW_LENGTH / 2)), PREVIEW_LENGTH);
   const kind = payload.format ? badge(payload.format, "info") : text === undefined && badge("Binary");
   return html`<div class="preview">${kind}<span class="mono">${/^[{[]/.test(line) ? highlight(line) : line}</span></div>`;
@@ -70,7 +76,8 @@ export function Payload({ record, side, download }) {
   const { decoded, text, size } = payload;
   const json =
     decoded?.json ?? (text && /^\s*[{[]/.test(text) && (size > SHOWN_BYTES_MAX || isJson(text)) ? text : undefined);
-  const [mode, setMode] = useState(json !== undefined ? "json" : text !== undefined ? "text" : "hex");
+  const [chosen, usual] = [param(`${side}_as`), json !== undefined ? "json" : text !== undefined ? "text" : "hex"];
+  const [mode, setMode] = useState(chosen === "hex" || numberIn(chosen, payload) ? chosen : usual);
   const name = side === "key" ? "Key" : "Value";
   if (payload.isNull)
     return html`<section class="payload"><div class="row"><h3>${name}</h3>${preview(record, side)}</div></section>`;
@@ -81,12 +88,13 @@ export function Payload({ record, side, download }) {
     ["hex", "Hex"],
   ];
   if (json !== undefined) modes.unshift(["json", payload.format ?? "JSON"]);
+  for (const one of NUMBERS) if (one.size === size) modes.push([one.name, one.label]);
   const shown =
     mode === "json"
       ? indent(json ?? "")
       : mode === "hex"
         ? hexDump(payload.bytes().subarray(0, HEX_BYTES_MAX))
-        : new TextDecoder().decode(payload.bytes());
+        : (numberIn(mode, payload) ?? new TextDecoder().decode(payload.bytes()));
   const limit = mode === "hex" ? HEX_BYTES_MAX : SHOWN_BYTES_MAX;
   // Decoded JSON can be longer than its bytes. A cut ends at a whole character.
   const isCut =
@@ -106,7 +114,7 @@ export function Payload({ record, side, download }) {
       ${button(`Download the ${side}`, download, { ...quiet, icon: "download" })}
     </div>
     ${decoded?.error && notice("warn", "It cannot be decoded", decoded.error)}
-    ${code(mode === "json" ? highlight(shown) : shown)}
+    ${code(mode === "json" ? tree(shown) : shown)}
     ${isCut && html`<small class="muted">This is the first ${bytes(limit)}. Download the ${side} to get all of it.</small>`}
   </section>`;
 }

@@ -4,6 +4,7 @@ import { openForm } from "../kit/dialog.js";
 import { fields, input, numberOf, pairsOf, select, textarea } from "../kit/form.js";
 import { isJson } from "../kit/json.js";
 import { versionOf } from "../parts/registry.js";
+import { payloadOf, toBase64 } from "./payload.js";
 
 /** @type {[string, string][]} */
 const FORMATS = [
@@ -14,15 +15,41 @@ const FORMATS = [
 ];
 
 /**
+ * The first values of the form, for a record that is sent again.
+ * @param {import("../api.js").RecordView} record
+ */
+function draftOf(record) {
+  const lines = record.headers.map(({ name, value }) => `${name}=${value ?? ""}`.replace(/[\r\n]/g, " "));
+  /** @type {import("../kit/form.js").Values} */
+  const draft = { headers: lines.join("\n") };
+  for (const side of /** @type {const} */ (["key", "value"])) {
+    const { isNull, decoded, text, bytes } = payloadOf(record, side);
+    // A field changes these line breaks.
+    const fits = text !== undefined && !(side === "key" ? /[\r\n]/ : /\r/).test(text);
+    const plain = fits ? [isNull && side === "value" ? "null" : "text", text] : ["base64", toBase64(bytes())];
+    [draft[`${side}_format`], draft[side]] = decoded?.json && decoded.schema_id ? ["same", decoded.json] : plain;
+  }
+  return draft;
+}
+
+/**
  * @param {import("../api.js").TopicDetails} details
  * @param {() => void} written
+ * @param {import("../api.js").RecordView} [original] a whole record to begin with; what is not edited keeps its bytes
  */
-export function produce({ name: topic, partitions, settings }, written) {
+export function produce({ name: topic, partitions, settings }, written, original) {
+  const draft = original ? draftOf(original) : {};
+  /** @type {(side: string) => [string, string][]} */
+  const formats = (side) =>
+    draft[`${side}_format`] === "same" ? [["same", "JSON, encoded with its schema"], ...FORMATS] : FORMATS;
   /** @type {(side: "key" | "value", values: import("../kit/form.js").Values) => Promise<object>} */
   const encoded = async (side, values) => {
     const [format, text] = [values[`${side}_format`], values[side]];
+    if (original && format === draft[`${side}_format`] && text === draft[side])
+      return { [side]: original[side], [`${side}_encoding`]: original[`${side}_encoding`] };
     if (format === "null" || (side === "key" && text === "")) return { [side]: null };
     if ((format === "json" || format === "schema") && !isJson(text)) throw new Error(`The ${side} is not valid JSON.`);
+    if (format === "same") return { [side]: text, [`${side}_schema_id`]: original?.[`${side}_decoded`]?.schema_id };
     if (format === "schema")
       return { [side]: text, [`${side}_schema_id`]: (await versionOf(values[`${side}_subject`], "latest")).id };
     return { [side]: text, [`${side}_encoding`]: format === "base64" ? "base64" : "text" };
@@ -32,29 +59,36 @@ export function produce({ name: topic, partitions, settings }, written) {
   openForm({
     title: `Produce a record to ${topic}`,
     size: "wide",
-    fields: ({ key_format, value_format }) => [
+    fields: ({ key_format, value_format = draft.value_format }) => [
       fields(
-        input("key", "Key", { placeholder: "None" }),
-        select("key_format", "Key format", FORMATS),
+        input("key", "Key", { value: draft.key, placeholder: "None" }),
+        select("key_format", "Key format", formats("key"), { value: draft.key_format }),
         key_format === "schema" && input("key_subject", "Key subject", { value: subject("key"), required: true }),
       ),
-      textarea("value", "Value", { rows: 7, disabled: value_format === "null" }),
+      textarea("value", "Value", { value: draft.value, rows: 7, disabled: value_format === "null" }),
       fields(
         input("partition", "Partition", {
+          value: original?.partition,
           type: "number",
           min: 0,
           max: partitions - 1,
           placeholder: "Chosen by the key",
         }),
-        select("value_format", "Value format", [...FORMATS, ["null", "Tombstone, which deletes the key"]]),
+        select("value_format", "Value format", [...formats("value"), ["null", "Tombstone, which deletes the key"]], {
+          value: draft.value_format,
+        }),
         value_format === "schema" &&
           input("value_subject", "Value subject", { value: subject("value"), required: true }),
       ),
-      textarea("headers", "Headers", { rows: 2, hint: "One NAME=VALUE a line." }),
+      textarea("headers", "Headers", { value: draft.headers, rows: 2, hint: "One NAME=VALUE a line." }),
     ],
     action: "Produce",
     submit: async (values) => {
-      const headers = pairsOf(values.headers).map(([name, value]) => ({ name, value }));
+      const kept = draft.headers?.split("\n") ?? [];
+      const headers = values.headers.split(/\r?\n/).flatMap((line) => {
+        const same = original?.headers[kept.indexOf(line)];
+        return same ? [same] : pairsOf(line).map(([name, value]) => ({ name, value }));
+      });
       const record = {
         value: null,
         ...(await encoded("key", values)),

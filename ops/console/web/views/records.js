@@ -1,16 +1,17 @@
 // The records of a topic. Where to start and the filter are in the URL.
-import { ApiError, api } from "../kit/api.js";
 import { openForm } from "../kit/dialog.js";
 import { html, useEffect, useMemo, useState } from "../kit/dom.js";
-import { fields, input, select, submitted } from "../kit/form.js";
+import { fields, input, select, submitted, toggle } from "../kit/form.js";
 import { bytes, count, parseTime, percent, plural, time, timeInput, zoneName } from "../kit/format.js";
 import { isTransient } from "../kit/query.js";
 import { param, setParams } from "../kit/router.js";
 import { empty, failed, loading, sentence } from "../kit/states.js";
 import { table } from "../kit/table.js";
-import { badge, button, card, changeButton, meter, notice, segments, toolbar } from "../kit/ui.js";
+import { badge, button, card, changeButton, meter, notice, row, segments, toolbar } from "../kit/ui.js";
 import { showRecord } from "../records/details.js";
 import { exportRecords } from "../records/export.js";
+import { latestOf } from "../records/keys.js";
+import { NUMBERS } from "../records/numbers.js";
 import { preview } from "../records/payload.js";
 import { produce } from "../records/produce.js";
 import { RECORDS_MAX, Reader } from "../records/reader.js";
@@ -29,7 +30,13 @@ const FILTERS = [
   ["key_contains", "Key contains"],
   ["key", "Key is"],
   ["header", "Header is NAME=VALUE"],
+  ["sql", "SQL condition"],
 ];
+const DECODERS = /** @type {[string, string][]} */ ([
+  ["", "Auto"],
+  ["hex", "Hex"],
+  ...NUMBERS.map(({ name, label }) => [name, label]),
+]);
 /** One call reads at most this many partitions. */
 const PARTITIONS_MAX = 1000;
 const HOUR_MS = 3_600_000;
@@ -45,10 +52,13 @@ export function Records({ details }) {
   const partition = param("partition") || (partitions > PARTITIONS_MAX ? "0" : "");
   const from = { oldest: "start", offset, time: `timestamp:${since}` }[start] ?? start;
 
-  const reader = useMemo(
-    () => new Reader({ topic, partition, [where]: text }, from),
-    [partition, where, text, from, round],
-  );
+  const [ignore_case, uncommitted] = [!param("match_case"), Boolean(param("uncommitted"))];
+  const reader = useMemo(() => {
+    const filter = { topic, partition, ignore_case, uncommitted };
+    return where === "sql" ? new Reader(filter, from, text) : new Reader({ ...filter, [where]: text }, from);
+  }, [partition, where, text, from, round, ignore_case, uncommitted]);
+  /** @param {import("../api.js").RecordView} [original] */
+  const write = (original) => produce(details, () => start === "live" || again(), original);
   const { records } = reader.use();
   useEffect(() => {
     reader.read();
@@ -68,15 +78,14 @@ export function Records({ details }) {
     setParams({ from: chosen, offset: "", time: chosen === "time" ? String(Date.now() - HOUR_MS) : "" });
   // The fields start again from the URL when that changes.
   const formKey = JSON.stringify([from, partition, where, text, zoneName()]);
-  const isCompacted = details.settings?.["cleanup.policy"]?.includes("compact");
   return card(
     {},
     toolbar(
       segments("Start at", STARTS, start, begin),
       html`<div class="row end">
-        ${button("Look up a key", () => lookUp(topic, isCompacted), { icon: "key" })}
+        ${button("Look up a key", () => lookUp(details, write), { icon: "key" })}
         ${button("Export", records.length > 0 ? () => exportRecords(topic, records) : undefined, { icon: "download" })}
-        ${changeButton("Produce", () => produce(details, () => start === "live" || again()), { kind: "primary", icon: "plus" })}
+        ${changeButton("Produce", () => write(), { kind: "primary", icon: "plus" })}
       </div>`,
     ),
     html`<form class="flush record-search" key=${formKey} onSubmit=${submitted(search)}>
@@ -100,11 +109,38 @@ export function Records({ details }) {
         select("where", "Filter", FILTERS, { value: where }),
         input("text", "Text", { value: text, placeholder: "Search on the server" }),
         button("Search", "submit", { icon: "search" }),
+        decoder("key_as", "Keys as"),
+        decoder("value_as", "Values as"),
       )}
+      ${row(toggle("Match case", "match_case"), toggle("Open and aborted transactions", "uncommitted"))}
     </form>`,
     progress(reader),
-    list(reader, Boolean(text)),
+    lacks(reader),
+    list(reader, Boolean(text), write),
   );
+}
+
+/** @type {(name: string, label: string) => import("../kit/dom.js").Child} */
+const decoder = (name, label) =>
+  select(name, label, DECODERS, {
+    value: param(name),
+    onChange: (/** @type {{ currentTarget: HTMLSelectElement }} */ event) =>
+      setParams({ [name]: event.currentTarget.value }),
+  });
+
+/** @param {Reader} reader */
+function lacks({ value: { gaps = [], heldBack } }) {
+  const show = button("Show them", () => setParams({ uncommitted: "true" }), { small: true });
+  return [
+    gaps.length > 0 && notice("warn", "This is not complete", gaps.join("; ")),
+    heldBack &&
+      notice(
+        "info",
+        `An open transaction holds back up to ${plural(Number(heldBack), "record")}`,
+        "Consumers of committed records wait for it too.",
+        show,
+      ),
+  ];
 }
 
 /** @param {Reader} reader */
@@ -115,14 +151,14 @@ function loadMore(reader) {
 
 /** @param {Reader} reader */
 function progress(reader) {
-  const { records, phase, scannedRecords, scannedBytes, share, error } = reader.value;
+  const { records, phase, scannedRecords, scannedBytes, share, error, gaps, heldBack } = reader.value;
   const [isLive, isReading] = [reader.from === "live", phase === "reading"];
-  const scanned = `Searched ${plural(scannedRecords, "record")} (${bytes(scannedBytes)}).`;
+  const scanned = `Searched ${plural(scannedRecords, "record")}${reader.condition ? "" : ` (${bytes(scannedBytes)})`}.`;
   const ending = {
     reading: `${percent(share)} done.`,
     stopped: "Stopped.",
     more: "There are more.",
-    end: "That is all.",
+    end: gaps?.length || heldBack ? "Others were not searched." : "That is all.",
   }[phase];
   const note = isLive ? "New records appear at the top." : `${scanned} ${ending}`;
   const action = () => {
@@ -144,8 +180,9 @@ function progress(reader) {
 /**
  * @param {Reader} reader
  * @param {boolean} isFiltered
+ * @param {(whole: import("../api.js").RecordView) => void} resend
  */
-function list(reader, isFiltered) {
+function list(reader, isFiltered, resend) {
   const { records, phase, error } = reader.value;
   const { topic } = reader.filter;
   const hasFailed = error !== undefined && phase === "stopped";
@@ -159,17 +196,12 @@ function list(reader, isFiltered) {
       return empty("Waiting for records", "They appear here as they are produced.", undefined, "overview");
     if (phase === "reading") return loading();
     return isFiltered
-      ? empty(
-          "No record matches",
-          "The search is case-sensitive. Try a shorter text, or an earlier start.",
-          undefined,
-          "search",
-        )
+      ? empty("No record matches", "Try a shorter text, or an earlier start.", undefined, "search")
       : empty("No records here", "Produce one, or choose another start or partition.");
   }
   /** @param {import("../api.js").RecordView} record */
   const opener = (record) =>
-    html`<button type="button" class="opener" onClick=${() => showRecord(topic, record)}>
+    html`<button type="button" class="opener" onClick=${() => showRecord(topic, record, resend)}>
       ${time(record.timestamp_ms, { millis: true })}
     </button>`;
   return [
@@ -195,30 +227,19 @@ function list(reader, isFiltered) {
 
 /**
  * A compacted topic has an index of its keys. Any other is searched.
- * @param {string} topic
- * @param {boolean | undefined} isCompacted
+ * @param {import("../api.js").TopicDetails} details
+ * @param {(whole: import("../api.js").RecordView) => void} resend
  */
-function lookUp(topic, isCompacted) {
+function lookUp(details, resend) {
+  const isCompacted = details.settings?.["cleanup.policy"]?.includes("compact");
   openForm({
     title: "Look up a key",
     about: isCompacted ? "Finds the latest record of a key." : "Searches for the records of a key, the newest first.",
-    fields: () => input("key", "Key", { required: true }),
+    fields: () => input("key", "Key", { required: true, hint: "Text, or the JSON of a key with a schema." }),
     action: "Look up",
     submit: async ({ key }) => {
       if (!isCompacted) return setParams({ from: "", partition: "", where: "key", text: key });
-      // Base64 also carries the keys "." and "..", which no path can.
-      const encoded = btoa(Array.from(new TextEncoder().encode(key), (byte) => String.fromCharCode(byte)).join(""));
-      try {
-        showRecord(
-          topic,
-          await api("GET /topics/{topic}/keys/{key}", { topic, key: encoded, key_encoding: "base64" }),
-          false,
-        );
-      } catch (error) {
-        if (error instanceof ApiError && error.status === 404)
-          throw new Error(`The key ${key} has no record, or is deleted.`, { cause: error });
-        throw error;
-      }
+      showRecord(details.name, await latestOf(details, key), resend, false);
     },
   });
 }
