@@ -8,6 +8,7 @@ use streambus_terminal::output::print;
 pub(crate) mod check;
 pub(crate) mod config;
 pub(crate) mod dev;
+mod hold;
 pub(crate) mod queries;
 mod registry;
 pub(crate) mod security;

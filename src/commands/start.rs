@@ -164,7 +164,7 @@ fn start_services(
     )?;
     let handles = Handles {
         registry: node.registry.clone(),
-        health: node.health,
+        health: node.health.clone(),
         log_lines_dropped: Some(log_lines_dropped),
         routes: traced(api.merge(gate.guard_for_admins(debug.routes()))),
         tls: node
@@ -172,6 +172,7 @@ fn start_services(
             .map(|tls| Box::new(move || tls.config()) as CurrentTls),
     };
     let ops = streambus_http::start(&config, handles).map_err(|error| error.to_string())?;
+    super::hold::wait(&node.health);
     let audit = node
         .audit
         .map(|lines| streambus_audit::start(settings, lines, node.in_process, &node.registry));

@@ -199,7 +199,7 @@ impl NodeFacts<'_> {
                     "no controller answers: more than half of the voters must run and reach each other",
                 );
             }
-            State::Starting | State::Recovering => {
+            State::Starting | State::Held | State::Recovering => {
                 return degraded("the node has not read the state of its cluster yet");
             }
             State::Ready | State::Draining => {}

@@ -34,6 +34,8 @@ pub enum State {
     AwaitingController = 6,
     /// Has a controller, and waits until the other nodes reach it by its name.
     AwaitingPeers = 7,
+    /// Leaves its data directory to an operator.
+    Held = 8,
 }
 
 impl State {
@@ -42,6 +44,7 @@ impl State {
         match self {
             Self::Starting | Self::AwaitingSeeds => "starting",
             Self::AwaitingController | Self::AwaitingPeers => "joining",
+            Self::Held => "held",
             Self::Recovering => "recovering",
             Self::Ready => "ready",
             Self::Draining => "draining",
@@ -53,7 +56,7 @@ impl State {
     pub fn is_opening(self) -> bool {
         matches!(
             self,
-            Self::Starting | Self::AwaitingSeeds | Self::Recovering
+            Self::Starting | Self::Held | Self::AwaitingSeeds | Self::Recovering
         )
     }
 
@@ -66,6 +69,7 @@ impl State {
             5 => Self::AwaitingSeeds,
             6 => Self::AwaitingController,
             7 => Self::AwaitingPeers,
+            8 => Self::Held,
             _ => Self::Draining,
         }
     }
@@ -444,7 +448,7 @@ mod tests {
     #[test]
     fn states_survive_their_number() {
         // Proves: the number in the atomic and the state are one to one.
-        for number in 0..=State::AwaitingPeers as u8 {
+        for number in 0..=State::Held as u8 {
             assert_eq!(State::from_number(number) as u8, number);
         }
     }

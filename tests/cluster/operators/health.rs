@@ -44,7 +44,7 @@ fn a_frozen_node_counts_before_its_session_ends() {
             assert_eq!(
                 http.get(&format!("/nodes/{frozen}"))["state"],
                 "unreachable"
-            )
+            );
         });
         let health = http.get("/cluster/health");
         let found = [
@@ -53,5 +53,30 @@ fn a_frozen_node_counts_before_its_session_ends() {
             &health["problems"][0]["node"],
         ];
         assert_eq!(json!(found), json!([false, [], frozen]));
+    });
+}
+
+#[test]
+fn a_held_node_is_live_and_leaves_its_directory_to_the_tools() {
+    let Faces {
+        mut nodes,
+        http,
+        site,
+    } = Faces::of_one("");
+    nodes.remove(0).stop();
+    let (mut command, probes) = (
+        site.node_command(None, 0, "node.cores=1"),
+        http.outside_the_api(),
+    );
+    command.env("POD_HOLD_FILE", site.path("hold"));
+    std::fs::write(site.path("hold"), "").unwrap();
+    std::thread::scope(|scope| {
+        let starting = scope.spawn(|| site.launch(0, command));
+        let probe = |name| probes.call(&format!("GET /health/{name}"), &json!(null));
+        crate::process::eventually("it is held", || probe("live").1["state"] == "held");
+        assert_eq!([probe("live").0, probe("ready").0], [200, 503]);
+        site.good("storage repair --data-dir data-0 --yes");
+        std::fs::remove_file(site.path("hold")).unwrap();
+        starting.join().unwrap().stop();
     });
 }

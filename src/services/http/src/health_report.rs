@@ -48,6 +48,7 @@ fn reason(health: &Health, low_space: Option<&LowSpace>) -> Option<String> {
         State::AwaitingSeeds => Some("waiting for the nodes of cluster.seeds and their controller: check the network, and that they run".to_owned()),
         State::AwaitingController => Some("waiting for a controller: more than half of the voters must run and reach each other".to_owned()),
         State::AwaitingPeers => Some("waiting until the other nodes reach this one by its name: their DNS may have its old address".to_owned()),
+        State::Held => Some("held for repair, until the file in POD_HOLD_FILE is gone".to_owned()),
         State::Recovering => Some("reading the disk".to_owned()),
         State::Draining => Some("stopping: finishing requests that have begun".to_owned()),
         State::CutOff => Some("no controller answers: check the network, and that most voters run".to_owned()),
