@@ -67,6 +67,8 @@ def values_schema() -> str:
         owner["properties"][part] = value.schema | {"description": value.text}
     # Helm adds this to the values of a chart that another one includes.
     root["properties"]["global"] = {"type": "object"}
+    # The usual condition of such a chart.
+    root["properties"]["enabled"] = {"type": "boolean"}
     return json.dumps(root, indent=2) + "\n"
 
 
@@ -100,7 +102,8 @@ def rendered(*values: str) -> list[Any]:
         for label in ("helm.sh/chart", "app.kubernetes.io/managed-by"):
             del one["metadata"]["labels"][label]
         if one["kind"] == "StatefulSet":
-            # Kustomize puts a hash into the ConfigMap's name instead.
+            # Kustomize gives each version of the file a ConfigMap of its own instead.
+            one["spec"]["template"]["spec"]["volumes"][0] = {"name": "settings", "configMap": {"name": "streambus"}}
             del one["spec"]["template"]["metadata"]["annotations"]
     return objects
 

@@ -200,7 +200,7 @@ def by_helm(kubelet, options):
         {
             "image": {"tag": "released"},
             "probes": {"readiness": {"successThreshold": 5}},
-            "zones": {"asRacks": True},
+            "zones": {"asRacks": True, "checkVersion": False},
             "antiAffinity": "required",
         }
     )

@@ -75,7 +75,10 @@ WRONG_FOR_THE_CHART = [
     ({"tracing": {"exporter": "zipkin"}}, "needs tracing.endpoint"),
     ({"monitoring": {"serviceMonitor": True, "podMonitor": True}}, "choose one"),
     ({"autoscaling": {"enabled": True, "maxReplicas": 2}}, "below replicas"),
+    ({"autoscaling": {"enabled": True}, "replicas": 1}, "a lone seed"),
+    ({"zones": {"asRacks": True}}, "needs Kubernetes 1.35"),
 ]
+PREFERRED = {"weight": 100, "preference": {"matchExpressions": [{"key": "streambus.io/broker", "operator": "Exists"}]}}
 # The chart's values for k8s/overlays/production.
 OVERLAY = {
     "replicas": 5,
@@ -85,7 +88,13 @@ OVERLAY = {
     "zones": {"spread": "required", "asRacks": True},
     "settings": {"cluster": {"voters": 5}, "topics": {"auto_create_topics_enable": False}},
     "monitoring": {"serviceMonitor": True, "alerts": True},
+    "affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [PREFERRED]}},
+    "env": [{"name": "OTEL_RESOURCE_ATTRIBUTES", "value": "deployment.environment.name=production"}],
+    "tracing": {"exporter": "otlp-grpc", "endpoint": "http://otel-collector.observability.svc:4317"},
+    "profiling": {"enabled": True},
 }
+# The API server here is older than zones as racks need.
+ANY_VERSION = "--set=zones.checkVersion=false"
 STRICT = ("--warnings-as-errors", "--validate=strict")
 
 
@@ -100,7 +109,7 @@ def setUpModule():
 
 def chart(namespace, values, *flags):
     """The chart's objects as the API server would store them."""
-    text = plane.helm("template", "streambus", CHART, f"--namespace={namespace}", *flags, values=values)
+    text = plane.helm("template", "streambus", CHART, f"--namespace={namespace}", ANY_VERSION, *flags, values=values)
     return plane.apply(*objects_in(text), flags=("--dry-run=server", *STRICT))
 
 
@@ -110,6 +119,7 @@ def pods(namespace):
 
 def essence(objects):
     """What must be equal, whoever has made the objects: the specs, and the files of /etc/streambus."""
+    objects = [one for one in objects if one["kind"] != "Namespace"]
     found = {(one["kind"], one["metadata"]["name"]): one.get("spec") for one in objects if one["kind"] != "ConfigMap"}
     spec = found["StatefulSet", "streambus"]
     annotations, pod = spec["template"]["metadata"].pop("annotations", {}), spec["template"]["spec"]
@@ -141,7 +151,7 @@ class Manifests(unittest.TestCase):
 
     def test_kustomize_gives_the_objects_of_the_chart_and_their_pods_are_admitted(self):
         for folder, values, count in (("base", {}, 3), ("overlays/production", OVERLAY, 5)):
-            namespace = plane.namespace(folder.replace("/", "-"))
+            namespace = plane.namespace("streambus" if values else folder)
             expected = essence(chart(namespace, values, "--no-hooks"))
             built = objects_in(run("kustomize", "build", K8S / folder))
             self.assertEqual(essence(plane.apply(*built, flags=(f"--namespace={namespace}", *STRICT))), expected)
@@ -158,15 +168,31 @@ class Chart(unittest.TestCase):
     def test_the_examples_install_and_their_pods_are_admitted(self):
         for name, count in (("development", 1), ("staging", 3), ("production", 5)):
             namespace, values = plane.namespace(name), f"--values={CHART}/examples/{name}.yaml"
-            plane.helm("lint", "--strict", CHART, values)
+            plane.helm("lint", "--strict", CHART, ANY_VERSION, values)
             self.assertEqual([one["kind"] for one in chart(namespace, {}, values)].count("Pod"), 2)
-            plane.helm("install", "streambus", CHART, f"--namespace={namespace}", "--no-hooks", values)
+            plane.helm("install", "streambus", CHART, f"--namespace={namespace}", "--no-hooks", ANY_VERSION, values)
             wait_for(f"the Pods of {name}", lambda namespace=namespace, count=count: len(pods(namespace)) == count)
 
     def test_wrong_values_are_refused_with_the_reason(self):
         for values, reason in WRONG + WRONG_FOR_THE_CHART:
             with self.subTest(values), self.assertRaisesRegex(Refused, f"(?s)Error: .*{re.escape(reason)}"):
-                plane.helm("template", "streambus", CHART, values=values)
+                plane.helm("template", "streambus", CHART, "--kube-version=1.34.0", values=values)
+
+    def test_a_parent_chart_may_enable_it_and_hooks_have_the_labels_of_pods(self):
+        objects = chart("default", {"enabled": True, "podLabels": {"team": "a"}})
+        self.assertEqual([one["metadata"]["labels"]["team"] for one in objects if one["kind"] == "Pod"], ["a", "a"])
+
+    def test_an_upgrade_keeps_logins_and_the_settings_of_old_pods(self):
+        namespace = plane.namespace("logins")
+        upgrade = ("upgrade", "--install", "streambus", CHART, f"--namespace={namespace}", "--no-hooks")
+        auth = {"auth": {"enabled": True, "adminSecret": "admin"}}
+        plane.helm(*upgrade, values=auth)
+        wait_for("the Pods", lambda: len(pods(namespace)) == 3)
+        plane.helm(*upgrade, values=auth | {"settings": {"log": {"level": "debug"}}})
+        self.assertNotIn("log.level", pods(namespace)[0]["metadata"]["annotations"]["streambus.io/settings"])
+        self.assertNotIn("log.level", str(plane.call("GET", f"/api/v1/namespaces/{namespace}/configmaps/streambus")))
+        with self.assertRaisesRegex(Refused, "turn logins off"):
+            plane.helm(*upgrade, values={"replicas": 3})
 
     def test_an_upgrade_rolls_for_a_setting_and_never_drops_a_node_by_accident(self):
         namespace = plane.namespace("upgrades")

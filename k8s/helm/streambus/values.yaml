@@ -137,6 +137,8 @@ zones:
   spread: "preferred"
   # Whether a node's zone is its rack. It needs Kubernetes 1.35.
   asRacks: false
+  # Whether `asRacks` is refused on an earlier Kubernetes.
+  checkVersion: true
 
 # The Pods' affinity. A `podAntiAffinity` in it replaces `antiAffinity`.
 affinity: {}

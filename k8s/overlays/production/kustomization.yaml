@@ -1,7 +1,9 @@
 # Five nodes on a machine each, with zones as racks. It needs the Prometheus operator.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
+namespace: streambus
 resources:
+  - namespace.yaml
   - ../../base
 components:
   # Or ../../components/pod-monitor. Both together would scrape each node twice.

@@ -6,6 +6,13 @@ spec:
   template:
     spec:
       affinity:
+        # Give this label to the machines with the fastest disks.
+        nodeAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              preference:
+                matchExpressions:
+                  - {key: streambus.io/broker, operator: Exists}
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution: null
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -17,6 +24,7 @@ spec:
       containers:
         - name: streambus
           env:
+            - {name: OTEL_RESOURCE_ATTRIBUTES, value: deployment.environment.name=production}
             - name: STREAMBUS_NODE__RACK
               valueFrom:
                 fieldRef:

@@ -46,10 +46,23 @@ securityContext:
 {{- end }}
 {{- end }}
 
+{{/* Each Pod has its own copy of the files. An old Pod that restarts during a roll must not get new settings. */}}
+{{- define "streambus.files" -}}
+streambus.io/settings: {{ include "streambus.settings" . | toJson }}
+{{- if or .Values.tls.enabled .Values.auth.enabled }}
+streambus.io/profile: {{ include "streambus.profile" . | toJson }}
+{{- end }}
+{{- end }}
+
 {{/* 288 is the mode 0440. */}}
 {{- define "streambus.volumes" -}}
 - name: settings
-  configMap: {name: {{ include "streambus.name" . | quote }}}
+  downwardAPI:
+    items:
+      - {path: streambus.toml, fieldRef: {fieldPath: "metadata.annotations['streambus.io/settings']"}}
+      {{- if or .Values.tls.enabled .Values.auth.enabled }}
+      - {path: admin.profile, fieldRef: {fieldPath: "metadata.annotations['streambus.io/profile']"}}
+      {{- end }}
 {{- if .Values.tls.enabled }}
 - name: tls
   secret: {secretName: {{ include "streambus.tlsSecret" . | quote }}, defaultMode: 288}

@@ -1,6 +1,7 @@
 {{- /* These Pods lack the nodes' labels, so that no Service selects them. */}}
 {{- $name := include "streambus.name" . }}
 {{- $resources := dict "requests" (dict "cpu" "50m" "memory" "64Mi") "limits" (dict "cpu" "1" "memory" "256Mi") }}
+{{- $labels := omit .Values.podLabels "app.kubernetes.io/name" "app.kubernetes.io/instance" }}
 {{- if .Values.checkSettings }}
 # Only the image knows its settings. If it refuses them, Helm stops before it has changed anything.
 apiVersion: v1
@@ -8,6 +9,7 @@ kind: Pod
 metadata:
   name: {{ $name }}-check-settings
   namespace: {{ .Release.Namespace | quote }}
+  labels: {{ toJson $labels }}
   annotations:
     helm.sh/hook: pre-install,pre-upgrade
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -34,9 +36,9 @@ kind: Pod
 metadata:
   name: {{ $name }}-test
   namespace: {{ .Release.Namespace | quote }}
-  labels:
-    streambus.io/test-of: {{ $name | quote }}
+  labels: {{ merge (dict "streambus.io/test-of" $name) $labels | toJson }}
   annotations:
+    {{- include "streambus.files" . | nindent 4 }}
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation
 spec:

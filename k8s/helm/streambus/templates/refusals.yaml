@@ -51,6 +51,10 @@
   {{- fail "monitoring.serviceMonitor and monitoring.podMonitor would scrape each node twice; choose one" }}
 {{- else if and $v.autoscaling.enabled (lt (int $v.autoscaling.maxReplicas) (int $v.replicas)) }}
   {{- fail "autoscaling.maxReplicas is below replicas; raise it" }}
+{{- else if and $v.autoscaling.enabled (eq (int $v.replicas) 1) }}
+  {{- fail "autoscaling.enabled needs more than 1 in replicas: a lone seed that loses its volume founds a second cluster" }}
+{{- else if and $v.zones.asRacks $v.zones.checkVersion (semverCompare "<1.35.0-0" .Capabilities.KubeVersion.Version) }}
+  {{- fail (printf "zones.asRacks needs Kubernetes 1.35, and this is %s; if something else labels Pods with their zones, set zones.checkVersion to false" .Capabilities.KubeVersion.Version) }}
 {{- else if and $v.autoscaling.enabled (not (dig "requests" "cpu" "" $v.resources)) }}
   {{- fail "autoscaling.enabled needs resources.requests.cpu" }}
 {{- end }}
@@ -78,6 +82,11 @@
   {{- end }}
   {{- if ne (eq (first .spec.template.spec.containers).readinessProbe.httpGet.scheme "HTTPS") $v.tls.enabled }}
     {{- fail "tls.enabled cannot change while nodes run; uninstall the release, which keeps the volumes, and install it again" }}
+  {{- end }}
+  {{- range .spec.template.spec.volumes }}
+    {{- if and (eq .name "admin") (not $v.auth.enabled) }}
+      {{- fail "this would turn logins off, and open the cluster to everybody; keep auth.enabled, or uninstall the release, which keeps the volumes, and install it again" }}
+    {{- end }}
   {{- end }}
   {{- range (first .spec.template.spec.containers).env }}
     {{- if and (eq .name "STREAMBUS_CLUSTER__ADDRESS") (contains "$(POD_NAMESPACE).svc." (.value | default "")) }}

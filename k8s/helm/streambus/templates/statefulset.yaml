@@ -22,8 +22,7 @@ spec:
       labels:
         {{- merge (include "streambus.selector" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
       annotations:
-        {{- $checksum := dict "streambus.io/settings-checksum" (include "streambus.settings" . | sha256sum) }}
-        {{- merge $checksum .Values.podAnnotations | toYaml | nindent 8 }}
+        {{- merge (include "streambus.files" . | fromYaml) .Values.podAnnotations | toYaml | nindent 8 }}
     spec:
       serviceAccountName: {{ $name | quote }}
       terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
