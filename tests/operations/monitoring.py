@@ -12,7 +12,7 @@ from runbook import FOLDER
 
 METRIC = re.compile(r"\b(?:streambus|process)_\w+")
 # What Grafana would put in. The interval is long, so that a rate covers the whole load.
-VARIABLES = {"$job": "streambus", "$instance": ".*", "$__rate_interval": "5m"}
+VARIABLES = {"$job": "streambus", "$namespace": "", "$cluster": "", "$instance": ".*", "$__rate_interval": "5m"}
 
 
 def alerts(_lab):
@@ -69,7 +69,7 @@ def dashboards(lab):
         eventually(name, lambda name=name, target=target: finds_values(name, target))
     for variable in (one for board in boards for one in board["templating"]["list"] if one["type"] == "query"):
         selector, label = re.fullmatch(r"label_values\((.*), (\w+)\)", filled(variable["query"])).groups()
-        assert lab.ask(f"label/{label}/values", **{"match[]": selector}), variable
+        assert bool(lab.ask(f"label/{label}/values", **{"match[]": selector})) == bool(VARIABLES[f"${label}"]), variable
     # A rule that joins series with the wrong labels fails only with real ones.
     rules = [rule for group in lab.ask("rules")["groups"] for rule in group["rules"]]
     assert rules and not [rule for rule in rules if rule["health"] == "err"], rules
