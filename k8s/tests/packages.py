@@ -8,6 +8,7 @@ usage: k8s/with-tools k8s/tests/packages.py BROKER [TEST...]
 import configparser
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -54,6 +55,13 @@ class Packages(unittest.TestCase):
         self.assertEqual(run(root / "packages/streambus", "version"), run(BROKER, "version"))
 
         run(*inside, "dpkg", "--install", f"/packages/{Path(package).name}")
+        docs = root / "packages/unpacked/usr/share/doc/streambus"
+        # A small system may tell dpkg to install no documentation.
+        run("dpkg", "--extract", package, root / "packages/unpacked")
+        self.assertTrue((docs / "manual/runbooks/outage.md").exists())
+        for page in (root / "packages").rglob("*.md"):
+            links = re.findall(r"\]\(([^):#]+)[)#]", page.read_text())
+            self.assertEqual([link for link in links if not (page.parent / link).exists()], [], page)
         unit = configparser.ConfigParser()
         unit.read(root / "usr/lib/systemd/system/streambus.service")
         service = unit["Service"]
@@ -107,4 +115,5 @@ if __name__ == "__main__":
         sys.exit(77)
     isolate()
     BROKER = Path(sys.argv.pop(1)).resolve()
-    unittest.main(verbosity=2)
+    result = unittest.main(verbosity=2, exit=False).result
+    sys.exit(1 if not result.wasSuccessful() else 77 if result.skipped else 0)
