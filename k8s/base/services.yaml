@@ -18,6 +18,9 @@ spec:
   - name: admin
     port: 9644
     targetPort: admin
+  - name: registry
+    port: 8081
+    targetPort: registry
 ---
 apiVersion: v1
 kind: Service

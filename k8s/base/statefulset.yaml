@@ -73,6 +73,8 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.namespace
+        - name: POD_HOLD_FILE
+          value: /run/streambus/hold/$(POD_NAME)
         - name: STREAMBUS_NODE__ID
           valueFrom:
             fieldRef:
@@ -95,6 +97,8 @@ spec:
           containerPort: 9093
         - name: admin
           containerPort: 9644
+        - name: registry
+          containerPort: 8081
         resources:
           limits:
             memory: 2Gi
@@ -132,10 +136,17 @@ spec:
         - name: settings
           mountPath: /etc/streambus
           readOnly: true
+        - name: hold
+          mountPath: /run/streambus/hold
+          readOnly: true
       volumes:
       - name: settings
         configMap:
           name: streambus
+      - name: hold
+        configMap:
+          name: streambus-hold
+          optional: true
   volumeClaimTemplates:
   - apiVersion: v1
     kind: PersistentVolumeClaim

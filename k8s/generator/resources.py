@@ -72,10 +72,11 @@ def cluster_spec() -> Schema:
         ("!self.external.enabled || self.external.type != 'NodePort' || size(self.external.sourceRanges) == 0",
          "external.sourceRanges protects nothing with NodePort; use LoadBalancer, or remove it and use a firewall"),
         ("self.listeners.client.advertise != 'core'"
-         " || [9093, 9644, self.external.enabled ? self.external.port : 0].all(port,"
+         " || [9093, 9644, self.external.enabled ? self.external.port : 0,"
+         " self.listeners.registry.enabled ? 8081 : 0].all(port,"
          " port < self.listeners.client.port + 1000 || port > self.listeners.client.port + 1255)",
-         "cores listen at listeners.client.port plus 1,000 to 1,255, where 9093, 9644 or external.port has another use;"
-         " change listeners.client.port or external.port"),
+         "cores listen at listeners.client.port plus 1,000 to 1,255, where 8081, 9093, 9644 or external.port"
+         " has another use; change listeners.client.port or external.port"),
         ("self.tls.enabled == oldSelf.tls.enabled && self.auth.enabled == oldSelf.auth.enabled",
          "tls.enabled and auth.enabled cannot change while nodes run; create the resource again on its volumes"),
         ("self.storage.className == oldSelf.storage.className", "storage.className cannot change"),

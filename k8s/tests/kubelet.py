@@ -226,7 +226,12 @@ class PodWorker(threading.Thread):
 
     def files(self, source):
         if "configMap" in source:
-            return self.plane.call("GET", f"{self.api}/configmaps/{source['configMap']['name']}")["data"]
+            try:
+                return self.plane.call("GET", f"{self.api}/configmaps/{source['configMap']['name']}")["data"]
+            except Refused:
+                if source["configMap"].get("optional"):
+                    return {}
+                raise
         if "secret" in source:
             data = self.plane.call("GET", f"{self.api}/secrets/{source['secret']['secretName']}")["data"]
             return {name: base64.b64decode(value).decode() for name, value in data.items()}

@@ -199,6 +199,7 @@ def by_helm(kubelet, options):
     site.helm(
         {
             "image": {"tag": "released"},
+            "listeners": {"registry": {"enabled": False}},
             "probes": {"readiness": {"successThreshold": 5}},
             "zones": {"asRacks": True, "checkVersion": False},
             "antiAffinity": "required",

@@ -40,7 +40,7 @@ SHARED = {
     },
     "ports": {
         "replicas": 2,
-        "listeners": {"client": {"port": 19092, "advertise": "node"}},
+        "listeners": {"client": {"port": 19092, "advertise": "node"}, "registry": {"enabled": False}, "ipv6": True},
         "external": {"enabled": True, "type": "NodePort", "allowInsecure": True},
         "zones": {"spread": "none"},
         "antiAffinity": "none",
@@ -63,6 +63,7 @@ WRONG = [
     (SHARED["ports"] | {"replicas": 11}, "up to 10 nodes"),
     ({"external": SHARED["ports"]["external"] | {"sourceRanges": ["192.0.2.0/24"]}}, "protects nothing with NodePort"),
     ({"listeners": {"client": {"port": 8092}}}, "has another use"),
+    ({"listeners": {"client": {"port": 7000}}}, "has another use"),
     ({"listeners": {"client": {"port": 8644}}}, "has another use"),
     ({"external": SHARED["ports"]["external"] | {"port": 10093}}, "has another use"),
 ]
@@ -276,6 +277,7 @@ class Operator(unittest.TestCase):
             expected["StatefulSet", "streambus"]["updateStrategy"] = {"type": "OnDelete"}
             if "auth" not in values:
                 expected["files"]["streambus.toml"]["admin"]["anonymous"] = "change"
+                expected["files"]["streambus.toml"].get("registry", {}).pop("anonymous", None)
             self.assertEqual(made, expected)
 
     def test_wrong_resources_are_refused_with_the_reason(self):

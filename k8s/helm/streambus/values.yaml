@@ -41,6 +41,11 @@ listeners:
     port: 9092
     # What these clients see as a broker. Cores keep the ports 1,000 to 1,255 above the client port.
     advertise: "core"
+  registry:
+    # Whether the schema registry has the port 8081. Without `auth`, every client may register schemas.
+    enabled: true
+  # Whether nodes listen on IPv6 too. Pods without IPv4 need it.
+  ipv6: false
 
 external:
   # Whether each Pod gets a Service for clients outside Kubernetes.

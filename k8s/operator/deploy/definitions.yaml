@@ -136,6 +136,19 @@ spec:
                           port.
                         default: core
                     default: {}
+                  registry:
+                    type: object
+                    properties:
+                      enabled:
+                        type: boolean
+                        description: Whether the schema registry has the port 8081. Without `auth`, every client may register
+                          schemas.
+                        default: true
+                    default: {}
+                  ipv6:
+                    type: boolean
+                    description: Whether nodes listen on IPv6 too. Pods without IPv4 need it.
+                    default: false
                 default: {}
               external:
                 type: object
@@ -435,9 +448,10 @@ spec:
             - rule: '!self.external.enabled || self.external.type != ''NodePort'' || size(self.external.sourceRanges) == 0'
               message: external.sourceRanges protects nothing with NodePort; use LoadBalancer, or remove it and use a firewall
             - rule: 'self.listeners.client.advertise != ''core'' || [9093, 9644, self.external.enabled ? self.external.port
-                : 0].all(port, port < self.listeners.client.port + 1000 || port > self.listeners.client.port + 1255)'
-              message: cores listen at listeners.client.port plus 1,000 to 1,255, where 9093, 9644 or external.port has another
-                use; change listeners.client.port or external.port
+                : 0, self.listeners.registry.enabled ? 8081 : 0].all(port, port < self.listeners.client.port + 1000 || port
+                > self.listeners.client.port + 1255)'
+              message: cores listen at listeners.client.port plus 1,000 to 1,255, where 8081, 9093, 9644 or external.port
+                has another use; change listeners.client.port or external.port
             - rule: self.tls.enabled == oldSelf.tls.enabled && self.auth.enabled == oldSelf.auth.enabled
               message: tls.enabled and auth.enabled cannot change while nodes run; create the resource again on its volumes
             - rule: self.storage.className == oldSelf.storage.className

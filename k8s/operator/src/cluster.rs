@@ -29,6 +29,7 @@ use crate::status::{self, Condition};
 /// Selects the Pods and claims of all clusters.
 pub(crate) const ANY_NODE: &str = "app.kubernetes.io/name=streambus";
 const ADMIN_PORT: u16 = 9644;
+const REGISTRY_PORT: u16 = 8081;
 const CLUSTER_PORT: u16 = 9093;
 /// The annotation of a claim whose node the operator is removing.
 const LEAVING: &str = "streambus.io/leaving";

@@ -88,6 +88,8 @@ streambus.io/profile: {{ include "streambus.profile" . | toJson }}
   valueFrom: {fieldRef: {fieldPath: metadata.name}}
 - name: POD_NAMESPACE
   valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+- name: POD_HOLD_FILE
+  value: /run/streambus/hold/$(POD_NAME)
 - name: STREAMBUS_NODE__ID
   valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
 - name: STREAMBUS_CLUSTER__ADDRESS

@@ -17,14 +17,15 @@
 {{/* The settings file. It is the same for all nodes; variables carry what differs. */}}
 {{- define "streambus.settings" -}}
 {{- $v := .Values }}
-{{- $own := dict "data.dir" "/var/lib/streambus/data" "admin.address" "0.0.0.0:9644" }}
+{{- $any := ternary "[::]" "0.0.0.0" $v.listeners.ipv6 }}
+{{- $own := dict "data.dir" "/var/lib/streambus/data" "admin.address" (print $any ":9644") }}
 {{- $listeners := dict "main" $v.listeners.client }}
 {{- if $v.external.enabled }}
   {{- $_ := set $listeners "external" (dict "port" $v.external.port "advertise" "node") }}
 {{- end }}
 {{- $secured := list "cluster" "admin" }}
 {{- range $name, $listener := $listeners }}
-  {{- $_ := set $own (printf "listeners.%s.host" $name) "0.0.0.0" }}
+  {{- $_ := set $own (printf "listeners.%s.host" $name) (trimAll "[]" $any) }}
   {{- $_ := set $own (printf "listeners.%s.port" $name) $listener.port }}
   {{- $_ := set $own (printf "listeners.%s.advertise" $name) $listener.advertise }}
   {{- if $v.auth.enabled }}
@@ -69,6 +70,13 @@
     {{- fail (printf "settings has %s, which follows from other values; remove it" $path) }}
   {{- end }}
   {{- $_ := set $own $path $value }}
+{{- end }}
+{{- if $v.listeners.registry.enabled }}
+  {{- /* A merge keeps what `settings` has. */}}
+  {{- $_ := merge $own (dict "registry.address" (print $any ":8081")) }}
+  {{- if not (or $v.auth.enabled (hasKey $given "admin.anonymous")) }}
+    {{- $_ := merge $own (dict "registry.anonymous" "on") }}
+  {{- end }}
 {{- end }}
 {{- /* These values are written in TOML as in JSON. */}}
 {{- range $path, $value := $own }}

@@ -15,6 +15,9 @@ spec:
     - from: {{ append .Values.networkPolicy.clients $test | toJson }}
       ports:
         - port: {{ $port }}
+        {{- if .Values.listeners.registry.enabled }}
+        - port: 8081
+        {{- end }}
         {{- if eq .Values.listeners.client.advertise "core" }}
         # A node has up to 256 cores.
         - {port: {{ add $port 1000 }}, endPort: {{ add $port 1255 }}}

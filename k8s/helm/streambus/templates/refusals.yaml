@@ -18,6 +18,9 @@
 {{- end }}
 
 {{- $ports := list 9093 9644 (int $v.listeners.client.port) }}
+{{- if $v.listeners.registry.enabled }}
+  {{- $ports = append $ports 8081 }}
+{{- end }}
 {{- if $v.external.enabled }}
   {{- $ports = append $ports (int $v.external.port) }}
   {{- $isNodePort := eq $v.external.type "NodePort" }}
@@ -32,7 +35,7 @@
   {{- end }}
 {{- end }}
 {{- if ne (len $ports) (len (uniq $ports)) }}
-  {{- fail "listeners.client.port and external.port must differ from each other, and from 9093 and 9644" }}
+  {{- fail "listeners.client.port and external.port must differ from each other, and from 8081, 9093 and 9644" }}
 {{- end }}
 {{- if eq $v.listeners.client.advertise "core" }}
   {{- /* A node has up to 256 cores. The Pod that checks the settings does not know how many. */}}

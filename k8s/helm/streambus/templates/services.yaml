@@ -8,6 +8,9 @@ spec:
   ports:
     - {name: kafka, port: {{ int .Values.listeners.client.port }}, targetPort: kafka}
     - {name: admin, port: 9644, targetPort: admin}
+    {{- if .Values.listeners.registry.enabled }}
+    - {name: registry, port: 8081, targetPort: registry}
+    {{- end }}
 {{- /* Nodes must find each other before they are ready. Metrics and profiles matter most when they are not. */}}
 {{- range $component, $port := dict "nodes" "cluster" "metrics" "admin" "profiling" "admin" }}
 ---

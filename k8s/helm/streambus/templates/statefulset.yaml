@@ -37,6 +37,9 @@ spec:
             - {name: kafka, containerPort: {{ int .Values.listeners.client.port }}}
             - {name: cluster, containerPort: 9093}
             - {name: admin, containerPort: 9644}
+            {{- if .Values.listeners.registry.enabled }}
+            - {name: registry, containerPort: 8081}
+            {{- end }}
             {{- if .Values.external.enabled }}
             - {name: external, containerPort: {{ int .Values.external.port }}}
             {{- end }}
@@ -53,8 +56,10 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/streambus}
             {{- include "streambus.mounts" . | nindent 12 }}
+            - {name: hold, mountPath: /run/streambus/hold, readOnly: true}
       volumes:
         {{- include "streambus.volumes" . | nindent 8 }}
+        - {name: hold, configMap: {name: {{ $name }}-hold, optional: true}}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{ADMIN_PORT, CLUSTER_PORT, Cluster, pod};
+use super::{ADMIN_PORT, CLUSTER_PORT, Cluster, REGISTRY_PORT, pod};
 use crate::error::Error;
 use crate::kubernetes::{Kind, Object as _};
 
@@ -59,10 +59,13 @@ pub(super) fn companions(cluster: &Cluster, nodes: u32) -> Vec<(Kind, Value)> {
     let mut all = vec![(Kind::ACCOUNT, account), (Kind::BUDGET, budget)];
 
     let admin = port("admin", ADMIN_PORT);
-    let ports = [
+    let mut ports = vec![
         port("kafka", cluster.spec.listeners.client.port),
         admin.clone(),
     ];
+    if cluster.spec.listeners.registry.enabled {
+        ports.push(port("registry", REGISTRY_PORT));
+    }
     let mut services = vec![service(cluster, "", "client", json!({"ports": ports}))];
     for (component, port) in [
         ("nodes", &port("cluster", CLUSTER_PORT)),

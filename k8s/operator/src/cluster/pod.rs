@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::settings::{self, ADMIN_FOLDER, TLS_FOLDER};
 use super::spec::{Spec, Strictness};
-use super::{ADMIN_PORT, CLUSTER_PORT, Cluster};
+use super::{ADMIN_PORT, CLUSTER_PORT, Cluster, REGISTRY_PORT};
 use crate::error::Error;
 
 /// The files of `/etc/streambus` are annotations of the Pod. A shared `ConfigMap` would hand a
@@ -15,6 +15,8 @@ const FILES: [(&str, &str); 2] = [
 ];
 /// Further nodes then change no template, and restart no Pod.
 const SEEDS_MAX: u32 = 3;
+/// A node leaves its volume alone while this folder has a file with the name of its Pod.
+const HOLD_FOLDER: &str = "/run/streambus/hold";
 /// Where the command line looks for a broker, unless a flag names another address.
 const COMMAND_LINE_PORT: u16 = 9092;
 
@@ -26,6 +28,10 @@ pub(super) fn template(cluster: &Cluster) -> Result<Value, Error> {
     let mut variables = vec![
         named("POD_NAME", field("metadata.name")),
         named("POD_NAMESPACE", field("metadata.namespace")),
+        named(
+            "POD_HOLD_FILE",
+            literal(&format!("{HOLD_FOLDER}/$(POD_NAME)")),
+        ),
     ];
     for (path, source) in own {
         let name = path.replace('.', "__").to_uppercase();
@@ -73,7 +79,7 @@ pub(super) fn template(cluster: &Cluster) -> Result<Value, Error> {
     ] {
         pod[key] = spec.others[key].clone();
     }
-    add_volumes(spec, &files, &mut pod);
+    add_volumes(cluster, &files, &mut pod);
     add_placement(cluster, &mut pod);
     Ok(json!({"metadata": {"labels": labels, "annotations": annotations}, "spec": pod}))
 }
@@ -163,7 +169,12 @@ fn container(spec: &Spec, variables: &[Value]) -> Value {
         ("cluster", CLUSTER_PORT),
         ("admin", ADMIN_PORT),
     ];
-    let ports = ports.into_iter().chain(
+    let registry = spec
+        .listeners
+        .registry
+        .enabled
+        .then_some(("registry", REGISTRY_PORT));
+    let ports = ports.into_iter().chain(registry).chain(
         spec.external
             .enabled
             .then_some(("external", spec.external.port)),
@@ -200,7 +211,8 @@ fn container(spec: &Spec, variables: &[Value]) -> Value {
     container
 }
 
-fn add_volumes(spec: &Spec, files: &[Value], pod: &mut Value) {
+fn add_volumes(cluster: &Cluster, files: &[Value], pod: &mut Value) {
+    let spec = &cluster.spec;
     let mut volumes = vec![json!({"name": "settings", "downwardAPI": {"items": files}})];
     let mut mounts = vec![
         json!({"name": "data", "mountPath": "/var/lib/streambus"}),
@@ -222,6 +234,9 @@ fn add_volumes(spec: &Spec, files: &[Value], pod: &mut Value) {
             mounts.push(json!({"name": name, "mountPath": folder, "readOnly": true}));
         }
     }
+    let hold = format!("{}-hold", cluster.name());
+    volumes.push(json!({"name": "hold", "configMap": {"name": hold, "optional": true}}));
+    mounts.push(json!({"name": "hold", "mountPath": HOLD_FOLDER, "readOnly": true}));
     pod["volumes"] = Value::Array(volumes);
     pod["containers"][0]["volumeMounts"] = Value::Array(mounts);
 }

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use serde_json::{Map, Value, json};
 
 use super::spec::Spec;
-use super::{ADMIN_PORT, CLUSTER_PORT};
+use super::{ADMIN_PORT, CLUSTER_PORT, REGISTRY_PORT};
 use crate::error::Error;
 
 /// Values by their dotted paths.
@@ -45,7 +45,12 @@ fn own(spec: &Spec) -> Result<Settings, Error> {
         settings.insert(format!("{section}.{key}"), value);
     };
     set("data", "dir", json!("/var/lib/streambus/data"));
-    set("admin", "address", json!(format!("0.0.0.0:{ADMIN_PORT}")));
+    let any = if spec.listeners.ipv6 {
+        "[::]"
+    } else {
+        "0.0.0.0"
+    };
+    set("admin", "address", json!(format!("{any}:{ADMIN_PORT}")));
     let client = &spec.listeners.client;
     let mut listeners = vec![("listeners.main", client.port, client.advertise.as_str())];
     listeners.extend(spec.external.enabled.then_some((
@@ -54,6 +59,14 @@ fn own(spec: &Spec) -> Result<Settings, Error> {
         "node",
     )));
     let mut ports = vec![ADMIN_PORT, CLUSTER_PORT];
+    if spec.listeners.registry.enabled && !given(spec)?.contains_key("registry.address") {
+        set(
+            "registry",
+            "address",
+            json!(format!("{any}:{REGISTRY_PORT}")),
+        );
+        ports.push(REGISTRY_PORT);
+    }
     for &(section, port, advertise) in &listeners {
         if ports.contains(&port) {
             return Err(Error::Invalid(format!(
@@ -61,7 +74,7 @@ fn own(spec: &Spec) -> Result<Settings, Error> {
             )));
         }
         ports.push(port);
-        set(section, "host", json!("0.0.0.0"));
+        set(section, "host", json!(any.trim_matches(['[', ']'])));
         set(section, "port", json!(port));
         set(section, "advertise", json!(advertise));
         if spec.auth.enabled {
@@ -74,16 +87,9 @@ fn own(spec: &Spec) -> Result<Settings, Error> {
             .map(|listener| listener.0)
             .chain(["cluster", "admin"])
         {
-            set(
-                section,
-                "tls_cert_file",
-                json!(format!("{TLS_FOLDER}/tls.crt")),
-            );
-            set(
-                section,
-                "tls_key_file",
-                json!(format!("{TLS_FOLDER}/tls.key")),
-            );
+            for (key, file) in [("tls_cert_file", "tls.crt"), ("tls_key_file", "tls.key")] {
+                set(section, key, json!(format!("{TLS_FOLDER}/{file}")));
+            }
         }
         set(
             "cluster",
@@ -96,6 +102,11 @@ fn own(spec: &Spec) -> Result<Settings, Error> {
             json!(spec.tls.node_subjects),
         );
     }
+    set_logins(spec, set);
+    Ok(settings)
+}
+
+fn set_logins(spec: &Spec, mut set: impl FnMut(&str, &str, Value)) {
     if spec.auth.enabled {
         set("security", "authorize", json!(spec.auth.authorize));
         set("security", "admin_user", json!(spec.auth.admin_user));
@@ -108,7 +119,6 @@ fn own(spec: &Spec) -> Result<Settings, Error> {
         // The operator has no login then. The client port lets anybody make the same changes.
         set("admin", "anonymous", json!("change"));
     }
-    Ok(settings)
 }
 
 fn flatten(prefix: &str, table: &Map<String, Value>, into: &mut Settings) -> Result<(), Error> {

@@ -49,6 +49,13 @@ pub(super) struct Storage {
 #[derive(Debug, Deserialize)]
 pub(super) struct Listeners {
     pub(super) client: Listener,
+    pub(super) registry: RegistryPort,
+    pub(super) ipv6: bool,
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct RegistryPort {
+    pub(super) enabled: bool,
 }
 
 #[derive(Debug, Deserialize)]
