@@ -106,6 +106,31 @@ class Packages(unittest.TestCase):
         )
         self.assertEqual(run("chroot", root, "/usr/bin/streambus", "version"), run(BROKER, "version"))
 
+    @unittest.skipUnless(shutil.which("podman") and shutil.which("runc"), "podman or runc is not installed")
+    def test_a_container_with_little_memory_outlasts_load_and_a_heavy_query(self):
+        Image("broker", BROKER, self.folder / "files/image")
+        podman = ("podman", f"--root={self.folder}/store", f"--runroot={self.folder}/run", "--storage-driver=vfs")
+        podman += ("--runtime=runc", "--cgroup-manager=cgroupfs", "--events-backend=none")
+        given = f"--build-context=broker-files={self.folder}/files"
+        run(*podman, "build", "--pull=never", given, "--file", K8S / "Containerfile", "--tag=streambus", K8S / "base")
+        limits = ("--memory=512m", "--ulimit=nofile=8192:8192", "--ulimit=nproc=4096:4096", "--network=none")
+        self.addCleanup(run, *podman, "rm", "--all", "--force", "--volumes")
+        run(*podman, "run", "--detach", "--name=bus", "--pull=never", "--log-driver=k8s-file", *limits, "streambus")
+        inside = (*podman, "exec", "--interactive", "bus", "streambus")
+        self.round_trip(*inside)
+        self.assertRegex(run(*podman, "logs", "bus"), r"(?s)512 MiB.*epoll.*seccomp")
+
+        run(*inside, "topic", "create", "wide")
+        lines = "".join(f'{{"id":{number},"text":"{"x" * 10_000}"}}\n' for number in range(10_000))
+        run(*inside, "topic", "produce", "wide", given=lines)
+        # A gigabyte of keys.
+        heavy = "SELECT count(*) AS n FROM wide GROUP BY repeat(text, 10) || CAST(id AS VARCHAR)"
+        run(*inside, "query", "create", "heavy", "--sql", f"INSERT INTO counts {heavy}")
+        wait_for("the query's limit", lambda: "it is paused" in run(*inside, "query", "describe", "heavy"))
+        self.assertEqual(run(*inside, "topic", "consume", "orders"), "book\n")
+        run(*podman, "stop", "--time=60", "bus")
+        self.assertEqual(run(*podman, "inspect", "--format={{.State.ExitCode}}", "bus").strip(), "0")
+
 
 if __name__ == "__main__":
     if len(sys.argv) < 2:
