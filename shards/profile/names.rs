@@ -57,7 +57,7 @@ pub fn frames_at(address: u64) -> Vec<Frame> {
 /// A function of the program: its addresses in memory, and its mangled name.
 type Symbol = (Range<u64>, &'static [u8]);
 
-fn symbol_at(address: u64) -> Option<SymbolName<'static>> {
+pub(crate) fn symbol_at(address: u64) -> Option<SymbolName<'static>> {
     static SORTED: LazyLock<Vec<Symbol>> = LazyLock::new(|| read_symbols().unwrap_or_default());
     let after = SORTED.partition_point(|(code, _)| code.start <= address);
     let (code, name) = SORTED[..after].last()?;

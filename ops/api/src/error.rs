@@ -39,8 +39,18 @@ impl ApiError {
         conflict CONFLICT;
         already_exists CONFLICT;
         too_large PAYLOAD_TOO_LARGE;
-        internal INTERNAL_SERVER_ERROR;
         unavailable SERVICE_UNAVAILABLE;
+    }
+
+    /// Also logs it, because the stack is gone by the time of the response.
+    pub(crate) fn internal(message: impl Into<String>) -> ApiError {
+        let message = message.into();
+        streambus_runtime::log_internal_error(&message);
+        ApiError {
+            status: StatusCode::INTERNAL_SERVER_ERROR,
+            code: "internal",
+            message,
+        }
     }
 }
 

@@ -24,7 +24,7 @@ mod turns;
 mod workers;
 
 pub use executor::Executor;
-pub use panics::{Panicked, catch, catch_async, lock};
+pub use panics::{Panicked, catch, catch_async, lock, log_internal_error};
 pub use restart::RestartPause;
 pub use service::{Service, ServiceThread, ThreadRefused};
 pub use stop::{StopSignal, Stopper, stop_pair};

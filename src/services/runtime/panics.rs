@@ -3,9 +3,12 @@
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::cell::OnceCell;
 use std::future::poll_fn;
+use std::io::{Write, stderr};
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind};
 use std::sync::{Mutex, MutexGuard, Once, PoisonError};
 use std::task::Poll;
+
+use streambus_profile::stack_trace;
 
 use crate::Service;
 
@@ -25,9 +28,13 @@ pub(crate) fn adopt_thread(service: &Service) {
     // The node has set its own hook by now. It stays in force for all other threads.
     HOOK.call_once(|| {
         let of_node = std::panic::take_hook();
-        std::panic::set_hook(Box::new(move |info| match owner() {
-            Some(service) => report(&service, info),
-            None => of_node(info),
+        std::panic::set_hook(Box::new(move |info| {
+            if let Some(service) = owner() {
+                return report(&service, info);
+            }
+            // The node aborts, so the thread of the log would come too late.
+            let _ = writeln!(stderr(), "stack: {}", stack_trace());
+            of_node(info);
         }));
     });
     OWNER.with(|owner| {
@@ -50,8 +57,18 @@ fn report(service: &Service, info: &PanicHookInfo<'_>) {
         service = service.name(),
         place = info.location().map(tracing::field::display),
         panic = info.payload_as_str(),
+        stack = stack_trace(),
         backtrace = frames.map(tracing::field::display),
         "a service met a bug, and the broker goes on; please report it"
+    );
+}
+
+/// Logs a failure that no caller has caused, with the calls that led to it.
+pub fn log_internal_error(error: &str) {
+    tracing::error!(
+        error,
+        stack = stack_trace(),
+        "an internal error has failed a call; please report it"
     );
 }
 

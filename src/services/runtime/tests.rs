@@ -4,7 +4,7 @@ use std::sync::mpsc::channel;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use streambus_telemetry::{Doorbell, Health, Registry, components};
+use streambus_telemetry::{Doorbell, Health, Registry, components, logs};
 
 use super::*;
 
@@ -129,9 +129,17 @@ fn only_the_threads_of_services_are_exempt_from_the_abort() {
         let ended = child.env(IS_CHILD, "1").output().unwrap();
         assert!(String::from_utf8_lossy(&ended.stdout).contains("survived 3"));
         assert_eq!(ended.status.signal(), Some(SIGABRT));
+        let log = String::from_utf8_lossy(&ended.stderr);
+        for kind in ["met a bug", "an internal error", "stack: "] {
+            let has_stack = |line: &str| {
+                line.contains(kind) && line.contains("streambus_runtime::") && line.contains(" < ")
+            };
+            assert!(log.lines().any(has_stack), "{kind}: {log}");
+        }
         return;
     }
     streambus_shards::abort_on_panic();
+    let log = logs::start("error", logs::Format::Json).unwrap();
     let (service, fail) = (Service::new("test", &Registry::new()), || panic!("planned"));
     assert!(service.spawn("test", fail).unwrap().join().is_err());
     let executor = service.executor("test", 1).unwrap();
@@ -139,6 +147,8 @@ fn only_the_threads_of_services_are_exempt_from_the_abort() {
     assert!(tasks.block_on(tasks.spawn(async move { fail() })).is_err());
     assert!(tasks.block_on(tasks.spawn_blocking(fail)).is_err());
     println!("survived {}", service.panics());
+    crate::log_internal_error("planned");
+    log.flush();
     // A core gains nothing by calling the code of a service.
     let _ = std::thread::spawn(move || catch(fail)).join();
 }
