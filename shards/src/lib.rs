@@ -28,7 +28,7 @@
 //! between threads), `uring` and `disk::real` (pointers given to the kernel), `real_task` (a pinned
 //! field), `net::real` (uninitialised receive space), `node`, `time`, `rng`, `dir_lock`,
 //! `activity`, `affinity`, `off_core`, `epoll::alarm`, `disk::threaded`, `seccomp` and `probe`
-//! (libc calls).
+//! (libc calls), and `scheduler::dump` (a waker).
 
 mod activity;
 mod affinity;
@@ -93,6 +93,7 @@ pub use off_core::off_core;
 pub use resources::{Resources, memory_bytes, resources};
 pub use ring_memory::try_ring_memory;
 pub use rng::rng_u64;
+pub use scheduler::{TaskWaits, dump_tasks};
 pub use spin::look_for_work;
 pub use stop::{ask_to_stop, catch_stop_signals, stop_requested, wait_for_stop_signal, watch_stop};
 pub use task::{

@@ -4,6 +4,7 @@
 //! divide the time by their shares. A task that another thread wakes arrives as mail, so the
 //! scheduler's own state needs no synchronisation.
 
+mod dump;
 mod queues;
 mod spawned;
 
@@ -18,6 +19,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::time::{Duration, Instant};
 
 use crate::doorbell::Doorbell;
+pub use dump::{TaskWaits, dump_tasks};
 use queues::RunQueues;
 pub(crate) use spawned::JoinHandle;
 use spawned::{Runnable, Spawned};

@@ -33,6 +33,7 @@ mod metrics;
 mod prepare;
 mod repair;
 mod starts;
+mod task_dumps;
 
 pub use self::core::run_core;
 pub use self::disks::Disks;

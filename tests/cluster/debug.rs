@@ -245,6 +245,35 @@ fn profiles_name_the_functions_of_the_broker() {
 }
 
 #[test]
+fn a_dump_shows_what_the_tasks_of_each_thread_wait_for() {
+    let site = Site::new(PROGRAM);
+    let nodes = together(|node| {
+        site.member(
+            node,
+            &format!("node.cores=1 profiling.enabled={}", node == 0),
+        )
+    });
+    assert_eq!(get(&nodes[1], "/debug/tasks", "Accept: */*").0, 404);
+    let mut idle: Vec<_> = (0..30).map(|_| client(nodes[0].core)).collect();
+    let (status, dump) = get(&nodes[0], "/debug/tasks", "Accept: */*");
+    let threads = dump
+        .lines()
+        .filter(|line| line.starts_with("# ") && line.ends_with(" tasks"));
+    assert_eq!((status, threads.count()), (200, 2), "{dump}");
+    let are_connections = |part: &str| {
+        let count = part
+            .split_once(" tasks in")
+            .and_then(|(count, _)| count.parse().ok());
+        count >= Some(idle.len()) && part.contains("kafka::connection")
+    };
+    assert!(
+        dump.split("\n\n").any(are_connections) && dump.contains("quorum"),
+        "{dump}"
+    );
+    idle[0].create_topic("t", 1, 1).unwrap();
+}
+
+#[test]
 fn a_bundle_has_what_an_admin_may_see_and_no_secret() {
     let site = Site::new(PROGRAM);
     let file = |name: &str, text: &str| {

@@ -21,13 +21,14 @@ use crate::health::ADMIN;
 /// The client waits 30 s for an answer, and the node needs some of that to name the functions.
 const SECONDS_MAX: u32 = 20;
 /// The files, and their routes. The first needs an admin, and must succeed.
-const PARTS: [(&str, &str); 14] = [
+const PARTS: [(&str, &str); 15] = [
     ("settings.json", "/debug/settings"),
     ("health.json", "/health"),
     ("log.txt", "/debug/logs"),
     ("metrics.txt", "/metrics"),
     ("stats.json", "/debug/stats"),
     ("slow.json", "/debug/slow?limit=1000"),
+    ("tasks.txt", "/debug/tasks"),
     ("heap.pprof", "/debug/pprof/heap"),
     ("cluster.json", "/api/v1/cluster"),
     ("cluster-health.json", "/api/v1/cluster/health"),

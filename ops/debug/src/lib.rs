@@ -4,7 +4,7 @@
 //! |---|---|
 //! | how spans leave the process | `export.rs`, with a file for each format |
 //! | how HTTP requests are traced | `http_spans.rs` |
-//! | what `/debug` serves | `routes.rs`, `slow.rs`, `stats.rs` |
+//! | what `/debug` serves | `routes.rs`, `slow.rs`, `stats.rs`, `tasks.rs` |
 //! | how profiles are written | `profiles.rs`, `pprof.rs`, `flame_graph.rs` |
 #![forbid(unsafe_code)]
 
@@ -17,6 +17,7 @@ mod routes;
 mod slow;
 mod span_json;
 mod stats;
+mod tasks;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +28,7 @@ use streambus_runtime::Service;
 use streambus_settings::Config;
 use streambus_settings::tracing::{SpanExporter, SpanSampler, TracingConfig};
 use streambus_telemetry::traces::{self, Sampler, TracerConfig};
-use streambus_telemetry::{Registry, core_stats};
+use streambus_telemetry::{Registry, core_stats, task_dumps};
 
 use export::{Exporter, SpanThreads, WrongSetting};
 pub use http_spans::traced;
@@ -68,6 +69,7 @@ impl DebugService {
         core_stats::enable();
         if settings.profiling.enabled {
             streambus_profile::sample_heap();
+            task_dumps::enable();
         }
         let state = Arc::new(Debugged::new(settings, shown));
         let queue = tracer_config(&settings.tracing).and_then(traces::start);

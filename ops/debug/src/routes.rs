@@ -22,7 +22,7 @@ use tokio::sync::{Semaphore, oneshot};
 use crate::export::ExportCounts;
 use crate::profiles::{self, Profile};
 use crate::slow::{SLOW_MAX, SlowRequests};
-use crate::{flame_graph, pprof, stats};
+use crate::{flame_graph, pprof, stats, tasks};
 
 /// The admin port closes a connection after ten minutes.
 const SECONDS: RangeInclusive<u32> = 1..=300;
@@ -79,6 +79,7 @@ pub(crate) fn router(state: Arc<Debugged>) -> Router {
         .route("/debug/stats", get(all_stats))
         .route("/debug/settings", get(settings))
         .route("/debug/logs", get(logs))
+        .route("/debug/tasks", get(all_tasks))
         .route("/debug/pprof/profile", get(cpu))
         .route("/debug/pprof/heap", get(heap))
         .route("/debug/pprof/allocs", get(allocations))
@@ -186,11 +187,39 @@ async fn allocations(State(state): Shared, RawQuery(query): RawQuery) -> Result<
     profile(&state, parameters.wants_flame_graph()?, take).await
 }
 
-/// Takes and writes a profile on a thread of its own. It ends early if the caller disconnects.
+async fn all_tasks(State(state): Shared) -> Result<Response, Refused> {
+    on_own_thread(&state, "text/plain; charset=utf-8", |_| {
+        Ok(tasks::dump().into_bytes())
+    })
+    .await
+}
+
 async fn profile(
     state: &Debugged,
     as_flame_graph: bool,
     take: impl FnOnce(&dyn Fn() -> bool) -> Result<Profile, ProfileError> + Send + 'static,
+) -> Result<Response, Refused> {
+    let content_type = if as_flame_graph {
+        "image/svg+xml"
+    } else {
+        "application/octet-stream"
+    };
+    let write = move |is_wanted: &dyn Fn() -> bool| {
+        let profile = take(is_wanted)?;
+        Ok(if as_flame_graph {
+            flame_graph::draw(&profile).into_bytes()
+        } else {
+            pprof::encode(&profile)
+        })
+    };
+    on_own_thread(state, content_type, write).await
+}
+
+/// Takes and writes a profile on a thread of its own. It ends early if the caller disconnects.
+async fn on_own_thread(
+    state: &Debugged,
+    content_type: &'static str,
+    write: impl FnOnce(&dyn Fn() -> bool) -> Result<Vec<u8>, ProfileError> + Send + 'static,
 ) -> Result<Response, Refused> {
     let Some(profiles) = state.profiles.clone() else {
         let message = "profiling is off; start the node with profiling.enabled=true";
@@ -209,13 +238,7 @@ async fn profile(
     let turn = turn.map_err(|_| refused(ProfileError::Busy))?;
     let (done, taken) = oneshot::channel();
     let work = move || {
-        let written = take(&|| !done.is_closed()).map(|profile| {
-            if as_flame_graph {
-                flame_graph::draw(&profile).into_bytes()
-            } else {
-                pprof::encode(&profile)
-            }
-        });
+        let written = write(&|| !done.is_closed());
         drop(turn);
         // Nobody waits if the caller has disconnected.
         let _ = done.send(written);
@@ -225,11 +248,6 @@ async fn profile(
     started.map_err(|error| unavailable(error.to_string()))?;
     let body = taken.await;
     let body = body.map_err(|_| unavailable("the profile failed; see the log".to_owned()))?;
-    let content_type = if as_flame_graph {
-        "image/svg+xml"
-    } else {
-        "application/octet-stream"
-    };
     let headers = [
         (header::CONTENT_TYPE, content_type),
         (header::CONTENT_SECURITY_POLICY, "default-src 'none'"),

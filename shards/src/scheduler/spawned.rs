@@ -9,7 +9,14 @@ use std::task::{Context, Poll, Waker, ready};
 /// A task, whatever the type of its value.
 pub(super) trait Runnable {
     /// Polls the future. Once it is ready, it is dropped before the handle learns of it.
-    fn poll(&self) -> Poll<()>;
+    fn poll(&self) -> Poll<()> {
+        self.poll_with(self.waker())
+    }
+
+    /// The same with a waker that stands for the task's own.
+    fn poll_with(&self, waker: &Waker) -> Poll<()>;
+
+    fn waker(&self) -> &Waker;
 
     /// Drops the future before its end. The handle never resolves.
     fn abandon(&self);
@@ -41,10 +48,15 @@ impl<T: 'static> Spawned<T> {
 }
 
 impl<T> Runnable for Spawned<T> {
-    fn poll(&self) -> Poll<()> {
+    fn waker(&self) -> &Waker {
+        &self.waker
+    }
+
+    #[inline]
+    fn poll_with(&self, waker: &Waker) -> Poll<()> {
         let mut future = self.future.borrow_mut();
         let running = future.as_mut().expect("an ended task is not polled");
-        let value = ready!(running.as_mut().poll(&mut Context::from_waker(&self.waker)));
+        let value = ready!(running.as_mut().poll(&mut Context::from_waker(waker)));
         *future = None;
         self.value.set(Some(value));
         if let Some(joiner) = self.joiner.take() {

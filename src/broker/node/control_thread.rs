@@ -88,6 +88,7 @@ fn member(start: &Start) -> &Membership {
 /// Takes part in the cluster. Returns when the node has left it, or must end.
 async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), String> {
     let (member, config) = (member(&start), &start.config);
+    super::task_dumps::offer();
     second_cluster::check(Path::new(&config.data.dir), &member.own).await?;
     let opened = open_metadata(Path::new(&config.data.dir), &start.identity, config).await;
     let OpenedLog { image, log, .. } = opened.map_err(|error| error.to_string())?;

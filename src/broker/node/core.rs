@@ -53,6 +53,7 @@ async fn open_and_serve(
 ) -> Result<(), NodeError> {
     let core = usize::from(context.core.0);
     let directory = PathBuf::from(&start.config.data.dir);
+    super::task_dumps::offer();
     start.around.health.set(State::Recovering);
     let is_first_core = core == 0;
     let writes = is_first_core && start.cluster.is_none();
@@ -98,9 +99,6 @@ async fn open_and_serve(
     );
     offer_services(&start, &broker);
     start_counting(&start, &shard, &broker);
-    if core_stats::is_enabled() {
-        spawn(Rc::clone(&broker).keep_publishing_stats()).detach();
-    }
     if is_first_core {
         spawn(stop_when_asked(Rc::clone(&shard), control.clone())).detach();
         spawn_in(
@@ -148,8 +146,11 @@ fn start_upkeep(start: &Arc<Start>, shard: &Rc<Shard>) {
     spawn(report(Rc::clone(shard), Arc::clone(start))).detach();
 }
 
-/// Starts the tasks that measure the lag of groups and the use of quotas.
-fn start_counting(start: &Start, shard: &Rc<Shard>, broker: &Broker) {
+/// Starts the tasks that measure the core, the lag of groups and the use of quotas.
+fn start_counting(start: &Start, shard: &Rc<Shard>, broker: &Rc<Broker>) {
+    if core_stats::is_enabled() {
+        spawn(Rc::clone(broker).keep_publishing_stats()).detach();
+    }
     let is_shown = start.config.admin.enabled || start.around.reporter.is_some();
     let lag = Rc::clone(&broker.groups).keep_lag(start.config.metrics.groups_max, is_shown);
     spawn_in(Queue::Background, lag).detach();

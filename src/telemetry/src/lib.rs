@@ -26,6 +26,7 @@ mod registry;
 mod schema_metrics;
 mod security_metrics;
 mod service_metrics;
+pub mod task_dumps;
 mod tenant_metrics;
 mod topic_metrics;
 pub mod traces;
