@@ -177,6 +177,9 @@ section! {
         /// opens: further attempts fail at once.
         breaker_failures: i32 = 5, Between(1, 1_000_000), Cluster(&["cluster.breaker.failures"]),
             Tested("a_node_that_does_not_greet_opens_the_breaker");
+        /// How many attempts in a row must succeed, one at a time, to close a circuit breaker.
+        breaker_successes: i32 = 1, Between(1, 100), Cluster(&["cluster.breaker.successes"]),
+            Tested("a_node_that_does_not_greet_opens_the_breaker");
         /// How long a circuit breaker stays open before one attempt may pass.
         breaker_open_ms: i32 = 100, Between(10, 30_000), Cluster(&["cluster.breaker.open.ms"]),
             Tested("a_node_that_does_not_greet_opens_the_breaker");

@@ -95,6 +95,7 @@ const UNLISTED: &[&str] = &[
     "cluster.auto.rebalance.enable",
     "cluster.breaker.failures",
     "cluster.breaker.open.ms",
+    "cluster.breaker.successes",
     "cluster.command.timeout.ms",
     "cluster.connect.timeout.ms",
     "cluster.rebalance.bytes.per.second",

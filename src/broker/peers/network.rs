@@ -59,6 +59,7 @@ impl Timeouts {
             command: time(config.command_timeout_ms),
             breaker: BreakerSettings {
                 failures: config.breaker_failures.unsigned_abs(),
+                successes: config.breaker_successes.unsigned_abs(),
                 open: time(config.breaker_open_ms),
                 // The connection, and then the handshake.
                 call: 2 * time(config.connect_timeout_ms),
@@ -120,7 +121,7 @@ impl CoreConnection {
     }
 }
 
-/// The last attempt to connect to an address, if it has failed.
+/// The last failed attempt to connect to an address, until its breaker is sound again.
 #[derive(Debug)]
 struct Failure {
     breaker: Breaker,
@@ -218,6 +219,7 @@ impl Network {
         if let Some(failure) = self.failures.borrow_mut().get_mut(&name)
             && !self.change(failure, |state| state.admits(breaker, now().since_start()))
         {
+            self.metrics.rejected.increment(1);
             return Err(failure.kind.into());
         }
         let connected = self.open(to, core).await;
@@ -407,12 +409,24 @@ impl Network {
     fn record(&self, to: &str, error: Option<&io::Error>) {
         let mut failures = self.failures.borrow_mut();
         let before = failures.remove(to);
+        let results = if error.is_some() {
+            &self.metrics.failed
+        } else {
+            &self.metrics.succeeded
+        };
+        results.increment(1);
         // A refusal costs no time. It must not be repeated from memory, because callers conclude
         // from it that the process has ended.
         let Some(error) = error.filter(|error| error.kind() != io::ErrorKind::ConnectionRefused)
         else {
             if let Some(mut failure) = before {
-                self.change(&mut failure, |state| *state = Breaker::SOUND);
+                self.change(&mut failure, |state| match error {
+                    None => state.succeeded(self.timeouts().breaker),
+                    Some(_) => *state = Breaker::SOUND,
+                });
+                if failure.breaker != Breaker::SOUND {
+                    failures.insert(to.to_owned(), failure);
+                }
             }
             return;
         };
@@ -439,7 +453,7 @@ impl Network {
                 match state {
                     Breaker::Closed(_) => {}
                     Breaker::Open(_) => self.metrics.open.increment(step),
-                    Breaker::HalfOpen(_) => self.metrics.half_open.increment(step),
+                    Breaker::HalfOpen(..) => self.metrics.half_open.increment(step),
                 }
             }
         }

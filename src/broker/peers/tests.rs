@@ -52,6 +52,7 @@ fn a_node_that_does_not_greet_opens_the_breaker() {
         let config = ClusterConfig {
             connect_timeout_ms: 2_000,
             breaker_failures: 2,
+            breaker_successes: 2,
             breaker_open_ms: 9_000,
             ..ClusterConfig::default()
         };
@@ -84,6 +85,14 @@ fn a_node_that_does_not_greet_opens_the_breaker() {
             assert_eq!(own.connect(ADDRESS).await.is_ok(), is_reached);
         }
         shows("breakers_open{core=\"0\"} 0");
+        shows("breakers_half_open{core=\"0\"} 1");
+        own.connect(ADDRESS).await.unwrap();
+        shows("breakers_half_open{core=\"0\"} 0");
+        for (result, count) in [("succeeded", 2), ("failed", 5), ("rejected", 2)] {
+            shows(&format!(
+                "breaker_calls_total{{core=\"0\",result=\"{result}\"}} {count}"
+            ));
+        }
         shows("breaker_changes_total{core=\"0\"} 3");
     });
 }

@@ -18,6 +18,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// A source that is down gets one attempt in this time from each thread.
 const BREAKER: BreakerSettings = BreakerSettings {
     failures: 3,
+    successes: 1,
     open: Duration::from_secs(2),
     call: CONNECT_TIMEOUT,
 };
@@ -97,7 +98,7 @@ impl Source {
             .map_or_else(|| connect(&self.settings, &self.security), Ok);
         let outcome = client.and_then(|client| requests(self.client.insert(client)));
         match &outcome {
-            Ok(_) => self.breaker = Breaker::SOUND,
+            Ok(_) => self.breaker.succeeded(BREAKER),
             Err(error) => {
                 self.breaker.failed(BREAKER, self.began.elapsed());
                 self.metrics.failures.increment(1);

@@ -209,16 +209,27 @@ pub struct BreakerMetrics {
     pub half_open: Gauge,
     /// Changes of state.
     pub changes: Counter,
+    /// Attempts that have connected.
+    pub succeeded: Counter,
+    /// Attempts that have not.
+    pub failed: Counter,
+    /// Attempts that a breaker has prevented.
+    pub rejected: Counter,
 }
 
 impl BreakerMetrics {
     /// The metrics of a core.
     pub fn new(registry: &Registry, core: usize) -> BreakerMetrics {
         let labels = [("core", &*core.to_string())];
+        let calls =
+            |result| registry.counter(families::BREAKER_CALLS, &[labels[0], ("result", result)]);
         BreakerMetrics {
             open: registry.readable_gauge(families::BREAKERS_OPEN, &labels),
             half_open: registry.readable_gauge(families::BREAKERS_HALF_OPEN, &labels),
             changes: registry.counter(families::BREAKER_CHANGES, &labels),
+            succeeded: calls("succeeded"),
+            failed: calls("failed"),
+            rejected: calls("rejected"),
         }
     }
 }

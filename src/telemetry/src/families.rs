@@ -127,9 +127,11 @@ families! {
     BREAKERS_OPEN = "streambus_cluster_breakers_open", Kind::Gauge,
         "Addresses of other nodes that are not called, because connections to them have failed.";
     BREAKERS_HALF_OPEN = "streambus_cluster_breakers_half_open", Kind::Gauge,
-        "Such addresses that one connection is trying now.";
+        "Such addresses that one connection at a time may try.";
     BREAKER_CHANGES = "streambus_cluster_breaker_changes_total", Kind::Counter,
         "Changes of circuit breakers between closed, open and half-open.";
+    BREAKER_CALLS = "streambus_cluster_breaker_calls_total", Kind::Counter,
+        "Attempts to connect to other nodes that succeeded, failed, or were rejected by a breaker.";
     CLUSTER_CUT_OFF = "streambus_cluster_cut_off", Kind::Gauge,
         "1 while no controller answers this node, so that it refuses records, else 0.";
     CLUSTER_UNDER_REPLICATED = "streambus_cluster_under_replicated_partitions", Kind::Gauge,
