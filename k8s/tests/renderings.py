@@ -87,10 +87,10 @@ OVERLAY = {
     "storage": {"size": "500Gi"},
     "antiAffinity": "required",
     "zones": {"spread": "required", "asRacks": True},
-    "settings": {"cluster": {"voters": 5}, "topics": {"auto_create_topics_enable": False}},
+    "settings": {"cluster": {"voters": 5}, "topics": {"auto_create_topics_enable": False},
+                 "tracing": {"environment": "production"}},
     "monitoring": {"serviceMonitor": True, "alerts": True},
     "affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [PREFERRED]}},
-    "env": [{"name": "OTEL_RESOURCE_ATTRIBUTES", "value": "deployment.environment.name=production"}],
     "tracing": {"exporter": "otlp-grpc", "endpoint": "http://otel-collector.observability.svc:4317"},
     "profiling": {"enabled": True},
 }

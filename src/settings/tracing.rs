@@ -65,6 +65,9 @@ section! {
         /// The name of the service in traces.
         service_name: String = "streambus".to_owned(), TextBytes(255), File,
             Tested("settings_name_the_service_and_the_files_for_its_collector");
+        /// The name of the environment in traces, such as "production".
+        environment: Option<String> = None, TextBytes(255), File,
+            Tested("settings_name_the_service_and_the_files_for_its_collector");
         /// Requests that take this long are listed at /debug/slow, and exported whatever the
         /// sampler says. 0 keeps none.
         slow_request_ms: u64 = 250, Between(0, 3_600_000), File,

@@ -24,7 +24,6 @@ spec:
       containers:
         - name: streambus
           env:
-            - {name: OTEL_RESOURCE_ATTRIBUTES, value: deployment.environment.name=production}
             - name: STREAMBUS_NODE__RACK
               valueFrom:
                 fieldRef:

@@ -186,6 +186,7 @@ impl Exporter {
 }
 
 fn resource(settings: &Config, variables: Variables<'_>) -> Resource {
+    const ENVIRONMENT: &str = "deployment.environment.name";
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname").ok();
     let name = settings.tracing.service_name.clone();
     let own = [
@@ -194,6 +195,7 @@ fn resource(settings: &Config, variables: Variables<'_>) -> Resource {
             "service.version",
             Some(env!("CARGO_PKG_VERSION").to_owned()),
         ),
+        (ENVIRONMENT, settings.tracing.environment.clone()),
         ("host.name", host.map(|host| host.trim().to_owned())),
         ("streambus.node", settings.node.id.map(|id| id.to_string())),
     ];
@@ -205,6 +207,7 @@ fn resource(settings: &Config, variables: Variables<'_>) -> Resource {
     for (key, value) in pairs(&variables("OTEL_RESOURCE_ATTRIBUTES").unwrap_or_default()) {
         match all.iter_mut().find(|(known, _)| *known == key) {
             Some(_) if key == "service.name" && has_own_name => {}
+            Some(_) if key == ENVIRONMENT && settings.tracing.environment.is_some() => {}
             Some(known) => known.1 = value,
             None => all.push((key, value)),
         }
@@ -272,6 +275,14 @@ mod tests {
         let variables = |_: &str| Some("service.name=theirs,zone=a".to_owned());
         let mut settings = Config::default();
         assert_eq!(resource(&settings, &variables)[0].1, "theirs");
+        for (set, shown) in [(None, "test"), (Some("production"), "production")] {
+            settings.tracing.environment = set.map(str::to_owned);
+            let mut all = resource(&settings, &|_| {
+                Some("deployment.environment.name=test".to_owned())
+            });
+            all.retain(|(key, _)| key == "deployment.environment.name");
+            assert_eq!((all.len(), &*all[0].1), (1, shown));
+        }
         settings.tracing.service_name = "ours".to_owned();
         let resource = resource(&settings, &variables);
         assert_eq!(
