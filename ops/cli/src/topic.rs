@@ -8,6 +8,7 @@ mod consume_group;
 mod delivery;
 mod describe;
 mod layout;
+mod outages;
 mod produce;
 mod separator;
 mod span;

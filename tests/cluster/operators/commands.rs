@@ -1,9 +1,14 @@
 //! The command line.
 
+use std::fs::{self, File};
+use std::io::Read;
+use std::process::Stdio;
+
 use serde_json::json;
 
 use super::Faces;
 use crate::groups::{assert_refused, assert_row};
+use crate::process::eventually;
 
 #[test]
 fn ranges_of_topics_are_read_and_trimmed() {
@@ -60,6 +65,54 @@ fn ranges_of_topics_are_read_and_trimmed() {
 }
 
 #[test]
+fn consumers_name_a_partition_that_is_lost_while_they_read() {
+    let mut faces = Faces::of_three("");
+    faces.good("topic create t -p 3 -r 1");
+    // More than the fetches that a consumer has under way.
+    for partition in [0, 1, 2].repeat(16) {
+        faces.write("t", partition, &"v".repeat(900_000));
+    }
+    let start = |name: &str, flags: &str| {
+        let mut command = faces.site.command(&format!(
+            "topic consume t {flags} -b {}",
+            faces.nodes[0].core
+        ));
+        command.stderr(File::create(faces.site.path(name)).unwrap());
+        let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
+        // The full pipe then holds it.
+        child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        child
+    };
+    let [ending, following @ ..] = [
+        start("ending", "-g a"),
+        start("member", "-g b -n 49 -f %o"),
+        start("alone", "-n 49 -f %o"),
+    ];
+    faces.nodes.pop().unwrap().stop();
+    let says = |name: &str, words: &str| {
+        eventually(words, || {
+            fs::read_to_string(faces.site.path(name))
+                .unwrap()
+                .contains(words)
+        });
+    };
+    let ending = std::thread::spawn(|| ending.wait_with_output().unwrap());
+    for name in ["ending", "member", "alone"] {
+        says(name, "waiting: no leader of t-");
+    }
+    says("ending", "the answer is not whole");
+    let ended = ending.join().unwrap();
+    assert!(ended.status.code() == Some(1) && ended.stdout.len() >= 32 * 900_000);
+    let _back = faces.site.member(2, "node.cores=1");
+    says("member", "is back");
+    says("alone", "is back");
+    faces.write("t", 0, "last");
+    for child in following {
+        assert!(child.wait_with_output().unwrap().status.success());
+    }
+}
+
+#[test]
 fn names_are_completed_unless_a_shell_would_read_them_as_commands() {
     let faces = Faces::of_one("");
     faces.good("topic create orders -p 1");
@@ -73,7 +126,7 @@ fn names_are_completed_unless_a_shell_would_read_them_as_commands() {
     let address = faces.nodes[0].core.to_string().replace(':', " : ");
     for (noun, name) in [("topic", "orders\n"), ("group", "office\n")] {
         let line = format!("completion bash -- {noun} describe -b {address} o");
-        crate::process::eventually(name, || faces.site.good(&line).out == name);
+        eventually(name, || faces.site.good(&line).out == name);
     }
 }
 

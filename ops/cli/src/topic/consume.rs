@@ -22,6 +22,7 @@ use streambus_terminal::progress::Progress;
 use super::codecs::{DecodedRecord, RecordDecoder, subject_prefix};
 use super::consume_group::Membership;
 use super::layout::Layout;
+use super::outages::Outages;
 use super::separator::Separator;
 use super::span::{Span, chosen_partitions, in_file, offsets_at};
 use crate::connect::{BRIEF_PATIENCE, connect};
@@ -188,15 +189,10 @@ impl<W: Write> Printer<'_, W> {
     }
 
     /// Whether everything was printed that existed at the start.
-    pub(super) fn is_at_end<'p>(
-        &self,
-        mut partitions: impl Iterator<Item = &'p TopicPartition>,
-        position: impl Fn(&TopicPartition) -> Option<Offset>,
-    ) -> bool {
-        partitions.all(|partition| {
-            let end = self.ends.get(partition);
-            end.is_none_or(|end| position(partition).is_some_and(|position| position >= *end))
-        })
+    pub(super) fn is_at_end(&self, partition: &TopicPartition, position: Option<Offset>) -> bool {
+        self.ends
+            .get(partition)
+            .is_none_or(|end| position >= Some(*end))
     }
 }
 
@@ -267,19 +263,20 @@ impl Consume {
         };
         let gaps = match &self.group {
             Some(group) => {
-                let (starts, gaps) = self.bounds(client, &partitions, &mut printer.ends)?;
+                let (starts, mut gaps) = self.bounds(client, &partitions, &mut printer.ends)?;
                 // The group would commit a wrong start for a partition that returns.
                 if self.from != Span::ALL || self.until.is_some() {
                     gaps::check(&gaps)?;
                 }
                 let membership = Membership {
+                    bootstrap: &self.bootstrap,
                     group,
                     topics: &names,
                     config: self.config(),
                     starts,
                     is_open_ended: self.is_open_ended(),
                 };
-                membership.read(client, &mut printer, &progress)?;
+                gaps.extend(membership.read(client, &mut printer, &progress)?);
                 gaps
             }
             None => self.read_all(client, &partitions, &mut printer, &progress)?,
@@ -370,6 +367,10 @@ impl Consume {
         for (partition, start) in &*open {
             consumer.assign(partition.clone(), *start);
         }
+        let mut outages = self
+            .is_open_ended()
+            .then(|| Outages::new(&self.bootstrap))
+            .transpose()?;
         let mut advanced = Instant::now();
         loop {
             open.retain_mut(|(one, start)| {
@@ -388,6 +389,9 @@ impl Consume {
             let is_stalled = !self.is_open_ended() && advanced.elapsed() >= STALL_MAX;
             if open.is_empty() || is_stalled || printer.is_done() {
                 return Ok(());
+            }
+            if let Some(outages) = &mut outages {
+                outages.look_if_due(open.iter().map(|(one, _)| one), progress);
             }
             let before = printer.printed;
             consumer.poll(&mut |partition, _, record| printer.take(partition, record))?;

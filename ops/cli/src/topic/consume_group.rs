@@ -7,12 +7,14 @@ use std::time::{Duration, Instant};
 use streambus_client::blocking::{Client, GroupConsumer};
 use streambus_client::consumer::{ConsumerConfig, Start};
 use streambus_client::error::ClientError;
+use streambus_client::gathered::Gap;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
 use streambus_terminal::interrupt::stop_flag;
 use streambus_terminal::progress::Progress;
 
 use super::consume::Printer;
+use super::outages::Outages;
 use crate::CliError;
 
 /// After this time without partitions, the member says why it prints nothing. Longer than a
@@ -21,6 +23,7 @@ const IDLE_MAX: Duration = Duration::from_secs(3);
 
 /// What a member of a group prints.
 pub(super) struct Membership<'a> {
+    pub(super) bootstrap: &'a str,
     pub(super) group: &'a str,
     pub(super) topics: &'a [&'a str],
     pub(super) config: ConsumerConfig,
@@ -32,19 +35,22 @@ pub(super) struct Membership<'a> {
 
 impl Membership<'_> {
     /// Prints what the group has not consumed, commits what was printed, and leaves the group.
+    /// Returns the partitions that were lost before their end.
     pub(super) fn read(
         &self,
         client: &mut Client,
         printer: &mut Printer<'_, impl Write>,
         progress: &Progress,
-    ) -> Result<(), CliError> {
+    ) -> Result<Vec<Gap>, CliError> {
         // All records of a partition that is added meanwhile are new.
         let mut consumer = client
             .group_consumer(self.group, self.topics, Start::Earliest, self.config)
             .with_starts(self.starts.iter().cloned());
         let outcome = self.read_on(&mut consumer, printer, progress);
         let left = consumer.leave();
-        outcome.and(left.map_err(CliError::from))
+        let gaps = outcome?;
+        left?;
+        Ok(gaps)
     }
 
     fn read_on(
@@ -52,17 +58,26 @@ impl Membership<'_> {
         consumer: &mut GroupConsumer<'_>,
         printer: &mut Printer<'_, impl Write>,
         progress: &Progress,
-    ) -> Result<(), CliError> {
+    ) -> Result<Vec<Gap>, CliError> {
         // Leave the group on Ctrl-C. The group would notice a killed member only after the session
         // timeout.
         let stop = stop_flag().map_err(CliError::Signals)?;
         let mut idle_since = Some(Instant::now());
+        let mut outages = Outages::new(self.bootstrap)?;
         while !printer.is_done() && !stop.load(Relaxed) {
             let has_partitions = consumer.partitions().next().is_some();
-            let position = |partition: &TopicPartition| consumer.position(partition);
-            let is_at_end = printer.is_at_end(consumer.partitions(), position);
-            if !self.is_open_ended && has_partitions && is_at_end {
-                break;
+            let unread = consumer.partitions().filter(|one| {
+                self.is_open_ended || !printer.is_at_end(one, consumer.position(one))
+            });
+            let unread: Vec<_> = unread.collect();
+            outages.look_if_due(unread.iter().copied(), progress);
+            if !self.is_open_ended && has_partitions {
+                if unread.is_empty() {
+                    break;
+                }
+                if unread.iter().all(|one| outages.is_lost(one)) {
+                    return Ok(outages.gaps);
+                }
             }
             if has_partitions {
                 idle_since = None;
@@ -87,7 +102,7 @@ impl Membership<'_> {
             }
             progress.advance(printer.printed - before);
         }
-        Ok(())
+        Ok(Vec::new())
     }
 }
 
