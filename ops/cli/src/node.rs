@@ -114,7 +114,14 @@ impl DescribeNode {
         let replicas = replicas(node, &topics);
         Ok(match self.format {
             Format::Text => {
-                to_table(&NODE_COLUMNS, &[summary]) + "\n" + &to_table(&REPLICA_COLUMNS, &replicas)
+                let several = summary["disks"].as_array().filter(|disks| disks.len() > 1);
+                let disks = several
+                    .map(|disks| to_table(&["path", "free"], disks) + "\n")
+                    .unwrap_or_default();
+                to_table(&NODE_COLUMNS, &[summary])
+                    + "\n"
+                    + &disks
+                    + &to_table(&REPLICA_COLUMNS, &replicas)
             }
             Format::Json => {
                 summary["partitions"] = json!(replicas);
@@ -147,11 +154,15 @@ fn to_table(columns: &[&str], rows: &[Value]) -> String {
 fn summary(client: &mut Client, node: &Node, topics: Option<&[Topic]>) -> Result<Value, CliError> {
     let (first, held) = (node.brokers.first(), topics.map(|all| node.holdings(all)));
     let checkup = Checkup::with_disks(client, node);
+    let disks = checkup.disks.iter().map(|disk| {
+ json!({ "path": disk.path, "total_bytes": disk.total_bytes, "free_bytes": disk.usable_bytes })
+});
     Ok(json!({
         "node": node.number,
         "role": node.role.as_str(),
         "state": checkup.state(node.state(client)?),
         "free_bytes": checkup.free_bytes(),
+        "disks": disks.collect::<Value>(),
         "address": first.map(|broker| format!("{}:{}", broker.host, broker.port)),
         "rack": first.and_then(|broker| broker.rack.clone()),
         "leads": held.map(|it| it.leaders),

@@ -28,6 +28,29 @@ fn a_full_disk_is_named_by_each_face() {
 }
 
 #[test]
+fn each_of_several_disks_is_shown_and_packed() {
+    let site = streambus_harness::site::Site::new(crate::PROGRAM);
+    let [first, second] =
+        [site.data(0), site.path("second")].map(|path| path.display().to_string());
+    let node = site.start(0, &format!("data.dirs={first},{second}"));
+    let bundle = format!("debug bundle --admin {}", node.admin);
+    let mut faces = Faces::of(vec![node], site);
+    assert_eq!(faces.http.get("/nodes/0")["disks"][1]["path"], second);
+    assert!(faces.good("node describe 0").contains(&second));
+    faces.nodes.remove(0).stop();
+    let site = faces.site;
+    std::fs::write(
+        site.path("both.toml"),
+        format!("data.dirs = {:?}", [first, second]),
+    )
+    .unwrap();
+    let part = site.good(&format!("{bundle} --output part --data-dir data-0"));
+    assert!(part.errors.contains("name all in data.dirs"), "{part:?}");
+    let whole = site.good(&format!("{bundle} --output whole --config both.toml"));
+    assert!(!whole.errors.contains("storage.json"), "{whole:?}");
+}
+
+#[test]
 fn a_frozen_node_counts_before_its_session_ends() {
     let faces = Faces::of_three("cluster.session_timeout_ms=60000");
     let http = &faces.http;

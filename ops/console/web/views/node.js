@@ -2,10 +2,11 @@
 import { all, api } from "../kit/api.js";
 import { openForm } from "../kit/dialog.js";
 import { h, html } from "../kit/dom.js";
-import { count, plural, words } from "../kit/format.js";
+import { bytes, count, plural, words } from "../kit/format.js";
 import { useApi } from "../kit/query.js";
 import { href, navigate } from "../kit/router.js";
 import { loaded, sentence } from "../kit/states.js";
+import { table } from "../kit/table.js";
 import { card, changeButton, columns, meter, notice, page, stats, tabs } from "../kit/ui.js";
 import { HeatMap } from "../parts/heat-map.js";
 import { freeSpace, nodeState, problemTitle, useProgress } from "../parts/nodes.js";
@@ -35,8 +36,9 @@ export default function Node({ node: name, tab }) {
             { label: "Cores", value: count(own.cores.length || null) },
             { label: "Leaders", value: count(own.leaders) },
             { label: "Replicas", value: count(own.replicas) },
-            { label: "Free space", value: freeSpace(own) },
+            { label: own.disks.length > 1 ? "Free on the fullest disk" : "Free space", value: freeSpace(own) },
           ]),
+          own.disks.length > 1 && disks(own),
           tabs([
             ["Work", href`nodes/${node}`],
             ["Settings", href`nodes/${node}/settings`],
@@ -55,6 +57,22 @@ export default function Node({ node: name, tab }) {
         ),
   );
 }
+
+/** @param {import("../api.js").NodeView} node */
+const disks = (node) =>
+  card(
+    { title: "Disks" },
+    table({
+      label: "Disks",
+      rows: node.disks,
+      key: (disk) => disk.path,
+      columns: [
+        { title: "Directory", wide: true, cell: (disk) => disk.path },
+        { title: "Size", number: true, cell: (disk) => bytes(disk.total_bytes) },
+        { title: "Free", number: true, cell: (disk) => bytes(disk.free_bytes) },
+      ],
+    }),
+  );
 
 /** @param {{ own: import("../api.js").NodeView }} props */
 function Maintenance({ own: { node, state, leaders } }) {
