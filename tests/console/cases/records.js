@@ -178,6 +178,8 @@ export async function sql_filters_records_and_json_folds(visitor) {
   await visitor.click("Search");
   await visitor.see(/3 shown\..* That is all/);
   await firstRow(visitor, "order-11");
+  await visitor.click("Live");
+  await visitor.see(/To follow new records with SQL/);
   await visitor.click("Newest");
   await firstRow(visitor, "order-13");
   await visitor.row("Records").first().click();

@@ -200,9 +200,7 @@ export class Reader extends Store {
    * @param {AbortSignal} signal
    */
   async #select(signal) {
-    const { topic, partition, uncommitted } = this.filter;
-    if (this.from === "live" || uncommitted)
-      throw new Error("An SQL filter reads stored, committed records. The page Queries can follow new ones.");
+    const { topic, partition } = this.filter;
     const [, isTime, least] = /^(timestamp:)?(\d+)$/.exec(this.from) ?? [];
     const conditions = [
       // The line break ends a comment.

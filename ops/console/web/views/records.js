@@ -60,8 +60,9 @@ export function Records({ details }) {
   /** @param {import("../api.js").RecordView} [original] */
   const write = (original) => produce(details, () => start === "live" || again(), original);
   const { records } = reader.use();
+  const isRefused = Boolean(reader.condition) && (start === "live" || uncommitted);
   useEffect(() => {
-    reader.read();
+    if (!isRefused) reader.read();
     return () => reader.stop();
   }, [reader]);
 
@@ -114,9 +115,16 @@ export function Records({ details }) {
       )}
       ${row(toggle("Match case", "match_case"), toggle("Open and aborted transactions", "uncommitted"))}
     </form>`,
-    progress(reader),
-    lacks(reader),
-    list(reader, Boolean(text), write),
+    isRefused
+      ? empty(
+          "An SQL condition searches only stored, committed records",
+          start === "live"
+            ? "Choose another start or filter. To follow new records with SQL, use the page Queries."
+            : "Leave out open and aborted transactions, or choose another filter.",
+          undefined,
+          "search",
+        )
+      : [progress(reader), lacks(reader), list(reader, Boolean(text), write)],
   );
 }
 
