@@ -119,7 +119,7 @@ VALUES = [
     Value("zones.spread", "preferred", one_of("preferred", "required", "none"),
           "Whether nodes are spread evenly over zones.", True),
     Value("zones.asRacks", False, FLAG, "Whether a node's zone is its rack. It needs Kubernetes 1.35.", True),
-    Value("zones.checkVersion", True, FLAG, "Whether `asRacks` is refused on an earlier Kubernetes."),
+    Value("zones.checkVersion", True, FLAG, "Whether `asRacks` is refused on an earlier Kubernetes.", True),
     Value("affinity", {}, OBJECT, "The Pods' affinity. A `podAntiAffinity` in it replaces `antiAffinity`.", True),
     Value("tolerations", [], list_of(OBJECT), "The Pods' tolerations.", True),
     Value("nodeSelector", {}, TEXTS, "The labels of the machines that may run nodes.", True),

@@ -189,6 +189,8 @@ class ControlPlane:
         """The verb, the resource and the status code of each request that the operator has made."""
         lines = (self.folder / "audit.log").read_text().split("\n")[:-1]
         events = (json.loads(line) for line in lines)
+        # Every account may read the version, which is no object.
+        events = [one for one in events if one["requestURI"] != "/version"]
         return [(one["verb"], one["objectRef"]["resource"], one["responseStatus"]["code"]) for one in events]
 
 

@@ -26,7 +26,7 @@ SHARED = {
         "external": {"enabled": True, "domain": "example.com", "sourceRanges": ["192.0.2.0/24"],
                      "annotations": {"a": "b"}},
         "settings": {"node": {"cores": 2}, "topics": {"retention_ms": 604800000}, "security.super_users": 'User:"<a>"'},
-        "zones": {"spread": "required", "asRacks": True},
+        "zones": {"spread": "required", "asRacks": True, "checkVersion": False},
         "antiAffinity": "required",
         "seccompProfile": "streambus.json",
         "storage": {"size": "2048Gi", "className": "fast"},
@@ -260,6 +260,22 @@ class Operator(unittest.TestCase):
 
     def says(self, path, name, message):
         wait_for(message, lambda: message in condition(plane.call("GET", path), name)["message"])
+
+    def test_zones_become_racks_on_an_old_kubernetes_only_on_request(self):
+        namespace = plane.namespace("racks")
+        path = f"/apis/streambus.io/v1alpha1/namespaces/{namespace}/streambusclusters/streambus"
+
+        def ask(checks, **more):
+            zones = {"asRacks": True, "checkVersion": checks}
+            plane.apply(resource("Cluster", namespace, "streambus", {"zones": zones, **more}))
+
+        ask(True)
+        self.says(path, "Progressing", "needs Kubernetes 1.35")
+        self.assertEqual(pods(namespace), [])
+        ask(False)
+        wait_for("the Pods", lambda: len(pods(namespace)) == 3)
+        ask(True, paused=True)
+        self.says(path, "Progressing", "spec.paused is set")
 
     def test_it_makes_the_objects_of_the_chart(self):
         for name, values in SHARED.items():

@@ -360,6 +360,10 @@ spec:
                     type: boolean
                     description: Whether a node's zone is its rack. It needs Kubernetes 1.35.
                     default: false
+                  checkVersion:
+                    type: boolean
+                    description: Whether `asRacks` is refused on an earlier Kubernetes.
+                    default: true
                 default: {}
               affinity:
                 type: object

@@ -9,6 +9,7 @@ mod pod;
 mod settings;
 mod spec;
 mod volumes;
+mod zones;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -267,7 +268,8 @@ async fn advance(
     let pods = cluster.pods(kubernetes).await?;
     let claims = cluster.claims(kubernetes, &pods).await?;
     let live = &Live { set, pods, claims };
-    let wanted = objects::stateful_set(cluster, live.set.as_ref());
+    let checked = zones::check(kubernetes, &cluster.spec.zones, live.set.as_ref()).await;
+    let wanted = checked.and_then(|()| objects::stateful_set(cluster, live.set.as_ref()));
     // With a wrong spec, the status still tells how the nodes are.
     let standard = wanted.as_ref().ok().or(live.set.as_ref());
     let mut facts = observe::of_kubernetes(cluster, live, standard.unwrap_or(&Value::Null));

@@ -209,6 +209,12 @@ impl Kubernetes {
         answer.ok_or_else(|| Error::Kubernetes(format!("{path} does not exist")))
     }
 
+    /// The version of the API server, such as `v1.35.2-eks-1`. Every account may read it.
+    pub(crate) async fn version(&self) -> Result<String, Error> {
+        let answer = self.send(Method::GET, "/version", None).await?;
+        Ok(answer.unwrap_or_default().text("/gitVersion").to_owned())
+    }
+
     pub(crate) async fn get(
         &self,
         kind: Kind,

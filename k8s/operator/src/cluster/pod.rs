@@ -128,10 +128,7 @@ fn own_settings(cluster: &Cluster) -> Result<Vec<(&'static str, Value)>, Error> 
         ));
     }
     if spec.zones.as_racks {
-        own.push((
-            "node.rack",
-            field("metadata.labels['topology.kubernetes.io/zone']"),
-        ));
+        own.push(("node.rack", field(super::zones::ZONE_FIELD)));
     }
     let external = &spec.external;
     if external.enabled {

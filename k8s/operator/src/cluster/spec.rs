@@ -106,6 +106,7 @@ pub(super) struct Auth {
 pub(super) struct Zones {
     pub(super) spread: Strictness,
     pub(super) as_racks: bool,
+    pub(super) check_version: bool,
 }
 
 /// How much a rule of placement binds the scheduler.
