@@ -5,8 +5,9 @@ use std::cmp::Ordering;
 use crate::functions::Function;
 use crate::functions::pattern::Pattern;
 use crate::functions::zone::Zone;
-use crate::values::arithmetic::{Arithmetic, DurationForm};
+use crate::values::arithmetic::Arithmetic;
 use crate::values::cast::Type;
+use crate::values::collation::{Collation, check_quoted_bound};
 use crate::values::{Failure, Value};
 use crate::work::{self, COUNTED_FROM_BYTES};
 
@@ -74,9 +75,9 @@ pub(crate) enum Comparison {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Op {
     Arithmetic(Arithmetic),
-    /// Its argument is a difference that is used as a duration.
-    Duration(DurationForm),
     Compare(Comparison),
+    /// With [`Collation::Numeric`].
+    CompareNumeric(Comparison),
     And,
     Or,
     Not,
@@ -185,13 +186,9 @@ impl Op {
         let truth = |value: Option<bool>| value.map_or(Value::Null, Value::Bool);
         Ok(match self {
             Op::Arithmetic(operator) => operator.apply(&arg(0)?, &arg(1)?)?,
-            Op::Duration(form) => match &args[0] {
-                Expr::Node(Op::Arithmetic(Arithmetic::Subtract), times) => {
-                    form.between(&times[0].eval(row)?, &times[1].eval(row)?)?
-                }
-                // It has become the key of a group.
-                other => other.eval(row)?,
-            },
+            Op::CompareNumeric(operator) => truth(
+                compare_numeric(&arg(0)?, &arg(1)?, args)?.map(|order| operator.accepts(order)),
+            ),
             Op::Compare(operator) => {
                 truth(compare(&arg(0)?, &arg(1)?)?.map(|order| operator.accepts(order)))
             }
@@ -259,6 +256,24 @@ fn compare(one: &Value<'_>, two: &Value<'_>) -> Result<Option<Ordering>, Failure
     } else {
         one.compare(two).map(Some)
     }
+}
+
+#[inline]
+fn compare_numeric(
+    one: &Value<'_>,
+    two: &Value<'_>,
+    args: &[Expr],
+) -> Result<Option<Ordering>, Failure> {
+    if one.text_bytes() == 0 || two.text_bytes() == 0 {
+        return compare(one, two);
+    }
+    let order = Collation::Numeric.compare(one, two)?;
+    if let (Value::Text(one), Value::Text(two), [Expr::Const(_), _] | [_, Expr::Const(_)]) =
+        (one, two, args)
+    {
+        check_quoted_bound(one, two, order)?;
+    }
+    Ok(Some(order))
 }
 
 fn is_among(value: &Value<'_>, list: &[Expr], row: &[Value<'_>]) -> Result<Option<bool>, Failure> {

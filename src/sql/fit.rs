@@ -142,6 +142,7 @@ impl<'a> Kinds<'a> {
             Expr::Leaf(_) => None,
             Expr::Node(op, args) => match op {
                 Op::Compare(_)
+                | Op::CompareNumeric(_)
                 | Op::And
                 | Op::Or
                 | Op::Not
@@ -208,7 +209,7 @@ impl<'a> Kinds<'a> {
                 Fold::Count | Fold::Sum | Fold::Avg | Fold::Spread { .. } => {
                     Some(ValueKind::Number)
                 }
-                Fold::Min | Fold::Max => sent(0, false, *index),
+                Fold::Min(_) | Fold::Max(_) => sent(0, false, *index),
                 _ => None,
             },
             _ => None,

@@ -2,7 +2,7 @@
 //!
 //! An Avro time equals both its own number and the same time in another form. The key of a join can
 //! stand for only one of them, and is the time's milliseconds. So any other unit needs a cast if
-//! the other side may be a plain number.
+//! the other side may be a plain number. `task/key_kinds.rs` finds what only the records tell.
 
 use streambus_schemas::{Schema, TimeForm, ValueKind};
 
@@ -78,7 +78,7 @@ impl Plan {
                     .sender(stage, 0)
                     .map(|(sender, it)| (sender, &it.keys[*index])),
                 (Leaf::Aggregate(index), Operator::Aggregate(_, all))
-                    if matches!(all[*index].fold, Fold::Min | Fold::Max) =>
+                    if matches!(all[*index].fold, Fold::Min(_) | Fold::Max(_)) =>
                 {
                     column(0, *index)
                 }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use crate::expr::{Expr, Leaf};
 use crate::task::KeyFormat;
+use crate::values::collation::Collation;
 use crate::values::compare::Direction;
 use crate::values::decimal::Decimal;
 use crate::values::time::{DAY, MINUTE, SECOND};
@@ -125,8 +126,8 @@ pub(crate) struct Aggregate {
 pub(crate) enum Fold {
     Count,
     Sum,
-    Min,
-    Max,
+    Min(Collation),
+    Max(Collation),
     Avg,
     /// Of lists that hold values to sort by and then a result, the first in this order.
     Pick(PickOrder),
@@ -142,6 +143,7 @@ pub(crate) enum Fold {
     Quantile {
         fraction: Decimal,
         interpolates: bool,
+        collation: Collation,
     },
 }
 

@@ -38,8 +38,9 @@ FORMS = {
         CAST(v * 0.25 AS VARCHAR); strftime({M}, '%Y/%m/%d %H:%M:%S.%g %a %b %j %I%p'); o.tags[{I} % 3]
         regexp_extract({T}, '([a-c]+)(.)', 2); regexp_replace({T}, '([ab])', '<\\1>', 'g')
         CAST(CAST({M} AS DATE) AS TEXT)""",
-    "B": """({B} AND {B}); ({B} OR {B}); (NOT {B}); ({I} < {I}); ({I} = {I}); ({D} >= {I}); ({X} > {I}); ({T} <= {T})
-        ({T} <> {T}); ({M} < {M}); ({I} IS NULL); ({T} IS NOT NULL); ({B} IS NOT TRUE); ({I} IS DISTINCT FROM {I})
+    "B": """({B} AND {B}); ({B} OR {B}); (NOT {B}); ({I} < {I}); ({I} = {I}); ({D} >= {I}); ({X} > {I}); ({T} <> {T})
+        (CAST({T} AS VARCHAR) <= {T})
+        ({M} < {M}); ({I} IS NULL); ({T} IS NOT NULL); ({B} IS NOT TRUE); ({I} IS DISTINCT FROM {I})
         ({T} || {I} + v * g % 5 - {I} = {T} OR NOT {I} // 2 < {I} AND {I} + 1 & 3 | 4 = 5)
         ({I} BETWEEN {I} AND {I}); ({I} IN (1, 2, {I})); ({I} NOT IN (3, NULL)); ({T} LIKE 'a%'); ({T} ILIKE '_B%')
         ({T} NOT LIKE '%!%%' ESCAPE '!'); contains({T}, 'b'); starts_with({T}, {T}); ends_with({T}, 'c')
@@ -113,9 +114,9 @@ def aggregates(random):
     def one():
         integer, text = expression(random, "I", 1), expression(random, "T", 1)
         plain = ["count(*)", f"count({text})", f"sum({integer})", "sum(big)", "sum(d)", "sum(v * 0.5)", "avg(d)"]
-        plain += [f"avg({integer})", f"min({text})", f"max({integer})", "min(d)", "max(epoch_ms(ts))"]
+        plain += [f"avg({integer})", f"min({text}::TEXT)", f"max({integer})", "min(d)", "max(epoch_ms(ts))"]
         plain += [f"first({text} ORDER BY ts)", "last(v ORDER BY g DESC, ts)", "arg_min(s, ts)", "arg_max(d, id)"]
-        plain += ["stddev(d)", "var_pop(v)", "median(v)", "median(v * 0.25)", "quantile_disc(s, 0.3)"]
+        plain += ["stddev(d)", "var_pop(v)", "median(v)", "median(v * 0.25)", "quantile_disc(s::TEXT, 0.3)"]
         plain += ["quantile_cont(d, [0.25, 1])", "percentile_disc(0.9) WITHIN GROUP (ORDER BY v)"]
         call = random.choice([*plain, f"count(DISTINCT {text})", "count(DISTINCT v)", "sum(DISTINCT v)"])
         return call + (f" FILTER (WHERE {expression(random, 'B', 1)})" if random.random() < 0.2 else "")
@@ -230,7 +231,8 @@ class Generator:
     def moving(self):
         frames = ["", "ROWS 3 PRECEDING", "ROWS BETWEEN 90 PRECEDING AND 2 PRECEDING"]
         frames += ["ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING", f"RANGE {interval(self.size)} PRECEDING"]
-        folds = ["sum(v)", "count(s)", "avg(d)", "min(s)", "stddev(v)", "first_value(v)", "last_value(s IGNORE NULLS)"]
+        folds = ["sum(v)", "count(s)", "avg(d)", "min(s::TEXT)", "stddev(v)"]
+        folds += ["first_value(v)", "last_value(s IGNORE NULLS)"]
         calls = [f"{self.random.choice(folds)} OVER (w {frame})" for frame in frames]
         calls += ["lag(s) OVER w", "lag(v, 2, -g) OVER w", "row_number() OVER (ORDER BY epoch_ms(ts))"]
         listed = ", ".join(f"{call} AS c{index}" for index, call in enumerate(calls))
@@ -238,7 +240,7 @@ class Generator:
         return [f"SELECT id, {listed} FROM {source} {rest}" for source in ["a", self.on_time("a")]]
 
     def top(self):
-        call, more = self.random.choice([("row_number", ", s NULLS FIRST, id"), ("rank", ""), ("dense_rank", "")])
+        call, more = self.random.choice([("row_number", ", s::TEXT NULLS FIRST, id"), ("rank", ""), ("dense_rank", "")])
         place = f"{call}() OVER (PARTITION BY {self.keys}window_start ORDER BY v // 9 DESC{more})"
         return [f"SELECT id, {place} AS nth FROM {source} QUALIFY nth <= 3" for source in self.tumble("a")]
 
@@ -254,6 +256,14 @@ class Generator:
             f"SELECT window_start, sum(v) AS total FROM TUMBLE({ours}, ts, {interval(size)}) GROUP BY 1",
             f"SELECT epoch_ms(ts // {size} * {size}) AS window_start, sum(v) AS total FROM {duck} GROUP BY 1",
         )
+
+    def quoted(self):
+        """Our side has its numbers as text."""
+        text = "SELECT window_start, max({0})::DOUBLE AS high, first(id ORDER BY {0}, id) AS low, "
+        text += "quantile_disc({0}, 0.4)::DOUBLE AS middle, count(*) FILTER (WHERE {0} < {1}) AS below"
+        text += " FROM {2} GROUP BY window_start"
+        ours, duck = self.tumble("a")
+        return text.format("(d || '0')", "(v || '')", ours), text.format("d", "v", duck)
 
     def unnested(self):
         forms = ["unnest(o.tags) AS tag FROM a", "tag, nth FROM a, UNNEST(o.tags) WITH ORDINALITY AS u(tag, nth)"]
@@ -276,7 +286,7 @@ class Generator:
 
 
 KINDS = """project tumbling project hopping session project cascade interval_join join_then_window window_join look_up
-    project earliest distinct running latest moving top over_windows united unnested""".split()
+    project earliest distinct running latest moving top over_windows united unnested quoted""".split()
 
 
 def interval(millis):

@@ -176,6 +176,7 @@ fn part(name: &str, value: &Value<'_>) -> Outcome {
         return Ok(Value::Double(micros(value)? as f64 / SECOND as f64));
     }
     let at = match value {
+        Value::Elapsed(length) => return part_of_duration(name, length.micros()?),
         Value::Moment(of_day)
             if of_day.form.is_of_day() && time::unit(name).is_some_and(|unit| unit < DAY) =>
         {
@@ -205,6 +206,16 @@ fn part(name: &str, value: &Value<'_>) -> Outcome {
                 "{name:.40?} is not a part such as year, dow, hour or epoch"
             ));
         }
+    }))
+}
+
+fn part_of_duration(name: &str, micros: i64) -> Outcome {
+    Ok(Value::Int(match time::unit(name) {
+        Some(DAY) => micros / DAY,
+        Some(HOUR) => micros % DAY / HOUR,
+        Some(MINUTE) => micros % HOUR / MINUTE,
+        Some(unit @ ..MINUTE) => micros % MINUTE / unit,
+        _ => return Err(format!("a duration has no part {name:.40?}; use epoch")),
     }))
 }
 

@@ -42,6 +42,13 @@ impl Function {
         Function::all().find(|function| function.names.split(' ').any(|one| one == name))
     }
 
+    /// The same function for numbers in quotes, if it orders its arguments.
+    pub(crate) fn with_numeric_collation(&self) -> Option<&'static Function> {
+        numbers::NUMERIC_EXTREMES
+            .iter()
+            .find(|it| it.names == self.names)
+    }
+
     pub(crate) fn name(&self) -> &'static str {
         self.names.split(' ').next().unwrap_or_default()
     }

@@ -17,6 +17,9 @@ pub(super) const TABLE: &[Function] = &[
             Value::Moment(_) | Value::Bytes(..) | Value::Timestamp(_) | Value::Date(_) => {
                 item.compare(&a[1]).is_ok_and(std::cmp::Ordering::is_eq)
             }
+            _ if edition::is_typed() && (item.is_number() || a[1].is_number()) => {
+                item.compare(&a[1]).is_ok_and(std::cmp::Ordering::is_eq)
+            }
             _ => item.order(&a[1]).is_eq(),
         };
         let mut is_found = false;

@@ -2,36 +2,31 @@
 
 use std::cmp::Ordering;
 
-use super::{Function, MANY, Outcome, strict, with_nulls};
+use super::{Body, Function, MANY, Outcome, strict, with_nulls};
 use crate::values::Value;
 use crate::values::arithmetic::Arithmetic;
+use crate::values::collation::Collation;
 use crate::values::decimal::Decimal;
 
 pub(super) const TABLE: &[Function] = &[
     strict("-", (1, 1), |a| negate(&a[0])),
-    strict("abs", (1, 1), |a| match a[0].number()? {
-        Value::Double(number) => Ok(Value::Double(number.abs())),
-        number if number.double()? < 0.0 => negate(&number),
-        number => Ok(number),
-    }),
+    strict("abs", (1, 1), |a| in_same_unit(a, abs)),
     strict("sign", (1, 1), |a| {
         let number = a[0].double()?;
         Ok(Value::Int(
             i64::from(number > 0.0) - i64::from(number < 0.0),
         ))
     }),
-    strict("round", (1, 2), round),
+    strict("round", (1, 2), |a| in_same_unit(a, round)),
     strict("floor", (1, 1), |a| {
-        to_whole(&a[0], f64::floor, i128::div_euclid)
+        in_same_unit(a, |a| to_whole(&a[0], f64::floor, i128::div_euclid))
     }),
     strict("ceil ceiling", (1, 1), |a| {
-        to_whole(&a[0], f64::ceil, |n, one| -(-n).div_euclid(one))
+        in_same_unit(a, |a| {
+            to_whole(&a[0], f64::ceil, |n, one| -(-n).div_euclid(one))
+        })
     }),
-    strict("trunc", (1, 1), |a| match a[0] {
-        Value::Int(number) => Ok(Value::Int(number)),
-        Value::Moment(_) => a[0].number(),
-        _ => to_whole(&a[0], f64::trunc, |n, one| n / one),
-    }),
+    strict("trunc", (1, 1), |a| in_same_unit(a, trunc)),
     strict("mod", (2, 2), |a| Arithmetic::Remainder.apply(&a[0], &a[1])),
     strict("pow power", (2, 2), |a| {
         Ok(Value::Double(a[0].double()?.powf(a[1].double()?)))
@@ -65,8 +60,12 @@ pub(super) const TABLE: &[Function] = &[
     strict("|", (2, 2), |a| {
         Ok(Value::Int(a[0].integer()? | a[1].integer()?))
     }),
-    with_nulls("greatest", (1, MANY), |a| extreme(a, Ordering::Greater)),
-    with_nulls("least", (1, MANY), |a| extreme(a, Ordering::Less)),
+    with_nulls("greatest", (1, MANY), |a| {
+        extreme(a, Ordering::Greater, Collation::Text)
+    }),
+    with_nulls("least", (1, MANY), |a| {
+        extreme(a, Ordering::Less, Collation::Text)
+    }),
     with_nulls("nullif", (2, 2), |a| {
         let is_equal = !a[0].is_null() && !a[1].is_null() && a[0].compare(&a[1])?.is_eq();
         Ok(if is_equal {
@@ -76,6 +75,41 @@ pub(super) const TABLE: &[Function] = &[
         })
     }),
 ];
+
+pub(super) const NUMERIC_EXTREMES: &[Function] = &[
+    with_nulls("greatest", (1, MANY), |a| {
+        extreme(a, Ordering::Greater, Collation::Numeric)
+    }),
+    with_nulls("least", (1, MANY), |a| {
+        extreme(a, Ordering::Less, Collation::Numeric)
+    }),
+];
+
+/// Lets a difference of Avro times keep its unit through a function of numbers.
+#[inline]
+fn in_same_unit(args: &[Value<'_>], body: Body) -> Outcome {
+    let Value::Elapsed(length) = args[0] else {
+        return body(args);
+    };
+    Ok(length
+        .unit
+        .of(&body(&[&[length.amount()], &args[1..]].concat())?))
+}
+
+fn abs(args: &[Value<'_>]) -> Outcome {
+    match args[0].number()? {
+        Value::Double(number) => Ok(Value::Double(number.abs())),
+        number if number.double()? < 0.0 => negate(&number),
+        number => Ok(number),
+    }
+}
+
+fn trunc(args: &[Value<'_>]) -> Outcome {
+    match args[0] {
+        Value::Int(_) | Value::Moment(_) => args[0].number(),
+        _ => to_whole(&args[0], f64::trunc, |n, one| n / one),
+    }
+}
 
 fn real(args: &[Value<'_>], function: fn(f64) -> f64) -> Outcome {
     Ok(Value::Double(function(args[0].double()?)))
@@ -118,12 +152,14 @@ fn round(args: &[Value<'_>]) -> Outcome {
     }
 }
 
-fn extreme(args: &[Value<'_>], wanted: Ordering) -> Outcome {
+fn extreme(args: &[Value<'_>], wanted: Ordering, collation: Collation) -> Outcome {
     let mut best = &Value::Null;
     for value in args.iter().filter(|value| !value.is_null()) {
-        if best.is_null() || value.compare(best)? == wanted {
+        if best.is_null() || collation.compare(value, best)? == wanted {
             best = value;
         }
     }
-    Ok(best.view().into_owned())
+    // A plain bound of a difference of times counts in its unit.
+    let unit = args.iter().find_map(Value::elapsed_unit);
+    Ok(unit.map_or_else(|| best.view().into_owned(), |unit| unit.of(best)))
 }

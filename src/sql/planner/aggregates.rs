@@ -8,6 +8,7 @@ use super::{Planned, refuse, require_typed};
 use crate::expr::{Expr, Leaf, Op};
 use crate::plan::{Aggregate, Fold, PickOrder};
 use crate::values::Value;
+use crate::values::collation::Collation;
 use crate::values::compare::Direction;
 use crate::values::decimal::Decimal;
 
@@ -20,12 +21,13 @@ pub(super) fn fold_named(name: &str) -> Option<(Fold, usize)> {
     let quantile = |interpolates| Fold::Quantile {
         fraction: Decimal { units: 5, scale: 1 },
         interpolates,
+        collation: Collation::Text,
     };
     Some(match name {
         "count" => (Fold::Count, 1),
         "sum" => (Fold::Sum, 1),
-        "min" | "bool_and" => (Fold::Min, 1),
-        "max" | "bool_or" => (Fold::Max, 1),
+        "min" | "bool_and" => (Fold::Min(Collation::Text), 1),
+        "max" | "bool_or" => (Fold::Max(Collation::Text), 1),
         "avg" => (Fold::Avg, 1),
         "first" | "first_value" => (Fold::Edge { is_last: false }, 1),
         "last" | "last_value" => (Fold::Edge { is_last: true }, 1),
@@ -117,7 +119,7 @@ impl Binder<'_> {
         self.check_arity(name, args.len(), (least, arity))?;
         if !matches!(
             fold,
-            Fold::Count | Fold::Sum | Fold::Min | Fold::Max | Fold::Avg
+            Fold::Count | Fold::Sum | Fold::Min(_) | Fold::Max(_) | Fold::Avg
         ) {
             require_typed(self.at, name)?;
             if called.is_distinct {
@@ -174,7 +176,7 @@ impl Binder<'_> {
                     by,
                     Direction {
                         is_descending: called.name.contains("max"),
-                        nulls_first: false,
+                        ..Direction::default()
                     },
                 ),
             );
@@ -198,6 +200,7 @@ impl Binder<'_> {
             *direction = Direction {
                 is_descending: by.is_descending ^ is_last,
                 nulls_first: by.nulls_first ^ is_last,
+                ..*by
             };
         }
         let fold = if order.is_empty() {

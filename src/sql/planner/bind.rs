@@ -83,9 +83,7 @@ impl<'a> Binder<'a> {
         self.charge((1, 0))?;
         let expr = self.predicate(ast);
         self.depth -= 1;
-        let mut expr = expr?;
-        self.mark_durations(&mut expr);
-        Ok(expr)
+        expr
     }
 
     pub(super) fn bind_all<'b>(
@@ -192,11 +190,7 @@ impl<'a> Binder<'a> {
         let value = self.bind(expr)?;
         let low = compare(Comparison::AtLeast, self.copy(&value)?, self.bind(low)?);
         let high = compare(Comparison::AtMost, value, self.bind(high)?);
-        let mut bounds = vec![low, high];
-        for bound in &mut bounds {
-            self.mark_durations(bound);
-        }
-        Ok(Expr::Node(Op::And, bounds))
+        Ok(Expr::Node(Op::And, vec![low, high]))
     }
 
     fn term(&mut self, ast: &Ast) -> Planned<Expr> {

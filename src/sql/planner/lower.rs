@@ -37,7 +37,7 @@ pub(super) fn lower(stages: &mut [Stage]) {
     }
 }
 
-fn expressions(stage: &mut Stage) -> Vec<&mut Expr> {
+pub(super) fn expressions(stage: &mut Stage) -> Vec<&mut Expr> {
     let mut all: Vec<&mut Expr> = stage.filters.iter_mut().collect();
     all.extend(&mut stage.unnests);
     all.extend(stage.windows.iter_mut().map(|windows| &mut windows.time));

@@ -7,7 +7,7 @@
 mod aggregates;
 mod bind;
 mod calls;
-mod durations;
+mod collate;
 mod from;
 mod group;
 mod join;
@@ -116,6 +116,9 @@ fn plan(text: &str, version: u32) -> Planned<Plan> {
         }
     }
     lower::lower(&mut planner.stages);
+    if edition::is_typed() {
+        collate::collate(&mut planner.stages, &mut planner.paging);
+    }
     let Planner {
         stages,
         options,

@@ -13,6 +13,7 @@ use super::relation::{Relation, Window, conjuncts, upstream};
 use super::{FLINK, Planned, Planner, refuse, require_typed};
 use crate::expr::{Comparison, Expr, Leaf, Op};
 use crate::plan::{Analytic, Fold, Operator, Over, Scope, Timing};
+use crate::values::collation::Collation;
 use crate::values::compare::Direction;
 use crate::values::{Value, brief, time};
 
@@ -73,7 +74,10 @@ impl Binder<'_> {
                 if default.is_some() {
                     arg = call("json_array", vec![arg]);
                 }
-                (Analytic::Rows(Fold::Min, Some(rows), rows), arg)
+                (
+                    Analytic::Rows(Fold::Min(Collation::Text), Some(rows), rows),
+                    arg,
+                )
             }
             (_, Some(named))
                 if !called.is_distinct && !matches!(named.0, Fold::Quantile { .. }) =>

@@ -577,6 +577,7 @@ pub(super) fn direction(by: &ast::OrderByExpr) -> Direction {
     Direction {
         is_descending: is_descending(by),
         nulls_first: by.options.nulls_first == Some(true),
+        ..Direction::default()
     }
 }
 

@@ -170,9 +170,10 @@ impl Keyed<'_> {
             if let Fold::Quantile {
                 fraction,
                 interpolates,
+                collation,
             } = aggregate.fold
             {
-                results[index] = self.quantile((name, index), fraction, interpolates)?;
+                results[index] = self.quantile((name, index), fraction, interpolates, collation)?;
             }
         }
         let with_forms = keys.iter_mut().filter(|_| self.store.has_distinct());

@@ -2,6 +2,7 @@
 
 use rustc_hash::FxHashMap;
 
+use super::key_kinds::{KeyKinds, KeyTag, add_tags};
 use super::partial::{self, Partial};
 use super::shuffle::{Mark, Message, Parcel, UNKNOWN, partition_of};
 use super::status::{Problem, Reason};
@@ -49,6 +50,9 @@ pub(super) struct Emitter {
     arguments: Vec<Value<'static>>,
     /// The keys of the row whose form its encoded key has lost, each behind its index.
     forms: Vec<Vec<u8>>,
+    /// For a join: the tags of the row's keys, and those that all its tasks were sent.
+    tags: Vec<KeyTag>,
+    announced: KeyKinds,
 }
 
 impl Emitter {
@@ -71,6 +75,8 @@ impl Emitter {
             record: Vec::new(),
             arguments: Vec::new(),
             forms: Vec::new(),
+            tags: Vec::new(),
+            announced: KeyKinds::default(),
         }
     }
 
@@ -150,26 +156,8 @@ impl Emitter {
         out: &mut Output,
     ) -> Result<(), Problem> {
         let target = &plan.stages()[shuffle.stage].operator;
-        // The time comes first, so that it can be cut off the key of a partial aggregate.
-        self.key.clear();
-        self.key.extend([0; 8]);
-        self.forms.clear();
-        for (index, key) in shuffle.keys.iter().enumerate() {
-            match (target, key.eval(row)?) {
-                (Operator::Join(join) | Operator::Lookup(join), Value::Null)
-                    if shuffle.side == 1 || !join.is_outer =>
-                {
-                    return Ok(());
-                }
-                (Operator::Join(_) | Operator::Lookup(_), key) => {
-                    codec::put_join_key(&key, &mut self.key);
-                }
-                (_, key) => {
-                    codec::put_group_key(&key, &mut self.key);
-                    self.keep_form(target, index, &key);
-                }
-            }
-            check_row(self.key.len())?;
+        if !self.encode_key(plan, shuffle, row)? {
+            return Ok(());
         }
         let ExactTime {
             micros: time,
@@ -198,11 +186,16 @@ impl Emitter {
         }
         work::build(self.key.len() + self.value.len())?;
         let (side, is_deletion) = (shuffle.side, origin.is_deletion);
+        if self.announced.learn(side, &self.tags) {
+            Message::Tags(side, &self.tags).encode(&mut self.record);
+            self.send_to_all(shuffle, out);
+        }
         let parcel = Parcel {
             side,
             time,
             nanos,
             key: &self.key[8..],
+            tags: &self.tags,
             payload: &self.value,
             is_deletion,
         };
@@ -217,10 +210,51 @@ impl Emitter {
         Ok(())
     }
 
+    /// Returns false for a row that a join would drop, because a key is NULL.
+    #[inline]
+    fn encode_key(
+        &mut self,
+        plan: &Plan,
+        shuffle: &Shuffle,
+        row: &[Value<'_>],
+    ) -> Result<bool, Failure> {
+        let target = &plan.stages()[shuffle.stage].operator;
+        // The time comes first, so that it can be cut off the key of a partial aggregate.
+        self.key.clear();
+        self.key.extend([0; 8]);
+        self.forms.clear();
+        self.tags.clear();
+        for (index, key) in shuffle.keys.iter().enumerate() {
+            match (target, key.eval(row)?) {
+                (Operator::Join(join) | Operator::Lookup(join), Value::Null)
+                    if shuffle.side == 1 || !join.is_outer =>
+                {
+                    return Ok(false);
+                }
+                (Operator::Join(_) | Operator::Lookup(_), key) => {
+                    codec::put_join_key(&key, &mut self.key);
+                    if plan.is_typed() {
+                        add_tags(index, &key, &mut self.tags);
+                    }
+                }
+                (_, key) => {
+                    codec::put_group_key(&key, &mut self.key);
+                    self.keep_form(target, index, &key);
+                }
+            }
+            check_row(self.key.len())?;
+        }
+        Ok(true)
+    }
+
     #[inline]
     fn keep_form(&mut self, target: &Operator, index: usize, key: &Value<'_>) {
         if let Operator::Aggregate(_, aggregates) = target
-            && let Value::Moment(_) | Value::Bytes(..) | Value::List(_) | Value::Struct(_) = key
+            && let Value::Moment(_)
+            | Value::Elapsed(_)
+            | Value::Bytes(..)
+            | Value::List(_)
+            | Value::Struct(_) = key
         {
             let mut form = Vec::new();
             codec::put_count((aggregates.len() + index) as u64, &mut form);
@@ -310,6 +344,7 @@ impl Emitter {
                 time,
                 nanos: 0,
                 key: &key,
+                tags: &[],
                 payload: &self.value,
                 is_deletion: false,
             };
@@ -332,6 +367,10 @@ impl Emitter {
             "a watermark must not overtake rows"
         );
         Message::Mark(shuffle.side, mark).encode(&mut self.record);
+        self.send_to_all(shuffle, out);
+    }
+
+    fn send_to_all(&self, shuffle: &Shuffle, out: &mut Output) {
         for partition in 0..self.shuffle_partitions {
             out.push(
                 Destination::Shuffle {

@@ -7,6 +7,7 @@ use super::Output;
 use super::clock::Clock;
 use super::emit::{self, Emitter, Origin};
 use super::join::JoinCursor;
+use super::key_kinds::KeyKinds;
 use super::shuffle::Parcel;
 use super::status::{Culprit, Problem};
 use super::store::{Entry, Key, Shelf, Store};
@@ -23,6 +24,7 @@ pub(super) struct Keyed<'a> {
     pub(super) stage: &'a Stage,
     pub(super) store: &'a mut Store,
     pub(super) clock: &'a Clock,
+    pub(super) key_kinds: &'a KeyKinds,
     /// The groups of an updating result that have changed since their last row.
     pub(super) changed: &'a mut BTreeSet<Vec<u8>>,
     pub(super) emitter: &'a mut Emitter,
@@ -50,6 +52,10 @@ impl Keyed<'_> {
                 _ => Reader(parcel.payload).values()?,
             };
             self.set_aside(problem, parcel.key, &row);
+            return Some(());
+        }
+        if let Err(why) = self.key_kinds.check(parcel.side, parcel.tags) {
+            self.set_aside(why.into(), parcel.key, &Reader(parcel.payload).values()?);
             return Some(());
         }
         match operator {

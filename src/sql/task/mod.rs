@@ -13,6 +13,7 @@ mod frames;
 mod idle;
 mod join;
 mod key;
+mod key_kinds;
 mod keyed;
 mod lookup;
 mod output;
@@ -41,6 +42,7 @@ use crate::work::{self, Step};
 use clock::Clock;
 use emit::{Emitter, Origin};
 use join::JoinCursor;
+use key_kinds::KeyKinds;
 use keyed::Keyed;
 use shuffle::{Mark, Message, UNKNOWN};
 use source::Source;
@@ -48,6 +50,8 @@ use status::Culprit;
 use store::{NEVER, Shelf, Store};
 
 const CLOCK_KEY: &[u8] = &[Shelf::Clock as u8];
+/// Where the state has the [`KeyKinds`] of each side.
+const KINDS_KEYS: [&[u8]; 2] = [&[Shelf::Clock as u8, 0], &[Shelf::Clock as u8, 1]];
 
 /// Which task of a query this is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -97,6 +101,7 @@ pub struct Task {
     /// If the stage reads a topic.
     source: Option<Source>,
     clock: Clock,
+    key_kinds: KeyKinds,
     store: Store,
     changed: BTreeSet<Vec<u8>>,
     emitter: Emitter,
@@ -148,6 +153,7 @@ impl Task {
             mode,
             source: stage.topic().map(|_| Source::new(plan, stage)),
             clock: Clock::new(),
+            key_kinds: KeyKinds::default(),
             store: Store::new(mode == Mode::Stored),
             changed: BTreeSet::new(),
             emitter: Emitter::new(status, config.shuffle_partitions, has_watermarks),
@@ -173,6 +179,11 @@ impl Task {
             || Halt::Corrupt("a record of the changelog has an unknown format".to_owned());
         self.store.restore(key, value).ok_or_else(corrupt)?;
         self.backlog = Backlog::Unknown;
+        if let Some(side) = KINDS_KEYS.iter().position(|it| key[1..] == **it)
+            && let Some(entry) = self.store.get(KINDS_KEYS[side])
+        {
+            self.key_kinds.learn(side, entry.value.as_chunks().0);
+        }
         if let Some(entry) = self.store.get(CLOCK_KEY).filter(|_| key[1..] == *CLOCK_KEY) {
             self.clock = Clock::decode(&entry.value).ok_or_else(corrupt)?;
             if let Some(source) = &mut self.source {
@@ -230,6 +241,13 @@ impl Task {
                 self.release(out)?;
                 (!self.is_corrupt).then_some(())
             }
+            Some(Message::Tags(side, tags)) => {
+                if self.key_kinds.learn(side, tags) {
+                    self.store
+                        .put(KINDS_KEYS[side], NEVER, self.key_kinds.encode(side));
+                }
+                Some(())
+            }
             Some(Message::Parcel(_)) if bytes > bytes_max => {
                 return Err(Halt::StateFull { bytes, bytes_max });
             }
@@ -285,6 +303,7 @@ impl Task {
             stage: &self.plan.stages()[self.config.stage],
             store: &mut self.store,
             clock: &self.clock,
+            key_kinds: &self.key_kinds,
             changed: &mut self.changed,
             emitter: &mut self.emitter,
             out,
@@ -418,11 +437,11 @@ impl Task {
             _ => self.clock.progress(&stage.operator),
         };
         let (side, partition) = progress.sender;
-        let has_clock = self.store.get(CLOCK_KEY).is_some();
+        let own_entries = self.store.under(CLOCK_KEY).count();
         let is_timed = stage.timing().is_some() || !stage.inputs.is_empty();
         TaskStatus {
             state_bytes: self.store.bytes() as u64,
-            state_entries: (self.store.len() - usize::from(has_clock)) as u64,
+            state_entries: (self.store.len() - own_entries) as u64,
             is_full: self.source.is_none() && self.store.bytes() > self.config.state_bytes_max,
             is_idle: self.emitter.status.is_idle && is_timed,
             due_ms: due.map(|due| (due + 1).div_euclid(1000)),

@@ -7,7 +7,8 @@ use crate::values::arithmetic::Arithmetic;
 use crate::values::codec::{self, Reader};
 use crate::values::compare::order_rows;
 use crate::values::decimal::Decimal;
-use crate::values::{Failure, Value, nested};
+use crate::values::elapsed::ElapsedUnit;
+use crate::values::{Failure, Value, elapsed, nested};
 
 /// The number of values that are not NULL, and what they fold to.
 #[derive(Debug, Clone, Default)]
@@ -26,8 +27,8 @@ impl Accumulator {
             _ if value.is_null() => false,
             Fold::Count | Fold::Quantile { .. } => false,
             _ if self.value.is_null() => true,
-            Fold::Min => value.order(&self.value).is_lt(),
-            Fold::Max => value.order(&self.value).is_gt(),
+            Fold::Min(collation) => collation.strict_order(value, &self.value).is_lt(),
+            Fold::Max(collation) => collation.strict_order(value, &self.value).is_gt(),
             Fold::Edge { is_last } => is_last,
             Fold::Pick(order) => match (value, &self.value) {
                 (Value::List(new), Value::List(old)) => order_rows(&order, new, old).is_lt(),
@@ -46,16 +47,21 @@ impl Accumulator {
     pub(super) fn result(&self, fold: Fold) -> Value<'_> {
         match fold {
             Fold::Count => Value::Int(self.count),
-            Fold::Avg => Arithmetic::Divide
-                .apply(&self.value, &Value::Int(self.count))
-                .unwrap_or_default(),
-            Fold::Sum | Fold::Min | Fold::Max | Fold::Quantile { .. } => self.value.view(),
+            Fold::Avg => {
+                let mean = Arithmetic::Divide.apply(&amount(&self.value), &Value::Int(self.count));
+                in_unit(self.value.elapsed_unit(), mean.unwrap_or_default())
+            }
+            Fold::Sum | Fold::Min(_) | Fold::Max(_) | Fold::Quantile { .. } => self.value.view(),
             Fold::Pick(_) | Fold::Edge { .. } => self.value.view().get(&Value::Int(-1)),
             Fold::Spread { is_sample, .. } if self.count <= i64::from(is_sample) => Value::Null,
             Fold::Spread { is_sample, is_root } => {
-                let [count, _, squares] = moments((self.count, &self.value));
-                let variance = squares / (count - f64::from(is_sample));
-                Value::Double(if is_root { variance.sqrt() } else { variance })
+                let (mean, squares) = moments(&self.value);
+                let variance = squares / double(&Value::Int(self.count - i64::from(is_sample)));
+                if is_root {
+                    in_unit(mean.elapsed_unit(), Value::Double(variance.sqrt()))
+                } else {
+                    Value::Double(variance)
+                }
             }
         }
     }
@@ -77,26 +83,50 @@ impl Accumulator {
     }
 }
 
-/// The count, the mean, and the sum of squared distances from it. One number is its own mean.
-fn moments((count, value): (i64, &Value<'_>)) -> [f64; 3] {
-    let [mean, squares] = match value {
-        Value::List(_) => [1, 2].map(|place| value.view().get(&Value::Int(place))),
-        number => [number.view(), Value::Int(0)],
-    };
-    [Value::Int(count), mean, squares].map(|it| it.double().unwrap_or(f64::NAN))
+/// A number, without the unit that a difference of Avro times has.
+fn amount<'a>(value: &'a Value<'_>) -> Value<'a> {
+    match value {
+        Value::Elapsed(length) => length.amount(),
+        other => other.view(),
+    }
+}
+
+fn in_unit(unit: Option<ElapsedUnit>, number: Value<'static>) -> Value<'static> {
+    unit.map(|unit| unit.of(&number)).unwrap_or(number)
+}
+
+fn double(value: &Value<'_>) -> f64 {
+    amount(value).double().unwrap_or(f64::NAN)
+}
+
+/// The mean, and the sum of squared distances from it. One number is its own mean.
+fn moments<'a>(value: &'a Value<'_>) -> (Value<'a>, f64) {
+    let item = |place| value.view().get(&Value::Int(place));
+    match value {
+        Value::List(_) => (item(1), double(&item(2))),
+        number => (number.view(), 0.0),
+    }
 }
 
 /// Chan's formula. A plain sum of squares would lose the spread of large prices that are close.
 fn pooled(one: (i64, &Value<'_>), two: (i64, &Value<'_>)) -> Value<'static> {
-    let ([count, mean, squares], [added, other_mean, other_squares]) = (moments(one), moments(two));
+    let [count, added] = [one.0, two.0].map(|it| double(&Value::Int(it)));
+    let sides = [moments(one.1), moments(two.1)];
+    let unit = elapsed::aligned(&sides[0].0, &sides[1].0).map(|it| it.0);
+    let [(mean, squares), (other_mean, other_squares)] = sides.map(|(mean, squares)| {
+        let own = mean
+            .elapsed_unit()
+            .filter(|_| unit == Some(ElapsedUnit::Mixed));
+        let factor = own
+            .and_then(ElapsedUnit::nanos)
+            .map_or(1.0, |it| double(&Value::Int(it)));
+        (double(&mean) * factor, squares * factor * factor)
+    });
     let (distance, share) = (other_mean - mean, added / (count + added));
-    nested::list(
-        &[
-            mean + distance * share,
-            squares + other_squares + distance * distance * count * share,
-        ]
-        .map(Value::Double),
-    )
+    nested::list(&[
+        in_unit(unit, Value::Double(mean + distance * share)),
+        Value::Double(squares + other_squares + distance * distance * count * share),
+    ])
 }
 
 /// A sum of integers grows to 38 digits, as in DuckDB. Beyond that it becomes a double.
@@ -108,7 +138,13 @@ fn sum(one: &Value<'_>, two: &Value<'_>) -> Value<'static> {
             .checked_add(*two)
             .map_or(Value::Decimal(Decimal { units, scale: 0 }), Value::Int);
     }
-    let rough = |_| Value::Double(one.double().unwrap_or(0.0) + two.double().unwrap_or(0.0));
+    if let (Value::Elapsed(_), _) | (_, Value::Elapsed(_)) = (one, two)
+        && let Some((unit, [one, two])) = elapsed::aligned(one, two)
+    {
+        return unit.of(&sum(&one, &two));
+    }
+    let rough =
+        |_| Value::Double(one.double().unwrap_or(f64::NAN) + two.double().unwrap_or(f64::NAN));
     Arithmetic::Add.apply(one, two).unwrap_or_else(rough)
 }
 
@@ -116,6 +152,7 @@ fn sum(one: &Value<'_>, two: &Value<'_>) -> Value<'static> {
 #[inline]
 pub(super) fn check(fold: Fold, value: Value<'_>) -> Result<Value<'_>, Failure> {
     match (fold, &value) {
+        (_, Value::Elapsed(_)) => Ok(value),
         (Fold::Sum | Fold::Avg, Value::Bool(_) | Value::Moment(_) | Value::Struct(_)) => {
             value.number()
         }
@@ -177,9 +214,21 @@ impl Partial {
                 scratch.clear();
                 codec::put_count(index as u64, scratch);
                 let keeps_form =
-                    matches!(aggregate.fold, Fold::Min | Fold::Max) && !value.is_number();
+                    matches!(aggregate.fold, Fold::Min(_) | Fold::Max(_)) && !value.is_number();
                 if aggregate.is_distinct && !keeps_form {
-                    codec::put_group_key(value, scratch);
+                    match (aggregate.fold, value) {
+                        (Fold::Sum | Fold::Avg, Value::Elapsed(length))
+                            if length.unit == ElapsedUnit::Mixed =>
+                        {
+                            codec::put_value(value, scratch);
+                        }
+                        (fold, Value::Elapsed(length)) => {
+                            // The key is a plain number, so a zero tells the sum its unit.
+                            self.accumulators[index].add(fold, 0, &length.unit.of(&Value::Int(0)));
+                            codec::put_group_key(value, scratch);
+                        }
+                        _ => codec::put_group_key(value, scratch),
+                    }
                 } else {
                     codec::put_value(value, scratch);
                 }

@@ -2,9 +2,10 @@
 
 use super::keyed::Keyed;
 use super::store::{NEVER, Shelf};
-use crate::values::Value;
 use crate::values::codec::{self, Reader};
+use crate::values::collation::Collation;
 use crate::values::decimal::Decimal;
+use crate::values::{Value, elapsed};
 
 impl Keyed<'_> {
     pub(super) fn count_value(&mut self, name: &[u8], rows: u64) -> Option<()> {
@@ -24,6 +25,7 @@ impl Keyed<'_> {
         (group, index): (&[u8], usize),
         fraction: Decimal,
         interpolates: bool,
+        collation: Collation,
     ) -> Option<Value<'static>> {
         let (mut prefix, mut values, mut rows) = (Shelf::Distinct.key(&[group]), Vec::new(), 0);
         codec::put_count(index as u64, &mut prefix);
@@ -34,7 +36,7 @@ impl Keyed<'_> {
             ));
         }
         crate::work::begin_row(size_of_val(&values[..]));
-        values.sort_by(|one, two| one.0.order(&two.0));
+        values.sort_by(|one, two| collation.order(&one.0, &two.0));
         for (_, count) in &mut values {
             rows += *count;
             *count = rows;
@@ -69,6 +71,10 @@ fn between(low: &Value<'_>, high: &Value<'_>, share: Decimal) -> Option<Value<'s
         Some(low + distance / one * share.units + distance % one * share.units / one)
     };
     Some(match (low, high) {
+        (Value::Elapsed(_), _) | (_, Value::Elapsed(_)) => {
+            let (unit, [low, high]) = elapsed::aligned(low, high)?;
+            unit.of(&between(&low, &high, share)?)
+        }
         (Value::Decimal(low), Value::Decimal(high)) => {
             let scale = low.scale.max(high.scale);
             Value::Decimal(Decimal::new(

@@ -1,6 +1,7 @@
 //! The records of a shuffle topic. They have no key. The value is a version, a kind and a side,
-//! and then a row or a watermark.
+//! and then a row, a watermark, or the kinds of a join's keys.
 
+use super::key_kinds::KeyTag;
 use crate::values::codec::{self, Reader};
 use crate::values::time::ExactTime;
 
@@ -11,6 +12,8 @@ const DELETION: u8 = 2;
 /// As `ROW` and `DELETION`, with nanoseconds behind the time. They need plan version 2.
 const EXACT_ROW: u8 = 3;
 const EXACT_DELETION: u8 = 4;
+/// Added to the kind of a row that begins with tags. Alone, only tags follow. From plan version 2.
+const TAGGED: u8 = 0x80;
 /// The watermark of a partition that has had no event time.
 pub(super) const UNKNOWN: i64 = i64::MIN;
 
@@ -35,6 +38,7 @@ pub(super) struct Parcel<'a> {
     /// What the time has beyond its microseconds.
     pub(super) nanos: u16,
     pub(super) key: &'a [u8],
+    pub(super) tags: &'a [KeyTag],
     /// The columns, or partial aggregates.
     pub(super) payload: &'a [u8],
     /// A tombstone of a table.
@@ -44,6 +48,8 @@ pub(super) struct Parcel<'a> {
 pub(super) enum Message<'a> {
     /// With its side.
     Mark(usize, Mark),
+    /// The kinds of keys that a side of a join will send.
+    Tags(usize, &'a [KeyTag]),
     Parcel(Parcel<'a>),
 }
 
@@ -94,6 +100,10 @@ impl<'a> Message<'a> {
                 out.extend([VERSION, MARK, u8::from(*side == 1)]);
                 mark.put(out);
             }
+            Message::Tags(side, tags) => {
+                out.extend([VERSION, TAGGED, u8::from(*side == 1)]);
+                codec::put_bytes(tags.as_flattened(), out);
+            }
             Message::Parcel(parcel) => {
                 let kind = match (parcel.is_deletion, parcel.nanos) {
                     (false, 0) => ROW,
@@ -102,6 +112,10 @@ impl<'a> Message<'a> {
                     (true, _) => EXACT_DELETION,
                 };
                 out.extend([VERSION, kind, u8::from(parcel.side == 1)]);
+                if !parcel.tags.is_empty() {
+                    out[1] |= TAGGED;
+                    codec::put_bytes(parcel.tags.as_flattened(), out);
+                }
                 codec::put_int(parcel.time, out);
                 if parcel.nanos > 0 {
                     codec::put_count(parcel.nanos.into(), out);
@@ -116,8 +130,15 @@ impl<'a> Message<'a> {
         let mut reader = Reader(bytes);
         let [version, kind, side] = reader.array()?;
         let side = usize::from(side);
+        let (is_tagged, kind) = (kind & TAGGED != 0, kind & !TAGGED);
+        let tags = if is_tagged {
+            reader.bytes()?.as_chunks().0
+        } else {
+            &[]
+        };
         match kind {
             _ if version != VERSION || side >= sides => None,
+            MARK if is_tagged => Some(Message::Tags(side, tags)),
             MARK => Some(Message::Mark(side, Mark::take(&mut reader)?)),
             ROW..=EXACT_DELETION => {
                 let ExactTime {
@@ -133,6 +154,7 @@ impl<'a> Message<'a> {
                     time,
                     nanos,
                     key: reader.bytes()?,
+                    tags,
                     payload: reader.0,
                     is_deletion: matches!(kind, DELETION | EXACT_DELETION),
                 }))

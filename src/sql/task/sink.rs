@@ -140,6 +140,7 @@ fn write_key(
 fn write_plain(value: &Value<'_>, out: &mut Vec<u8>) -> bool {
     match value {
         Value::Null => return false,
+        Value::Elapsed(length) => return write_plain(&length.plain(), out),
         Value::Moment(time) => out.extend_from_slice(time.to_string().as_bytes()),
         Value::Text(_) | Value::Bytes(..) | Value::Date(_) | Value::Interval(_) => {
             out.extend_from_slice(value.text().as_bytes());

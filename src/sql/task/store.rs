@@ -21,7 +21,7 @@ const ENTRY_BYTES: usize = 176;
 /// The first byte of a key. The numbers are stored.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Shelf {
-    /// The watermarks.
+    /// The watermarks, and the kinds of a join's keys.
     Clock = 0,
     /// A key's aggregates, or its kept row.
     Group = 1,

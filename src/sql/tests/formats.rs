@@ -288,3 +288,14 @@ fn a_query_of_the_first_version_keeps_its_keys_and_its_defaults() {
         );
     }
 }
+
+#[test]
+fn a_difference_of_times_has_its_golden_bytes() {
+    use crate::values::{Value, codec, elapsed::ElapsedUnit};
+    let (value, mut bytes) = (ElapsedUnit::Micros.of(&Value::Int(3)), Vec::new());
+    codec::put_value(&value, &mut bytes);
+    assert_eq!(hex(&bytes), "0f020306");
+    assert_eq!(codec::Reader(&bytes).value(), Some(value));
+    assert_eq!(codec::Reader(&[15, 2, 15, 2, 3, 6]).value(), None);
+    assert_eq!(size_of::<Value<'_>>(), 32);
+}

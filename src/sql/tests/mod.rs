@@ -9,11 +9,13 @@ mod formats;
 mod fuzz;
 mod mutations;
 mod pauses;
+mod quoted;
 mod refusals;
 mod restore;
 mod results;
 mod time;
 mod typed;
+mod units;
 
 use crate::{Destination, Local, Output, Record, compile};
 

@@ -8,7 +8,7 @@ const MONEY: &str = r#"{"type":"bytes","logicalType":"decimal","precision":38,"s
 const AVRO_ROW: &str = r#"{"px":1234.123456789012345678,"day":19783,"ms":1709289000123,"us":1709289000123456,"tod":3600000,"raw":"ÿ","l":[7]}"#;
 const PROTO_ROW: &str = r#"{"a":"2024-03-01T10:30:00Z","b":"2024-03-01T10:30:00.000000001Z","px":{"value":"1.50"},"day":{"year":2024,"month":3,"day":1},"raw":"/w==","m":{"3":0.1},"w":0,"d":"1.500s","n":0}"#;
 
-fn logical(name: &str) -> String {
+pub(super) fn logical(name: &str) -> String {
     let base = if matches!(name, "date" | "time-millis") {
         "int"
     } else {
@@ -17,7 +17,7 @@ fn logical(name: &str) -> String {
     format!(r#"{{"type":"{base}","logicalType":"{name}"}}"#)
 }
 
-fn avro(fields: &[(&str, &str)]) -> Schema {
+pub(super) fn avro(fields: &[(&str, &str)]) -> Schema {
     let fields: Vec<_> = fields
         .iter()
         .map(|(name, kind)| format!(r#"{{"name":"{name}","type":{kind}}}"#))
@@ -179,7 +179,7 @@ fn expressions_see_the_types() {
             "day = '2024-03-01' AND tod = '01:00' AND hour(tod) = 1",
             "true",
         ),
-        (avro, "[to_base64(raw), try(us - ms)]", r#"["/w==",null]"#),
+        (avro, "to_base64(raw)", r#""/w==""#),
         (
             proto,
             "a < b AND greatest(a, b) = b AND day < a AND px > 1",

@@ -3,6 +3,7 @@
 use streambus_schemas::TimeForm;
 
 use super::decimal::Decimal;
+use super::elapsed::{ElapsedUnit, LENGTH_MAX};
 use super::{Failure, Value, edition, time, whole};
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -89,6 +90,9 @@ impl Arithmetic {
     /// A time that Avro counts is also its number. Adding to that number moves the time.
     fn typed(self, one: &Value<'_>, two: &Value<'_>) -> Result<Option<Value<'static>>, Failure> {
         use Value::{Int, Moment};
+        if let (Value::Elapsed(length), _) | (_, Value::Elapsed(length)) = (one, two) {
+            return self.with_elapsed(*length, one, two).map(Some);
+        }
         match (one.meaning(), two.meaning()) {
             (Some(one), _) => return self.apply(&one, two).map(Some),
             (_, Some(two)) => return self.apply(one, &two).map(Some),
@@ -100,6 +104,16 @@ impl Arithmetic {
         }
         Ok(Some(
             match (self, one, two, self.apply(&one.number()?, &two.number()?)?) {
+                (Subtract, Moment(later), Moment(earlier), count)
+                    if later.form.is_of_day() == earlier.form.is_of_day() =>
+                {
+                    if later.form == earlier.form {
+                        ElapsedUnit::of_time(*later).of(&count)
+                    } else {
+                        let units = later.nanos - earlier.nanos;
+                        ElapsedUnit::Mixed.of(&Value::Decimal(Decimal { units, scale: 0 }))
+                    }
+                }
                 (_, Moment(first), Moment(second), _)
                     if first.form.unit() != second.form.unit() =>
                 {
@@ -111,10 +125,11 @@ impl Arithmetic {
                     ));
                 }
                 // So large a number is a time too, and the result is a duration.
-                (Subtract, Moment(_), Int(other), Int(count))
-                    if count.unsigned_abs() < other.unsigned_abs() && *other > 1 << 32 =>
+                (Subtract, Moment(time), Int(other), Int(count))
+                | (Subtract, Int(other), Moment(time), Int(count))
+                    if count.unsigned_abs() < other.unsigned_abs() && *other > LENGTH_MAX =>
                 {
-                    Int(count)
+                    ElapsedUnit::of_time(*time).of(&Int(count))
                 }
                 (Add | Subtract, Moment(time), Int(_), Int(count))
                 | (Add, Int(_), Moment(time), Int(count)) => Moment(time.with_count(count)),
@@ -173,35 +188,4 @@ impl Arithmetic {
 /// A date alone is none, because the difference of two dates counts days.
 fn is_instant(text: &str) -> bool {
     edition::is_typed() && text.contains(':') && time::spelled(text).is_some()
-}
-
-/// What the difference of two Avro times becomes where a query uses it as a duration.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) enum DurationForm {
-    Interval,
-    /// With the fraction, so that nanoseconds stay.
-    Millis,
-}
-
-impl DurationForm {
-    pub(crate) fn between(
-        self,
-        one: &Value<'_>,
-        two: &Value<'_>,
-    ) -> Result<Value<'static>, Failure> {
-        let nanos = match (one, two) {
-            (Value::Moment(later), Value::Moment(earlier))
-                if one.count().and(two.count()).is_some()
-                    && later.form.is_of_day() == earlier.form.is_of_day() =>
-            {
-                later.nanos - earlier.nanos
-            }
-            _ => return Subtract.apply(one, two),
-        };
-        match self {
-            DurationForm::Interval => (nanos / 1000).try_into().ok().map(Value::Interval),
-            DurationForm::Millis => Decimal::new(nanos, 6).map(Value::Decimal),
-        }
-        .ok_or_else(|| Subtract.failure("overflow", one, two, "cast to DOUBLE"))
-    }
 }

@@ -39,6 +39,7 @@ impl Value<'_> {
                 "false" | "f" | "no" | "n" | "0" => Ok(false),
                 _ => Err(self.unfit("BOOLEAN")),
             },
+            Value::Elapsed(length) => length.plain().boolean(),
             number if number.is_number() => Ok(number.double()? != 0.0),
             _ => Err(self.unfit("BOOLEAN")),
         }
@@ -91,6 +92,7 @@ impl Value<'_> {
     pub(crate) fn timestamp(&self) -> Result<i64, Failure> {
         match self {
             Value::Timestamp(micros) | Value::Date(micros) => Some(*micros),
+            Value::Elapsed(length) => Some(length.micros()?),
             Value::Int(millis) => millis.checked_mul(1000),
             Value::Double(_) | Value::Decimal(_) => whole((self.double()? * 1000.0).round()),
             Value::Text(text) => time::parse(text.trim()),
@@ -114,6 +116,7 @@ impl Value<'_> {
             _ if !edition::is_typed() => None,
             Value::Text(text) => time::parse_exact(text.trim()),
             Value::Moment(time) if !time.form.is_of_day() => Some(ExactTime::of_nanos(time.nanos)),
+            Value::Elapsed(length) => Some(ExactTime::of_nanos(length.nanos()?)),
             Value::Decimal(millis) => of_millis(*millis),
             // For a time of today, a double's digits below a microsecond are noise.
             Value::Double(millis) if millis.abs() < 1e9 => {
@@ -172,6 +175,7 @@ impl Value<'_> {
                     .into()
             }
             Value::Moment(time) => time.to_string().into(),
+            Value::Elapsed(length) => length.plain().text().into_owned().into(),
             Value::Bytes(bytes, spelling) => spelling.text(bytes).into(),
             Value::List(_) | Value::Struct(_) => {
                 let mut out = Vec::new();

@@ -6,6 +6,7 @@
 use streambus_schemas::{Moment, Spelling, TimeForm};
 
 use super::decimal::Decimal;
+use super::elapsed::ElapsedUnit;
 use super::nested::{self, Member};
 use super::{Value, edition, time, whole};
 
@@ -67,6 +68,10 @@ pub(crate) fn put_value(value: &Value<'_>, out: &mut Vec<u8>) {
             put_int(exact.micros, out);
             put_count(exact.nanos.into(), out);
         }
+        Value::Elapsed(length) => {
+            out.extend([15, length.unit as u8]);
+            put_value(&length.amount(), out);
+        }
         Value::Bytes(bytes, spelling) => {
             out.extend([12, *spelling as u8]);
             put_bytes(bytes, out);
@@ -89,6 +94,7 @@ pub(crate) fn put_group_key(value: &Value<'_>, out: &mut Vec<u8>) {
             return put_group_key(&Value::Decimal(number.shortest()), out);
         }
         Value::Decimal(number) if number.units % number.one() == 0 => value.integer().ok(),
+        Value::Elapsed(length) => return put_group_key(&length.plain(), out),
         Value::Moment(time) => return put_value(&common_time(*time), out),
         Value::Bytes(_, Spelling::Uuid) => return put_value(&Value::Text(value.text()), out),
         Value::Bytes(bytes, _) => {
@@ -141,11 +147,18 @@ fn common_form(value: &Value<'_>) -> Option<Value<'static>> {
         Value::Bytes(_, Spelling::Uuid) => return Some(value.text().into_owned().into()),
         Value::Bytes(bytes, _) => return Some(Spelling::Latin1.text(bytes).into()),
         Value::Timestamp(micros) | Value::Date(micros) => i128::from(*micros) * 1000,
+        Value::Elapsed(length) => return Some(length.plain()),
         Value::Moment(time) => time.nanos,
         Value::Text(text) => time::spelled(text)?.in_nanos(),
         _ => return None,
     };
     Decimal::new(nanos, 6).map(Value::Decimal)
+}
+
+/// The integer that prints as this text.
+pub(crate) fn plain_integer(text: &str) -> Option<i64> {
+    let is_plain = text == "0" || !text.starts_with(['0', '+']) && !text.starts_with("-0");
+    text.parse().ok().filter(|_| is_plain)
 }
 
 /// As [`put_group_key`], and the text `42` equals the number, because record keys are text.
@@ -159,10 +172,7 @@ pub(crate) fn put_join_key(value: &Value<'_>, out: &mut Vec<u8>) {
         }
     }
     let plain = match value {
-        Value::Text(text) => {
-            let is_plain = text == "0" || !text.starts_with(['0', '+']) && !text.starts_with("-0");
-            text.parse().ok().filter(|_| is_plain).map(Value::Int)
-        }
+        Value::Text(text) => plain_integer(text).map(Value::Int),
         Value::Decimal(number) if number.units % number.one() != 0 => {
             let is_same = |double: &f64| {
                 !edition::is_typed() || Decimal::of_double(*double) == Some(number.shortest())
@@ -245,6 +255,13 @@ impl<'a> Reader<'a> {
         })
     }
 
+    fn elapsed(&mut self) -> Option<Value<'a>> {
+        let unit = *ElapsedUnit::ALL.get(usize::from(self.byte()?))?;
+        // Only a number may follow, or damaged bytes could nest without end.
+        self.0.first().filter(|tag| matches!(tag, 3 | 7 | 8))?;
+        Some(unit.of(&self.part()?))
+    }
+
     pub(crate) fn exact_time(&mut self) -> Option<time::ExactTime> {
         Some(time::ExactTime {
             micros: self.time()?,
@@ -275,6 +292,7 @@ impl<'a> Reader<'a> {
             }
             13 => Value::List(self.bytes()?.into()),
             14 => Value::Struct(self.bytes()?.into()),
+            15 => self.elapsed()?,
             _ => return None,
         })
     }

@@ -5,8 +5,9 @@ use std::cmp::Ordering;
 
 use streambus_schemas::Spelling;
 
+use super::collation::Collation;
 use super::time::{self, ExactTime};
-use super::{Failure, Value, edition, nested};
+use super::{Failure, Value, edition, elapsed, nested};
 
 impl Value<'_> {
     /// Compares two values that are not NULL. Text takes the type of the other side.
@@ -30,6 +31,9 @@ impl Value<'_> {
 
     fn compare_converted(&self, other: &Value<'_>) -> Result<Ordering, Failure> {
         use Value::{Bool, Bytes, Date, Double, Interval, Moment, Text, Timestamp};
+        if let Some([one, two]) = elapsed::in_one_unit(self, other) {
+            return one.compare(&two);
+        }
         match (self.meaning(), other.meaning()) {
             (Some(one), _) => return one.compare(other),
             (_, Some(two)) => return self.compare(&two),
@@ -37,7 +41,7 @@ impl Value<'_> {
         }
         let has_nested = self.is_nested() || other.is_nested();
         Ok(match (self, other) {
-            _ if self.is_nested() && other.is_nested() => order_parts(self, other),
+            _ if self.is_nested() && other.is_nested() => order_parts(self, other, Collation::Text),
             (Text(_), _) | (_, Text(_)) if has_nested => self.text().cmp(&other.text()),
             (Bytes(one, _), Bytes(two, _)) => one.cmp(two),
             (Bytes(_, Spelling::Uuid), Text(text)) => {
@@ -91,6 +95,9 @@ impl Value<'_> {
                     (first, second) => sortable(one, first).cmp(&sortable(two, second)),
                 }
             }
+            _ if elapsed::in_one_unit(self, other).is_some() => {
+                self.compare(other).unwrap_or(Ordering::Equal)
+            }
             _ => match (self.as_number(), other.as_number()) {
                 (Some(one), Some(two)) => one.compare(&two).unwrap_or(Ordering::Equal),
                 _ => self
@@ -102,11 +109,12 @@ impl Value<'_> {
     }
 
     /// Times sort among numbers as milliseconds, because a schema may give a `long` its type later.
-    fn as_number(&self) -> Option<Value<'_>> {
+    pub(super) fn as_number(&self) -> Option<Value<'_>> {
         let millis = |units, scale| Some(Value::Decimal(super::Decimal { units, scale }));
         match self {
             Value::Timestamp(micros) | Value::Date(micros) => millis((*micros).into(), 3),
             Value::Moment(time) => millis(time.nanos, 6),
+            Value::Elapsed(length) => Some(length.amount()),
             Value::Struct(_) => self.meaning()?.as_number().map(Value::into_owned),
             _ => self.is_number().then(|| self.view()),
         }
@@ -142,7 +150,7 @@ fn beside_time(text: &str) -> Result<Option<ExactTime>, Failure> {
 }
 
 /// Among other text, a time sorts by one spelling. The order would otherwise have cycles.
-fn sortable(text: &str, time: Option<ExactTime>) -> Cow<'_, str> {
+pub(super) fn sortable(text: &str, time: Option<ExactTime>) -> Cow<'_, str> {
     time.map_or(text.into(), |time| {
         let of_day = time.micros.rem_euclid(time::DAY);
         format!(
@@ -155,7 +163,7 @@ fn sortable(text: &str, time: Option<ExactTime>) -> Cow<'_, str> {
 }
 
 /// Lists compare item by item, and objects member by member.
-fn order_parts(one: &Value<'_>, two: &Value<'_>) -> Ordering {
+pub(super) fn order_parts(one: &Value<'_>, two: &Value<'_>, collation: Collation) -> Ordering {
     let [one, two] = [one, two].map(|value| {
         let mut packed = Vec::new();
         let mut put = |part: Value<'_>| super::codec::put_value(&part, &mut packed);
@@ -169,7 +177,7 @@ fn order_parts(one: &Value<'_>, two: &Value<'_>) -> Ordering {
     let count = |packed| nested::items(packed).count();
     let mut orders = nested::items(&one.1)
         .zip(nested::items(&two.1))
-        .map(|(one, two)| one.order(&two));
+        .map(|(one, two)| collation.order(&one, &two));
     one.0.cmp(&two.0).then_with(|| {
         orders
             .find(|order| order.is_ne())
@@ -182,6 +190,7 @@ fn order_parts(one: &Value<'_>, two: &Value<'_>) -> Ordering {
 pub(crate) struct Direction {
     pub(crate) is_descending: bool,
     pub(crate) nulls_first: bool,
+    pub(crate) collation: Collation,
 }
 
 impl Direction {
@@ -193,9 +202,9 @@ impl Direction {
             self.is_descending
         };
         if is_reversed {
-            two.order(one)
+            self.collation.order(two, one)
         } else {
-            one.order(two)
+            self.collation.order(one, two)
         }
     }
 }

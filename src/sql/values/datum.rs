@@ -55,6 +55,7 @@ impl Value<'_> {
             Value::Text(_) | Value::Interval(_) => Datum::Text(self.text().into_owned().into()),
             Value::Timestamp(micros) => time(*micros, TimeForm::Iso),
             Value::Date(micros) => time(*micros, TimeForm::IsoDate),
+            Value::Elapsed(length) => length.plain().datum(),
             Value::Moment(time) => Datum::Time(*time),
             Value::Bytes(bytes, spelling) => Datum::Bytes(bytes.to_vec().into(), *spelling),
             Value::Json(_) | Value::List(_) | Value::Struct(_) => {

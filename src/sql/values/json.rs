@@ -358,6 +358,7 @@ pub(crate) fn write(value: &Value<'_>, out: &mut Vec<u8>) {
         Value::Double(number) if *number > 0.0 => write_string("Infinity", out),
         Value::Double(_) => write_string("-Infinity", out),
         Value::Decimal(number) => write_decimal(*number, out),
+        Value::Elapsed(length) => write(&length.plain(), out),
         Value::Moment(time) => match time.count() {
             Some(count) => write(&Value::Int(count), out),
             None => write_string(&time.to_string(), out),

@@ -9,10 +9,12 @@
 pub(crate) mod arithmetic;
 pub(crate) mod cast;
 pub(crate) mod codec;
+pub(crate) mod collation;
 pub(crate) mod compare;
 mod datum;
 pub(crate) mod decimal;
 pub(crate) mod edition;
+pub(crate) mod elapsed;
 pub(crate) mod json;
 pub(crate) mod nested;
 pub(crate) mod time;
@@ -45,6 +47,8 @@ pub(crate) enum Value<'a> {
     Json(Cow<'a, str>),
     /// A time of a schema, or one with nanoseconds. One that Avro counts is also that number.
     Moment(Moment),
+    /// The difference of two Avro times.
+    Elapsed(elapsed::Elapsed),
     Bytes(Cow<'a, [u8]>, Spelling),
     /// An array with typed items. `nested.rs` has its bytes.
     List(Cow<'a, [u8]>),
@@ -93,6 +97,7 @@ impl Value<'_> {
             Value::Interval(value) => Value::Interval(value),
             Value::Json(text) => Value::Json(text.into_owned().into()),
             Value::Moment(time) => Value::Moment(time),
+            Value::Elapsed(length) => Value::Elapsed(length),
             Value::Bytes(bytes, spelling) => Value::Bytes(bytes.into_owned().into(), spelling),
             Value::List(bytes) => Value::List(bytes.into_owned().into()),
             Value::Struct(bytes) => Value::Struct(bytes.into_owned().into()),
@@ -103,6 +108,7 @@ impl Value<'_> {
     pub(crate) fn described(&self) -> String {
         let kind = match self {
             Value::Null => return "NULL".to_owned(),
+            Value::Elapsed(length) => return length.plain().described(),
             Value::Bool(_) => "BOOLEAN",
             Value::Int(_) => "BIGINT",
             Value::Double(_) => "DOUBLE",

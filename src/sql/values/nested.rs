@@ -99,11 +99,13 @@ impl Value<'_> {
         matches!(self, Value::Json(_) | Value::List(_) | Value::Struct(_))
     }
 
-    /// The decimal or the date that a Protobuf message stands for.
+    /// The decimal or date that a Protobuf message stands for, or a difference without its unit.
     #[inline]
     pub(crate) fn meaning(&self) -> Option<Value<'static>> {
-        let Value::Struct(packed) = self else {
-            return None;
+        let packed = match self {
+            Value::Struct(packed) => packed,
+            Value::Elapsed(length) => return Some(length.plain()),
+            _ => return None,
         };
         Reader(packed)
             .part()
@@ -159,6 +161,7 @@ impl<'a> Value<'a> {
             }
         };
         match (self, key) {
+            (_, Value::Elapsed(place)) => self.get(&place.plain()),
             (Value::Json(Owned(_)) | Value::List(Owned(_)) | Value::Struct(Owned(_)), _) => {
                 self.view().get(key).into_owned()
             }
