@@ -8,6 +8,7 @@ import sys
 import backends
 import flink
 import generate
+import mirrored
 import nexmark
 import shell
 import stored
@@ -77,7 +78,7 @@ def main():
     cases = {"generated": generated, "nexmark": auctions, "formats": formats, "tutorial": tutorial.flights}
     cases |= {"trading": tutorial.trading, "shell": shell.check, "flink": flink.check}
     cases |= {"stored": stored.in_each_mode, "evolution": stored.evolution, "backlog": stored.backlog}
-    cases |= {"burst": stored.burst, "units": stored.units}
+    cases |= {"burst": stored.burst, "units": stored.units, "mirrored": mirrored.check}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("case", choices=cases)
     parser.add_argument("--broker")

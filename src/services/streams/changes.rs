@@ -115,6 +115,9 @@ async fn checked(
                     owner_is_deleted(query)
                 )));
             }
+            if let Some(reason) = query.paused.as_ref().filter(|_| query.is_paused_for_good()) {
+                notes.push(format!("it will pause again: {reason}"));
+            }
             QueryEdit::Resume {
                 state_bytes_max,
                 is_by_operator,

@@ -94,7 +94,9 @@ pub(crate) async fn create(
         1,
         &[("cleanup.policy", "delete"), LARGE],
     )];
-    if find_topic(&mut visitor.client, sink).await?.is_none() {
+    if let Some(topic) = find_topic(&mut visitor.client, sink).await? {
+        notes.extend(Box::pin(repeated_rows(&mut visitor.client, &topic, &new)).await);
+    } else {
         let policy = [("cleanup.policy", "compact")];
         let configs = if plan.is_updating { &policy[..] } else { &[] };
         wanted.push(new_topic(sink, query.partitions, configs));
@@ -121,6 +123,22 @@ pub(crate) async fn create(
         name: new.name,
         notes,
     })
+}
+
+/// Warns of a sink that has records, as after a switch to a mirror.
+async fn repeated_rows(client: &mut AsyncClient, sink: &Topic, new: &NewQuery) -> Option<String> {
+    if new.from_end {
+        return None;
+    }
+    let ends = offsets_of(client, sink, OffsetSpec::Latest, Isolation::ReadUncommitted);
+    // A sink without a leader must not hold the creation up.
+    let ends = tokio::time::timeout(std::time::Duration::from_secs(2), ends)
+        .await
+        .ok()?
+        .ok()?;
+    ends.iter().any(|end| *end > 0).then(|| format!(
+"topic {} has had records; rows that an earlier query has written there come again, unless you use --from=end or another sink", sink.name
+))
 }
 
 fn sink_of(plan: &Outline) -> Result<&str> {

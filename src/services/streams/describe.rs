@@ -141,8 +141,12 @@ pub(crate) async fn describe(
         }
         _ => (Vec::new(), None),
     };
+    // The counts of a task that keeps starting again would name wrong reasons.
+    let is_failing = reported
+        .values()
+        .any(|(_, task)| task.phase == TaskPhase::Failing && !task.is_rejecting);
     let statuses = reported.values().map(|(_, task)| task.status.clone());
-    let statuses = (reported.len() >= tasks.len()).then(|| statuses.collect());
+    let statuses = (reported.len() >= tasks.len() && !is_failing).then(|| statuses.collect());
     let explained = match &plan {
         Ok(_) => service.sql.explain(&query, statuses).await,
         Err(error) => Err(error.clone()),

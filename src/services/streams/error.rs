@@ -92,6 +92,13 @@ impl From<ClientError> for QueryError {
             let message = format!("{error}; upgrade all nodes to a release with SQL queries");
             return RefusalKind::Invalid.because(message);
         }
+        if let ClientError::Transaction(_) = error
+            && code_of(&error) == Some(ErrorCode::PolicyViolation)
+        {
+            return RefusalKind::of(ErrorCode::PolicyViolation).because(format!(
+"{error}; the sink or the side topic takes no records: a mirror has made it read-only until a switch (`streambus mirror list`), or a quota is used up"
+));
+        }
         let kind = code_of(&error).map_or(RefusalKind::Unavailable, RefusalKind::of);
         match kind {
             RefusalKind::Forbidden => kind.because(format!(
