@@ -30,6 +30,9 @@ pub enum Datum<'a> {
     Bytes(Cow<'a, [u8]>, Spelling),
     /// A date or a time.
     Time(Moment),
+    /// A length of time: its number, and its nanoseconds, which only a field of time takes. It is
+    /// written, never read.
+    Duration(Box<Datum<'a>>, i128),
     /// An array.
     List(Vec<Datum<'a>>),
     /// A record, a message or a map.
@@ -140,7 +143,7 @@ impl<'a> Datum<'a> {
             Datum::Decimal(units, scale) => Some((*units, *scale)),
             Datum::Double(number) => Datum::of_digits(&number.to_string())?.decimal(),
             Datum::Text(text) => Datum::of_digits(text)?.decimal(),
-            Datum::Known(meaning, _) => meaning.decimal(),
+            Datum::Known(meaning, _) | Datum::Duration(meaning, _) => meaning.decimal(),
             _ => None,
         }
     }
@@ -176,7 +179,7 @@ impl<'a> Datum<'a> {
                 Json::Number(time.to_string().into())
             }
             Datum::Time(time) => Json::String(time.to_string().into()),
-            Datum::Known(meaning, _) => return meaning.plain(),
+            Datum::Known(meaning, _) | Datum::Duration(meaning, _) => return meaning.plain(),
             Datum::List(_) | Datum::Record(_) | Datum::Json(_) => return None,
         })
     }

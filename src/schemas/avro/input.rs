@@ -91,6 +91,9 @@ impl Input for Datum<'_> {
 
 /// A time in the unit of `form`. A plain number has that unit already.
 fn count(datum: &Datum<'_>, form: TimeForm) -> Option<i64> {
+    if let Datum::Duration(_, nanos) = datum {
+        return Moment::new(*nanos, form).count();
+    }
     if let Some(time) = datum.moment() {
         return Moment::new(time.nanos, form)
             .count()

@@ -155,6 +155,7 @@ fn untyped(datum: &Datum<'_>) -> Option<Value> {
             .collect(),
         (Datum::List(items), _) => items.iter().map(untyped).collect(),
         (Datum::Null, _) => Some(Value::Null),
+        (Datum::Duration(number, _), _) => untyped(number),
         (Datum::Int(number), _) => Some((*number).into()),
         _ => fit_scalar(&datum.plain()?, &Kind::Double),
     }

@@ -2,7 +2,7 @@
 
 use rustc_hash::FxHashMap;
 
-use super::key_kinds::{KeyKinds, KeyTag, add_tags};
+use super::key_kinds::{KeyKinds, KeyTag, add_tags, add_unit_tags};
 use super::partial::{self, Partial};
 use super::shuffle::{Mark, Message, Parcel, UNKNOWN, partition_of};
 use super::status::{Problem, Reason};
@@ -50,7 +50,7 @@ pub(super) struct Emitter {
     arguments: Vec<Value<'static>>,
     /// The keys of the row whose form its encoded key has lost, each behind its index.
     forms: Vec<Vec<u8>>,
-    /// For a join: the tags of the row's keys, and those that all its tasks were sent.
+    /// The tags of the row's keys, and those that all tasks of the next stage were sent.
     tags: Vec<KeyTag>,
     announced: KeyKinds,
 }
@@ -168,7 +168,8 @@ impl Emitter {
         }
         if let Operator::Aggregate(_, aggregates) = target {
             self.key[..8].copy_from_slice(&time.to_le_bytes());
-            self.combine(aggregates, &shuffle.columns, time, row)?;
+            self.combine(aggregates, shuffle, time, row)?;
+            self.announce_tags(shuffle, out);
             if self.partials_bytes > PARTIALS_BYTES_MAX {
                 self.flush_partials(plan, out);
             }
@@ -186,10 +187,7 @@ impl Emitter {
         }
         work::build(self.key.len() + self.value.len())?;
         let (side, is_deletion) = (shuffle.side, origin.is_deletion);
-        if self.announced.learn(side, &self.tags) {
-            Message::Tags(side, &self.tags).encode(&mut self.record);
-            self.send_to_all(shuffle, out);
-        }
+        self.announce_tags(shuffle, out);
         let parcel = Parcel {
             side,
             time,
@@ -208,6 +206,14 @@ impl Emitter {
             out,
         );
         Ok(())
+    }
+
+    #[inline]
+    fn announce_tags(&mut self, shuffle: &Shuffle, out: &mut Output) {
+        if self.announced.learn(shuffle.side, &self.tags) {
+            Message::Tags(shuffle.side, &self.tags).encode(&mut self.record);
+            self.send_to_all(shuffle, out);
+        }
     }
 
     /// Returns false for a row that a join would drop, because a key is NULL.
@@ -240,6 +246,8 @@ impl Emitter {
                 (_, key) => {
                     codec::put_group_key(&key, &mut self.key);
                     self.keep_form(target, index, &key);
+                    add_unit_tags(index, &key, &mut self.tags);
+                    self.announced.check_units(shuffle.side, &self.tags)?;
                 }
             }
             check_row(self.key.len())?;
@@ -297,7 +305,7 @@ impl Emitter {
     fn combine(
         &mut self,
         aggregates: &[Aggregate],
-        columns: &[Expr],
+        shuffle: &Shuffle,
         time: i64,
         row: &[Value<'_>],
     ) -> Result<(), Failure> {
@@ -305,8 +313,12 @@ impl Emitter {
         let mut values = recycle(std::mem::take(&mut self.arguments));
         let mut bytes = self.key.len() + self.forms.iter().map(Vec::len).sum::<usize>();
         check_row(bytes)?;
-        for (aggregate, column) in aggregates.iter().zip(columns) {
+        for (aggregate, column) in aggregates.iter().zip(&shuffle.columns) {
             let value = partial::check(aggregate.fold, column.eval(row)?)?;
+            if aggregate.is_distinct {
+                add_unit_tags(shuffle.keys.len() + values.len(), &value, &mut self.tags);
+                self.announced.check_units(shuffle.side, &self.tags)?;
+            }
             if aggregate.is_distinct || !matches!(aggregate.fold, Fold::Count) {
                 bytes += value.text_bytes();
             }

@@ -4,6 +4,9 @@
 //! days and a timestamp. No one key can stand for all of that. Such partners go to different tasks,
 //! so a sender tells every task when it first has a kind of key. Of two kinds that clash, a task
 //! keeps the one that came first. So one odd record does not stop a running join.
+//!
+//! A group takes a difference of Avro times as its number, so those must have one unit. A sender
+//! rejects the rows of a second unit. If two senders differ, their receivers report it.
 
 use streambus_schemas::TimeForm;
 
@@ -95,6 +98,15 @@ pub(super) fn add_tags(index: usize, key: &Value<'_>, tags: &mut Vec<KeyTag>) {
     }
 }
 
+/// Adds the tags of the durations in a key of a group, or in an argument with `DISTINCT`.
+#[inline]
+pub(super) fn add_unit_tags(index: usize, value: &Value<'_>, tags: &mut Vec<KeyTag>) {
+    if let Value::Elapsed(_) | Value::List(_) | Value::Struct(_) = value {
+        add_tags(index, value, tags);
+        tags.retain(|tag| tag[2] >= Interval as u8);
+    }
+}
+
 fn add_parts(index: u8, part: &mut u8, value: &Value<'_>, tags: &mut Vec<KeyTag>) {
     if *part == PARTS_MAX {
         return;
@@ -143,6 +155,24 @@ impl KeyKinds {
                     usize::from(tag[0]) + 1
                 ));
             }
+        }
+        Ok(())
+    }
+
+    /// Fails if a tag of [`add_unit_tags`] has another unit than its side has had in that place.
+    #[inline]
+    pub(super) fn check_units(&self, side: usize, tags: &[KeyTag]) -> Result<(), Failure> {
+        let differs = |tag: &KeyTag| {
+            self.0[side]
+                .iter()
+                .any(|it| it[..2] == tag[..2] && it != tag)
+        };
+        if tags.iter().any(differs) {
+            return Err(
+                "differences of Avro times in two units can't be grouped or told apart by \
+                        their numbers; use their epoch_us"
+                    .to_owned(),
+            );
         }
         Ok(())
     }

@@ -242,6 +242,13 @@ impl Task {
                 (!self.is_corrupt).then_some(())
             }
             Some(Message::Tags(side, tags)) => {
+                if !matches!(
+                    self.stage().operator,
+                    Operator::Join(_) | Operator::Lookup(_)
+                ) && let Err(why) = self.key_kinds.check_units(side, tags)
+                {
+                    self.keyed(out).set_aside(why.into(), &[], &[]);
+                }
                 if self.key_kinds.learn(side, tags) {
                     self.store
                         .put(KINDS_KEYS[side], NEVER, self.key_kinds.encode(side));

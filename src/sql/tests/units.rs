@@ -133,3 +133,21 @@ fn a_join_rejects_keys_whose_units_differ() {
         assert!(found.contains(wanted), "{on}: {found}");
     }
 }
+
+#[test]
+fn a_group_names_the_cast_if_its_units_differ() {
+    for select in [
+        "count(*) AS c FROM (SELECT @ FROM t GROUP BY 1)",
+        "count(*) AS c FROM (SELECT DISTINCT [@] FROM t)",
+        "count(DISTINCT @) AS c FROM t",
+    ] {
+        for (key, wanted) in [
+            ("if(n = 2, b - a, ms - zero)", "epoch_us"),
+            ("epoch_us(if(n = 2, b - a, ms - zero))", r#"{"c":2}"#),
+            ("if(n = 2, b - a, 2000000)", r#"{"c":1}"#),
+        ] {
+            let found = answer(&format!("SELECT {}", select.replace('@', key)));
+            assert!(found.contains(wanted), "{select}, {key}: {found}");
+        }
+    }
+}

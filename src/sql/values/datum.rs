@@ -19,6 +19,7 @@ impl<'a> From<&'a Datum<'_>> for Value<'a> {
                 Value::Date((time.nanos / 1000) as i64)
             }
             Datum::Time(time) => Value::Moment(*time),
+            Datum::Duration(number, _) => (&**number).into(),
             Datum::List(items) => {
                 let mut out = Vec::new();
                 for item in items {
@@ -55,7 +56,10 @@ impl Value<'_> {
             Value::Text(_) | Value::Interval(_) => Datum::Text(self.text().into_owned().into()),
             Value::Timestamp(micros) => time(*micros, TimeForm::Iso),
             Value::Date(micros) => time(*micros, TimeForm::IsoDate),
-            Value::Elapsed(length) => length.plain().datum(),
+            Value::Elapsed(length) => match (length.plain().datum(), length.nanos()) {
+                (number, Ok(nanos)) => Datum::Duration(Box::new(number), nanos),
+                (number, Err(_)) => number,
+            },
             Value::Moment(time) => Datum::Time(*time),
             Value::Bytes(bytes, spelling) => Datum::Bytes(bytes.to_vec().into(), *spelling),
             Value::Json(_) | Value::List(_) | Value::Struct(_) => {
