@@ -8,6 +8,7 @@
 //! Both ends of a connection show regularly that they are there. So a connection that the network
 //! has forgotten is replaced within seconds.
 
+mod batch_frames;
 mod encryption;
 mod frames;
 mod handshake;

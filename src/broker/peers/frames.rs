@@ -9,9 +9,10 @@
 use std::io;
 use std::time::Duration;
 
+use crc32fast::Hasher;
 use streambus_shards::{Buf, BufMut, WriteCursor, sleep, timeout, yield_if_needed};
 
-use super::PeerStream;
+use super::{PeerStream, batch_frames};
 
 /// The largest body. A snapshot of the metadata must fit.
 pub const FRAME_BYTES_MAX: usize = 1 << 30;
@@ -24,7 +25,7 @@ const HEADER_BYTES: usize = 5;
 const CHECKSUM_BYTES: usize = 4;
 /// The buffer for frames of ordinary size.
 const READ_BYTES: usize = 64 << 10;
-/// The buffer after a large frame, because more of them usually follow.
+/// The buffer after a large read, because more of them usually follow.
 const BULK_BYTES: usize = 1 << 20;
 /// A larger frame gets a buffer of this many times the bytes that have arrived, repeatedly. So the
 /// length that a frame claims never decides how much is allocated.
@@ -61,19 +62,49 @@ impl Frames {
     /// # Panics
     /// If the body is larger than [`FRAME_BYTES_MAX`].
     pub fn push(&mut self, kind: u8, head: &[u8], rest: &[Buf]) {
-        let length = head.len() + rest.iter().map(|part| part.len()).sum::<usize>();
+        let mut checksum = self.begin(kind, &[], head, rest);
+        for part in rest {
+            checksum.update(part);
+        }
+        self.finish(rest, checksum);
+    }
+
+    /// Like [`Frames::push`], but the checksum may leave out the records of the batches. So the
+    /// receiver must verify each batch. It needs cluster version 3.
+    ///
+    /// # Panics
+    /// If the body is larger than [`FRAME_BYTES_MAX`], or the head has more than 255 bytes.
+    pub fn push_batches(&mut self, kind: u8, head: &[u8], batches: &[Buf]) {
+        let (start, bytes) = (self.open.len(), self.bytes);
+        let prefix = [kind, u8::try_from(head.len()).expect("a short head")];
+        let mut checksum = self.begin(batch_frames::KIND, &prefix, head, batches);
+        let mut parts = batches.iter();
+        if parts.all(|part| batch_frames::add_headers(&mut checksum, part).is_some()) {
+            return self.finish(batches, checksum);
+        }
+        // A part ends within a batch, so the checksum covers all bytes.
+        self.open.truncate(start);
+        self.bytes = bytes;
+        self.push(kind, head, batches);
+    }
+
+    /// Adds all that precedes `rest`, and returns its checksum.
+    fn begin(&mut self, kind: u8, prefix: &[u8], head: &[u8], rest: &[Buf]) -> Hasher {
+        let length = prefix.len() + head.len() + rest.iter().map(|part| part.len()).sum::<usize>();
         assert!(length <= FRAME_BYTES_MAX, "a frame of {length} bytes");
         self.bytes += HEADER_BYTES + length + CHECKSUM_BYTES;
         let start = self.open.len();
         let length = u32::try_from(length).expect("it is below the limit");
         self.open.extend_from_slice(&length.to_le_bytes());
         self.open.push(kind);
+        self.open.extend_from_slice(prefix);
         self.open.extend_from_slice(head);
-        let mut checksum = crc32fast::Hasher::new();
+        let mut checksum = Hasher::new();
         checksum.update(&self.open[start..]);
-        for part in rest {
-            checksum.update(part);
-        }
+        checksum
+    }
+
+    fn finish(&mut self, rest: &[Buf], checksum: Hasher) {
         if !rest.is_empty() {
             self.slices.push(std::mem::take(&mut self.open).into());
             self.slices.extend_from_slice(rest);
@@ -218,24 +249,18 @@ impl FrameReader {
                     return Err(io::Error::new(io::ErrorKind::InvalidData, what));
                 }
                 wanted += length + CHECKSUM_BYTES;
-                let is_large = wanted > READ_BYTES / 2;
-                self.read_bytes = if is_large { BULK_BYTES } else { READ_BYTES };
+
                 if buf.len() >= wanted {
                     let frame = buf.split_to(wanted);
                     // An empty rest would keep the whole buffer allocated.
                     self.buf = Some(buf).filter(|rest| !rest.is_empty());
-                    let end = wanted - CHECKSUM_BYTES;
-                    if frame[end..] != crc32fast::hash(&frame[..end]).to_le_bytes() {
+                    return checked(kind, &frame).ok_or_else(|| {
                         let peer = self.stream.peer_addr().ok();
                         tracing::warn!(
                             ?peer,
                             "a frame of another node does not match its checksum; check the network and the memory of both"
                         );
-                        return Err(io::ErrorKind::InvalidData.into());
-                    }
-                    return Ok(Frame {
-                        kind,
-                        body: frame.slice(HEADER_BYTES..end),
+                        io::ErrorKind::InvalidData.into()
                     });
                 }
             }
@@ -249,12 +274,32 @@ impl FrameReader {
                     .map_err(|_| io::ErrorKind::TimedOut)?,
                 None => read.await,
             };
-            if count? == 0 {
+            let count = count?;
+            if count == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
+            let is_large = count > READ_BYTES / 2 || buf.remaining() == 0;
+            self.read_bytes = if is_large { BULK_BYTES } else { READ_BYTES };
             self.buf = Some(buf);
         }
     }
+}
+
+/// The content of a whole frame. `None` if it does not match its checksum.
+fn checked(mut kind: u8, frame: &Buf) -> Option<Frame> {
+    let (mut start, end) = (HEADER_BYTES, frame.len() - CHECKSUM_BYTES);
+    let mut checksum = Hasher::new();
+    if kind == batch_frames::KIND {
+        checksum.update(&frame[..start]);
+        kind = batch_frames::add_body(&mut checksum, &frame[start..end])?;
+        start += batch_frames::PREFIX_BYTES;
+    } else {
+        checksum.update(&frame[..end]);
+    }
+    (frame[end..] == checksum.finalize().to_le_bytes()).then(|| Frame {
+        kind,
+        body: frame.slice(start..end),
+    })
 }
 
 /// A buffer with the same bytes and more room, for a frame of `wanted` bytes.
@@ -267,4 +312,79 @@ async fn grown(full: &BufMut, wanted: usize, bytes_min: usize) -> BufMut {
         yield_if_needed().await;
     }
     larger
+}
+
+#[cfg(test)]
+mod tests {
+    use streambus_proto::records::{BatchBuilder, BatchView, Codec, NewRecord};
+
+    use super::*;
+
+    fn sent(batches: &[&[u8]]) -> Vec<u8> {
+        let parts: Vec<Buf> = batches.iter().map(|part| part.to_vec().into()).collect();
+        let mut frames = Frames::default();
+        frames.push_batches(3, &[7], &parts);
+        let slices = frames.slices.iter().flat_map(|slice| slice.iter());
+        let bytes: Vec<u8> = slices.chain(&frames.open).copied().collect();
+        assert_eq!(bytes.len(), frames.bytes());
+        bytes
+    }
+
+    fn received(bytes: &[u8]) -> Option<Frame> {
+        checked(bytes[HEADER_BYTES - 1], &bytes.to_vec().into())
+    }
+
+    fn batch() -> Vec<u8> {
+        let mut builder = BatchBuilder::new(Codec::None);
+        builder.push(&NewRecord {
+            value: Some(b"a value"),
+            ..NewRecord::default()
+        });
+        builder.build()
+    }
+
+    #[test]
+    fn golden_frame_of_batches() {
+        let mut batch = [0; 64];
+        (batch[7], batch[11], batch[16], batch[63]) = (9, 52, 2, 1);
+        let golden = [
+            &[67, 0, 0, 0, 249, 3, 1, 7][..],
+            &batch,
+            &[172, 244, 50, 28],
+        ];
+        assert_eq!(sent(&[&batch]), golden.concat());
+    }
+
+    #[test]
+    fn batches_arrive_wherever_their_parts_end() {
+        let both = batch().repeat(2);
+        for cut in 0..=both.len() {
+            let frame = received(&sent(&[&both[..cut], &both[cut..]])).unwrap();
+            assert_eq!(
+                (frame.kind, frame.body[0], &frame.body[1..]),
+                (3, 7, &*both)
+            );
+        }
+    }
+
+    #[test]
+    fn each_flipped_bit_fails_the_checksum_of_the_frame_or_of_a_batch() {
+        let batch = batch();
+        let is_accepted = |bytes: &[u8]| {
+            let is_intact =
+                |bytes: &[u8]| BatchView::split_first(bytes).unwrap().0.verify().is_ok();
+            received(bytes).is_some_and(|frame| frame.body[1..].chunks(batch.len()).all(is_intact))
+        };
+        let whole = sent(&[&batch, &batch]);
+        assert!(is_accepted(&whole));
+        for bit in 0..whole.len() * 8 {
+            let mut damaged = whole.clone();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            assert!(!is_accepted(&damaged), "bit {bit}");
+        }
+        streambus_shards::sim::mutated(std::slice::from_ref(&whole), |bytes| {
+            let is_frame = bytes.len() >= HEADER_BYTES + CHECKSUM_BYTES;
+            assert_eq!(is_frame && is_accepted(bytes), bytes == whole);
+        });
+    }
 }

@@ -15,7 +15,9 @@ use super::wire::{
 };
 use crate::peers::{ALIVE_EVERY, Frame, FrameReader, Frames, PeerStream};
 use crate::shard::Shard;
-use crate::shard::replicas::{Comparison, FollowingNode, NextRequest, Outbox, ReplicateAck};
+use crate::shard::replicas::{
+    Comparison, FollowingNode, NextRequest, Outbox, ReplicateAck, ReplicateRequest,
+};
 
 /// The batches of one partition before it is another one's turn. So one that is far behind does not
 /// delay the others.
@@ -181,7 +183,7 @@ impl FollowerLink {
             let came = outbox.came();
             for question in self.asked.take() {
                 if let Some(request) = shard.compare(outbox, self.node, &question) {
-                    put_replicate(&mut self.frames.borrow_mut(), &request);
+                    self.queue(&request);
                 }
                 yield_if_needed().await;
             }
@@ -195,7 +197,7 @@ impl FollowerLink {
             for key in keys {
                 match shard.next_request(outbox, key, PARTITION_BYTES_MAX) {
                     Some(NextRequest::Now(request)) => {
-                        put_replicate(&mut self.frames.borrow_mut(), &request);
+                        self.queue(&request);
                     }
                     Some(NextRequest::CatchUp) => self.behind.push(key),
                     Some(NextRequest::Throttled) => self.throttled.push(key),
@@ -208,6 +210,11 @@ impl FollowerLink {
             }
             self.flush(stream).await?;
         }
+    }
+
+    fn queue(&self, request: &ReplicateRequest) {
+        let version = self.shard.image(|image| image.version());
+        put_replicate(&mut self.frames.borrow_mut(), request, version);
     }
 
     fn waiting_bytes(&self) -> usize {
@@ -232,7 +239,7 @@ impl FollowerLink {
             for key in queue.next().await {
                 let request = self.shard.catch_up(&self.outbox, key, PARTITION_BYTES_MAX);
                 if let Some(request) = request.await {
-                    put_replicate(&mut self.frames.borrow_mut(), &request);
+                    self.queue(&request);
                     self.outbox.wake();
                 }
                 self.room().await;

@@ -3,9 +3,9 @@
 //! The first frame of whoever connects is a [`Hello`]. A follower then sends [`ReplicateAck`]s and
 //! gets [`ReplicateRequest`]. Others send [`Request`]s and get answers, or read stored batches.
 
-use streambus_metadata::NodeId;
 use streambus_metadata::codec::{Bytes, put_bytes, put_key, put_many, put_option, put_text};
 use streambus_metadata::derived::Numbered;
+use streambus_metadata::{NodeId, THIRD_VERSION};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use streambus_proto::partition::PartitionKey;
@@ -166,7 +166,7 @@ pub(super) fn take_ack(frame: &Frame) -> Option<ReplicateAck> {
     Some(report)
 }
 
-pub(super) fn put_replicate(frames: &mut Frames, request: &ReplicateRequest) {
+pub(super) fn put_replicate(frames: &mut Frames, request: &ReplicateRequest, version: u8) {
     let mut head = about(request.key, request.leader_epoch);
     match &request.content {
         Content::Batches {
@@ -178,7 +178,11 @@ pub(super) fn put_replicate(frames: &mut Frames, request: &ReplicateRequest) {
                 put_offset(&mut head, offset);
             }
             head.push(u8::from(positions.all_are_in_sync));
-            frames.push(BATCHES, &head, batches);
+            if version >= THIRD_VERSION {
+                frames.push_batches(BATCHES, &head, batches);
+            } else {
+                frames.push(BATCHES, &head, batches);
+            }
         }
         Content::Differs(Overlap::All) => unreachable!("equal logs get no answer"),
         Content::Differs(Overlap::Nothing(start)) => {
@@ -194,7 +198,7 @@ pub(super) fn put_replicate(frames: &mut Frames, request: &ReplicateRequest) {
     }
 }
 
-/// `None` if the frame is malformed. The batches are not looked at.
+/// `None` if the frame is malformed. The caller must verify the batches.
 pub(super) fn take_replicate(frame: &Frame) -> Option<ReplicateRequest> {
     let mut bytes = Bytes(&frame.body);
     let (key, leader_epoch) = take_about(&mut bytes)?;
@@ -564,6 +568,7 @@ mod tests {
                 leader_epoch: LeaderEpoch(5),
                 content,
             },
+            THIRD_VERSION,
         );
         let arrived = arrived(frames, reports.len() + requests.len() + 2);
         let mut next = arrived.iter();
@@ -624,7 +629,7 @@ mod tests {
                 leader_epoch: LeaderEpoch(5),
                 content,
             };
-            put_replicate(&mut frames, &request);
+            put_replicate(&mut frames, &request, streambus_metadata::SECOND_VERSION);
         }
         let results = vec![Ok(None), Ok(Some(end)), Err(ErrorCode::NotLeaderOrFollower)];
         put_answer(&mut frames, 1, &results);
