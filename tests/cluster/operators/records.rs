@@ -131,6 +131,38 @@ fn the_rest_of_a_topic_is_read_while_a_partition_is_offline() {
 }
 
 #[test]
+fn calls_that_meet_a_frozen_node_end_before_their_timeout() {
+    let faces = Faces::of_three("");
+    faces.good("topic create t -p 3 -r 1");
+    faces.http.expect(
+        200,
+        "POST /groups/g/seek",
+        &json!({ "to": "start", "topics": ["t"] }),
+    );
+    let paths = [
+        "/topics/t/records?partial=true",
+        "/groups?sort=lag&partial=true",
+        "/topics?load=true",
+    ];
+    // This client has a connection to the node already.
+    let mut client = crate::cli::client(faces.nodes[0].core);
+    let all = [0, 1, 2].map(|index| TopicPartition::new("t", index));
+    client.start_offsets(&all).whole().unwrap();
+    crate::process::signal(faces.nodes[2].id(), "STOP");
+    let began = std::time::Instant::now();
+    std::thread::scope(|scope| {
+        for path in paths {
+            let http = &faces.http;
+            scope.spawn(move || assert!(http.get(path)["missing"].is_array(), "{path}"));
+        }
+        let (found, gaps) = client.impatiently(|it| it.start_offsets(&all)).partial();
+        assert_eq!((found.len(), gaps.len()), (2, 1));
+    });
+    let timeout_ms = ClientConfig::default().connection.request_timeout_ms;
+    assert!(began.elapsed() < Duration::from_millis(timeout_ms));
+}
+
+#[test]
 fn a_write_that_waits_too_long_for_its_rate_gets_429() {
     let faces = Faces::of_one("");
     faces.good("topic create t -p 1");

@@ -53,6 +53,18 @@ impl Link {
         config: &LinkConfig,
         clock: Clock,
     ) -> Result<Self, ClientError> {
+        let (link, asked) = Link::begin(transport, host, port, config, clock).await?;
+        link.finish(transport, asked).await
+    }
+
+    /// The first half of [`Link::open`]. It also returns the id of the answer that comes next.
+    pub(super) async fn begin(
+        transport: &dyn Transport,
+        host: &str,
+        port: u16,
+        config: &LinkConfig,
+        clock: Clock,
+    ) -> Result<(Self, i32), ClientError> {
         let mut link = Link {
             stream: transport
                 .connect(host, port, config.connect_timeout)
@@ -66,11 +78,21 @@ impl Link {
             early_max: config.connection.in_flight_max,
             renewal: None,
         };
-        link.versions = link.ask_versions().await?;
+        let asked = link.ask_versions(API_VERSIONS_FIRST).await?;
+        Ok((link, asked))
+    }
+
+    /// The second half.
+    pub(super) async fn finish(
+        mut self,
+        transport: &dyn Transport,
+        asked: i32,
+    ) -> Result<Self, ClientError> {
+        self.versions = self.read_versions(asked).await?;
         if let Some(login) = transport.login() {
-            link.log_in(login.clone()).await?;
+            self.log_in(login.clone()).await?;
         }
-        Ok(link)
+        Ok(self)
     }
 
     /// The stream, for a caller that speaks the protocol itself from here on.
@@ -78,28 +100,27 @@ impl Link {
         self.stream
     }
 
-    async fn ask_versions(&mut self) -> Result<Versions, ClientError> {
+    async fn ask_versions(&mut self, version: i16) -> Result<i32, ClientError> {
         let request = ApiVersionsRequest {
             client_software_name: streambus_proto::in_process::OWN_SOFTWARE.into(),
             client_software_version: env!("CARGO_PKG_VERSION").into(),
         };
-        for version in [API_VERSIONS_FIRST, 0] {
-            let id = self.send_in(&request, version, &[]).await?;
-            let reply = self.wait::<ApiVersionsRequest>(id).await?;
-            // A refusal of the version is in the form of version 0, and so starts with the code.
-            let refused = reply.read_as(0).is_ok_and(|answer| {
-                ErrorCode::from_i16(answer.error_code) == ErrorCode::UnsupportedVersion
-            });
-            if refused && version > 0 {
-                continue;
-            }
-            let answer = reply.read()?;
-            ClientError::check("api versions", answer.error_code, None)?;
-            return Ok(Versions::of(&answer));
+        self.send_in(&request, version, &[]).await
+    }
+
+    async fn read_versions(&mut self, asked: i32) -> Result<Versions, ClientError> {
+        let mut reply = self.wait::<ApiVersionsRequest>(asked).await?;
+        // A refusal of the version is in the form of version 0, and so starts with the code.
+        let refused = reply.read_as(0).is_ok_and(|answer| {
+            ErrorCode::from_i16(answer.error_code) == ErrorCode::UnsupportedVersion
+        });
+        if refused {
+            let asked = self.ask_versions(0).await?;
+            reply = self.wait(asked).await?;
         }
-        Err(ClientError::GaveUp(
-            "the broker knows no version of ApiVersions".into(),
-        ))
+        let answer = reply.read()?;
+        ClientError::check("api versions", answer.error_code, None)?;
+        Ok(Versions::of(&answer))
     }
 
     /// See [`Connection::set_request_timeout`].
@@ -129,13 +150,7 @@ impl Link {
         self.versions.transactions()
     }
 
-    /// Sends and waits for the answer.
-    pub(super) async fn call<R: Request>(&mut self, request: &R) -> Result<Reply<R>, ClientError> {
-        let id = self.send(request, &[]).await?;
-        self.wait(id).await
-    }
-
-    /// As [`Link::call`], in no later version than `last`.
+    /// Sends in no later version than `last`, and waits for the answer.
     pub(super) async fn call_up_to<R: Request>(
         &mut self,
         last: i16,
@@ -237,7 +252,7 @@ impl Link {
             return Ok(Reply::new(answer));
         }
         loop {
-            let answer = self.receive().await?;
+            let answer = self.receive(u64::MAX).await?;
             if answer.request.correlation_id == correlation_id {
                 return Ok(Reply::new(answer));
             }
@@ -312,13 +327,37 @@ impl Link {
         }
     }
 
-    /// Waits for the next answer, whatever it answers.
-    async fn receive(&mut self) -> Result<Answer, ClientError> {
+    /// Whether the answer to the last request comes within this time. [`Link::wait`] then has it.
+    pub(super) async fn is_answered_within(
+        &mut self,
+        correlation_id: i32,
+        wait_ms: u64,
+    ) -> Result<bool, ClientError> {
+        let end_ms = self.clock.now_ms() + wait_ms;
+        loop {
+            match self.receive(end_ms).await {
+                Ok(answer) if answer.request.correlation_id == correlation_id => {
+                    self.early.push_back(answer);
+                    return Ok(true);
+                }
+                Ok(other) => self.keep(other),
+                Err(ClientError::Transport(TransportError::TimedOut))
+                    if self.connection.deadline_ms() > Some(end_ms) =>
+                {
+                    return Ok(false);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// Waits for the next answer, whatever it answers, at most until `end_ms`.
+    async fn receive(&mut self, end_ms: u64) -> Result<Answer, ClientError> {
         loop {
             if let Some(answer) = self.connection.take_answer()? {
                 return Ok(answer);
             }
-            let deadline_ms = self.connection.deadline_ms().unwrap_or(0);
+            let deadline_ms = self.connection.deadline_ms().unwrap_or(0).min(end_ms);
             let left = deadline_ms.saturating_sub(self.clock.now_ms());
             if left == 0 {
                 return Err(TransportError::TimedOut.into());

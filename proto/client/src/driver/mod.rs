@@ -18,6 +18,7 @@ mod credentials;
 mod disks;
 mod epochs;
 mod features;
+mod fencing;
 mod fetch;
 mod group_consumer;
 mod groups;
@@ -214,7 +215,7 @@ impl AsyncClient {
         broker: Option<BrokerId>,
         request: &R,
     ) -> Result<Reply<R>, ClientError> {
-        on_link!(self, broker, |link| link.call(request).await)
+        self.call_up_to(broker, i16::MAX, request).await
     }
 
     /// As [`AsyncClient::call`], for a request that does no harm if it arrives twice. It is sent
@@ -237,6 +238,9 @@ impl AsyncClient {
         last: i16,
         request: &R,
     ) -> Result<Reply<R>, ClientError> {
+        if let Some(id) = broker.filter(|_| fencing::is_question(R::KEY)) {
+            return Box::pin(self.ask_unless_fenced(id, last, request)).await;
+        }
         on_link!(self, broker, |link| link.call_up_to(last, request).await)
     }
 
@@ -337,7 +341,7 @@ impl AsyncClient {
         };
         let mut config = self.link_config();
         config.connection.request_timeout_ms = request_timeout_ms;
-        let opened = Link::open(
+        let begun = Link::begin(
             &*self.transport,
             &broker.host,
             broker.port,
@@ -345,7 +349,14 @@ impl AsyncClient {
             self.clock,
         )
         .await;
-        opened.inspect_err(|_| self.router.suspect())
+        let opening = async {
+            let (mut link, asked) = begun?;
+            self.await_unless_fenced(id, &mut link, asked).await?;
+            link.finish(&*self.transport, asked).await
+        };
+        Box::pin(opening)
+            .await
+            .inspect_err(|_| self.router.suspect())
     }
 
     /// Connects to the first that answers of the bootstrap addresses and the brokers known.
