@@ -64,6 +64,8 @@ pub struct Select {
     extent: Extent,
     output: Output,
     rejections: Vec<Rejection>,
+    /// A line for each topic in which it stops at an open transaction.
+    held_back: Vec<String>,
     read: u64,
     inbox: Inbox,
     next: NextMove,
@@ -112,13 +114,32 @@ impl Select {
             ));
         }
         let (mut counts, mut open) = (Vec::new(), BTreeMap::new());
+        let mut held_back = Vec::new();
         for name in plan.topics() {
             check_read(client, name).await?;
             let topic = existing_topic(client, name).await?;
             counts.push((name, partition_count(&topic)));
             let committed = Isolation::ReadCommitted;
             let firsts = offsets_of(client, &topic, OffsetSpec::Earliest, committed).await?;
+            // In this order, records that arrive in between do not count as held back.
+            let written = offsets_of(
+                client,
+                &topic,
+                OffsetSpec::Latest,
+                Isolation::ReadUncommitted,
+            )
+            .await?;
             let ends = offsets_of(client, &topic, OffsetSpec::Latest, committed).await?;
+            let held: i64 = written
+                .iter()
+                .zip(&ends)
+                .map(|(end, stable)| (end - stable).max(0))
+                .sum();
+            if held > 0 && extent == Extent::Stored {
+                held_back.push(format!(
+                    "an open transaction holds back up to {held} records of {name}"
+                ));
+            }
             for (place, partition) in partitions_of(&topic).enumerate() {
                 let (first, end) = (Offset(firsts[place]), Offset(ends[place]));
                 let range = match extent {
@@ -138,6 +159,7 @@ impl Select {
             extent,
             output: Output::default(),
             rejections: Vec::new(),
+            held_back,
             read: 0,
             inbox: Inbox::default(),
             next: NextMove::Fetch,
@@ -165,9 +187,13 @@ impl Select {
         self.plan.explain(&self.engine.statuses())
     }
 
-    /// A warning for each field of the query that no record has had.
-    pub fn absent_fields(&self) -> Vec<String> {
-        self.plan.absent_fields(&self.engine.statuses())
+    /// A line for each field that no record has had, and for what open transactions hide.
+    pub fn warnings(&self) -> Vec<String> {
+        [
+            self.plan.absent_fields(&self.engine.statuses()),
+            self.held_back.clone(),
+        ]
+        .concat()
     }
 
     /// Reads with `reader`, and asks for schemas with `asker`. After each round it gives `take` the

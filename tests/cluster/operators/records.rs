@@ -89,6 +89,15 @@ fn records_behind_an_open_transaction_are_counted() {
         ran.out == "a\n" && ran.errors.contains("from offset 1 to 4"),
         "{ran:?}"
     );
+    let counted = faces.run("topic consume t --isolation committed -n 1");
+    assert!(counted.errors.contains("from offset 1 to 4"), "{counted:?}");
+    let selected = faces
+        .http
+        .get(&format!("/sql?sql={}", escaped("SELECT _offset FROM t")));
+    assert_eq!(
+        selected["warnings"],
+        json!(["an open transaction holds back up to 3 records of t"])
+    );
     producer.abort().unwrap();
     crate::process::eventually("the marker is written", || {
         faces.good("topic consume t --isolation read_committed") == "a\nb\nc\n"

@@ -219,7 +219,7 @@ fn warn(select: &Select) {
             plain(&one.first)
         );
     }
-    for line in select.absent_fields() {
+    for line in select.warnings() {
         eprintln!("{}", plain(&line));
     }
 }

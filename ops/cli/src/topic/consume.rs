@@ -22,7 +22,7 @@ use streambus_terminal::progress::Progress;
 use super::codecs::{DecodedRecord, RecordDecoder, subject_prefix};
 use super::consume_group::Membership;
 use super::layout::Layout;
-use super::outages::Outages;
+use super::outages::{Outages, note_held_back, note_open_transactions};
 use super::separator::Separator;
 use super::span::{Span, chosen_partitions, in_file, offsets_at};
 use crate::connect::{BRIEF_PATIENCE, connect};
@@ -423,6 +423,9 @@ impl Consume {
             self.from.first,
             Position::Offset(_) | Position::BeforeEnd(_) | Position::File(_)
         );
+        if self.is_open_ended() && self.isolation == Isolation::ReadCommitted {
+            note_open_transactions(client, partitions);
+        }
         if self.is_open_ended() && !needs_ends {
             for one in partitions
                 .iter()
@@ -458,7 +461,7 @@ impl Consume {
         for (one, range) in ranges {
             let mut end = until.get(&one).map_or(range.end, |at| range.end.min(*at));
             if let Some(stable) = stable.get(&one).filter(|stable| **stable < end) {
-                eprintln!("an open transaction holds back {one} from offset {stable} to {end}");
+                note_held_back(&one, *stable, end);
                 end = *stable;
             }
             ends.insert(one, end);

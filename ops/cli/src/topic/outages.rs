@@ -7,6 +7,7 @@ use streambus_client::blocking::Client;
 use streambus_client::consumer::Isolation;
 use streambus_client::gathered::Gap;
 use streambus_client::partition::TopicPartition;
+use streambus_proto::ids::Offset;
 use streambus_terminal::progress::Progress;
 
 use crate::CliError;
@@ -72,5 +73,24 @@ impl Outages {
     /// Whether a command with an end has waited long enough for a partition.
     pub(super) fn is_lost(&self, partition: &TopicPartition) -> bool {
         self.failures.get(partition) >= Some(&LOOKS_TO_GIVE_UP)
+    }
+}
+
+pub(super) fn note_held_back(partition: &TopicPartition, stable: Offset, end: Offset) {
+    eprintln!("an open transaction holds back {partition} from offset {stable} to {end}");
+}
+
+/// For a command that will wait behind them.
+pub(super) fn note_open_transactions(client: &mut Client, partitions: &[TopicPartition]) {
+    let [ends, stable] = [Isolation::ReadUncommitted, Isolation::ReadCommitted].map(|isolation| {
+        client
+            .impatiently(|it| it.end_offsets(partitions, isolation))
+            .partial()
+            .0
+    });
+    for (one, end) in ends {
+        if let Some(stable) = stable.get(&one).filter(|stable| **stable < end) {
+            note_held_back(&one, *stable, end);
+        }
     }
 }

@@ -214,6 +214,7 @@ export class Reader extends Store {
       WHERE ${conditions.filter(Boolean).join(" AND ")} ORDER BY _t ${order}, _n ${order} LIMIT ${limit}`;
     const answer = await api("GET /sql", { sql, limit: limit + 1, timeout_ms: SQL_TIMEOUT_MS }, undefined, signal);
     const gaps = [...answer.why, ...answer.rejections.map(({ count, reason }) => `${count} skipped: ${reason}`)];
+    gaps.push(...(answer.warnings ?? []));
     if (!answer.complete && answer.why.length === 0) gaps.push("The search has run out of time");
     const places = answer.rows.slice(0, this.#wanted).map(({ _p, _o }) => ({ partition: Number(_p), offset: `${_o}` }));
     this.#update({ records: [], scannedRecords: answer.read, share: 1, gaps });

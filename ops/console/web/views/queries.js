@@ -139,7 +139,7 @@ function takeEvent(data, records, results) {
   const rejected = rejections.map(
     (one) => `${plural(one.count, "record")} gave no row (${one.reason}); the first is ${one.first}`,
   );
-  results.notes = [...rejected, ...(records === "stored" ? [] : event.why)];
+  results.notes = [...rejected, ...(event.warnings ?? []), ...(records === "stored" ? [] : event.why)];
   results.read = event.read;
   if (event.complete) results.state = "Complete";
 }

@@ -67,6 +67,9 @@ pub struct SelectedRows {
     rejections: Vec<Rejection>,
     /// Why rows of a live tail are held back, or why the answer for stored records is not complete.
     why: Vec<String>,
+    /// At the end: fields that no record has had, and records behind open transactions.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 /// What comes before a part: the JSON of one [`SelectedRows`], on one line.
@@ -242,6 +245,11 @@ async fn send(
             select.why()
         } else {
             Vec::from_iter(end.and_then(SelectEnd::reason))
+        },
+        warnings: if is_last {
+            select.warnings()
+        } else {
+            Vec::new()
         },
         columns: select.columns(),
         rows: rows.into_iter().flat_map(RawValue::from_string).collect(),
