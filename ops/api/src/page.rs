@@ -6,7 +6,9 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
 use streambus_client::blocking::Client;
 use streambus_client::gathered::{Gap, Gathered, Part};
+use streambus_client::partition::TopicPartition;
 use streambus_operations::OperationError;
+use streambus_proto::ids::Offset;
 use utoipa::{IntoParams, ToSchema};
 
 use crate::ApiError;
@@ -48,6 +50,16 @@ pub(crate) struct Missing {
 }
 
 impl Missing {
+    /// The end of a partition that earlier pages have skipped may have moved since.
+    pub(crate) fn begun_late(partition: &TopicPartition, first: Offset) -> Missing {
+        Missing {
+            parts: vec![partition.to_string()],
+            message: format!(
+                "{partition}: earlier pages lack it, and it is read only from offset {first} on"
+            ),
+        }
+    }
+
     pub(crate) fn of(gap: &Gap) -> Missing {
         Missing {
             parts: gap.parts.iter().map(Part::to_string).collect(),

@@ -57,6 +57,37 @@ fn keys_with_a_schema_escaped_text_and_commits_are_found() {
 }
 
 #[test]
+fn a_decimal_key_and_a_header_are_found_however_they_are_typed() {
+    let faces = Faces::of_one("");
+    faces.good("topic create t -p 1");
+    let schema = r#"{"type":"bytes","logicalType":"decimal","precision":9,"scale":2}"#;
+    let registered = faces.http.outside_the_api().expect(
+        200,
+        "POST /registry/subjects/t-key/versions",
+        &json!({ "schema": schema }),
+    );
+    let headers = json!([{ "name": "H", "value": "Web" }]);
+    let record = json!({ "key": "12.50", "key_schema_id": registered["id"], "value": "v", "headers": headers });
+    faces.http.expect(
+        200,
+        "POST /topics/t/records",
+        &json!({ "records": [record] }),
+    );
+    for (query, is_found) in [
+        ("key=%2212.50%22", true),
+        ("key=12.5", true),
+        ("key=12.51", false),
+        ("header=H%3Dweb", false),
+        ("header=H%3Dweb&ignore_case=true", true),
+    ] {
+        let page = faces
+            .http
+            .get(&format!("/topics/t/records?decode=true&{query}"));
+        assert_eq!(page["items"][0].is_object(), is_found, "{query}");
+    }
+}
+
+#[test]
 fn records_behind_an_open_transaction_are_counted() {
     let faces = Faces::of_one("");
     faces.good("topic create t -p 1");
@@ -137,6 +168,7 @@ fn the_rest_of_a_topic_is_read_while_a_partition_is_offline() {
     let next = format!("{path}&cursor={}", page["cursor"].as_str().unwrap());
     faces.http.until(&next, "/items/0/value", &json!("new"));
     assert_eq!(column(&faces.http.get(&next), "value"), json!(["new"]));
+    assert_eq!(faces.http.get(&next)["missing"][0]["parts"], json!([gap]));
 }
 
 #[test]

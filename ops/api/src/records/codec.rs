@@ -44,6 +44,8 @@ pub(super) struct SchemaCodec {
     client: Client,
     known: HashMap<SchemaId, Result<Schema, String>>,
     has_group_records: bool,
+    /// The key that the call searches for, encoded with each known schema that it fits.
+    sought_key: HashMap<i32, Option<Vec<u8>>>,
 }
 
 impl SchemaCodec {
@@ -58,6 +60,7 @@ impl SchemaCodec {
             tenant: session.caller.principal.tenant().map(str::to_owned),
             client: session.api.backend.connect(session.caller.clone())?,
             known: HashMap::new(),
+            sought_key: HashMap::new(),
             has_group_records: topic == InternalTopic::OFFSETS.name(),
         })
     }
@@ -131,6 +134,17 @@ impl SchemaCodec {
                 json: json.ok(),
             })
         })
+    }
+
+    /// The bytes of the sought key with the schema of a record's key. JSON has several ways to
+    /// write a decimal or a time.
+    pub(super) fn sought_key(&mut self, typed: &[u8], like: &DecodedPart) -> Option<&[u8]> {
+        let id = like.json.as_ref().and(like.schema_id)?;
+        if !self.sought_key.contains_key(&id) {
+            let encoded = self.encode(id, str::from_utf8(typed).ok()?).ok();
+            self.sought_key.insert(id, encoded);
+        }
+        self.sought_key[&id].as_deref()
     }
 
     /// The message with its id in front. For Protobuf, it is the first message of the schema.

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use serde_json::Value;
 use streambus_proto::records::Record;
 
-use super::codec::DecodedPart;
+use super::codec::{DecodedPart, SchemaCodec};
 
 /// The conditions that a record must all meet.
 pub(super) struct Filter {
@@ -13,17 +13,29 @@ pub(super) struct Filter {
     pub(super) key_part: Option<Needle>,
     pub(super) value_part: Option<Needle>,
     pub(super) header: Option<String>,
+    /// Whether the value of the header may have any case.
+    pub(super) ignores_case: bool,
     pub(super) before_ms: Option<i64>,
 }
 
 impl Filter {
     /// `decoded` has its key and its value.
-    pub(super) fn takes(&self, record: &Record<'_>, decoded: &[Option<DecodedPart>; 2]) -> bool {
+    pub(super) fn takes(
+        &self,
+        record: &Record<'_>,
+        decoded: &[Option<DecodedPart>; 2],
+        codec: Option<&mut SchemaCodec>,
+    ) -> bool {
         let [key_json, value_json] = decoded
             .each_ref()
             .map(|part| part.as_ref()?.json.as_deref().map(str::as_bytes));
         let has = |forms: [Option<&[u8]>; 2], part: Option<&Needle>| {
             part.is_none_or(|part| forms.into_iter().flatten().any(|bytes| part.is_in(bytes)))
+        };
+        let is_same = |own: &[u8], wanted: &str| {
+            own == wanted.as_bytes()
+                || self.ignores_case
+                    && str::from_utf8(own).is_ok_and(|own| folded(own) == folded(wanted))
         };
         let has_header = |wanted: &String| {
             let (name, value) = wanted
@@ -33,10 +45,19 @@ impl Filter {
                 .headers
                 .iter()
                 .filter(|one| one.key == name.as_bytes());
-            named.any(|one| value.is_none_or(|value| one.value == Some(value.as_bytes())))
+            named.any(|one| {
+                value.is_none_or(|value| one.value.is_some_and(|own| is_same(own, value)))
+            })
         };
-        let has_key =
-            |key: &[u8]| record.key == Some(key) || key_json.is_some_and(|json| means(json, key));
+        let has_key = |key: &[u8]| {
+            let encoded = codec
+                .zip(decoded[0].as_ref())
+                .and_then(|(codec, like)| codec.sought_key(key, like));
+            record
+                .key
+                .is_some_and(|own| own == key || Some(own) == encoded)
+                || key_json.is_some_and(|json| means(json, key))
+        };
         self.before_ms
             .is_none_or(|before| record.timestamp < before)
             && self.key.as_deref().is_none_or(has_key)
@@ -85,9 +106,12 @@ impl Needle {
     }
 }
 
-/// Lower case, without the form of sigma that depends on its place in a word.
+/// Lower case, without the form of sigma that depends on its place in a word, and the second dot
+/// that `İ` leaves.
 fn folded(text: &str) -> String {
-    text.to_lowercase().replace('ς', "σ")
+    text.to_lowercase()
+        .replace('ς', "σ")
+        .replace("i\u{307}", "i")
 }
 
 /// The text with the characters that JSON's escapes stand for. Broken escapes stay.
@@ -132,6 +156,7 @@ mod tests {
             (b"\xffLamp\xfe", "lamp", true, true),
             (b"\xff", "\u{fffd}", false, false),
             ("ΟΣΟ".as_bytes(), "ΟΣ", true, true),
+            ("İstanbul".as_bytes(), "istanbul", true, true),
             (b"", "", false, true),
         ] {
             assert_eq!(

@@ -51,7 +51,7 @@ pub(super) struct ScanQuery {
     key_contains: Option<String>,
     /// Text is also found if the record spells it with JSON's escapes.
     value_contains: Option<String>,
-    /// Whether `key_contains` and `value_contains` match in any case.
+    /// Whether `key_contains`, `value_contains` and the value in `header` match in any case.
     ignore_case: Option<bool>,
     /// Only records with this header: `NAME`, or `NAME=VALUE`.
     header: Option<String>,
@@ -86,6 +86,7 @@ impl ScanQuery {
             key_part: decode("key_contains", &self.key_contains)?.map(needle),
             value_part: decode("value_contains", &self.value_contains)?.map(needle),
             header: self.header.clone(),
+            ignores_case: self.ignore_case == Some(true),
             before_ms: self.before_ms,
         })
     }
@@ -222,13 +223,14 @@ impl Scan {
         Right::on_topic(AclOperation::Read, name).require(client)?;
         let from = query.from.as_deref().map_or(Ok(by_default), start)?;
         let mut partitions = query.partitions(&topic)?;
-        let (skipped, missing) = if is_partial {
+        let (skipped, mut missing) = if is_partial {
             unavailable(client, &partitions)?
         } else {
             Default::default()
         };
         let mut offsets = BTreeMap::new();
-        if let Some(text) = cursor.filter(|text| !text.is_empty()) {
+        let cursor = cursor.filter(|text| !text.is_empty());
+        if let Some(text) = cursor {
             let cursor = Cursor::parse(text).ok_or_else(wrong_cursor)?;
             cursor.check(&topic)?;
             // A partition that the pages before have skipped begins at `from`.
@@ -241,6 +243,10 @@ impl Scan {
         if !partitions.is_empty() {
             let found = SeekPlan::at(client, partitions, &from, &Offsets::new())?.changes;
             offsets.extend(found.iter().map(|one| (one.partition.index, one.after.0)));
+            if cursor.is_some() && matches!(from, Position::Latest | Position::BeforeEnd(_)) {
+                let late = found.iter().filter(|one| one.after > Offset(0));
+                missing.extend(late.map(|one| Missing::begun_late(&one.partition, one.after)));
+            }
         }
         Ok(Scan {
             topic: topic.name.clone(),
@@ -372,7 +378,7 @@ impl Scan {
             self.scanned_bytes += size;
             let codec = self.codec.as_mut();
             let decoded = codec.map_or([None, None], |codec| codec.decode(record));
-            if !self.filter.takes(record, &decoded) {
+            if !self.filter.takes(record, &decoded, self.codec.as_mut()) {
                 return;
             }
             let own = held.entry(index).or_default();
