@@ -205,6 +205,32 @@ export async function a_record_is_sent_again_with_the_bytes_that_were_not_edited
   assert.deepEqual([copy.key, copy.value, copy.headers], [record.key, "second", headers]);
 }
 
+export async function an_edited_record_follows_its_key(visitor, cluster) {
+  await cluster.api("POST /topics", { name: "rekeyed", partitions: 6 });
+  const write = async (record) => (await cluster.api("POST /topics/rekeyed/records", { records: [record] })).records[0];
+  const home = (await write({ key: "d", value: "first" })).partition;
+  const [partition, value] = [(home + 1) % 6, '{\r\n"n":1}'];
+  await write({ key: "a", value, partition });
+  for (const Key of ["a", "d"]) {
+    await visitor.open(`topics/rekeyed?partition=${partition}`);
+    await visitor.row("Records").first().click();
+    await visitor.click("Edit and send again");
+    assert.equal(await visitor.dialog.locator("textarea[name=value]").inputValue(), '{\n"n":1}');
+    await visitor.fill({ Key });
+    await visitor.submit("Produce");
+    const { items } = await cluster.api(`GET /topics/rekeyed/records?key=${Key}`);
+    assert.deepEqual([items[1].partition, items[1].value], [Key === "a" ? partition : home, value]);
+  }
+}
+
+export async function a_wide_topic_says_that_it_shows_one_partition(visitor, cluster) {
+  await cluster.api("POST /topics", { name: "widest", partitions: 1001, replication_factor: 1 });
+  await visitor.open("topics/widest");
+  await visitor.see(/only partition 0 of 1.001/);
+  await visitor.open("nodes");
+  await cluster.api("DELETE /topics/widest");
+}
+
 export async function a_key_with_a_schema_is_looked_up(visitor, cluster) {
   await cluster.api("POST /topics", { name: "typed", partitions: 1, settings: { "cleanup.policy": "compact" } });
   const url = `${cluster.nodes[0].url}/registry/subjects/typed-key/versions`;

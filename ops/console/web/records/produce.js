@@ -24,9 +24,10 @@ function draftOf(record) {
   const draft = { headers: lines.join("\n") };
   for (const side of /** @type {const} */ (["key", "value"])) {
     const { isNull, decoded, text, bytes } = payloadOf(record, side);
-    // A field changes these line breaks.
-    const fits = text !== undefined && !(side === "key" ? /[\r\n]/ : /\r/).test(text);
-    const plain = fits ? [isNull && side === "value" ? "null" : "text", text] : ["base64", toBase64(bytes())];
+    // A field changes these line breaks. In JSON, they mean nothing.
+    const typed = side === "value" && text && isJson(text) ? text.replace(/\r\n?/g, "\n") : text;
+    const fits = typed !== undefined && !(side === "key" ? /[\r\n]/ : /\r/).test(typed);
+    const plain = fits ? [isNull && side === "value" ? "null" : "text", typed] : ["base64", toBase64(bytes())];
     [draft[`${side}_format`], draft[side]] = decoded?.json && decoded.schema_id ? ["same", decoded.json] : plain;
   }
   return draft;
@@ -68,11 +69,10 @@ export function produce({ name: topic, partitions, settings }, written, original
       textarea("value", "Value", { value: draft.value, rows: 7, disabled: value_format === "null" }),
       fields(
         input("partition", "Partition", {
-          value: original?.partition,
           type: "number",
           min: 0,
           max: partitions - 1,
-          placeholder: "Chosen by the key",
+          placeholder: original ? `${original.partition}, unless the key changes` : "Chosen by the key",
         }),
         select("value_format", "Value format", [...formats("value"), ["null", "Tombstone, which deletes the key"]], {
           value: draft.value_format,
@@ -89,12 +89,13 @@ export function produce({ name: topic, partitions, settings }, written, original
         const same = original?.headers[kept.indexOf(line)];
         return same ? [same] : pairsOf(line).map(([name, value]) => ({ name, value }));
       });
+      const keepsKey = values.key === draft.key && values.key_format === draft.key_format;
       const record = {
         value: null,
         ...(await encoded("key", values)),
         ...(await encoded("value", values)),
         headers,
-        partition: numberOf(values.partition),
+        partition: numberOf(values.partition) ?? (keepsKey ? original?.partition : undefined),
       };
       const [{ partition, offset }] = (await api("POST /topics/{topic}/records", { topic }, { records: [record] }))
         .records;

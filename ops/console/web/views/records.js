@@ -115,6 +115,12 @@ export function Records({ details }) {
       )}
       ${row(toggle("Match case", "match_case"), toggle("Open and aborted transactions", "uncommitted"))}
     </form>`,
+    partitions > PARTITIONS_MAX &&
+      notice(
+        "info",
+        `This is only partition ${partition} of ${count(partitions)}`,
+        `A topic with more than ${count(PARTITIONS_MAX)} is read one partition at a time.`,
+      ),
     isRefused
       ? empty(
           "An SQL condition searches only stored, committed records",
@@ -204,7 +210,7 @@ function list(reader, isFiltered, resend) {
       return empty("Waiting for records", "They appear here as they are produced.", undefined, "overview");
     if (phase === "reading") return loading();
     return isFiltered
-      ? empty("No record matches", "Try a shorter text, or an earlier start.", undefined, "search")
+      ? empty("No record matches", "Try a wider filter, or an earlier start.", undefined, "search")
       : empty("No records here", "Produce one, or choose another start or partition.");
   }
   /** @param {import("../api.js").RecordView} record */
@@ -242,7 +248,9 @@ function lookUp(details, resend) {
   const isCompacted = details.settings?.["cleanup.policy"]?.includes("compact");
   openForm({
     title: "Look up a key",
-    about: isCompacted ? "Finds the latest record of a key." : "Searches for the records of a key, the newest first.",
+    about: isCompacted
+      ? "Finds the latest record of a key. It does not look behind an open transaction."
+      : "Searches for the records of a key, the newest first.",
     fields: () => input("key", "Key", { required: true, hint: "Text, or the JSON of a key with a schema." }),
     action: "Look up",
     submit: async ({ key }) => {
