@@ -71,7 +71,7 @@ impl TopCommand {
             let why = "give an --interval of 100ms or more, and not both --once and --watch";
             return Err(CliError::Refused(why.to_owned()));
         }
-        let first = self.samples();
+        let first = self.samples(&[]);
         if let (Some(Err(why)), true) = (first.first(), first.iter().all(Result::is_err)) {
             return Err(CliError::Refused(format!(
                 "{why}; is a node running whose admin.address this is? --admin names another"
@@ -102,7 +102,7 @@ impl TopCommand {
                 }
                 std::thread::sleep(STEP);
             }
-            let now = self.samples();
+            let now = self.samples(if is_live || self.watch { &[] } else { &before });
             let overview = Overview::between(&before, &now, self.sort);
             let text = match self.format {
                 Format::Json => format!("{}\n", overview.to_json()),
@@ -120,7 +120,8 @@ impl TopCommand {
     }
 
     /// Asks all nodes at once, so that one that hangs does not skew the rates of the others.
-    fn samples(&self) -> Samples {
+    /// It does not wait again for those that have failed in `earlier`.
+    fn samples(&self, earlier: &[Result<Sample, String>]) -> Samples {
         let mut admins: Vec<&str> = self.admin.iter().flat_map(|it| it.split(',')).collect();
         if admins.is_empty() {
             admins.push(ADMIN);
@@ -130,7 +131,12 @@ impl TopCommand {
             Err(why) => Err(format!("cannot ask {admin}: {why}")),
         };
         std::thread::scope(|scope| {
-            let asked = admins.iter().map(|admin| scope.spawn(move || ask(admin)));
+            let asked = admins.iter().enumerate().map(|(at, admin)| {
+                scope.spawn(move || match earlier.get(at) {
+                    Some(Err(why)) => Err(why.clone()),
+                    _ => ask(admin),
+                })
+            });
             let asked: Vec<_> = asked.collect();
             let answers = asked.into_iter().map(std::thread::ScopedJoinHandle::join);
             answers

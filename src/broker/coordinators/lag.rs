@@ -1,5 +1,6 @@
 //! The lag of this core's groups, for the metrics.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,10 +45,11 @@ impl GroupCoordinator {
             while groups_left > 0 {
                 let next = runtime.look(|rules| {
                     let (group, positions) = rules.groups.next_progress(last.as_deref())?;
-                    Some((Rc::clone(group), existing(positions, &self.shard)))
+                    let (_, _, members) = rules.groups.summaries(last.as_deref()).next()?;
+                    Some((Rc::clone(group), members, existing(positions, &self.shard)))
                 });
                 // A partition of the offsets topic that is still loading shows no groups.
-                let Ok(Some((group, committed))) = next else {
+                let Ok(Some((group, members, committed))) = next else {
                     break;
                 };
                 // Metrics need no login, so they name no group of a tenant.
@@ -56,6 +58,12 @@ impl GroupCoordinator {
                     // A lag that is not known must not look like 0.
                     if !found.is_empty() {
                         lags.begin(&group);
+                        if is_shown && members > 0 {
+                            let others = without_commit(&committed, &self.shard);
+                            for (_, records) in measure(&others, &self.shard, true).await {
+                                lags.add_uncommitted(records);
+                            }
+                        }
                     }
                     for (one, lag) in found {
                         lags.add(&one.topic, one.key.index, lag);
@@ -95,6 +103,25 @@ fn existing<'a>(positions: impl Iterator<Item = Position<'a>>, shard: &Shard) ->
         });
         committed.collect()
     })
+}
+
+/// The other partitions of the same topics, at their starts.
+fn without_commit(committed: &[GroupOffset], shard: &Shard) -> Vec<GroupOffset> {
+    let mut others = Vec::new();
+    for of_topic in committed.chunk_by(|one, next| one.key.topic == next.key.topic) {
+        let GroupOffset { topic, key, .. } = &of_topic[0];
+        let count = shard.image(|image| image.topic(topic).map_or(0, |it| it.partitions.len()));
+        if of_topic.len() < count {
+            let known: BTreeSet<_> = of_topic.iter().map(|one| one.key.index).collect();
+            let indexes = (0..).take(count).filter(|index| !known.contains(index));
+            others.extend(indexes.map(|index| GroupOffset {
+                topic: Arc::clone(topic),
+                key: PartitionKey { index, ..*key },
+                offset: 0,
+            }));
+        }
+    }
+    others
 }
 
 /// The lag of each partition whose leader answers.

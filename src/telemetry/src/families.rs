@@ -66,8 +66,10 @@ families! {
         "Records that a consumer group has not read yet, in all partitions it has committed offsets of, every ten seconds.";
     GROUP_LAG_MAX = "streambus_group_lag_max", Kind::Gauge,
         "The same of the partition in which the group is furthest behind.";
+    GROUP_UNCOMMITTED = "streambus_group_uncommitted_records", Kind::Gauge,
+        "Records of its topics in the partitions where a group with members has never committed.";
     GROUP_LAG = "streambus_group_lag", Kind::Gauge,
-        "The same of each partition; at most metrics.lag_partitions_max, those with the largest lag.";
+        "The lag of each partition; at most metrics.lag_partitions_max, those with the largest lag.";
     GROUPS = "streambus_groups", Kind::Gauge,
         "Groups that a core coordinates, by state.";
     GROUP_MEMBERS = "streambus_group_members", Kind::Gauge,

@@ -23,6 +23,7 @@ struct GroupLag {
     group: Box<str>,
     sum: u64,
     max: u64,
+    uncommitted: u64,
     partitions: Vec<(Arc<str>, i32, u64)>,
     /// The sum in each topic.
     topics: Vec<(Arc<str>, u64)>,
@@ -42,9 +43,17 @@ impl GroupLags {
             group: group.into(),
             sum: 0,
             max: 0,
+            uncommitted: 0,
             partitions: Vec::new(),
             topics: Vec::new(),
         });
+    }
+
+    /// Adds the records of a partition in which the last started group has no offset.
+    pub fn add_uncommitted(&mut self, records: u64) {
+        if let Some(group) = self.groups.last_mut() {
+            group.uncommitted = group.uncommitted.saturating_add(records);
+        }
     }
 
     /// Adds a partition to the last started group. `lag` is the number of offsets from the
@@ -148,6 +157,7 @@ impl GroupRegistry {
                 (|group| group.sum) as fn(&GroupLag) -> u64,
             ),
             (families::GROUP_LAG_MAX, |group| group.max),
+            (families::GROUP_UNCOMMITTED, |group| group.uncommitted),
         ] {
             head(out, family);
             for (name, group) in &named {

@@ -1,6 +1,7 @@
 //! Rates and lags.
 
 use serde_json::json;
+use streambus_client::consumer::{ConsumerConfig, Start};
 use streambus_harness::http::column;
 
 use super::Faces;
@@ -53,6 +54,26 @@ fn deleted_records_are_no_lag_and_groups_sort_by_theirs() {
         faces.nodes[0].admin
     ));
     assert!(top.out.contains("of 1 of 3 nodes"), "{top:?}");
+}
+
+#[test]
+fn records_without_a_commit_stand_beside_the_lag() {
+    let faces = Faces::of_one("");
+    faces.good("topic create t -p 2");
+    faces.write("t", 0, "a");
+    faces.good("topic consume t -g g");
+    faces.write("t", 1, "b c d");
+    let mut client = crate::cli::client(faces.nodes[0].core);
+    let mut member = client.group_consumer("g", &["t"], Start::Earliest, ConsumerConfig::default());
+    let line = format!("top --format json --admin {}", faces.nodes[0].admin);
+    crate::process::eventually("top shows them", || {
+        member.poll(&mut |_, _, _| {}).unwrap();
+        faces
+            .site
+            .good(&line)
+            .out
+            .contains(r#""lag_max":0,"uncommitted":3"#)
+    });
 }
 
 #[test]

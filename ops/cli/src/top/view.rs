@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use streambus_terminal::output::{bytes, plain, table};
+use streambus_terminal::output::{bytes, count, plain, table};
 
 use super::TopicOrder;
 use super::sample::Sample;
@@ -87,6 +87,12 @@ const TOPICS: &[Column] = &[
 const GROUPS: &[Column] = &[
     ("LAG", "lag", "group_lag_sum", Unit::Count),
     ("LAG-MAX", "lag_max", "group_lag_max", Unit::Count),
+    (
+        "UNCOMMITTED",
+        "uncommitted",
+        "group_uncommitted_records",
+        Unit::Count,
+    ),
 ];
 /// The most characters of a name on a screen, so that the figures stay on it.
 const NAME_WIDTH_MAX: usize = 40;
@@ -106,6 +112,8 @@ pub(super) struct Overview {
     panels: [Panel; 3],
     /// Why nodes are missing.
     problems: Vec<String>,
+    /// The groups that the nodes coordinate, and show no lag of.
+    groups_left_out: u64,
 }
 
 #[expect(
@@ -131,10 +139,14 @@ fn figure((before, now): (&Sample, &Sample), (_, _, metric, unit): &Column, labe
     figure.round() as u64
 }
 
-/// A row for each label of the last column.
+/// A row for each label of the last column that the node has.
 fn rows(pair: (&Sample, &Sample), columns: &[Column]) -> Vec<(String, Vec<u64>)> {
-    let last = columns.last().map_or("", |(_, _, metric, _)| metric);
-    let last = format!("streambus_{last}");
+    let mut metrics = columns
+        .iter()
+        .map(|(_, _, metric, _)| format!("streambus_{metric}"));
+    let last = metrics
+        .rfind(|metric| pair.1.labels(metric).next().is_some())
+        .unwrap_or_default();
     let figures = |label: &str| columns.iter().map(|it| figure(pair, it, label)).collect();
     pair.1
         .labels(&last)
@@ -159,6 +171,17 @@ fn summed(pairs: &[(&Sample, &Sample)], columns: &[Column], by: Option<usize>) -
     all
 }
 
+/// Whether an earlier address leads to the same node. No two start in the same microsecond.
+fn is_repeated(samples: &[Result<Sample, String>], at: usize) -> bool {
+    let start = |one: &Result<Sample, String>| {
+        one.as_ref()
+            .ok()?
+            .value("process_start_time_seconds", "")
+            .map(f64::to_bits)
+    };
+    start(&samples[at]).is_some_and(|own| samples[..at].iter().any(|one| start(one) == Some(own)))
+}
+
 /// Says so if the cluster has more nodes than were asked.
 fn unasked(samples: &[Result<Sample, String>]) -> Option<String> {
     let column = ("", "", "cluster_nodes", Unit::Count);
@@ -167,7 +190,9 @@ fn unasked(samples: &[Result<Sample, String>]) -> Option<String> {
         .flatten()
         .map(|one| figure((one, one), &column, ""))
         .max()?;
-    let asked = samples.len() as u64;
+    let asked = (0..samples.len())
+        .filter(|at| !is_repeated(samples, *at))
+        .count() as u64;
     (asked < nodes).then(|| {
         format!(
             "only the traffic and groups of {asked} of {nodes} nodes; repeat --admin for the others"
@@ -181,7 +206,9 @@ impl Overview {
         now: &[Result<Sample, String>],
         order: TopicOrder,
     ) -> Overview {
-        let pairs = before.iter().zip(now);
+        let pairs = (0..now.len())
+            .filter(|at| !is_repeated(now, *at))
+            .map(|at| (&before[at], &now[at]));
         let pairs = pairs.filter_map(|(before, now)| before.as_ref().ok().zip(now.as_ref().ok()));
         let (pairs, mut cores): (Vec<_>, _) = (pairs.collect(), Vec::new());
         for pair in &pairs {
@@ -206,16 +233,15 @@ impl Overview {
             columns,
             rows,
         };
+        let groups = summed(&pairs, GROUPS, Some(0));
+        let of_cores = summed(&pairs, &[("", "", "groups", Unit::Count)], None);
+        let known: u64 = of_cores.iter().map(|(_, counts)| counts[0]).sum();
         Overview {
+            groups_left_out: known.saturating_sub(groups.len() as u64),
             panels: [
                 panel("cores", &["node", "core"][..], CORES, cores),
                 panel("topics", &["topic"], TOPICS, topics),
-                panel(
-                    "groups",
-                    &["group"],
-                    GROUPS,
-                    summed(&pairs, GROUPS, Some(0)),
-                ),
+                panel("groups", &["group"], GROUPS, groups),
             ],
             problems: now
                 .iter()
@@ -226,7 +252,7 @@ impl Overview {
     }
 
     pub(super) fn to_json(&self) -> Value {
-        let mut all = json!({ "problems": self.problems });
+        let mut all = json!({ "problems": self.problems, "groups_left_out": self.groups_left_out });
         for panel in &self.panels {
             let object = |(names, figures): &Row| {
                 let names = panel.keys.iter().zip(names).map(|(key, name)| match *key {
@@ -274,7 +300,16 @@ impl Overview {
             .map(|it| it.to_text(most, width))
             .collect();
         let problems = self.problems.iter().map(|problem| plain(problem) + "\n");
-        problems.chain([tables.join("\n")]).collect()
+        let left_out = (self.groups_left_out > 0).then(|| {
+            format!(
+                "left out: {} without commits, of tenants, or past metrics.groups_max\n",
+                count(self.groups_left_out, "group")
+            )
+        });
+        problems
+            .chain([tables.join("\n")])
+            .chain(left_out)
+            .collect()
     }
 
     /// The text that redraws a terminal of this size.
@@ -396,6 +431,20 @@ mod tests {
             screen
                 .lines()
                 .all(|line| console::measure_text_width(line) <= 20)
+        );
+    }
+
+    #[test]
+    fn a_node_counts_once_and_groups_without_a_lag_are_counted() {
+        let text = "process_start_time_seconds 1.5\nstreambus_cluster_nodes 2\n\
+                    streambus_groups{core=\"0\"} 7\nstreambus_group_lag_sum{group=\"g\"} 24";
+        let twice = ["pod", "service"].map(|name| Ok(Sample::parse(name, text, Instant::now())));
+        let overview = Overview::between(&twice, &twice, TopicOrder::In);
+        assert_eq!(overview.to_json()["groups"][0]["lag"], 24);
+        let text = overview.to_text(usize::MAX);
+        assert!(
+            text.contains("1 of 2 nodes") && text.contains("left out: 6 groups"),
+            "{text}"
         );
     }
 }

@@ -133,7 +133,7 @@ function plots(history, minutes) {
       chart({ label: "Produce latency", times, series: latency, format: duration, least: 1 }),
     ),
     card(
-      { title: "Consumer lag" },
+      { title: "Consumer lag", about: "Of partitions with a commit and a leader, within metrics.groups_max." },
       chart({ label: "Consumer lag", times, series: [line("Records", "lag")], format: compact }),
     ),
   );

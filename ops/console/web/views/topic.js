@@ -64,7 +64,7 @@ export default function Topic({ topic, tab }) {
       { label: "Partitions", value: count(own.partitions) },
       { label: "Replicas", value: own.replication_factor },
       { label: "Rate in", value: byteRate(own.bytes_in) },
-      { label: "Lag", value: count(own.lag) },
+      { label: "Lag", value: (own.leaderless > 0 && own.lag != null ? "at least " : "") + count(own.lag) },
     ]),
     tabs([
       ["Records", href`topics/${topic}`],
