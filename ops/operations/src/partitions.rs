@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use streambus_client::blocking::{Client, LogRanges, Offsets};
+use streambus_client::blocking::{Client, ConfigResource, LogRanges, Offsets};
 use streambus_client::consumer::Isolation;
 use streambus_client::error::ClientError;
 use streambus_client::gathered::{Gap, Gathered, Part};
@@ -86,6 +86,20 @@ fn of_led<T>(
         });
     }
     Gathered::new(found, gaps)
+}
+
+/// Fails for a topic that its leaders would not trim. Their answer has no room for the reason.
+pub fn check_trim(client: &mut Client, topic: &str) -> Result<()> {
+    // A user may delete records without the right to see settings.
+    let settings = client
+        .describe_configs(&ConfigResource::Topic(topic.to_owned()), false)
+        .unwrap_or_default();
+    let policy = settings.iter().find(|one| one.name == "cleanup.policy");
+    if policy.and_then(|one| one.value.as_deref()) == Some("compact") {
+        let why = "a topic that is only compacted is not trimmed; write tombstones, or set cleanup.policy=compact,delete, which also turns retention on";
+        return Err(ClientError::refused(topic, ErrorCode::PolicyViolation, why).into());
+    }
+    Ok(())
 }
 
 /// Deletes the records before an offset. Returns the partition's new start.

@@ -47,7 +47,8 @@ impl FromStr for Position {
         };
         position.ok_or_else(|| {
             "expected start, end, an offset, -5 (before the end), -1h30m (before now), 2026-12-18, \
-             2026-12-18T10:30+0200, timestamp:MILLISECONDS, from-file:PATH, current or shift-by:5"
+             2026-12-18T10:30+0200, timestamp:MILLISECONDS, from-file:PATH, or, to move a group, \
+             current or shift-by:5"
                 .to_owned()
         })
     }

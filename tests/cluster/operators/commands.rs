@@ -40,10 +40,16 @@ fn ranges_of_topics_are_read_and_trimmed() {
     ] {
         assert_eq!(read(flags), expected, "{flags}");
     }
+    faces.good("topic alter u --set cleanup.policy=compact");
+    faces.http.bare(
+        409,
+        "DELETE /topics/u/partitions/0/records?before=1&dry_run=true",
+    );
     for (line, why) in [
         ("consume t -o 3:1", "before its start"),
         ("consume t --until 1 --follow", "only one of"),
         ("trim t --before 3", "t-1 ends at 1"),
+        ("trim u --before 1 --dry-run", "only compacted"),
         ("trim t --before current", "committed offset"),
     ] {
         assert_refused(&faces.run(&format!("topic {line}")), why);

@@ -172,6 +172,9 @@ async fn delete_records(
     let work = move |client: &mut Client, session: &Session| {
         let partition = partitions::find(&topics::find(client, &name)?, index)?;
         Right::on_topic(AclOperation::Delete, &name).require(client)?;
+        if session.dry_run {
+            partitions::check_trim(client, &name)?;
+        }
         let start = partitions::trim(client, &partition, Offset(query.before), session.dry_run)?;
         Ok(Trimmed {
             dry_run: session.dry_run,

@@ -3,9 +3,12 @@
 use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
 use streambus_client::blocking::Offsets;
+use streambus_client::driver::RightQuery;
+use streambus_client::error::ClientError;
 use streambus_operations::partitions;
 use streambus_operations::position::Position;
 use streambus_operations::topics;
+use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{count, print, table};
@@ -47,7 +50,23 @@ impl Trim {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let client = &mut connect(&self.bootstrap)?;
         let chosen = chosen_partitions(&topics::find(client, &self.name)?, &self.partition)?;
-        let old = client.start_offsets(&chosen).whole()?;
+        let right = RightQuery {
+            operation: AclOperation::Delete,
+            resource_type: ResourceType::Topic,
+            name: &self.name,
+            is_quiet: false,
+            change: None,
+        };
+        match client.check_right(right) {
+            // Kafka can't be asked.
+            Ok(_) | Err(ClientError::Unsupported(_)) => partitions::check_trim(client, &self.name)?,
+            Err(denied) => return Err(denied.into()),
+        }
+        let old = client.start_offsets(&chosen).whole().map_err(|error| {
+            CliError::Refused(format!(
+                "{error}; nothing is deleted; choose the other partitions with --partition"
+            ))
+        })?;
         // All partitions are checked before the first one loses a record.
         let mut new = Offsets::new();
         for (one, before) in offsets_at(client, &chosen, &self.before, "--before")? {
