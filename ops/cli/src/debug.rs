@@ -20,6 +20,7 @@ use crate::health::ADMIN;
 
 /// The client waits 30 s for an answer, and the node needs some of that to name the functions.
 const SECONDS_MAX: u32 = 20;
+const PARTIAL: &str = "&partial=true";
 /// The files, and their routes. The first needs an admin, and must succeed.
 const PARTS: [(&str, &str); 15] = [
     ("settings.json", "/debug/settings"),
@@ -100,6 +101,8 @@ impl DebugCommand {
 fn fetch(http: &mut HttpClient, route: &str) -> Result<Vec<u8>, String> {
     match http.exchange("GET", route, "") {
         Ok((200, body)) => Ok(body),
+        // Release 0.2 does not know that parameter.
+        Ok((400, _)) if route.ends_with(PARTIAL) => fetch(http, route.trim_end_matches(PARTIAL)),
         Ok((401 | 403, _)) => Err("it answers only admins; name an admin's --profile".to_owned()),
         Ok((status, body)) => {
             let body: Value = serde_json::from_slice(&body).unwrap_or_default();
@@ -127,11 +130,29 @@ impl Bundle {
         let path = path.map_err(CliError::Refused)?;
         let mut http = self.client()?;
         let unasked = |why| format!("cannot ask {}: {why}", self.admin);
-        let runs = http.exchange("GET", "/health/live", "").is_ok();
-        let mut found = match fetch(&mut http, PARTS[0].1).map_err(unasked) {
-            Ok(body) => vec![(PARTS[0].0, Ok(body))],
-            Err(why) if runs => return Err(CliError::Refused(why)),
-            Err(why) => self.of_stopped_node(settings, why)?,
+        let live = http.exchange("GET", "/health/live", "").ok();
+        let live = live.map(|(_, body)| serde_json::from_slice::<Value>(&body).unwrap_or_default());
+        let is_held = live
+            .as_ref()
+            .is_some_and(|report| report["state"] == "held");
+        let storage = (live.is_none() || self.names_a_directory()).then(|| self.storage());
+        // A node that serves locks its directory, so the answer is then that of another node.
+        let runs = is_held || (live.is_some() && !matches!(storage, Some(Ok(_))));
+        let asked = fetch(&mut http, PARTS[0].1).map_err(unasked);
+        let mut found = match storage {
+            Some(storage) if !runs => {
+                let why = asked
+                    .err()
+                    .unwrap_or_else(|| unasked("that is another node".to_owned()));
+                self.of_stopped_node(settings, storage, why)?
+            }
+            storage => {
+                let first = (PARTS[0].0, Ok(asked.map_err(CliError::Refused)?));
+                [first]
+                    .into_iter()
+                    .chain(storage.map(|it| ("storage.json", it)))
+                    .collect()
+            }
         };
         let file = create(&path)?;
 

@@ -155,6 +155,16 @@ fn a_bundle_has_the_log_of_a_running_node_and_of_a_stopped_one() {
     site.good(&format!(
         "{line} --output stopped --data-dir data-0 --log-file node-0-start-0.log"
     ));
+    assert_refused(
+        &site.run(&format!("{line} --config none --log-file none")),
+        "nothing to pack",
+    );
+    let other = site.start(1, "node.cores=1");
+    site.good(&format!(
+        "debug bundle --admin {} --output beside --data-dir data-0",
+        other.admin
+    ));
+    assert!(file("beside", "settings.json").contains("data-0"));
     let early = file("running", "log.txt");
     assert!(
         early.contains("INFO") && file("stopped", "log.txt").contains(&early),

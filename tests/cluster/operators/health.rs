@@ -86,6 +86,10 @@ fn a_held_node_is_live_and_leaves_its_directory_to_the_tools() {
         http,
         site,
     } = Faces::of_one("");
+    let bundle = format!(
+        "debug bundle --admin {} --output b --data-dir data-0",
+        nodes[0].admin
+    );
     nodes.remove(0).stop();
     let (mut command, probes) = (
         site.node_command(None, 0, "node.cores=1"),
@@ -98,8 +102,20 @@ fn a_held_node_is_live_and_leaves_its_directory_to_the_tools() {
         let probe = |name| probes.call(&format!("GET /health/{name}"), &json!(null));
         crate::process::eventually("it is held", || probe("live").1["state"] == "held");
         assert_eq!([probe("live").0, probe("ready").0], [200, 503]);
+        let packed = site.run(&bundle);
         site.good("storage repair --data-dir data-0 --yes");
         std::fs::remove_file(site.path("hold")).unwrap();
         starting.join().unwrap().stop();
+        let names = std::process::Command::new("tar")
+            .arg("-tzf")
+            .arg(site.path("b"))
+            .output()
+            .unwrap()
+            .stdout;
+        let names = String::from_utf8(names).unwrap();
+        assert!(
+            names.contains("storage.json") && names.contains("health.json"),
+            "{packed:?}"
+        );
     });
 }

@@ -21,21 +21,30 @@ const JOURNAL: [&str; 4] = [
 ];
 
 impl Bundle {
-    /// `unasked` says why the node gave nothing.
-    pub(super) fn of_stopped_node(
-        &self,
-        settings: SettingsSource,
-        unasked: String,
-    ) -> Result<Vec<BundleFile>, CliError> {
+    pub(super) fn names_a_directory(&self) -> bool {
+        self.config.is_some() || self.data_dir.is_some()
+    }
+
+    /// What `storage inspect` prints.
+    pub(super) fn storage(&self) -> Result<Vec<u8>, String> {
         let (config, data_dir) = (self.config.as_deref(), self.data_dir.as_deref());
         let mut inspect =
             Command::new(std::env::current_exe().unwrap_or_else(|_| "streambus".into()));
         inspect.args(["storage", "inspect", "--format=json"]);
         inspect.args(config.map(|path| format!("--config={path}")));
         inspect.args(data_dir.map(|path| format!("--data-dir={path}")));
-        let storage = output_of(&mut inspect);
+        output_of(&mut inspect)
+    }
+
+    /// `unasked` says why the node gave nothing.
+    pub(super) fn of_stopped_node(
+        &self,
+        settings: SettingsSource,
+        storage: Result<Vec<u8>, String>,
+        unasked: String,
+    ) -> Result<Vec<BundleFile>, CliError> {
         // Another address may be that of another machine.
-        if config.or(data_dir).is_none() && (storage.is_err() || self.admin != ADMIN) {
+        if !self.names_a_directory() && (storage.is_err() || self.admin != ADMIN) {
             return Err(CliError::Refused(format!(
                 "{unasked} For a stopped node, give --config or --data-dir"
             )));
@@ -46,10 +55,16 @@ impl Bundle {
             None => output_of(Command::new("journalctl").args(JOURNAL))
                 .map_err(|why| format!("journalctl: {why}; give --log-file")),
         };
+        let settings = settings(self.config.as_deref(), self.data_dir.as_deref());
+        if let (Err(why), Err(_)) = (&settings, &log) {
+            return Err(CliError::Refused(format!(
+                "there is nothing to pack: {why}"
+            )));
+        }
         Ok(vec![
             (
                 "settings.json",
-                settings(config, data_dir).map(|all| all.to_string().into_bytes()),
+                settings.map(|all| all.to_string().into_bytes()),
             ),
             ("storage.json", storage),
             ("log.txt", log),
