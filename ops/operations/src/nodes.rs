@@ -3,7 +3,9 @@
 use std::ops::Range;
 
 use streambus_client::blocking::{Client, ConfigEntry, ConfigResource};
+use streambus_client::error::ClientError;
 use streambus_client::router::{Broker, Topic};
+use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::BrokerId;
 
 use crate::{ErrorKind, Hint, OperationError, Result};
@@ -176,7 +178,15 @@ impl Node {
     }
 
     fn settings(&self, client: &mut Client) -> Result<Vec<ConfigEntry>> {
-        Ok(client.describe_configs_anywhere(&ConfigResource::Broker(self.ids.start))?)
+        let settings = client.describe_configs_anywhere(&ConfigResource::Broker(self.ids.start));
+        Ok(settings.map_err(|error| match error.code() {
+            Some(code @ ErrorCode::ClusterAuthorizationFailed) => ClientError::refused(
+                format!("node {}", self.number),
+                code,
+                "its state needs describe-configs on the cluster",
+            ),
+            _ => error,
+        })?)
     }
 }
 
