@@ -39,8 +39,9 @@ const BATCHES: usize = 40;
 
 const SECURED: &str = "needs a secured node: tested in `security`";
 
-/// How the names of series begin that `nodes`, `monitoring`, `bed` and the services' runtime test.
-const ELSEWHERE: [&str; 8] = [
+/// How the names of series begin that `nodes`, `monitoring`, `bed`, `operators` and the services'
+/// runtime test.
+const ELSEWHERE: [&str; 9] = [
     "streambus_connections_refused_total{reason=\"creation_rate\"}",
     "streambus_service_",
     "streambus_cluster_",
@@ -49,6 +50,7 @@ const ELSEWHERE: [&str; 8] = [
     "streambus_group_uncommitted_",
     "streambus_group_rebalances_",
     "streambus_transactions_",
+    "streambus_validation_",
 ];
 
 /// Series that nothing here can move, and why.
