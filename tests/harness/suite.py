@@ -1,9 +1,41 @@
-"""How a suite ends."""
+"""How a suite starts and ends."""
 
-from collections.abc import Mapping
+import contextlib
+import os
+import pathlib
+import signal
+import subprocess
+import sys
+import tempfile
+from collections.abc import Mapping, Sequence
+
+from launcher import ROOT, Place
 
 # The exit code of a suite that has no failure, but could not run all of its cases. .ci/run knows it.
 SKIPPED = 77
+CLIENT = "confluent-kafka==2.16.1"
+
+
+def python_with_client() -> pathlib.Path:
+    """A Python that has `CLIENT`. The first call installs it."""
+    tools = pathlib.Path(os.environ.get("CI_CACHE", ROOT / "target")) / "tools" / "recovery"
+    stamp, program = tools / "packages", tools / "bin" / "python"
+    if not (stamp.exists() and stamp.read_text() == CLIENT and program.exists()):
+        subprocess.run([sys.executable, "-m", "venv", "--clear", tools], check=True)
+        subprocess.run([program, "-m", "pip", "install", "-q", "--disable-pip-version-check", CLIENT], check=True)
+        stamp.write_text(CLIENT)
+    return program
+
+
+def run_apart(command: Sequence[Place]) -> int:
+    """The exit code of a test. A client library may abort it, and its nodes and their files must not stay behind."""
+    with tempfile.TemporaryDirectory(prefix="streambus-", ignore_cleanup_errors=True) as home:
+        test = subprocess.Popen(command, stdin=subprocess.DEVNULL, env=os.environ | {"TMPDIR": home}, process_group=0)
+        try:
+            return test.wait()
+        finally:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(test.pid, signal.SIGKILL)
 
 
 def conclude(name: str, counts: Mapping[str, int]) -> int:
