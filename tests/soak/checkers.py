@@ -1,0 +1,119 @@
+"""What must hold, without clients or clocks. test_checkers.py shows each checker fail."""
+
+import statistics
+from collections.abc import Callable, Mapping, Sequence
+
+from records import PARTITIONS, Stream
+
+# Retention has begun, and the memtables, caches and log files are full.
+WARM_UP_S = 360
+JUDGED_S_MIN = 480
+SAMPLES_MIN = 5
+# A figure may grow by this factor, and then by this amount. Connections move with leaders, and merges come in steps.
+GROWTH_MAX = {"memory MiB": (1.15, 16), "open files": (1.15, 32), "disk MiB": (1.2, 16), "p99 ms": (1.5, 5)}
+AHEAD_MAX = 100_000
+
+
+class Violation(Exception):
+    """The product broke a promise. Nothing tries again after it."""
+
+
+def require(holds: object, otherwise: str) -> None:
+    if not holds:
+        raise Violation(otherwise)
+
+
+def check_record(stream: Stream, partition: int, number: int, found: tuple[object, object, int]) -> None:
+    """`found` has the key, the value and the timestamp."""
+    require(0 <= number < stream.sent, f"partition {partition} has record {number}, which nobody has committed")
+    expected = stream.key(number), stream.value(partition, number), stream.timestamp_ms(number)
+    if found != expected:
+        raise Violation(f"record {number} of partition {partition} is {found}, not {expected}")
+
+
+class Order:
+    """Each partition has its records once and in order."""
+
+    def __init__(self, may_lack: Callable[[int], bool] = lambda _: False) -> None:
+        self.next, self._may_lack = [0 for _ in PARTITIONS], may_lack
+
+    def see(self, partition: int, number: int) -> None:
+        expected = self.next[partition]
+        require(number >= expected, f"partition {partition} repeats record {number} after {expected - 1}")
+        require(all(map(self._may_lack, range(expected, number))),
+                f"partition {partition} lacks records from {expected} to {number - 1}")
+        self.next[partition] = number + 1
+
+
+class Coverage:
+    """The records that were seen, in any order. All before `next` were."""
+
+    def __init__(self) -> None:
+        self.next = [0 for _ in PARTITIONS]
+        self._ahead: set[tuple[int, int]] = set()
+
+    def see(self, partition: int, number: int) -> None:
+        if number >= self.next[partition]:
+            self._ahead.add((partition, number))
+        while (partition, self.next[partition]) in self._ahead:
+            self._ahead.remove((partition, self.next[partition]))
+            self.next[partition] += 1
+        require(len(self._ahead) <= AHEAD_MAX, f"one of the records {self.next} never came")
+
+
+class Acknowledgements:
+    """A share group ends each record once. Of the last `window` records, none has two confirmed ends."""
+
+    def __init__(self, window: int = AHEAD_MAX) -> None:
+        self._slots = [[-1] * window for _ in PARTITIONS]
+
+    def confirm(self, partition: int, number: int) -> None:
+        slots = self._slots[partition]
+        require(slots[number % len(slots)] < number, f"record {number} of partition {partition} was done twice")
+        slots[number % len(slots)] = number
+
+
+class GroupProgress:
+    """A consumer group skips nothing. Only a new assignment repeats records, and none that were committed."""
+
+    def __init__(self) -> None:
+        self.next, self.committed = [0 for _ in PARTITIONS], [0 for _ in PARTITIONS]
+        self._allowed: dict[tuple[str, int], tuple[int, int | None]] = {}
+
+    def assign(self, member: str, partition: int) -> None:
+        self._allowed[member, partition] = self.committed[partition], None
+
+    def see(self, member: str, partition: int, number: int) -> None:
+        least, most = self._allowed[member, partition]
+        most = self.next[partition] if most is None else most
+        require(least <= number <= most, f"partition {partition} goes on at {number}, not at {least} to {most}")
+        self._allowed[member, partition] = number + 1, number + 1
+        self.next[partition] = max(self.next[partition], number + 1)
+
+
+class Totals:
+    """Each row of a running aggregate counts the first records of a partition exactly once, and more than the last."""
+
+    def __init__(self) -> None:
+        self.next = [0 for _ in PARTITIONS]
+
+    def see(self, row: Mapping[str, int]) -> None:
+        count = row["newest"] + 1
+        require((row["records"], row["total"]) == (count, count * (count - 1) // 2), f"{row} is not exact")
+        require(count > self.next[row["p"]], f"{row} follows the counts {self.next}")
+        self.next[row["p"]] = count
+
+
+def judge_level(unit: str, samples: Sequence[tuple[float, float]], seconds: float) -> tuple[str, str]:
+    """The result for pairs of a time and a value, and why. It compares the first and last third after the warm-up."""
+    third = (seconds - WARM_UP_S) / 3
+    early = [value for at, value in samples if WARM_UP_S <= at < WARM_UP_S + third]
+    late = [value for at, value in samples if at >= seconds - third]
+    if seconds < WARM_UP_S + JUDGED_S_MIN:
+        return "skipped", f"too short to judge: that takes {(WARM_UP_S + JUDGED_S_MIN) // 60} minutes"
+    if min(len(early), len(late)) < SAMPLES_MIN:
+        return "skipped", "too few samples between faults: raise --fault-seconds"
+    factor, slack = GROWTH_MAX[unit]
+    first, last = statistics.median(early), statistics.median(late)
+    limit = first * factor + slack
+    return "passed" if last <= limit else "failed", f"{first:.0f}, then {last:.0f}; the limit is {limit:.0f}"

@@ -1,0 +1,47 @@
+"""What the stock clients of all loads have in common."""
+
+import logging
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+import confluent_kafka as kafka
+from checkers import check_record, require
+from launcher import User
+from records import PARTITIONS, Stream
+
+# The client's own types allow None for each part of a record.
+Record = Any
+
+
+def config(user: User, name: str, **more: object) -> dict[str, Any]:
+    common = {"client.id": name.replace(" ", "-"), "logger": logging.getLogger(name), "reconnect.backoff.max.ms": 1_000}
+    return {**user.librdkafka(), **common, **{key.replace("_", "."): value for key, value in more.items()}}
+
+
+def from_start(user: User, name: str, topic: str, partitions: Iterable[int] = PARTITIONS) -> kafka.Consumer:
+    """A consumer of all committed records, outside any group."""
+    consumer = kafka.Consumer(config(user, name, group_id="none", enable_auto_commit=False, check_crcs=True,
+                                     auto_offset_reset="earliest"))
+    consumer.assign([kafka.TopicPartition(topic, partition, kafka.OFFSET_BEGINNING) for partition in partitions])
+    return consumer
+
+
+def without_errors(name: str, polled: Iterable[Record]) -> Iterator[Record]:
+    """A client goes on by itself after most errors. If it does not, its load makes no progress."""
+    for record in polled:
+        if error := record.error():
+            require(not error.fatal() and error.code() != kafka.KafkaError._BAD_MSG, str(error))
+            logging.getLogger(name).warning(error)
+        else:
+            yield record
+
+
+def number_of(record: Record) -> int:
+    return int(dict(record.headers())["n"])
+
+
+def verified(stream: Stream, record: Record) -> tuple[int, int]:
+    """The partition and the number of a record that is as it was written."""
+    place = record.partition(), number_of(record)
+    check_record(stream, *place, (record.key(), record.value(), record.timestamp()[1]))
+    return place

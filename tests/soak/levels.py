@@ -1,0 +1,85 @@
+"""Watches the nodes: their processes, their metrics, and the figures that must stay level."""
+
+import collections
+import contextlib
+import os
+import pathlib
+import re
+import time
+from collections.abc import Iterator, Mapping
+
+from checkers import judge_level, require
+from chores import expect
+from launcher import Bed, Node
+from load import Supervisor
+from writers import Writer
+
+MIB = 1 << 20
+ALARM = re.compile(r'^streambus_(?:service_panics_total|damage_found_total|cluster_cache_losses_total'
+                   r'|audit_events_total\S*"dropped")\S* [1-9].*', re.MULTILINE)
+
+
+def disk_bytes(node: Node) -> int:
+    total = 0
+    for folder, _, names in os.walk(node.home / "data"):
+        for name in names:
+            with contextlib.suppress(FileNotFoundError):
+                total += os.stat(f"{folder}/{name}").st_blocks * 512
+    return total
+
+
+def processes_of(node: Node) -> Iterator[tuple[str, pathlib.Path]]:
+    yield "", pathlib.Path(f"/proc/{node.pid}")
+    for stat in pathlib.Path("/proc").glob("[0-9]*/stat"):
+        with contextlib.suppress(OSError):
+            if int(stat.read_text().rpartition(")")[2].split()[1]) == node.pid:
+                yield " SQL", stat.parent
+
+
+class Levels:
+    def __init__(self, supervisor: Supervisor, beds: Mapping[str, Bed], file: pathlib.Path) -> None:
+        self._supervisor, self._beds, self._file = supervisor, beds, file
+        self._began = self._sampled = time.monotonic()
+        self._series: dict[tuple[str, str], list[tuple[float, float]]] = collections.defaultdict(list)
+        file.write_text("seconds,of,unit,value,calm\n")
+
+    def _figures(self) -> Iterator[tuple[str, str, float]]:
+        for name, bed in self._beds.items():
+            for node in bed.nodes:
+                yield f"{name}-{node.number}", "disk MiB", disk_bytes(node) / MIB
+            for role, process in processes_of(bed.nodes[0]):
+                with contextlib.suppress(OSError):
+                    # Without the pages of files: those of the program come and go with the page cache.
+                    resident, of_files = map(int, (process / "statm").read_text().split()[1:3])
+                    yield f"{name}-0{role}", "memory MiB", (resident - of_files) * os.sysconf("SC_PAGE_SIZE") / MIB
+                    yield f"{name}-0{role}", "open files", len(os.listdir(process / "fd"))
+        for load in self._supervisor.loads:
+            if isinstance(load, Writer) and load.latencies_s:
+                latencies = sorted(load.latencies_s.popleft() for _ in range(len(load.latencies_s)))
+                yield load.stream.topic, "p99 ms", latencies[len(latencies) * 99 // 100] * 1_000
+
+    def sample(self, _turn: int) -> None:
+        figures, is_calm = list(self._figures()), self._supervisor.is_calm_since(self._sampled)
+        self._sampled = time.monotonic()
+        seconds = self._sampled - self._began
+        with self._file.open("a") as file:
+            for name, unit, value in figures:
+                file.write(f"{seconds:.0f},{name},{unit},{value:.1f},{is_calm:d}\n")
+                self._series[unit, name] += [(seconds, value)] if is_calm else []
+
+    def scrape(self, _turn: int) -> None:
+        for bed in self._beds.values():
+            for node in bed.nodes:
+                self._supervisor.patiently(check_metrics, bed, node)
+
+    def verdicts(self) -> list[tuple[str, str, str]]:
+        seconds = time.monotonic() - self._began
+        return [(f"{unit} of {name}", *judge_level(unit, samples, seconds))
+                for (unit, name), samples in sorted(self._series.items())]
+
+
+def check_metrics(bed: Bed, node: Node) -> None:
+    if node.alive():
+        text = expect(bed.operator.on(node), "GET /metrics")
+        require("process_resident_memory_bytes" in text, f"{node.log.stem} has no metrics: {text:.200}")
+        require(not ALARM.search(text), f"{node.log.stem} has {ALARM.findall(text)}")

@@ -1,0 +1,97 @@
+"""Puts the features to work. The cluster east has the loads, and west mirrors it."""
+
+import json
+
+from checkers import Acknowledgements, Coverage, GroupProgress
+from chores import Chore, Chores, expect
+from groups import DEAD_LETTERS, DELIVERIES_MAX, LIFETIMES_S, SHARE_GROUP, LetterReader, Member, ShareMember
+from launcher import TENANT, Bed, User, wait_until
+from load import STALL_S, Supervisor
+from readers import CopyReader, Reader, TotalsReader, scan
+from records import PARTITIONS, SCHEMA, Stream
+from writers import Transactor, Writer
+
+
+class Workload:
+    def __init__(self, supervisor: Supervisor, east: Bed, west: Bed, retention_s: int) -> None:
+        self._supervisor, self._east, self._west, self._retention_s = supervisor, east, west, retention_s
+        self._streams: list[tuple[User, Stream]] = []
+        self._chores = Chores(supervisor, east, west, self._streams)
+
+    def _create(self, user: User, topic: str, *settings: str, partitions: int = len(PARTITIONS)) -> None:
+        settings += (f"retention.ms={self._retention_s * 1_000}", "min.insync.replicas=2")
+        user.run("topic", "create", topic, "-p", partitions, *(f"--set={one}" for one in settings))
+
+    def _write(self, user: User, stream: Stream, codec: str) -> None:
+        self._supervisor.start(Writer(self._supervisor, user, stream, codec))
+        self._streams.append((user, stream))
+
+    def _follow(self, stream: Stream) -> None:
+        """Reads a topic of the operator in both clusters."""
+        west, line = self._west.operator, f"GET /api/v1/topics/{stream.topic}"
+        wait_until(f"{stream.topic} is mirrored", lambda: west.exchange(line)[0] == 200, every_s=0.5)
+        self._supervisor.start(Reader(f"reader of {stream.topic}", self._east.operator, stream),
+                               Reader(f"mirror of {stream.topic}", west, stream))
+
+    def start_released(self, seed: int) -> None:
+        """What cluster version 2 has."""
+        operator, tenant, start = self._east.operator, self._east.tenant, self._supervisor.start
+        schema = json.loads(expect(operator, "POST /registry/subjects/payments-value/versions", {"schema": SCHEMA}))
+        self._create(operator, "events")
+        self._create(operator, "payments", "value.schema.validation=payload")
+        self._create(operator, "accounts", "cleanup.policy=compact", "min.cleanable.dirty.ratio=0.01",
+                     f"min.compaction.lag.ms={self._retention_s * 1_000}",
+                     f"max.compaction.lag.ms={self._retention_s * 1_000 + 10_000}")
+        self._create(tenant, "orders")
+        # Rows are spread by their keys, so only one partition keeps their order.
+        self._create(tenant, "copies", partitions=1)
+        operator.run("query", "create", "totals", "--commit-interval=1s", "--sql", TotalsReader.SQL)
+        tenant.run("query", "create", "copies", "--commit-interval=1s", "--sql", CopyReader.SQL)
+        self._west.operator.run("mirror", "create", "dr", "--source-profile", operator.profile(),
+                                "--topics=events,payments,accounts,totals,tick.*")
+
+        events = Stream("events", 50, self._retention_s, pad_bytes=1_000)
+        payments = Stream("payments", 10, self._retention_s, schema_id=schema["id"])
+        accounts = Stream("accounts", 20, self._retention_s, pad_bytes=200, is_compacted=True)
+        orders = Stream("orders", 20, self._retention_s)
+        self._write(operator, events, "none")
+        self._write(operator, accounts, "zstd")
+        self._write(tenant, orders, "lz4")
+        start(Transactor(self._supervisor, operator, payments, seed))
+        self._streams.append((operator, payments))
+        for stream in (events, payments, accounts):
+            self._follow(stream)
+        for user, stream, protocol in ((operator, events, "classic"), (tenant, orders, "consumer")):
+            group = GroupProgress()
+            start(*(Member(user, stream, protocol, group, lifetime_s) for lifetime_s in LIFETIMES_S))
+        start(TotalsReader(operator, payments), CopyReader("query copies", tenant, orders, "copies", [0]),
+              Chore("old records", 10, self._chores.reread), Chore("backups", 25, self._chores.back_up),
+              Chore("REST", 5, self._chores.use_rest))
+
+    def start_new(self) -> None:
+        """What needs cluster version 3."""
+        operator, tenant = self._east.operator, self._east.tenant
+        self._chores.may_prune = True
+        self._create(operator, "ticks", "write.caching=true")
+        self._create(tenant, "jobs")
+        self._create(tenant, DEAD_LETTERS, "errors.deadletterqueue.group.enable=true")
+        tenant.run("group", "config", "set", SHARE_GROUP, "share.auto.offset.reset=earliest",
+                   f"share.delivery.count.limit={DELIVERIES_MAX}", f"errors.deadletterqueue.topic.name={DEAD_LETTERS}",
+                   "errors.deadletterqueue.copy.record.enable=true")
+        self._west.operator.run("mirror", "update", "dr", "--deletions=true", f"--tenants={TENANT}",
+                                f"--exclude={TENANT}/brief-.*")
+        ticks, jobs = Stream("ticks", 30, self._retention_s), Stream("jobs", 10, self._retention_s)
+        self._write(operator, ticks, "snappy")
+        self._write(tenant, jobs, "gzip")
+        self._follow(ticks)
+        handled, ends = Coverage(), Acknowledgements()
+        self._supervisor.start(*(ShareMember(tenant, jobs, handled, ends, lifetime_s) for lifetime_s in LIFETIMES_S),
+                               LetterReader(tenant, jobs))
+
+    def check_end(self) -> None:
+        """After the last write, each topic is whole, the share group is done, and the mirror is equal."""
+        for user, stream in self._streams:
+            scan(user, stream, stream.topic, stream.acknowledged)
+        wait_until("the share group has no lag",
+                   lambda: self._east.tenant.call(f"GET /groups/{SHARE_GROUP}")["lag"] == 0, STALL_S, 1)
+        self._west.operator.run("mirror", "verify", "dr")
