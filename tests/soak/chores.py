@@ -9,7 +9,7 @@ from collections.abc import Callable
 
 from checkers import require
 from launcher import TENANT, Bed, User, wait_until
-from load import Load, Supervisor
+from load import Load, Supervisor, say
 from readers import scan
 from records import SCHEMA, Stream
 
@@ -33,11 +33,14 @@ class Chores:
         self._patiently, self._east, self._west, self._streams = supervisor.patiently, east, west, streams
         self._backups = tempfile.mkdtemp(prefix="backups-")
         self.may_prune = False
+        self.overdue: dict[str, int] = {}
 
     def reread(self, turn: int) -> None:
         user, stream = self._streams[turn % len(self._streams)]
-        overdue = scan(user, stream, stream.topic, stream.acknowledged)
-        require(not overdue, f"{stream.topic} still has {overdue} records that are long expired or replaced")
+        if overdue := scan(user, stream, stream.topic, stream.acknowledged):
+            # It disturbs no other check, so the run goes on and fails at its end.
+            self.overdue[stream.topic] = max(overdue, self.overdue.get(stream.topic, 0))
+            say(f"FAILED: {stream.topic} still has {overdue} records that are long expired or replaced")
 
     def back_up(self, turn: int) -> None:
         """Backs up the whole cluster, and restores one topic in the other cluster."""

@@ -66,6 +66,7 @@ class Soak:
         self._workload.check_end()
         self._check_logs()
         supervisor.check(time.monotonic())
+        verdicts.append(("retention and compaction", *self._workload.judge_removal()))
         for load in supervisor.loads:
             work = f"{load.progress() * len(PARTITIONS)} records" if load.stream else f"{load.progress()} rounds"
             verdicts.append((load.name, "passed", work))

@@ -1,6 +1,7 @@
 """Puts the features to work. The cluster east has the loads, and west mirrors it."""
 
 import json
+import time
 
 from checkers import Acknowledgements, Coverage, GroupProgress
 from chores import Chore, Chores, expect
@@ -87,6 +88,13 @@ class Workload:
         handled, ends = Coverage(), Acknowledgements()
         self._supervisor.start(*(ShareMember(tenant, jobs, handled, ends, lifetime_s) for lifetime_s in LIFETIMES_S),
                                LetterReader(tenant, jobs))
+
+    def judge_removal(self) -> tuple[str, str]:
+        if self._chores.overdue:
+            return "failed", f"overdue records: {self._chores.overdue}"
+        if all(stream.is_overdue(0, time.time() - 60) for _, stream in self._streams):
+            return "passed", "no record is overdue"
+        return "skipped", "too short to judge"
 
     def check_end(self) -> None:
         """After the last write, each topic is whole, the share group is done, and the mirror is equal."""
