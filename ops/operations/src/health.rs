@@ -63,6 +63,8 @@ pub struct HealthReport {
     pub problems: Vec<(i32, HealthProblem)>,
     /// The voters, if no controller answers.
     pub silent_voters: Option<Vec<i32>>,
+    /// Whether there may be topics that the client does not see. They are not judged.
+    pub may_lack_topics: bool,
 }
 
 impl HealthReport {

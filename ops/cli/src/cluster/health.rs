@@ -6,8 +6,10 @@ use std::time::Duration;
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_client::blocking::Client;
+use streambus_operations::acls::sees_all;
 use streambus_operations::health::{HealthReport, some_of};
 use streambus_operations::topics::Shortfall;
+use streambus_proto::acl::ResourceType;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{count, plain, print};
@@ -18,6 +20,9 @@ use crate::{CliError, shortfall};
 
 /// How often `--watch` looks.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// The protocol hides such topics. The REST API judges them with rights of its own.
+const HIDDEN_TOPICS: &str =
+    "only topics that the user may describe are judged; GET /api/v1/cluster/health judges all";
 
 /// Show whether all nodes run and answer, and every partition has a leader and all its
 /// replicas; the exit code is 0 if so, else 1.
@@ -70,10 +75,14 @@ impl Health {
         let mut client = kept
             .take()
             .map_or_else(|| connect_to_all(&self.bootstrap), Ok)?;
-        let (report, topics) = HealthReport::with_topics(&mut client)?;
+        let (mut report, topics) = HealthReport::with_topics(&mut client)?;
         // They are shown, but are no trouble: a single node has them for good.
         let shortfalls = Shortfall::among(&mut client, &topics)?;
-        if is_first && report.silent_voters.is_none() {
+        report.may_lack_topics = report.silent_voters.is_none()
+            && !client
+                .impatiently(|client| sees_all(client, ResourceType::Topic))
+                .unwrap_or(false);
+        if is_first && report.may_lack_topics {
             note_hidden_topics(&mut client);
         }
         *kept = Some(client);
@@ -122,7 +131,10 @@ fn to_text(report: &HealthReport, shortfalls: &[Shortfall]) -> String {
     let lines = lines
         .chain(problems)
         .chain([shortfall::to_text(shortfalls)]);
-    std::iter::once(summary).chain(lines).collect()
+    let scope = report
+        .may_lack_topics
+        .then(|| format!("  {HIDDEN_TOPICS}\n"));
+    std::iter::once(summary).chain(scope).chain(lines).collect()
 }
 
 fn to_json(report: &HealthReport, shortfalls: &[Shortfall]) -> String {
@@ -147,6 +159,9 @@ json!({ "node": node, "code": one.code, "severe": one.is_severe, "message": one.
             "problems": problems.collect::<Vec<_>>(),
         },
     });
+    if report.may_lack_topics {
+        value["missing"] = json!([{ "parts": ["topics"], "message": HIDDEN_TOPICS }]);
+    }
     shortfall::add_to(shortfalls, &mut value);
     format!("{value}\n")
 }
