@@ -178,3 +178,38 @@ fn a_bundle_has_the_log_of_a_running_node_and_of_a_stopped_one() {
         assert!(file("stopped", name).contains(part), "{name}");
     }
 }
+
+#[test]
+fn a_bundle_has_the_groups_of_a_node_that_does_not_know_partial() {
+    use std::io::{BufRead, BufReader, Write};
+
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let admin = listener.local_addr().unwrap();
+    // It refuses the parameter, as release 0.2 does.
+    std::thread::spawn(move || {
+        for stream in listener.incoming().map_while(Result::ok) {
+            let mut status = "200 OK";
+            for line in BufReader::new(&stream).lines().map_while(Result::ok) {
+                if line.contains("partial=") {
+                    status = "400 Bad Request";
+                } else if line.is_empty() {
+                    let answer = format!("HTTP/1.1 {status}\r\nContent-Length: 2\r\n\r\n{{}}");
+                    (&stream).write_all(answer.as_bytes()).unwrap();
+                    status = "200 OK";
+                }
+            }
+        }
+    });
+    let site = streambus_harness::site::Site::new(crate::PROGRAM);
+    let packed = site.good(&format!("debug bundle --admin {admin} --output b"));
+    let names = std::process::Command::new("tar")
+        .arg("-tzf")
+        .arg(site.path("b"))
+        .output()
+        .unwrap()
+        .stdout;
+    assert!(
+        String::from_utf8(names).unwrap().contains("groups.json"),
+        "{packed:?}"
+    );
+}
