@@ -67,6 +67,14 @@ impl Missing {
         }
     }
 
+    /// For a lag that is too low or absent.
+    pub(crate) fn of_lag(why: &str) -> Missing {
+        Missing {
+            parts: vec!["lag".to_owned()],
+            message: why.to_owned(),
+        }
+    }
+
     /// For nodes that have not sent their share of some figures.
     pub(crate) fn of_nodes(nodes: &[i32], figures: &str) -> Option<Missing> {
         let parts: Vec<String> = nodes.iter().map(|node| format!("node {node}")).collect();

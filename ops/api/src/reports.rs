@@ -49,6 +49,8 @@ pub(crate) enum Question {
     Topics,
     /// The recent lag of a group.
     Lag { group: String },
+    /// What its lags lack, and that of one group.
+    LagGaps { group: Option<String> },
     /// Its latest slow requests.
     SlowRequests { limit: usize },
     /// The latest events of its audit file.
@@ -125,6 +127,7 @@ fn keep_answering(sources: &ReportSources, asked: &Receiver<Asked>) {
             Question::Load { last_ms } => json!(history.load(now_ms(), last_ms)),
             Question::Topics => json!(history.topics()),
             Question::Lag { group } => json!(history.lag(now_ms(), &group)),
+            Question::LagGaps { group } => json!(history.lag_gaps(now_ms(), group.as_deref())),
             Question::SlowRequests { limit } => json!((sources.slow_requests)(limit)),
             Question::AuditEvents(filter) => {
                 let path = sources.audit_file.as_deref();
@@ -150,10 +153,20 @@ pub(crate) fn ask_all<T: DeserializeOwned + Send>(
     session: &Session,
     question: &Question,
 ) -> Result<Answers<T>, ApiError> {
-    let nodes = match session.caller.principal.tenant() {
+    ask_all_but(session, question, &[])
+}
+
+/// As [`ask_all`], without some nodes.
+pub(crate) fn ask_all_but<T: DeserializeOwned + Send>(
+    session: &Session,
+    question: &Question,
+    skipped: &[i32],
+) -> Result<Answers<T>, ApiError> {
+    let mut nodes = match session.caller.principal.tenant() {
         None => Node::all(&mut session.seeing_all()?)?,
         Some(_) => Vec::new(),
     };
+    nodes.retain(|node| !skipped.contains(&node.number));
     let question = json!(question).to_string();
     let service = Service::current().expect("calls run on the threads of a service");
     let ask = |node: &Node| -> Option<T> {
@@ -203,6 +216,10 @@ mod tests {
             (Question::Load { last_ms: 1 }, r#"{"load":{"last_ms":1}}"#),
             (Question::Topics, r#""topics""#),
             (Question::Lag { group }, r#"{"lag":{"group":"g"}}"#),
+            (
+                Question::LagGaps { group: None },
+                r#"{"lag_gaps":{"group":null}}"#,
+            ),
             (
                 Question::SlowRequests { limit: 2 },
                 r#"{"slow_requests":{"limit":2}}"#,

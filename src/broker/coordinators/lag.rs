@@ -1,6 +1,6 @@
 //! The lag of this core's groups, for the metrics.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,26 +23,52 @@ struct GroupOffset {
     offset: i64,
 }
 
+/// The starts and ends of partitions. They outlast a leader, so lag does not fall in an outage.
+#[derive(Default)]
+struct KnownRanges {
+    /// Of the previous update. What no group asks for again is forgotten.
+    before: BTreeMap<PartitionKey, (i64, i64)>,
+    now: BTreeMap<PartitionKey, (i64, i64)>,
+}
+
+impl KnownRanges {
+    /// Takes what a leader has answered, and fills in the rest.
+    fn update(
+        &mut self,
+        key: PartitionKey,
+        start: Option<i64>,
+        end: Option<i64>,
+    ) -> Option<(i64, i64)> {
+        let known = self.now.get(&key).or_else(|| self.before.get(&key));
+        let (known_start, known_end) = known.copied().unzip();
+        let range = (start.or(known_start).unwrap_or(0), end.or(known_end)?);
+        self.now.insert(key, range);
+        Some(range)
+    }
+}
+
 impl GroupCoordinator {
     /// Updates the lag of at most `groups_max` groups of this core, as long as the core runs.
     /// It asks for the starts of partitions only if the lag `is_shown` somewhere.
     pub async fn keep_lag(self: Rc<Self>, groups_max: usize, is_shown: bool) {
-        if groups_max == 0 {
+        if groups_max == 0 && !is_shown {
             return;
         }
+        let mut ranges = KnownRanges::default();
         loop {
             sleep(EVERY).await;
-            let lags = self.lags(groups_max, is_shown).await;
+            let lags = self.lags(groups_max, is_shown, &mut ranges).await;
+            ranges.before = std::mem::take(&mut ranges.now);
             self.shard.metrics().groups.show(lags);
         }
     }
 
-    async fn lags(&self, groups_max: usize, is_shown: bool) -> GroupLags {
+    async fn lags(&self, groups_max: usize, is_shown: bool, ranges: &mut KnownRanges) -> GroupLags {
         let mut lags = GroupLags::default();
         let mut groups_left = groups_max;
         for runtime in self.runtimes_in_order() {
             let mut last: Option<Rc<str>> = None;
-            while groups_left > 0 {
+            loop {
                 let next = runtime.look(|rules| {
                     let (group, positions) = rules.groups.next_progress(last.as_deref())?;
                     let (_, _, members) = rules.groups.summaries(last.as_deref()).next()?;
@@ -53,16 +79,20 @@ impl GroupCoordinator {
                     break;
                 };
                 // Metrics need no login, so they name no group of a tenant.
-                if streambus_proto::tenant::split_marked(&group).is_none() {
-                    let found = measure(&committed, &self.shard, is_shown).await;
-                    // A lag that is not known must not look like 0.
-                    if !found.is_empty() {
-                        lags.begin(&group);
-                        if is_shown && members > 0 {
-                            let others = without_commit(&committed, &self.shard);
-                            for (_, records) in measure(&others, &self.shard, true).await {
-                                lags.add_uncommitted(records);
-                            }
+                if streambus_proto::tenant::split_marked(&group).is_none() && !committed.is_empty()
+                {
+                    if groups_left == 0 {
+                        lags.cut();
+                        return lags;
+                    }
+                    let (found, unmeasured) =
+                        measure(&committed, &self.shard, is_shown, ranges).await;
+                    lags.begin(&group);
+                    lags.set_unmeasured(unmeasured);
+                    if is_shown && members > 0 {
+                        let others = without_commit(&committed, &self.shard);
+                        for (_, records) in measure(&others, &self.shard, true, ranges).await.0 {
+                            lags.add_uncommitted(records);
                         }
                     }
                     for (one, lag) in found {
@@ -124,28 +154,29 @@ fn without_commit(committed: &[GroupOffset], shard: &Shard) -> Vec<GroupOffset> 
     others
 }
 
-/// The lag of each partition whose leader answers.
+/// The lag of each partition with a known end, and the number of those without an answer.
 async fn measure<'a>(
     committed: &'a [GroupOffset],
     shard: &Rc<Shard>,
     asks_starts: bool,
-) -> Vec<(&'a GroupOffset, u64)> {
+    ranges: &mut KnownRanges,
+) -> (Vec<(&'a GroupOffset, u64)>, u64) {
     let keys: Vec<PartitionKey> = committed.iter().map(|one| one.key).collect();
     let ends = shard.high_watermarks(&keys).await;
-    let ends = committed
-        .iter()
-        .zip(ends)
-        .filter_map(|(one, end)| Some((one, end?.0)));
+    let unmeasured = ends.iter().filter(|end| end.is_none()).count() as u64;
+    let ends = committed.iter().zip(ends);
     let behind = ends
         .clone()
-        .filter(|(one, end)| asks_starts && one.offset < *end);
+        .filter(|(one, end)| asks_starts && end.is_some_and(|end| one.offset < end.0));
     let starts = shard
         .log_starts(behind.map(|(one, _)| one.key).collect())
         .await;
-    let lags = ends.map(|(one, end)| {
+    let lags = ends.filter_map(|(one, end)| {
+        let (start, end) =
+            ranges.update(one.key, starts.get(&one.key).copied(), end.map(|end| end.0))?;
         // Deleted records can't be read.
-        let next = one.offset.max(starts.get(&one.key).copied().unwrap_or(0));
-        (one, u64::try_from(end.saturating_sub(next)).unwrap_or(0))
+        let next = one.offset.max(start);
+        Some((one, u64::try_from(end.saturating_sub(next)).unwrap_or(0)))
     });
-    lags.collect()
+    (lags.collect(), unmeasured)
 }

@@ -68,6 +68,8 @@ families! {
         "The same of the partition in which the group is furthest behind.";
     GROUP_UNCOMMITTED = "streambus_group_uncommitted_records", Kind::Gauge,
         "Records of its topics in the partitions where a group with members has never committed.";
+    GROUP_UNMEASURED = "streambus_group_unmeasured_partitions", Kind::Gauge,
+        "Partitions of a group whose leaders do not answer. Its lag has their last known ends, or lacks them.";
     GROUP_LAG = "streambus_group_lag", Kind::Gauge,
         "The lag of each partition; at most metrics.lag_partitions_max, those with the largest lag.";
     GROUPS = "streambus_groups", Kind::Gauge,

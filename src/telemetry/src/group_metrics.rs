@@ -24,6 +24,7 @@ struct GroupLag {
     sum: u64,
     max: u64,
     uncommitted: u64,
+    unmeasured: u64,
     partitions: Vec<(Arc<str>, i32, u64)>,
     /// The sum in each topic.
     topics: Vec<(Arc<str>, u64)>,
@@ -34,6 +35,7 @@ struct GroupLag {
 pub struct GroupLags {
     groups: Vec<GroupLag>,
     partitions: usize,
+    is_cut: bool,
 }
 
 impl GroupLags {
@@ -44,9 +46,22 @@ impl GroupLags {
             sum: 0,
             max: 0,
             uncommitted: 0,
+            unmeasured: 0,
             partitions: Vec::new(),
             topics: Vec::new(),
         });
+    }
+
+    /// Notes that the core has more groups than it measures.
+    pub fn cut(&mut self) {
+        self.is_cut = true;
+    }
+
+    /// Sets the number of the last started group's partitions whose leaders have not answered.
+    pub fn set_unmeasured(&mut self, partitions: u64) {
+        if let Some(group) = self.groups.last_mut() {
+            group.unmeasured = partitions;
+        }
     }
 
     /// Adds the records of a partition in which the last started group has no offset.
@@ -98,6 +113,11 @@ impl CoreGroups {
 }
 
 impl Registry {
+    /// Whether a core has groups past `metrics.groups_max`.
+    pub fn lags_are_cut(&self) -> bool {
+        self.groups().lock().values().any(|core| core.is_cut)
+    }
+
     /// The lag of the slowest group in each topic, also beyond `metrics.lag_partitions_max`.
     pub fn topic_lags(&self) -> BTreeMap<Arc<str>, u64> {
         let cores: Vec<Arc<GroupLags>> = self.groups().lock().values().map(Arc::clone).collect();
@@ -158,9 +178,15 @@ impl GroupRegistry {
             ),
             (families::GROUP_LAG_MAX, |group| group.max),
             (families::GROUP_UNCOMMITTED, |group| group.uncommitted),
+            (families::GROUP_UNMEASURED, |group| group.unmeasured),
         ] {
             head(out, family);
             for (name, group) in &named {
+                // A lag that is not known must not look like 0.
+                let is_unknown = group.unmeasured > 0 && group.topics.is_empty();
+                if is_unknown && family.name != families::GROUP_UNMEASURED.name {
+                    continue;
+                }
                 let _ = writeln!(out, "{}{{group=\"{name}\"}} {}", family.name, value(group));
             }
             out.push('\n');
@@ -244,6 +270,20 @@ mod tests {
         assert_eq!(lines(&registry).len(), 2, "only group a is left");
         cores[1].show(GroupLags::default());
         assert!(!registry.render().contains("group_lag"), "nothing is left");
+    }
+
+    #[test]
+    fn an_unknown_lag_has_only_its_mark() {
+        let (registry, mut lags) = (Registry::new(), GroupLags::default());
+        lags.begin("a");
+        lags.set_unmeasured(2);
+        CoreGroups::new(&registry, 0).show(lags);
+        assert_eq!(lines(&registry), [""; 0]);
+        assert!(
+            registry
+                .render()
+                .contains("unmeasured_partitions{group=\"a\"} 2")
+        );
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use serde_json::json;
 use streambus_client::consumer::{ConsumerConfig, Start};
 use streambus_harness::http::column;
+use streambus_harness::metrics::scrape;
 
 use super::Faces;
 use crate::process::eventually;
@@ -56,6 +57,92 @@ fn deleted_records_are_no_lag_and_groups_sort_by_theirs() {
     assert!(top.out.contains("of 1 of 3 nodes"), "{top:?}");
 }
 
+fn await_partial_plot(faces: &Faces) {
+    eventually("the cluster's plot is marked", || {
+        faces
+            .http
+            .get("/cluster/load")
+            .to_string()
+            .contains(r#""lag_is_partial":true"#)
+    });
+}
+
+#[test]
+fn lag_does_not_fall_when_a_partition_goes_offline() {
+    let mut faces = Faces::of_three("");
+    faces.good("topic create t -p 3 -r 1");
+    for partition in 0..3 {
+        faces.write("t", partition, "a b");
+    }
+    faces.http.expect(
+        200,
+        "POST /groups/g/seek",
+        &json!({ "to": "start", "topics": ["t"] }),
+    );
+    let shows = |admin, series: &str, value: u32| {
+        scrape(admin).contains(&format!("group_{series}{{group=\"g\"}} {value}\n"))
+    };
+    let mut found = None;
+    eventually("the coordinator shows the lag", || {
+        found = faces
+            .nodes
+            .iter()
+            .position(|node| shows(node.admin, "lag_sum", 6));
+        found.is_some()
+    });
+    let admin = faces.nodes[found.unwrap()].admin;
+    faces
+        .nodes
+        .remove(if found == Some(2) { 1 } else { 2 })
+        .stop();
+    eventually("the partition is counted", || {
+        let is_counted = shows(admin, "unmeasured_partitions", 1);
+        assert!(!shows(admin, "lag_sum", 4), "the lag has fallen");
+        is_counted
+    });
+    assert!(shows(admin, "lag_sum", 6));
+    let top = faces
+        .site
+        .run(&format!("top --once --interval 100ms --admin {admin}"));
+    assert!(top.out.contains("lags may be too low"), "{top:?}");
+    await_partial_plot(&faces);
+    for (path, why) in [
+        ("/groups/g/lag-history", "a leader has not answered"),
+        ("/topics/t?load=true", "the lag may be too low"),
+    ] {
+        let answer = faces.http.get(path);
+        assert!(answer["missing"].to_string().contains(why), "{answer}");
+    }
+}
+
+#[test]
+fn lags_say_when_groups_are_past_the_limit() {
+    let faces = Faces::of_one("metrics.groups_max=1");
+    faces.good("topic create t -p 1");
+    let add = |group| {
+        faces.http.expect(
+            200,
+            &format!("POST /groups/{group}/seek"),
+            &json!({ "to": "start", "topics": ["t"] }),
+        )
+    };
+    let says_so = |path: &str| {
+        faces.http.get(path)["missing"]
+            .to_string()
+            .contains("metrics.groups_max")
+    };
+    add("a");
+    faces.http.until("/topics/t?load=true", "/lag", &json!(0.0));
+    assert!(!says_so("/topics?load=true"));
+    add("b");
+    await_partial_plot(&faces);
+    assert!(says_so("/topics?load=true"));
+    assert_ne!(
+        says_so("/groups/a/lag-history"),
+        says_so("/groups/b/lag-history")
+    );
+}
+
 #[test]
 fn records_without_a_commit_stand_beside_the_lag() {
     let faces = Faces::of_one("");
@@ -97,7 +184,7 @@ fn validation_is_counted_by_its_result() {
             &json!({ "records": [{ "value": "7", "value_schema_id": id }] }),
         );
     }
-    let text = streambus_harness::metrics::scrape(faces.nodes[0].admin);
+    let text = scrape(faces.nodes[0].admin);
     for (result, count) in [("valid", 2), ("invalid", 1)] {
         let line = format!("validation_batches_total{{core=\"0\",result=\"{result}\"}} {count}\n");
         assert!(text.contains(&line), "{line}");

@@ -136,6 +136,46 @@ fn records_behind_an_open_transaction_are_counted() {
 }
 
 #[test]
+fn a_look_up_says_what_an_open_transaction_holds_back() {
+    let faces = Faces::of_one("");
+    let http = &faces.http;
+    let topic =
+        json!({ "name": "t", "partitions": 1, "settings": { "cleanup.policy": "compact" } });
+    http.expect(201, "POST /topics", &topic);
+    let write = |value: &str| {
+        http.expect(
+            200,
+            "POST /topics/t/records",
+            &json!({ "records": [{ "key": "k", "value": value }] }),
+        )
+    };
+    write("old");
+    let mut client = crate::cli::client(faces.nodes[0].core);
+    let mut producer = client
+        .transactional_producer("x", Duration::from_mins(2), ProducerConfig::default())
+        .unwrap();
+    producer.begin().unwrap();
+    producer
+        .send(&TopicPartition::new("t", 0), Some(b"other"), b"open")
+        .unwrap();
+    producer.flush().unwrap();
+    write("new");
+    let found = http.get("/topics/t/keys/k");
+    assert_eq!(
+        json!([found["value"], found["offsets_held_back"]]),
+        json!(["old", 2])
+    );
+    let absent = http.bare(404, "GET /topics/t/keys/other").to_string();
+    assert!(
+        absent.contains("; an open transaction holds back up to 2"),
+        "{absent}"
+    );
+    producer.abort().unwrap();
+    http.until("/topics/t/keys/k", "/value", &json!("new"));
+    assert_eq!(http.get("/topics/t/keys/k").get("offsets_held_back"), None);
+}
+
+#[test]
 fn the_rest_of_a_topic_is_read_while_a_partition_is_offline() {
     let mut faces = Faces::of_three("");
     faces.good("topic create t -p 3 -r 1");

@@ -1,17 +1,21 @@
 //! The latest value of a key in a compacted topic.
 
 use axum::response::Response;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use streambus_client::blocking::Client;
+use streambus_client::consumer::Isolation;
 use streambus_client::driver::AsyncClient;
+use streambus_client::partition::TopicPartition;
 use streambus_operations::{partitions, topics};
 use streambus_proto::acl::AclOperation;
 use streambus_proto::records::Header;
-use utoipa::IntoParams;
+use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
 use super::codec::SchemaCodec;
+use super::scan::held_back;
 use super::{Encoding, RecordView, transfer};
+use crate::int64::Int64;
 use crate::rights::Right;
 use crate::session::{Names, Params, Session};
 use crate::{ApiError, Routes};
@@ -34,6 +38,31 @@ struct KeyQuery {
     /// With `base64`, the answer has no text.
     #[param(inline)]
     encoding: Option<Encoding>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct LatestRecord {
+    #[serde(flatten)]
+    record: RecordView,
+    /// The offsets behind open transactions, where the key may have a newer record. It is left out
+    /// if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    offsets_held_back: Option<Int64>,
+}
+
+/// The number of offsets that a look-up does not see yet.
+fn unsearched(client: &mut Client, topic: &str, indexes: &[i32]) -> Result<i64, ApiError> {
+    let partitions: Vec<_> = indexes
+        .iter()
+        .map(|index| TopicPartition::new(topic, *index))
+        .collect();
+    let written = client
+        .end_offsets(&partitions, Isolation::ReadUncommitted)
+        .whole()?;
+    let stable = client
+        .end_offsets(&partitions, Isolation::ReadCommitted)
+        .whole()?;
+    Ok(held_back(&written, &stable))
 }
 
 fn partitions_to_search(
@@ -76,7 +105,7 @@ async fn look_up(
 /// The latest committed record of a key in a compacted topic.
 ///
 /// It comes from the storage's filters and index, without a scan. A deleted key is 404.
-#[utoipa::path(get, path = "/topics/{topic}/keys/{key}", tag = "records", params(KeyQuery), responses((status = 200, body = RecordView)))]
+#[utoipa::path(get, path = "/topics/{topic}/keys/{key}", tag = "records", params(KeyQuery), responses((status = 200, body = LatestRecord)))]
 async fn get_key(
     session: Session,
     Names((name, text)): Names<(String, String)>,
@@ -92,25 +121,33 @@ async fn get_key(
     let (topic, own) = (name.clone(), session.clone());
     let preparing = session.work(move |client, session| {
         let partitions = partitions_to_search(client, &topic, query.partition)?;
+        let held = unsearched(client, &topic, &partitions)?;
         let Some(id) = query.key_schema_id else {
-            return Ok((partitions, key));
+            return Ok((partitions, held, key));
         };
         let encoded = SchemaCodec::new(session, &topic)?.encode(id, &String::from_utf8_lossy(&key));
         let wrong = |why| ApiError::bad_request(format!("the key is refused: {why}"));
-        Ok((partitions, encoded.map_err(wrong)?))
+        Ok((partitions, held, encoded.map_err(wrong)?))
     });
-    let (partitions, key) = preparing.await?;
+    let (partitions, held, key) = preparing.await?;
     let reading = Box::pin(async move {
         let (clients, caller) = (&own.api.reads.clients, own.caller.without_port());
         let mut client = clients.take(&caller).await?;
         let found = look_up(&mut client, (&name, &partitions), &key, &query).await;
-        match clients.give_back(&caller, client, found)? {
-            Some(record) if record.value.is_some() => Ok(record),
-            Some(_) => Err(ApiError::not_found(format!(
-                "the key {text:?} was deleted from {name}"
-            ))),
-            None => Err(ApiError::not_found(format!("{name} has no key {text:?}"))),
-        }
+        let absent = match clients.give_back(&caller, client, found)? {
+            Some(record) if record.value.is_some() => {
+                return Ok(LatestRecord {
+                    record,
+                    offsets_held_back: (held > 0).then_some(Int64(held)),
+                });
+            }
+            Some(_) => format!("the key {text:?} was deleted from {name}"),
+            None => format!("{name} has no key {text:?}"),
+        };
+        Err(ApiError::not_found(match held {
+            0 => absent,
+            _ => format!("{absent}; an open transaction holds back up to {held} of its records"),
+        }))
     });
     transfer::respond(&session, turn, reading).await
 }

@@ -293,17 +293,12 @@ impl Scan {
                 .whole()
                 .ok()
         };
-        // In this order, records that arrive in between do not count as held back.
         let written = ask(Isolation::ReadUncommitted)?;
         if self.isolation == Isolation::ReadUncommitted {
             return Some((written, 0));
         }
         let stable = ask(self.isolation)?;
-        let held = written
-            .values()
-            .zip(stable.values())
-            .map(|(end, stable)| (end.0 - stable.0).max(0))
-            .sum();
+        let held = held_back(&written, &stable);
         Some((stable, held))
     }
 
@@ -446,6 +441,12 @@ fn start(text: &str) -> Result<Position, ApiError> {
         ))),
         other => Ok(other),
     }
+}
+
+/// The offsets behind open transactions. Ask for `written` first, or new records count too.
+pub(super) fn held_back(written: &Offsets, stable: &Offsets) -> i64 {
+    let ends = written.values().zip(stable.values());
+    ends.map(|(end, stable)| (end.0 - stable.0).max(0)).sum()
 }
 
 fn size(record: &Record<'_>) -> usize {

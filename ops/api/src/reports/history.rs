@@ -65,6 +65,19 @@ pub(crate) struct Interval {
     /// Produce requests a second that took up to this many milliseconds, and more than half of it.
     produce_times: Vec<(f64, f64)>,
     lag: f64,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    lag_is_partial: bool,
+}
+
+/// A node's answer about what its lags lack.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct LagGaps {
+    /// Whether it has groups past `metrics.groups_max`.
+    pub(crate) is_cut: bool,
+    /// Whether it measures the group in question now.
+    pub(crate) has_group: bool,
+    /// How long ago a leader of that group's partitions has last failed to answer.
+    pub(crate) unmeasured_age_ms: Option<u64>,
 }
 
 /// A node's answer about its load.
@@ -112,6 +125,8 @@ pub(super) struct History {
     topics: BTreeMap<String, TopicFigures>,
     intervals: VecDeque<Interval>,
     lags: BTreeMap<String, VecDeque<(u64, f64)>>,
+    /// When each group has last had a partition without an answer.
+    unmeasured_at_ms: BTreeMap<String, u64>,
 }
 
 impl History {
@@ -162,10 +177,19 @@ impl History {
             ],
             produce_times,
             lag: sample.group_lags.values().sum(),
+            lag_is_partial: sample.is_cut || !sample.unmeasured.is_empty(),
         });
         self.intervals
             .retain(|one| now_ms - one.until_ms <= KEPT_MS);
         self.add_lags(now_ms, &sample.group_lags);
+        let marks = &mut self.unmeasured_at_ms;
+        marks.retain(|group, at_ms| now_ms - *at_ms <= KEPT_MS && self.lags.contains_key(group));
+        marks.extend(
+            sample
+                .unmeasured
+                .iter()
+                .map(|group| (group.clone(), now_ms)),
+        );
         self.last = Some((now_ms, sample));
     }
 
@@ -200,6 +224,17 @@ impl History {
         &self.topics
     }
 
+    pub(super) fn lag_gaps(&self, now_ms: u64, group: Option<&str>) -> LagGaps {
+        let Some((_, sample)) = &self.last else {
+            return LagGaps::default();
+        };
+        LagGaps {
+            is_cut: sample.is_cut,
+            has_group: group.is_some_and(|it| sample.group_lags.contains_key(it)),
+            unmeasured_age_ms: group.and_then(|it| Some(now_ms - self.unmeasured_at_ms.get(it)?)),
+        }
+    }
+
     /// Ages and lags, the oldest first.
     pub(super) fn lag(&self, now_ms: u64, group: &str) -> Vec<(u64, f64)> {
         let points = self.lags.get(group).into_iter().flatten();
@@ -221,6 +256,9 @@ pub(crate) struct LoadPoint {
     produce_p99_ms: Option<f64>,
     /// Of all groups together.
     lag: f64,
+    /// Whether it may be too low: a leader has not answered, or groups are past
+    /// `metrics.groups_max`.
+    lag_is_partial: bool,
 }
 
 /// The sums of the nodes at the multiples of [`STEP_MS`] after `since_ms`, the oldest first. They
@@ -250,6 +288,7 @@ pub(crate) fn points(nodes: &[&RecentLoad], now_ms: u64, since_ms: u64) -> Vec<L
             produce_p50_ms: quantile(&times, 0.5),
             produce_p99_ms: quantile(&times, 0.99),
             lag: covering.iter().map(|one| one.lag).sum(),
+            lag_is_partial: covering.iter().any(|one| one.lag_is_partial),
         })
     };
     (first..=end_ms / STEP_MS)
@@ -349,5 +388,18 @@ mod tests {
         );
         assert_eq!(serde_json::to_string(&answers).unwrap(), golden);
         assert_eq!(serde_json::from_str(golden).ok(), Some(answers));
+        history.add(
+            2_000,
+            Sample {
+                unmeasured: vec!["g".to_owned()],
+                ..Sample::default()
+            },
+        );
+        assert_eq!(
+            serde_json::to_string(&history.lag_gaps(2_500, Some("g"))).unwrap(),
+            r#"{"is_cut":false,"has_group":false,"unmeasured_age_ms":500}"#
+        );
+        let load = serde_json::to_string(&history.load(2_000, 0)).unwrap();
+        assert!(load.ends_with(r#","lag_is_partial":true}]}"#), "{load}");
     }
 }

@@ -14,6 +14,10 @@ pub(super) struct Sample {
     pub(super) produce_times: Vec<(f64, f64)>,
     pub(super) topics: BTreeMap<String, TopicFigures>,
     pub(super) group_lags: BTreeMap<String, f64>,
+    /// Groups with partitions whose leaders have not answered.
+    pub(super) unmeasured: Vec<String>,
+    /// Whether there are groups past `metrics.groups_max`.
+    pub(super) is_cut: bool,
 }
 
 type Labels<'a> = BTreeMap<&'a str, String>;
@@ -23,6 +27,7 @@ impl Sample {
     #[expect(clippy::cast_precision_loss, reason = "exact up to 2^53")]
     pub(super) fn take(metrics: &Registry) -> Sample {
         let mut sample = Sample::parse(&metrics.render());
+        sample.is_cut = metrics.lags_are_cut();
         for (name, traffic) in metrics.topic_traffic() {
             let figures = TopicFigures {
                 bytes_in: traffic.bytes_in as f64,
@@ -59,6 +64,10 @@ impl Sample {
         } else if name == "group_lag_sum" {
             let (mut labels, value) = series(rest)?;
             self.group_lags.insert(labels.remove("group")?, value);
+        } else if name == "group_unmeasured_partitions" {
+            let (mut labels, value) = series(rest)?;
+            self.unmeasured
+                .extend(labels.remove("group").filter(|_| value > 0.0));
         } else if name == "request_duration_seconds_bucket" && rest.starts_with("api=\"Produce\"") {
             let (labels, value) = series(rest)?;
             let seconds: f64 = labels.get("le")?.parse().ok()?;

@@ -1,6 +1,6 @@
 //! The load of the cluster, of a core's partitions and of topics, and the recent lag of a group.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, SystemTime};
 
 use axum::response::Response;
@@ -8,17 +8,19 @@ use serde::{Deserialize, Serialize};
 use streambus_client::blocking::Client;
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
+use streambus_operations::groups::{self, Group, GroupFilter};
 use streambus_operations::nodes::Node;
-use streambus_operations::partitions;
-use streambus_proto::acl::AclOperation;
+use streambus_operations::{acls, partitions};
+use streambus_proto::acl::{AclOperation, ResourceType};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
 use crate::page::Missing;
 use crate::reports::history::{
-    CoreFigures, KEPT_MS, LoadPoint, RecentLoad, STEP_MS, TopicFigures, points, with_the_past,
+    CoreFigures, KEPT_MS, LagGaps, LoadPoint, RecentLoad, STEP_MS, TopicFigures, points,
+    with_the_past,
 };
-use crate::reports::{Question, ask_all};
+use crate::reports::{Question, ask_all, ask_all_but};
 use crate::rights::Right;
 use crate::session::{Names, Params, Session};
 use crate::{ApiError, Routes};
@@ -42,9 +44,10 @@ fn now_ms() -> u64 {
 
 /// The load of these topics. Nodes leave out those without traffic.
 pub(super) fn of_topics(
+    client: &mut Client,
     session: &Session,
     topics: &[Topic],
-) -> Result<(BTreeMap<String, TopicFigures>, Option<Missing>), ApiError> {
+) -> Result<(BTreeMap<String, TopicFigures>, Vec<Missing>), ApiError> {
     let mut sums: BTreeMap<String, TopicFigures> = BTreeMap::new();
     let answers = ask_all::<BTreeMap<String, TopicFigures>>(session, &Question::Topics)?;
     if !answers.by_node.is_empty() {
@@ -57,10 +60,74 @@ pub(super) fn of_topics(
     for (name, figures) in answers.by_node.into_iter().flat_map(|(_, all)| all) {
         sums.entry(name).or_default().add(&figures);
     }
-    Ok((
-        sums,
-        Missing::of_nodes(&answers.silent_nodes, "rates and lags"),
-    ))
+    let mut missing = Vec::from_iter(Missing::of_nodes(&answers.silent_nodes, "rates and lags"));
+    if sums.is_empty() {
+        return Ok((sums, missing));
+    }
+    if !acls::sees_all(client, ResourceType::Group)? {
+        missing.extend(client.impatiently(|client| measure_visible(client, &mut sums))?);
+    } else if lag_gaps(session, None, &answers.silent_nodes)?
+        .iter()
+        .any(|it| it.is_cut)
+    {
+        missing.push(Missing::of_lag(
+            "the lag leaves out groups past metrics.groups_max; the list of groups has them all",
+        ));
+    }
+    let lacks_leader = |topic: &Topic| topic.partitions.values().any(|one| one.leader.is_none());
+    if topics.iter().any(lacks_leader) {
+        missing.push(Missing::of_lag(
+            "the lag may be too low where a partition has no leader",
+        ));
+    }
+    Ok((sums, missing))
+}
+
+/// Replaces the lags, which the nodes have of all groups, with those of the caller's groups.
+fn measure_visible(
+    client: &mut Client,
+    topics: &mut BTreeMap<String, TopicFigures>,
+) -> Result<Vec<Missing>, ApiError> {
+    let (listed, unlisted) = GroupFilter::default().list(client)?.partial();
+    let mut ids = Vec::new();
+    for group in listed {
+        // Asking for a hidden group would put a denial into the audit log.
+        if Right::on_group(AclOperation::Describe, &group.id).is_held(client)? {
+            ids.push(group.id);
+        }
+    }
+    let ((found, _), undescribed) = Group::gather(client, &ids).partial();
+    let (ranges, unknown) = Group::ranges(client, &found)?.partial();
+    for figures in topics.values_mut() {
+        figures.lag = None;
+    }
+    for group in &found {
+        let progress = groups::progress(&group.description, &group.committed, &ranges);
+        for of_topic in progress.chunk_by(|one, next| one.partition.topic == next.partition.topic) {
+            #[expect(clippy::cast_precision_loss, reason = "exact up to 2^53")]
+            let lag = groups::lags(of_topic).map(|(sum, _)| sum as f64);
+            if let Some(figures) = topics.get_mut(&*of_topic[0].partition.topic) {
+                figures.add(&TopicFigures {
+                    lag,
+                    ..TopicFigures::default()
+                });
+            }
+        }
+    }
+    let gaps = unlisted.iter().chain(&undescribed).chain(&unknown);
+    Ok(gaps
+        .map(|gap| Missing::of_lag(&format!("the lag may be too low: {gap}")))
+        .collect())
+}
+
+/// What the lags of each node lack. It does not wait again for those that were just `silent`.
+fn lag_gaps(
+    session: &Session,
+    group: Option<String>,
+    silent: &[i32],
+) -> Result<Vec<LagGaps>, ApiError> {
+    let answers = ask_all_but::<LagGaps>(session, &Question::LagGaps { group }, silent)?;
+    Ok(answers.by_node.into_iter().map(|(_, gaps)| gaps).collect())
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -194,12 +261,15 @@ async fn list_core_partitions(
     session.run(work).await
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Default, Serialize, ToSchema)]
 struct LagHistory {
     /// Up to 15 minutes, the oldest first.
     points: Vec<LagPoint>,
     /// The nodes that have not answered. Points of their time as coordinator may be missing.
     silent_nodes: Vec<i32>,
+    /// Why points are absent or too low. It is left out if they are whole.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    missing: Vec<Missing>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -209,11 +279,64 @@ struct LagPoint {
     lag: f64,
 }
 
+/// Why the caller gets no history of a group. A history is one sum over all its topics.
+fn why_withheld(
+    client: &mut Client,
+    session: &Session,
+    group: &str,
+) -> Result<Option<&'static str>, ApiError> {
+    if session.caller.principal.tenant().is_some() {
+        return Ok(Some("the groups of a tenant have no history"));
+    }
+    if acls::sees_all(client, ResourceType::Topic)? {
+        return Ok(None);
+    }
+    let Ok(found) = session
+        .seeing_all()?
+        .impatiently(|all| Group::find(all, group))
+    else {
+        return Ok(Some(
+            "the group is not found now, so the rights on its topics can't be checked",
+        ));
+    };
+    let topics: BTreeSet<&str> = found.committed.keys().map(|one| &*one.topic).collect();
+    for topic in topics {
+        if !Right::on_topic(AclOperation::Describe, topic).is_held(client)? {
+            return Ok(Some(
+                "the history needs the right to describe each topic of the group",
+            ));
+        }
+    }
+    Ok(None)
+}
+
+fn history_lacks(nodes: &[LagGaps]) -> Vec<Missing> {
+    let mut missing = Vec::new();
+    if let Some(age_ms) = nodes.iter().filter_map(|it| it.unmeasured_age_ms).min() {
+        let seconds = age_ms / 1_000;
+        missing.push(Missing::of_lag(&format!(
+            "points may be too low or absent: a leader has not answered, last {seconds} s ago"
+        )));
+    }
+    if nodes.iter().any(|it| it.is_cut) && !nodes.iter().any(|it| it.has_group) {
+        missing.push(Missing::of_lag(
+            "this group gets no new points: there are more groups than metrics.groups_max",
+        ));
+    }
+    missing
+}
+
 /// The recent lag of a group, as its coordinator measures it every ten seconds.
 #[utoipa::path(get, path = "/groups/{group}/lag-history", tag = "groups", responses((status = 200, body = LagHistory)))]
 async fn get_lag_history(session: Session, Names(group): Names<String>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         Right::on_group(AclOperation::Describe, &group).require(client)?;
+        if let Some(why) = why_withheld(client, session, &group)? {
+            return Ok(LagHistory {
+                missing: vec![Missing::of_lag(why)],
+                ..LagHistory::default()
+            });
+        }
         let (now_ms, question) = (
             now_ms(),
             Question::Lag {
@@ -227,19 +350,21 @@ async fn get_lag_history(session: Session, Names(group): Names<String>) -> Respo
             .by_node
             .into_iter()
             .map(|(node, points)| (node, points.into_iter().map(timed).collect()));
-        // A tenant's group may have the name of another one.
-        let all = match session.caller.principal.tenant() {
-            None => session.api.lags.complete(&group, now_ms, fresh.collect()),
-            Some(_) => BTreeMap::new(),
-        };
+        let all = session.api.lags.complete(&group, now_ms, fresh.collect());
         let points = all
             .into_values()
             .flatten()
             .map(|(time_ms, lag)| LagPoint { time_ms, lag });
         let mut points: Vec<LagPoint> = points.collect();
         points.sort_by_key(|point| point.time_ms);
+        let mut missing = history_lacks(&lag_gaps(session, Some(group), &answers.silent_nodes)?);
+        missing.extend(Missing::of_nodes(
+            &answers.silent_nodes,
+            "the number of points",
+        ));
         Ok(LagHistory {
             points,
+            missing,
             silent_nodes: answers.silent_nodes,
         })
     };

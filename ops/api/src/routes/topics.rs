@@ -57,7 +57,8 @@ struct TopicSummary {
     bytes_in: Option<f64>,
     bytes_out: Option<f64>,
     records_in: Option<f64>,
-    /// Of its slowest group, up to ten seconds ago. Null like the rates, and without a group.
+    /// Of the slowest group that the caller may describe, up to ten seconds ago.
+    /// Null like the rates, and without a group.
     lag: Option<f64>,
 }
 
@@ -145,8 +146,8 @@ async fn list_topics(
     let work = move |client: &mut Client, session: &Session| {
         let all = client.list_topics()?;
         let by_load = matches!(query.sort, Some(TopicSort::Rate | TopicSort::Lag));
-        let (loads, silent) = if by_load || query.load == Some(true) {
-            load::of_topics(session, &all)?
+        let (loads, lacks) = if by_load || query.load == Some(true) {
+            load::of_topics(client, session, &all)?
         } else {
             Default::default()
         };
@@ -186,7 +187,7 @@ async fn list_topics(
         }
         let mut page =
             page.map(|topic| summary(topic, protected.contains(&topic.id), &sizes, &loads));
-        page.missing.extend(silent);
+        page.missing.extend(lacks);
         Ok(page.lacking(&gaps))
     };
     session.run(work).await
@@ -231,8 +232,8 @@ async fn get_topic(
         let job = is_default.then(|| session.api.jobs.state(&JobName::Resize(name.clone())));
         let topic = topics::find(client, &name)?;
         let loads = (with.load == Some(true))
-            .then(|| load::of_topics(session, std::slice::from_ref(&topic)));
-        let (loads, silent) = loads.transpose()?.unwrap_or_default();
+            .then(|| load::of_topics(client, session, std::slice::from_ref(&topic)));
+        let (loads, lacks) = loads.transpose()?.unwrap_or_default();
         let names = partitions::all(&topic);
         let ((ranges, sizes), gaps) = extents(client, &names)?.partial();
         let counts = names
@@ -261,7 +262,7 @@ async fn get_topic(
             wanted_replication_factor: wanted,
             resizing: job.as_ref().is_some_and(|job| job.running),
             resize_error: job.and_then(|job| job.error),
-            missing: gaps.iter().map(Missing::of).chain(silent).collect(),
+            missing: gaps.iter().map(Missing::of).chain(lacks).collect(),
         })
     };
     session.run(work).await

@@ -234,6 +234,15 @@ impl Overview {
             rows,
         };
         let groups = summed(&pairs, GROUPS, Some(0));
+        let unmeasured = summed(
+            &pairs,
+            &[("", "", "group_unmeasured_partitions", Unit::Count)],
+            None,
+        );
+        let too_low = unmeasured
+            .iter()
+            .any(|(_, counts)| counts[0] > 0)
+            .then(|| "a leader does not answer, so lags may be too low or absent".to_owned());
         let of_cores = summed(&pairs, &[("", "", "groups", Unit::Count)], None);
         let known: u64 = of_cores.iter().map(|(_, counts)| counts[0]).sum();
         Overview {
@@ -247,6 +256,7 @@ impl Overview {
                 .iter()
                 .filter_map(|it| it.as_ref().err().cloned())
                 .chain(unasked(now))
+                .chain(too_low)
                 .collect(),
         }
     }

@@ -1,7 +1,7 @@
 // One record in a drawer.
 import { openDialog } from "../kit/dialog.js";
 import { h, html, useState } from "../kit/dom.js";
-import { cut, time } from "../kit/format.js";
+import { cut, plural, time } from "../kit/format.js";
 import { useQuery } from "../kit/query.js";
 import { href } from "../kit/router.js";
 import { loaded, sentence } from "../kit/states.js";
@@ -12,21 +12,24 @@ import { Payload, SHOWN_BYTES_MAX, payloadOf } from "./payload.js";
 import { readOne } from "./reader.js";
 
 /** @typedef {import("../api.js").RecordView} RecordView */
+/** @typedef {import("../api.js").LatestRecord} LatestRecord */
 
 const HEADER_LENGTH_MAX = 2000;
 
 /**
  * @param {string} topic
- * @param {RecordView} record
+ * @param {LatestRecord} record
  * @param {(whole: RecordView) => void} resend
  * @param {boolean} [isComplete] whether `record` is decoded and not cut
  */
 export const showRecord = (topic, record, resend, isComplete = !record.cut) =>
   openDialog({ title: `Record of ${topic}`, size: "drawer" }, h(Details, { topic, listed: record, resend, isComplete }));
 
-/** @param {{ topic: string, listed: RecordView, resend: (whole: RecordView) => void, isComplete: boolean }} props */
+/** @param {{ topic: string, listed: LatestRecord, resend: (whole: RecordView) => void, isComplete: boolean }} props */
 function Details({ topic, listed, resend, isComplete }) {
   const { partition, offset } = listed;
+  const held = Number(listed.offsets_held_back ?? 0);
+  const why = `An open transaction holds back up to ${plural(held, "record")}.`;
   const query = useQuery(async () => (isComplete ? listed : readOne(topic, listed, SHOWN_BYTES_MAX)), []);
   const [problem, setProblem] = useState("");
   /** @param {import("./payload.js").Side} side */
@@ -37,6 +40,7 @@ function Details({ topic, listed, resend, isComplete }) {
     );
   const edit = () => readOne(topic, listed).then(resend, (error) => setProblem(sentence(error)));
   return html`<div class="dialog-body">
+    ${held > 0 && notice("warn", "The key may have a newer record", why)}
     ${facts([
       ["Partition", partition],
       ["Offset", link(mono(offset), href`topics/${topic}?from=offset&offset=${offset}&partition=${partition}`)],

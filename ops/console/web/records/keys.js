@@ -19,7 +19,8 @@ const excusing = (statuses) => (/** @type {unknown} */ error) => {
  * @param {string} key
  */
 export async function latestOf({ name: topic, settings }, key) {
-  /** @type {(text: string, key_schema_id?: number) => Promise<import("../api.js").RecordView | undefined>} */
+  let heldBack = "";
+  /** @type {(text: string, key_schema_id?: number) => Promise<import("../api.js").LatestRecord | undefined>} */
   const find = (text, key_schema_id) =>
     // Base64 also carries the keys "." and "..", which no path can.
     api("GET /topics/{topic}/keys/{key}", {
@@ -27,7 +28,10 @@ export async function latestOf({ name: topic, settings }, key) {
       key: toBase64(new TextEncoder().encode(text)),
       key_encoding: "base64",
       key_schema_id,
-    }).catch(excusing(key_schema_id ? [400, 404] : [404]));
+    }).catch((error) => {
+      heldBack ||= /; an open transaction [^"]*$/.exec(error.message)?.[0] ?? "";
+      return excusing(key_schema_id ? [400, 404] : [404])(error);
+    });
   const plain = await find(key);
   if (plain) return plain;
   const context = settings?.["schema.context"] ?? ".";
@@ -39,5 +43,5 @@ export async function latestOf({ name: topic, settings }, key) {
     if (found) return found;
   }
   const tried = versions ? ` or with a schema of ${subject}` : "";
-  throw new Error(`The key ${key} has no record as text${tried}, or is deleted.`);
+  throw new Error(`The key ${key} has no record as text${tried}, or is deleted${heldBack}.`);
 }

@@ -49,7 +49,7 @@ export default function Group({ group }) {
       { label: "Assignor", value: words(own.assignor) || UNKNOWN },
     ]),
     card(
-      { title: "Lag in the last 15 minutes", about: "It leaves out partitions without an offset or a leader." },
+      { title: "Lag in the last 15 minutes", about: "It leaves out partitions without an offset." },
       loaded(history, ({ points }) =>
         chart({
           label: "Lag over time",

@@ -7,7 +7,7 @@ import { useApi } from "../kit/query.js";
 import { href, param, setParams } from "../kit/router.js";
 import { empty, loaded, sentence } from "../kit/states.js";
 import { table } from "../kit/table.js";
-import { card, columns, link, page, muted, segments, stats } from "../kit/ui.js";
+import { card, columns, link, page, muted, notice, segments, stats } from "../kit/ui.js";
 import { clusterHealth } from "../parts/health.js";
 import { problemTitle } from "../parts/nodes.js";
 
@@ -133,7 +133,9 @@ function plots(history, minutes) {
       chart({ label: "Produce latency", times, series: latency, format: duration, least: 1 }),
     ),
     card(
-      { title: "Consumer lag", about: "Of partitions with a commit and a leader, within metrics.groups_max." },
+      { title: "Consumer lag", about: "Of the committed offsets of all groups, also those hidden from you." },
+      points.some((point) => point.lag_is_partial) &&
+        notice("warn", "This may be too low", "A leader has not answered, or groups are past metrics.groups_max."),
       chart({ label: "Consumer lag", times, series: [line("Records", "lag")], format: compact }),
     ),
   );

@@ -249,7 +249,7 @@ function lookUp(details, resend) {
   openForm({
     title: "Look up a key",
     about: isCompacted
-      ? "Finds the latest record of a key. It does not look behind an open transaction."
+      ? "Finds the latest record of a key."
       : "Searches for the records of a key, the newest first.",
     fields: () => input("key", "Key", { required: true, hint: "Text, or the JSON of a key with a schema." }),
     action: "Look up",

@@ -33,6 +33,7 @@ export default function Topic({ topic, tab }) {
       ),
     );
 
+  const lagGaps = (own.missing ?? []).filter(({ parts }) => parts.includes("lag")).map((gap) => gap.message);
   const part = () => {
     if (tab === "partitions") return h(Partitions, { topic });
     if (tab === "consumers") return h(Consumers, { topic });
@@ -58,13 +59,14 @@ export default function Topic({ topic, tab }) {
       ],
     },
     own.resize_error && notice("bad", "The change of replicas has stopped", own.resize_error),
+    lagGaps.length > 0 && notice("warn", "The lag is not exact", lagGaps.join("; ")),
     stats([
       { label: "Records", value: count(own.records) },
       { label: "Size", value: bytes(own.size_bytes) },
       { label: "Partitions", value: count(own.partitions) },
       { label: "Replicas", value: own.replication_factor },
       { label: "Rate in", value: byteRate(own.bytes_in) },
-      { label: "Lag", value: (own.leaderless > 0 && own.lag != null ? "at least " : "") + count(own.lag) },
+      { label: "Lag", value: (lagGaps.length > 0 && own.lag != null ? "at least " : "") + count(own.lag) },
     ]),
     tabs([
       ["Records", href`topics/${topic}`],
