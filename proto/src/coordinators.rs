@@ -58,8 +58,8 @@ macro_rules! topic_records {
 }
 
 topic_records! {
-    /// A record of `__consumer_offsets`. Records of share groups and streams groups are not
-    /// supported.
+    /// A record of `__consumer_offsets`. Kafka's records of share groups and streams groups are
+    /// not supported.
     GroupRecord:
     LegacyOffsetCommit(LegacyOffsetCommitKey<'a>, LegacyOffsetCommitValue<'a>);
     OffsetCommit(OffsetCommitKey<'a>, OffsetCommitValue<'a>);
@@ -71,6 +71,16 @@ topic_records! {
     ConsumerGroupTargetAssignmentMember(ConsumerGroupTargetAssignmentMemberKey<'a>, ConsumerGroupTargetAssignmentMemberValue<'a>);
     ConsumerGroupCurrentMemberAssignment(ConsumerGroupCurrentMemberAssignmentKey<'a>, ConsumerGroupCurrentMemberAssignmentValue<'a>);
     ConsumerGroupRegularExpression(ConsumerGroupRegularExpressionKey<'a>, ConsumerGroupRegularExpressionValue<'a>);
+}
+
+topic_records! {
+    /// A record of a share group in `__consumer_offsets`, from cluster version 3 on. Kafka does not
+    /// have these types, and its tools skip them.
+    ShareRecord:
+    Epoch(ShareEpochKey<'a>, ShareEpochValue);
+    Member(ShareMemberKey<'a>, ShareMemberValue<'a>);
+    Topic(ShareTopicKey<'a>, ShareTopicValue);
+    Partition(SharePartitionKey<'a>, SharePartitionValue<'a>);
 }
 
 topic_records! {

@@ -20,6 +20,7 @@ pub mod protection;
 pub mod queries;
 pub mod records;
 pub mod recovery;
+pub mod share;
 pub mod tenant;
 pub mod validation;
 pub mod wire;

@@ -56,7 +56,9 @@ state_kinds! {
     Topics "topics with their records and settings", backup: Carried, mirror: Carried;
     Deletions "deletions of records", backup: Carried, mirror: OnRequest("--deletions");
     GroupOffsets "offsets of consumer groups", backup: Carried, mirror: Carried;
-    GroupSettings "settings of groups", backup: Carried, mirror: SET_TWICE;
+    ShareProgress "progress of share groups", backup: Carried, mirror: Carried;
+    GroupSettings "settings of groups", backup: Carried,
+        mirror: Left("only those of share groups follow");
     Schemas "schemas", backup: Carried, mirror: Carried;
     Acls "ACLs", backup: Carried, mirror: OnRequest("--acls");
     Users "users outside tenants", backup: Carried, mirror: Left("create them on both clusters");
@@ -147,6 +149,11 @@ pub fn has_only_offsets(group_type: &str) -> bool {
     ["", "classic", "consumer", "streams"]
         .iter()
         .any(|known| known.eq_ignore_ascii_case(group_type))
+}
+
+/// Whether a listing names this type for a share group.
+pub fn is_share_group(group_type: &str) -> bool {
+    group_type.eq_ignore_ascii_case(crate::share::GROUP_TYPE)
 }
 
 fn own_name(stored: &str) -> &str {
