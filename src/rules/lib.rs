@@ -10,6 +10,7 @@
 //! |---|---|
 //! | which batches a partition accepts, and what consumers see of it | [`partition`] |
 //! | which member of a group consumes which partitions | [`groups`] |
+//! | which member of a share group holds which records | [`shares`] |
 //! | what a user may do | [`access`] |
 //! | how a quota is shared among all cores of a cluster | [`quota`] |
 //! | which nodes the controller still hears from | [`sessions`] |
@@ -33,6 +34,7 @@ pub mod partition;
 pub mod quota;
 pub mod rebalance;
 pub mod sessions;
+pub mod shares;
 pub mod slow_disks;
 pub mod throttle;
 pub mod transactions;

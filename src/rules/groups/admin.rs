@@ -11,6 +11,7 @@ use streambus_proto::messages::describe_groups_response::DescribedGroup;
 use streambus_proto::messages::list_groups_response::ListedGroup;
 use streambus_proto::wire::Array;
 
+use super::group::Group;
 use super::{Answer, Caller, Context, Groups, Outcome};
 
 /// From this version on, `DescribeGroups` has an error for groups that do not exist.
@@ -50,7 +51,17 @@ impl Groups {
         let after = after.map_or(Bound::Unbounded, Bound::Excluded);
         let mut behind = self.by_id.range::<str, _>((after, Bound::Unbounded));
         let (id, entry) = behind.next()?;
-        Some((id, entry.offsets.positions()))
+        let shared = match &entry.group {
+            Group::Share(group) => Some(group.positions()),
+            _ => None,
+        };
+        Some((
+            id,
+            entry
+                .offsets
+                .positions()
+                .chain(shared.into_iter().flatten()),
+        ))
     }
 
     /// The groups after `after` in the order of their ids: id, state and number of members. The

@@ -17,6 +17,7 @@ impl Groups {
         behind.map(|(id, entry)| match &entry.group {
             Group::Classic(group) => (&**id, group.size()),
             Group::Consumer(group) => (&**id, group.size()),
+            Group::Share(group) => (&**id, group.size()),
         })
     }
 
@@ -26,6 +27,7 @@ impl Groups {
         Some(match &self.by_id.get(group)?.group {
             Group::Classic(group) => group.knows(member, instance),
             Group::Consumer(group) => group.knows(member, instance),
+            Group::Share(group) => group.knows(member),
         })
     }
 }

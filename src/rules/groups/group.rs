@@ -1,4 +1,4 @@
-//! A group of either protocol.
+//! A group of any kind.
 
 use std::collections::BTreeSet;
 
@@ -14,6 +14,7 @@ use streambus_proto::messages::{
 use super::classic::{self, ClassicGroup};
 use super::consumer::ConsumerGroup;
 use super::offsets::{Committer, Retention};
+use super::share::ShareGroup;
 use super::{Answer, Answers, Caller, Ticket, Turn};
 
 /// The kinds of groups.
@@ -27,6 +28,8 @@ pub(crate) enum Group {
     Classic(ClassicGroup),
     /// The broker assigns the partitions.
     Consumer(Box<ConsumerGroup>),
+    /// The members share the partitions, and acknowledge single records.
+    Share(Box<ShareGroup>),
 }
 
 impl Group {
@@ -35,6 +38,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.loaded(turn),
             Group::Consumer(group) => group.loaded(turn),
+            Group::Share(group) => group.loaded(turn),
         }
     }
 
@@ -43,14 +47,16 @@ impl Group {
         match self {
             Group::Classic(group) => group.elapsed(turn),
             Group::Consumer(group) => group.elapsed(turn),
+            Group::Share(group) => group.elapsed(turn),
         }
     }
 
     /// Makes the group check its subscribed topics soon.
     pub(crate) fn topics_changed(&self, turn: &mut Turn<'_>) {
         match self {
-            // Members of classic groups check the topics themselves.
-            Group::Classic(_) => {}
+            // Members of classic groups check the topics themselves, and share groups check them
+            // with each heartbeat.
+            Group::Classic(_) | Group::Share(_) => {}
             Group::Consumer(_) => turn.wake_by(turn.context.now),
         }
     }
@@ -78,6 +84,11 @@ impl Group {
                 let response = group.join(caller, request, turn);
                 turn.answer(caller.ticket, Answer::Join(response));
             }
+            Group::Share(_) => {
+                let error = ErrorCode::InconsistentGroupProtocol;
+                let response = classic::join_refused(error, &request.member_id, caller.version);
+                turn.answer(caller.ticket, Answer::Join(response));
+            }
         }
     }
 
@@ -93,6 +104,10 @@ impl Group {
             Group::Consumer(group) => {
                 let response = group.sync(request, turn);
                 let response = response.unwrap_or_else(classic::sync_refused);
+                turn.answer(caller.ticket, Answer::Sync(response));
+            }
+            Group::Share(_) => {
+                let response = classic::sync_refused(ErrorCode::UnknownMemberId);
                 turn.answer(caller.ticket, Answer::Sync(response));
             }
         }
@@ -115,6 +130,13 @@ impl Group {
                 };
                 turn.answer(caller.ticket, Answer::Heartbeat(response));
             }
+            Group::Share(_) => {
+                let response = HeartbeatResponse {
+                    error_code: ErrorCode::UnknownMemberId.into(),
+                    ..HeartbeatResponse::default()
+                };
+                turn.answer(caller.ticket, Answer::Heartbeat(response));
+            }
         }
     }
 
@@ -129,6 +151,11 @@ impl Group {
             Group::Classic(group) => group.leave(caller, request, turn),
             Group::Consumer(group) => {
                 let response = group.leave(caller, request, turn);
+                turn.answer(caller.ticket, Answer::Leave(response));
+            }
+            Group::Share(_) => {
+                let response =
+                    classic::leave_refused(caller.version, request, ErrorCode::UnknownMemberId);
                 turn.answer(caller.ticket, Answer::Leave(response));
             }
         }
@@ -149,8 +176,8 @@ impl Group {
     pub(crate) fn forget(&mut self, ticket: Ticket) {
         match self {
             Group::Classic(group) => group.forget(ticket),
-            // Consumer groups answer each request at once.
-            Group::Consumer(_) => {}
+            // These answer each request at once.
+            Group::Consumer(_) | Group::Share(_) => {}
         }
     }
 
@@ -158,7 +185,7 @@ impl Group {
     pub(crate) fn resign(&mut self, answers: &mut Answers) {
         match self {
             Group::Classic(group) => group.dismiss(ErrorCode::NotCoordinator, answers),
-            Group::Consumer(_) => {}
+            Group::Consumer(_) | Group::Share(_) => {}
         }
     }
 
@@ -177,6 +204,7 @@ impl Group {
                 .check_commit(committer, turn)
                 .map(|()| BTreeSet::new()),
             Group::Consumer(group) => group.check_commit(committer, partitions),
+            Group::Share(_) => Err(ErrorCode::GroupIdNotFound),
         }
     }
 
@@ -184,7 +212,7 @@ impl Group {
     /// member.
     pub(crate) fn check_fetch(&self, member: Option<&str>, epoch: i32) -> Result<(), ErrorCode> {
         match self {
-            Group::Classic(_) => Ok(()),
+            Group::Classic(_) | Group::Share(_) => Ok(()),
             Group::Consumer(group) => group.check_fetch(member, epoch),
         }
     }
@@ -195,6 +223,7 @@ impl Group {
             Group::Classic(group) => group.check_delete_offsets(),
             // Offsets of topics that no member consumes.
             Group::Consumer(_) => Ok(()),
+            Group::Share(_) => Err(ErrorCode::GroupIdNotFound),
         }
     }
 
@@ -203,6 +232,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.retain_unread(&mut topics),
             Group::Consumer(group) => topics.retain(|topic| !group.reads(topic)),
+            Group::Share(_) => {}
         }
         topics
     }
@@ -212,6 +242,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.retention(),
             Group::Consumer(group) => group.retention(),
+            Group::Share(_) => Retention::Needed,
         }
     }
 
@@ -220,13 +251,14 @@ impl Group {
         match self {
             Group::Classic(group) => !group.is_empty(),
             Group::Consumer(group) => !group.is_empty(),
+            Group::Share(group) => group.size() > 0,
         }
     }
 
     /// The number of members, if this is a consumer group.
     pub(crate) fn consumer_members(&self) -> usize {
         match self {
-            Group::Classic(_) => 0,
+            Group::Classic(_) | Group::Share(_) => 0,
             Group::Consumer(group) => group.size(),
         }
     }
@@ -236,6 +268,7 @@ impl Group {
         match self {
             Group::Classic(group) => (group.state_name(), group.size()),
             Group::Consumer(group) => (group.state_name(), group.size()),
+            Group::Share(group) => (group.state_name(), group.size()),
         }
     }
 
@@ -244,6 +277,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.bytes(),
             Group::Consumer(group) => group.bytes(),
+            Group::Share(group) => group.bytes(),
         }
     }
 
@@ -252,14 +286,15 @@ impl Group {
         match self {
             Group::Classic(group) => group.listed(id),
             Group::Consumer(group) => group.listed(id),
+            Group::Share(group) => group.listed(id),
         }
     }
 
-    /// The group as `DescribeGroups` returns it. `None` for consumer groups.
+    /// The group as `DescribeGroups` returns it. `None` unless it is classic.
     pub(crate) fn described(&self, id: &str) -> Option<DescribedGroup<'static>> {
         match self {
             Group::Classic(group) => Some(group.described(id)),
-            Group::Consumer(_) => None,
+            Group::Consumer(_) | Group::Share(_) => None,
         }
     }
 
@@ -268,6 +303,8 @@ impl Group {
         match self {
             Group::Classic(group) => group.is_unused(),
             Group::Consumer(group) => group.is_empty(),
+            // Its progress never expires.
+            Group::Share(_) => false,
         }
     }
 
@@ -277,6 +314,7 @@ impl Group {
         match self {
             Group::Classic(_) => ClassicGroup::delete(turn),
             Group::Consumer(group) => group.delete(turn),
+            Group::Share(group) => group.delete(turn),
         }
     }
 }

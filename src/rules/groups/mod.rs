@@ -11,6 +11,7 @@
 //! | what a driver calls, and in which order | [`Groups`], [`Outcome`] |
 //! | how members of the classic protocol rebalance | `classic` |
 //! | how members of the new protocol (KIP-848) get partitions | `consumer` |
+//! | the members and the progress of share groups (KIP-932) | `share` |
 //! | who may commit offsets, and when they expire | `offsets` |
 //! | which member gets which partition, if the broker assigns | [`assign`] |
 
@@ -25,6 +26,7 @@ mod offsets;
 mod outcome;
 mod replay;
 mod settings;
+mod share;
 mod topics;
 mod turn;
 
@@ -48,7 +50,7 @@ pub use consumer::Pattern;
 pub use memory::CoreMemory;
 pub(crate) use memory::MemoryShare;
 pub use outcome::{Answer, Answers, BatchNumber, Outcome, Ticket};
-pub use settings::{GroupSettings, MigrationPolicy, OwnSettings};
+pub use settings::{GroupSettings, MigrationPolicy, OwnSettings, ShareSettings};
 pub use topics::{Topic, Topics};
 pub use turn::{Caller, Context};
 
@@ -92,7 +94,7 @@ pub struct Groups {
     upkeep: Upkeep,
 }
 
-/// A group of either kind, with its offsets and deadlines.
+/// A group of any kind, with its offsets and deadlines.
 #[derive(Debug)]
 struct Entry {
     id: Rc<str>,

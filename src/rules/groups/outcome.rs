@@ -6,9 +6,12 @@ use streambus_proto::messages::consumer_group_describe_response::DescribedGroup 
 use streambus_proto::messages::delete_groups_response::DeletableGroupResult;
 use streambus_proto::messages::describe_groups_response::DescribedGroup;
 use streambus_proto::messages::offset_fetch_response::OffsetFetchResponseGroup;
+use streambus_proto::messages::share_group_describe_response::DescribedGroup as DescribedShareGroup;
 use streambus_proto::messages::{
-    ConsumerGroupHeartbeatResponse, HeartbeatResponse, JoinGroupResponse, LeaveGroupResponse,
-    OffsetCommitResponse, OffsetDeleteResponse, SyncGroupResponse, TxnOffsetCommitResponse,
+    ConsumerGroupHeartbeatResponse, DeleteShareGroupOffsetsResponse, ExportShareProgressResponse,
+    HeartbeatResponse, ImportShareProgressResponse, JoinGroupResponse, LeaveGroupResponse,
+    OffsetCommitResponse, OffsetDeleteResponse, ShareGroupHeartbeatResponse, SyncGroupResponse,
+    SyncShareProgressResponse, TxnOffsetCommitResponse,
 };
 
 use super::admin::Listing;
@@ -41,6 +44,12 @@ pub enum Answer {
     ConsumerDescribed(DescribedConsumerGroup<'static>),
     Described(DescribedGroup<'static>),
     Deleted(DeletableGroupResult<'static>),
+    ShareHeartbeat(ShareGroupHeartbeatResponse<'static>),
+    ShareDescribed(DescribedShareGroup<'static>),
+    ShareExported(ExportShareProgressResponse<'static>),
+    ShareImported(ImportShareProgressResponse<'static>),
+    ShareDeleted(DeleteShareGroupOffsetsResponse<'static>),
+    ShareSynced(SyncShareProgressResponse<'static>),
     Listed(Listing),
 }
 
@@ -73,6 +82,12 @@ responses! {
     ConsumerDescribed(DescribedConsumerGroup<'a>);
     Described(DescribedGroup<'a>);
     Deleted(DeletableGroupResult<'a>);
+    ShareHeartbeat(ShareGroupHeartbeatResponse<'a>);
+    ShareDescribed(DescribedShareGroup<'a>);
+    ShareExported(ExportShareProgressResponse<'a>);
+    ShareImported(ImportShareProgressResponse<'a>);
+    ShareDeleted(DeleteShareGroupOffsetsResponse<'a>);
+    ShareSynced(SyncShareProgressResponse<'a>);
     Listed(Listing);
 }
 

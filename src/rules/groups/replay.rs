@@ -35,7 +35,7 @@ impl Groups {
                 self.replay_offset(producer, &key, value.as_ref());
             }
             Some(record) => self.replay_consumer(record),
-            None => {}
+            None => self.replay_share(key, value)?,
         }
         Ok(())
     }

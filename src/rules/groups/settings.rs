@@ -50,6 +50,21 @@ pub struct GroupSettings {
     pub offsets_retention: Duration,
     /// `offsets.retention.check.interval.ms`
     pub offsets_retention_check_interval: Duration,
+    /// `group.share.*`
+    pub share: ShareSettings,
+}
+
+/// The settings of a share group that concern its members.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ShareSettings {
+    /// `share.session.timeout.ms`
+    pub session_timeout: Duration,
+    /// `share.heartbeat.interval.ms`
+    pub heartbeat_interval: Duration,
+    /// `share.assignment.interval.ms`
+    pub assignment_interval: Duration,
+    /// `group.share.max.size`
+    pub max_size: usize,
 }
 
 /// Settings of a single consumer group, limited by those for all groups.
@@ -61,6 +76,8 @@ pub struct OwnSettings {
     pub heartbeat_interval: Option<Duration>,
     /// `consumer.assignment.interval.ms`
     pub assignment_interval: Option<Duration>,
+    /// `share.*`
+    pub share: Option<ShareSettings>,
 }
 
 impl OwnSettings {
@@ -73,6 +90,7 @@ impl OwnSettings {
             session_timeout: Some(Duration::from_secs(3)),
             heartbeat_interval: Some(Duration::from_millis(500)),
             assignment_interval: Some(Duration::ZERO),
+            share: None,
         }
     }
 }
@@ -133,6 +151,12 @@ impl Default for GroupSettings {
             offset_metadata_max_bytes: 4096,
             offsets_retention: Duration::from_hours(7 * 24),
             offsets_retention_check_interval: Duration::from_mins(10),
+            share: ShareSettings {
+                session_timeout: Duration::from_secs(45),
+                heartbeat_interval: Duration::from_secs(5),
+                assignment_interval: Duration::from_secs(1),
+                max_size: 200,
+            },
         }
     }
 }

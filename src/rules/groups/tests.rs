@@ -14,5 +14,6 @@ mod migration;
 mod model;
 mod offsets;
 mod rolling;
+mod share;
 mod stage;
 mod targets;

@@ -1,6 +1,6 @@
 //! The topics of the cluster, as far as groups need them.
 
-use streambus_proto::ids::TopicId;
+use streambus_proto::ids::{LeaderEpoch, TopicId};
 
 /// The topics of the cluster. The driver reads them from its metadata image.
 pub trait Topics {
@@ -18,6 +18,16 @@ pub trait Topics {
 
     /// The topics that a group sees instead of these, if it belongs to a tenant.
     fn of_group<'a>(&'a self, _group: &'a str) -> Option<Box<dyn Topics + 'a>> {
+        None
+    }
+
+    /// Whether a group belongs to a tenant that was deleted.
+    fn is_abandoned(&self, _group: &str) -> bool {
+        false
+    }
+
+    /// The current leader epoch of a partition.
+    fn leader_epoch(&self, _topic: TopicId, _partition: i32) -> Option<LeaderEpoch> {
         None
     }
 

@@ -47,7 +47,7 @@ pub(crate) struct MemberRefusal {
 }
 
 impl MemberRefusal {
-    pub(super) fn new(error: ErrorCode, message: impl Into<String>) -> MemberRefusal {
+    pub(crate) fn new(error: ErrorCode, message: impl Into<String>) -> MemberRefusal {
         MemberRefusal {
             error,
             message: message.into(),
@@ -182,7 +182,7 @@ fn names_bytes(request: &ConsumerGroupHeartbeatRequest<'_>) -> usize {
 }
 
 /// The refusal of a field with more than `max` bytes.
-pub(super) fn too_long(field: &str, max: usize) -> MemberRefusal {
+pub(crate) fn too_long(field: &str, max: usize) -> MemberRefusal {
     let message = format!("{field} can't be longer than {max} bytes.");
     MemberRefusal::new(ErrorCode::InvalidRequest, message)
 }
@@ -463,7 +463,7 @@ impl Member {
 }
 
 /// The refusal of what the coordinator has no memory for. Clients report it to the application.
-pub(super) fn no_room() -> MemberRefusal {
+pub(crate) fn no_room() -> MemberRefusal {
     let message =
         "The coordinator has no memory for more groups and members: delete unused groups.";
     MemberRefusal::new(ErrorCode::GroupMaxSizeReached, message)

@@ -43,6 +43,7 @@ use super::classic::millis;
 use super::{GroupSettings, Topics, Turn};
 use current::{Current, Goal, PartitionId, State};
 use heartbeat::Sender;
+pub(super) use heartbeat::{MemberRefusal, no_room, too_long};
 use interests::{Interests, Subscription};
 use matching::PatternSearch;
 use member::{Deadlines, Member, Profile};

@@ -66,7 +66,7 @@ impl Groups {
                 Group::Consumer(group) => {
                     Answer::ConsumerDescribed(group.consumer_described(id, turn))
                 }
-                Group::Classic(_) => refused(not_a_consumer_group(id)),
+                Group::Classic(_) | Group::Share(_) => refused(not_a_consumer_group(id)),
             };
             turn.answer(caller.ticket, answer);
         });
@@ -136,7 +136,7 @@ impl Group {
                 *self = Group::Consumer(Box::new(group));
                 Ok(response)
             }
-            Group::Classic(_) => Err(not_a_consumer_group(turn.id)),
+            Group::Classic(_) | Group::Share(_) => Err(not_a_consumer_group(turn.id)),
         }
     }
 }

@@ -135,6 +135,9 @@ impl Groups {
             let outcome = self.turn(&id, context, |entry, turn| match &walk.task {
                 Task::Expire => expire(entry, turn),
                 Task::Forget(topics) => {
+                    if let Group::Share(group) = &mut entry.group {
+                        group.forget_deleted_topics(turn);
+                    }
                     entry.offsets.delete_where(turn, |topic, _, committed| {
                         let stored = split_marked(&id).map(|(tenant, _)| joined(tenant, topic));
                         let deleted = topics.get(stored.as_deref().unwrap_or(topic));
@@ -163,6 +166,13 @@ impl Groups {
 /// only while it runs.
 fn expire(entry: &mut Entry, turn: &mut Turn<'_>) {
     let topics = turn.context.topics;
+    if let Group::Share(group) = &mut entry.group {
+        group.forget_deleted_topics(turn);
+        if topics.is_abandoned(turn.id) {
+            entry.group.delete(turn);
+        }
+        return;
+    }
     entry.offsets.delete_where(turn, |_, _, committed| {
         committed.topic_id != TopicId::ZERO && topics.by_id(committed.topic_id).is_none()
     });

@@ -65,6 +65,7 @@ fn stored(log: &[LogEntry], topics: &dyn Topics) -> Vec<String> {
     let lines = groups.by_id.into_iter().filter_map(|(id, mut entry)| {
         let members = match &mut entry.group {
             Group::Classic(group) => format!("{:?}", group.described(&id)),
+            Group::Share(group) => format!("{group:?}"),
             Group::Consumer(group) => {
                 group.restore(topics);
                 format!("{:?}", group.stored())

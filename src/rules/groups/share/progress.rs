@@ -1,0 +1,308 @@
+//! The stored progress of a share group, and who may change it.
+//!
+//! A leader first *opens* a partition with sequence 0 and a random number, its `writer`. From then
+//! on, only that writer may store progress, with rising sequences. The next leader, a reset and a
+//! deletion each replace the writer. So a former leader can't confirm an acknowledgement that its
+//! successor does not know.
+
+use std::time::Duration;
+
+use streambus_planted as planted;
+use streambus_proto::coordinators::{SharePartitionKey, SharePartitionValue};
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::TopicId;
+use streambus_proto::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic;
+use streambus_proto::messages::export_share_progress_response::{ExportedPartition, ExportedTopic};
+use streambus_proto::messages::import_share_progress_request::{ImportedPartition, ImportedTopic};
+use streambus_proto::messages::import_share_progress_response::{
+    ImportedPartitionResult, ImportedTopicResult,
+};
+use streambus_proto::messages::sync_share_progress_request::SyncedPartition;
+use streambus_proto::messages::sync_share_progress_response::{Backlog, SyncResult};
+use streambus_proto::share::ShareProgress;
+
+use super::{ShareGroup, topic_key};
+use crate::groups::{Position, Topic, Turn};
+
+/// No leader has this number.
+const NO_WRITER: i64 = 0;
+/// How long a leader's report of a backlog counts.
+const BACKLOG_LASTS: Duration = Duration::from_secs(10);
+/// The most partitions with a backlog that an answer names.
+const BACKLOGS_MAX: usize = 16;
+/// Progress may always grow to this size. So a full coordinator still serves ordinary groups.
+const ORDINARY_BYTES: usize = 256;
+
+#[derive(Debug, Clone)]
+pub(super) struct StoredPartition {
+    /// Its progress is empty until a leader has chosen where the group begins.
+    value: SharePartitionValue<'static>,
+    backlog_until: Duration,
+}
+
+impl StoredPartition {
+    pub(super) fn of(value: SharePartitionValue<'_>) -> StoredPartition {
+        let value = SharePartitionValue {
+            topic: value.topic.into_owned().into(),
+            leader_epoch: value.leader_epoch,
+            writer: value.writer,
+            sequence: value.sequence,
+            progress: value.progress.into_owned().into(),
+        };
+        StoredPartition {
+            value,
+            backlog_until: Duration::ZERO,
+        }
+    }
+
+    fn bytes(&self) -> usize {
+        2 * size_of::<StoredPartition>() + self.value.topic.len() + self.value.progress.len()
+    }
+}
+
+pub(super) fn key(group: &str, (topic_id, partition): (TopicId, i32)) -> SharePartitionKey<'_> {
+    SharePartitionKey {
+        group_id: group.into(),
+        topic_id,
+        partition,
+    }
+}
+
+impl ShareGroup {
+    /// For each partition, the offset of a consumer group that would have the same lag.
+    pub(crate) fn positions(&self) -> impl Iterator<Item = Position<'_>> {
+        self.partitions
+            .iter()
+            .filter_map(|((_, partition), stored)| {
+                let progress = ShareProgress::decode(&stored.value.progress)?;
+                let offset = progress.end - progress.lag(0, progress.end);
+                Some(Position {
+                    topic: &stored.value.topic,
+                    partition: *partition,
+                    offset,
+                })
+            })
+    }
+
+    /// The group still knows their names, so it skips nothing of a topic that is created again.
+    pub(crate) fn forget_deleted_topics(&mut self, turn: &mut Turn<'_>) {
+        let gone = self
+            .partitions
+            .keys()
+            .filter(|(id, _)| turn.context.topics.by_id(*id).is_none());
+        self.remove_partitions(gone.copied().collect(), turn);
+    }
+
+    fn remove_partitions(&mut self, partitions: Vec<(TopicId, i32)>, turn: &mut Turn<'_>) {
+        for partition in partitions {
+            turn.delete(&key(turn.id, partition));
+            self.set_partition(partition, None);
+        }
+    }
+
+    pub(super) fn set_partition(
+        &mut self,
+        partition: (TopicId, i32),
+        stored: Option<StoredPartition>,
+    ) {
+        self.bytes += stored.as_ref().map_or(0, StoredPartition::bytes);
+        let before = match stored {
+            Some(stored) => self.partitions.insert(partition, stored),
+            None => self.partitions.remove(&partition),
+        };
+        self.bytes -= before.as_ref().map_or(0, StoredPartition::bytes);
+    }
+
+    fn store(
+        &mut self,
+        partition: (TopicId, i32),
+        value: SharePartitionValue<'_>,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), ErrorCode> {
+        let known = self.partitions.get(&partition);
+        if turn.is_full
+            && known.is_none_or(|known| {
+                value.progress.len() > known.value.progress.len().max(ORDINARY_BYTES)
+            })
+        {
+            return Err(ErrorCode::GroupMaxSizeReached);
+        }
+        turn.put(&key(turn.id, partition), &value, 0);
+        self.set_partition(partition, Some(StoredPartition::of(value)));
+        Ok(())
+    }
+
+    /// Opens a partition for its leader, or stores that leader's progress.
+    pub(super) fn sync(
+        &mut self,
+        asked: &SyncedPartition<'_>,
+        turn: &mut Turn<'_>,
+    ) -> Result<SyncResult<'static>, ErrorCode> {
+        let partition = (asked.topic_id, asked.partition_index);
+        let topic = turn
+            .context
+            .topics
+            .by_id(asked.topic_id)
+            .filter(|topic| topic.has(asked.partition_index));
+        let topic = topic.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let known = self.partitions.get(&partition).map(|known| &known.value);
+        let mut own = known.filter(|known| known.writer == asked.writer);
+        let mut value = SharePartitionValue {
+            topic: topic.name.into(),
+            leader_epoch: asked.leader_epoch,
+            writer: asked.writer,
+            sequence: asked.sequence,
+            progress: (&*asked.progress).into(),
+        };
+        if asked.sequence == 0 {
+            let initial = self
+                .initial_partitions(&topic)
+                .ok_or(ErrorCode::UnknownTopicOrPartition)?;
+            if known.is_some_and(|known| known.leader_epoch > asked.leader_epoch) {
+                return Err(ErrorCode::FencedLeaderEpoch);
+            }
+            let progress = known
+                .map(|known| known.progress.clone())
+                .unwrap_or_default();
+            if own.is_none() {
+                value.progress.clone_from(&progress);
+                self.store(partition, value, turn)?;
+            }
+            return Ok(SyncResult {
+                error_code: 0,
+                is_added: asked.partition_index >= initial,
+                progress,
+            });
+        }
+        if planted::on("share-fences-no-writer") {
+            own = known;
+        }
+        let own = own.ok_or(ErrorCode::FencedStateEpoch)?;
+        if asked.sequence > own.sequence && own.progress != asked.progress {
+            ShareProgress::decode(&asked.progress).ok_or(ErrorCode::InvalidRequest)?;
+            self.store(partition, value, turn)?;
+        }
+        if let Some(stored) = self.partitions.get_mut(&partition) {
+            stored.backlog_until = turn.context.now + BACKLOG_LASTS * u32::from(asked.has_backlog);
+        }
+        Ok(SyncResult::default())
+    }
+
+    /// Some partitions of a member in which records wait.
+    pub(super) fn backlogs(&self, member: &str, now: Duration) -> impl Iterator<Item = Backlog> {
+        let assigned = self
+            .members
+            .get(member)
+            .into_iter()
+            .flat_map(|member| &member.assigned);
+        let all = assigned.flat_map(|(id, own)| own.iter().map(|index| (*id, index.cast_signed())));
+        let busy = all.filter(move |one| {
+            self.partitions
+                .get(one)
+                .is_some_and(|stored| stored.backlog_until > now)
+        });
+        busy.take(BACKLOGS_MAX)
+            .map(|(topic_id, partition_index)| Backlog {
+                topic_id,
+                partition_index,
+            })
+    }
+
+    pub(super) fn export(&self, name: &str, turn: &Turn<'_>) -> Option<ExportedTopic<'static>> {
+        let topic = turn.context.topics.by_name(name)?;
+        let stored = self.partitions.range((topic.id, 0)..=(topic.id, i32::MAX));
+        let begun = stored.filter(|(_, stored)| !stored.value.progress.is_empty());
+        let partitions = begun.map(|((_, index), stored)| ExportedPartition {
+            partition_index: *index,
+            progress: stored.value.progress.clone(),
+        });
+        Some(ExportedTopic {
+            name: name.to_owned().into(),
+            initial_partitions: self.initial_partitions(&topic)?,
+            partitions: partitions.collect(),
+        })
+    }
+
+    pub(super) fn import(
+        &mut self,
+        asked: &ImportedTopic<'_>,
+        turn: &mut Turn<'_>,
+    ) -> ImportedTopicResult<'static> {
+        let topic = turn.context.topics.by_name(&asked.name);
+        if topic.is_some() {
+            self.learn_topic(
+                &asked.name,
+                Some(asked.initial_partitions).filter(|count| *count >= 0),
+                turn,
+            );
+        }
+        let partitions = asked.partitions.iter().map(|one| {
+            let topic = topic
+                .filter(|topic| topic.has(one.partition_index))
+                .ok_or(ErrorCode::UnknownTopicOrPartition);
+            let done = topic.and_then(|topic| self.replace(&topic, &one, turn));
+            ImportedPartitionResult {
+                partition_index: one.partition_index,
+                error_code: done.err().unwrap_or_default().into(),
+            }
+        });
+        ImportedTopicResult {
+            name: asked.name.to_string().into(),
+            partitions: partitions.collect(),
+        }
+    }
+
+    fn replace(
+        &mut self,
+        topic: &Topic<'_>,
+        asked: &ImportedPartition<'_>,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), ErrorCode> {
+        let partition = (topic.id, asked.partition_index);
+        let mut progress =
+            ShareProgress::decode(&asked.progress).ok_or(ErrorCode::InvalidRequest)?;
+        // Whatever the source of a mirror has done, it knows no record of a later epoch here.
+        let current = turn
+            .context
+            .topics
+            .leader_epoch(topic.id, asked.partition_index);
+        progress.leader_epoch_max = progress.leader_epoch_max.into_iter().chain(current).min();
+        let known = self.partitions.get(&partition).map(|known| &known.value);
+        let value = SharePartitionValue {
+            topic: topic.name.into(),
+            leader_epoch: known.map_or(0, |known| known.leader_epoch),
+            writer: NO_WRITER,
+            sequence: 0,
+            progress: progress.encode().into(),
+        };
+        if known == Some(&value) {
+            return Ok(());
+        }
+        self.store(partition, value, turn)
+    }
+
+    /// Forgets a topic, as if the group had never subscribed to it.
+    pub(super) fn delete_topic(
+        &mut self,
+        name: &str,
+        turn: &mut Turn<'_>,
+    ) -> DeleteShareGroupOffsetsResponseTopic<'static> {
+        let id = turn.context.topics.by_name(name).map(|topic| topic.id);
+        let mut result = DeleteShareGroupOffsetsResponseTopic {
+            topic_name: name.to_owned().into(),
+            topic_id: id.unwrap_or(TopicId::ZERO),
+            ..DeleteShareGroupOffsetsResponseTopic::default()
+        };
+        if let Some(id) = id
+            && self.topics.remove(name).is_some()
+        {
+            let stored = self.partitions.range((id, 0)..=(id, i32::MAX));
+            self.remove_partitions(stored.map(|(partition, _)| *partition).collect(), turn);
+            turn.delete(&topic_key(turn.id, name));
+        } else {
+            result.error_code = ErrorCode::UnknownTopicOrPartition.into();
+            result.error_message = Some("The group has no offsets of this topic.".into());
+        }
+        result
+    }
+}

@@ -1,0 +1,287 @@
+//! Requests about share groups, before and after the group itself handles them.
+
+use std::rc::Rc;
+
+use streambus_proto::coordinators::ShareRecord;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::messages::share_group_describe_response::DescribedGroup;
+use streambus_proto::messages::sync_share_progress_response::SyncResult;
+use streambus_proto::messages::{
+    DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse, ExportShareProgressResponse,
+    ImportShareProgressRequest, ImportShareProgressResponse, ShareGroupHeartbeatRequest,
+    ShareGroupHeartbeatResponse, SyncShareProgressRequest, SyncShareProgressResponse,
+};
+use streambus_proto::wire::DecodeError;
+
+use super::ShareGroup;
+use super::members::{JOIN, LEAVE};
+use crate::groups::consumer::{MemberRefusal, no_room, too_long};
+use crate::groups::group::Group;
+use crate::groups::{Answer, Caller, Context, Groups, ID_BYTES_MAX, Outcome, Turn};
+
+const TOPIC_NAME_BYTES_MAX: usize = 249;
+
+/// Makes an answer of this kind from a response or a refusal.
+macro_rules! answer {
+    ($kind:ident $response:ident $(, $field:ident: $value:expr)?) => {
+        |result: Result<$response<'static>, MemberRefusal>| {
+            Answer::$kind(result.unwrap_or_else(|refusal| $response {
+                error_code: refusal.error.into(),
+                error_message: Some(refusal.message.into()),
+                $($field: $value,)?
+                ..$response::default()
+            }))
+        }
+    };
+}
+
+/// A request about the share group with this id.
+type ShareEvent<'a> = (&'a Caller<'a>, &'a str, &'a Context<'a>);
+
+impl Groups {
+    /// `ShareGroupHeartbeat`.
+    pub fn share_heartbeat(
+        &mut self,
+        event: ShareEvent<'_>,
+        request: &ShareGroupHeartbeatRequest<'_>,
+    ) -> Outcome {
+        let (caller, answer) = (event.0, answer!(ShareHeartbeat ShareGroupHeartbeatResponse));
+        if let Err(refusal) = check(request) {
+            return self.answer(caller.ticket, answer(Err(refusal)));
+        }
+        self.share_turn(
+            event,
+            request.member_epoch == JOIN,
+            answer,
+            |group, turn| group.heartbeat(caller, request, turn),
+        )
+    }
+
+    /// Describes one group of a `ShareGroupDescribe` request.
+    pub fn describe_share_group(&mut self, event: ShareEvent<'_>) -> Outcome {
+        let answer = answer!(ShareDescribed DescribedGroup, group_id: event.1.to_owned().into());
+        self.share_turn(
+            event,
+            false,
+            answer,
+            |group, turn| Ok(group.described(turn)),
+        )
+    }
+
+    /// `ExportShareProgress`. `DescribeShareGroupOffsets` is made from it.
+    pub fn export_share_progress(&mut self, event: ShareEvent<'_>) -> Outcome {
+        let answer = answer!(ShareExported ExportShareProgressResponse);
+        self.share_turn(event, false, answer, |group, turn| {
+            Ok(ExportShareProgressResponse {
+                topics: group
+                    .topics
+                    .keys()
+                    .filter_map(|name| group.export(name, turn))
+                    .collect(),
+                ..ExportShareProgressResponse::default()
+            })
+        })
+    }
+
+    /// `ImportShareProgress`. `AlterShareGroupOffsets` becomes one.
+    pub fn import_share_progress(
+        &mut self,
+        event: ShareEvent<'_>,
+        request: &ImportShareProgressRequest<'_>,
+    ) -> Outcome {
+        let answer = answer!(ShareImported ImportShareProgressResponse);
+        self.share_turn(event, true, answer, |group, turn| {
+            require_empty(group, turn)?;
+            let existing = request
+                .topics
+                .iter()
+                .filter(|topic| turn.context.topics.by_name(&topic.name).is_some());
+            let names: Vec<Rc<str>> = existing.map(|topic| topic.name.into()).collect();
+            group.make_room(&names, turn)?;
+            Ok(ImportShareProgressResponse {
+                topics: request
+                    .topics
+                    .iter()
+                    .map(|topic| group.import(&topic, turn))
+                    .collect(),
+                ..ImportShareProgressResponse::default()
+            })
+        })
+    }
+
+    /// `DeleteShareGroupOffsets`.
+    pub fn delete_share_progress(
+        &mut self,
+        event: ShareEvent<'_>,
+        request: &DeleteShareGroupOffsetsRequest<'_>,
+    ) -> Outcome {
+        let answer = answer!(ShareDeleted DeleteShareGroupOffsetsResponse);
+        self.share_turn(event, false, answer, |group, turn| {
+            require_empty(group, turn)?;
+            Ok(DeleteShareGroupOffsetsResponse {
+                responses: request
+                    .topics
+                    .iter()
+                    .map(|topic| group.delete_topic(&topic.topic_name, turn))
+                    .collect(),
+                ..DeleteShareGroupOffsetsResponse::default()
+            })
+        })
+    }
+
+    /// `SyncShareProgress`, which only the leaders of partitions send.
+    pub fn sync_share_progress(
+        &mut self,
+        event: ShareEvent<'_>,
+        request: &SyncShareProgressRequest<'_>,
+    ) -> Outcome {
+        let answer = |result: Result<_, MemberRefusal>| {
+            Answer::ShareSynced(result.unwrap_or_else(|refusal| SyncShareProgressResponse {
+                error_code: refusal.error.into(),
+                ..SyncShareProgressResponse::default()
+            }))
+        };
+        self.share_turn(event, false, answer, |group, turn| {
+            let refused = |code: ErrorCode| SyncResult {
+                error_code: code.into(),
+                ..SyncResult::default()
+            };
+            Ok(SyncShareProgressResponse {
+                error_code: 0,
+                partitions: request
+                    .partitions
+                    .iter()
+                    .map(|one| group.sync(&one, turn).unwrap_or_else(refused))
+                    .collect(),
+                backlogs: group
+                    .backlogs(&request.idle_member_id, turn.context.now)
+                    .collect(),
+            })
+        })
+    }
+
+    /// Passes a request to its group. If `act` refuses, it must write nothing for a new group.
+    fn share_turn<T>(
+        &mut self,
+        (caller, id, context): ShareEvent<'_>,
+        may_create: bool,
+        answer: impl Fn(Result<T, MemberRefusal>) -> Answer,
+        act: impl FnOnce(&mut ShareGroup, &mut Turn<'_>) -> Result<T, MemberRefusal>,
+    ) -> Outcome {
+        let not_found = |what: &str| {
+            MemberRefusal::new(ErrorCode::GroupIdNotFound, format!("Group {id} {what}."))
+        };
+        let is_new = !self.by_id.contains_key(id);
+        if is_new {
+            let refusal = if id.is_empty() {
+                Some(MemberRefusal::new(
+                    ErrorCode::InvalidGroupId,
+                    "GroupId can't be empty.",
+                ))
+            } else if !may_create {
+                Some(not_found("not found"))
+            } else if id.len() > ID_BYTES_MAX {
+                Some(too_long("GroupId", ID_BYTES_MAX))
+            } else {
+                (!self.takes_new_groups()).then(no_room)
+            };
+            if let Some(refusal) = refusal {
+                return self.answer(caller.ticket, answer(Err(refusal)));
+            }
+            self.insert(id, Group::Share(Box::default()));
+        }
+        let outcome = self.turn(id, context, |entry, turn| {
+            let Group::Share(group) = &mut entry.group else {
+                return turn.answer(
+                    caller.ticket,
+                    answer(Err(not_found("is not a share group"))),
+                );
+            };
+            let result = act(group, turn);
+            turn.is_deleted = is_new && result.is_err();
+            if is_new && result.is_ok() && group.epoch == 0 {
+                group.store_epoch(turn);
+            }
+            turn.answer(caller.ticket, answer(result));
+        });
+        outcome.expect("the group exists, or was inserted above")
+    }
+
+    /// Applies a record, if it belongs to a share group.
+    pub(crate) fn replay_share(
+        &mut self,
+        key: &[u8],
+        value: Option<&[u8]>,
+    ) -> Result<(), DecodeError> {
+        let Some(record) = ShareRecord::decode(key, value)? else {
+            return Ok(());
+        };
+        let id = match &record {
+            ShareRecord::Epoch(key, _) => key.group_id.clone(),
+            ShareRecord::Member(key, _) => key.group_id.clone(),
+            ShareRecord::Topic(key, _) => key.group_id.clone(),
+            ShareRecord::Partition(key, _) => key.group_id.clone(),
+        };
+        match (
+            self.by_id.get_mut(&*id).map(|entry| &mut entry.group),
+            record,
+        ) {
+            (Some(Group::Share(_)), ShareRecord::Epoch(_, None)) => self.remove(&id),
+            (Some(Group::Share(group)), record) => group.replay(record),
+            (_, record) if value.is_some() => {
+                let mut group = Box::<ShareGroup>::default();
+                group.replay(record);
+                self.insert(&id, Group::Share(group));
+                self.wake_replayed(&id);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+fn require_empty(group: &mut ShareGroup, turn: &mut Turn<'_>) -> Result<(), MemberRefusal> {
+    // A busy core may handle the request before the group's alarm.
+    group.elapsed(turn);
+    if group.size() == 0 {
+        return Ok(());
+    }
+    Err(MemberRefusal::new(
+        ErrorCode::NonEmptyGroup,
+        "The group has members: stop them first.",
+    ))
+}
+
+fn check(request: &ShareGroupHeartbeatRequest<'_>) -> Result<(), MemberRefusal> {
+    let invalid = |message: String| Err(MemberRefusal::new(ErrorCode::InvalidRequest, message));
+    let rack = request.rack_id.iter().map(|rack| ("RackId", rack));
+    for (field, text) in [
+        ("MemberId", &request.member_id),
+        ("GroupId", &request.group_id),
+    ]
+    .into_iter()
+    .chain(rack)
+    {
+        if text.trim().is_empty() {
+            return invalid(format!("{field} can't be empty."));
+        }
+        if text.len() > ID_BYTES_MAX {
+            return Err(too_long(field, ID_BYTES_MAX));
+        }
+    }
+    let names = || request.subscribed_topic_names.iter().flatten();
+    if request.member_epoch < LEAVE {
+        invalid("MemberEpoch is invalid.".to_owned())
+    } else if request.member_epoch == JOIN && names().next().is_none() {
+        invalid("SubscribedTopicNames must be set in first request.".to_owned())
+    } else if names().nth(super::TOPICS_MAX).is_some() {
+        invalid(format!(
+            "A share group can't have more than {} topics.",
+            super::TOPICS_MAX
+        ))
+    } else if names().any(|name| name.len() > TOPIC_NAME_BYTES_MAX) {
+        Err(too_long("A topic's name", TOPIC_NAME_BYTES_MAX))
+    } else {
+        Ok(())
+    }
+}
