@@ -22,6 +22,19 @@ pub enum Alteration {
 }
 
 impl Alteration {
+    /// The value that it gives to a setting.
+    pub fn value_of(&self, name: &str) -> Option<&str> {
+        match self {
+            Alteration::Replace(pairs) => pairs.iter().find(|pair| pair.0 == name)?.1.as_deref(),
+            Alteration::Edit(edits) => {
+                let edit = edits
+                    .iter()
+                    .find(|edit| edit.name == name && edit.op != ConfigOp::Delete);
+                edit?.value.as_deref()
+            }
+        }
+    }
+
     /// The names of all settings that get a value.
     pub(super) fn names_with_values(&self) -> Box<dyn Iterator<Item = &str> + '_> {
         match self {

@@ -13,6 +13,7 @@ use streambus_settings::{NodeSettings, groups, table, topics, validation};
 use super::alteration::{self, Alteration, Rules};
 use super::cluster;
 use super::command::{Command, Layout, ManualPartition, Refusal};
+use super::dead_letters;
 use super::delta::{Change, Delta};
 use super::image::{ConfigScope, Image, PartitionPlace, Replica, Topic};
 use super::node::NodeId;
@@ -211,6 +212,7 @@ pub(crate) fn create_topic(
     let replicas = partitions.first().map_or(0, |place| place.replicas.len());
     replication::default_in_sync_min(image, file, replicas, &mut configs);
     replication::prepare_caching(image, file, &mut configs)?;
+    dead_letters::check_version(image, &configs)?;
     let created = Change::TopicCreated {
         name: name.to_owned(),
         id,
@@ -520,6 +522,7 @@ fn alter_topic_config(
     let current = |name: &str| topic_value(&layers, Some(&topic.configs), name);
     let mut configs = alteration::altered(&topic.configs, alteration, &topic_rules(&current))?;
     replication::prepare_caching(image, file, &mut configs)?;
+    dead_letters::check_version(image, &configs)?;
     check_internal(topic, &configs)?;
     check_validation(image, name, &configs)?;
     topics::check_together(&configs)
@@ -622,6 +625,7 @@ fn alter_broker_config(
         current: &current,
     };
     let configs = alteration::altered(before, alteration, &rules)?;
+    dead_letters::check_version(image, &configs)?;
     Ok(Change::BrokerConfigsSet { scope, configs })
 }
 
@@ -662,6 +666,7 @@ fn alter_group_config(
     let configs = alteration::altered(before.unwrap_or(&none), alteration, &rules)?;
     groups::check_together(&layers, &configs)
         .map_err(|message| Refusal::new(ErrorCode::InvalidConfig, message))?;
+    dead_letters::check_group(image, &layers, group, &configs)?;
     let is_full = image.groups_with_configs().len() >= GROUPS_WITH_CONFIGS_MAX;
     if before.is_none() && !configs.is_empty() && is_full {
         return Err(Refusal::new(

@@ -1,10 +1,11 @@
-//! Settings of consumer groups and their committed offsets.
+//! Settings of consumer groups, their committed offsets, and share groups.
 
 use crate::Effect::{self, Absent, Tested};
 use crate::layers::{ConfigMap, Layers};
 use crate::section::section;
+use crate::shares::{self, REACHES_SHARES};
 use crate::table;
-use crate::value::Bound::{AtLeast, OneOf};
+use crate::value::Bound::{Any, AtLeast, Between, OneOf};
 use crate::{Scope::Cluster, Scope::Group, Scope::Node, TextList};
 
 /// The test that shows that these settings reach the rules of groups.
@@ -57,6 +58,53 @@ section! {
         /// The longest assignment interval that a group of the consumer protocol may have.
         consumer_max_assignment_interval_ms: i32 = 15_000, AtLeast(0),
             Cluster(&["group.consumer.max.assignment.interval.ms"]), REACHES_GROUPS;
+        /// The lowest assignment interval that a share group may have.
+        share_min_assignment_interval_ms: i32 = 0, AtLeast(0),
+            Cluster(&["group.share.min.assignment.interval.ms"]), REACHES_SHARES;
+        /// The highest assignment interval that a share group may have.
+        share_max_assignment_interval_ms: i32 = 15_000, AtLeast(0),
+            Cluster(&["group.share.max.assignment.interval.ms"]), REACHES_SHARES;
+        /// The lowest heartbeat interval that a share group may have.
+        share_min_heartbeat_interval_ms: i32 = 5_000, AtLeast(1),
+            Cluster(&["group.share.min.heartbeat.interval.ms"]), REACHES_SHARES;
+        /// The highest heartbeat interval that a share group may have.
+        share_max_heartbeat_interval_ms: i32 = 15_000, AtLeast(1),
+            Cluster(&["group.share.max.heartbeat.interval.ms"]), REACHES_SHARES;
+        /// The lowest session timeout that a share group may have.
+        share_min_session_timeout_ms: i32 = 45_000, AtLeast(1),
+            Cluster(&["group.share.min.session.timeout.ms"]), REACHES_SHARES;
+        /// The highest session timeout that a share group may have.
+        share_max_session_timeout_ms: i32 = 60_000, AtLeast(1),
+            Cluster(&["group.share.max.session.timeout.ms"]), REACHES_SHARES;
+        /// The lowest lock duration that a share group may have.
+        share_min_record_lock_duration_ms: i32 = 15_000, AtLeast(1_000),
+            Cluster(&["group.share.min.record.lock.duration.ms"]), REACHES_SHARES;
+        /// The highest lock duration that a share group may have.
+        share_max_record_lock_duration_ms: i32 = 60_000, AtLeast(1_000),
+            Cluster(&["group.share.max.record.lock.duration.ms"]), REACHES_SHARES;
+        /// The lowest delivery limit that a share group may have.
+        share_min_delivery_count_limit: i32 = 2, Between(2, 25),
+            Cluster(&["group.share.min.delivery.count.limit"]), REACHES_SHARES;
+        /// The highest delivery limit that a share group may have.
+        share_max_delivery_count_limit: i32 = 10, Between(2, 25),
+            Cluster(&["group.share.max.delivery.count.limit"]), REACHES_SHARES;
+        /// The lowest limit of locks that a share group may have.
+        share_min_partition_max_record_locks: i32 = 100, Between(100, 10_000),
+            Cluster(&["group.share.min.partition.max.record.locks"]), REACHES_SHARES;
+        /// The highest limit of locks that a share group may have.
+        share_max_partition_max_record_locks: i32 = 4_000, Between(100, 10_000),
+            Cluster(&["group.share.max.partition.max.record.locks"]), REACHES_SHARES;
+        /// The most members of a share group.
+        share_max_size: i32 = 200, Between(1, 1_000), Cluster(&["group.share.max.size"]), REACHES_SHARES;
+        /// The most share sessions of a core. A member has one with each broker that it reads from.
+        share_max_share_sessions: i32 = 2_000, Between(1, 100_000), Cluster(&["group.share.max.share.sessions"]),
+            Tested("share_sessions_follow_their_epochs_and_their_limit");
+        /// What the names of topics for dead letters must begin with.
+        dead_letter_topic_prefix: String = "dlq.".to_owned(), Any,
+            Cluster(&["errors.deadletterqueue.topic.name.prefix"]), shares::WRITES_LETTERS;
+        /// Whether a missing topic for dead letters is created with its first letter.
+        dead_letter_auto_create: bool = false, Any,
+            Cluster(&["errors.deadletterqueue.auto.create.topics.enable"]), shares::WRITES_LETTERS;
         /// The longest text that a consumer may store with a committed offset.
         offset_metadata_max_bytes: i32 = 4_096, AtLeast(0), Cluster(&["offset.metadata.max.bytes"]),
             REACHES_GROUPS;
@@ -94,6 +142,24 @@ section! {
         /// The shortest time between two assignments of a group of the consumer protocol.
         consumer_assignment_interval_ms: i32 = 1_000, AtLeast(0),
             Group("consumer.assignment.interval.ms", &["group.consumer.assignment.interval.ms"]), REACHES_GROUPS;
+        /// The shortest time between two assignments of a share group.
+        share_assignment_interval_ms: i32 = 1_000, AtLeast(0),
+            Group("share.assignment.interval.ms", &["group.share.assignment.interval.ms"]), REACHES_SHARES;
+        /// How often members of a share group send heartbeats.
+        share_heartbeat_interval_ms: i32 = 5_000, AtLeast(1),
+            Group("share.heartbeat.interval.ms", &["group.share.heartbeat.interval.ms"]), REACHES_SHARES;
+        /// A member of a share group is removed after this time without a heartbeat.
+        share_session_timeout_ms: i32 = 45_000, AtLeast(1),
+            Group("share.session.timeout.ms", &["group.share.session.timeout.ms"]), REACHES_SHARES;
+        /// How long a member of a share group holds a record, unless it renews the lock.
+        share_record_lock_duration_ms: i32 = 30_000, AtLeast(1_000),
+            Group("share.record.lock.duration.ms", &["group.share.record.lock.duration.ms"]), REACHES_SHARES;
+        /// How often a share group delivers a record before it gives up.
+        share_delivery_count_limit: i32 = 5, AtLeast(2),
+            Group("share.delivery.count.limit", &["group.share.delivery.count.limit"]), REACHES_SHARES;
+        /// The most records of one partition that the members of a share group hold at once.
+        share_partition_max_record_locks: i32 = 2_000, AtLeast(100),
+            Group("share.partition.max.record.locks", &["group.share.partition.max.record.locks"]), REACHES_SHARES;
     }
 }
 
@@ -111,22 +177,58 @@ impl GroupSettings {
         settings
     }
 
-    fn ranges(&mut self, groups: &GroupsConfig) -> [Range<'_>; 3] {
+    fn ranges(&mut self, groups: &GroupsConfig) -> [Range<'_>; 9] {
         [
             Range {
-                name: "heartbeat.interval.ms",
+                name: "share.assignment.interval.ms",
+                value: &mut self.share_assignment_interval_ms,
+                least: groups.share_min_assignment_interval_ms,
+                most: groups.share_max_assignment_interval_ms,
+            },
+            Range {
+                name: "share.heartbeat.interval.ms",
+                value: &mut self.share_heartbeat_interval_ms,
+                least: groups.share_min_heartbeat_interval_ms,
+                most: groups.share_max_heartbeat_interval_ms,
+            },
+            Range {
+                name: "share.session.timeout.ms",
+                value: &mut self.share_session_timeout_ms,
+                least: groups.share_min_session_timeout_ms,
+                most: groups.share_max_session_timeout_ms,
+            },
+            Range {
+                name: "share.record.lock.duration.ms",
+                value: &mut self.share_record_lock_duration_ms,
+                least: groups.share_min_record_lock_duration_ms,
+                most: groups.share_max_record_lock_duration_ms,
+            },
+            Range {
+                name: "share.delivery.count.limit",
+                value: &mut self.share_delivery_count_limit,
+                least: groups.share_min_delivery_count_limit,
+                most: groups.share_max_delivery_count_limit,
+            },
+            Range {
+                name: "share.partition.max.record.locks",
+                value: &mut self.share_partition_max_record_locks,
+                least: groups.share_min_partition_max_record_locks,
+                most: groups.share_max_partition_max_record_locks,
+            },
+            Range {
+                name: "consumer.heartbeat.interval.ms",
                 value: &mut self.consumer_heartbeat_interval_ms,
                 least: groups.consumer_min_heartbeat_interval_ms,
                 most: groups.consumer_max_heartbeat_interval_ms,
             },
             Range {
-                name: "session.timeout.ms",
+                name: "consumer.session.timeout.ms",
                 value: &mut self.consumer_session_timeout_ms,
                 least: groups.consumer_min_session_timeout_ms,
                 most: groups.consumer_max_session_timeout_ms,
             },
             Range {
-                name: "assignment.interval.ms",
+                name: "consumer.assignment.interval.ms",
                 value: &mut self.consumer_assignment_interval_ms,
                 least: groups.consumer_min_assignment_interval_ms,
                 most: groups.consumer_max_assignment_interval_ms,
@@ -137,7 +239,7 @@ impl GroupSettings {
 
 /// A setting of a group, with the limits for all groups.
 struct Range<'a> {
-    /// Kafka's name without `consumer.`.
+    /// Kafka's name. It begins with the type of the group.
     name: &'static str,
     value: &'a mut i32,
     least: i32,
@@ -159,7 +261,7 @@ pub fn check_together(layers: &Layers<'_>, own: &ConfigMap) -> Result<(), String
         most,
     } in settings.ranges(&groups)
     {
-        if !own.contains_key(&format!("consumer.{name}")) {
+        if !own.contains_key(name) {
             continue;
         }
         let (word, bound, limit) = match *value {
@@ -167,14 +269,20 @@ pub fn check_together(layers: &Layers<'_>, own: &ConfigMap) -> Result<(), String
             value if value > most => ("less", "max", most),
             _ => continue,
         };
+        let of_broker = name.replacen('.', &format!(".{bound}."), 1);
         return Err(format!(
-            "consumer.{name} must be {word} than or equal to group.consumer.{bound}.{name}, which is {limit}"
+            "{name} must be {word} than or equal to group.{of_broker}, which is {limit}"
         ));
     }
     if settings.consumer_session_timeout_ms <= settings.consumer_heartbeat_interval_ms {
         return Err(
             "consumer.session.timeout.ms must be greater than consumer.heartbeat.interval.ms"
                 .to_owned(),
+        );
+    }
+    if settings.share_session_timeout_ms <= settings.share_heartbeat_interval_ms {
+        return Err(
+            "share.session.timeout.ms must be greater than share.heartbeat.interval.ms".to_owned(),
         );
     }
     Ok(())
@@ -185,7 +293,8 @@ pub fn check_together(layers: &Layers<'_>, own: &ConfigMap) -> Result<(), String
 /// # Errors
 /// Kafka's sentence about the problem, and a suggestion for an unknown name.
 pub fn check(name: &str, value: &str) -> Result<(), String> {
-    table::known_group(name)?.check(name, value)
+    table::known_group(name)?.check(name, value)?;
+    shares::check(name, value)
 }
 
 #[cfg(test)]

@@ -17,7 +17,8 @@ const REPLICATION: &str =
 const SECURITY: &str =
     "TLS, SASL and ACLs are set in streambus.toml, for each listener and in its section security";
 const DIRECTORIES: &str = "one data directory has logs and sorted tables, no segments";
-const SHARE: &str = "there are no share groups";
+const SHARE: &str =
+    "share groups have one assignor, and keep their state with the offsets of groups";
 const STREAMS: &str = "there are no streams groups";
 const THREADS: &str = "each core serves its connections with one thread";
 const TIERED: &str = "there is no tiered storage";
@@ -78,15 +79,6 @@ pub(crate) const ABSENT: &[Setting] = &[
     kept(Scope::Topic("segment.index.bytes", &["log.index.size.max.bytes"]), Kind::Int, Bound::AtLeast(4), "10485760", SEGMENTS),
     kept(Scope::Topic("segment.jitter.ms", &["log.roll.jitter.ms", "log.roll.jitter.hours"]), Kind::Long, Bound::AtLeast(0), "0", SEGMENTS),
 
-    kept(Scope::Group("share.assignment.interval.ms", &["group.share.assignment.interval.ms"]), Kind::Int, Bound::AtLeast(0), "1000", SHARE),
-    kept(Scope::Group("share.auto.offset.reset", &[]), Kind::String, Bound::Any, "latest", SHARE),
-    kept(Scope::Group("share.delivery.count.limit", &["group.share.delivery.count.limit"]), Kind::Int, Bound::AtLeast(2), "5", SHARE),
-    kept(Scope::Group("share.heartbeat.interval.ms", &["group.share.heartbeat.interval.ms"]), Kind::Int, Bound::AtLeast(1), "5000", SHARE),
-    kept(Scope::Group("share.isolation.level", &[]), Kind::String, Bound::OneOf(&["read_committed", "read_uncommitted"]), "read_uncommitted", SHARE),
-    kept(Scope::Group("share.partition.max.record.locks", &["group.share.partition.max.record.locks"]), Kind::Int, Bound::AtLeast(100), "2000", SHARE),
-    kept(Scope::Group("share.record.lock.duration.ms", &["group.share.record.lock.duration.ms"]), Kind::Int, Bound::AtLeast(1_000), "30000", SHARE),
-    kept(Scope::Group("share.renew.acknowledge.enable", &[]), Kind::Boolean, Bound::Any, "true", SHARE),
-    kept(Scope::Group("share.session.timeout.ms", &["group.share.session.timeout.ms"]), Kind::Int, Bound::AtLeast(1), "45000", SHARE),
     kept(Scope::Group("streams.assignment.interval.ms", &["group.streams.assignment.interval.ms"]), Kind::Int, Bound::AtLeast(0), "1000", STREAMS),
     kept(Scope::Group("streams.heartbeat.interval.ms", &["group.streams.heartbeat.interval.ms"]), Kind::Int, Bound::AtLeast(1), "5000", STREAMS),
     kept(Scope::Group("streams.initial.rebalance.delay.ms", &["group.streams.initial.rebalance.delay.ms"]), Kind::Int, Bound::AtLeast(0), "3000", STREAMS),
@@ -136,20 +128,6 @@ pub(crate) const ABSENT: &[Setting] = &[
     absent(&["group.coordinator.cached.buffer.max.bytes"], Kind::Int, Preset::Text("1048588"), COORDINATORS),
     absent(&["group.coordinator.threads"], Kind::Int, Preset::Text("4"), COORDINATORS),
     absent(&["group.share.assignors"], Kind::List, Preset::Text("simple"), SHARE),
-    absent(&["group.share.max.assignment.interval.ms"], Kind::Int, Preset::Text("15000"), SHARE),
-    absent(&["group.share.max.delivery.count.limit"], Kind::Int, Preset::Text("10"), SHARE),
-    absent(&["group.share.max.heartbeat.interval.ms"], Kind::Int, Preset::Text("15000"), SHARE),
-    absent(&["group.share.max.partition.max.record.locks"], Kind::Int, Preset::Text("4000"), SHARE),
-    absent(&["group.share.max.record.lock.duration.ms"], Kind::Int, Preset::Text("60000"), SHARE),
-    absent(&["group.share.max.session.timeout.ms"], Kind::Int, Preset::Text("60000"), SHARE),
-    absent(&["group.share.max.share.sessions"], Kind::Int, Preset::Text("2000"), SHARE),
-    absent(&["group.share.max.size"], Kind::Int, Preset::Text("200"), SHARE),
-    absent(&["group.share.min.assignment.interval.ms"], Kind::Int, Preset::Text("0"), SHARE),
-    absent(&["group.share.min.delivery.count.limit"], Kind::Int, Preset::Text("2"), SHARE),
-    absent(&["group.share.min.heartbeat.interval.ms"], Kind::Int, Preset::Text("5000"), SHARE),
-    absent(&["group.share.min.partition.max.record.locks"], Kind::Int, Preset::Text("100"), SHARE),
-    absent(&["group.share.min.record.lock.duration.ms"], Kind::Int, Preset::Text("15000"), SHARE),
-    absent(&["group.share.min.session.timeout.ms"], Kind::Int, Preset::Text("45000"), SHARE),
     absent(&["group.streams.max.assignment.interval.ms"], Kind::Int, Preset::Text("15000"), STREAMS),
     absent(&["group.streams.max.heartbeat.interval.ms"], Kind::Int, Preset::Text("15000"), STREAMS),
     absent(&["group.streams.max.session.timeout.ms"], Kind::Int, Preset::Text("60000"), STREAMS),

@@ -35,6 +35,7 @@ pub mod registry;
 mod section;
 pub mod security;
 mod setting;
+pub mod shares;
 pub mod storage;
 pub mod table;
 pub mod topics;

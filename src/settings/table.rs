@@ -17,7 +17,7 @@ use crate::topics::{TopicSettings, TopicsConfig};
 use crate::tracing::{ProfilingConfig, TracingConfig};
 use crate::transactions::TransactionsConfig;
 use crate::value::suggestion;
-use crate::{Effect, Scope, Setting, caching, kafka, validation};
+use crate::{Effect, Scope, Setting, caching, kafka, shares, validation};
 
 /// The tables. Rows are shown in this order in `streambus.toml`.
 const TABLES: &[&[Setting]] = &[
@@ -46,6 +46,7 @@ const TABLES: &[&[Setting]] = &[
     cluster::THROTTLES,
     validation::SETTINGS,
     caching::SETTINGS,
+    shares::SETTINGS,
     kafka::SHOWN,
     kafka::ABSENT,
 ];
@@ -101,6 +102,8 @@ const UNLISTED: &[&str] = &[
     "cluster.rebalance.bytes.per.second",
     "cluster.request.timeout.ms",
     "cluster.silence.timeout.ms",
+    "errors.deadletterqueue.auto.create.topics.enable",
+    "errors.deadletterqueue.topic.name.prefix",
     "follower.replication.throttled.rate",
     "leader.replication.throttled.rate",
     "node.lanes",
@@ -125,13 +128,15 @@ pub fn topics() -> impl ExactSizeIterator<Item = &'static Setting> {
 
 /// The settings that a topic lists, by name: Kafka's, and those of ours that it sets.
 pub fn of_topic(own: &ConfigMap) -> impl Iterator<Item = &'static Setting> {
-    let is_ours = |name: &str| validation::is_setting(name) || name == caching::WRITE_CACHING;
+    let is_ours = |name: &str| {
+        validation::is_setting(name) || name == caching::WRITE_CACHING || shares::is_extension(name)
+    };
     let is_listed = move |name: &str| !is_ours(name) || own.contains_key(name);
     let listed = TOPICS.iter().filter(move |(name, _)| is_listed(name));
     listed.map(|(_, setting)| *setting)
 }
 
-/// Kafka's group settings, by name.
+/// The settings of a group, by name: Kafka's, and those for dead letters and delays.
 pub fn groups() -> impl ExactSizeIterator<Item = &'static Setting> {
     GROUPS.iter().map(|(_, setting)| *setting)
 }

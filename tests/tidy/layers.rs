@@ -39,7 +39,7 @@ const KAFKA: Layers = Layers {
     path: "crate::kafka::",
     rows: &[
         &["access", "fetch_sessions", "host", "in_flight", "limits"],
-        &["protection"],
+        &["protection", "share_sessions"],
         &["guard", "request_memory", "routing", "session"],
         &["tenancy"],
         &["listener", "quotas"],

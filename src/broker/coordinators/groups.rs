@@ -332,6 +332,10 @@ impl LeadershipObserver for GroupCoordinator {
         })
     }
 
+    fn partition_of_group(&self, group: &str) -> Option<PartitionKey> {
+        self.partition_of(group).ok()
+    }
+
     fn became_leader(&self, log: LeaderLog) {
         let key = log.key();
         let runtime = CoordinatorRuntime::new(log);

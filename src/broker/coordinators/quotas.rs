@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::messages::ConsumerGroupHeartbeatResponse;
+use streambus_proto::messages::{ConsumerGroupHeartbeatResponse, ShareGroupHeartbeatResponse};
 use streambus_proto::tenant::{self, MARK, Quota};
 use streambus_rules::groups::{Answer, Groups};
 use streambus_rules::quota::Count;
@@ -102,6 +102,13 @@ impl GroupCoordinator {
                     ..ConsumerGroupHeartbeatResponse::default()
                 }))
             }
+            GroupRequest::ShareGroupHeartbeat(_) => {
+                Ok(Answer::ShareHeartbeat(ShareGroupHeartbeatResponse {
+                    error_code: code.into(),
+                    error_message: Some(message.into()),
+                    ..ShareGroupHeartbeatResponse::default()
+                }))
+            }
             GroupRequest::JoinGroup(_) => Err(code),
             _ => Err(ErrorCode::PolicyViolation),
         })
@@ -146,7 +153,12 @@ impl GroupCoordinator {
             GroupRequest::ConsumerGroupHeartbeat(it) if it.member_epoch == 0 => {
                 Some((&*it.member_id, it.instance_id.as_deref()))
             }
-            GroupRequest::OffsetCommit(_) | GroupRequest::TxnOffsetCommit(_) => None,
+            GroupRequest::ShareGroupHeartbeat(it) if it.member_epoch == 0 => {
+                Some((&*it.member_id, None))
+            }
+            GroupRequest::OffsetCommit(_)
+            | GroupRequest::TxnOffsetCommit(_)
+            | GroupRequest::ImportShareProgress(_) => None,
             _ => return None,
         };
         let (id, instance) = member.unwrap_or_default();

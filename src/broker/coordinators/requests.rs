@@ -4,9 +4,10 @@ use streambus_proto::api::ApiKey;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::{
     ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, DeleteGroupsRequest,
-    DescribeGroupsRequest, HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, Message,
-    OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, SyncGroupRequest,
-    TxnOffsetCommitRequest,
+    DeleteShareGroupOffsetsRequest, DescribeGroupsRequest, ExportShareProgressRequest,
+    HeartbeatRequest, ImportShareProgressRequest, JoinGroupRequest, LeaveGroupRequest, Message,
+    OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, ShareGroupDescribeRequest,
+    ShareGroupHeartbeatRequest, SyncGroupRequest, SyncShareProgressRequest, TxnOffsetCommitRequest,
 };
 use streambus_proto::wire::{EncodeError, Reader, Writer};
 use streambus_rules::groups::{Answer, Caller, Context, Groups, Outcome};
@@ -50,6 +51,8 @@ macro_rules! requests {
             pub(super) fn write(&self, group: &str, client: &Client<'_>) -> Result<CoordinatorRequest, EncodeError> {
                 let message_version = match self {
                     GroupRequest::OffsetFetch(_) => client.version.max(OFFSET_FETCH_GROUPS_FROM),
+                    // `DescribeShareGroupOffsets` becomes this, and has more versions.
+                    GroupRequest::ExportShareProgress(_) => 0,
                     _ => client.version,
                 };
                 let mut writer = Writer::new();
@@ -103,5 +106,23 @@ requests! {
     };
     ConsumerGroupDescribe(ConsumerGroupDescribeRequest) => |event, _asked| {
         event.groups.describe_consumer_group(event.caller, event.group, event.context)
+    };
+    ShareGroupHeartbeat(ShareGroupHeartbeatRequest) => |event, asked| {
+        event.groups.share_heartbeat((event.caller, event.group, event.context), asked)
+    };
+    ShareGroupDescribe(ShareGroupDescribeRequest) => |event, _asked| {
+        event.groups.describe_share_group((event.caller, event.group, event.context))
+    };
+    ExportShareProgress(ExportShareProgressRequest) => |event, _asked| {
+        event.groups.export_share_progress((event.caller, event.group, event.context))
+    };
+    ImportShareProgress(ImportShareProgressRequest) => |event, asked| {
+        event.groups.import_share_progress((event.caller, event.group, event.context), asked)
+    };
+    DeleteShareGroupOffsets(DeleteShareGroupOffsetsRequest) => |event, asked| {
+        event.groups.delete_share_progress((event.caller, event.group, event.context), asked)
+    };
+    SyncShareProgress(SyncShareProgressRequest) => |event, asked| {
+        event.groups.sync_share_progress((event.caller, event.group, event.context), asked)
     };
 }

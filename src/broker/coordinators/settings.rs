@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use streambus_metadata::NodeView;
 use streambus_rules::groups::assign::Assignor;
-use streambus_rules::groups::{GroupSettings, MigrationPolicy, OwnSettings};
+use streambus_rules::groups::{GroupSettings, MigrationPolicy, OwnSettings, ShareSettings};
 use streambus_rules::transactions::TransactionSettings;
 
 /// The settings of all groups.
@@ -42,6 +42,7 @@ pub(super) fn group_settings(image: &NodeView) -> GroupSettings {
         offsets_retention_check_interval: Duration::from_millis(
             groups.offsets_retention_check_interval_ms.unsigned_abs(),
         ),
+        share: share_settings(image, &defaults),
     }
 }
 
@@ -53,6 +54,8 @@ pub(super) fn own_settings(image: &NodeView, group: &str) -> OwnSettings {
         let is_set = own.is_some_and(|own| own.contains_key(name));
         is_set.then(|| millis(ms))
     };
+    let has_share_settings =
+        own.is_some_and(|own| own.keys().any(|name| name.starts_with("share.")));
     OwnSettings {
         session_timeout: set(
             "consumer.session.timeout.ms",
@@ -66,6 +69,19 @@ pub(super) fn own_settings(image: &NodeView, group: &str) -> OwnSettings {
             "consumer.assignment.interval.ms",
             settings.consumer_assignment_interval_ms,
         ),
+        share: has_share_settings.then(|| share_settings(image, &settings)),
+    }
+}
+
+fn share_settings(
+    image: &NodeView,
+    own: &streambus_settings::groups::GroupSettings,
+) -> ShareSettings {
+    ShareSettings {
+        session_timeout: millis(own.share_session_timeout_ms),
+        heartbeat_interval: millis(own.share_heartbeat_interval_ms),
+        assignment_interval: millis(own.share_assignment_interval_ms),
+        max_size: count(image.settings().groups.share_max_size),
     }
 }
 
@@ -182,6 +198,7 @@ mod tests {
             offset_metadata_max_bytes: 15,
             offsets_retention: Duration::from_mins(16),
             offsets_retention_check_interval: millis(17),
+            ..GroupSettings::default()
         };
         assert_eq!(group_settings(&image), expected);
         assert_eq!(own_settings(&image, "one"), OwnSettings::default());
@@ -200,7 +217,7 @@ mod tests {
         let expected = OwnSettings {
             session_timeout: Some(millis(650)),
             heartbeat_interval: Some(millis(10)),
-            assignment_interval: None,
+            ..OwnSettings::default()
         };
         assert_eq!(own_settings(&image, "one"), expected);
     }

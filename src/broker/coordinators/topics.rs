@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
-use streambus_proto::ids::TopicId;
+use streambus_proto::ids::{LeaderEpoch, TopicId};
 use streambus_proto::recovery::InternalTopic;
-use streambus_proto::tenant::{joined, split_marked};
+use streambus_proto::tenant::{joined, marked_prefix, split_marked};
 use streambus_rules::groups::{Topic, Topics};
 
 use streambus_metadata::Image;
@@ -55,6 +55,22 @@ impl Topics for ImageTopics<'_> {
     fn of_group<'a>(&'a self, group: &'a str) -> Option<Box<dyn Topics + 'a>> {
         let theirs = ImageTopics::new(self.0, group);
         (theirs.1 != self.1).then(|| Box::new(theirs) as _)
+    }
+
+    fn is_abandoned(&self, group: &str) -> bool {
+        split_marked(group).is_some_and(|(id, _)| {
+            let tenant = self.0.tenant(id);
+            tenant.is_none_or(|tenant| !group.starts_with(&marked_prefix(id, tenant.created)))
+        })
+    }
+
+    fn leader_epoch(&self, topic: TopicId, partition: i32) -> Option<LeaderEpoch> {
+        Some(
+            self.0
+                .topic_by_id(topic)?
+                .partition(partition)?
+                .leader_epoch,
+        )
     }
 
     fn racks(&self, topic: TopicId, partition: u32, each: &mut dyn FnMut(&str)) {

@@ -16,6 +16,7 @@ use super::host::Host;
 use super::in_flight::InFlight;
 use super::limits::ConnectionLimits;
 use super::listener::View;
+use super::share_sessions::ShareSessions;
 use super::tenancy::{TenantAccess, TenantScope};
 use crate::control::{QuorumState, Submit};
 use crate::coordinators::groups::GroupCoordinator;
@@ -60,6 +61,7 @@ pub struct Broker {
     /// The service of SQL queries, if the node has one.
     pub queries: OnceCell<Arc<dyn QueryService>>,
     pub(super) sessions: RefCell<FetchSessions>,
+    pub(super) share_sessions: ShareSessions,
     producer_ids: Rc<ProducerIds>,
     /// The number of partitions that waiting fetches of this core watch, at least one per fetch.
     pub(super) parked: Cell<usize>,
@@ -97,6 +99,7 @@ impl Broker {
             first_id,
         );
         let producer_ids = Rc::<ProducerIds>::default();
+        let share_sessions = ShareSessions::new(Rc::clone(&shard));
         Rc::new(Broker {
             groups: GroupCoordinator::start(&shard),
             transactions: TransactionCoordinator::start(&shard, Rc::clone(&producer_ids)),
@@ -108,6 +111,7 @@ impl Broker {
             health: OnceCell::new(),
             queries: OnceCell::new(),
             sessions: RefCell::new(sessions),
+            share_sessions,
             producer_ids,
             parked: Cell::new(0),
             in_flight: InFlight::new(limits.in_flight_bytes_per_core_max),

@@ -12,7 +12,7 @@ use streambus_shards::{Buf, now};
 use super::access::Needs;
 use super::answer::Answer;
 use super::api::table::{Handler, Row, served};
-use super::api::{features, fetch, produce};
+use super::api::{features, fetch, produce, share_fetch};
 use super::broker::Broker;
 use super::call::{Body, Call, ClusterFacts};
 use super::close_reason::CloseReason;
@@ -88,6 +88,28 @@ async fn charge_waiting<'a, R: Request<'a>>(
     Ok(Some(reply_to.clone().with(&refused)?))
 }
 
+/// Decodes a request of a share session.
+async fn begin_share(
+    broker: &Rc<Broker>,
+    call: Call,
+    body: Body,
+    reply_to: ReplyTo,
+    charge: &mut Charge,
+) -> Result<Answer, CloseReason> {
+    let request = if reply_to.api == ApiKey::ShareFetch {
+        let (request, entries) = body.read(&call)?;
+        charge_entries(broker, charge, call.memory.cost_bytes(entries)).await;
+        share_fetch::ShareRequest::of_fetch(&call, &request).await
+    } else {
+        let (request, entries) = body.read(&call)?;
+        charge_entries(broker, charge, call.memory.cost_bytes(entries)).await;
+        share_fetch::ShareRequest::of_acknowledge(&request).await
+    };
+    Ok(Answer::Later(Box::pin(async move {
+        share_fetch::serve(&call, request, reply_to).await
+    })))
+}
+
 /// The longest header of a request. Its client id may take 32 KiB.
 const HEADER_BYTES_MAX: usize = 40 << 10;
 
@@ -158,8 +180,7 @@ pub(crate) async fn dispatch(
     let Some(row) = Row::of(api_key) else {
         return Err(not_served);
     };
-    let name = row.api.info().name;
-    broker.shard.metrics().request(api_key, name);
+    broker.shard.metrics().request(api_key, row.api.info().name);
     conn.set_client_id(header.client_id.as_deref());
     admit(broker, conn, row)?;
     let reply_to = ReplyTo {
@@ -206,6 +227,7 @@ pub(crate) async fn dispatch(
             let fetched = async move { fetch::fetch(&call, wish, reply_to).await };
             Ok(Answer::Later(Box::pin(fetched)))
         }
+        Handler::Share => Box::pin(begin_share(broker, call, body, reply_to, charge)).await,
         Handler::AtOnce(respond) | Handler::InTurn(respond) => {
             if let Some(refused) = charge_unread(broker, &call, &body, &reply_to, charge).await? {
                 return Ok(Answer::Now(refused));

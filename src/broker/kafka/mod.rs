@@ -11,7 +11,7 @@
 //! | `call` | a request as its handler sees it, and the resolver of topics, groups and transactional ids |
 //! | `throttling` | holds a connection back for its `quotas` |
 //! | `broker`, `conn` | what a core and a connection know |
-//! | the others | responses, limits, listeners, rights, SASL and fetch sessions |
+//! | the others | responses, limits, listeners, rights, SASL, fetch and share sessions |
 
 mod access;
 mod answer;
@@ -34,6 +34,7 @@ mod request_memory;
 mod response;
 mod routing;
 mod session;
+mod share_sessions;
 mod stats;
 mod tenancy;
 mod throttling;

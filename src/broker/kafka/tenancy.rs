@@ -92,6 +92,15 @@ pub(crate) fn is_open_to_tenants(api: ApiKey) -> bool {
             | A::LeaveGroup
             | A::ConsumerGroupHeartbeat
             | A::ConsumerGroupDescribe
+            | A::ShareGroupHeartbeat
+            | A::ShareGroupDescribe
+            | A::ShareFetch
+            | A::ShareAcknowledge
+            | A::DescribeShareGroupOffsets
+            | A::AlterShareGroupOffsets
+            | A::DeleteShareGroupOffsets
+            | A::ExportShareProgress
+            | A::ImportShareProgress
             | A::DescribeGroups
             | A::ListGroups
             | A::DeleteGroups
@@ -132,6 +141,12 @@ pub(super) fn visited_tenant(api: ApiKey, client_id: Option<&str>) -> Option<&st
             | A::ListGroups
             | A::OffsetFetch
             | A::OffsetCommit
+            | A::ShareGroupDescribe
+            | A::DescribeShareGroupOffsets
+            | A::AlterShareGroupOffsets
+            | A::DeleteShareGroupOffsets
+            | A::ExportShareProgress
+            | A::ImportShareProgress
             | A::ListConfigResources
             | A::DescribeConfigs
             | A::IncrementalAlterConfigs

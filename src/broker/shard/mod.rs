@@ -12,6 +12,7 @@
 //! | how a mirror is written, switched and cut | `asks/append_mirrored`, `asks/settle_mirror` |
 //! | how a replica gets to another core | `core_moves` |
 //! | what other nodes are asked | [`remote`] |
+//! | how records are lent to share groups | [`shares`] |
 //! | which ACLs there are | `rights` |
 //! | what tenants and clients may spend | `quotas` |
 //! | who waits for a commit or for records | `waiters` |
@@ -40,6 +41,7 @@ pub mod replicas;
 mod rights;
 mod roles;
 mod scans;
+pub mod shares;
 mod tenant_header;
 mod upkeep;
 mod validation;
@@ -139,6 +141,8 @@ struct Coordinators {
     transactions: TransactionLink,
     /// Batches that wait for the coordinator of their transaction.
     verifications: Verifications,
+    /// The share groups that read partitions of this core.
+    shares: shares::CoreShares,
 }
 
 impl Shard {

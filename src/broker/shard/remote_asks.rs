@@ -1,6 +1,7 @@
 //! Asks to cores of other nodes, with a derived encoding. CONTRIBUTING.md has the steps to add one.
 
 mod log_starts;
+mod shares;
 mod tenant_connections;
 #[cfg(test)]
 pub mod tests;
@@ -88,6 +89,8 @@ remote_asks! {
     50 => tenant_connections::CountNodeConnections since 2;
     60 => messages::ExchangeQuotas since 2;
     200 => log_starts::FindLogStarts since 3;
+    210 => shares::SyncShares since 3;
+    211 => shares::AppendDeadLetters since 3;
     #[cfg(test)]
     65_535 => tests::CountPartitions since 2;
 }

@@ -97,6 +97,11 @@ pub trait LeadershipObserver {
     /// Handles a request that arrived on another core of this node.
     fn handle(self: Rc<Self>, request: Box<CoordinatorRequest>) -> AnswerFuture;
 
+    /// The partition that keeps the state of a group, if this coordinates groups.
+    fn partition_of_group(&self, _group: &str) -> Option<PartitionKey> {
+        None
+    }
+
     /// The core's image has absorbed this delta. `deleted` are the topics that it deleted.
     fn absorbed(&self, delta: &Delta, deleted: &[Rc<Topic>]);
 

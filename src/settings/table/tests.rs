@@ -127,7 +127,9 @@ fn every_setting_of_kafka_is_there() {
         let ours = match owner {
             "broker" => brokers(|_| false).count(),
             "topic" => topics().len(),
-            _ => groups().len(),
+            _ => groups()
+                .filter(|it| !it.own_name().is_some_and(shares::is_extension))
+                .count(),
         };
         assert_eq!(ours, kafkas.len(), "settings of a {owner}");
     }

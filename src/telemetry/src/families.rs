@@ -78,6 +78,14 @@ families! {
         "Members of those groups.";
     GROUP_REBALANCES = "streambus_group_rebalances_total", Kind::Counter,
         "Rebalances: new generations of classic groups, and new epochs of consumer groups.";
+    SHARE_RECORDS = "streambus_share_records_total", Kind::Counter,
+        "Records of share groups, by what happened to them.";
+    SHARE_SESSIONS = "streambus_share_sessions", Kind::Gauge,
+        "Open sessions of members of share groups.";
+    DEAD_LETTERS = "streambus_share_dead_letters_total", Kind::Counter,
+        "Dead letters that were written.";
+    DEAD_LETTER_FAILURES = "streambus_share_dead_letter_failures_total", Kind::Counter,
+        "Failed attempts to write dead letters. Their records wait.";
     TENANT_QUOTA_USED = "streambus_tenant_quota_used", Kind::Gauge,
         "What a tenant uses of a quota in the whole cluster; one node shows it.";
     TENANT_QUOTA_LIMIT = "streambus_tenant_quota_limit", Kind::Gauge,

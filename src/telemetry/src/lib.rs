@@ -43,7 +43,7 @@ pub use families::metric_names;
 pub use group_metrics::{CoreGroups, GroupLags};
 pub use health::{DamageReport, Health, LowSpace, OtherCluster, State, Troubles};
 pub use histogram::Histogram;
-pub use load_metrics::{CoordinatorMetrics, GROUP_STATES, LoadMetrics};
+pub use load_metrics::{CoordinatorMetrics, GROUP_STATES, LoadMetrics, ShareMetrics};
 pub use mirror_metrics::MirrorMetrics;
 pub use node_metrics::{MetadataMetrics, NodeLimits, QuorumMetrics};
 pub use query_metrics::QueryMetrics;

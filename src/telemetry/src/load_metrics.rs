@@ -59,6 +59,8 @@ pub struct CoordinatorMetrics {
     pub aborted: Counter,
     /// Those of them that a timeout has caused.
     pub timed_out: Counter,
+    /// Share groups, in the partitions that the core leads.
+    pub shares: ShareMetrics,
 }
 
 impl CoordinatorMetrics {
@@ -74,6 +76,35 @@ impl CoordinatorMetrics {
             committed: counter(families::TRANSACTIONS_COMMITTED),
             aborted: counter(families::TRANSACTIONS_ABORTED),
             timed_out: counter(families::TRANSACTIONS_TIMED_OUT),
+            shares: ShareMetrics {
+                records: SHARE_OUTCOMES.map(|outcome| {
+                    registry.counter(families::SHARE_RECORDS, &[core, ("outcome", outcome)])
+                }),
+                sessions: registry.gauge(families::SHARE_SESSIONS, &[core]),
+                dead_letters: counter(families::DEAD_LETTERS),
+                dead_letter_failures: counter(families::DEAD_LETTER_FAILURES),
+            },
         }
     }
+}
+
+const SHARE_OUTCOMES: [&str; 6] = [
+    "delivered",
+    "accepted",
+    "released",
+    "rejected",
+    "expired",
+    "exhausted",
+];
+
+/// What one core does for share groups.
+pub struct ShareMetrics {
+    /// Records that were delivered, accepted, released, rejected, expired and exhausted.
+    pub records: [Counter; SHARE_OUTCOMES.len()],
+    /// Open sessions.
+    pub sessions: Gauge,
+    /// Dead letters that were written.
+    pub dead_letters: Counter,
+    /// Failed attempts to write some.
+    pub dead_letter_failures: Counter,
 }

@@ -18,10 +18,13 @@ use super::topics::code_and_message;
 use crate::kafka::call::{Call, ClusterFacts};
 use crate::kafka::close_reason::CloseReason;
 use crate::kafka::host::Host;
-use streambus_metadata::{Command, Refusal};
+use streambus_metadata::{Command, Refusal, THIRD_VERSION};
 
 /// The features and their versions.
 const FEATURES: [(&str, i16); 2] = [("group.version", 1), ("transaction.version", 2)];
+
+/// The feature of share groups. It comes with the cluster version that has their formats.
+const SHARE_FEATURE: (&str, i16) = ("share.version", 1);
 
 /// The feature for the version of the cluster.
 const CLUSTER_VERSION: &str = "streambus.version";
@@ -75,6 +78,9 @@ pub(crate) fn versions(
     let mut features = FEATURES
         .map(|(name, version)| (name, [version; 3]))
         .to_vec();
+    if cluster.version() >= THIRD_VERSION {
+        features.push((SHARE_FEATURE.0, [SHARE_FEATURE.1; 3]));
+    }
     features.push((
         CLUSTER_VERSION,
         [own.oldest, cluster.version(), own.newest].map(i16::from),
@@ -126,6 +132,9 @@ async fn update(
         match (&*update.feature, u8::try_from(update.max_version_level)) {
             (CLUSTER_VERSION, Ok(version)) => command = Some(Command::FinalizeVersion { version }),
             (name, _) if FEATURES.contains(&(name, update.max_version_level)) => {}
+            (name, _) if SHARE_FEATURE == (name, update.max_version_level) => {
+                call.require_share_groups()?;
+            }
             _ => return Err(refused(&update, call.version)),
         }
     }
@@ -149,6 +158,7 @@ fn refused(update: &FeatureUpdateKey<'_>, version: i16) -> Refusal {
         "A feature version cannot be less than 0.".to_owned()
     } else if FEATURES
         .iter()
+        .chain([&SHARE_FEATURE])
         .any(|(name, has)| *name == &*update.feature && level < *has)
     {
         "This broker can't switch the feature off.".to_owned()
@@ -232,7 +242,7 @@ mod tests {
             let updates = updates
                 .into_iter()
                 .map(|(max_version_level, upgrade_type)| FeatureUpdateKey {
-                    feature: "share.version".into(),
+                    feature: "streams.version".into(),
                     max_version_level,
                     upgrade_type,
                     ..FeatureUpdateKey::default()
@@ -247,8 +257,8 @@ mod tests {
         };
         assert_eq!(answer(vec![], 2), (0, String::new()));
         for (update, version, part) in [
-            ((2, 1), 2, "share.version. This broker does not support"),
-            ((0, 1), 1, "Feature share.version not found."),
+            ((2, 1), 2, "streams.version. This broker does not support"),
+            ((0, 1), 1, "Feature streams.version not found."),
             ((-1, 1), 1, "cannot be less than 0"),
             ((2, 7), 1, "does not support the given upgrade type"),
             ((2, 7), 0, "This broker does not support"),

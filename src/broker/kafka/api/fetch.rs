@@ -46,7 +46,7 @@ const DEBUGGING_REPLICA: i32 = -2;
 const ROOM_SHARES: usize = 4;
 /// A waiting fetch costs as much as its partitions. `limits.parked_fetches_max` assumes this number
 /// of partitions per fetch.
-const PARKED_PARTITIONS_EACH: usize = 10;
+pub(super) const PARKED_PARTITIONS_EACH: usize = 10;
 
 /// The fields of a request other than its partitions.
 struct FetchOptions {
@@ -331,7 +331,7 @@ fn ends_the_wait(outcome: &ReadOutcome) -> bool {
 
 /// The size limit of the next response: a fraction of the room that is left, so that a few slow
 /// readers leave room for everybody else. A quota may lower it.
-fn answer_bytes_max(call: &Call) -> usize {
+pub(super) fn answer_bytes_max(call: &Call) -> usize {
     let all = call.config().limits.fetch_bytes_per_core_max;
     (all.saturating_sub(call.fetch_bytes().get()) / ROOM_SHARES).min(call.fetch_bytes_max())
 }
@@ -346,13 +346,13 @@ fn found((wanted, outcome): (&ReadPosition, &ReadOutcome)) -> PartitionRead {
 
 /// Adds to a total until it is dropped: the partitions that a waiting fetch watches, or the bytes
 /// that a read may return.
-struct Tally<'a> {
+pub(super) struct Tally<'a> {
     total: &'a Cell<usize>,
     part: usize,
 }
 
 impl<'a> Tally<'a> {
-    fn new(total: &'a Cell<usize>, part: usize) -> Tally<'a> {
+    pub(super) fn new(total: &'a Cell<usize>, part: usize) -> Tally<'a> {
         total.set(total.get() + part);
         Tally { total, part }
     }

@@ -31,6 +31,8 @@ mod replicas;
 mod response_room;
 mod sasl;
 mod services;
+pub(super) mod share_fetch;
+mod share_groups;
 pub(super) mod table;
 mod tenants;
 #[cfg(test)]

@@ -13,7 +13,7 @@ use streambus_proto::wire::Array;
 
 use super::{
     acls, cluster, configs, coordinators, features, group_offsets, groups, keys, log_dirs,
-    metadata, offsets, queries, quorum, quotas, registry, replicas, sasl, services,
+    metadata, offsets, queries, quorum, quotas, registry, replicas, sasl, services, share_groups,
     topic_partitions, topics, transactions, users,
 };
 use crate::kafka::access::Needs::{
@@ -54,6 +54,8 @@ pub(crate) enum Handler {
     Produce,
     /// Copies the request out of its frame first, so that a waiting fetch does not hold the frame.
     Fetch,
+    /// The same for the two requests of a share session.
+    Share,
     /// Responds before the next request is read, because the request changes what the connection
     /// knows.
     AtOnce(Respond),
@@ -76,7 +78,8 @@ const NAMED: usize = 768;
 /// Cost of an entry with structs for names, commands, results and messages. The high value also
 /// limits the number of entries, so that reading or writing all of them takes one short step.
 const STRUCTS: usize = 1_536;
-/// Cost of a member that leaves. It allows about 10,000, because a group handles all in one step.
+/// Cost of a member that leaves, or of a partition that a share group resets. It allows about
+/// 10,000, because a group handles all in one step.
 const MEMBER: usize = 3 * STRUCTS;
 
 /// Calls a handler, and applies what only then is known of its column [`Pays`].
@@ -189,8 +192,15 @@ pub(crate) const TABLE: &[Row] = table! {
     ConsumerGroupDescribe        0-1   STRUCTS  Request [Resources]                   InTurn groups::consumer_group_describe;
     ListConfigResources          0-1   STRUCTS  Request [Cluster(DescribeConfigs)]    InTurn configs::list_config_resources;
     DescribeTopicPartitions      0-0   STRUCTS  Request [Resources]                   InTurn topic_partitions::describe_topic_partitions;
+    ShareGroupHeartbeat          1-1   NAMED    Request [Resources]                   InTurn share_groups::heartbeat;
+    ShareGroupDescribe           1-1   STRUCTS  Request [Resources]                   InTurn share_groups::describe;
+    ShareFetch                   1-2   READ     Reads   [Resources]                   Share;
+    ShareAcknowledge             1-2   READ     Request [Resources]                   Share;
     AddRaftVoter                 0-1   STRUCTS  Request [Cluster(Alter)]              InTurn quorum::add_raft_voter;
     RemoveRaftVoter              0-0   STRUCTS  Request [Cluster(Alter)]              InTurn quorum::remove_raft_voter;
+    DescribeShareGroupOffsets    0-1   STRUCTS  Request [Resources]                   InTurn share_groups::describe_offsets;
+    AlterShareGroupOffsets       0-0   MEMBER   Request [Resources]                   InTurn share_groups::alter_offsets;
+    DeleteShareGroupOffsets      0-0   MEMBER   Request [Resources]                   InTurn share_groups::delete_offsets;
     LookupKey                    0-0   PLACE    Reads   [Resources]                   InTurn keys::lookup_key;
     CheckLogin                   0-0   STRUCTS  Free    [Login]                       InTurn services::check_login;
     CheckRights                  0-0   STRUCTS  Request [Resources]                   InTurn services::check_rights;
@@ -214,6 +224,8 @@ pub(crate) const TABLE: &[Row] = table! {
     ImportCredentials            0-0   STRUCTS  Request [Cluster(Alter)]              InTurn super::credentials::import_credentials;
     CallQueries                  0-0   STRUCTS  Request [Login]                       InTurn queries::call_queries;
     AskService                   0-0   STRUCTS  Request [Cluster(Alter)]              InTurn services::ask_service;
+    ExportShareProgress          0-0   STRUCTS  Request [Resources]                   InTurn share_groups::export_progress;
+    ImportShareProgress          0-0   MEMBER   Request [Resources]                   InTurn share_groups::import_progress;
 };
 
 /// The rows as `ApiVersions` lists them for a client library. Others than ours do not see our own
@@ -288,7 +300,9 @@ mod tests {
             match row.handler {
                 Handler::AtOnce(_) => assert_eq!(row.needs, Nothing),
                 Handler::InTurn(_) => assert_ne!(row.needs, Nothing),
-                Handler::Produce | Handler::Fetch => assert_eq!(row.needs, Resources),
+                Handler::Produce | Handler::Fetch | Handler::Share => {
+                    assert_eq!(row.needs, Resources);
+                }
             }
         }
     }

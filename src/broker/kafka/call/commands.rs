@@ -115,7 +115,9 @@ impl<H: Host> Call<H> {
             Command::DeleteTopic { id } => self.resolve(Delete, *id).map(drop),
             Command::CreatePartitions { topic, .. } => self.authorize(Alter, Topic(topic)),
             Command::AlterTopicConfig { topic, .. } => self.authorize(AlterConfigs, Topic(topic)),
-            Command::AlterGroupConfig { group, .. } => self.authorize(AlterConfigs, Group(group)),
+            Command::AlterGroupConfig { group, alteration } => self
+                .authorize(AlterConfigs, Group(group))
+                .and_then(|()| self.authorize_dead_letters(group, alteration)),
             Command::AlterBrokerConfig { .. } => self.authorize(AlterConfigs, Cluster),
             Command::Derived(DerivedCommand::CreateMirror(it)) => self
                 .authorize(Alter, Cluster)

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::messages::OffsetCommitRequest;
+use streambus_proto::messages::{ImportShareProgressRequest, OffsetCommitRequest};
+use streambus_proto::share::ShareProgress;
 use streambus_rules::groups::Answer;
 
 use super::Call;
@@ -32,13 +33,22 @@ impl<H: Host> Call<H> {
     ) -> Result<Option<PendingChange<'_, H>>, ErrorCode> {
         let action = match request {
             GroupRequest::DeleteGroups(_) => "delete_group",
-            GroupRequest::OffsetDelete(_) => "delete_offsets",
+            GroupRequest::OffsetDelete(_) | GroupRequest::DeleteShareGroupOffsets(_) => {
+                "delete_offsets"
+            }
+            // A link copies the progress of its source all the time.
+            GroupRequest::ImportShareProgress(_) if !self.conn.principal.is_service() => {
+                "reset_offsets"
+            }
             GroupRequest::OffsetCommit(commit) if commit.generation_id_or_member_epoch < 0 => {
                 return self.begin_reset(short(group), commit);
             }
             _ => return Ok(None),
         };
-        let begun = self.begin_change(action, Group(group), || json!({}));
+        let begun = self.begin_change(action, Group(group), || match request {
+            GroupRequest::ImportShareProgress(import) => starts_of(import),
+            _ => json!({}),
+        });
         begun.map(Some).map_err(|refusal| refusal.code)
     }
 
@@ -84,6 +94,18 @@ impl<H: Host> Call<H> {
     }
 }
 
+fn starts_of(import: &ImportShareProgressRequest<'_>) -> Value {
+    let (mut offsets, mut count) = (Vec::new(), 0);
+    for topic in &import.topics {
+        count += topic.partitions.len();
+        for one in topic.partitions.iter().take(OFFSETS_MAX - offsets.len()) {
+            let start = ShareProgress::decode(&one.progress).map(|progress| progress.start());
+            offsets.push(json!({"topic": short(&topic.name), "partition": one.partition_index, "offset": start}));
+        }
+    }
+    json!({"partitions": count, "offsets": offsets})
+}
+
 /// The first error in the answer to such a request.
 pub(super) fn outcome_of(answer: &Answer) -> ErrorCode {
     macro_rules! of_partitions {
@@ -98,6 +120,11 @@ pub(super) fn outcome_of(answer: &Answer) -> ErrorCode {
         Answer::Deleted(result) => Some(result.error_code),
         Answer::OffsetDelete(response) => of_partitions!(response).or(Some(response.error_code)),
         Answer::OffsetCommit(response) => of_partitions!(response),
+        Answer::ShareImported(response) => of_partitions!(response).or(Some(response.error_code)),
+        Answer::ShareDeleted(response) => {
+            let mut codes = response.responses.iter().map(|topic| topic.error_code);
+            codes.find(|code| *code != 0).or(Some(response.error_code))
+        }
         _ => None,
     };
     ErrorCode::from_i16(code.unwrap_or(0))

@@ -107,6 +107,14 @@ impl<H: Host> Call<H> {
                 Answer::ConsumerDescribed(group) if !self.may_see_topics_of(&group) => Err(DENIED),
                 answer => Ok(answer),
             },
+            GroupRequest::ShareGroupHeartbeat(_)
+            | GroupRequest::ShareGroupDescribe(_)
+            | GroupRequest::ExportShareProgress(_)
+            | GroupRequest::ImportShareProgress(_)
+            | GroupRequest::DeleteShareGroupOffsets(_)
+            | GroupRequest::SyncShareProgress(_) => {
+                Box::pin(self.ask_about_shared_topics(request, ask)).await
+            }
             // Members of classic groups learn of topics from `Metadata`, and assign them.
             GroupRequest::JoinGroup(_)
             | GroupRequest::SyncGroup(_)

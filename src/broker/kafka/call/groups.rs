@@ -147,11 +147,18 @@ fn operation(request: GroupRequest<'_>) -> Operation {
         | GroupRequest::Heartbeat(_)
         | GroupRequest::LeaveGroup(_)
         | GroupRequest::SyncGroup(_)
-        | GroupRequest::ConsumerGroupHeartbeat(_) => Operation::Read,
+        | GroupRequest::ConsumerGroupHeartbeat(_)
+        | GroupRequest::ShareGroupHeartbeat(_)
+        | GroupRequest::ImportShareProgress(_)
+        | GroupRequest::SyncShareProgress(_) => Operation::Read,
         GroupRequest::OffsetFetch(_)
         | GroupRequest::DescribeGroups(_)
-        | GroupRequest::ConsumerGroupDescribe(_) => Operation::Describe,
-        GroupRequest::DeleteGroups(_) | GroupRequest::OffsetDelete(_) => Operation::Delete,
+        | GroupRequest::ConsumerGroupDescribe(_)
+        | GroupRequest::ShareGroupDescribe(_)
+        | GroupRequest::ExportShareProgress(_) => Operation::Describe,
+        GroupRequest::DeleteGroups(_)
+        | GroupRequest::OffsetDelete(_)
+        | GroupRequest::DeleteShareGroupOffsets(_) => Operation::Delete,
     }
 }
 

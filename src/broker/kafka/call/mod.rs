@@ -10,6 +10,7 @@
 //! | a topic, or a list of topics | `topics.rs` |
 //! | the records or offsets of a partition of such a topic | `partitions.rs` |
 //! | a group | `groups.rs`, and `group_topics.rs` for the topics that it names |
+//! | the session of a share group's member, and its records | `shares.rs` |
 //! | a transactional id | `transactions.rs` |
 //! | the coordinator of either | `coordinators.rs` |
 //! | the name that a tenant knows, or the tenants | `names.rs`, `tenants.rs` |
@@ -42,6 +43,7 @@ mod queries;
 mod quotas;
 mod racks;
 mod rights;
+mod shares;
 mod spans;
 mod tenant_groups;
 mod tenants;

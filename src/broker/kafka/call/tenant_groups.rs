@@ -33,6 +33,8 @@ pub(super) async fn ask_within(
         GroupRequest::LeaveGroup(asked) => renamed!(LeaveGroup, asked),
         GroupRequest::OffsetDelete(asked) => renamed!(OffsetDelete, asked),
         GroupRequest::ConsumerGroupHeartbeat(asked) => renamed!(ConsumerGroupHeartbeat, asked),
+        GroupRequest::ShareGroupHeartbeat(asked) => renamed!(ShareGroupHeartbeat, asked),
+        GroupRequest::ImportShareProgress(asked) => renamed!(ImportShareProgress, asked),
         GroupRequest::OffsetCommit(asked) => {
             let mut asked = asked.clone();
             asked.group_id = stored.clone().into();
@@ -51,8 +53,12 @@ pub(super) async fn ask_within(
             asked.groups = vec![only].into();
             ask(&stored, GroupRequest::OffsetFetch(&asked)).await
         }
-        // These have no names inside.
-        GroupRequest::DescribeGroups(_)
+        // The rules read no names inside these.
+        GroupRequest::ShareGroupDescribe(_)
+        | GroupRequest::ExportShareProgress(_)
+        | GroupRequest::DeleteShareGroupOffsets(_)
+        | GroupRequest::SyncShareProgress(_)
+        | GroupRequest::DescribeGroups(_)
         | GroupRequest::DeleteGroups(_)
         | GroupRequest::ConsumerGroupDescribe(_) => ask(&stored, request).await,
     };
@@ -69,7 +75,13 @@ fn without(prefix: &str, mut answer: Answer) -> Answer {
             (Some(&mut group.group_id), group.error_message.as_mut())
         }
         Answer::ConsumerHeartbeat(response) => (None, response.error_message.as_mut()),
+        Answer::ShareDescribed(group) => (Some(&mut group.group_id), group.error_message.as_mut()),
+        Answer::ShareHeartbeat(response) => (None, response.error_message.as_mut()),
+        Answer::ShareExported(response) => (None, response.error_message.as_mut()),
+        Answer::ShareImported(response) => (None, response.error_message.as_mut()),
+        Answer::ShareDeleted(response) => (None, response.error_message.as_mut()),
         Answer::Join(_)
+        | Answer::ShareSynced(_)
         | Answer::Sync(_)
         | Answer::Heartbeat(_)
         | Answer::Leave(_)

@@ -206,6 +206,7 @@ async fn serve(
         | ConnectionEnd::Socket(_) => drop(writer),
     }
     stream.shutdown();
+    broker.share_sessions.disconnected(conn.key());
     let refused = shared.refused.take();
     refused.map_or(ended, ConnectionEnd::from)
 }

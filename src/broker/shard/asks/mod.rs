@@ -25,6 +25,7 @@ mod read_for_move;
 mod renew_lease;
 mod serve_peer;
 mod settle_mirror;
+mod share;
 mod stop;
 mod submit;
 mod transact;
@@ -66,6 +67,7 @@ pub use read_for_move::{MoveObstacle, MovedBatches, ReadForMove};
 pub use renew_lease::RenewLease;
 pub use serve_peer::ServePeer;
 pub use settle_mirror::SettleLeaders;
+pub use share::{AwaitShares, ShareExchange, ShareItem, ShareOutcome, ShareTerms};
 pub use stop::{AwaitStart, BeginStop, ConnectionsClosed};
 pub use submit::{CONTROLLER_CORE, SubmitCommand};
 pub(super) use transact::TransactionLink;
@@ -137,6 +139,7 @@ asks! {
     Append(Append),
     AppendMirrored(AppendMirrored),
     AwaitRecords(AwaitRecords),
+    AwaitShares(Box<AwaitShares>),
     BeginStop(BeginStop),
     ConnectionsClosed(ConnectionsClosed),
     Coordinate(Coordinate),
@@ -158,6 +161,7 @@ asks! {
     RenewLease(RenewLease),
     ServePeer(ServePeer),
     SettleLeaders(SettleLeaders),
+    ShareExchange(Box<ShareExchange>),
     Submit(SubmitCommand),
     Transact(Transact),
     WriteMarkers(WriteMarkers),

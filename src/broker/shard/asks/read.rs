@@ -271,7 +271,7 @@ impl Shard {
 
     /// The aborted transactions with records from `from` up to, but not including, `until`, in the
     /// order of their markers.
-    pub(super) async fn aborted_between(
+    pub(in crate::shard) async fn aborted_between(
         &self,
         key: PartitionKey,
         lane: &Lane,

@@ -21,7 +21,9 @@ const OPEN: &str = "Produce Fetch ListOffsets Metadata OffsetCommit OffsetFetch 
     OffsetDelete DescribeUserScramCredentials AlterUserScramCredentials DescribeCluster \
     DescribeProducers DescribeTransactions ListTransactions ConsumerGroupHeartbeat \
     ConsumerGroupDescribe ListConfigResources DescribeTopicPartitions LookupKey CheckRights \
-    PayCall LogEvent AppendAt CatchUp AuthorizeSubjects LogSubjectChange CallQueries";
+    PayCall LogEvent AppendAt CatchUp AuthorizeSubjects LogSubjectChange CallQueries \
+    ShareGroupHeartbeat ShareGroupDescribe ShareFetch ShareAcknowledge DescribeShareGroupOffsets \
+    AlterShareGroupOffsets DeleteShareGroupOffsets ExportShareProgress ImportShareProgress";
 
 /// Gives a tenant one of everything by this name, and one by a name that no request has.
 pub(super) fn furnish(client: &mut Client, known: &str) {

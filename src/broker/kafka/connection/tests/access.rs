@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 
+use streambus_metadata::{Change, Delta, THIRD_VERSION};
 use streambus_proto::messages::{self as m, Request};
 use streambus_proto::wire::{Array, Element};
 
@@ -16,7 +17,14 @@ const SECRET: &str = "secret";
 fn core() -> Rc<Broker> {
     let topics = [(SECRET, 1), ("open", 1), ("__consumer_offsets", 1)];
     let metrics = Rc::new(CoreMetrics::new(&Registry::new(), 0, 1));
-    let (mesh, image) = (mesh_seeds(1).remove(0).grow(), test_host::image(&topics));
+    let (mesh, mut image) = (mesh_seeds(1).remove(0).grow(), test_host::image(&topics));
+    image.absorb(&Delta {
+        after: image.index(),
+        index: image.index().next(),
+        changes: vec![Change::VersionFinalized {
+            version: THIRD_VERSION,
+        }],
+    });
     let space = Space::new(streambus_shards::CoreId(0), "/nowhere".into(), 0);
     let shard = Shard::new(mesh, image, Vec::new(), None, metrics, space);
     Broker::new(
@@ -87,6 +95,9 @@ fn no_request_reaches_a_denied_topic() {
             MetadataRequest 9 { topics: Some(entry!(metadata_request::MetadataRequestTopic { name: Some("secret-and-missing".into()) })) }
             CreateTopicsRequest 5 { topics: entry!(create_topics_request::CreatableTopic { name: name() }) }
             CreateTopicsRequest 5 { validate_only: true, topics: entry!(create_topics_request::CreatableTopic { name: name() }) }
+            ShareGroupHeartbeatRequest 1 { subscribed_topic_names: Some(vec![name()].into()) }
+            ShareFetchRequest 2 { group_id: Some("g".into()), member_id: Some("m".into()), topics: entry!(share_fetch_request::FetchTopic { topic_id: topic_id(SECRET), partitions: one(|_| ()) }) }
+            AlterConfigsRequest 2 { resources: entry!(alter_configs_request::AlterConfigsResource { resource_type: 32, resource_name: "g".into(), configs: entry!(alter_configs_request::AlterableConfig { name: "errors.deadletterqueue.topic.name".into(), value: Some(name()) }) }) }
             AppendAtRequest 0 { topic_id: topic_id(SECRET) }
             DeleteTopicsRequest 5 { topic_names: vec![name()].into() }
             CreatePartitionsRequest 3 { topics: entry!(create_partitions_request::CreatePartitionsTopic { name: name() }) }
@@ -112,6 +123,15 @@ fn no_request_reaches_a_denied_group_or_transactional_id() {
             OffsetDeleteRequest 0 { group_id: name() }
             DescribeGroupsRequest 5 { groups: vec![name()].into() }
             ConsumerGroupDescribeRequest 0 { group_ids: vec![name()].into() }
+            ShareGroupHeartbeatRequest 1 { group_id: name() }
+            ShareGroupDescribeRequest 1 { group_ids: vec![name()].into() }
+            ShareFetchRequest 2 { group_id: Some(name()), member_id: Some(name()) }
+            ShareAcknowledgeRequest 2 { group_id: Some(name()), member_id: Some(name()), share_session_epoch: 1 }
+            DescribeShareGroupOffsetsRequest 1 { groups: entry!(describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup { group_id: name() }) }
+            AlterShareGroupOffsetsRequest 0 { group_id: name() }
+            DeleteShareGroupOffsetsRequest 0 { group_id: name() }
+            ExportShareProgressRequest 0 { group_id: name() }
+            ImportShareProgressRequest 0 { group_id: name() }
             DeleteGroupsRequest 2 { groups_names: vec![name()].into() }
             AddOffsetsToTxnRequest 3 { group_id: name() }
             DescribeConfigsRequest 4 { resources: entry!(describe_configs_request::DescribeConfigsResource { resource_type: 32, resource_name: name() }) }

@@ -1,0 +1,324 @@
+//! `ShareFetch` and `ShareAcknowledge`: the requests of a share session (KIP-932).
+
+mod request;
+mod response;
+
+use std::future::pending;
+use std::rc::Rc;
+use std::time::Duration;
+
+use streambus_metadata::Refusal;
+use streambus_proto::error_code::ErrorCode;
+use streambus_shards::sync::either;
+use streambus_shards::{Instant, now, sleep, timeout};
+
+use super::fetch::{PARKED_PARTITIONS_EACH, Tally, answer_bytes_max};
+use crate::kafka::access::{Operation, ResourceName};
+use crate::kafka::call::Call;
+use crate::kafka::call::topics::NOWHERE;
+use crate::kafka::close_reason::CloseReason;
+use crate::kafka::request_memory::Steps;
+use crate::kafka::response::{ReplyTo, Slices, pinned_bytes_max};
+use crate::kafka::share_sessions::{NamedPartition, ShareSession};
+use crate::shard::asks::{ShareItem, ShareOutcome};
+use request::ShareDemand;
+pub(crate) use request::ShareRequest;
+use response::ShareResult;
+
+/// How often a waiting fetch tries a partition whose leader is not ready.
+const RETRY_AFTER: Duration = Duration::from_millis(50);
+/// With `record_limit`, a client fetches from one broker at a time. It waits only this long here
+/// while another broker has records for it.
+const WAIT_BESIDE_BACKLOG: Duration = Duration::from_millis(2);
+/// The most record bytes of a response.
+const RESPONSE_BYTES_MAX: usize = 4 << 20;
+/// What it reserves until its size is known, which is after the commit of its acknowledgements.
+/// Most have a few hundred records. With the maximum, 50 members would take the room of a core.
+const RESERVED_BYTES: usize = 256 << 10;
+
+/// One partition, from the request to the response.
+struct ShareEntry {
+    key: NamedPartition,
+    /// What is still to do.
+    item: ShareItem,
+    is_named: bool,
+    last_error: ErrorCode,
+    outcome: ShareOutcome,
+}
+
+impl ShareEntry {
+    /// Clients leave moved partitions in their sessions. If each response ended for them, the
+    /// client would never wait.
+    fn ends_the_wait(&self) -> bool {
+        let is_quiet = [
+            ErrorCode::None,
+            ErrorCode::OffsetNotAvailable,
+            self.last_error,
+        ]
+        .contains(&self.outcome.error);
+        !is_quiet || !self.outcome.acquired.is_empty()
+    }
+}
+
+/// Applies the acknowledgements, waits for records if the request wants some, and responds.
+pub(crate) async fn serve(
+    call: &Call,
+    request: ShareRequest,
+    reply_to: ReplyTo,
+) -> Result<Slices, CloseReason> {
+    let (mut reply_to, mut waited) = (reply_to.in_turn(), Duration::ZERO);
+    let is_fetch = request.is_fetch;
+    let result = handle(call, request, &mut waited).await;
+    if let Some(trace) = &mut reply_to.trace {
+        trace.excuse(waited);
+    }
+    if is_fetch {
+        response::to_fetch(call, result, reply_to).await
+    } else {
+        response::to_acknowledge(call, result, reply_to).await
+    }
+}
+
+async fn handle(call: &Call, mut request: ShareRequest, waited: &mut Duration) -> ShareResult {
+    let demand = request.demand;
+    if demand.records_max > 0 {
+        call.earlier_fetches_paid().await;
+    }
+    let mut deadline = now() + demand.wait;
+    let session = enter(call, &request).await?;
+    let mut entries = entries(&session, &mut request).await;
+    // Records that are acquired can't wait for more.
+    let mut may_lend = demand.bytes_min <= 1;
+    loop {
+        let disturbed = either(call.in_flight().crowded(), call.rights_changed());
+        exchange(
+            call,
+            &session,
+            &mut entries,
+            if may_lend {
+                demand
+            } else {
+                ShareDemand::default()
+            },
+        )
+        .await;
+        let is_full = call.parked().get() + entries.len()
+            > call.config().limits.parked_fetches_max * PARKED_PARTITIONS_EACH;
+        let is_over = now() >= deadline
+            || is_full
+            || call.is_draining()
+            || call.in_flight().is_crowded()
+            || entries.iter().any(ShareEntry::ends_the_wait);
+        if !entries.iter().any(|entry| entry.item.is_wanted)
+            || demand.records_max == 0
+            || (is_over && may_lend)
+        {
+            break;
+        }
+        may_lend = true;
+        if !is_over {
+            let began = now();
+            either(
+                Box::pin(wait(call, &session, &entries, demand, &mut deadline)),
+                disturbed,
+            )
+            .await;
+            *waited += began.elapsed();
+        }
+        // The results of the acknowledgements still hold, so only the next request is refused.
+        if call.is_draining()
+            || session.is_closed()
+            || !call.may(Operation::Read, ResourceName::Group(&request.group))
+        {
+            break;
+        }
+    }
+    let mut known = session.partitions.borrow_mut();
+    for entry in entries.iter_mut().filter(|entry| entry.item.is_wanted) {
+        if entry.outcome.error == ErrorCode::OffsetNotAvailable {
+            entry.outcome.error = ErrorCode::NotLeaderOrFollower;
+        }
+        known
+            .entry(entry.key)
+            .and_modify(|known| known.last_error = entry.outcome.error);
+    }
+    entries.retain(|it| {
+        it.is_named || it.outcome.error != ErrorCode::None || !it.outcome.acquired.is_empty()
+    });
+    entries.sort_by_key(|entry| entry.key);
+    Ok((entries, call.share_sessions().lock_ms(&session)))
+}
+
+/// Finds the request's session, and changes its partitions.
+async fn enter(call: &Call, request: &ShareRequest) -> Result<Rc<ShareSession>, Refusal> {
+    call.require_share_groups()?;
+    let allowed = call.authorize(Operation::Read, ResourceName::Group(&request.group));
+    allowed.map_err(|code| call.denial(code))?;
+    request.check()?;
+    let entered = call
+        .share_session(&request.group, &request.member, request.epoch)
+        .and_then(|session| {
+            if request.is_fetch && !session.is_closed() {
+                call.share_sessions().update(
+                    &session,
+                    request.named.keys().copied(),
+                    &request.forgotten,
+                )?;
+            }
+            Ok(session)
+        });
+    match entered {
+        Ok(session) => Ok(session),
+        Err(code @ ErrorCode::ShareSessionLimitReached) => {
+            // The client asks again at once.
+            sleep(request.demand.wait.min(10 * RETRY_AFTER)).await;
+            Err(Refusal::new(
+                code,
+                "the broker has too many share sessions (group.share.max.share.sessions), or they have too many partitions",
+            ))
+        }
+        Err(code @ ErrorCode::GroupAuthorizationFailed) => Err(call.denial(code)),
+        Err(code) => Err(Refusal::new(
+            code,
+            "open the share session again, with epoch 0",
+        )),
+    }
+}
+
+/// The partitions of the request, and those of the session that it concerns.
+async fn entries(session: &ShareSession, request: &mut ShareRequest) -> Vec<ShareEntry> {
+    let entry = |key, is_named| ShareEntry {
+        key,
+        item: ShareItem::plain(NOWHERE, false),
+        is_named,
+        last_error: ErrorCode::None,
+        outcome: ShareOutcome::default(),
+    };
+    let (mut entries, mut steps) = (Vec::new(), Steps::default());
+    for (key, acknowledgements) in std::mem::take(&mut request.named) {
+        steps.next().await;
+        let mut named = entry(key, true);
+        match acknowledgements {
+            Some(all) => named.item.acknowledgements = all,
+            None => named.outcome.acknowledge_error = ErrorCode::InvalidRequest,
+        }
+        entries.push(named);
+    }
+    let (named, is_final) = (entries.len(), session.is_closed());
+    if !request.is_fetch && !is_final {
+        return entries;
+    }
+    for (key, known) in session
+        .partitions
+        .borrow_mut()
+        .iter_mut()
+        .filter(|(_, it)| it.is_wanted || is_final)
+    {
+        let place = entries[..named]
+            .binary_search_by_key(key, |it| it.key)
+            .unwrap_or_else(|_| {
+                entries.push(entry(*key, false));
+                entries.len() - 1
+            });
+        entries[place].item.is_wanted = !is_final;
+        entries[place].item.is_new = std::mem::take(&mut known.is_new);
+        entries[place].last_error = known.last_error;
+    }
+    session
+        .fetches
+        .update(|count| count.wrapping_add(usize::from(request.demand.records_max > 0)));
+    let first = session.fetches.get() % entries.len().max(1);
+    entries.rotate_left(first);
+    entries
+}
+
+/// Passes what is still to do to the leaders.
+async fn exchange(
+    call: &Call,
+    session: &ShareSession,
+    entries: &mut [ShareEntry],
+    demand: ShareDemand,
+) {
+    let mut terms = session.terms();
+    (terms.allowance.records, terms.allowance.is_strict) = (demand.records_max, demand.is_strict);
+    terms.bytes_max = demand
+        .bytes_max
+        .min(answer_bytes_max(call))
+        .min(RESPONSE_BYTES_MAX);
+    let (mut asked, mut items, mut steps) = (Vec::new(), Vec::new(), Steps::default());
+    for entry in entries {
+        steps.next().await;
+        let resolved = call.resolve_share(entry.key);
+        entry.item.key = resolved.unwrap_or(NOWHERE);
+        let next = ShareItem::plain(entry.item.key, entry.item.is_wanted);
+        let mut item = std::mem::replace(&mut entry.item, next);
+        if let Err(code) = resolved {
+            if !item.acknowledgements.is_empty() {
+                entry.outcome.acknowledge_error = code;
+            }
+            if item.is_wanted {
+                entry.outcome.error = code;
+                continue;
+            }
+            // A member that has lost its right still gives its records back.
+            let Some(release) = session.release(entry.key) else {
+                continue;
+            };
+            item = release;
+        }
+        asked.push((entry, !item.acknowledgements.is_empty()));
+        items.push(item);
+    }
+    let _held = Tally::new(
+        call.fetch_bytes(),
+        pinned_bytes_max(terms.bytes_max.min(RESERVED_BYTES)),
+    );
+    for ((entry, acknowledges), outcome) in asked
+        .into_iter()
+        .zip(call.exchange_shares(&terms, items).await)
+    {
+        if acknowledges {
+            entry.outcome = outcome;
+        } else {
+            entry.outcome.continue_with(outcome);
+        }
+    }
+}
+
+/// Waits until there may be records. It moves the deadline if the member should look elsewhere.
+async fn wait(
+    call: &Call,
+    session: &ShareSession,
+    entries: &[ShareEntry],
+    demand: ShareDemand,
+    deadline: &mut Instant,
+) {
+    let mut left = deadline.since(now());
+    if entries
+        .iter()
+        .any(|entry| entry.outcome.error == ErrorCode::OffsetNotAvailable)
+    {
+        left = left.min(RETRY_AFTER);
+    }
+    let sound = entries
+        .iter()
+        .filter(|entry| entry.item.is_wanted && entry.outcome.error == ErrorCode::None);
+    let records = call.await_shares(
+        session,
+        sound.map(|entry| entry.item.key).collect(),
+        demand.bytes_min,
+    );
+    let backlog = async {
+        if demand.is_strict {
+            sleep(WAIT_BESIDE_BACKLOG).await;
+            if call.has_backlog_elsewhere(session).await {
+                *deadline = now();
+                return;
+            }
+        }
+        pending::<()>().await;
+    };
+    let _parked = Tally::new(call.parked(), entries.len());
+    // The caller tries again either way.
+    let _ = timeout(left, either(records, backlog)).await;
+}

@@ -1,0 +1,278 @@
+//! Share groups: sessions, records, and the topics inside requests to their coordinator.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use streambus_metadata::{Alteration, Refusal, THIRD_VERSION};
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::messages::SyncShareProgressRequest;
+use streambus_proto::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
+use streambus_proto::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic;
+use streambus_proto::messages::import_share_progress_request::ImportedTopic;
+use streambus_proto::messages::import_share_progress_response::{
+    ImportedPartitionResult, ImportedTopicResult,
+};
+use streambus_rules::groups::Answer;
+use streambus_settings::shares::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC, ShareOptions};
+use streambus_storage::PartitionKey;
+
+use super::Call;
+use super::topics::partition;
+use crate::coordinators::requests::GroupRequest;
+use crate::kafka::access::Operation::{Describe, Read, Write};
+use crate::kafka::access::ResourceName::{Group, Topic};
+use crate::kafka::host::Host;
+use crate::kafka::share_sessions::{NamedPartition, ShareSession, ShareSessions};
+use crate::shard::asks::{ShareItem, ShareOutcome, ShareTerms};
+
+const DENIED: ErrorCode = ErrorCode::TopicAuthorizationFailed;
+
+impl Call {
+    /// Opens, continues or closes the session of a member.
+    ///
+    /// # Errors
+    /// The code for the client.
+    pub(crate) fn share_session(
+        &self,
+        group: &str,
+        member: &str,
+        epoch: i32,
+    ) -> Result<Rc<ShareSession>, ErrorCode> {
+        self.authorize(Read, Group(group))?;
+        let stored = self.stored_id(group).ok_or(Group(group).denied())?;
+        self.share_sessions().enter(
+            (stored.into(), member.into()),
+            epoch,
+            &self.conn.principal,
+            self.conn.key(),
+        )
+    }
+
+    /// The sessions. They hold ids of topics, which each request resolves again.
+    pub(crate) fn share_sessions(&self) -> &ShareSessions {
+        &self.broker.share_sessions
+    }
+
+    /// Checks that the connection may get and acknowledge records of a partition here.
+    ///
+    /// # Errors
+    /// The code for the partition.
+    pub(crate) fn resolve_share(&self, named: NamedPartition) -> Result<PartitionKey, ErrorCode> {
+        let key = partition(&*self.resolve(Read, named.topic)?, named.index)?;
+        // A client drops its acknowledgements for a broker that it knows is not the leader.
+        let shown = self
+            .conn
+            .view
+            .shown_core()
+            .filter(|_| self.conn.service_number.is_none());
+        if shown.is_some_and(|core| core != self.broker.shard.owner(key).0) {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        Ok(key)
+    }
+
+    /// Applies acknowledgements and acquires records. The results are in the order of the items.
+    pub(crate) async fn exchange_shares(
+        &self,
+        terms: &ShareTerms,
+        items: Vec<ShareItem>,
+    ) -> Vec<ShareOutcome> {
+        self.broker.shard.exchange_shares(terms, items).await
+    }
+
+    /// Waits until a member may get about `bytes_min` bytes.
+    pub(crate) async fn await_shares(
+        &self,
+        session: &ShareSession,
+        keys: Vec<PartitionKey>,
+        bytes_min: usize,
+    ) {
+        self.broker
+            .shard
+            .await_shares(&session.key.0, keys, bytes_min)
+            .await;
+    }
+
+    /// Whether records wait for a member in partitions that it reads from other brokers.
+    pub(crate) async fn has_backlog_elsewhere(&self, session: &ShareSession) -> bool {
+        let request = SyncShareProgressRequest {
+            group_id: (&*session.key.0).into(),
+            idle_member_id: (&*session.key.1).into(),
+            ..SyncShareProgressRequest::default()
+        };
+        let response = self.broker.shard.sync_share_progress(&request).await;
+        response.backlogs.iter().any(|one| {
+            let key = NamedPartition {
+                topic: one.topic_id,
+                index: one.partition_index,
+            };
+            session
+                .partitions
+                .borrow()
+                .get(&key)
+                .is_none_or(|known| !known.is_wanted)
+        })
+    }
+
+    /// The start and the high watermark of those partitions whose leaders answer, on any node.
+    pub(crate) async fn log_bounds(
+        &self,
+        keys: Vec<PartitionKey>,
+    ) -> BTreeMap<PartitionKey, (i64, i64)> {
+        let ends = self.broker.shard.high_watermarks(&keys).await;
+        let ends: BTreeMap<_, _> = keys
+            .into_iter()
+            .zip(ends)
+            .filter_map(|(key, end)| Some((key, end?.0)))
+            .collect();
+        let starts = self
+            .broker
+            .shard
+            .log_starts(ends.keys().copied().collect())
+            .await;
+        starts
+            .into_iter()
+            .map(|(key, start)| (key, (start, ends[&key])))
+            .collect()
+    }
+}
+
+/// Asks about the topics of a change that the connection may read, and refuses the others.
+macro_rules! change_progress {
+    ($call:ident, $ask:ident, $asked:ident, $api:ident, $name:ident, $answer:ident . $results:ident, $owned:expr) => {{
+        let (allowed, denied): (Vec<_>, Vec<_>) = $asked
+            .topics
+            .iter()
+            .partition(|topic| $call.authorize(Read, Topic(&topic.$name)).is_ok());
+        let mut part = $asked.clone();
+        part.topics = allowed.into();
+        let mut answer = $ask(GroupRequest::$api(&part)).await?;
+        if let Answer::$answer(response) = &mut answer {
+            let refused = denied.into_iter().map($owned);
+            response.$results = response.$results.iter().chain(refused).collect();
+        }
+        Ok(answer)
+    }};
+}
+
+impl<H: Host> Call<H> {
+    /// Checks that the cluster's version has share groups.
+    ///
+    /// # Errors
+    /// The refusal for the client.
+    pub(crate) fn require_share_groups(&self) -> Result<(), Refusal> {
+        self.broker
+            .image(|image| image.require_version(THIRD_VERSION))
+    }
+
+    /// Passes a request about a share group to `ask`, as far as the connection may use its topics.
+    pub(super) async fn ask_about_shared_topics(
+        &self,
+        request: GroupRequest<'_>,
+        ask: impl AsyncFn(GroupRequest<'_>) -> Result<Answer, ErrorCode>,
+    ) -> Result<Answer, ErrorCode> {
+        match request {
+            GroupRequest::ImportShareProgress(asked) => {
+                return change_progress!(
+                    self,
+                    ask,
+                    asked,
+                    ImportShareProgress,
+                    name,
+                    ShareImported.topics,
+                    denied_import
+                );
+            }
+            GroupRequest::DeleteShareGroupOffsets(asked) => {
+                return change_progress!(
+                    self,
+                    ask,
+                    asked,
+                    DeleteShareGroupOffsets,
+                    topic_name,
+                    ShareDeleted.responses,
+                    denied_deletion
+                );
+            }
+            GroupRequest::ShareGroupHeartbeat(asked) => {
+                for name in asked.subscribed_topic_names.iter().flatten() {
+                    self.authorize(Describe, Topic(&name))?;
+                }
+            }
+            _ => {}
+        }
+        let mut answer = ask(request).await?;
+        match &mut answer {
+            Answer::ShareExported(response) => {
+                response.topics = response
+                    .topics
+                    .iter()
+                    .filter(|topic| self.may_see(Topic(&topic.name)))
+                    .collect();
+            }
+            Answer::ShareDescribed(group) => {
+                for member in &group.members {
+                    let assigned = member
+                        .assignment
+                        .topic_partitions
+                        .iter()
+                        .map(|topic| topic.topic_name);
+                    if !assigned
+                        .chain(&member.subscribed_topic_names)
+                        .all(|name| self.may_see(Topic(&name)))
+                    {
+                        return Err(DENIED);
+                    }
+                }
+            }
+            _ => {}
+        }
+        Ok(answer)
+    }
+
+    /// The broker writes dead letters with its own rights. So whoever chooses their topic or their
+    /// content needs the right to write there.
+    pub(super) fn authorize_dead_letters(
+        &self,
+        group: &str,
+        alteration: &Alteration,
+    ) -> Result<(), ErrorCode> {
+        let current = || {
+            let stored = self.stored_id(group)?;
+            self.broker
+                .image(|image| ShareOptions::of(image.group_configs(&stored)).dead_letter_topic)
+        };
+        let target = match alteration.value_of(DEAD_LETTER_TOPIC) {
+            Some(name) => Some(name.trim().to_owned()).filter(|name| !name.is_empty()),
+            None => alteration
+                .value_of(DEAD_LETTER_COPY)
+                .and_then(|_| current()),
+        };
+        match target.map(|name| self.resolve(Write, &*name)) {
+            // The controller decides whether it may be missing.
+            None | Some(Ok(_) | Err(ErrorCode::UnknownTopicOrPartition)) => Ok(()),
+            Some(Err(code)) => Err(code),
+        }
+    }
+}
+
+fn denied_import(topic: ImportedTopic<'_>) -> ImportedTopicResult<'static> {
+    let partitions = topic.partitions.iter().map(|one| ImportedPartitionResult {
+        partition_index: one.partition_index,
+        error_code: DENIED.into(),
+    });
+    ImportedTopicResult {
+        partitions: partitions.collect(),
+        name: topic.name.into_owned().into(),
+    }
+}
+
+fn denied_deletion(
+    topic: DeleteShareGroupOffsetsRequestTopic<'_>,
+) -> DeleteShareGroupOffsetsResponseTopic<'static> {
+    DeleteShareGroupOffsetsResponseTopic {
+        topic_name: topic.topic_name.into_owned().into(),
+        error_code: DENIED.into(),
+        ..DeleteShareGroupOffsetsResponseTopic::default()
+    }
+}

@@ -1,0 +1,255 @@
+//! Takes the progress of a share group to its coordinator, and its dead letters to their leader.
+
+use std::rc::Rc;
+
+use rkyv::{Archive, Deserialize, Serialize};
+use streambus_proto::api::ApiKey;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::TopicId;
+use streambus_proto::messages::sync_share_progress_response::SyncResult;
+use streambus_proto::messages::{Message, SyncShareProgressRequest, SyncShareProgressResponse};
+use streambus_proto::partition::PartitionKey;
+use streambus_proto::recovery::InternalTopic;
+use streambus_proto::wire::{Reader, Writer};
+use streambus_shards::now;
+
+use super::RemoteAsk;
+use crate::shard::Shard;
+use crate::shard::asks::{
+    Acks, AppendItem, AppendOrigin, ConnectionKey, Coordinate, CoordinatorRequest,
+};
+
+/// A group, and its `SyncShareProgress` request in version 0.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct SyncShares(String, Vec<u8>);
+
+/// The response to [`SyncShares`].
+#[derive(Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct SyncedShares(Vec<u8>);
+
+impl RemoteAsk for SyncShares {
+    type Answer = SyncedShares;
+
+    async fn answer(self, shard: Rc<Shard>) -> SyncedShares {
+        SyncedShares(encoded(
+            &self.ask_here(&shard).await.unwrap_or_else(refused),
+        ))
+    }
+}
+
+impl SyncShares {
+    fn partition(&self, shard: &Shard) -> Result<PartitionKey, ErrorCode> {
+        let coordinator = shard
+            .coordinators
+            .observers
+            .of(InternalTopic::OFFSETS.name())
+            .pop();
+        let coordinator = coordinator.ok_or(ErrorCode::CoordinatorNotAvailable)?;
+        coordinator
+            .partition_of_group(&self.0)
+            .ok_or(ErrorCode::GroupIdNotFound)
+    }
+
+    async fn ask_here(
+        self,
+        shard: &Rc<Shard>,
+    ) -> Result<SyncShareProgressResponse<'static>, ErrorCode> {
+        let core = shard.owner(self.partition(shard)?);
+        let request = CoordinatorRequest {
+            topic: InternalTopic::OFFSETS.name(),
+            subject: self.0.into(),
+            version: 0,
+            client_id: "".into(),
+            client_host: "".into(),
+            software: "".into(),
+            api: ApiKey::SyncShareProgress,
+            message_version: 0,
+            message: self.1.into(),
+        };
+        let answer = shard.ask(core, Coordinate(Box::new(request))).await;
+        let answer = answer.map_err(|_| ErrorCode::CoordinatorNotAvailable)??;
+        Ok((*answer)
+            .try_into()
+            .expect("the rules answer a request with its response"))
+    }
+}
+
+impl SyncedShares {
+    fn decode(self) -> Option<SyncShareProgressResponse<'static>> {
+        let response = SyncShareProgressResponse::read(&mut Reader::new(&self.0), 0).ok()?;
+        let partitions = response.partitions.iter().map(|one| SyncResult {
+            error_code: one.error_code,
+            is_added: one.is_added,
+            progress: one.progress.into_owned().into(),
+        });
+        Some(SyncShareProgressResponse {
+            error_code: response.error_code,
+            partitions: partitions.collect(),
+            backlogs: response.backlogs.iter().collect(),
+        })
+    }
+}
+
+fn encoded<'a>(message: &impl Message<'a>) -> Vec<u8> {
+    let mut writer = Writer::new();
+    message
+        .write(&mut writer, 0)
+        .expect("ids and progress are bounded");
+    writer.into_parts().0
+}
+
+fn refused(code: ErrorCode) -> SyncShareProgressResponse<'static> {
+    SyncShareProgressResponse {
+        error_code: code.into(),
+        ..SyncShareProgressResponse::default()
+    }
+}
+
+/// A topic's id, a partition, and a batch for it.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct AppendDeadLetters([u8; 16], i32, Vec<u8>);
+
+/// Why the batch is not committed, or `None` if it is.
+#[derive(Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct DeadLetterRefusal(Option<String>);
+
+impl RemoteAsk for AppendDeadLetters {
+    type Answer = DeadLetterRefusal;
+
+    async fn answer(self, shard: Rc<Shard>) -> DeadLetterRefusal {
+        let item = AppendItem {
+            key: PartitionKey {
+                topic: TopicId(self.0),
+                index: self.1,
+            },
+            records: self.2.into(),
+            acks: Acks::All {
+                deadline: Some(now() + shard.request_timeout()),
+            },
+            awaited: None,
+            // The settings of the topic hold for letters too.
+            origin: AppendOrigin::Client,
+            connection: ConnectionKey::default(),
+            writer: None,
+        };
+        let outcomes = shard.append(vec![item]).await.committed().await;
+        let refusal = outcomes.into_iter().find_map(Result::err);
+        DeadLetterRefusal(refusal.map(|it| format!("{} {}", it.code.name(), it.message)))
+    }
+}
+
+impl Shard {
+    /// Asks the coordinator of a share group, on any node.
+    pub async fn sync_share_progress(
+        self: &Rc<Self>,
+        request: &SyncShareProgressRequest<'_>,
+    ) -> SyncShareProgressResponse<'static> {
+        let ask = SyncShares(request.group_id.to_string(), encoded(request));
+        let response = match ask
+            .partition(self)
+            .ok()
+            .and_then(|key| self.remote_leader(key))
+        {
+            Some(core) => {
+                let answer = self.ask_core(core, ask).await;
+                answer
+                    .and_then(SyncedShares::decode)
+                    .ok_or(ErrorCode::CoordinatorNotAvailable)
+            }
+            None => ask.ask_here(self).await,
+        };
+        response.unwrap_or_else(refused)
+    }
+
+    /// Appends a batch on any node, and waits for its commit.
+    pub(in crate::shard) async fn append_dead_letters(
+        self: &Rc<Self>,
+        key: PartitionKey,
+        batch: Vec<u8>,
+    ) -> Result<(), String> {
+        let ask = AppendDeadLetters(key.topic.0, key.index, batch);
+        let answer = match self.remote_leader(key) {
+            Some(core) => self
+                .ask_core(core, ask)
+                .await
+                .ok_or("its leader does not answer")?,
+            None => ask.answer(Rc::clone(self)).await,
+        };
+        answer.0.map_or(Ok(()), Err)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use streambus_metadata::derived::Golden;
+    use streambus_proto::messages::sync_share_progress_request::SyncedPartition;
+    use streambus_proto::messages::sync_share_progress_response::Backlog;
+
+    use super::*;
+
+    const TOPIC: TopicId = TopicId([b't'; 16]);
+
+    impl Golden for SyncShares {
+        const BYTES: &'static [u8] = b"\xd2\x00B\x00\x00\x00\x02g\x02m\x02ttttttttt\
+            ttttttt\x00\x00\x00\x01\x00\x00\x00\x02\x00\x00\x00\x00\x00\
+            \x00\x00\x03\x00\x00\x00\x00\x00\x00\x00\x04\x01\x02p\x00\x00g\xff\xff\xff\
+            \xff\xff\xff\xff\xc6\xff\xff\xff\x32\x00\x00\x00";
+
+        fn sample() -> SyncShares {
+            let partition = SyncedPartition {
+                topic_id: TOPIC,
+                partition_index: 1,
+                leader_epoch: 2,
+                writer: 3,
+                sequence: 4,
+                has_backlog: true,
+                progress: b"p".into(),
+            };
+            let request = SyncShareProgressRequest {
+                group_id: "g".into(),
+                idle_member_id: "m".into(),
+                partitions: vec![partition].into(),
+            };
+            SyncShares("g".to_owned(), encoded(&request))
+        }
+    }
+
+    impl Golden for SyncedShares {
+        const BYTES: &'static [u8] = b"\x00\x01\x02\x00\x02\x01\x02p\x00\x02tttttttttt\
+            tttttt\x00\x00\x00\x03\x00\x00\xe0\xff\xff\xff\x20\x00\x00\x00";
+
+        fn sample() -> SyncedShares {
+            SyncedShares(encoded(&SyncShareProgressResponse {
+                error_code: 1,
+                partitions: vec![SyncResult {
+                    error_code: 2,
+                    is_added: true,
+                    progress: b"p".into(),
+                }]
+                .into(),
+                backlogs: vec![Backlog {
+                    topic_id: TOPIC,
+                    partition_index: 3,
+                }]
+                .into(),
+            }))
+        }
+    }
+
+    impl Golden for AppendDeadLetters {
+        const BYTES: &'static [u8] = b"\xd3\x00\x21\x00\x00\x00batchttttttttt\
+            ttttttt\x02\x00\x00\x00\xe7\xff\xff\xff\x05\x00\x00\x00";
+
+        fn sample() -> AppendDeadLetters {
+            AppendDeadLetters(TOPIC.0, 2, b"batch".to_vec())
+        }
+    }
+
+    impl Golden for DeadLetterRefusal {
+        const BYTES: &'static [u8] = b"\x01full\xff\xff\xff\xff";
+
+        fn sample() -> DeadLetterRefusal {
+            DeadLetterRefusal(Some("full".to_owned()))
+        }
+    }
+}

@@ -1,0 +1,309 @@
+//! Writes a dead letter for each record that was rejected or has used up its deliveries (KIP-1191).
+//!
+//! Such a record stays unfinished until its letter is committed. So no letter is lost, and a change
+//! of the leader may write one twice.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use streambus_metadata::{Command, DeadLetterTarget, Layout, Topic};
+use streambus_planted as planted;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::TopicId;
+use streambus_proto::records::{
+    BatchBuilder, BatchView, Codec, DecompressLimits, Header, NewRecord, Progress, Record,
+};
+use streambus_proto::share::Fate;
+use streambus_proto::tenant::{Quota, split_marked};
+use streambus_rules::partition::Isolation;
+use streambus_rules::quota::Count;
+use streambus_settings::shares::TAKES_DEAD_LETTERS;
+use streambus_shards::{rng_u64, sleep, wall_ms, yield_if_needed};
+use streambus_storage::PartitionKey;
+
+use super::LedGroup;
+use super::partition::LedShare;
+use super::window::BatchWindow;
+use crate::control::Submit;
+use crate::shard::quotas::messages::QuotaOwner;
+
+/// A batch ends at this many letters or bytes.
+const LETTERS_MAX: usize = 256;
+const BATCH_BYTES_MAX: usize = 512 << 10;
+const READ_BYTES: usize = 128 << 10;
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+const HEADER_PREFIX: &[u8] = b"__dlq.errors.";
+
+/// The offset of a record, its deliveries, and why it is dead.
+type DeadRecord = (i64, i16, Fate);
+
+/// A batch with the letters for the first of some dead records.
+struct LetterBatch<'a> {
+    batch: BatchBuilder,
+    /// The records that have no letter yet. Empty once the batch is full.
+    left: &'a [DeadRecord],
+    group: &'a str,
+    topic: &'a str,
+    partition: String,
+    /// `max.message.bytes` of the target.
+    bytes_max: usize,
+}
+
+impl LetterBatch<'_> {
+    fn next_offset(&self) -> Option<i64> {
+        self.left.first().map(|(offset, ..)| *offset)
+    }
+
+    /// Adds the letters for the records before `end`, without copies.
+    fn add_until(&mut self, end: i64) {
+        while self.next_offset().is_some_and(|next| next < end) {
+            self.add(None);
+        }
+    }
+
+    /// Adds the next letter. It has no copy if the target could never take that.
+    fn add(&mut self, copied: Option<&Record<'_>>) {
+        let (offset, deliveries, fate) = self.left[0];
+        let (offset, deliveries) = (offset.to_string(), deliveries.to_string());
+        let message = match fate {
+            Fate::Rejected => "a member rejected the record",
+            _ => "the record reached the delivery limit",
+        };
+        let own = [
+            ("__dlq.errors.topic", self.topic),
+            ("__dlq.errors.partition", &self.partition),
+            ("__dlq.errors.offset", &offset),
+            ("__dlq.errors.group", self.group),
+            ("__dlq.errors.delivery.count", &deliveries),
+            ("__dlq.errors.message", message),
+        ];
+        let own = own.map(|(key, value)| Header {
+            key: key.as_bytes(),
+            value: Some(value.as_bytes()),
+        });
+        // Each header takes at least two bytes, so a letter with more is too large anyway.
+        let kept = copied
+            .into_iter()
+            .flat_map(|record| record.headers.iter())
+            .filter(|header| !header.key.starts_with(HEADER_PREFIX));
+        let headers: Vec<Header<'_>> = kept.take(self.bytes_max / 2).chain(own).collect();
+        let letter = NewRecord {
+            timestamp: wall_ms(),
+            key: copied.and_then(|record| record.key),
+            value: copied.and_then(|record| record.value),
+            headers: &headers,
+        };
+        let bytes = self.batch.len_with(&letter);
+        if !self.batch.is_empty() && bytes > self.bytes_max.min(BATCH_BYTES_MAX) {
+            self.left = &[];
+        } else if copied.is_some() && bytes > self.bytes_max {
+            self.add(None);
+        } else {
+            self.batch.push(&letter);
+            self.left = &self.left[1..];
+        }
+    }
+
+    /// Adds the letters for the records of a stored batch. `None` if it can't be decoded, which may
+    /// be why its records are dead.
+    async fn copy_from(&mut self, bytes: &[u8]) -> Option<()> {
+        let (batch, mut plain) = (BatchView::whole(bytes).ok()?, Vec::new());
+        let mut payload = batch.body();
+        if batch.codec().ok()? != Codec::None {
+            let mut decompression = batch.decompression(DecompressLimits::default()).ok()?;
+            while decompression.step(&mut plain).ok()? == Progress::More {
+                yield_if_needed().await;
+            }
+            payload = &plain;
+        }
+        for record in batch.records_in(payload).ok()? {
+            let record = record.ok()?;
+            self.add_until(record.offset.0);
+            if self.next_offset()? == record.offset.0 {
+                self.add(Some(&record));
+            }
+            yield_if_needed().await;
+        }
+        Some(())
+    }
+}
+
+impl LedGroup {
+    pub(super) async fn keep_writing_letters(&self) {
+        loop {
+            self.letters_are_due.notified().await;
+            let mut failure = None;
+            for share in self.all() {
+                failure = Box::pin(self.write_letters(&share)).await.err().or(failure);
+                yield_if_needed().await;
+            }
+            if let Some(error) = failure {
+                self.shard
+                    .metrics()
+                    .coordinators
+                    .shares
+                    .dead_letter_failures
+                    .increment(1);
+                tracing::warn!(group = ?self.id, error, "dead letters can't be written, so their records wait; trying again");
+                sleep(RETRY_AFTER).await;
+            }
+        }
+    }
+
+    /// Writes one batch of letters, if any are due.
+    async fn write_letters(&self, share: &Rc<LedShare>) -> Result<(), String> {
+        let mut dead: Vec<DeadRecord> = Vec::new();
+        if let Some(state) = share
+            .state
+            .borrow()
+            .as_ref()
+            .filter(|state| state.has_dead_records())
+        {
+            let each = state.dead_records().flat_map(|it| {
+                it.offsets
+                    .map(move |offset| (offset, it.deliveries, it.fate))
+            });
+            dead.extend(each.take(LETTERS_MAX));
+        }
+        let source = self
+            .shard
+            .image(|image| image.topic_by_id(share.key.topic).cloned());
+        let Some(source) = source.filter(|_| !dead.is_empty()) else {
+            return Ok(());
+        };
+        let settings = self.settings();
+        // A letter about a letter in the same topic would go round forever.
+        if let Some(name) = settings
+            .options
+            .dead_letter_topic
+            .as_deref()
+            .filter(|name| *name != source.own_name())
+        {
+            if planted::on("share-archives-before-the-letter") {
+                self.archive(share, &dead);
+            }
+            let target = self.target(name).await?;
+            let bytes_max = self
+                .shard
+                .image(|image| image.topic_settings(&target).message_max_bytes);
+            let mut letters = LetterBatch {
+                batch: BatchBuilder::new(Codec::None),
+                left: &dead,
+                group: split_marked(&self.id).map_or(&*self.id, |(_, own)| own),
+                topic: source.own_name(),
+                partition: share.key.index.to_string(),
+                bytes_max,
+            };
+            if settings.options.copies_records {
+                let copied = self.copy_records(share, &mut letters).await;
+                copied.map_err(|code| format!("{} can't be read: {}", source.name, code.name()))?;
+            }
+            letters.add_until(i64::MAX);
+            let (count, batch) = (
+                letters.batch.record_count().unsigned_abs(),
+                letters.batch.build(),
+            );
+            let key = PartitionKey {
+                topic: target.id,
+                index: share.key.index % target.partition_count(),
+            };
+            let written = self.shard.append_dead_letters(key, batch).await;
+            written.map_err(|why| format!("{name} refuses them: {why}"))?;
+            self.shard
+                .metrics()
+                .coordinators
+                .shares
+                .dead_letters
+                .increment(count.into());
+            dead.truncate(count as usize);
+        }
+        self.archive(share, &dead);
+        Ok(())
+    }
+
+    fn archive(&self, share: &Rc<LedShare>, dead: &[DeadRecord]) {
+        self.change(share, |state| {
+            for (offset, ..) in dead {
+                state.archive(*offset..offset + 1);
+            }
+        });
+    }
+
+    /// A record that retention or compaction has removed meanwhile gets a letter without a copy.
+    async fn copy_records(
+        &self,
+        share: &LedShare,
+        letters: &mut LetterBatch<'_>,
+    ) -> Result<(), ErrorCode> {
+        let (log_start, lane) = self
+            .led(share)
+            .map(|led| (led.partition.log_start(), Rc::clone(&led.lane)))?;
+        letters.add_until(log_start.0);
+        let mut last: Option<BatchWindow> = None;
+        while let Some(next) = letters.next_offset() {
+            let window = match last.take().filter(|window| window.has(next)) {
+                Some(window) => window,
+                None => {
+                    self.read(share, next, READ_BYTES, Isolation::ReadUncommitted)
+                        .await?
+                }
+            };
+            let (batch, end) = last.insert(window).advance_to(next)?;
+            if let Some(batch) = batch {
+                let turn = lane.decompressions().join();
+                turn.first().await;
+                letters.copy_from(&batch).await;
+            }
+            letters.add_until(end);
+        }
+        Ok(())
+    }
+
+    /// The topic that gets the letters. It is created if the settings allow that.
+    async fn target(&self, name: &str) -> Result<Rc<Topic>, String> {
+        let find = || {
+            self.shard
+                .image(|image| image.dead_letter_target(&self.id, name, &image.settings().groups))
+        };
+        let mut refusal = None;
+        if let DeadLetterTarget::Missing(name) = find()? {
+            let command = Command::CreateTopic {
+                name,
+                // The first bit keeps it from being a reserved id.
+                id: TopicId(
+                    (1 << 127 | u128::from(rng_u64()) << 64 | u128::from(rng_u64())).to_be_bytes(),
+                ),
+                layout: Layout::Auto {
+                    partitions: -1,
+                    replication_factor: -1,
+                },
+                configs: vec![(TAKES_DEAD_LETTERS.to_owned(), Some("true".to_owned()))],
+            };
+            refusal = self
+                .shard
+                .submit(command)
+                .await
+                .err()
+                .map(|refusal| refusal.message);
+        }
+        // Another leader may have created it first.
+        let DeadLetterTarget::Existing(topic) = find()? else {
+            return Err(format!(
+                "{name} can't be created: {}",
+                refusal.unwrap_or_default()
+            ));
+        };
+        if let Some(id) = topic.tenant()
+            && let Some(limit) = self
+                .shard
+                .image(|image| image.tenant(id)?.quotas.limit(Quota::StoredBytes))
+        {
+            let account = self.shard.quotas().account(QuotaOwner::of_tenant(id));
+            let used = account.used(Count::StoredBytes);
+            if used >= limit {
+                return Err(account.refuse(Quota::StoredBytes, limit, used));
+            }
+        }
+        Ok(topic)
+    }
+}

@@ -1,0 +1,199 @@
+//! Loads a group's progress from its coordinator, and stores it there.
+//!
+//! A group has one request under way for each core. It carries the whole progress of each changed
+//! partition. So all acknowledgements that arrive meanwhile share the next commit.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use streambus_planted as planted;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::messages::SyncShareProgressRequest;
+use streambus_proto::messages::sync_share_progress_request::SyncedPartition;
+use streambus_proto::messages::sync_share_progress_response::SyncResult;
+use streambus_proto::share::ShareProgress;
+use streambus_rules::shares::SharePartition;
+use streambus_settings::shares::OffsetReset;
+use streambus_shards::{now, sleep, wall_ms};
+
+use super::LedGroup;
+use super::partition::LedShare;
+use crate::shard::asks::{EARLIEST, FindOffset, LATEST, Question};
+use crate::shard::waiters::End;
+
+/// A request ends at this many partitions or bytes. The coordinator handles it in one step.
+const PARTITIONS_MAX: usize = 128;
+const BYTES_MAX: usize = 32 << 10;
+/// How long to wait for a coordinator that moves or loads.
+const RETRY_AFTER: Duration = Duration::from_millis(50);
+
+impl LedGroup {
+    /// Has the current progress of an open partition stored.
+    pub(super) fn store(&self, share: &Rc<LedShare>) {
+        share.writes.add_change();
+        self.enqueue(share);
+    }
+
+    pub(super) fn enqueue(&self, share: &Rc<LedShare>) {
+        if !share.writes.is_queued.replace(true) {
+            self.unstored.borrow_mut().push_back(Rc::clone(share));
+            self.store_is_due.notify_one();
+        }
+    }
+
+    pub(super) async fn keep_storing(&self) {
+        loop {
+            let (sent, partitions): (Vec<_>, Vec<_>) = self
+                .next_entries()
+                .map(|(share, entry)| ((share, entry.sequence), entry))
+                .unzip();
+            if sent.is_empty() {
+                self.store_is_due.notified().await;
+                continue;
+            }
+            let request = SyncShareProgressRequest {
+                group_id: (&*self.id).into(),
+                partitions: partitions.into(),
+                ..SyncShareProgressRequest::default()
+            };
+            let response = self.shard.sync_share_progress(&request).await;
+            let (mut results, mut must_retry) = (response.partitions.iter(), false);
+            for (share, sequence) in sent {
+                let result = results
+                    .next()
+                    .ok_or(ErrorCode::from_i16(response.error_code));
+                match self.take_result(&share, sequence, result).await {
+                    Ok(()) => {}
+                    Err(ErrorCode::FencedStateEpoch | ErrorCode::FencedLeaderEpoch) => {
+                        self.end(&share, ErrorCode::NotLeaderOrFollower);
+                    }
+                    // Clients know no code for a partition whose group is gone.
+                    Err(ErrorCode::GroupIdNotFound | ErrorCode::UnknownTopicOrPartition) => {
+                        self.end(&share, ErrorCode::UnknownTopicOrPartition);
+                    }
+                    Err(code) => {
+                        if share.writes.last_stored().elapsed() > 2 * super::CHECK_EVERY {
+                            tracing::warn!(group = ?self.id, error = code.name(), "the progress of a share group can't be stored; trying again");
+                        }
+                        must_retry = true;
+                        self.enqueue(&share);
+                    }
+                }
+            }
+            if must_retry {
+                sleep(RETRY_AFTER).await;
+            }
+        }
+    }
+
+    fn next_entries(&self) -> impl Iterator<Item = (Rc<LedShare>, SyncedPartition<'static>)> {
+        let mut bytes = 0;
+        let entries = std::iter::from_fn(move || {
+            while bytes < BYTES_MAX {
+                let share = self.unstored.borrow_mut().pop_front()?;
+                share.writes.is_queued.set(false);
+                if let Ok(entry) = self.entry(&share) {
+                    bytes += entry.progress.len();
+                    return Some((share, entry));
+                }
+            }
+            None
+        });
+        entries.take(PARTITIONS_MAX)
+    }
+
+    fn entry(&self, share: &LedShare) -> Result<SyncedPartition<'static>, ErrorCode> {
+        let led = self.led(share)?;
+        let (leader_epoch, end) = (
+            led.partition.leader_epoch(),
+            led.end(End::seen_by(self.settings().isolation)),
+        );
+        let progress = share.state.borrow().as_ref().map(|state| {
+            let mut progress = state.progress();
+            progress.identify(&led.lane.leader_epochs(share.key), leader_epoch);
+            progress.encode()
+        });
+        Ok(SyncedPartition {
+            topic_id: share.key.topic,
+            partition_index: share.key.index,
+            leader_epoch: leader_epoch.0,
+            writer: share.writes.writer,
+            sequence: share.writes.last_change(),
+            has_backlog: share.next_offset().is_some_and(|next| next < end.0),
+            progress: progress.unwrap_or_default().into(),
+        })
+    }
+
+    async fn take_result(
+        &self,
+        share: &Rc<LedShare>,
+        sequence: i64,
+        result: Result<SyncResult<'_>, ErrorCode>,
+    ) -> Result<(), ErrorCode> {
+        let result = result?;
+        if result.error_code != 0 {
+            return Err(ErrorCode::from_i16(result.error_code));
+        }
+        if sequence == 0 {
+            return Box::pin(self.load(share, &result)).await;
+        }
+        let could_lend = share.writes.may_lend();
+        share.writes.set_stored(sequence);
+        if !could_lend {
+            share.waiters.wake_all();
+        }
+        Ok(())
+    }
+
+    /// Continues from what the coordinator has. Nothing is lent before that start is durable.
+    async fn load(&self, share: &Rc<LedShare>, opened: &SyncResult<'_>) -> Result<(), ErrorCode> {
+        let mut progress = if opened.progress.is_empty() {
+            ShareProgress::at(self.first_offset(share, opened.is_added).await?)
+        } else {
+            ShareProgress::decode(&opened.progress).ok_or(ErrorCode::CorruptMessage)?
+        };
+        let led = self.led(share)?;
+        let mut end =
+            progress.shared_end(&led.lane.leader_epochs(share.key), led.partition.log_end());
+        if planted::on("share-ignores-a-cut-log") {
+            end = progress.end;
+        }
+        if end.max(led.partition.log_start().0) < progress.end {
+            tracing::info!(group = ?self.id, partition = %share.key, from = progress.end, to = end, "a share group goes back, because the log does not have the records that it has seen");
+        }
+        progress.truncate(end);
+        share.state.replace(Some(SharePartition::new(
+            &progress,
+            self.settings().delivery,
+            now().since_start(),
+        )));
+        self.change(share, |state| state.skip(0..led.partition.log_start().0));
+        self.store(share);
+        Ok(())
+    }
+
+    /// Where the group begins. All records of a partition that `is_added` are new to it.
+    async fn first_offset(&self, share: &LedShare, is_added: bool) -> Result<i64, ErrorCode> {
+        let settings = self.settings();
+        let find = async |timestamp| {
+            let question = FindOffset {
+                key: share.key,
+                timestamp,
+                isolation: settings.isolation,
+                current_leader_epoch: -1,
+            };
+            question.answer(&self.shard).await.map(|found| found.offset)
+        };
+        match settings.options.reset {
+            OffsetReset::Latest if !is_added => find(LATEST).await,
+            OffsetReset::Latest | OffsetReset::Earliest => find(EARLIEST).await,
+            OffsetReset::ByDuration(age) => {
+                let since =
+                    wall_ms().saturating_sub(i64::try_from(age.as_millis()).unwrap_or(i64::MAX));
+                // The end comes first, or a record that arrives during the search would be skipped.
+                let (end, found) = (find(LATEST).await?, find(since.max(0)).await?);
+                Ok(if found < 0 { end } else { found })
+            }
+        }
+    }
+}

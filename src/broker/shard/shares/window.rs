@@ -1,0 +1,135 @@
+//! Batches that were read for a share group. One read serves many small fetches without a copy.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::rc::Rc;
+
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::Offset;
+use streambus_proto::records::{AbortedTransaction, BatchView};
+use streambus_rules::partition::Isolation;
+use streambus_shards::Buf;
+use streambus_storage::ReadPlan;
+
+use super::LedGroup;
+use super::partition::{CountedBytes, LedShare};
+use crate::error;
+use crate::shard::waiters::End;
+
+/// All batches of a range of offsets. It only moves forward.
+pub(super) struct BatchWindow {
+    offsets: Range<i64>,
+    /// Slices of whole batches.
+    slices: VecDeque<Buf>,
+    pub(super) isolation: Isolation,
+    /// Sorted by producer and offset.
+    aborted: Vec<AbortedTransaction>,
+    _memory: CountedBytes,
+}
+
+impl BatchWindow {
+    pub(super) fn has(&self, offset: i64) -> bool {
+        self.offsets.contains(&offset)
+    }
+
+    /// The batch at an offset and its end. Without a batch, nothing is to be delivered up to there.
+    pub(super) fn advance_to(&mut self, offset: i64) -> Result<(Option<Buf>, i64), ErrorCode> {
+        assert!(self.has(offset), "{offset} is not in {:?}", self.offsets);
+        self.offsets.start = offset;
+        while let Some(slice) = self.slices.front() {
+            let (batch, rest) =
+                BatchView::split_first(slice).map_err(|_| ErrorCode::CorruptMessage)?;
+            let (bytes, end) = (batch.as_bytes().len(), batch.next_offset().0);
+            if batch.base_offset().0 > offset {
+                return Ok((None, batch.base_offset().0));
+            } else if end > offset {
+                return Ok((
+                    self.is_delivered(&batch).then(|| slice.slice(0..bytes)),
+                    end,
+                ));
+            } else if rest.is_empty() {
+                self.slices.pop_front();
+            } else {
+                self.slices[0] = slice.slice(bytes..slice.len());
+            }
+        }
+        Ok((None, self.offsets.end))
+    }
+
+    /// Responses list no aborted transactions, so the broker leaves out their batches.
+    fn is_delivered(&self, batch: &BatchView<'_>) -> bool {
+        let is_aborted = |producer| {
+            let place = (producer, batch.base_offset());
+            let next = self
+                .aborted
+                .partition_point(|one| (one.producer_id, one.last_offset) < place);
+            self.aborted
+                .get(next)
+                .is_some_and(|one| (one.producer_id, one.first_offset) <= place)
+        };
+        let of_transaction = batch
+            .producer_id()
+            .filter(|_| batch.attributes().is_transactional());
+        !batch.attributes().is_control()
+            && batch.record_count() > 0
+            && !of_transaction.is_some_and(is_aborted)
+    }
+}
+
+impl LedGroup {
+    /// Reads about `bytes_max` bytes. The window has the offset `from`.
+    pub(super) async fn read(
+        &self,
+        share: &LedShare,
+        from: i64,
+        bytes_max: usize,
+        isolation: Isolation,
+    ) -> Result<BatchWindow, ErrorCode> {
+        let (lane, until, durable_end) = {
+            let led = self.led(share)?;
+            (
+                Rc::clone(&led.lane),
+                led.end(End::seen_by(isolation)),
+                led.partition.durable_end(),
+            )
+        };
+        let read = match lane.read(share.key, Offset(from), bytes_max, until) {
+            Ok(ReadPlan::Ready(batches)) => Ok(batches),
+            Ok(ReadPlan::Cold(cold)) => Box::pin(cold.read()).await,
+            Err(failed) => Err(failed),
+        };
+        let batches = read.map_err(|failed| match error::of_storage(&failed) {
+            // Retention was faster. The next attempt begins at the new log start.
+            ErrorCode::OffsetOutOfRange => ErrorCode::OffsetNotAvailable,
+            code => {
+                tracing::warn!(partition = %share.key, offset = from, error = %failed, "a read failed");
+                code
+            }
+        })?;
+        // Compaction may have removed all batches up to the end.
+        let end = if batches.bufs.is_empty() {
+            until.min(durable_end)
+        } else {
+            batches.next_offset
+        };
+        if end.0 <= from {
+            return Err(ErrorCode::OffsetNotAvailable);
+        }
+        let mut aborted = Vec::new();
+        if isolation == Isolation::ReadCommitted {
+            aborted = Box::pin(
+                self.shard
+                    .aborted_between(share.key, &lane, Offset(from), end),
+            )
+            .await?;
+            aborted.sort_unstable_by_key(|one| (one.producer_id, one.last_offset));
+        }
+        Ok(BatchWindow {
+            offsets: from..end.0,
+            slices: batches.bufs.into(),
+            isolation,
+            aborted,
+            _memory: CountedBytes::new(&self.shard.coordinators.shares.window_bytes, batches.bytes),
+        })
+    }
+}

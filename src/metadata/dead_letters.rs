@@ -1,0 +1,92 @@
+//! Which topic may get the dead letters of a share group (KIP-1191).
+
+use std::rc::Rc;
+
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::recovery::InternalTopic;
+use streambus_proto::tenant::{joined, split_marked};
+use streambus_settings::groups::GroupsConfig;
+use streambus_settings::layers::{ConfigMap, Layers};
+use streambus_settings::shares::{self, DEAD_LETTER_TOPIC, ShareOptions, TAKES_DEAD_LETTERS};
+
+use crate::{Image, Refusal, THIRD_VERSION, Topic, topic_name};
+
+/// Where dead letters go.
+#[derive(Debug)]
+pub enum DeadLetterTarget {
+    /// To this topic.
+    Existing(Rc<Topic>),
+    /// To a topic with this stored name, which the broker may create.
+    Missing(String),
+}
+
+impl Image {
+    /// Finds the topic `name` within the tenant of a group.
+    ///
+    /// # Errors
+    /// Why it takes no dead letters, and the remedy.
+    pub fn dead_letter_target(
+        &self,
+        group: &str,
+        name: &str,
+        settings: &GroupsConfig,
+    ) -> Result<DeadLetterTarget, String> {
+        topic_name::check(name)?;
+        let prefix = &settings.dead_letter_topic_prefix;
+        if name.starts_with("__") || InternalTopic::named(name).is_some() {
+            return Err(format!(
+                "{name} is reserved for the broker; choose another topic"
+            ));
+        }
+        if !name.starts_with(prefix) {
+            return Err(format!(
+                "{name} must begin with {prefix:?}, the value of {DEAD_LETTER_TOPIC}.prefix"
+            ));
+        }
+        let stored =
+            split_marked(group).map_or_else(|| name.to_owned(), |(id, _)| joined(id, name));
+        match self.topic(&stored) {
+            Some(topic) if shares::takes_dead_letters(&topic.configs) => {
+                Ok(DeadLetterTarget::Existing(Rc::clone(topic)))
+            }
+            Some(_) => Err(format!(
+                "{name} takes no dead letters; set {TAKES_DEAD_LETTERS}=true on that topic"
+            )),
+            None if settings.dead_letter_auto_create => Ok(DeadLetterTarget::Missing(stored)),
+            None => Err(format!(
+                "there is no topic {name}; create it with {TAKES_DEAD_LETTERS}=true"
+            )),
+        }
+    }
+}
+
+/// Refuses the settings that a node of an earlier release would not know.
+pub(super) fn check_version(image: &Image, configs: &ConfigMap) -> Result<(), Refusal> {
+    if configs.keys().any(|name| shares::is_extension(name)) {
+        image.require_version(THIRD_VERSION)?;
+    }
+    Ok(())
+}
+
+/// Checks the new settings of a group. A target that stays is not checked again, so that a deleted
+/// topic does not block other changes.
+pub(super) fn check_group(
+    image: &Image,
+    layers: &Layers<'_>,
+    group: &str,
+    configs: &ConfigMap,
+) -> Result<(), Refusal> {
+    check_version(image, configs)?;
+    let before = ShareOptions::of(image.group_configs(group)).dead_letter_topic;
+    let named = ShareOptions::of(Some(configs)).dead_letter_topic;
+    let Some(name) = named.filter(|name| Some(name) != before.as_ref()) else {
+        return Ok(());
+    };
+    let target = image.dead_letter_target(group, &name, &layers.resolve());
+    target.map(drop).map_err(|why| {
+        Refusal::new(
+            ErrorCode::InvalidConfig,
+            format!("Invalid value for configuration {DEAD_LETTER_TOPIC}: {why}"),
+        )
+    })
+}
