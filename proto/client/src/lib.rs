@@ -24,6 +24,7 @@ pub mod request;
 pub mod retry;
 pub mod router;
 pub mod security;
+pub mod share;
 pub mod transactional;
 pub mod versions;
 

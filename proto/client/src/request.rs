@@ -112,6 +112,8 @@ requests! {
     DescribeShareGroupOffsets: DescribeShareGroupOffsetsRequest<'_> => DescribeShareGroupOffsetsResponse<'f>;
     AlterShareGroupOffsets: AlterShareGroupOffsetsRequest<'_> => AlterShareGroupOffsetsResponse<'f>;
     DeleteShareGroupOffsets: DeleteShareGroupOffsetsRequest<'_> => DeleteShareGroupOffsetsResponse<'f>;
+    ExportShareProgress: ExportShareProgressRequest<'_> => ExportShareProgressResponse<'f>;
+    ImportShareProgress: ImportShareProgressRequest<'_> => ImportShareProgressResponse<'f>;
     LookupKey: LookupKeyRequest<'_> => LookupKeyResponse<'f>;
     AskService: AskServiceRequest<'_> => AskServiceResponse<'f>;
     CheckLogin: CheckLoginRequest<'_> => CheckLoginResponse<'f>;

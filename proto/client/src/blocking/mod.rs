@@ -35,6 +35,7 @@ macro_rules! blocking {
 mod consumers;
 mod in_process;
 mod producers;
+mod shares;
 mod transport;
 
 use std::collections::BTreeMap;
@@ -60,11 +61,12 @@ pub use crate::driver::{
 pub use crate::driver::{
     CommittedOffset, ConfigOwner, ConfigSet, CreatedTopic, EpochEnds, EpochQuery, FetchOutcome,
     FetchPosition, FetchedBatches, HealthProblem, KeyRecord, LogRanges, Offsets, QuotaEntity,
-    QuotaUse, QuotaValues, RangeCursor, RightDecision, RightQuery, StoredCredential, TenantChange,
-    TenantDescription, TenantUse,
+    QuotaUse, QuotaValues, RangeCursor, RightDecision, RightQuery, SharePosition, SharePositions,
+    ShareTopic, ShareTopics, StoredCredential, TenantChange, TenantDescription, TenantUse,
 };
 pub use consumers::{BlockingConsumer, GroupConsumer};
 pub use producers::{BlockingProducer, TransactionalProducer};
+pub use shares::ShareConsumer;
 
 use crate::consumer::Isolation;
 use crate::driver::{AsyncClient, Secured, Stream};
@@ -222,6 +224,9 @@ impl Client {
             resource: &ConfigResource
         ) -> Result<Vec<ConfigEntry>, ClientError>;
         wait fn wanted_replicas(topics: &[&str]) -> Result<BTreeMap<String, usize>, ClientError>;
+        wait fn describe_configs_of(
+            owner: ConfigOwner, name: &str, with_documentation: bool
+        ) -> Result<Vec<ConfigEntry>, ClientError>;
         wait fn alter_configs(
             resource: &ConfigResource, changes: &[ConfigChange], validate_only: bool
         ) -> Result<(), ClientError>;

@@ -189,6 +189,24 @@ impl AsyncClient {
             .collect())
     }
 
+    /// As [`AsyncClient::describe_configs`], also for a group.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`].
+    pub async fn describe_configs_of(
+        &mut self,
+        owner: ConfigOwner,
+        name: &str,
+        with_documentation: bool,
+    ) -> Result<Vec<ConfigEntry>, ClientError> {
+        self.describe_configs_at(
+            None,
+            (owner.resource_type(), name.to_owned()),
+            with_documentation,
+        )
+        .await
+    }
+
     /// As [`AsyncClient::alter_configs`], also for a group.
     ///
     /// # Errors

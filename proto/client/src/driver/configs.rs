@@ -95,7 +95,7 @@ impl AsyncClient {
         resource: &ConfigResource,
         with_documentation: bool,
     ) -> Result<Vec<ConfigEntry>, ClientError> {
-        self.describe_configs_at(resource.broker(), resource, with_documentation)
+        self.describe_configs_at(resource.broker(), resource.to_wire(), with_documentation)
             .await
     }
 
@@ -108,7 +108,8 @@ impl AsyncClient {
         &mut self,
         resource: &ConfigResource,
     ) -> Result<Vec<ConfigEntry>, ClientError> {
-        self.describe_configs_at(None, resource, false).await
+        self.describe_configs_at(None, resource.to_wire(), false)
+            .await
     }
 
     /// The replication factors of those topics that wait for more nodes. Kafka has no such topics.
@@ -128,13 +129,12 @@ impl AsyncClient {
         Ok(factors.collect())
     }
 
-    async fn describe_configs_at(
+    pub(super) async fn describe_configs_at(
         &mut self,
         broker: Option<BrokerId>,
-        resource: &ConfigResource,
+        (resource_type, resource_name): (i8, String),
         with_documentation: bool,
     ) -> Result<Vec<ConfigEntry>, ClientError> {
-        let (resource_type, resource_name) = resource.to_wire();
         let mut request = request(resource_type, &[&resource_name], None);
         request.include_documentation = with_documentation;
         patiently!(self, |client| {

@@ -430,7 +430,7 @@ impl<'c, L: RebalanceListener> AsyncGroupConsumer<'c, L> {
 }
 
 /// A number that no other member of the group has.
-fn random() -> u128 {
+pub(super) fn random() -> u128 {
     let half = || u128::from(RandomState::new().hash_one(std::process::id()));
     half() << 64 | half()
 }

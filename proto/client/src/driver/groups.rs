@@ -45,7 +45,7 @@ pub struct ListedGroup {
     pub id: String,
     /// Kafka's name of its state, such as `Stable`; empty if the broker does not say.
     pub state: String,
-    /// `classic` or `consumer` (KIP-848); empty if the broker does not say.
+    /// `classic`, `consumer` (KIP-848) or `share`; empty if the broker does not say.
     pub kind: String,
     /// What its members do: `consumer` if they read topics; empty if it never had members.
     pub protocol_type: String,
@@ -58,7 +58,7 @@ pub struct GroupDescription {
     pub id: String,
     /// Kafka's name of its state, such as `Stable`.
     pub state: String,
-    /// `classic` or `consumer` (KIP-848).
+    /// `classic`, `consumer` (KIP-848) or `share`.
     pub kind: &'static str,
     /// How partitions are assigned; empty if it has no members.
     pub assignor: String,
@@ -125,7 +125,15 @@ impl AsyncClient {
                     if refusal.code == ErrorCode::GroupIdNotFound => {}
                 described => return described,
             }
-            client.describe_classic_group(group, coordinator).await
+            let absent = match client.describe_classic_group(group, coordinator).await {
+                Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => error,
+                described => return described,
+            };
+            match client.describe_share_group(group, coordinator).await {
+                Err(ClientError::Unsupported(_)) => Err(absent),
+                Err(error) if error.code() == Some(ErrorCode::UnsupportedVersion) => Err(absent),
+                described => described,
+            }
         })
     }
 

@@ -40,6 +40,9 @@ mod ranges;
 mod replicas;
 mod secured;
 mod services;
+mod share_consumer;
+mod share_groups;
+mod share_member;
 #[cfg(feature = "tokio")]
 mod tcp;
 mod tenants;
@@ -78,6 +81,8 @@ pub use ranges::RangeCursor;
 pub use replicas::{Election, MovingPartition};
 pub use secured::{Secured, open};
 pub use services::{RightDecision, RightQuery};
+pub use share_consumer::AsyncShareConsumer;
+pub use share_groups::{SharePosition, SharePositions, ShareTopic, ShareTopics};
 pub use tenants::{TenantChange, TenantDescription};
 pub use transactional::AsyncTransactionalProducer;
 pub use transactions::{

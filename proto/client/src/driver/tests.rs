@@ -26,6 +26,9 @@ const _: fn() = || {
     is_send(any::<&mut AsyncClient>().call::<MetadataRequest<'_>>(any(), any()));
     is_send(any::<&mut AsyncConsumer<'_>>().poll(&mut |_, _, _| ()));
     is_send(any::<&mut AsyncGroupConsumer<'_>>().poll(&mut |_, _, _| ()));
+    is_send(any::<&mut AsyncShareConsumer<'_>>().poll(&mut |_| None));
+    is_send(any::<&mut AsyncShareConsumer<'_>>().heartbeat());
+    is_send(any::<AsyncShareConsumer<'_>>().leave());
     is_send(any::<AsyncGroupConsumer<'_>>().leave());
     is_send(any::<&mut AsyncClient>().read_to_end(any(), any(), |_, _| ()));
     are_send! { AsyncClient:
@@ -51,6 +54,8 @@ const _: fn() = || {
         describe_topics(_) grow_topic(_ _ _ _) update_feature(_ _ _) catch_up() check_right(_)
         append_at(_ _ _ _) export_credentials() import_credentials(_ _) describe_tenants(_)
         alter_tenant(_ _ _ _) delete_tenant(_ _ _) cluster_version() mirror_bytes_max()
+        share_positions(_) set_share_offsets(_ _) delete_share_offsets(_ _)
+        export_share_progress(_) import_share_progress(_ _) describe_configs_of(_ _ _)
     }
     are_send! { AsyncProducer:
         send(_ _ _) append(_ _) offer(_ _) turn_within(_ _) poll() flush()

@@ -1,0 +1,466 @@
+//! Consuming as a member of a share group.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::{BrokerId, Offset};
+use streambus_proto::messages::{ShareAcknowledgeRequest, ShareFetchRequest};
+
+use super::link::Link;
+use super::share_member::{ShareMember, is_passing};
+use super::{AsyncClient, RETRY_PAUSE};
+use crate::error::{ClientError, refusal};
+use crate::partition::TopicPartition;
+use crate::request::Reply;
+use crate::share::session::{PartitionKey, Receipts, ShareSession};
+use crate::share::{Acknowledgement, AcquiredRecord, ShareConfig};
+
+/// How long a poll waits for one of several leaders, before it looks at the others.
+const WAIT_IN_TURN: Duration = Duration::from_millis(2);
+const CLOSING_EPOCH: i32 = -1;
+
+/// A member of a share group. It must poll, or send a heartbeat, within the session timeout.
+#[derive(Debug)]
+pub struct AsyncShareConsumer<'c> {
+    client: &'c mut AsyncClient,
+    member: ShareMember,
+    config: ShareConfig,
+    sessions: BTreeMap<BrokerId, LinkedSession>,
+    receipts: Receipts,
+    /// The leader that has brought records last.
+    last_source: Option<BrokerId>,
+    /// A failure makes the next poll pause, unless it has records.
+    has_failed: bool,
+    scratch: Vec<u8>,
+}
+
+/// A session ends with its connection, so it has its own.
+#[derive(Debug)]
+struct LinkedSession {
+    link: Link,
+    session: ShareSession,
+    /// The correlation id of the fetch in flight.
+    fetch: Option<i32>,
+    /// An answer whose records the caller has not seen.
+    unread: Option<Reply<ShareFetchRequest<'static>>>,
+}
+
+impl AsyncClient {
+    /// A member of a share group that reads these topics. Its first poll joins the group.
+    pub fn share_consumer(
+        &mut self,
+        group: &str,
+        topics: &[&str],
+        config: ShareConfig,
+    ) -> AsyncShareConsumer<'_> {
+        AsyncShareConsumer {
+            client: self,
+            member: ShareMember::new(group, topics),
+            config,
+            sessions: BTreeMap::new(),
+            receipts: Receipts::default(),
+            last_source: None,
+            has_failed: false,
+            scratch: Vec::new(),
+        }
+    }
+}
+
+impl AsyncShareConsumer<'_> {
+    /// Changes how the next polls fetch.
+    pub fn set_config(&mut self, config: ShareConfig) {
+        self.config = config;
+    }
+
+    /// The partitions that it fetches from. Other members may have them too.
+    pub fn partitions(&self) -> Vec<TopicPartition> {
+        self.member
+            .assigned
+            .iter()
+            .filter_map(|key| self.member.name(&self.client.router, *key))
+            .collect()
+    }
+
+    /// The number of its accepted records that leaders have confirmed.
+    pub fn accepted(&self) -> u64 {
+        self.receipts.accepted
+    }
+
+    /// Joins the group or stays in it, and acquires nothing. Polls do this when it is due.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] if the group refuses the member for good.
+    pub async fn heartbeat(&mut self) -> Result<(), ClientError> {
+        self.member.heartbeat(self.client).await?;
+        self.member.by_leader(self.client).await.map(drop)
+    }
+
+    /// Acquires records, hands each on, and returns their number. `hand_on` says what became of the
+    /// record. With `None`, the member holds it for [`AsyncShareConsumer::acknowledge`].
+    /// Acknowledgements go out with later polls, or with [`AsyncShareConsumer::commit`].
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] if a right is missing, and [`ClientError::Consume`] for a damaged
+    /// batch. A broker that is away is no error, and only a commit reports failed acknowledgements.
+    pub async fn poll(
+        &mut self,
+        hand_on: &mut impl FnMut(AcquiredRecord<'_>) -> Option<Acknowledgement>,
+    ) -> Result<u64, ClientError> {
+        if self.client.now_ms() >= self.member.due_ms {
+            self.member.heartbeat(self.client).await?;
+        }
+        let wanted = self.member.by_leader(self.client).await?;
+        self.tidy(&wanted).await?;
+        let (mut config, mut leaders) = (self.config, Vec::from_iter(wanted));
+        let takes_turns = config.is_strict && leaders.len() > 1;
+        if takes_turns {
+            let served = leaders.partition_point(|(broker, _)| Some(*broker) <= self.last_source);
+            leaders.rotate_left(served);
+            config.wait_ms_max = 0;
+        }
+        for (broker, partitions) in &leaders {
+            let mut outcome = self.fetch(*broker, partitions, &config).await;
+            if config.is_strict && outcome.is_ok() {
+                outcome = self.receive(*broker, None).await;
+            }
+            self.judge(*broker, outcome)?;
+            if config.is_strict
+                && let count @ 1.. = self.read(hand_on)?
+            {
+                return Ok(count);
+            }
+        }
+        self.await_any().await?;
+        let count = self.read(hand_on)?;
+        if (std::mem::take(&mut self.has_failed) || takes_turns || leaders.is_empty()) && count == 0
+        {
+            self.client.sleep(RETRY_PAUSE).await;
+        }
+        Ok(count)
+    }
+
+    /// Settles or renews a record that a poll has left with this member.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] with `INVALID_RECORD_STATE` if the member does not hold it.
+    pub fn acknowledge(
+        &mut self,
+        partition: &TopicPartition,
+        offset: Offset,
+        how: Acknowledgement,
+    ) -> Result<(), ClientError> {
+        let id = self
+            .client
+            .router
+            .topic(&partition.topic)
+            .map(|topic| topic.id);
+        let key = (id.unwrap_or_default(), partition.index);
+        let mut is_held = false;
+        // After a change of leader, two sessions may have it.
+        for one in self.sessions.values_mut() {
+            is_held |= one.session.acknowledge(key, offset.0, how);
+        }
+        is_held.then_some(()).ok_or_else(|| {
+            let why = format!("this member does not hold offset {offset}");
+            ClientError::refused(partition.to_string(), ErrorCode::InvalidRecordState, why)
+        })
+    }
+
+    /// Sends all acknowledgements, and waits until they are durable.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] if one has failed since the last commit, for example after its lock
+    /// expired. Such a record may be delivered again. The member can go on.
+    pub async fn commit(&mut self) -> Result<(), ClientError> {
+        for broker in self.brokers() {
+            let outcome = self.flush(broker).await;
+            self.judge(broker, outcome)?;
+        }
+        self.receipts
+            .failure
+            .take()
+            .map_or(Ok(()), |(key, refusal)| {
+                let name = self.member.name(&self.client.router, key);
+                let name = name.map_or_else(|| "a deleted topic".to_owned(), |it| it.to_string());
+                Err(refusal.of(format!("acknowledgements for {name}")))
+            })
+    }
+
+    /// Commits, releases the records that it still holds, and leaves the group.
+    ///
+    /// # Errors
+    /// As [`AsyncShareConsumer::commit`], or if the coordinator does not answer.
+    pub async fn leave(mut self) -> Result<(), ClientError> {
+        let committed = self.commit().await;
+        for broker in self.brokers() {
+            self.close(broker).await;
+        }
+        committed.and(self.member.leave(self.client).await)
+    }
+
+    fn brokers(&self) -> Vec<BrokerId> {
+        self.sessions.keys().copied().collect()
+    }
+
+    /// Sends the acknowledgements that no fetch can carry, and closes sessions without work.
+    async fn tidy(
+        &mut self,
+        wanted: &BTreeMap<BrokerId, BTreeSet<PartitionKey>>,
+    ) -> Result<(), ClientError> {
+        let none = BTreeSet::new();
+        for broker in self.brokers() {
+            // In turns, the next fetch from this leader may come after the locks have expired.
+            let is_fetched = !self.config.is_strict || wanted.len() == 1;
+            let fetched = wanted.get(&broker).filter(|_| is_fetched).unwrap_or(&none);
+            if self.sessions[&broker].session.must_acknowledge(fetched) {
+                let outcome = self.flush(broker).await;
+                self.judge(broker, outcome)?;
+            }
+            let is_spent = |one: &LinkedSession| one.is_idle() && !one.session.holds_records();
+            if !wanted.contains_key(&broker) && self.sessions.get(&broker).is_some_and(is_spent) {
+                self.close(broker).await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn fetch(
+        &mut self,
+        broker: BrokerId,
+        partitions: &BTreeSet<PartitionKey>,
+        config: &ShareConfig,
+    ) -> Result<(), ClientError> {
+        if !self.sessions.contains_key(&broker) {
+            let wait_ms = u64::try_from(config.wait_ms_max).unwrap_or(0);
+            let timeout_ms = self
+                .client
+                .config
+                .connection
+                .request_timeout_ms
+                .saturating_add(wait_ms);
+            let link = self.client.open_link(broker, timeout_ms).await?;
+            self.sessions.insert(
+                broker,
+                LinkedSession {
+                    link,
+                    session: ShareSession::default(),
+                    fetch: None,
+                    unread: None,
+                },
+            );
+        }
+        if let Some(one) = self.sessions.get_mut(&broker).filter(|one| one.is_idle()) {
+            let mut request = one.session.fetch(partitions, config);
+            request.group_id = Some(self.member.group.clone().into());
+            request.member_id = Some(self.member.id.clone().into());
+            one.fetch = Some(one.link.send(&request, &[]).await?);
+        }
+        Ok(())
+    }
+
+    /// Waits until any fetch is answered. A leader without records does not hold up the others.
+    async fn await_any(&mut self) -> Result<(), ClientError> {
+        let wait_ms = u64::try_from(self.config.wait_ms_max).unwrap_or(0);
+        let end_ms = self.client.now_ms() + wait_ms;
+        loop {
+            let mut busy = self.brokers();
+            busy.retain(|broker| self.sessions[broker].fetch.is_some());
+            busy.sort_by_key(|broker| Some(*broker) != self.last_source);
+            let mut wait = match busy.len() {
+                0 => return Ok(()),
+                _ if self.has_unread() => Duration::ZERO,
+                1 => Duration::from_millis(wait_ms),
+                _ => WAIT_IN_TURN,
+            };
+            for broker in busy {
+                let outcome = self.receive(broker, Some(std::mem::take(&mut wait))).await;
+                self.judge(broker, outcome)?;
+            }
+            if self.has_unread() || self.client.now_ms() >= end_ms {
+                return Ok(());
+            }
+        }
+    }
+
+    fn has_unread(&self) -> bool {
+        self.sessions.values().any(|one| one.unread.is_some())
+    }
+
+    /// Takes the answer to the fetch in flight. Without `wait`, it waits up to the timeout.
+    async fn receive(
+        &mut self,
+        broker: BrokerId,
+        wait: Option<Duration>,
+    ) -> Result<(), ClientError> {
+        match self.sessions.get_mut(&broker) {
+            Some(one) => one.receive(wait, &mut self.receipts).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn flush(&mut self, broker: BrokerId) -> Result<(), ClientError> {
+        let Some(one) = self.sessions.get_mut(&broker) else {
+            return Ok(());
+        };
+        let has_unsent = one.session.must_acknowledge(&BTreeSet::new());
+        if has_unsent || one.session.awaits_receipts() {
+            one.receive(None, &mut self.receipts).await?;
+        }
+        if has_unsent {
+            let request = one.acknowledgements(&self.member);
+            let reply = one.link.call(&request).await?;
+            let answer = reply.read()?;
+            one.link.throttled(answer.throttle_time_ms);
+            ClientError::check(
+                "acknowledge",
+                answer.error_code,
+                answer.error_message.as_deref(),
+            )?;
+            let mut results = BTreeMap::new();
+            for topic in &answer.responses {
+                for data in &topic.partitions {
+                    results.insert(
+                        (topic.topic_id, data.partition_index),
+                        refusal(data.error_code, data.error_message.as_deref()),
+                    );
+                }
+            }
+            one.session.answered(results, &mut self.receipts);
+        }
+        Ok(())
+    }
+
+    async fn close(&mut self, broker: BrokerId) {
+        // The end of the connection closes the session too, only a little later.
+        if let Some(mut one) = self
+            .sessions
+            .remove(&broker)
+            .filter(|one| one.fetch.is_none())
+        {
+            let mut request = one.acknowledgements(&self.member);
+            request.share_session_epoch = CLOSING_EPOCH;
+            drop(one.link.call(&request).await);
+        }
+    }
+
+    /// Ends a session whose request has failed as a whole.
+    fn judge(
+        &mut self,
+        broker: BrokerId,
+        outcome: Result<(), ClientError>,
+    ) -> Result<(), ClientError> {
+        let Err(error) = outcome else { return Ok(()) };
+        if let Some(one) = self.sessions.remove(&broker) {
+            one.session.lose(error.to_string(), &mut self.receipts);
+        }
+        self.has_failed = true;
+        self.client.router.suspect();
+        if is_passing(&error) {
+            Ok(())
+        } else {
+            Err(error)
+        }
+    }
+
+    fn read(
+        &mut self,
+        hand_on: &mut impl FnMut(AcquiredRecord<'_>) -> Option<Acknowledgement>,
+    ) -> Result<u64, ClientError> {
+        let (mut count, mut failure) = (0, None);
+        for (broker, one) in &mut self.sessions {
+            let Some(reply) = one.unread.take() else {
+                continue;
+            };
+            for topic in &reply.read()?.responses {
+                for data in &topic.partitions {
+                    let key = (topic.topic_id, data.partition_index);
+                    let Some(partition) = &self.member.name(&self.client.router, key) else {
+                        continue;
+                    };
+                    if let Some(refusal) = refusal(data.error_code, data.error_message.as_deref()) {
+                        one.session.partition_failed();
+                        self.client.router.suspect();
+                        self.has_failed = true;
+                        let error = refusal.of(partition.to_string());
+                        failure = failure.or((!is_passing(&error)).then_some(error));
+                        continue;
+                    }
+                    let acquired = data
+                        .acquired_records
+                        .iter()
+                        .map(|run| (run.first_offset, run.last_offset, run.delivery_count));
+                    let fetched = (data.records.bytes().unwrap_or_default(), acquired.collect());
+                    let read = one.session.read(
+                        key,
+                        fetched,
+                        (&mut self.scratch, self.config.limits),
+                        |record, delivery_count| {
+                            hand_on(AcquiredRecord {
+                                partition,
+                                record,
+                                delivery_count,
+                            })
+                        },
+                    );
+                    match read {
+                        Ok(0) => {}
+                        Ok(more) => (count, self.last_source) = (count + more, Some(*broker)),
+                        Err(error) => failure = Some(error.into()),
+                    }
+                }
+            }
+        }
+        failure.map_or(Ok(count), Err)
+    }
+}
+
+impl LinkedSession {
+    fn is_idle(&self) -> bool {
+        self.fetch.is_none() && self.unread.is_none()
+    }
+
+    fn acknowledgements(&mut self, member: &ShareMember) -> ShareAcknowledgeRequest<'static> {
+        ShareAcknowledgeRequest {
+            group_id: Some(member.group.clone().into()),
+            member_id: Some(member.id.clone().into()),
+            ..self.session.acknowledgements()
+        }
+    }
+
+    async fn receive(
+        &mut self,
+        wait: Option<Duration>,
+        receipts: &mut Receipts,
+    ) -> Result<(), ClientError> {
+        let Some(id) = self.fetch else { return Ok(()) };
+        // An answer that came while the caller was busy is not late.
+        self.unread = self.link.wait_within(id, wait.unwrap_or_default()).await?;
+        if self.unread.is_none() && wait.is_none() {
+            self.unread = Some(self.link.wait(id).await?);
+        }
+        let Some(reply) = &self.unread else {
+            return Ok(());
+        };
+        self.fetch = None;
+        let answer = reply.read()?;
+        self.link.throttled(answer.throttle_time_ms);
+        ClientError::check(
+            "share fetch",
+            answer.error_code,
+            answer.error_message.as_deref(),
+        )?;
+        let mut results = BTreeMap::new();
+        for topic in &answer.responses {
+            for data in &topic.partitions {
+                let result = refusal(
+                    data.acknowledge_error_code,
+                    data.acknowledge_error_message.as_deref(),
+                );
+                results.insert((topic.topic_id, data.partition_index), result);
+            }
+        }
+        self.session.answered(results, receipts);
+        Ok(())
+    }
+}
