@@ -31,6 +31,7 @@ const ARGUMENTS: &[(&str, &str)] = &[
     ("backup list", "--from=b"),
     ("backup verify", "--from=b"),
     ("group describe", "g"),
+    ("group config get", "g"),
     ("query describe", "q"),
     ("sql", "SELECT(1)"),
     ("group seek", "g --to=start --dry-run"),

@@ -1,6 +1,6 @@
 //! `streambus cluster`: describes the cluster, takes work from nodes, and removes them.
 
-mod config;
+pub(crate) mod config;
 mod decommission;
 mod health;
 mod info;

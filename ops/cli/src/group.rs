@@ -1,6 +1,7 @@
-//! `streambus group`: shows, moves and deletes consumer groups.
+//! `streambus group`: shows, configures, moves and deletes groups.
 
 mod admin;
+mod config;
 mod describe;
 mod seek;
 
@@ -8,7 +9,7 @@ use argh::{ArgsInfo, FromArgs};
 
 use crate::CliError;
 
-/// Consumer groups and their offsets.
+/// Consumer groups and share groups.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "group")]
 pub struct GroupCommand {
@@ -23,6 +24,7 @@ enum GroupVerb {
     Describe(describe::DescribeGroups),
     Delete(admin::DeleteGroups),
     Seek(seek::Seek),
+    Config(config::GroupConfig),
 }
 
 impl GroupCommand {
@@ -36,6 +38,7 @@ impl GroupCommand {
             GroupVerb::Describe(describe) => describe.run(),
             GroupVerb::Delete(delete) => delete.run(),
             GroupVerb::Seek(seek) => seek.run(),
+            GroupVerb::Config(config) => config.run(),
         }
     }
 }

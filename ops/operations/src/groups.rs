@@ -1,13 +1,16 @@
-//! Consumer groups: their members and their lag.
+//! Consumer groups and share groups: their members and their lag.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use streambus_client::blocking::{Client, GroupDescription, ListedGroup, LogRanges, Offsets};
+use streambus_client::blocking::{
+    Client, GroupDescription, ListedGroup, LogRanges, Offsets, SharePositions,
+};
 use streambus_client::consumer::Isolation;
 use streambus_client::error::ClientError;
 use streambus_client::gathered::{Gap, Gathered, Part};
 use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::recovery::is_share_group;
 
 use crate::{ErrorKind, Hint, OperationError, Result};
 
@@ -18,6 +21,8 @@ pub struct GroupFilter {
     pub search: Option<String>,
     /// The state, in any case.
     pub state: Option<String>,
+    /// `classic`, `consumer` or `share`, in any case.
+    pub kind: Option<String>,
     /// A topic of which the group has committed offsets.
     pub topic: Option<String>,
 }
@@ -25,10 +30,20 @@ pub struct GroupFilter {
 impl GroupFilter {
     /// The groups that match, by id.
     pub fn list(&self, client: &mut Client) -> Result<Gathered<Vec<ListedGroup>>> {
+        let known = ["classic", "consumer", "share", "streams"];
+        let kind = self.kind.as_deref().map(str::to_lowercase);
+        if let Some(kind) = kind.as_deref().filter(|it| !known.contains(it)) {
+            return Err(ErrorKind::Invalid.because(format!(
+                "{kind:?} is no type of group: use classic, consumer or share"
+            )));
+        }
         let (mut groups, mut gaps) = client.gather_groups()?.partial();
         let search = self.search.as_deref().unwrap_or_default().to_lowercase();
         groups.retain(|group| {
             group.id.to_lowercase().contains(&search)
+                && kind
+                    .as_ref()
+                    .is_none_or(|it| it.eq_ignore_ascii_case(&group.kind))
                 && self
                     .state
                     .as_ref()
@@ -36,13 +51,41 @@ impl GroupFilter {
         });
         if let Some(topic) = &self.topic {
             let ids: Vec<String> = groups.iter().map(|group| group.id.clone()).collect();
-            let (commits, more) = ask_each(client, &ids, Client::committed_offsets).partial();
+            let shared: BTreeSet<&str> = groups
+                .iter()
+                .filter(|it| is_share_group(&it.kind))
+                .map(|it| &*it.id)
+                .collect();
+            let (commits, more) = ask_each(client, &ids, |client, id| {
+                offsets(client, id, shared.contains(id))
+            })
+            .partial();
             let reads = |offsets: &Offsets| offsets.keys().any(|one| *one.topic == **topic);
             groups.retain(|group| commits.get(&group.id).is_some_and(reads));
             gaps.extend(more);
         }
         Ok(Gathered::new(groups, gaps))
     }
+}
+
+/// The committed offsets of a consumer group, or the start offsets of a share group.
+pub(crate) fn offsets(
+    client: &mut Client,
+    id: &str,
+    is_share: bool,
+) -> Result<Offsets, ClientError> {
+    if is_share {
+        Ok(starts(&client.share_positions(id)?))
+    } else {
+        client.committed_offsets(id)
+    }
+}
+
+fn starts(positions: &SharePositions) -> Offsets {
+    positions
+        .iter()
+        .map(|(one, at)| (one.clone(), at.start))
+        .collect()
 }
 
 /// Asks about groups that were just listed. One that was deleted since is absent. A right on the
@@ -83,6 +126,8 @@ pub struct Group {
     pub description: GroupDescription,
     /// Where it continues.
     pub committed: Offsets,
+    /// Empty for a consumer group.
+    positions: SharePositions,
 }
 
 impl Group {
@@ -100,16 +145,37 @@ impl Group {
     }
 
     fn ask(client: &mut Client, id: &str) -> Result<Group, ClientError> {
+        let description = client.describe_group(id)?;
+        let (committed, positions) = if is_share_group(description.kind) {
+            let positions = client.share_positions(id)?;
+            (starts(&positions), positions)
+        } else {
+            (client.committed_offsets(id)?, SharePositions::new())
+        };
         Ok(Group {
-            description: client.describe_group(id)?,
-            committed: client.committed_offsets(id)?,
+            description,
+            committed,
+            positions,
         })
+    }
+
+    /// Its progress in each partition, if their logs have these ranges.
+    pub fn progress_in(&self, ranges: &LogRanges) -> Vec<GroupProgress> {
+        let mut all = progress(&self.description, &self.committed, ranges);
+        for one in &mut all {
+            if let Some(position) = self.positions.get(&one.partition) {
+                one.share_lag = position.lag;
+                // Without it, the offsets would count the records that are done out of order.
+                one.latest = position.lag.and(one.latest);
+            }
+        }
+        all
     }
 
     /// Its progress in each partition.
     pub fn progress(&self, client: &mut Client) -> Result<Gathered<Vec<GroupProgress>>> {
         let ranges = Group::ranges(client, std::slice::from_ref(self))?;
-        Ok(ranges.map(|ranges| progress(&self.description, &self.committed, &ranges)))
+        Ok(ranges.map(|ranges| self.progress_in(&ranges)))
     }
 
     /// The starts and ends of the partitions of these groups. They are newer than the committed
@@ -158,13 +224,20 @@ pub struct GroupProgress {
     pub latest: Option<i64>,
     /// The offset of the first record. `None` like the latest.
     pub earliest: Option<i64>,
-    /// The member that consumes it.
+    /// The member that consumes it. Of a share group, one of them.
     pub member: Option<String>,
+    /// How many members consume it.
+    pub members: usize,
+    /// The records that a share group has not done.
+    share_lag: Option<u64>,
 }
 
 impl GroupProgress {
     /// The number of records that the group has not consumed yet, and that still exist.
     pub fn lag(&self) -> Option<u64> {
+        if self.share_lag.is_some() {
+            return self.share_lag;
+        }
         let behind = self
             .latest?
             .saturating_sub(self.committed?.max(self.earliest?));
@@ -179,20 +252,23 @@ pub fn progress(
     committed: &Offsets,
     ranges: &LogRanges,
 ) -> Vec<GroupProgress> {
-    let mut readers: BTreeMap<&TopicPartition, Option<&str>> =
-        committed.keys().map(|name| (name, None)).collect();
+    let mut readers: BTreeMap<&TopicPartition, Vec<&str>> =
+        committed.keys().map(|name| (name, Vec::new())).collect();
     for member in &group.members {
-        let assigned = member.assignment.iter();
-        readers.extend(assigned.map(|name| (name, Some(member.id.as_str()))));
+        for name in &member.assignment {
+            readers.entry(name).or_default().push(&member.id);
+        }
     }
     readers
         .into_iter()
-        .map(|(name, member)| GroupProgress {
+        .map(|(name, members)| GroupProgress {
             partition: name.clone(),
             committed: committed.get(name).map(|offset| offset.0),
             latest: ranges.get(name).map(|range| range.end.0),
             earliest: ranges.get(name).map(|range| range.start.0),
-            member: member.map(str::to_owned),
+            member: members.last().copied().map(str::to_owned),
+            members: members.len(),
+            share_lag: None,
         })
         .collect()
 }
@@ -215,20 +291,21 @@ pub fn uncommitted(progress: &[GroupProgress]) -> u64 {
 /// Deletes a group without members, and its offsets.
 pub fn delete(client: &mut Client, id: &str, dry_run: bool) -> Result<()> {
     if dry_run {
-        return check_unused(client, id);
+        return check_unused(client, id).map(drop);
     }
     client.delete_group(id).map_err(|error| explain(id, error))
 }
 
 /// Refuses a group that has members. The broker would too, but a dry run does not ask it.
-pub(crate) fn check_unused(client: &mut Client, id: &str) -> Result<()> {
+/// Returns the group's type.
+pub(crate) fn check_unused(client: &mut Client, id: &str) -> Result<&'static str> {
     let group = client
         .describe_group(id)
         .map_err(|error| explain(id, error))?;
     group
         .members
         .is_empty()
-        .then_some(())
+        .then_some(group.kind)
         .ok_or_else(|| in_use(id))
 }
 

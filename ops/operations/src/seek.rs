@@ -6,6 +6,7 @@ use streambus_client::blocking::{Client, LogRanges, OffsetSpec, Offsets};
 use streambus_client::consumer::Isolation;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
+use streambus_proto::recovery::is_share_group;
 
 use crate::position::{PartitionFacts, Position};
 use crate::time::ago;
@@ -34,6 +35,7 @@ pub struct SeekPlan {
     pub changes: Vec<OffsetChange>,
     /// Offsets that are not in their partitions, and what was taken instead.
     pub notes: Vec<String>,
+    is_share: bool,
 }
 
 /// The old and new offset of a partition.
@@ -48,13 +50,24 @@ pub struct OffsetChange {
 }
 
 impl SeekPlan {
-    /// Plans for a group without members. It need not exist.
-    pub fn new(client: &mut Client, group: &str, target: SeekTarget) -> Result<SeekPlan> {
-        match groups::check_unused(client, group) {
-            Err(error) if error.kind == ErrorKind::NotFound => {}
-            checked => checked?,
+    /// Plans for a group without members. One that does not exist becomes a consumer group, or
+    /// with `wants_share` a share group.
+    pub fn new(
+        client: &mut Client,
+        group: &str,
+        target: SeekTarget,
+        wants_share: bool,
+    ) -> Result<SeekPlan> {
+        let is_share = match groups::check_unused(client, group) {
+            Err(error) if error.kind == ErrorKind::NotFound => wants_share,
+            kind => is_share_group(kind?),
+        };
+        if wants_share && !is_share {
+            return Err(ErrorKind::Conflict.because(format!(
+                "group {group} is a consumer group: delete it, or choose another id"
+            )));
         }
-        let committed = client.committed_offsets(group)?;
+        let committed = groups::offsets(client, group, is_share)?;
         let partitions = target.partitions(client, &committed)?;
         if partitions.is_empty() {
             let message =
@@ -63,7 +76,7 @@ impl SeekPlan {
                 .because(message)
                 .hinting(Hint::NameTopics));
         }
-        match target {
+        let plan = match target {
             SeekTarget::Position { to, .. } => SeekPlan::at(client, partitions, &to, &committed),
             SeekTarget::Offsets(offsets) => {
                 let ranges = client
@@ -76,7 +89,8 @@ impl SeekPlan {
                     &offsets,
                 )
             }
-        }
+        };
+        Ok(SeekPlan { is_share, ..plan? })
     }
 
     /// The offsets at a position, for a reader that has committed these.
@@ -140,9 +154,12 @@ impl SeekPlan {
 
     /// Commits them.
     pub fn apply(&self, client: &mut Client, group: &str) -> Result<()> {
-        client
-            .set_committed_offsets(group, &self.offsets())
-            .map_err(|error| groups::explain(group, error))
+        let set = if self.is_share {
+            Client::set_share_offsets
+        } else {
+            Client::set_committed_offsets
+        };
+        set(client, group, &self.offsets()).map_err(|error| groups::explain(group, error))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Settings of the cluster, of a node and of a topic.
+//! Settings of the cluster, of a node, of a topic and of a group.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -24,6 +24,8 @@ pub enum SettingsOwner<'a> {
     Node(i32),
     /// The topic with this name.
     Topic(&'a str),
+    /// The group with this id. It need not exist.
+    Group(&'a str),
 }
 
 impl fmt::Display for SettingsOwner<'_> {
@@ -32,6 +34,7 @@ impl fmt::Display for SettingsOwner<'_> {
             Self::Cluster => out.write_str("the cluster"),
             Self::Node(number) => write!(out, "node {number}"),
             Self::Topic(name) => write!(out, "topic {name}"),
+            Self::Group(id) => write!(out, "group {id:?}"),
         }
     }
 }
@@ -40,6 +43,9 @@ impl SettingsOwner<'_> {
     /// The settings in effect, by name. Those of the cluster lie over those of its first running
     /// node.
     pub fn list(self, client: &mut Client, with_documentation: bool) -> Result<Vec<ConfigEntry>> {
+        if let Self::Group(id) = self {
+            return Ok(client.describe_configs_of(ConfigOwner::Group, id, with_documentation)?);
+        }
         let mut layers = vec![self.resource(client)?];
         if self == Self::Cluster {
             let first = Node::all(client)?.into_iter().find(Node::runs);
@@ -65,13 +71,18 @@ impl SettingsOwner<'_> {
         mut changes: Vec<ConfigChange>,
         dry_run: bool,
     ) -> Result<Vec<String>> {
-        let resource = self.resource(client)?;
-        if !matches!(self, Self::Topic(_)) {
+        if matches!(self, Self::Cluster | Self::Node(_)) {
             for change in &mut changes {
                 change.name = broker_name(&change.name)?.to_owned();
             }
         }
-        match client.alter_configs(&resource, &changes, dry_run) {
+        let altered = if let Self::Group(id) = self {
+            client.alter_configs_of(ConfigOwner::Group, id, &changes, dry_run)
+        } else {
+            let resource = self.resource(client)?;
+            client.alter_configs(&resource, &changes, dry_run)
+        };
+        match altered {
             Ok(()) => Ok(changes.into_iter().map(|change| change.name).collect()),
             // Kafka's name for the cluster is empty, and that for a node is a broker id.
             Err(ClientError::Refused { refusal, .. }) => Err(refusal.of(self.to_string()).into()),
@@ -82,6 +93,7 @@ impl SettingsOwner<'_> {
     fn resource(self, client: &mut Client) -> Result<ConfigResource> {
         Ok(match self {
             Self::Cluster => ConfigResource::AllBrokers,
+            Self::Group(_) => unreachable!("the client has other calls for groups"),
             Self::Node(number) => {
                 let node = Node::find(client, number)?;
                 node.check_runs()?;
@@ -94,10 +106,11 @@ impl SettingsOwner<'_> {
     }
 }
 
-/// Where a value comes from: `topic`, `node`, `cluster`, `file` or `default`.
+/// Where a value comes from: `topic`, `group`, `node`, `cluster`, `file` or `default`.
 pub fn set_by(entry: &ConfigEntry) -> &'static str {
     let sources = [
         (ConfigSource::Topic, "topic"),
+        (ConfigSource::Group, "group"),
         (ConfigSource::Broker, "node"),
         (ConfigSource::Cluster, "cluster"),
         (ConfigSource::Static, "file"),

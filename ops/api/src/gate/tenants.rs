@@ -39,6 +39,7 @@ const OPEN: &[(&str, Payment)] = &[
     ("/groups/{group}/lag-history", ByClient),
     ("/groups/{group}/offsets", ByClient),
     ("/groups/{group}/seek", ByClient),
+    ("/groups/{group}/settings", ByClient),
     ("/transactions", ByClient),
     ("/transactions/{id}", ByClient),
     ("/users", ByClient),

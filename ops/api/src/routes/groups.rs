@@ -1,4 +1,4 @@
-//! Consumer groups: their members and lag, and where they continue.
+//! Consumer groups and share groups: their members and lag, and where they continue.
 
 use std::collections::BTreeSet;
 
@@ -36,7 +36,7 @@ struct GroupSummary {
     id: String,
     /// Kafka's name, such as `Stable` or `Empty`.
     state: String,
-    /// `classic` or `consumer`.
+    /// `classic`, `consumer` or `share`.
     protocol: &'static str,
     member_count: usize,
     topics: Vec<String>,
@@ -76,6 +76,8 @@ struct GroupQuery {
     search: Option<String>,
     /// Only groups in this state, in any case.
     state: Option<String>,
+    /// Only groups of this protocol: `classic`, `consumer` or `share`.
+    protocol: Option<String>,
     /// Only groups with committed offsets of this topic. Their lag is then that in the topic.
     topic: Option<String>,
     /// Sorting by `lag` measures all groups, and counts `uncommitted` too.
@@ -100,6 +102,7 @@ async fn list_groups(
     Params(GroupQuery {
         search,
         state,
+        protocol,
         topic,
         sort,
         order,
@@ -110,6 +113,7 @@ async fn list_groups(
         let filter = GroupFilter {
             search,
             state,
+            kind: protocol,
             topic,
         };
         let (listed, unlisted) = wholeness.gather(client, |client| filter.list(client))?;
@@ -123,7 +127,7 @@ async fn list_groups(
             .impatiently(|client| Group::ranges(client, &found))?
             .partial();
         let summaries = found.iter().map(|group| {
-            let mut progress = groups::progress(&group.description, &group.committed, &ranges);
+            let mut progress = group.progress_in(&ranges);
             progress.retain(|one| {
                 filter
                     .topic
@@ -222,13 +226,14 @@ async fn delete_group(session: Session, Names(name): Names<String>) -> Response 
 struct GroupOffset {
     topic: String,
     partition: i32,
-    /// The next offset that the group reads.
+    /// The next offset that the group reads. A share group has done all records before it.
     committed: Option<Int64>,
     /// The offset after the last record. Null if no leader answers.
     end_offset: Option<Int64>,
     lag: Option<Int64>,
-    /// The member that reads the partition.
+    /// The member that reads the partition. Of a share group, one of them.
     member: Option<String>,
+    member_count: usize,
 }
 
 /// The offsets and the lag of a group in each partition.
@@ -250,6 +255,7 @@ async fn list_group_offsets(
             end_offset: one.latest.map(Int64),
             lag: one.lag().map(Int64::saturating),
             member: one.member,
+            member_count: one.members,
         });
         let page = paging.of(all, |one| partition_key(&one.topic, one.partition))?;
         Ok(page.lacking(&gaps))
@@ -270,6 +276,8 @@ struct Seek {
     /// The default is all partitions of the topics.
     partitions: Option<Vec<i32>>,
     offsets: Option<Vec<NewOffset>>,
+    /// Creates the group as a share group.
+    share: Option<bool>,
 }
 
 #[derive(Deserialize, ToSchema)]
@@ -333,7 +341,8 @@ async fn seek_group(
 ) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         Right::on_group(AclOperation::Read, &id).require(client)?;
-        let plan = SeekPlan::new(client, &id, seek.target()?)?;
+        let wants_share = seek.share == Some(true);
+        let plan = SeekPlan::new(client, &id, seek.target()?, wants_share)?;
         let topics: BTreeSet<&str> = plan
             .changes
             .iter()

@@ -1,4 +1,4 @@
-//! Settings of the cluster, of a node and of a topic.
+//! Settings of the cluster, of a node, of a topic and of a group.
 
 use std::collections::BTreeMap;
 
@@ -18,6 +18,7 @@ pub(super) fn routes() -> Routes {
         .routes(routes!(list_cluster_settings, alter_cluster_settings))
         .routes(routes!(list_node_settings, alter_node_settings))
         .routes(routes!(list_topic_settings, alter_topic_settings))
+        .routes(routes!(list_group_settings, alter_group_settings))
 }
 
 #[derive(Serialize, ToSchema)]
@@ -28,7 +29,7 @@ struct Setting {
     value: Option<String>,
     /// For a topic, the value that it has without one of its own.
     default: Option<String>,
-    /// `topic`, `node`, `cluster`, `file` or `default`.
+    /// `topic`, `group`, `node`, `cluster`, `file` or `default`.
     source: &'static str,
     /// Whether a change needs a restart.
     read_only: bool,
@@ -190,6 +191,32 @@ async fn alter_topic_settings(
 ) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         alter(client, session, SettingsOwner::Topic(&topic), &patch)
+    };
+    session.run(work).await
+}
+
+/// The settings of a group. It need not exist.
+#[utoipa::path(get, path = "/groups/{group}/settings", tag = "settings", params(Paging), responses((status = 200, body = Page<Setting>)))]
+async fn list_group_settings(
+    session: Session,
+    Names(id): Names<String>,
+    Params(paging): Params<Paging>,
+) -> Response {
+    let work = move |client: &mut Client, _: &Session| {
+        page(&paging, SettingsOwner::Group(&id).list(client, true)?)
+    };
+    session.run(work).await
+}
+
+/// Change settings of a group. It need not exist.
+#[utoipa::path(patch, path = "/groups/{group}/settings", tag = "settings", request_body = SettingsPatch, responses((status = 200, body = AlteredSettings)))]
+async fn alter_group_settings(
+    session: Session,
+    Names(id): Names<String>,
+    Body(patch): Body<SettingsPatch>,
+) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        alter(client, session, SettingsOwner::Group(&id), &patch)
     };
     session.run(work).await
 }

@@ -88,12 +88,12 @@ impl ClusterConfig {
             ClusterConfigVerb::Set(set) => {
                 let pairs = pairs(&set.settings)?.into_iter();
                 let changes = pairs.map(|(name, value)| (name, ConfigOperation::Set(value)));
-                alter(&set.bootstrap, set.node, changes)
+                alter(&set.bootstrap, owner(set.node), changes)
             }
             ClusterConfigVerb::Unset(unset) => {
                 let names = unset.names.iter().cloned();
                 let changes = names.map(|name| (name, ConfigOperation::Delete));
-                alter(&unset.bootstrap, unset.node, changes)
+                alter(&unset.bootstrap, owner(unset.node), changes)
             }
         }
     }
@@ -143,7 +143,7 @@ fn find(entries: &[ConfigEntry], name: &str) -> Result<ConfigEntry, CliError> {
 }
 
 /// Reads `NAME=VALUE ...`, or one `NAME VALUE` as in rpk.
-fn pairs(words: &[String]) -> Result<Vec<(String, String)>, CliError> {
+pub(crate) fn pairs(words: &[String]) -> Result<Vec<(String, String)>, CliError> {
     match words {
         [name, value] if !name.contains('=') && !value.contains('=') => {
             Ok(vec![(name.clone(), value.clone())])
@@ -152,9 +152,9 @@ fn pairs(words: &[String]) -> Result<Vec<(String, String)>, CliError> {
     }
 }
 
-fn alter(
+pub(crate) fn alter(
     bootstrap: &str,
-    node: Option<i32>,
+    owner: SettingsOwner<'_>,
     changes: impl Iterator<Item = (String, ConfigOperation)>,
 ) -> Result<(), CliError> {
     let changes: Vec<_> = changes
@@ -163,12 +163,12 @@ fn alter(
     if changes.is_empty() {
         return Err(CliError::Refused("name the settings to change".to_owned()));
     }
-    let names = owner(node).alter(&mut connect(bootstrap)?, changes, false)?;
-    eprintln!("{} changed for {}", names.join(", "), owner(node));
+    let names = owner.alter(&mut connect(bootstrap)?, changes, false)?;
+    eprintln!("{} changed for {owner}", names.join(", "));
     Ok(())
 }
 
-fn shown(entries: &[ConfigEntry], format: Format) -> String {
+pub(crate) fn shown(entries: &[ConfigEntry], format: Format) -> String {
     match format {
         Format::Text => {
             let rows = entries.iter().map(|entry| {

@@ -22,11 +22,11 @@ impl NameKind {
         let takes_names = !line.command.positionals.is_empty();
         match (line.open_flag.map(|flag| flag.long), &line.path[..]) {
             (Some("--topic"), _) => Some(NameKind::Topic),
-            (Some("--group"), _) => Some(NameKind::Group),
+            (Some("--group" | "--share-group"), _) => Some(NameKind::Group),
             (None, ["topic" | "partition", verb]) if takes_names && *verb != "create" => {
                 Some(NameKind::Topic)
             }
-            (None, ["group", _]) if takes_names => Some(NameKind::Group),
+            (None, ["group", _, ..]) if takes_names => Some(NameKind::Group),
             _ => None,
         }
     }

@@ -23,7 +23,9 @@ pub(super) struct ListGroups {
     /// leave the lag unknown; it takes some requests for each group
     #[argh(switch)]
     no_lag: bool,
-
+    /// only groups of this type: classic, consumer or share
+    #[argh(option, long = "type")]
+    kind: Option<String>,
     /// text or json
     #[argh(option, default = "Format::Text")]
     format: Format,
@@ -35,7 +37,11 @@ pub(super) struct ListGroups {
 impl ListGroups {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let client = &mut connect(&self.bootstrap)?;
-        let (groups, mut gaps) = GroupFilter::default().list(client)?.partial();
+        let filter = GroupFilter {
+            kind: self.kind.clone(),
+            ..GroupFilter::default()
+        };
+        let (groups, mut gaps) = filter.list(client)?.partial();
         let measured = if self.no_lag { &[][..] } else { &groups };
         let lags = lags_of(client, measured, &mut gaps)?;
         print(&listed(&groups, &lags, self.format)).map_err(CliError::Output)?;
@@ -61,7 +67,7 @@ fn lags_of(
         .partial();
     gaps.extend(undescribed.into_iter().chain(unknown));
     let lags = found.into_iter().filter_map(|group| {
-        let progress = groups::progress(&group.description, &group.committed, &ranges);
+        let progress = group.progress_in(&ranges);
         let is_partial =
             progress.iter().any(|one| one.latest.is_none()) || groups::uncommitted(&progress) > 0;
         Some((

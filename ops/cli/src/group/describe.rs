@@ -5,6 +5,7 @@ use serde_json::json;
 use streambus_client::blocking::GroupDescription;
 use streambus_client::gathered::Gap;
 use streambus_operations::groups::{Group, GroupProgress, lags, uncommitted};
+use streambus_proto::recovery::is_share_group;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{count, headline, print, table};
@@ -58,6 +59,11 @@ impl DescribeGroups {
 
 fn to_text(group: &GroupDescription, progress: &[GroupProgress], gaps: &[Gap]) -> String {
     let shown = |number: Option<i64>| number.map_or_else(|| "-".to_owned(), |it| it.to_string());
+    let is_share = is_share_group(group.kind);
+    let lacks_lag = is_share
+        && progress
+            .iter()
+            .any(|at| at.committed.is_some() && at.lag().is_none());
     let members = count(group.members.len() as u64, "member");
     let mut facts = vec![format!("group {}", group.id), group.kind.to_owned()];
     facts.extend([group.state.clone(), members]);
@@ -66,12 +72,13 @@ fn to_text(group: &GroupDescription, progress: &[GroupProgress], gaps: &[Gap]) -
     }
     if let Some((sum, max)) = lags(progress) {
         facts.push(match gaps {
-            [] => format!("lag {sum} (at most {max} in a partition)"),
+            [] if !lacks_lag => format!("lag {sum} (at most {max} in a partition)"),
             _ => format!("lag at least {sum}"),
         });
     }
     if let records @ 1.. = uncommitted(progress) {
-        facts.push(format!("no commit for {}", count(records, "record")));
+        let what = if is_share { "start" } else { "commit" };
+        facts.push(format!("no {what} for {}", count(records, "record")));
     }
     let mut out = headline(&facts);
     let rows = progress.iter().map(|at| {
@@ -82,10 +89,18 @@ fn to_text(group: &GroupDescription, progress: &[GroupProgress], gaps: &[Gap]) -
             shown(at.latest),
             at.lag()
                 .map_or_else(|| "-".to_owned(), |lag| lag.to_string()),
-            at.member.clone().unwrap_or_else(|| "-".to_owned()),
+            if is_share {
+                at.members.to_string()
+            } else {
+                at.member.clone().unwrap_or_else(|| "-".to_owned())
+            },
         ]
     });
-    let heads = ["TOPIC", "PARTITION", "COMMITTED", "LATEST", "LAG", "MEMBER"];
+    let heads = if is_share {
+        ["TOPIC", "PARTITION", "START", "LATEST", "LAG", "MEMBERS"]
+    } else {
+        ["TOPIC", "PARTITION", "COMMITTED", "LATEST", "LAG", "MEMBER"]
+    };
     out.push_str(&table(&heads, &rows.collect::<Vec<_>>()));
     if !group.members.is_empty() {
         let rows = group.members.iter().map(|member| {
@@ -111,6 +126,7 @@ fn to_json(group: &GroupDescription, progress: &[GroupProgress], gaps: &[Gap]) -
             "latest": at.latest,
             "lag": at.lag(),
             "member": at.member,
+            "member_count": at.members,
         })
     });
     let members = group.members.iter().map(|member| {

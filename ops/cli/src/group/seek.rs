@@ -30,6 +30,9 @@ pub(super) struct Seek {
     /// a partition of the topic; may be repeated (default: all)
     #[argh(option, short = 'p')]
     partition: Vec<i32>,
+    /// create the group as a share group
+    #[argh(switch)]
+    share: bool,
     /// only show what would change
     #[argh(switch)]
     dry_run: bool,
@@ -53,7 +56,7 @@ impl Seek {
         };
         self.check_flags()?;
         let mut client = connect(&self.bootstrap)?;
-        let plan = SeekPlan::new(&mut client, &self.group, target)?;
+        let plan = SeekPlan::new(&mut client, &self.group, target, self.share)?;
         plan.notes.iter().for_each(|note| eprintln!("{note}"));
         if !self.dry_run {
             plan.apply(&mut client, &self.group)?;

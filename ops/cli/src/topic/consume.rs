@@ -11,6 +11,7 @@ use streambus_client::blocking::{Client, LogRanges, Offsets};
 use streambus_client::consumer::{ConsumerConfig, Isolation, Start};
 use streambus_client::gathered::Gap;
 use streambus_client::partition::TopicPartition;
+use streambus_client::share::Acknowledgement;
 use streambus_operations::position::Position;
 use streambus_operations::time::ago;
 use streambus_operations::topics;
@@ -21,6 +22,7 @@ use streambus_terminal::progress::Progress;
 
 use super::codecs::{DecodedRecord, RecordDecoder, subject_prefix};
 use super::consume_group::Membership;
+use super::consume_share::{ShareMembership, acknowledgement};
 use super::layout::Layout;
 use super::outages::{Outages, note_held_back, note_open_transactions};
 use super::separator::Separator;
@@ -63,6 +65,12 @@ pub(super) struct Consume {
     /// read as a member of this consumer group, and commit the printed records
     #[argh(option, short = 'g')]
     group: Option<String>,
+    /// read as a member of this share group, until it has no records to give
+    #[argh(option)]
+    share_group: Option<String>,
+    /// what --share-group does with printed records: accept (default), release or reject
+    #[argh(option, from_str_fn(acknowledgement))]
+    ack: Option<Acknowledgement>,
     /// continue with new records (also with --from=latest)
     #[argh(switch)]
     follow: bool,
@@ -106,7 +114,7 @@ pub(super) struct Printer<'c, W> {
     out: W,
     format: Layout,
     key_separator: Option<&'c str>,
-    left: Option<u64>,
+    pub(super) left: Option<u64>,
     /// Records from these offsets on are not printed. Absent if the output has no end.
     ends: BTreeMap<TopicPartition, Offset>,
     pub(super) printed: u64,
@@ -225,8 +233,33 @@ impl Consume {
         Ok(())
     }
 
+    fn share_membership(&self) -> Result<Option<ShareMembership<'_>>, CliError> {
+        let refused = match &self.share_group {
+            None if self.ack.is_none() => return Ok(None),
+            None => "--ack is refused: it needs --share-group",
+            Some(_) if self.group.is_some() || !self.partition.is_empty() => {
+                "--group and --partition are refused with --share-group"
+            }
+            Some(_) if self.from != Span::ALL || self.until.is_some() => {
+                "--from and --until are refused: move a share group with `streambus group seek`"
+            }
+            Some(_) if self.isolation == Isolation::ReadCommitted => {
+                "--isolation is refused: set share.isolation.level with `streambus group config set`"
+            }
+            Some(group) => {
+                return Ok(Some(ShareMembership {
+                    group,
+                    how: self.ack.unwrap_or(Acknowledgement::Accept),
+                    is_open_ended: self.is_open_ended(),
+                }));
+            }
+        };
+        Err(CliError::Refused(refused.to_owned()))
+    }
+
     pub(super) fn run(&self) -> Result<(), CliError> {
         self.check_flags()?;
+        let share = self.share_membership()?;
         let client = &mut connect(&self.bootstrap)?;
         let mut names: Vec<&str> = self
             .more
@@ -261,8 +294,9 @@ impl Consume {
         } else {
             Progress::start(format!("consuming {}", names.join(", ")), self.count)
         };
-        let gaps = match &self.group {
-            Some(group) => {
+        let gaps = match (&self.group, share) {
+            (_, Some(share)) => share.read(client, &names, &mut printer, &progress)?,
+            (Some(group), None) => {
                 let (starts, mut gaps) = self.bounds(client, &partitions, &mut printer.ends)?;
                 // The group would commit a wrong start for a partition that returns.
                 if self.from != Span::ALL || self.until.is_some() {
@@ -279,7 +313,7 @@ impl Consume {
                 gaps.extend(membership.read(client, &mut printer, &progress)?);
                 gaps
             }
-            None => self.read_all(client, &partitions, &mut printer, &progress)?,
+            (None, None) => self.read_all(client, &partitions, &mut printer, &progress)?,
         };
         progress.finish();
         printer.decoders.values().for_each(RecordDecoder::finish);
