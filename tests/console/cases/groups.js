@@ -56,3 +56,27 @@ export async function a_group_named_with_dots_says_why_it_cannot_be_shown(visito
   await visitor.page.reload();
   await visitor.see('A browser cannot put the name ".." into a URL');
 }
+
+export async function a_share_group_is_found_reset_and_configured(visitor, cluster) {
+  await cluster.api("POST /groups/packers/seek", { topics: ["orders"], to: "70", share: true });
+  await visitor.open("groups?protocol=share");
+  await visitor.row("Groups", "packers", "Share", "90").waitFor();
+  assert.equal(await visitor.row("Groups", "billing").count(), 0);
+  await visitor.follow("packers");
+  await visitor.row("Offsets", "orders / 0", "70", "30").waitFor();
+  await visitor.check("share-group");
+  await visitor.click("Reset offsets");
+  await visitor.see("also those that were accepted");
+  await visitor.click("Preview");
+  await visitor.row("Preview", "orders / 1", "Reads 70 again").waitFor();
+  await visitor.submit("Reset offsets");
+  assert.equal((await cluster.api("GET /groups/packers")).lag, 300);
+  await visitor.open("groups/packers/settings");
+  await visitor.row("Settings", "share.delivery.count.limit").getByRole("button", { name: "Edit" }).click();
+  await visitor.fill({ Value: "3" });
+  await visitor.submit("Save");
+  await visitor.row("Settings", "share.delivery.count.limit", "3", "Group").waitFor();
+  await visitor.check("share-group-settings");
+  await visitor.open("groups");
+  await cluster.api("DELETE /groups/packers");
+}

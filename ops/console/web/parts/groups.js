@@ -1,5 +1,5 @@
 // What the views of groups share.
-import { count } from "../kit/format.js";
+import { count, words } from "../kit/format.js";
 import { href, param } from "../kit/router.js";
 import { table } from "../kit/table.js";
 import { badge, link, muted, row } from "../kit/ui.js";
@@ -39,6 +39,7 @@ export const groupTable = (rows, paging, empty) =>
     columns: [
       { title: "Group", sort: "id", cell: ({ id }) => link(id, href`groups/${id}`) },
       { title: "State", cell: ({ state }) => groupState(state) },
+      { title: "Protocol", wide: true, cell: ({ protocol }) => words(protocol) },
       { title: "Members", number: true, cell: ({ member_count }) => count(member_count) },
       { title: "Lag", sort: "lag", number: true, cell: groupLag },
       {

@@ -1,4 +1,4 @@
-// The settings of a topic, a node or the cluster, with their defaults.
+// The settings of a topic, a group, a node or the cluster, with their defaults.
 import { openForm } from "../kit/dialog.js";
 import { html } from "../kit/dom.js";
 import { input, isSought, searchBox, toggle } from "../kit/form.js";
@@ -12,7 +12,7 @@ import { badge, card, changeButton, mono, muted, row, toolbar } from "../kit/ui.
 /** @typedef {import("../api.js").Setting} Setting */
 /**
  * @typedef {object} Props
- * @property {"topic" | "node" | "cluster"} scope the source of the values that are set here
+ * @property {"topic" | "group" | "node" | "cluster"} scope the source of the values that are set here
  * @property {() => Promise<Setting[]>} load
  * @property {(changes: Record<string, string | null>) => Promise<unknown>} save
  */

@@ -1,26 +1,25 @@
-// One group: its lag over time, its members and its offsets.
+// One group: its lag over time, its members, its offsets and its settings.
 import { all, api } from "../kit/api.js";
 import { chart } from "../kit/chart.js";
 import { openForm } from "../kit/dialog.js";
-import { html } from "../kit/dom.js";
+import { h, html } from "../kit/dom.js";
 import { fields, input, select } from "../kit/form.js";
 import { UNKNOWN, compact, count, cut, parseTime, plural, timeInput, words, zoneName } from "../kit/format.js";
 import { useApi, useQuery } from "../kit/query.js";
 import { href, navigate } from "../kit/router.js";
 import { empty, loaded } from "../kit/states.js";
 import { table } from "../kit/table.js";
-import { card, changeButton, link, meter, mono, muted, notice, page, stats } from "../kit/ui.js";
+import { card, changeButton, link, meter, mono, muted, notice, page, stats, tabs } from "../kit/ui.js";
 import { groupLag, groupState } from "../parts/groups.js";
+import { Settings } from "../parts/settings.js";
 
 /** @typedef {import("../api.js").GroupDetails} GroupDetails */
 
 const REFRESH_MS = 3000;
 
-/** @param {{ group: string }} props */
-export default function Group({ group }) {
+/** @param {{ group: string, tab?: string }} props */
+export default function Group({ group, tab }) {
   const details = useApi("GET /groups/{group}", { group }, REFRESH_MS);
-  const offsets = useQuery(() => all("GET /groups/{group}/offsets", { group }), [], REFRESH_MS);
-  const history = useApi("GET /groups/{group}/lag-history", { group }, REFRESH_MS);
   const own = details.data;
   const parent = /** @type {[string, string]} */ (["Groups", href`groups`]);
   if (!own)
@@ -38,7 +37,7 @@ export default function Group({ group }) {
       status: groupState(own.state),
       actions: [
         changeButton("Reset offsets", () => reset(own), { kind: "primary" }),
-        changeButton("Delete", () => remove(group), { icon: "trash" }),
+        changeButton("Delete", () => remove(own), { icon: "trash" }),
       ],
     },
     stats([
@@ -48,6 +47,34 @@ export default function Group({ group }) {
       { label: "Protocol", value: words(own.protocol) || UNKNOWN },
       { label: "Assignor", value: words(own.assignor) || UNKNOWN },
     ]),
+    tabs([
+      ["Progress", href`groups/${group}`],
+      ["Settings", href`groups/${group}/settings`],
+    ]),
+    tab === "settings"
+      ? h(Settings, {
+          scope: "group",
+          load: async () => (await all("GET /groups/{group}/settings", { group })).filter((one) => applies(one, own)),
+          save: (settings) => api("PATCH /groups/{group}/settings", { group }, { settings }),
+        })
+      : h(Progress, { own }),
+  );
+}
+
+/**
+ * Every group has the settings of all protocols.
+ * @param {import("../api.js").Setting} setting
+ * @param {GroupDetails} details
+ */
+const applies = ({ name, source }, { protocol }) =>
+  source === "group" || (protocol === "share" ? /^(share|errors)\./ : /^consumer\./).test(name);
+
+/** @param {{ own: GroupDetails }} props */
+function Progress({ own }) {
+  const group = own.id;
+  const offsets = useQuery(() => all("GET /groups/{group}/offsets", { group }), [], REFRESH_MS);
+  const history = useApi("GET /groups/{group}/lag-history", { group }, REFRESH_MS);
+  return [
     card(
       { title: "Lag in the last 15 minutes", about: "It leaves out partitions without an offset." },
       loaded(history, ({ points }) =>
@@ -64,7 +91,7 @@ export default function Group({ group }) {
       { title: "Offsets" },
       loaded(offsets, (rows) => offsetTable(rows, own)),
     ),
-  );
+  ];
 }
 
 /** @param {GroupDetails} details */
@@ -92,19 +119,22 @@ function members({ members: rows }) {
  * @param {import("../api.js").GroupOffset[]} rows
  * @param {GroupDetails} details
  */
-function offsetTable(rows, { members }) {
+function offsetTable(rows, { members, protocol }) {
+  const isShare = protocol === "share";
   const most = Math.max(1, ...rows.map(({ lag }) => Number(lag)));
   const clients = new Map(members.map(({ id, client_id }) => [id, client_id]));
   return table({
     label: "Offsets",
     rows,
-    empty: empty("No committed offsets", "They appear when a member commits, or when you reset them."),
+    empty: isShare
+      ? empty("No start offsets", "They appear when a member fetches, or when you reset them.")
+      : empty("No committed offsets", "They appear when a member commits, or when you reset them."),
     columns: [
       {
         title: "Partition",
         cell: ({ topic, partition }) => link(`${topic} / ${partition}`, href`topics/${topic}?partition=${partition}`),
       },
-      { title: "Committed", number: true, cell: ({ committed }) => mono(committed ?? UNKNOWN) },
+      { title: isShare ? "Start" : "Committed", number: true, cell: ({ committed }) => mono(committed ?? UNKNOWN) },
       { title: "End offset", number: true, cell: ({ end_offset }) => mono(end_offset ?? UNKNOWN) },
       { title: "Lag", number: true, cell: ({ lag }) => count(lag), value: ({ lag }) => BigInt(lag ?? -1) },
       {
@@ -112,13 +142,15 @@ function offsetTable(rows, { members }) {
         wide: true,
         cell: ({ lag }) => meter(Number(lag) / most, "Share of the largest lag"),
       },
-      { title: "Client", wide: true, cell: ({ member }) => (member ? (clients.get(member) ?? member) : UNKNOWN) },
+      isShare
+        ? { title: "Members", number: true, wide: true, cell: ({ member_count }) => count(member_count) }
+        : { title: "Client", wide: true, cell: ({ member }) => (member ? (clients.get(member) ?? member) : UNKNOWN) },
     ],
   });
 }
 
 /** @param {GroupDetails} details */
-function reset({ id: group, topics, member_count }) {
+function reset({ id: group, topics, member_count, protocol }) {
   /** @type {import("../api.js").MovedOffset[]} */
   let planned = [];
   /** @type {[string, string][]} */
@@ -131,6 +163,7 @@ function reset({ id: group, topics, member_count }) {
   ];
   openForm({
     title: `Reset the offsets of ${group}`,
+    about: protocol === "share" && "All records from the new offsets on are delivered, also those that were accepted.",
     size: "wide",
     fields: ({ topic, to }) => [
       member_count > 0 &&
@@ -206,11 +239,12 @@ function previewTable(rows) {
   });
 }
 
-/** @param {string} group */
-function remove(group) {
+/** @param {GroupDetails} details */
+function remove({ id: group, protocol }) {
+  const start = protocol === "share" ? "its share.auto.offset.reset" : "their auto.offset.reset";
   openForm({
     title: `Delete ${group}?`,
-    about: "This deletes its offsets. Consumers that join later start where their auto.offset.reset says.",
+    about: `This deletes its offsets. Consumers that join later start where ${start} says.`,
     typeToConfirm: group,
     action: "Delete group",
     danger: true,

@@ -1,4 +1,4 @@
-// The list of consumer groups.
+// The list of consumer groups and share groups.
 import { searchBox } from "../kit/form.js";
 import { usePages } from "../kit/query.js";
 import { param, setParams } from "../kit/router.js";
@@ -7,17 +7,16 @@ import { card, page, segments, toolbar } from "../kit/ui.js";
 import { groupOrder, groupTable } from "../parts/groups.js";
 
 export default function Groups() {
-  const [search, state] = [param("search"), param("state")];
-  const groups = usePages("GET /groups", { ...groupOrder(), search, state, partial: true }, 3000);
+  const [search, state, protocol] = [param("search"), param("state"), param("protocol")];
+  const groups = usePages("GET /groups", { ...groupOrder(), search, state, protocol, partial: true }, 3000);
   const none =
-    search || state
-      ? empty("No group fits", "Try a shorter search, or all states.", undefined, "search")
+    search || state || protocol
+      ? empty("No group fits", "Try a shorter search, or fewer filters.", undefined, "search")
       : empty("No groups to show", "A group appears when a consumer with a group.id connects, if you may describe it.");
   return page(
     {
       title: "Groups",
-      about:
-        "Consumers that share the partitions of their topics. Lag counts the records that they have yet to commit.",
+      about: "Consumers that read topics together. Lag counts the records that they have yet to commit or acknowledge.",
     },
     card(
       {},
@@ -32,6 +31,17 @@ export default function Groups() {
           ],
           state,
           (chosen) => setParams({ state: chosen }),
+        ),
+        segments(
+          "Protocol",
+          [
+            ["", "Any"],
+            ["classic", "Classic"],
+            ["consumer", "Consumer"],
+            ["share", "Share"],
+          ],
+          protocol,
+          (chosen) => setParams({ protocol: chosen }),
         ),
       ),
       loaded(groups, ({ items }) => groupTable(items, groups.paging, none)),
