@@ -4,6 +4,7 @@ pub(crate) mod groups;
 pub(crate) mod logs;
 pub(crate) mod rights;
 pub(crate) mod settings;
+pub(crate) mod share_groups;
 pub(crate) mod tenants;
 
 use std::time::Duration;

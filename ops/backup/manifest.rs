@@ -165,7 +165,11 @@ pub(crate) struct Chunk {
 pub(crate) struct SavedGroup {
     pub(crate) id: String,
     pub(crate) settings: Settings,
+    /// Of a share group: the start offsets. Their metadata is the whole progress, in Base64.
     pub(crate) offsets: Vec<SavedOffset>,
+    /// Only a share group has this: its topics, with their partitions when it first subscribed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) share_topics: Option<BTreeMap<String, Option<i32>>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

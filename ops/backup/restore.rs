@@ -20,7 +20,7 @@ use streambus_client::error::ClientError;
 use streambus_streams::{QueryError, RefusalKind, recovery};
 
 use crate::cluster::groups::TopicNames;
-use crate::cluster::{connect, groups, rights, settings, tenant_of, tenants};
+use crate::cluster::{connect, groups, rights, settings, share_groups, tenant_of, tenants};
 use crate::manifest::{Contents, SavedGroup, SavedOffset};
 use crate::notes::{Notes, RestoreFailure};
 use crate::repository::Repository;
@@ -266,8 +266,15 @@ impl Restore<'_> {
         let names: TopicNames = filled.map(|target| target.name.clone()).collect();
         let mut restore = |client: &mut Client, tenant: Option<&str>, groups: &[SavedGroup]| {
             groups.iter().try_for_each(|group| {
-                let added =
-                    self.restore_group(client, tenant, group, targets, &names, &mut tally.notes);
+                let moved =
+                    Self::restore_group(client, tenant, group, targets, &names, &mut tally.notes);
+                // A setting that this cluster refuses does not cost the group its position.
+                let set = if self.request.topics.is_empty() {
+                    settings::add(client, ConfigOwner::Group, &group.id, &group.settings)
+                } else {
+                    Ok(0)
+                };
+                let added = moved.and_then(|moved| Ok((moved + set?).min(1)));
                 tally.count(Part::Groups, added)
             })
         };
@@ -287,9 +294,8 @@ impl Restore<'_> {
         Ok(())
     }
 
-    /// Returns 1 if the group got anything.
+    /// Returns 0 if the group got no position.
     fn restore_group(
-        &self,
         client: &mut Client,
         tenant: Option<&str>,
         group: &SavedGroup,
@@ -298,17 +304,23 @@ impl Restore<'_> {
         notes: &mut Notes<'_>,
     ) -> Result<usize, ClientError> {
         let mut added = 0;
-        if self.request.topics.is_empty() {
-            added += settings::add(client, ConfigOwner::Group, &group.id, &group.settings)?;
-        }
-        let target_of = |one: &SavedOffset| {
-            let place = targets.binary_search_by(|target| target.saved.name.cmp(&one.topic));
+        let filled = |name: &str| {
+            let place = targets.binary_search_by(|target| target.saved.name.as_str().cmp(name));
             Some(&targets[place.ok()?]).filter(|target| target.is_filled())
         };
-        if !group.offsets.iter().any(|one| target_of(one).is_some()) {
-            return Ok(added.min(1));
+        let target_of = |one: &SavedOffset| filled(&one.topic);
+        let is_share = group.share_topics.is_some();
+        let mut subscribed = group.share_topics.iter().flatten();
+        if !subscribed.any(|(name, _)| filled(name).is_some())
+            && !group.offsets.iter().any(|one| target_of(one).is_some())
+        {
+            return Ok(0);
         }
-        let present = groups::offsets(client, tenant, &group.id, names)?;
+        let present = if is_share {
+            share_groups::save(client, tenant, &group.id, names)?.offsets
+        } else {
+            groups::offsets(client, tenant, &group.id, names)?
+        };
         let present: BTreeMap<_, _> = present
             .iter()
             .map(|one| ((&one.topic, one.partition), one.offset))
@@ -325,6 +337,9 @@ impl Restore<'_> {
                     group.id, target.name
                 )));
             }
+            if is_share {
+                continue;
+            }
             let missing = of_topic
                 .iter()
                 .filter(|one| !present.contains_key(&(&one.topic, one.partition)));
@@ -339,7 +354,10 @@ impl Restore<'_> {
             groups::commit(client, tenant, &group.id, &clamped)?;
             added += clamped.len();
         }
-        Ok(added.min(1))
+        if is_share {
+            return share_groups::add(client, tenant, group, |name| Some(&filled(name)?.ends[..]));
+        }
+        Ok(added)
     }
 
     fn outcome(&self, target: Target<'_>) -> RestoredTopic {

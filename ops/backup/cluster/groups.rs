@@ -59,7 +59,7 @@ pub(crate) fn commit(
 }
 
 /// The client names a partition. Among many groups, the user needs the group.
-fn of_group(group: &str, error: ClientError) -> ClientError {
+pub(super) fn of_group(group: &str, error: ClientError) -> ClientError {
     match error {
         ClientError::Refused { refusal, .. } => refusal.of(format!("group {group:?}")),
         other => other,

@@ -10,7 +10,9 @@ use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::queries::{CATALOGUE_TOPIC, is_reserved_topic};
-use streambus_proto::recovery::{Carriage, InternalTopic, has_only_offsets, is_query_state};
+use streambus_proto::recovery::{
+    Carriage, InternalTopic, has_only_offsets, is_query_state, is_share_group,
+};
 use streambus_streams::recovery::ExportedQuery;
 use streambus_streams::{RefusalKind, recovery};
 
@@ -18,7 +20,8 @@ use super::TopicPattern;
 use crate::clock::now_ms;
 use crate::cluster::groups::TopicNames;
 use crate::cluster::{
-    RESTORE_LABEL, connect_as, group_name, groups, logs, rights, settings, tenant_of, tenants,
+    RESTORE_LABEL, connect_as, group_name, groups, logs, rights, settings, share_groups, tenant_of,
+    tenants,
 };
 use crate::create::CreateRequest;
 use crate::manifest::{Contents, SavedGroup, SavedPartition, SavedTopic};
@@ -277,19 +280,26 @@ impl Survey {
         };
         let mut saved: BTreeMap<String, SavedGroup> = BTreeMap::new();
         for group in listed {
-            if !has_only_offsets(&group.kind) {
+            let found = if is_share_group(&group.kind) && !self.needs_first_format {
+                share_groups::save(client, tenant, &group.id, &names)
+            } else if has_only_offsets(&group.kind) {
+                groups::offsets(client, tenant, &group.id, &names).map(|offsets| SavedGroup {
+                    offsets,
+                    ..SavedGroup::default()
+                })
+            } else {
                 self.omissions.push(Omission::GroupOfType {
                     id: group_name(tenant, &group.id),
                     kind: group.kind,
                 });
                 continue;
-            }
-            match groups::offsets(client, tenant, &group.id, &names) {
+            };
+            match found {
                 Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => {}
                 Err(error) if self.allows_partial && error.may_pass() => self
                     .omissions
                     .push(Omission::Groups(group_name(tenant, &group.id))),
-                offsets => saved.entry(group.id).or_default().offsets = offsets?,
+                found => drop(saved.insert(group.id, found?)),
             }
         }
         if with_settings {
@@ -299,7 +309,14 @@ impl Survey {
                 saved.entry(id).or_default().settings = settings::own(&set);
             }
         }
-        saved.retain(|_, group| !group.offsets.is_empty() || !group.settings.is_empty());
+        saved.retain(|_, group| {
+            !group.offsets.is_empty()
+                || !group.settings.is_empty()
+                || group
+                    .share_topics
+                    .as_ref()
+                    .is_some_and(|all| !all.is_empty())
+        });
         Ok(saved
             .into_iter()
             .map(|(id, group)| SavedGroup { id, ..group })

@@ -99,6 +99,7 @@ fn sample() -> Manifest {
                 id: text("billing"),
                 settings: settings("consumer.session.timeout.ms", "50000"),
                 offsets: vec![offset],
+                share_topics: None,
             }],
             settings: settings("log.retention.ms", "-1"),
             users: vec![SavedUser {
@@ -186,4 +187,12 @@ fn format_2_has_golden_bytes() {
     });
     assert_eq!(manifest.encode().unwrap(), golden);
     assert_eq!(Manifest::decode(golden), Ok(manifest));
+}
+
+#[test]
+fn a_share_group_has_golden_bytes() {
+    let golden = r#"{"id":"g","settings":{},"offsets":[],"share_topics":{"a":3,"b":null}}"#;
+    let group: SavedGroup = serde_json::from_str(golden).unwrap();
+    assert_eq!(serde_json::to_string(&group).unwrap(), golden);
+    assert_eq!(group.share_topics.unwrap()["a"], Some(3));
 }

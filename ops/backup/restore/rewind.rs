@@ -140,7 +140,15 @@ impl Restore<'_> {
                 .chain(contents.tenants.iter().flat_map(|one| &one.groups))
             {
                 earlier.extend(group.offsets.iter().filter_map(|one| {
-                    Some(((&group.id, *ids.get(&one.topic)?, one.partition), one))
+                    Some((
+                        (
+                            &group.id,
+                            group.share_topics.is_some(),
+                            *ids.get(&one.topic)?,
+                            one.partition,
+                        ),
+                        one,
+                    ))
                 }));
             }
         }
@@ -157,7 +165,7 @@ impl Restore<'_> {
             .chain(contents.tenants.iter_mut().flat_map(|one| &mut one.groups))
             .filter(|group| !is_query_state(&group.id))
         {
-            let mut name = None;
+            let (mut name, is_share) = (None, group.share_topics.is_some());
             for one in &mut group.offsets {
                 let Some(topic) = topics.get(&one.topic) else {
                     continue;
@@ -166,11 +174,14 @@ impl Restore<'_> {
                     .ok()
                     .and_then(|place| topic.partitions.get(place))
                     .map_or(0, |it| it.log_start);
-                let then = earlier.get(&(&group.id, &topic.id, one.partition));
+                let then = earlier.get(&(&group.id, is_share, &topic.id, one.partition));
                 let (offset, metadata) = then.map_or((start, String::new()), |it| {
                     (it.offset.max(start), it.metadata.clone())
                 });
-                if offset < one.offset {
+                // A share group also gets on while its start offset stays.
+                if offset < one.offset
+                    || is_share && offset == one.offset && metadata != one.metadata
+                {
                     name = Some(group_name(tenant_of(&one.topic), &group.id));
                     if !stays {
                         (one.offset, one.metadata) = (offset, metadata);
@@ -207,6 +218,13 @@ fn revive_offsets(contents: &mut Contents, before: &Contents) {
                 offsets: Vec::new(),
                 ..then.clone()
             });
+            if group.offsets.is_empty() && group.share_topics.is_none() {
+                group.share_topics.clone_from(&then.share_topics);
+            }
+            // The id has passed to a group of the other type.
+            if group.share_topics.is_some() != then.share_topics.is_some() {
+                continue;
+            }
             let old = then
                 .offsets
                 .iter()

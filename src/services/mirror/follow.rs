@@ -7,6 +7,7 @@ mod acls;
 mod groups;
 mod promote;
 mod quotas;
+mod share_groups;
 mod starts;
 mod tenants;
 mod topics;

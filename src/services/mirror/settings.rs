@@ -75,7 +75,9 @@ impl LinkSettings {
                 StateKind::Deletions if self.deletions => Carriage::Carried,
                 StateKind::Tenants if !self.tenants.is_empty() => Carriage::Carried,
                 StateKind::Schemas if !self.schemas => Carriage::Left("not asked for"),
-                StateKind::GroupOffsets if self.groups.trim().is_empty() => {
+                StateKind::GroupOffsets | StateKind::ShareProgress
+                    if self.groups.trim().is_empty() =>
+                {
                     Carriage::Left("not asked for")
                 }
                 _ => kind.in_mirror(),

@@ -243,7 +243,7 @@ impl Failback<'_> {
             for (group, cuts) in groups::beyond(client, tenant, tails)? {
                 (self.note)(&format!(
                     "group {:?} has read beyond the cut in {}; it moves back once it has no members here",
-                    full_name(tenant, &group),
+                    full_name(tenant, &group.id),
                     count(cuts.len() as u64, "partition")
                 ));
                 if !self.dry_run {

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
-use streambus_client::blocking::{Client, CommittedOffset, ListedGroup, Offsets};
+use streambus_client::blocking::{Client, CommittedOffset, ListedGroup, Offsets, ShareTopics};
 use streambus_client::gathered::Gathered;
 use streambus_client::mirror::MirrorState;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::acl::AclOperation;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::DescribeClusterRequest;
-use streambus_proto::recovery::{InternalTopic, has_only_offsets, is_query_state};
+use streambus_proto::recovery::{InternalTopic, has_only_offsets, is_query_state, is_share_group};
 use streambus_proto::tenant::Quota;
 
 use super::quotas::above_quotas;
@@ -23,8 +23,23 @@ use crate::status;
 const ROUND_TIME: Duration = Duration::from_secs(1);
 
 /// A group at the source, and its tenant.
-type SourceGroup = (Option<String>, ListedGroup);
+pub(super) type SourceGroup = (Option<String>, ListedGroup);
 type Commits = Vec<(TopicPartition, CommittedOffset)>;
+
+/// What a group lacks here.
+enum GroupUpdate {
+    Offsets(Commits),
+    Progress(ShareTopics),
+}
+
+impl GroupUpdate {
+    fn is_empty(&self) -> bool {
+        match self {
+            GroupUpdate::Offsets(commits) => commits.is_empty(),
+            GroupUpdate::Progress(topics) => topics.is_empty(),
+        }
+    }
+}
 
 /// One pass over all groups. It may take several rounds.
 #[derive(Default)]
@@ -36,7 +51,7 @@ pub(super) struct GroupPass {
     target: Option<(i64, Offsets)>,
 }
 
-fn name_of((tenant, group): &SourceGroup) -> String {
+pub(super) fn name_of((tenant, group): &SourceGroup) -> String {
     full_name(tenant.as_deref(), &group.id)
 }
 
@@ -60,7 +75,9 @@ impl Follower {
             all.extend(groups.into_iter().map(|group| (tenant.clone(), group)));
             gaps.extend(unlisted);
         }
-        let others = all.extract_if(.., |(_, group)| !has_only_offsets(&group.kind));
+        let others = all.extract_if(.., |(_, group)| {
+            !has_only_offsets(&group.kind) && !is_share_group(&group.kind)
+        });
         notes.extend(others.map(|it| {
             format!(
                 "group {:?} is left out: it is a {} group",
@@ -107,7 +124,7 @@ impl Follower {
         {
             let commits = self
                 .lacking_commits(&group, &survey.local_ends, false)
-                .map(Option::unwrap_or_default);
+                .map(|found| found.unwrap_or(GroupUpdate::Offsets(Vec::new())));
             if commits.as_ref().is_ok_and(|commits| !commits.is_empty()) {
                 has_new_risk |= self
                     .status
@@ -191,7 +208,12 @@ impl Follower {
         (tenant, group): &SourceGroup,
         ends: &Offsets,
         is_stable: bool,
-    ) -> Result<Option<Commits>> {
+    ) -> Result<Option<GroupUpdate>> {
+        if is_share_group(&group.kind) {
+            return Ok(self
+                .lacking_progress(tenant.as_deref(), &group.id, ends)?
+                .map(GroupUpdate::Progress));
+        }
         let (source, local) = self.visit(tenant.as_deref())?;
         let clamped = source
             .group_commits(&group.id, is_stable)?
@@ -208,35 +230,64 @@ impl Follower {
         if wanted.is_empty() {
             return Ok(None);
         }
-        let known = local.group_commits(&group.id, false)?;
+        let known = match local.group_commits(&group.id, false) {
+            Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => BTreeMap::new(),
+            known => known?,
+        };
         wanted.retain(|(partition, commit)| known.get(partition) != Some(commit));
-        Ok(Some(wanted))
+        Ok(Some(GroupUpdate::Offsets(wanted)))
     }
 
     /// Returns a note if the group has members here, because only they may commit.
-    fn commit(&mut self, group: &SourceGroup, mut commits: Commits) -> Result<Option<String>> {
+    fn commit(&mut self, group: &SourceGroup, mut update: GroupUpdate) -> Result<Option<String>> {
         // A failover may have come since the round began.
         let (topics, tenant) = (self.link.topics(), group.0.as_deref());
-        commits.retain(|(partition, _)| {
-            let name = full_name(tenant, &partition.topic);
+        let follows = |topic: &str| {
+            let name = full_name(tenant, topic);
             let place = topics.binary_search_by(|topic| topic.name.cmp(&name));
             !place.is_ok_and(|at| {
                 !topics[at].state.is_mirror() || topics[at].state == MirrorState::Switching
             })
-        });
-        if commits.is_empty() {
-            return Ok(None);
+        };
+        match &mut update {
+            GroupUpdate::Offsets(commits) => commits.retain(|(one, _)| follows(&one.topic)),
+            GroupUpdate::Progress(progress) => progress.retain(|name, _| follows(name)),
+        }
+        let note = match update {
+            GroupUpdate::Progress(_) if !self.link.is_over() => self.follow_group_settings(group),
+            _ => None,
+        };
+        if update.is_empty() {
+            return Ok(note);
         }
         if self.link.is_over() {
             return Err(MirrorError::Conflict("the link has changed".to_owned()));
         }
-        let commit = |local: &mut Client| local.set_group_commits(&group.1.id, &commits);
+        let commit = |local: &mut Client| match &update {
+            GroupUpdate::Offsets(commits) => local.set_group_commits(&group.1.id, commits),
+            GroupUpdate::Progress(progress) => local.import_share_progress(&group.1.id, progress),
+        };
         match above_quotas(self.visit(tenant)?.1, (tenant, &[Quota::Groups]), commit) {
-            Err(error) if error.code() == Some(ErrorCode::UnknownMemberId) => Ok(Some(format!(
-                "group {:?} keeps its own offsets, because it has members in this cluster",
+            Err(error)
+                if matches!(
+                    error.code(),
+                    Some(ErrorCode::UnknownMemberId | ErrorCode::NonEmptyGroup)
+                ) =>
+            {
+                Ok(Some(format!(
+                    "group {:?} keeps its own offsets, because it has members in this cluster",
+                    name_of(group)
+                )))
+            }
+            Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Ok(Some(format!(
+                "group {:?} is left out, because a group of another type has its id here",
                 name_of(group)
             ))),
-            outcome => Ok(outcome.map(|()| None)?),
+            Err(error) if error.code() == Some(ErrorCode::UnsupportedVersion) => Ok(Some(format!(
+                "group {:?} is left out, because share groups need cluster version 3",
+                name_of(group)
+            ))),
+            outcome => Ok(outcome.map(|()| note)?),
         }
     }
 }
