@@ -184,3 +184,24 @@ fn an_agent_sends_the_load_and_an_interrupted_run_deletes_its_topic() {
     assert_eq!(run.0.wait().unwrap().code(), Some(1));
     eventually("the second topic is deleted", || !has_topic());
 }
+
+#[test]
+fn share_groups_accept_each_record_once_and_are_deleted() {
+    let home = tempfile::tempdir().unwrap();
+    let broker = Broker::start(home.path(), &[]);
+    for flags in [
+        "--fill 2MB",
+        "--fill 200KB --consumers 1 --readers 2 --record-limit 70",
+    ] {
+        let words = format!(
+            "run share-groups --bootstrap {} --warm-up 0 --no-probe {flags}",
+            broker.core
+        );
+        let run = &perf(home.path(), &words)["runs"][0];
+        assert!(
+            positive(&run["verified_records"]) && positive(&run["figures"]["drain_seconds"]),
+            "{run}"
+        );
+    }
+    assert_eq!(client(broker.core).list_groups().unwrap(), []);
+}

@@ -97,6 +97,8 @@ scenarios! {
         |w| { w.produce.producers = 2; compacted(w) };
     "consumer-groups", END_TO_END_P99, "4 groups of 4 members read 20,000 records/s and commit",
         |w| { followed(w, 20_000, 4); w.consume.consumers = 4; w.consume.in_groups = true };
+    "share-groups", "consume_records_per_second", "16 members accept 1 GiB of 100 B records from 8 partitions",
+        queued;
     "transactions", "transactions_per_second", "4 producers commit 100 records of 100 B at a time",
         |w| { w.produce.producers = 4; w.produce.transaction_records = Some(100); sized(w, 100) };
     "end-to-end", END_TO_END_P99, "a consumer follows 1,000 records/s",
@@ -158,6 +160,18 @@ fn rereading(workload: &mut Workload) {
     workload.consume.readers = 1;
     workload.consume.consumers = 2;
     workload.consume.repeats = true;
+}
+
+fn queued(workload: &mut Workload) {
+    sized(workload, 100);
+    workload.topic.partitions = 8;
+    workload.topic.fill_bytes = GIB;
+    workload.produce.producers = 0;
+    // The default of Kafka's producer. A leader lends whole batches.
+    workload.produce.batch_bytes = 16 * KIB;
+    workload.consume.readers = 1;
+    workload.consume.consumers = 16;
+    workload.consume.in_share_groups = true;
 }
 
 fn cold(workload: &mut Workload) {

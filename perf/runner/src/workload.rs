@@ -78,6 +78,12 @@ pub(crate) struct Consuming {
     pub(crate) consumers: u32,
     /// Whether a reader is a consumer group. Otherwise its consumers have fixed partitions.
     pub(crate) in_groups: bool,
+    /// Whether a reader is a share group, whose members accept each record.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) in_share_groups: bool,
+    /// If set, a member of a share group acquires at most this many records at a time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) record_limit: Option<u32>,
     /// Whether readers start again at the end of a filled topic. Otherwise the run ends there.
     pub(crate) repeats: bool,
 }
@@ -140,7 +146,7 @@ impl Workload {
 
     /// Whether readers start again at the end. They cannot if the end moves.
     pub(crate) fn rereads(&self) -> bool {
-        self.consume.repeats && self.produce.producers == 0
+        self.consume.repeats && self.produce.producers == 0 && !self.consume.in_share_groups
     }
 
     pub(crate) fn codec(&self) -> Codec {
@@ -175,6 +181,7 @@ impl Workload {
                 1,
                 100_000,
             ),
+            ("--record-limit", or_one(consume.record_limit), 1, MIB),
             ("--readers", consume.readers.into(), 0, 500),
             ("--consumers", consume.consumers.into(), 1, 500),
             ("--connections", self.connections.idle.into(), 0, MIB),
@@ -202,6 +209,14 @@ impl Workload {
             "nothing would be measured: use --producers, or --readers with --fill".to_owned()
         } else if produce.transaction_records.is_some() && !produce.is_idempotent {
             "--no-idempotence is refused: transactions need idempotence".to_owned()
+        } else if consume.in_share_groups
+            && (consume.in_groups
+                || self.topic.is_compacted
+                || produce.transaction_records.is_some())
+        {
+            "share groups are refused with --groups, compaction or transactions".to_owned()
+        } else if consume.record_limit.is_some() && !consume.in_share_groups {
+            "--record-limit is refused: it needs --share-groups".to_owned()
         } else {
             return Ok(());
         };

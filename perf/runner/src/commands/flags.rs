@@ -50,6 +50,13 @@ macro_rules! with_shared_flags {
             /// make each reader a consumer group (KIP-848) that commits its offsets
             #[argh(switch)]
             groups: bool,
+            /// make each reader a share group (KIP-932) that accepts each record
+            #[argh(switch)]
+            share_groups: bool,
+            /// the most records that a member of a share group acquires at a time (default: 500,
+            /// rounded up to whole batches)
+            #[argh(option)]
+            record_limit: Option<u32>,
             /// the partitions of the topic
             #[argh(option)]
             partitions: Option<u32>,
@@ -347,6 +354,8 @@ impl SharedFlags {
         set(&mut workload.consume.consumers, self.consumers);
         workload.connections.each_client = self.client_connections;
         workload.consume.in_groups |= self.groups;
+        workload.consume.in_share_groups |= self.share_groups;
+        workload.consume.record_limit = self.record_limit;
     }
 
     /// What the measured load and a background have in common.

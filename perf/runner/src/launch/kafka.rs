@@ -76,6 +76,8 @@ pub(super) fn node(
          offsets.topic.replication.factor={replicas}\n\
          transaction.state.log.replication.factor={replicas}\n\
          transaction.state.log.min.isr={in_sync}\n\
+         share.coordinator.state.topic.replication.factor={replicas}\n\
+         share.coordinator.state.topic.min.isr={in_sync}\n\
          # The next run needs the disk that a deleted topic would hold for a minute.\n\
          log.segment.delete.delay.ms=1000\nlog.initial.task.delay.ms=1000\n{}\n",
         voters.join(","),

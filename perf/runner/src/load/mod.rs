@@ -11,6 +11,7 @@ mod payload;
 mod producer;
 mod reading;
 mod schedule;
+mod share_groups;
 mod shared;
 mod tally;
 mod transactions;
@@ -29,6 +30,7 @@ use crate::units::nanos;
 use crate::workload::Workload;
 pub(crate) use groups::group_name;
 pub(crate) use payload::{Lines, mix};
+pub(crate) use share_groups::set_share_start;
 use shared::Shared;
 pub(crate) use tally::{Latencies, Tally, Volume};
 
@@ -276,6 +278,12 @@ fn readers(job: &Job, routes: &Routes) -> Vec<Work> {
     let (machine, machines) = job.share;
     let mut work: Vec<Work> = Vec::new();
     for reader in 0..consume.readers {
+        if consume.in_share_groups {
+            if reader % machines == machine {
+                work.extend(share_groups::members(job, reader));
+            }
+            continue;
+        }
         if consume.in_groups {
             // The members of a group share their assignment, so they run on one machine.
             if reader % machines == machine {

@@ -14,7 +14,7 @@ use super::team::Team;
 use super::{Plan, Runner, Subject};
 use crate::connect::Endpoint;
 use crate::error::PerfError;
-use crate::load::{Job, Order, Tally, Window, group_name};
+use crate::load::{Job, Order, Tally, Window, group_name, set_share_start};
 use crate::verify::{Written, settle};
 use crate::workload::{KIB, MIB, Workload};
 
@@ -73,6 +73,13 @@ impl<'r> LoadedTopic<'r> {
         };
         let connections = &mut topic.job.workload.connections;
         connections.each_client = connections.each_client.or(subject.client_connections);
+        for reader in (0..workload.consume.readers).filter(|_| workload.consume.in_share_groups) {
+            set_share_start(
+                &mut topic.client,
+                &group_name(&topic.job.topic, reader),
+                true,
+            )?;
+        }
         let found = topic.client.wait_for_topic(&topic.job.topic)?;
         // A leader that is named may not serve yet. Once it gives its offsets, it does.
         topic.ends()?;
@@ -220,6 +227,15 @@ impl Drop for LoadedTopic<'_> {
         for reader in (0..consume.readers).filter(|_| consume.in_groups) {
             // A group that stays expires by itself.
             let _ = self.client.delete_group(&group_name(name, reader));
+        }
+        for reader in (0..consume.readers).filter(|_| consume.in_share_groups) {
+            let group = group_name(name, reader);
+            let unset = set_share_start(&mut self.client, &group, false);
+            if let Err(error) = self.client.delete_group(&group).and(unset) {
+                self.runner.say(&format!(
+                    "streambus: group {group} was not deleted: {error}"
+                ));
+            }
         }
         let outcomes = self.client.delete_topics(&[name]);
         if !outcomes.is_ok_and(|all| all.iter().all(|(_, outcome)| outcome.is_ok())) {
