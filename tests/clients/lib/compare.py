@@ -14,6 +14,7 @@ from lib import batches, tools, wire
 from lib.compare_allowed import ALLOWED
 from lib.compare_cases import CASES, CREDENTIAL, RECORDS, TOPICS
 from lib.compare_groups import GROUP_CASES, GROUP_SEQUENCES
+from lib.compare_shares import SHARE_CASES, SHARE_SEQUENCES
 from lib.compare_steps import SEQUENCES
 from lib.compare_transactions import TRANSACTION_CASES, TRANSACTION_SEQUENCES
 from lib.outcome import Outcome
@@ -271,11 +272,11 @@ def run(kafka_address, our_address):
         yield compare_sequence(title, steps, kafka, ours)
     for side in (kafka, ours):
         side.make_coordinators()
-    cases = [*CASES, *GROUP_CASES, *TRANSACTION_CASES]
+    cases = [*CASES, *GROUP_CASES, *TRANSACTION_CASES, *SHARE_CASES]
     names = list(dict.fromkeys(case[0] for case in cases))
     for name in names:
         yield compare_api(name, [case[1:] for case in cases if case[0] == name], kafka, ours)
-    for title, steps in {**GROUP_SEQUENCES, **TRANSACTION_SEQUENCES}.items():
+    for title, steps in {**GROUP_SEQUENCES, **TRANSACTION_SEQUENCES, **SHARE_SEQUENCES}.items():
         yield compare_sequence(title, steps, kafka, ours)
     by_key = {api.key: name for name, api in apis.items()}
     missing = sorted(by_key[key] for key in ours.served if by_key[key] not in names)

@@ -21,7 +21,7 @@ class Allowed:
 
 # Broker settings that the two processes are started with.
 OWN_SETTINGS = (r"(advertised\.)?listeners|listener\.security\.protocol\.map|controller\..*|log\.dirs?|"
-                r"max\.connections(\.per\.ip)?|"
+                r"max\.connections(\.per\.ip)?|share\.coordinator\.state\.topic\.num\.partitions|"
                 r"(offsets|transaction\.state|share\.coordinator\.state)\..*(replication\.factor|min\.isr)")
 ALLOWED = [
     Allowed("ApiVersions", ".*", r"(supported|finalized)_features.*",
@@ -60,7 +60,7 @@ ALLOWED = [
             "heartbeats are cheap here, so groups move sooner"),
     Allowed("DescribeConfigs", "group",
             r".*\[share\.(auto\.offset\.reset|isolation\.level|renew\.acknowledge\.enable)\]\.synonyms.*",
-            "share groups are not served; Kafka lists these defaults as synonyms of themselves"),
+            "Kafka lists these defaults as synonyms of themselves"),
     Allowed("DescribeConfigs", "client metrics", r"results\[.*\]\.configs.*",
             "client metrics are not served, so they have no settings"),
     Allowed("DescribeConfigs", "broker, all",
@@ -83,6 +83,13 @@ ALLOWED = [
             "shorter here, and shorter still while partitions move: heartbeats are cheap"),
     Allowed("ConsumerGroup(Heartbeat|Describe)", "consumer-group: .*", r"(.*\.)?(member|group|assignment)_epoch",
             "Kafka's new groups begin at epoch 2"),
+    Allowed("ShareGroup(Heartbeat|Describe)", "share-group: (joined|described)", r"(.*\.)?(member|group|assignment)_epoch",
+            "Kafka's new groups begin at epoch 2"),
+    Allowed("Share(GroupHeartbeat|Fetch|Acknowledge)",
+            ".*no (member|session)|opens .*|.*: (backwards|out of order|too many types|unknown type|wrong epoch)",
+            r"(.*\.)?error_message", "a refusal says why; Kafka has the code alone"),
+    Allowed("DescribeConfigs", "group", r".*\.configs\[(errors\.deadletterqueue|share\.redelivery)\..*",
+            "Kafka 4.3 has no dead letters, and no delay before redelivery"),
     Allowed("DescribeProducers", "unknown topic", r".*\.error_message",
             "the code says it; Kafka has a message for a topic and none for a partition"),
     Allowed("TxnOffsetCommit", "unknown (topic|partition)", r".*\.error_code",

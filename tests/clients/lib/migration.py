@@ -45,6 +45,26 @@ def step(*words: object) -> Outcome:
     return Outcome(NAME, "FAIL", " ".join(done.stderr.split())[-900:])
 
 
+def share_group(binary: pathlib.Path, source: str, target: str) -> Outcome:
+    """Our share consumer does half of the work at Kafka, and the rest after the move."""
+    def command(address: str, line: str, lines: str = "") -> str:
+        done = subprocess.run([binary, *line.split(), "-b", address], input=lines, capture_output=True, text=True,
+                              timeout=STEP_TIMEOUT_S, check=False)
+        assert done.returncode == 0, f"{line}: {done.stderr}"
+        return done.stdout
+    command(source, "topic create jobs -p 1")
+    command(source, "topic produce jobs", "a\nb\nc\nd\n")
+    command(source, "group config set crew share.delivery.count.limit=7")
+    command(source, "group seek crew --share --topic jobs --to 1")
+    assert command(source, "topic consume jobs --share-group crew -n 1") == "b\n"
+    command(target, f"mirror create queue --source {source} --topics jobs --groups crew --no-schemas")
+    command(target, "mirror promote queue")
+    assert " 7 " in command(target, "group config get crew share.delivery.count.limit")
+    rest = "".join(command(target, "topic consume jobs --share-group crew").split())
+    # The start offset that Kafka tells may trail.
+    return Outcome(f"{NAME} of a share group", "PASS" if rest in ("cd", "bcd") else "FAIL", f"then came {rest}")
+
+
 def run(binary: pathlib.Path, broker: Node, logs: pathlib.Path) -> Iterator[Outcome]:
     """The whole story."""
     with Source(logs, "kafka-source", SETTINGS) as source:
@@ -53,3 +73,4 @@ def run(binary: pathlib.Path, broker: Node, logs: pathlib.Path) -> Iterator[Outc
             source.restart()
             outcome = step("move", source.bootstrap, broker.bootstrap["core"], binary, kafka.classpath())
         yield outcome
+        yield share_group(binary, source.bootstrap, broker.bootstrap["core"])
