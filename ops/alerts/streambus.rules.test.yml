@@ -394,6 +394,22 @@ tests:
               summary: Group slow is 55000 records behind, and falls further back.
               runbook_url: ops/manual/runbooks/consumer-lag.md
 
+  # A change of leader fails a few dead letters, which are written later.
+  - interval: 1m
+    input_series:
+      - series: 'streambus_share_dead_letter_failures_total{job="streambus", instance="a", core="0"}'
+        values: 0+60x20
+      - series: 'streambus_share_dead_letter_failures_total{job="streambus", instance="b", core="0"}'
+        values: 0x10 3x10
+    alert_rule_test:
+      - alertname: StreamBusDeadLettersFailing
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: streambus, instance: a}
+            exp_annotations:
+              summary: a cannot write the dead letters of a share group.
+              runbook_url: ops/manual/runbooks/consumer-lag.md
+
   # A rate at its quota is no alert, and neither is a count with room or without a limit.
   - interval: 1m
     input_series:
