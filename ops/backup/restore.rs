@@ -20,7 +20,9 @@ use streambus_client::error::ClientError;
 use streambus_streams::{QueryError, RefusalKind, recovery};
 
 use crate::cluster::groups::TopicNames;
-use crate::cluster::{connect, groups, rights, settings, share_groups, tenant_of, tenants};
+use crate::cluster::{
+    connect, group_name, groups, rights, settings, share_groups, tenant_of, tenants,
+};
 use crate::manifest::{Contents, SavedGroup, SavedOffset};
 use crate::notes::{Notes, RestoreFailure};
 use crate::repository::Repository;
@@ -268,9 +270,8 @@ impl Restore<'_> {
             groups.iter().try_for_each(|group| {
                 let moved =
                     Self::restore_group(client, tenant, group, targets, &names, &mut tally.notes);
-                // A setting that this cluster refuses does not cost the group its position.
                 let set = if self.request.topics.is_empty() {
-                    settings::add(client, ConfigOwner::Group, &group.id, &group.settings)
+                    add_group_settings(client, tenant, group, &mut tally.notes)
                 } else {
                     Ok(0)
                 };
@@ -379,4 +380,36 @@ impl Restore<'_> {
             aborted_transactions: target.aborted,
         }
     }
+}
+
+/// A setting that this cluster refuses does not cost the group its others.
+fn add_group_settings(
+    client: &mut Client,
+    tenant: Option<&str>,
+    group: &SavedGroup,
+    notes: &mut Notes<'_>,
+) -> Result<usize, ClientError> {
+    match settings::add(client, ConfigOwner::Group, &group.id, &group.settings) {
+        Err(ClientError::Refused { .. }) => {}
+        added => return added,
+    }
+    let mut added = 0;
+    for (name, value) in &group.settings {
+        match settings::add(
+            client,
+            ConfigOwner::Group,
+            &group.id,
+            &[(name.clone(), value.clone())].into(),
+        ) {
+            Err(ClientError::Refused { refusal, .. }) => notes.fail(RestoreFailure::Refused {
+                part: Part::Groups,
+                cause: refusal.of(format!(
+                    "{name} of group {:?}",
+                    group_name(tenant, &group.id)
+                )),
+            }),
+            one => added += one?,
+        }
+    }
+    Ok(added)
 }

@@ -74,6 +74,17 @@ fn a_restore_has_the_progress_and_the_settings_of_its_time() {
         );
         assert_eq!(work(&new, 2), expected);
     }
+    old.good("topic delete dlq.t --yes");
+    old.good(&format!("backup create --to {folder}"));
+    let new = Side::new();
+    new.refuses(
+        &format!("backup restore --from {folder}"),
+        "topic.name of group \"g\"",
+    );
+    assert_eq!(
+        new.json("group config get g share.delivery.count.limit")[0]["value"],
+        "10"
+    );
 }
 
 #[test]

@@ -57,7 +57,7 @@ impl Follower {
         let why = refusals.map_or_else(|error| error.to_string(), |all| all.join("; "));
         (!why.is_empty()).then(|| {
             format!(
-                "settings of group {:?} do not follow: {why}",
+                "some settings of group {:?} do not follow: {why}",
                 name_of(group)
             )
         })
@@ -83,7 +83,9 @@ impl Follower {
                     .iter()
                     .any(|one| one.name == full_name(tenant, target))
             {
-                refusals.push(format!("the link lacks its dead-letter topic {target:?}"));
+                refusals.push(format!(
+                    "the link lacks its dead-letter topic {target:?}, so set one before a switch"
+                ));
                 continue;
             }
             // The check keeps a refusal of each round out of the audit log.
