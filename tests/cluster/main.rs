@@ -53,6 +53,7 @@ mod scrub;
 mod security;
 mod services;
 mod settings;
+mod share_commands;
 mod slow_clients;
 mod slow_disk;
 mod sql_process;

@@ -84,7 +84,7 @@ pub(crate) fn offsets(
 fn starts(positions: &SharePositions) -> Offsets {
     positions
         .iter()
-        .map(|(one, at)| (one.clone(), at.start))
+        .filter_map(|(one, at)| Some((one.clone(), at.start?)))
         .collect()
 }
 
@@ -161,9 +161,17 @@ impl Group {
 
     /// Its progress in each partition, if their logs have these ranges.
     pub fn progress_in(&self, ranges: &LogRanges) -> Vec<GroupProgress> {
-        let mut all = progress(&self.description, &self.committed, ranges);
+        let mut all = progress_with(
+            &self.description,
+            (&self.committed, &self.positions),
+            ranges,
+        );
         for one in &mut all {
-            if let Some(position) = self.positions.get(&one.partition) {
+            if let Some(position) = self
+                .positions
+                .get(&one.partition)
+                .filter(|it| it.start.is_some())
+            {
                 one.share_lag = position.lag;
                 // Without it, the offsets would count the records that are done out of order.
                 one.latest = position.lag.and(one.latest);
@@ -186,6 +194,7 @@ impl Group {
             group
                 .committed
                 .keys()
+                .chain(group.positions.keys())
                 .chain(members.flat_map(|member| &member.assignment))
         });
         let partitions = existing(client, partitions.cloned().collect())?;
@@ -252,8 +261,19 @@ pub fn progress(
     committed: &Offsets,
     ranges: &LogRanges,
 ) -> Vec<GroupProgress> {
-    let mut readers: BTreeMap<&TopicPartition, Vec<&str>> =
-        committed.keys().map(|name| (name, Vec::new())).collect();
+    progress_with(group, (committed, &SharePositions::new()), ranges)
+}
+
+fn progress_with(
+    group: &GroupDescription,
+    (committed, positions): (&Offsets, &SharePositions),
+    ranges: &LogRanges,
+) -> Vec<GroupProgress> {
+    let mut readers: BTreeMap<&TopicPartition, Vec<&str>> = committed
+        .keys()
+        .chain(positions.keys())
+        .map(|name| (name, Vec::new()))
+        .collect();
     for member in &group.members {
         for name in &member.assignment {
             readers.entry(name).or_default().push(&member.id);

@@ -15,7 +15,7 @@ use crate::{CliError, offsets_file};
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "seek")]
 pub(super) struct Seek {
-    /// the group's id; a group that does not exist is created
+    /// the group's id; a group that does not exist becomes a consumer group
     #[argh(positional)]
     group: String,
     /// the new position: start (or earliest), end (or latest), an offset, -5 (before the end),

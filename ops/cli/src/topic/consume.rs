@@ -22,7 +22,7 @@ use streambus_terminal::progress::Progress;
 
 use super::codecs::{DecodedRecord, RecordDecoder, subject_prefix};
 use super::consume_group::Membership;
-use super::consume_share::{ShareMembership, acknowledgement};
+use super::consume_share::{SPOOL_BYTES, ShareMembership, acknowledgement};
 use super::layout::Layout;
 use super::outages::{Outages, note_held_back, note_open_transactions};
 use super::separator::Separator;
@@ -68,7 +68,8 @@ pub(super) struct Consume {
     /// read as a member of this share group, until it has no records to give
     #[argh(option)]
     share_group: Option<String>,
-    /// what --share-group does with printed records: accept (default), release or reject
+    /// what --share-group does with printed records: accept (default), reject, or release them at
+    /// the end, which uses one of their deliveries
     #[argh(option, from_str_fn(acknowledgement))]
     ack: Option<Acknowledgement>,
     /// continue with new records (also with --from=latest)
@@ -243,6 +244,9 @@ impl Consume {
             Some(_) if self.from != Span::ALL || self.until.is_some() => {
                 "--from and --until are refused: move a share group with `streambus group seek`"
             }
+            Some(_) if self.follow && self.ack == Some(Acknowledgement::Release) => {
+                "--follow is refused with --ack=release: it would use up all deliveries"
+            }
             Some(_) if self.isolation == Isolation::ReadCommitted => {
                 "--isolation is refused: set share.isolation.level with `streambus group config set`"
             }
@@ -260,6 +264,7 @@ impl Consume {
     pub(super) fn run(&self) -> Result<(), CliError> {
         self.check_flags()?;
         let share = self.share_membership()?;
+        let buffer_bytes = share.as_ref().map_or(8 << 10, |_| SPOOL_BYTES);
         let client = &mut connect(&self.bootstrap)?;
         let mut names: Vec<&str> = self
             .more
@@ -278,7 +283,7 @@ impl Consume {
             decoders.extend(self.decoder(client, name)?.map(|it| (name.to_owned(), it)));
         }
         let mut printer = Printer {
-            out: BufWriter::new(stdout().lock()),
+            out: BufWriter::with_capacity(buffer_bytes, stdout().lock()),
             format: self.format.clone(),
             key_separator: self.key_separator.as_ref().map(Separator::as_str),
             left: self.count,

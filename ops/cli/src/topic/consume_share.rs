@@ -1,14 +1,19 @@
 //! Prints the records of topics as a member of a share group.
 
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
 use streambus_client::blocking::{Client, ShareConsumer};
 use streambus_client::consumer::Isolation;
+use streambus_client::error::ClientError;
 use streambus_client::gathered::Gap;
+use streambus_client::partition::TopicPartition;
 use streambus_client::share::{Acknowledgement, ShareConfig};
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::Offset;
 use streambus_terminal::interrupt::stop_flag;
 use streambus_terminal::output::count;
 use streambus_terminal::progress::Progress;
@@ -20,7 +25,13 @@ use crate::CliError;
 const IDLE_MAX: Duration = Duration::from_secs(3);
 /// How long the member waits for partitions, and for their leaders to begin.
 const UNSERVED_MAX: Duration = Duration::from_secs(30);
+/// Leaders are asked in turn, so a silent one holds up the others for this long.
+const ANSWER_MAX: Duration = Duration::from_secs(8);
 const WAIT_MS: i32 = 200;
+const RENEW_EVERY: Duration = Duration::from_secs(1);
+const FETCH_BYTES_MAX: i32 = 1 << 20;
+/// Takes the output of a whole poll, so that only its flush waits for the reader.
+pub(super) const SPOOL_BYTES: usize = 32 << 20;
 
 pub(super) fn acknowledgement(text: &str) -> Result<Acknowledgement, String> {
     match text {
@@ -50,7 +61,8 @@ impl ShareMembership<'_> {
     ) -> Result<Vec<Gap>, CliError> {
         let is_new = client
             .share_positions(self.group)
-            .is_ok_and(|all| all.is_empty());
+            .is_ok_and(|all| all.values().all(|it| it.start.is_none()));
+        client.set_request_timeout(ANSWER_MAX);
         let mut own = client.sibling(|_| ())?;
         let mut member = own.share_consumer(self.group, topics, ShareConfig::default());
         let outcome = self.read_on(client, &mut member, printer, progress);
@@ -73,33 +85,42 @@ impl ShareMembership<'_> {
     ) -> Result<Vec<Gap>, CliError> {
         let stop = stop_flag().map_err(CliError::Signals)?;
         let (mut active, mut unserved) = (Instant::now(), Instant::now());
+        let mut held = HeldRecords {
+            places: BTreeSet::new(),
+            renewed: active,
+        };
         while !printer.is_done() && !stop.load(Relaxed) {
-            if self.print_some(member, printer, progress)? > 0 || self.is_open_ended {
+            if self.print_some(member, &mut held, printer, progress)? > 0
+                || self.is_open_ended && held.places.is_empty()
+            {
                 active = Instant::now();
                 continue;
             }
             let (own, positions) = (member.partitions(), client.share_positions(self.group)?);
             let lag: Option<u64> = own.iter().map(|one| positions.get(one)?.lag).sum();
+            let lag = lag.map(|all| all.saturating_sub(held.places.len() as u64));
             match lag.filter(|_| !own.is_empty()) {
                 Some(0) => break,
                 Some(lag) if active.max(unserved).elapsed() > IDLE_MAX => {
                     progress.say(&format!(
-                        "left: {}, held by others, delayed or not committed",
+                        "left: {}, locked, delayed, not committed, or awaiting a dead letter",
                         count(lag, "record")
                     ));
                     break;
                 }
                 Some(_) => {}
-                None if active.elapsed() > UNSERVED_MAX => {
+                None if active.elapsed() > ANSWER_MAX => {
                     let (_, gaps) = client
                         .impatiently(|it| it.end_offsets(&own, Isolation::ReadUncommitted))
                         .partial();
-                    let why = "no leader serves the group; see `streambus cluster health`";
-                    return if gaps.is_empty() {
-                        Err(CliError::Refused(why.to_owned()))
-                    } else {
-                        Ok(gaps)
-                    };
+                    if !gaps.is_empty() {
+                        return Ok(gaps);
+                    }
+                    if active.elapsed() > UNSERVED_MAX {
+                        let why = "no leader serves the group; see `streambus cluster health`";
+                        return Err(CliError::Refused(why.to_owned()));
+                    }
+                    unserved = Instant::now();
                 }
                 None => unserved = Instant::now(),
             }
@@ -107,10 +128,12 @@ impl ShareMembership<'_> {
         Ok(Vec::new())
     }
 
-    /// Acknowledges a record only once the output has it.
+    /// Acknowledges a record only once the output has it. One that is to be released stays held
+    /// until the member leaves, or it would come again until its deliveries are used up.
     fn print_some(
         &self,
         member: &mut ShareConsumer<'_>,
+        held: &mut HeldRecords,
         printer: &mut Printer<'_, impl Write>,
         progress: &Progress,
     ) -> Result<u64, CliError> {
@@ -121,34 +144,81 @@ impl ShareMembership<'_> {
             records_max: usual.records_max.min(left.unwrap_or(i32::MAX)),
             is_strict: true,
             wait_ms_max: WAIT_MS,
+            bytes_max: FETCH_BYTES_MAX,
             ..usual
         });
-        let mut shown = Vec::new();
+        let earlier = printer.printed;
         let polled = member.poll(&mut |one| {
-            let before = printer.printed;
+            let (before, place) = (printer.printed, (one.partition.clone(), one.record.offset));
+            if held.places.contains(&place) {
+                printer.left = Some(0);
+            }
             printer.take(one.partition, one.record);
-            shown.extend(
-                (printer.printed > before).then(|| (one.partition.clone(), one.record.offset)),
-            );
+            held.places
+                .extend((printer.printed > before).then_some(place));
             None
         });
-        if !printer.flush().is_empty() {
-            for (partition, offset) in &shown {
-                member.acknowledge(partition, *offset, self.how)?;
-            }
+        let is_written = held.renewing(member, || !printer.flush().is_empty());
+        if is_written && self.how != Acknowledgement::Release {
             let lost = [
                 ErrorCode::InvalidRecordState,
                 ErrorCode::ShareSessionNotFound,
             ]
             .map(Some);
-            match member.commit() {
+            match held.acknowledge(member, self.how) {
                 Err(error) if error.may_pass() || lost.contains(&error.code()) => {
                     progress.say(&format!("the last records may be delivered again: {error}"));
                 }
                 committed => committed?,
             }
+            held.places.clear();
         }
-        progress.advance(shown.len() as u64);
+        progress.advance(printer.printed - earlier);
         Ok(polled?)
+    }
+}
+
+/// The printed records that the member has not settled.
+struct HeldRecords {
+    places: BTreeSet<(TopicPartition, Offset)>,
+    renewed: Instant,
+}
+
+impl HeldRecords {
+    fn acknowledge(
+        &self,
+        member: &mut ShareConsumer<'_>,
+        how: Acknowledgement,
+    ) -> Result<(), ClientError> {
+        let mut outcome = Ok(());
+        for (partition, offset) in &self.places {
+            outcome = outcome.and(member.acknowledge(partition, *offset, how));
+        }
+        member.commit().and(outcome)
+    }
+
+    /// Keeps the locks while `write` waits for a slow reader.
+    fn renewing(&mut self, member: &mut ShareConsumer<'_>, write: impl FnOnce() -> bool) -> bool {
+        if self.places.is_empty() {
+            return write();
+        }
+        let (writing, written) = channel::<()>();
+        std::thread::scope(|scope| {
+            scope.spawn(move || {
+                while written.recv_timeout(RENEW_EVERY.saturating_sub(self.renewed.elapsed()))
+                    == Err(RecvTimeoutError::Timeout)
+                {
+                    // A group may forbid this. A lost lock is reported when its record is settled.
+                    drop(
+                        self.acknowledge(member, Acknowledgement::Renew)
+                            .and(member.heartbeat()),
+                    );
+                    self.renewed = Instant::now();
+                }
+            });
+            let is_written = write();
+            drop(writing);
+            is_written
+        })
     }
 }

@@ -115,7 +115,11 @@ impl AsyncShareConsumer<'_> {
         let (mut config, mut leaders) = (self.config, Vec::from_iter(wanted));
         let takes_turns = config.is_strict && leaders.len() > 1;
         if takes_turns {
-            let served = leaders.partition_point(|(broker, _)| Some(*broker) <= self.last_source);
+            let served = match self.last_source {
+                Some(last) => leaders.partition_point(|(broker, _)| *broker <= last),
+                // The id is random, so members that take one record and leave starve no leader.
+                None => self.member.id.bytes().map(usize::from).sum::<usize>() % leaders.len(),
+            };
             leaders.rotate_left(served);
             config.wait_ms_max = 0;
         }
@@ -309,7 +313,7 @@ impl AsyncShareConsumer<'_> {
         }
         if has_unsent {
             let request = one.acknowledgements(&self.member);
-            let reply = one.link.call(&request).await?;
+            let reply = one.link.call_up_to(i16::MAX, &request).await?;
             let answer = reply.read()?;
             one.link.throttled(answer.throttle_time_ms);
             ClientError::check(
@@ -340,7 +344,7 @@ impl AsyncShareConsumer<'_> {
         {
             let mut request = one.acknowledgements(&self.member);
             request.share_session_epoch = CLOSING_EPOCH;
-            drop(one.link.call(&request).await);
+            drop(one.link.call_up_to(i16::MAX, &request).await);
         }
     }
 

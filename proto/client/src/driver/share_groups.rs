@@ -28,13 +28,13 @@ use crate::router::CoordinatorOf;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SharePosition {
-    /// All records before this offset are done.
-    pub start: Offset,
-    /// The records that are not done. `None` if the partition's leader does not answer.
+    /// All records before this offset are done. `None` until the first fetch decides it.
+    pub start: Option<Offset>,
+    /// The records that are not done. `None` without a start, or if the leader does not answer.
     pub lag: Option<u64>,
 }
 
-/// The partitions that a share group has begun.
+/// The partitions of the topics of a share group.
 pub type SharePositions = BTreeMap<TopicPartition, SharePosition>;
 
 /// What a share group has done in a topic.
@@ -121,15 +121,9 @@ impl AsyncClient {
                         one.error_code,
                         one.error_message.as_deref(),
                     )?;
-                    if one.start_offset >= 0 {
-                        positions.insert(
-                            name,
-                            SharePosition {
-                                start: Offset(one.start_offset),
-                                lag: one.lag.try_into().ok(),
-                            },
-                        );
-                    }
+                    let start = (one.start_offset >= 0).then_some(Offset(one.start_offset));
+                    let lag = one.lag.try_into().ok();
+                    positions.insert(name, SharePosition { start, lag });
                 }
             }
             Ok(positions)
@@ -236,8 +230,11 @@ impl AsyncClient {
         let mut topics = ShareTopics::new();
         for (partition, position) in self.share_positions(group).await? {
             let own = topics.entry(partition.topic.to_string()).or_default();
-            own.partitions
-                .insert(partition.index, ShareProgress::at(position.start.0));
+            own.partitions.extend(
+                position
+                    .start
+                    .map(|start| (partition.index, ShareProgress::at(start.0))),
+            );
         }
         Ok(topics)
     }
