@@ -186,6 +186,14 @@ spec:
       for: 15m
       labels:
         severity: warning
+    - alert: StreamBusDeadLettersFailing
+      annotations:
+        runbook_url: ops/manual/runbooks/consumer-lag.md
+        summary: '{{ $labels.instance }} cannot write the dead letters of a share group.'
+      expr: sum without (core) (rate(streambus_share_dead_letter_failures_total[5m])) > 0
+      for: 10m
+      labels:
+        severity: warning
     - alert: StreamBusTenantNearQuota
       annotations:
         runbook_url: ops/manual/runbooks/tenant-quota.md

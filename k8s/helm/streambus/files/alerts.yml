@@ -190,6 +190,14 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} is {{ $value }} records behind, and falls further back."
           runbook_url: ops/manual/runbooks/consumer-lag.md
+      - alert: StreamBusDeadLettersFailing
+        expr: sum without (core) (rate(streambus_share_dead_letter_failures_total[5m])) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot write the dead letters of a share group."
+          runbook_url: ops/manual/runbooks/consumer-lag.md
       # Rates only slow clients down, and topics do not grow by themselves. The node that counts may change.
       - alert: StreamBusTenantNearQuota
         expr: |
