@@ -1,4 +1,5 @@
-// franz-go's share consumer. lib/shares.py describes the arguments and the output.
+// franz-go's share consumer.
+// lib/shares.py describes the arguments and the output.
 package main
 
 import (
