@@ -46,6 +46,16 @@ impl Image {
         let stored =
             split_marked(group).map_or_else(|| name.to_owned(), |(id, _)| joined(id, name));
         match self.topic(&stored) {
+            Some(topic)
+                if topic
+                    .configs
+                    .get("cleanup.policy")
+                    .is_some_and(|policy| policy.contains("compact")) =>
+            {
+                Err(format!(
+                    "{name} is compacted, so it would refuse letters without a key and drop others; set cleanup.policy=delete on it"
+                ))
+            }
             Some(topic) if shares::takes_dead_letters(&topic.configs) => {
                 Ok(DeadLetterTarget::Existing(Rc::clone(topic)))
             }

@@ -24,6 +24,7 @@ use streambus_storage::PartitionKey;
 
 use super::LISTED_BYTES_MAX;
 use super::census::GroupCensus;
+use super::dead_letters::LetterReminder;
 use super::requests::{self, Event, GroupRequest};
 use super::runtime::{CoordinatorRuntime, Effects, Place, Rules};
 use super::settings::{group_settings, own_settings};
@@ -85,6 +86,7 @@ pub struct GroupCoordinator {
     members: Rc<Cell<usize>>,
     memory: CoreMemory,
     census: RefCell<GroupCensus>,
+    reminder: LetterReminder,
 }
 
 /// A partition that this core leads, with the task that serves it.
@@ -102,6 +104,7 @@ impl GroupCoordinator {
             members: Rc::default(),
             memory: CoreMemory::default(),
             census: RefCell::default(),
+            reminder: LetterReminder::default(),
         });
         let observer: Rc<dyn LeadershipObserver> = Rc::clone(&coordinator) as _;
         shard.observe_leadership(OFFSETS_TOPIC, &observer);
@@ -368,6 +371,7 @@ impl LeadershipObserver for GroupCoordinator {
     }
 
     fn report(&self) {
+        self.reminder.step(self);
         let metrics = &self.shard.metrics().coordinators;
         self.census
             .borrow_mut()

@@ -5,12 +5,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use streambus_rules::groups::Position;
+use streambus_rules::groups::{Groups, Position};
+use streambus_settings::shares::{OffsetReset, ShareOptions};
 use streambus_shards::{sleep, yield_if_needed};
 use streambus_storage::PartitionKey;
 use streambus_telemetry::GroupLags;
 
 use super::groups::GroupCoordinator;
+use super::topics::ImageTopics;
 use crate::shard::Shard;
 
 /// The time between two updates.
@@ -63,6 +65,20 @@ impl GroupCoordinator {
         }
     }
 
+    /// Records wait for a share group also in partitions that no member has fetched yet.
+    fn add_unbegun(&self, groups: &Groups, group: &str, offsets: &mut Vec<GroupOffset>) {
+        self.shard.image(|image| {
+            let is_earliest =
+                ShareOptions::of(image.group_configs(group)).reset == OffsetReset::Earliest;
+            let topics = ImageTopics::new(image, group);
+            let unbegun = groups.unbegun_positions(group, &topics, is_earliest);
+            if !unbegun.is_empty() {
+                offsets.extend(existing(unbegun.into_iter(), &self.shard));
+                offsets.sort_by_key(|one| one.key);
+            }
+        });
+    }
+
     async fn lags(&self, groups_max: usize, is_shown: bool, ranges: &mut KnownRanges) -> GroupLags {
         let mut lags = GroupLags::default();
         let mut groups_left = groups_max;
@@ -72,7 +88,9 @@ impl GroupCoordinator {
                 let next = runtime.look(|rules| {
                     let (group, positions) = rules.groups.next_progress(last.as_deref())?;
                     let (_, _, members) = rules.groups.summaries(last.as_deref()).next()?;
-                    Some((Rc::clone(group), members, existing(positions, &self.shard)))
+                    let mut offsets = existing(positions, &self.shard);
+                    self.add_unbegun(&rules.groups, group, &mut offsets);
+                    Some((Rc::clone(group), members, offsets))
                 });
                 // A partition of the offsets topic that is still loading shows no groups.
                 let Ok(Some((group, members, committed))) = next else {

@@ -16,6 +16,7 @@
 
 mod batches;
 mod census;
+mod dead_letters;
 pub mod groups;
 mod lag;
 mod load;

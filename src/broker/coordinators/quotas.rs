@@ -4,7 +4,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::messages::{ConsumerGroupHeartbeatResponse, ShareGroupHeartbeatResponse};
+use streambus_proto::messages::{
+    ConsumerGroupHeartbeatResponse, ImportShareProgressResponse, ShareGroupHeartbeatResponse,
+};
 use streambus_proto::tenant::{self, MARK, Quota};
 use streambus_rules::groups::{Answer, Groups};
 use streambus_rules::quota::Count;
@@ -107,6 +109,13 @@ impl GroupCoordinator {
                     error_code: code.into(),
                     error_message: Some(message.into()),
                     ..ShareGroupHeartbeatResponse::default()
+                }))
+            }
+            GroupRequest::ImportShareProgress(_) => {
+                Ok(Answer::ShareImported(ImportShareProgressResponse {
+                    error_code: ErrorCode::PolicyViolation.into(),
+                    error_message: Some(message.into()),
+                    ..ImportShareProgressResponse::default()
                 }))
             }
             GroupRequest::JoinGroup(_) => Err(code),

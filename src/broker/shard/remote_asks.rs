@@ -91,6 +91,7 @@ remote_asks! {
     200 => log_starts::FindLogStarts since 3;
     210 => shares::SyncShares since 3;
     211 => shares::AppendDeadLetters since 3;
+    212 => shares::OpenShares since 3;
     #[cfg(test)]
     65_535 => tests::CountPartitions since 2;
 }

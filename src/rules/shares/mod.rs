@@ -148,9 +148,22 @@ impl SharePartition {
         partition
     }
 
-    /// Changes the settings. Locks and delays keep their ends.
-    pub fn configure(&mut self, settings: DeliverySettings) {
-        self.settings = settings;
+    /// Changes the settings. Locks keep their ends. No record waits longer than its new delay.
+    pub fn configure(&mut self, settings: DeliverySettings, now: impl FnOnce() -> Duration) {
+        if std::mem::replace(&mut self.settings, settings) == settings {
+            return;
+        }
+        let now = now();
+        for span in self
+            .spans
+            .take(EVERYTHING, |span| matches!(span.state, Delayed(_)))
+        {
+            let state = match self.waiting_state(span.deliveries, now) {
+                Delayed(until) => Delayed(until.min(span.deadline())),
+                other => other,
+            };
+            self.put(Span { state, ..span });
+        }
     }
 
     /// What the next leader continues from.

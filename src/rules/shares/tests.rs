@@ -200,6 +200,21 @@ fn the_delay_doubles_up_to_its_limit() {
 }
 
 #[test]
+fn a_lower_delay_frees_records_that_wait() {
+    let mut queue = TestQueue::new(
+        DeliverySettings {
+            delay: Duration::from_hours(1),
+            ..SETTINGS
+        },
+        1,
+    );
+    queue.fetch(A, 1, true);
+    assert!(queue.says(A, 0..1, Release) && queue.fetch(A, 1, true).is_empty());
+    queue.partition.configure(SETTINGS, || queue.now);
+    assert_eq!(queue.fetch(A, 1, true), [(0, 2)]);
+}
+
+#[test]
 fn unfinished_records_are_bounded() {
     let mut queue = TestQueue::new(SETTINGS, i64::MAX);
     while let [(offset, _)] = queue.fetch(A, 1, true)[..] {

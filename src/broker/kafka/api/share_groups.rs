@@ -106,6 +106,11 @@ pub(crate) async fn import_progress<'a>(
     call: &Call,
     request: &ImportShareProgressRequest<'a>,
 ) -> Result<ImportShareProgressResponse<'a>, CloseReason> {
+    // Progress covers no record above the leader epoch that this node knows, and a restore may just
+    // have raised that. Without a controller, the coordinator refuses anyway.
+    if call.may(Operation::Read, ResourceName::Group(&request.group_id)) && !call.is_cut_off() {
+        let _ = call.catch_up().await;
+    }
     ask(
         call,
         &request.group_id,
@@ -259,9 +264,15 @@ async fn offsets_of<'a>(
         };
         steps.take(found.partitions.len()).await;
         let key = |index| partition(&found, index).ok();
-        let added = topic.initial_partitions..found.partition_count();
+        // These have a lag before their first fetch.
+        let first = if call.shares_from_the_start(&asked.group_id) {
+            0
+        } else {
+            topic.initial_partitions
+        };
+        let whole = first..found.partition_count();
         begun.extend(
-            added
+            whole
                 .filter_map(key)
                 .map(|key| (key, ShareProgress::at(0).encode().into())),
         );

@@ -13,7 +13,7 @@ use streambus_proto::messages::import_share_progress_response::{
     ImportedPartitionResult, ImportedTopicResult,
 };
 use streambus_rules::groups::Answer;
-use streambus_settings::shares::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC, ShareOptions};
+use streambus_settings::shares::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC, OffsetReset, ShareOptions};
 use streambus_storage::PartitionKey;
 
 use super::Call;
@@ -112,6 +112,16 @@ impl Call {
                 .get(&key)
                 .is_none_or(|known| !known.is_wanted)
         })
+    }
+
+    /// Whether a group that the connection may describe reads each partition from its start.
+    pub(crate) fn shares_from_the_start(&self, group: &str) -> bool {
+        let stored = self.stored_id(group).filter(|_| self.may_see(Group(group)));
+        let reset = stored.map(|id| {
+            self.broker
+                .image(|image| ShareOptions::of(image.group_configs(&id)).reset)
+        });
+        reset == Some(OffsetReset::Earliest)
     }
 
     /// The start and the high watermark of those partitions whose leaders answer, on any node.

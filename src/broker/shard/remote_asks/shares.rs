@@ -1,8 +1,10 @@
 //! Takes the progress of a share group to its coordinator, and its dead letters to their leader.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use rkyv::{Archive, Deserialize, Serialize};
+use streambus_metadata::tables::MirrorTopic;
 use streambus_proto::api::ApiKey;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
@@ -11,12 +13,14 @@ use streambus_proto::messages::{Message, SyncShareProgressRequest, SyncShareProg
 use streambus_proto::partition::PartitionKey;
 use streambus_proto::recovery::InternalTopic;
 use streambus_proto::wire::{Reader, Writer};
+use streambus_rules::shares::{Allowance, Holder};
 use streambus_shards::now;
 
 use super::RemoteAsk;
 use crate::shard::Shard;
 use crate::shard::asks::{
-    Acks, AppendItem, AppendOrigin, ConnectionKey, Coordinate, CoordinatorRequest,
+    Acks, AppendItem, AppendOrigin, ConnectionKey, Coordinate, CoordinatorRequest, ShareItem,
+    ShareTerms,
 };
 
 /// A group, and its `SyncShareProgress` request in version 0.
@@ -138,7 +142,68 @@ impl RemoteAsk for AppendDeadLetters {
     }
 }
 
+/// A group, and the partitions whose leader is to load its progress.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct OpenShares(String, Vec<([u8; 16], i32)>);
+
+/// Whether it leads them all.
+#[derive(Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct OpenedShares(bool);
+
+impl RemoteAsk for OpenShares {
+    type Answer = OpenedShares;
+
+    async fn answer(self, shard: Rc<Shard>) -> OpenedShares {
+        let terms = ShareTerms {
+            group: self.0.into(),
+            holder: Holder(0),
+            allowance: Allowance {
+                records: 0,
+                is_strict: false,
+                is_begun: false,
+            },
+            bytes_max: 0,
+            is_final: false,
+        };
+        let items = self.1.into_iter().map(|(id, index)| {
+            ShareItem::plain(
+                PartitionKey {
+                    topic: TopicId(id),
+                    index,
+                },
+                true,
+            )
+        });
+        let outcomes = shard.exchange_shares(&terms, items.collect()).await;
+        OpenedShares(outcomes.iter().all(|one| one.error == ErrorCode::None))
+    }
+}
+
 impl Shard {
+    /// Has the leaders of these partitions load a group's progress, and so write its dead letters.
+    /// Those of a mirror are left to its source.
+    pub async fn open_shares(self: &Rc<Self>, group: &str, keys: Vec<PartitionKey>) {
+        let mut by_core = BTreeMap::<_, Vec<_>>::new();
+        for key in keys {
+            if !self.image(|image| MirrorTopic::state_of(image, key.topic).is_mirror()) {
+                by_core
+                    .entry(self.remote_leader(key))
+                    .or_default()
+                    .push((key.topic.0, key.index));
+            }
+        }
+        for (core, partitions) in by_core {
+            let ask = OpenShares(group.to_owned(), partitions);
+            let answer = match core {
+                Some(core) => self.ask_core(core, ask).await,
+                None => Some(ask.answer(Rc::clone(self)).await),
+            };
+            if answer != Some(OpenedShares(true)) {
+                tracing::debug!(?group, "dead letters wait for the leader of their records");
+            }
+        }
+    }
+
     /// Asks the coordinator of a share group, on any node.
     pub async fn sync_share_progress(
         self: &Rc<Self>,
@@ -242,6 +307,23 @@ mod tests {
 
         fn sample() -> AppendDeadLetters {
             AppendDeadLetters(TOPIC.0, 2, b"batch".to_vec())
+        }
+    }
+
+    impl Golden for OpenShares {
+        const BYTES: &'static [u8] = b"\xd4\x00\x24\x00\x00\x00tttttttttttttttt\x02\x00\x00\x00\
+            g\xff\xff\xff\xff\xff\xff\xff\xe4\xff\xff\xff\x01\x00\x00\x00";
+
+        fn sample() -> OpenShares {
+            OpenShares("g".to_owned(), vec![(TOPIC.0, 2)])
+        }
+    }
+
+    impl Golden for OpenedShares {
+        const BYTES: &'static [u8] = b"\x01";
+
+        fn sample() -> OpenedShares {
+            OpenedShares(true)
         }
     }
 

@@ -37,11 +37,36 @@ const HEADER_PREFIX: &[u8] = b"__dlq.errors.";
 /// The offset of a record, its deliveries, and why it is dead.
 type DeadRecord = (i64, i16, Fate);
 
+/// Why a letter has no copy of its record.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum NoCopy {
+    NotAsked,
+    Deleted,
+    Compacted,
+    Undecodable,
+    TooLarge,
+}
+
+impl NoCopy {
+    /// Tells the letter apart from that of a record without a value.
+    fn note(self) -> &'static str {
+        match self {
+            NoCopy::NotAsked => "",
+            NoCopy::Deleted | NoCopy::Compacted => "; not copied: its topic no longer has it",
+            NoCopy::Undecodable => "; not copied: its batch can't be decoded",
+            NoCopy::TooLarge => "; not copied: it exceeds max.message.bytes of this topic",
+        }
+    }
+}
+
 /// A batch with the letters for the first of some dead records.
 struct LetterBatch<'a> {
     batch: BatchBuilder,
     /// The records that have no letter yet. Empty once the batch is full.
     left: &'a [DeadRecord],
+    /// The number of records that have their letter, or need none.
+    done: usize,
+    copies: bool,
     group: &'a str,
     topic: &'a str,
     partition: String,
@@ -55,27 +80,43 @@ impl LetterBatch<'_> {
     }
 
     /// Adds the letters for the records before `end`, without copies.
-    fn add_until(&mut self, end: i64) {
-        while self.next_offset().is_some_and(|next| next < end) {
-            self.add(None);
+    fn add_until(&mut self, end: i64, why: NoCopy) {
+        while let Some((_, _, fate)) = self.left.first().filter(|(offset, ..)| *offset < end) {
+            // A member that crashes does not report the gaps in a compacted batch.
+            if (why, *fate) == (NoCopy::Compacted, Fate::Exhausted) {
+                self.advance();
+            } else {
+                self.add(Err(why));
+            }
         }
     }
 
+    fn advance(&mut self) {
+        (self.left, self.done) = (&self.left[1..], self.done + 1);
+    }
+
     /// Adds the next letter. It has no copy if the target could never take that.
-    fn add(&mut self, copied: Option<&Record<'_>>) {
+    fn add(&mut self, found: Result<&Record<'_>, NoCopy>) {
+        let found = if self.copies {
+            found
+        } else {
+            Err(NoCopy::NotAsked)
+        };
+        let copied = found.ok();
         let (offset, deliveries, fate) = self.left[0];
         let (offset, deliveries) = (offset.to_string(), deliveries.to_string());
         let message = match fate {
             Fate::Rejected => "a member rejected the record",
             _ => "the record reached the delivery limit",
         };
+        let message = [message, found.err().map_or("", NoCopy::note)].concat();
         let own = [
             ("__dlq.errors.topic", self.topic),
             ("__dlq.errors.partition", &self.partition),
             ("__dlq.errors.offset", &offset),
             ("__dlq.errors.group", self.group),
             ("__dlq.errors.delivery.count", &deliveries),
-            ("__dlq.errors.message", message),
+            ("__dlq.errors.message", &message),
         ];
         let own = own.map(|(key, value)| Header {
             key: key.as_bytes(),
@@ -97,10 +138,10 @@ impl LetterBatch<'_> {
         if !self.batch.is_empty() && bytes > self.bytes_max.min(BATCH_BYTES_MAX) {
             self.left = &[];
         } else if copied.is_some() && bytes > self.bytes_max {
-            self.add(None);
+            self.add(Err(NoCopy::TooLarge));
         } else {
             self.batch.push(&letter);
-            self.left = &self.left[1..];
+            self.advance();
         }
     }
 
@@ -118,9 +159,9 @@ impl LetterBatch<'_> {
         }
         for record in batch.records_in(payload).ok()? {
             let record = record.ok()?;
-            self.add_until(record.offset.0);
+            self.add_until(record.offset.0, NoCopy::Compacted);
             if self.next_offset()? == record.offset.0 {
-                self.add(Some(&record));
+                self.add(Ok(&record));
             }
             yield_if_needed().await;
         }
@@ -171,6 +212,15 @@ impl LedGroup {
         let Some(source) = source.filter(|_| !dead.is_empty()) else {
             return Ok(());
         };
+        // Otherwise the next leader could deliver a record that has a letter.
+        if share
+            .writes
+            .stored(share.writes.last_change())
+            .await
+            .is_err()
+        {
+            return Ok(());
+        }
         let settings = self.settings();
         // A letter about a letter in the same topic would go round forever.
         if let Some(name) = settings
@@ -189,35 +239,52 @@ impl LedGroup {
             let mut letters = LetterBatch {
                 batch: BatchBuilder::new(Codec::None),
                 left: &dead,
+                done: 0,
+                copies: settings.options.copies_records,
                 group: split_marked(&self.id).map_or(&*self.id, |(_, own)| own),
                 topic: source.own_name(),
                 partition: share.key.index.to_string(),
                 bytes_max,
             };
-            if settings.options.copies_records {
+            if letters.copies
+                || self
+                    .led(share)
+                    .is_ok_and(|led| led.settings.cleanup_policy.compact)
+            {
                 let copied = self.copy_records(share, &mut letters).await;
                 copied.map_err(|code| format!("{} can't be read: {}", source.name, code.name()))?;
             }
-            letters.add_until(i64::MAX);
-            let (count, batch) = (
-                letters.batch.record_count().unsigned_abs(),
-                letters.batch.build(),
-            );
+            letters.add_until(i64::MAX, NoCopy::NotAsked);
+            let done = letters.done;
+            self.send_letters(&target, share.key.index, letters.batch)
+                .await?;
+            dead.truncate(done);
+        }
+        self.archive(share, &dead);
+        Ok(())
+    }
+
+    async fn send_letters(
+        &self,
+        target: &Topic,
+        source_index: i32,
+        mut batch: BatchBuilder,
+    ) -> Result<(), String> {
+        let count = batch.record_count().unsigned_abs();
+        if count > 0 {
             let key = PartitionKey {
                 topic: target.id,
-                index: share.key.index % target.partition_count(),
+                index: source_index % target.partition_count(),
             };
-            let written = self.shard.append_dead_letters(key, batch).await;
-            written.map_err(|why| format!("{name} refuses them: {why}"))?;
+            let written = self.shard.append_dead_letters(key, batch.build()).await;
+            written.map_err(|why| format!("{} refuses them: {why}", target.name))?;
             self.shard
                 .metrics()
                 .coordinators
                 .shares
                 .dead_letters
                 .increment(count.into());
-            dead.truncate(count as usize);
         }
-        self.archive(share, &dead);
         Ok(())
     }
 
@@ -229,7 +296,7 @@ impl LedGroup {
         });
     }
 
-    /// A record that retention or compaction has removed meanwhile gets a letter without a copy.
+    /// Adds the letters with what the log has of their records.
     async fn copy_records(
         &self,
         share: &LedShare,
@@ -238,7 +305,7 @@ impl LedGroup {
         let (log_start, lane) = self
             .led(share)
             .map(|led| (led.partition.log_start(), Rc::clone(&led.lane)))?;
-        letters.add_until(log_start.0);
+        letters.add_until(log_start.0, NoCopy::Deleted);
         let mut last: Option<BatchWindow> = None;
         while let Some(next) = letters.next_offset() {
             let window = match last.take().filter(|window| window.has(next)) {
@@ -252,9 +319,11 @@ impl LedGroup {
             if let Some(batch) = batch {
                 let turn = lane.decompressions().join();
                 turn.first().await;
-                letters.copy_from(&batch).await;
+                if letters.copy_from(&batch).await.is_none() {
+                    letters.add_until(end, NoCopy::Undecodable);
+                }
             }
-            letters.add_until(end);
+            letters.add_until(end, NoCopy::Compacted);
         }
         Ok(())
     }

@@ -208,7 +208,7 @@ impl LedGroup {
         let state = state.as_mut()?;
         let next = |state: &SharePartition| state.next_offset(0, false).unwrap_or(i64::MAX);
         let before = next(state);
-        state.configure(self.settings().delivery);
+        state.configure(self.settings().delivery, || now().since_start());
         let result = event(state);
         if next(state) < before {
             share.waiters.wake_all();

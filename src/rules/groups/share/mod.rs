@@ -9,7 +9,7 @@ mod members;
 mod progress;
 mod requests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use streambus_proto::coordinators::{
@@ -39,6 +39,8 @@ pub(crate) struct ShareGroup {
     /// Each topic as it was when the group first subscribed to it.
     topics: BTreeMap<Rc<str>, ShareTopicValue>,
     partitions: BTreeMap<(TopicId, i32), StoredPartition>,
+    /// Those of them with records that wait for their dead letters.
+    with_dead_records: BTreeSet<(TopicId, i32)>,
     basis: AssignmentBasis,
     /// The memory of `members` and `partitions`.
     bytes: usize,

@@ -19,7 +19,7 @@ use streambus_proto::messages::import_share_progress_response::{
 };
 use streambus_proto::messages::sync_share_progress_request::SyncedPartition;
 use streambus_proto::messages::sync_share_progress_response::{Backlog, SyncResult};
-use streambus_proto::share::ShareProgress;
+use streambus_proto::share::{Fate, ShareProgress};
 
 use super::{ShareGroup, topic_key};
 use crate::groups::{Position, Topic, Turn};
@@ -93,6 +93,12 @@ impl ShareGroup {
         self.remove_partitions(gone.copied().collect(), turn);
     }
 
+    pub(super) fn has_begun(&self, partition: (TopicId, i32)) -> bool {
+        self.partitions
+            .get(&partition)
+            .is_some_and(|stored| !stored.value.progress.is_empty())
+    }
+
     fn remove_partitions(&mut self, partitions: Vec<(TopicId, i32)>, turn: &mut Turn<'_>) {
         for partition in partitions {
             turn.delete(&key(turn.id, partition));
@@ -105,6 +111,14 @@ impl ShareGroup {
         partition: (TopicId, i32),
         stored: Option<StoredPartition>,
     ) {
+        let progress = stored
+            .as_ref()
+            .and_then(|stored| ShareProgress::decode(&stored.value.progress));
+        if progress.is_some_and(|it| it.unfinished.iter().any(|one| one.fate != Fate::Deliver)) {
+            self.with_dead_records.insert(partition);
+        } else {
+            self.with_dead_records.remove(&partition);
+        }
         self.bytes += stored.as_ref().map_or(0, StoredPartition::bytes);
         let before = match stored {
             Some(stored) => self.partitions.insert(partition, stored),

@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use streambus_proto::coordinators::ShareRecord;
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::TopicId;
 use streambus_proto::messages::share_group_describe_response::DescribedGroup;
 use streambus_proto::messages::sync_share_progress_response::SyncResult;
 use streambus_proto::messages::{
@@ -17,7 +18,9 @@ use super::ShareGroup;
 use super::members::{JOIN, LEAVE};
 use crate::groups::consumer::{MemberRefusal, no_room, too_long};
 use crate::groups::group::Group;
-use crate::groups::{Answer, Caller, Context, Groups, ID_BYTES_MAX, Outcome, Turn};
+use crate::groups::{
+    Answer, Caller, Context, Groups, ID_BYTES_MAX, Outcome, Position, Topics, Turn,
+};
 
 const TOPIC_NAME_BYTES_MAX: usize = 249;
 
@@ -160,6 +163,61 @@ impl Groups {
         })
     }
 
+    /// The partitions that a share group has never fetched, and that it will read from their start.
+    /// `is_earliest` says that it reads all of them so.
+    pub fn unbegun_positions<'t>(
+        &self,
+        id: &str,
+        topics: &'t dyn Topics,
+        is_earliest: bool,
+    ) -> Vec<Position<'t>> {
+        let Some(group) = self.share_group(id) else {
+            return Vec::new();
+        };
+        let known = group.topics.keys().filter_map(|name| topics.by_name(name));
+        let unbegun = known.flat_map(|topic| {
+            let first = group
+                .initial_partitions(&topic)
+                .filter(|_| !is_earliest)
+                .unwrap_or(0);
+            let indexes = (first..topic.partitions.cast_signed())
+                .filter(move |index| !group.has_begun((topic.id, *index)));
+            indexes.map(move |partition| Position {
+                topic: topic.name,
+                partition,
+                offset: 0,
+            })
+        });
+        unbegun.collect()
+    }
+
+    /// The share groups with records that wait for their dead letters, and those partitions.
+    pub fn dead_records(
+        &self,
+    ) -> impl Iterator<Item = (&Rc<str>, impl Iterator<Item = (TopicId, i32)>)> {
+        self.with_dead_records
+            .iter()
+            .filter_map(|id| Some((id, self.share_group(id)?.with_dead_records.iter().copied())))
+    }
+
+    fn index_dead_records(&mut self, id: &str) {
+        if self
+            .share_group(id)
+            .is_none_or(|group| group.with_dead_records.is_empty())
+        {
+            self.with_dead_records.remove(id);
+        } else {
+            self.with_dead_records.insert(id.into());
+        }
+    }
+
+    fn share_group(&self, id: &str) -> Option<&ShareGroup> {
+        match &self.by_id.get(id)?.group {
+            Group::Share(group) => Some(group),
+            _ => None,
+        }
+    }
+
     /// Passes a request to its group. If `act` refuses, it must write nothing for a new group.
     fn share_turn<T>(
         &mut self,
@@ -194,7 +252,9 @@ impl Groups {
             let Group::Share(group) = &mut entry.group else {
                 return turn.answer(
                     caller.ticket,
-                    answer(Err(not_found("is not a share group"))),
+                    answer(Err(not_found(
+                        "is not a share group: use another id, or delete it",
+                    ))),
                 );
             };
             let result = act(group, turn);
@@ -204,6 +264,7 @@ impl Groups {
             }
             turn.answer(caller.ticket, answer(result));
         });
+        self.index_dead_records(id);
         outcome.expect("the group exists, or was inserted above")
     }
 
@@ -236,6 +297,7 @@ impl Groups {
             }
             _ => {}
         }
+        self.index_dead_records(&id);
         Ok(())
     }
 }
