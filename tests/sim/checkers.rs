@@ -10,6 +10,7 @@ pub mod metadata;
 pub mod order;
 pub mod owners;
 pub mod replicas;
+pub mod shares;
 pub mod transactions;
 pub mod watermarks;
 
@@ -50,6 +51,12 @@ pub enum Rule {
     StaleCommit,
     /// A partition has one owner in a group at a time, and one in each generation.
     TwoOwners,
+    /// A share group does not deliver a record whose acceptance or rejection it has confirmed.
+    Redelivered,
+    /// One member of a share group holds a record at a time.
+    LentTwice,
+    /// Each record of a share group is accepted, or has a dead letter.
+    Skipped,
     /// Either all records of a transaction are there, or none.
     OneOutcome,
     /// A reader of committed records neither sees nor skips records of open transactions.

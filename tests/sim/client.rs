@@ -14,6 +14,7 @@ mod offsets;
 mod producer;
 mod reader;
 mod replicas;
+mod share_member;
 mod transactional;
 
 use std::cell::RefCell;
@@ -41,6 +42,7 @@ pub use link::PendingCall;
 pub use offsets::group_name;
 pub use producer::{ProducerPlan, ProducerTask};
 pub use reader::Reader;
+pub use share_member::{Acquired, PlainRecord, ShareMember, ShareReply};
 pub use transactional::{ToWrite, Transactional};
 
 use crate::history::Log;

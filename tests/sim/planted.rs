@@ -5,8 +5,8 @@ use streambus_planted as planted;
 use crate::checkers::Rule;
 use crate::run::{Outcome, run_seed};
 use crate::swarm::{
-    FIRST_CLUSTER_SEED, compacts, decays, has_commits, has_crowd, has_members, has_transactions,
-    may_restore,
+    FIRST_CLUSTER_SEED, compacts, decays, has_commits, has_crowd, has_members, has_share_group,
+    has_transactions, may_restore,
 };
 
 /// A bug in the broker's code, behind [`planted::on`].
@@ -80,8 +80,15 @@ const fn bug_of_clusters(name: &'static str, breaks: Rule, within: u64) -> Bug {
     }
 }
 
+const fn bug_of_shares(name: &'static str, breaks: Rule, within: u64) -> Bug {
+    Bug {
+        seeds: has_share_group,
+        ..bug(name, breaks, within)
+    }
+}
+
 /// Every bug that seeds must find.
-pub const BUGS: [Bug; 37] = [
+pub const BUGS: [Bug; 39] = [
     bug("acknowledge-before-sync", Rule::LostWrite, 100),
     bug("skip-wal-crc", Rule::Garbage, 400),
     bug_of_decay("skip-table-crc", Rule::Garbage, 40),
@@ -118,6 +125,8 @@ pub const BUGS: [Bug; 37] = [
     bug_of_clusters("lease-never-ends", Rule::HighWatermark, 300),
     bug_of_clusters("keep-a-deleted-topic", Rule::Metadata, 300),
     bug_of_clusters("snapshot-misses-a-delta", Rule::Metadata, 300),
+    bug_of_shares("share-answers-before-it-is-stored", Rule::Redelivered, 200),
+    bug_of_shares("share-forgets-held-records", Rule::Skipped, 200),
     Bug {
         seeds: may_restore,
         ..bug("lead-without-comparing", Rule::LostWrite, 200)

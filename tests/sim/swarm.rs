@@ -17,7 +17,16 @@ pub const FIRST_CLUSTER_SEED: u64 = 1_000_000;
 pub const FIRST_CACHING_SEED: u64 = 7_000_000;
 
 fn caches(seed: u64) -> bool {
-    (FIRST_CACHING_SEED..FIRST_CACHING_SEED + 1_000_000).contains(&seed) && !upgrades(seed)
+    let is_in_range = (FIRST_CACHING_SEED..FIRST_CACHING_SEED + 1_000_000).contains(&seed);
+    (is_in_range && !upgrades(seed)) || (has_share_group(seed) && seed % 7 == 3)
+}
+
+/// The million seeds from this one on have a share group, unless they upgrade.
+pub const FIRST_SHARE_SEED: u64 = 8_000_000;
+
+/// Whether a seed has a share group.
+pub(crate) fn has_share_group(seed: u64) -> bool {
+    (FIRST_SHARE_SEED..FIRST_SHARE_SEED + 1_000_000).contains(&seed) && !upgrades(seed)
 }
 
 /// What a cluster is made with.
@@ -433,6 +442,11 @@ impl Mix {
             faults: fault_mix(seed, faults),
             length: work.time(1_500, 6_000),
         };
+        // A checker sees a skipped record only in a topic that keeps them all.
+        if has_share_group(seed) && seed.is_multiple_of(2) {
+            mix.topics[0].configs.clear();
+            mix.delete_records_pause_max = None;
+        }
         if seed >= FIRST_CLUSTER_SEED {
             let cluster = ClusterMix::draw(work);
             mix.make_cluster(cluster, faults);

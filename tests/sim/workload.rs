@@ -13,6 +13,7 @@ mod members;
 mod produce;
 mod replicas;
 mod restore;
+mod share_group;
 mod sharers;
 mod topics;
 mod transactions;
@@ -28,12 +29,13 @@ use streambus_proto::ids::TopicId;
 use streambus_shards::sim::{HostId, World};
 use streambus_shards::{Task, sleep, timeout};
 
+use crate::checkers::shares::Loans;
 use crate::checkers::{Breach, Rule, check, check_transactions};
 use crate::client::{Client, ClientConfig};
 use crate::cluster::{CORE_PORT, NODE_PORT, Node, small_config};
 use crate::dice::Dice;
 use crate::history::Recorder;
-use crate::swarm::{FaultKind, Mix, upgrades};
+use crate::swarm::{FaultKind, Mix, has_share_group, upgrades};
 
 pub(crate) use faults::PANIC;
 
@@ -50,6 +52,8 @@ pub(crate) struct Scene {
     pub(crate) recorder: Recorder,
     /// What transactions did. Their logs have markers and aborted records, and rules of their own.
     pub(crate) copies: Recorder,
+    /// What the share group did.
+    loans: RefCell<Loans>,
     /// What clients do.
     pub(crate) work: Dice,
     /// What goes wrong.
@@ -175,6 +179,7 @@ pub(crate) async fn run(world: World) -> Vec<Breach> {
         nodes,
         recorder: Recorder::new(),
         copies: Recorder::new(),
+        loans: RefCell::default(),
         work,
         trouble,
         partitions: RefCell::default(),
@@ -189,6 +194,9 @@ pub(crate) async fn run(world: World) -> Vec<Breach> {
         recorder.with(|history| history.is_of_cluster = scene.mix.cluster.is_some());
     }
     let mut breaches: Vec<Breach> = act(&scene).await.err().into_iter().collect();
+    if breaches.is_empty() && has_share_group(scene.world.seed()) {
+        breaches = share_group::finish(&scene).await;
+    }
     let images = scene.nodes.iter().flat_map(Node::images).collect();
     scene.recorder.with(|history| history.images = images);
     breaches.extend(scene.recorder.with(|history| check(history)));
@@ -218,7 +226,21 @@ async fn act(scene: &Rc<Scene>) -> Result<(), Breach> {
     if scene.mix.has_transactions && !transactions::create(scene).await {
         return Err(Breach::liveness("a topic could not be made".to_owned()));
     }
+    let shares = has_share_group(scene.world.seed());
+    if shares && !share_group::create(scene).await {
+        return Err(Breach::liveness(
+            "the share group could not be made".to_owned(),
+        ));
+    }
     let mut tasks = begin(scene);
+    for id in share_group::MEMBERS.into_iter().filter(|_| shares) {
+        let (host, client) = scene.client();
+        tasks.push(
+            scene
+                .world
+                .spawn_on(host, share_group::run(Rc::clone(scene), client, id)),
+        );
+    }
     if let Some(pause) = scene
         .mix
         .cluster

@@ -32,6 +32,18 @@ impl Client {
     pub async fn configure_topic(
         &self,
         topic: &str,
+        setting: (&str, &str),
+    ) -> Result<(), CallError> {
+        self.set((TOPIC, topic), setting).await
+    }
+
+    /// Sets a value for a resource, which has Kafka's number for its type.
+    ///
+    /// # Errors
+    /// [`CallError`]: the request may have had its effect or not.
+    pub async fn set(
+        &self,
+        resource: (i8, &str),
         (name, value): (&str, &str),
     ) -> Result<(), CallError> {
         let setting = AlterableConfig {
@@ -39,7 +51,7 @@ impl Client {
             config_operation: 0,
             value: Some(value.into()),
         };
-        self.configure((TOPIC, topic), setting).await
+        self.configure(resource, setting).await
     }
 
     async fn configure<'a>(

@@ -25,7 +25,10 @@ const SETTLED: Duration = Duration::from_secs(8);
 const MOMENT: Duration = Duration::from_millis(300);
 
 /// Runs a scenario after 30 records, which are synced.
-fn cached<F: Future<Output = ()> + 'static>(seed: u64, body: impl FnOnce(Rc<Rig>) -> F + 'static) {
+pub(crate) fn cached<F: Future<Output = ()> + 'static>(
+    seed: u64,
+    body: impl FnOnce(Rc<Rig>) -> F + 'static,
+) {
     let configs = vec![
         ("write.caching", "true".to_owned()),
         ("min.insync.replicas", "2".to_owned()),
@@ -47,7 +50,7 @@ impl Rig {
         }
     }
 
-    fn cut_power(&self, nodes: &[usize]) {
+    pub(crate) fn cut_power(&self, nodes: &[usize]) {
         for node in nodes.iter().map(|nth| self.nth(*nth)) {
             node.kill(Kill::Power);
             self.world.disk(node.host()).heal();
@@ -59,7 +62,7 @@ impl Rig {
     }
 
     /// Has 30 records acknowledged, which these nodes have only in memory.
-    async fn write_unsynced(&self, nodes: &[usize]) {
+    pub(crate) async fn write_unsynced(&self, nodes: &[usize]) {
         self.hang(nodes);
         assert!(self.is_acknowledged_early(Acks::All).await);
         sleep(Duration::from_millis(10)).await;

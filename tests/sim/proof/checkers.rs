@@ -8,6 +8,7 @@ mod log_model;
 mod metadata;
 mod order;
 mod owners;
+mod shares;
 mod transactions;
 mod watermarks;
 

@@ -21,4 +21,5 @@ mod restore;
 mod rig;
 mod scale;
 mod seeds;
+mod shares;
 mod versions;

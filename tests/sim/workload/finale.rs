@@ -15,6 +15,7 @@ use crate::checkers::{Breach, disk};
 use crate::client::{Client, Reader};
 use crate::cluster::Node;
 use crate::history::{History, Log, Pass, Recorder};
+use crate::swarm::has_share_group;
 
 /// How long clients work on after healing.
 const WORK_ON_MS: (u64, u64) = (200, 1_500);
@@ -203,7 +204,9 @@ async fn disk_at_rest(scene: &Rc<Scene>) -> Vec<Breach> {
         lanes: scene.mix.node.lanes,
         wal_files_max: WAL_FILES_MAX,
         wal_file_bytes: scene.mix.node.wal_file_bytes,
-        empty: !scene.mix.has_groups() && !scene.mix.has_transactions,
+        empty: !scene.mix.has_groups()
+            && !has_share_group(scene.world.seed())
+            && !scene.mix.has_transactions,
         rest_bytes_max: REST_BYTES_MAX,
     };
     let end = now() + DISK_LIMIT;

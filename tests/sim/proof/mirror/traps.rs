@@ -6,13 +6,18 @@ use std::time::Duration;
 use streambus_client::mirror::{MirrorChange, MirrorPosition, MirrorState};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicId};
+use streambus_proto::messages::import_share_progress_request::{
+    ImportShareProgressRequest, ImportedPartition, ImportedTopic,
+};
 use streambus_proto::messages::write_txn_markers_request::{
     WritableTxnMarker, WritableTxnMarkerTopic,
 };
 use streambus_proto::messages::{DescribeMirrorsRequest, WriteTxnMarkersRequest};
 use streambus_proto::records::{self, BatchBuilder, Batches, ControlKind, EndTransactionMarker};
+use streambus_proto::share::ShareProgress;
 use streambus_shards::sim::{Kill, World};
 use streambus_shards::{sleep, spawn};
+use streambus_tests::client::ShareMember;
 
 use super::site::{PAUSE, Site, batch, patiently, source};
 use super::{TOPIC, finds, passes};
@@ -400,4 +405,65 @@ fn retention_empties_a_mirror_and_it_goes_on() {
         append(&site, (1, 0), &next).await.unwrap();
         site.assert_log(0, 1, &next).await;
     });
+}
+
+#[test]
+fn imported_progress_of_a_share_group_covers_the_mirrored_records_and_no_others() {
+    // The source has had several leaders, and its group is ahead of the mirror. A reset has no
+    // epochs.
+    for has_epochs in [true, false] {
+        let failed = super::failure(1, move |world| async move {
+            let site = mirror(&world, &[]).await;
+            let mut member = ShareMember::new(site.again().client, "one", TOPIC);
+            while member.positions().await.is_err() {
+                sleep(PAUSE).await;
+            }
+            let epochs = [(1, 0), (4, 1), (30, 2), (39, 3)];
+            let log = epochs.map(|(epoch, offset)| at(offset, epoch, batch(&["a"], None)));
+            append(&site, (0, 0), &log[..3].concat()).await.unwrap();
+            let mut progress = ShareProgress::at(5);
+            if has_epochs {
+                progress.identify(
+                    &epochs.map(|it| (LeaderEpoch(it.0), Offset(it.1))),
+                    LeaderEpoch(50),
+                );
+            }
+            let partition = ImportedPartition {
+                partition_index: 0,
+                progress: progress.encode().into(),
+            };
+            let topic = ImportedTopic {
+                name: TOPIC.into(),
+                initial_partitions: 1,
+                partitions: vec![partition].into(),
+            };
+            let import = ImportShareProgressRequest {
+                group_id: ShareMember::GROUP.into(),
+                topics: vec![topic].into(),
+            };
+            assert_eq!(
+                member
+                    .ask(&import)
+                    .await
+                    .unwrap()
+                    .read()
+                    .unwrap()
+                    .error_code,
+                0
+            );
+            site.switch().await;
+            assert_eq!(
+                site.produce(0, &batch(&["x", "y", "z"], None).build())
+                    .await,
+                Ok(3)
+            );
+            member.client.refresh(&[TOPIC]).await.unwrap();
+            let acquired = member.exchange(0, &[], 9).await.unwrap().acquired;
+            assert_eq!(
+                acquired.iter().map(|one| one.place.1).collect::<Vec<_>>(),
+                [3, 4, 5]
+            );
+        });
+        assert_eq!(failed, None);
+    }
 }
