@@ -185,7 +185,11 @@ impl LedGroup {
                     .shares
                     .dead_letter_failures
                     .increment(1);
-                tracing::warn!(group = ?self.id, error, "dead letters can't be written, so their records wait; trying again");
+                tracing::warn!(
+                    group = self.logged_id(),
+                    error,
+                    "dead letters can't be written, so their records wait; trying again"
+                );
                 sleep(RETRY_AFTER).await;
             }
         }

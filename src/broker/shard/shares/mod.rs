@@ -26,6 +26,7 @@ use std::time::Duration;
 
 use streambus_metadata::tables::MirrorTopic;
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::tenant::{joined, split_marked};
 use streambus_rules::shares::SharePartition;
 use streambus_shards::sync::{Notify, either};
 use streambus_shards::{now, sleep, spawn, yield_if_needed};
@@ -145,6 +146,11 @@ impl LedGroup {
                 self.store(&share);
             }
         }
+    }
+
+    /// The id as operators write it: `tenant/group` for a tenant's.
+    fn logged_id(&self) -> String {
+        split_marked(&self.id).map_or_else(|| self.id.to_string(), |(id, own)| joined(id, own))
     }
 
     fn all(&self) -> Vec<Rc<LedShare>> {

@@ -73,7 +73,11 @@ impl LedGroup {
                     }
                     Err(code) => {
                         if share.writes.last_stored().elapsed() > 2 * super::CHECK_EVERY {
-                            tracing::warn!(group = ?self.id, error = code.name(), "the progress of a share group can't be stored; trying again");
+                            tracing::warn!(
+                                group = self.logged_id(),
+                                error = code.name(),
+                                "the progress of a share group can't be stored; trying again"
+                            );
                         }
                         must_retry = true;
                         self.enqueue(&share);
@@ -159,7 +163,7 @@ impl LedGroup {
             end = progress.end;
         }
         if end.max(led.partition.log_start().0) < progress.end {
-            tracing::info!(group = ?self.id, partition = %share.key, from = progress.end, to = end, "a share group goes back, because the log does not have the records that it has seen");
+            tracing::info!(group = self.logged_id(), partition = %share.key, from = progress.end, to = end, "a share group goes back, because the log does not have the records that it has seen");
         }
         progress.truncate(end);
         share.state.replace(Some(SharePartition::new(
