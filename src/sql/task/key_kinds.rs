@@ -169,7 +169,7 @@ impl KeyKinds {
         };
         if tags.iter().any(differs) {
             return Err(
-                "differences of Avro times in two units can't be grouped or told apart by \
+                "differences of Avro times in two units can't be grouped by \
                         their numbers; use their epoch_us"
                     .to_owned(),
             );

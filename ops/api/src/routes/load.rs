@@ -102,7 +102,7 @@ fn measure_visible(
         figures.lag = None;
     }
     for group in &found {
-        let progress = groups::progress(&group.description, &group.committed, &ranges);
+        let progress = group.progress_in(&ranges);
         for of_topic in progress.chunk_by(|one, next| one.partition.topic == next.partition.topic) {
             #[expect(clippy::cast_precision_loss, reason = "exact up to 2^53")]
             let lag = groups::lags(of_topic).map(|(sum, _)| sum as f64);

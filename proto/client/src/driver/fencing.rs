@@ -26,6 +26,9 @@ pub(super) fn is_question(key: ApiKey) -> bool {
             | ApiKey::ListGroups
             | ApiKey::DescribeGroups
             | ApiKey::ConsumerGroupDescribe
+            | ApiKey::ShareGroupDescribe
+            | ApiKey::DescribeShareGroupOffsets
+            | ApiKey::ExportShareProgress
             | ApiKey::DescribeLogDirs
             | ApiKey::DescribeProducers
             | ApiKey::ListTransactions
