@@ -212,7 +212,7 @@ fn banner(ready: &Ready, plan: &CorePlan, io: &str, program: &str, has_console: 
     }
     let _ = writeln!(
         out,
-        "  memory    up to {} for records under load, {} of it for what tables have (storage.memtables_kept_bytes, for each lane)",
+        "  memory    up to {} for records under load, {} of it to cache recent records (storage.memtables_kept_bytes, for each lane)",
         size(ready.memory_bytes),
         size(ready.memtables_kept_bytes),
     );
@@ -334,7 +334,7 @@ mod tests {
              ram       8192 MiB, the limit of the control group\n  \
              io        epoll\n  \
              data      ./streambus-data\n  \
-             memory    up to 3.5 GiB for records under load, 100 MiB of it for what tables have (storage.memtables_kept_bytes, for each lane)\n  \
+             memory    up to 3.5 GiB for records under load, 100 MiB of it to cache recent records (storage.memtables_kept_bytes, for each lane)\n  \
              kafka     0.0.0.0:9092 (main, cores at 10092, 10093, 10094, 10095, ...)\n  \
              kafka     127.0.0.1:9093 (one, for tenant a, as one broker)\n  \
              admin     http://127.0.0.1:9644/health and /metrics\n  \
