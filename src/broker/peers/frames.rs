@@ -384,7 +384,7 @@ mod tests {
         }
         streambus_shards::sim::mutated(std::slice::from_ref(&whole), |bytes| {
             let is_frame = bytes.len() >= HEADER_BYTES + CHECKSUM_BYTES;
-            assert_eq!(is_frame && is_accepted(bytes), bytes == whole);
+            assert_eq!(is_frame && is_accepted(bytes), *bytes == whole);
         });
     }
 }
