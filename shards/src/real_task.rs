@@ -94,6 +94,7 @@ impl<T: 'static> RealTask<T> {
         future: impl Future<Output = T> + 'static,
     ) -> RealTask<T> {
         let link = Rc::new(Cancellation::default());
+        let name = std::any::type_name_of_val(&future);
         let run = Box::pin(Run {
             link: Rc::clone(&link),
             // The scheduler polls no task within the call that spawns it.
@@ -103,7 +104,7 @@ impl<T: 'static> RealTask<T> {
             future,
         });
         RealTask {
-            task: Some(BackendTask::Scheduled(scheduler::spawn(queue, run))),
+            task: Some(BackendTask::Scheduled(scheduler::spawn(queue, name, run))),
             link,
         }
     }

@@ -302,11 +302,12 @@ fn with_own<T>(act: impl FnOnce(&Scheduler) -> T) -> T {
 /// Adds a task at the end of a queue. `None` stands for the queue of the calling task.
 pub(crate) fn spawn<T: 'static>(
     queue: Option<usize>,
+    name: &'static str,
     future: Pin<Box<dyn Future<Output = T>>>,
 ) -> JoinHandle<T> {
     with_own(|scheduler| {
         let (key, waker) = scheduler.reserve();
-        let (task, handle) = Spawned::with_handle(future, waker);
+        let (task, handle) = Spawned::with_handle(name, future, waker);
         let queue = queue.unwrap_or(scheduler.queue.get());
         scheduler.tasks.borrow_mut().insert(key, queue, Some(task));
         handle

@@ -35,9 +35,9 @@ fn tasks(count: u64) -> String {
     format!("{count} task{}", if count == 1 { "" } else { "s" })
 }
 
-fn of_thread(counts: &BTreeMap<Vec<Stack>, u64>) -> String {
+fn of_thread(counts: &BTreeMap<(&str, Vec<Stack>), u64>) -> String {
     let mut alike = BTreeMap::<String, u64>::new();
-    for (waits, count) in counts {
+    for ((name, waits), count) in counts {
         let waits: Vec<_> = waits
             .iter()
             .map(|stack| calls(stack))
@@ -48,6 +48,7 @@ fn of_thread(counts: &BTreeMap<Vec<Stack>, u64>) -> String {
         } else {
             waits.join("  and in\n")
         };
+        let text = format!("{text}  of {}\n", name.replace("::{{closure}}", ""));
         *alike.entry(text).or_default() += count;
     }
     let mut alike = Vec::from_iter(alike);

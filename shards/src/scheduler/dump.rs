@@ -18,13 +18,14 @@ const TASKS_AT_ONCE: usize = 8;
 /// A task may wait for thousands of partitions.
 const WAITS_MAX: usize = 16;
 
-/// The stack of each wait of a task, as addresses of calls.
-pub type TaskWaits = Vec<Vec<u64>>;
+/// The name of a task, and the stack of each of its waits, as addresses of calls.
+pub type TaskWaits = (&'static str, Stacks);
+type Stacks = Vec<Vec<u64>>;
 type Unwinder = fn() -> Vec<u64>;
 
 thread_local! {
     /// Set while a [`ProbedTask`] is polled.
-    static RECORDING: RefCell<Option<(Unwinder, TaskWaits)>> = const { RefCell::new(None) };
+    static RECORDING: RefCell<Option<(Unwinder, Stacks)>> = const { RefCell::new(None) };
 }
 
 struct TaskDump {
@@ -96,6 +97,7 @@ impl Runnable for ProbedTask {
         let polled = self.task.poll_with(&recorder);
         if let Some((_, mut waits)) = RECORDING.take().filter(|_| polled.is_pending()) {
             waits.dedup();
+            let waits = (self.name(), waits);
             *self.dump.found.borrow_mut().entry(waits).or_default() += 1;
         }
         self.dump.unpolled.update(|count| count - 1);
@@ -105,6 +107,10 @@ impl Runnable for ProbedTask {
 
     fn waker(&self) -> &Waker {
         self.task.waker()
+    }
+
+    fn name(&self) -> &'static str {
+        self.task.name()
     }
 
     fn abandon(&self) {
@@ -169,12 +175,13 @@ mod tests {
             let bell = Rc::new(Notify::new());
             let mut tasks: Vec<_> = (0..20).map(|_| spawn(wait_at(1, bell.clone()))).collect();
             tasks.push(spawn_in(Queue::Scrub, wait_at(2, bell.clone())));
+            let name = std::any::type_name_of_val(&wait_at(0, bell.clone()));
             for waiting in [20, 19] {
                 let Some(found) = spawn(dump_tasks(|| vec![PLACE.get()])).await else {
                     return assert!(!is_running());
                 };
                 // Each task also waits for its cancellation.
-                let at = |place| found[&vec![vec![place], vec![0]]];
+                let at = |place| found[&(name, vec![vec![place], vec![0]])];
                 assert_eq!([at(1), at(2)], [waiting, 1]);
                 drop(tasks.remove(0));
             }

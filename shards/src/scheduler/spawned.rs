@@ -18,11 +18,15 @@ pub(super) trait Runnable {
 
     fn waker(&self) -> &Waker;
 
+    fn name(&self) -> &'static str;
+
     /// Drops the future before its end. The handle never resolves.
     fn abandon(&self);
 }
 
 pub(super) struct Spawned<T> {
+    /// The type of the future. A stack lacks the task's function where that was inlined.
+    name: &'static str,
     /// `None` after its end.
     future: RefCell<Option<Pin<Box<dyn Future<Output = T>>>>>,
     waker: Waker,
@@ -33,10 +37,12 @@ pub(super) struct Spawned<T> {
 
 impl<T: 'static> Spawned<T> {
     pub(super) fn with_handle(
+        name: &'static str,
         future: Pin<Box<dyn Future<Output = T>>>,
         waker: Waker,
     ) -> (Rc<dyn Runnable>, JoinHandle<T>) {
         let spawned = Rc::new(Spawned {
+            name,
             future: RefCell::new(Some(future)),
             waker,
             value: Cell::new(None),
@@ -50,6 +56,10 @@ impl<T: 'static> Spawned<T> {
 impl<T> Runnable for Spawned<T> {
     fn waker(&self) -> &Waker {
         &self.waker
+    }
+
+    fn name(&self) -> &'static str {
+        self.name
     }
 
     #[inline]

@@ -9,8 +9,8 @@ use crate::Doorbell;
 
 /// Returns the addresses of its callers.
 pub type Unwinder = fn() -> Vec<u64>;
-/// The number of tasks for each list of stacks. `None` if the executor can't tell.
-pub type TaskCounts = Option<BTreeMap<Vec<Vec<u64>>, u64>>;
+/// The number of tasks for each name and list of stacks. `None` if the executor can't tell.
+pub type TaskCounts = Option<BTreeMap<(&'static str, Vec<Vec<u64>>), u64>>;
 type DumpRequest = (Unwinder, SyncSender<TaskCounts>);
 
 /// More requests wait only for a thread that is stuck.
