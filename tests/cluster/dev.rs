@@ -7,8 +7,8 @@ use std::process::{Child, Command};
 use crate::cli::good;
 use crate::process::eventually;
 
-/// Below the ports that the system chooses.
-const FIRST_PORT: u16 = 21_092;
+/// Below the ports that the system chooses, and those that other tests claim.
+const FIRST_PORT: u16 = 17_092;
 
 /// Gets Ctrl-C when it is dropped.
 struct Dev(Child);
