@@ -28,6 +28,11 @@ fn no_route_shows_or_changes_anything_of_another_tenant() {
     let mut operator = site.client(&broker, "admin");
     walk::furnish(&mut other, "t");
     walk::furnish(&mut operator, "t");
+    for user in ["t/boss", "admin"] {
+        let limit = json!({"settings": {"share.delivery.count.limit": "7"}});
+        let (status, answer) = login(&broker, user).call("PATCH /groups/t/settings", &limit);
+        assert_eq!(status, 200, "{answer}");
+    }
     let before = [&mut other, &mut operator].map(walk::state);
     let b = login(&broker, "b/boss");
     let own = [
@@ -51,7 +56,14 @@ fn no_route_shows_or_changes_anything_of_another_tenant() {
         let text = answer.to_string();
         let leaks = ["secret", "b/", "t/t", "\\u001f"];
         assert!(!leaks.iter().any(|it| text.contains(it)), "{line}: {text}");
-        if line.starts_with("GET") && path.split('/').nth(2) == Some("t") {
+        if line == "GET /groups/t/settings" {
+            // Each id has settings, also without a group.
+            let settings = answer["items"].as_array().unwrap();
+            assert!(
+                settings.iter().all(|it| it["source"] == "default"),
+                "{text}"
+            );
+        } else if line.starts_with("GET") && path.split('/').nth(2) == Some("t") {
             let is_created = path.starts_with("/users");
             let is_empty = answer["total"] == 0 || answer["points"] == json!([]);
             assert!(status >= 400 || is_created || is_empty, "{line}: {text}");
