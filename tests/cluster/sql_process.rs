@@ -279,6 +279,12 @@ fn joins_write_more_than_its_memory() {
     http.expect(201, "POST /queries", &new);
     await_answer(&http, "GET /queries/pairs", |it| it["read"] == 300);
     let child = child_of(&node);
+    let limit = figure(child.unwrap(), "limits", "Max data size");
+    let free = limit - (figure(child.unwrap(), "status", "VmData:") << 10);
+    assert!(
+        free > 48 << 20,
+        "only {free} bytes of 64 MiB are left for work"
+    );
     // One record gives 150 MB, which must be in one transaction.
     write(&http, "u", [json!({"k": 1, "ts": 0})]);
     await_why(&http, "pairs", "one record of a join");

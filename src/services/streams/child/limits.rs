@@ -26,6 +26,14 @@ pub(crate) struct ChildLimits {
     state_bytes_max: u64,
 }
 
+/// What the kernel counts against the limit already. Most of it is the profiler's static tables,
+/// which this process never touches.
+fn mapped_data_bytes() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let kib = status.split_once("VmData:")?.1.split_whitespace().next()?;
+    Some(kib.parse::<u64>().ok()? << 10)
+}
+
 impl ChildLimits {
     /// `memory_bytes` is that of the machine or the container, or 0 if it is not known.
     pub(crate) fn new(settings: &Config, lanes: u16, memory_bytes: u64) -> ChildLimits {
@@ -61,7 +69,9 @@ impl ChildLimits {
 
     /// Puts them on this process. Call it before any thread starts: each has its own priority.
     pub(super) fn impose(&self) -> io::Result<()> {
-        let data = self.memory_bytes + self.stack_bytes();
+        let inherited = getrlimit(Resource::Data).current.unwrap_or(u64::MAX);
+        let data = self.memory_bytes + self.stack_bytes() + mapped_data_bytes().unwrap_or(0);
+        let data = data.min(inherited);
         // A core file at each crash would fill the node's disk with users' records.
         for (resource, bytes) in [(Resource::Data, data), (Resource::Core, 0)] {
             let (current, maximum) = (Some(bytes), Some(bytes));
