@@ -126,6 +126,16 @@ fn lag_gaps(
     group: Option<String>,
     silent: &[i32],
 ) -> Result<Vec<LagGaps>, ApiError> {
+    /// The cluster version in which all nodes know this question.
+    const SINCE_VERSION: i16 = 3;
+
+    if session
+        .seeing_all()?
+        .cluster_version()?
+        .is_some_and(|it| it < SINCE_VERSION)
+    {
+        return Ok(Vec::new());
+    }
     let answers = ask_all_but::<LagGaps>(session, &Question::LagGaps { group }, silent)?;
     Ok(answers.by_node.into_iter().map(|(_, gaps)| gaps).collect())
 }
