@@ -25,7 +25,7 @@ pub(super) const CLOSE: i32 = -1;
 /// The most partitions of a session, and of all sessions of a core: about 40 MB.
 const PARTITIONS_MAX: usize = 10_000;
 const CORE_PARTITIONS_MAX: usize = 1_000_000;
-/// A session that was unused for this long gives way to a new one.
+/// At the limit, a new session replaces those that were unused for this long.
 const IDLE_MAX: Duration = Duration::from_mins(10);
 
 /// The stored id of a group, and the id of a member.
