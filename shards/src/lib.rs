@@ -40,6 +40,7 @@ pub mod disk;
 mod doorbell;
 mod epoll;
 mod file_threads;
+mod heap;
 mod heartbeat;
 mod mesh;
 mod net;
@@ -82,12 +83,13 @@ pub use buffer::{
 };
 pub use dir_lock::{DirLock, LockError};
 pub use disk::{DiskError, File, OpenOptions};
+pub use heap::{give_memory_back, keep_large_allocations};
 pub use heartbeat::upkeep_pause;
 pub use mesh::{CoreId, CoreStopped, Mesh, MeshSeed, Reply, Traffic, mesh_seeds};
 pub use net::{BoundAddress, DetachedStream, Listener, Stream, WriteCursor, check_free};
 pub use node::{
-    CoreContext, NodePlan, StartFailed, abort_on_panic, give_memory_back, halt,
-    keep_large_allocations, online_cpus, run_alone, run_node, spawn_thread,
+    CoreContext, NodePlan, StartFailed, abort_on_panic, halt, online_cpus, run_alone, run_node,
+    spawn_thread,
 };
 pub use off_core::off_core;
 pub use resources::{Resources, memory_bytes, resources};

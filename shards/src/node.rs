@@ -106,6 +106,7 @@ where
             .name(format!("core-{core}"))
             .spawn(move || {
                 let executor = CoreExecutor::new(backend, &placement)?;
+                crate::heap::register_heap(core);
                 let report = started.send(());
                 drop(started);
                 if report.is_err() || may_go.recv().is_err() {
@@ -279,28 +280,6 @@ pub fn abort_on_panic() {
         before(info);
         std::process::abort();
     }));
-}
-
-/// Stops the allocator from returning large blocks to the kernel after each use. They are log
-/// memory and needed again at once.
-pub fn keep_large_allocations() {
-    // SAFETY: mallopt only sets parameters of the allocator.
-    unsafe { libc::mallopt(libc::M_MMAP_THRESHOLD, 1 << 30) };
-    // SAFETY: as above.
-    unsafe { libc::mallopt(libc::M_TRIM_THRESHOLD, 1 << 30) };
-}
-
-/// Returns the allocator's free memory to the kernel. Call this after a peak that will not repeat
-/// soon. Runs in its own thread, because it searches all memory.
-pub fn give_memory_back() {
-    let trim = || {
-        // SAFETY: malloc_trim has no preconditions.
-        unsafe { libc::malloc_trim(0) };
-    };
-    // If the thread cannot start, the memory stays until the next call.
-    let _ = std::thread::Builder::new()
-        .name("trim".to_owned())
-        .spawn(trim);
 }
 
 /// Ends the process with a message and exit code 1, because a node with a failed part must not
