@@ -266,6 +266,11 @@ impl Survey {
         self.is_full && self.pending.is_empty()
     }
 
+    /// Adds no more keys, as if it were full.
+    pub(crate) fn close(&mut self) {
+        self.is_full = true;
+    }
+
     /// The first offset of the survey.
     pub(crate) fn start(&self) -> Offset {
         self.start

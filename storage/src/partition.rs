@@ -177,6 +177,9 @@ pub(crate) struct Partition {
     pub(crate) cleaned_end: Offset,
     /// The last survey without a result. Not durable, so it is repeated after a restart.
     pub(crate) undecided: Option<UndecidedSurvey>,
+    /// The start of the last survey, and the timestamp of its first batch. An index has only the
+    /// newest timestamp of many batches. Not durable.
+    pub(crate) first_surveyed: Option<(Offset, i64)>,
     /// Whether new tables get filters for the keys. Not durable: it is set if the tables have
     /// filters, or when the owner has the partition cleaned.
     pub(crate) keyed: bool,
@@ -211,6 +214,7 @@ impl Partition {
             manifest_epochs_end: Offset(0),
             cleaned_end: Offset(0),
             undecided: None,
+            first_surveyed: None,
             keyed: false,
             appended_ms: 0,
             memtable: None,
@@ -431,6 +435,7 @@ impl Partition {
         self.flushed_end = self.flushed_end.min(offset);
         self.cleaned_end = self.cleaned_end.min(offset);
         self.undecided = None;
+        self.first_surveyed = None;
         self.cuts.retain(|other| {
             other.sequence > cut.sequence || other.offset < offset && other.sequence < cut.sequence
         });

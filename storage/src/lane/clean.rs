@@ -6,14 +6,18 @@
 //! ranges or the new one are valid. If the partition is dropped or created again, the cleaning
 //! ends. Batches that are only in memory are not cleaned, like Kafka's active segment.
 
+mod request;
+
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
 use streambus_proto::records::{AbortedTransaction, BatchHeader};
-use streambus_shards::{Buf, Instant, now};
+use streambus_shards::{Buf, now};
+
+pub(crate) use self::request::CleanRequest;
 
 use super::Lane;
 use super::replace::Replacement;
-use crate::clean::{CleanPolicy, Dirt, PassState, Remains, Survey, UndecidedSurvey};
+use crate::clean::{CleanPolicy, PassState, Remains, Survey, UndecidedSurvey};
 use crate::error::StorageError;
 use crate::key_hash::KeyHash;
 use crate::memtable::MemBatch;
@@ -26,17 +30,6 @@ const GROUP_BYTES: u64 = 256 << 20;
 /// The most partitions that can wait to be cleaned. Further requests are refused, and must be
 /// repeated.
 const WAITING_MAX: usize = 1_024;
-
-/// A request to clean a partition.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct CleanRequest {
-    key: PartitionKey,
-    policy: CleanPolicy,
-    upto: Offset,
-    /// The time of the request, by the owner's clock and by the core's clock.
-    now_ms: i64,
-    asked: Instant,
-}
 
 /// A range to clean.
 struct DirtyRange {
@@ -105,6 +98,7 @@ impl Lane {
             asked: now(),
         };
         let due = request.is_due(partition);
+        let is_wanted = due || request.lacks_age(partition);
         let overdue = !due && request.is_overdue_in_memory(partition);
         if overdue && state.memtables.frozen().len() == 0 {
             state.memtables.want_freeze();
@@ -114,13 +108,13 @@ impl Lane {
             *waiting = request;
             return due;
         }
-        let waits = due && state.cleans.len() < WAITING_MAX;
+        let waits = is_wanted && state.cleans.len() < WAITING_MAX;
         if waits {
             state.cleans.push_back(request);
             drop(state);
             self.keeper_wake.notify_one();
         }
-        waits
+        waits && due
     }
 
     /// Removes the partition from the queue. A running cleaning continues.
@@ -151,7 +145,8 @@ impl Lane {
                 live.is_some_and(|live| !live.unreadable)
             };
             let ranges = request.cleanable(partition);
-            if !request.is_due(partition) || !ranges.iter().all(readable) {
+            let is_wanted = request.is_due(partition) || request.lacks_age(partition);
+            if !is_wanted || !ranges.iter().all(readable) {
                 continue;
             }
             let sources = ranges.iter().map(|range| DirtyRange {
@@ -181,7 +176,9 @@ impl Lane {
     /// Does one step. Returns whether there are more. Abandon the cleaning after an error.
     pub(super) async fn clean_step(&self, cleaning: &mut CleanJob) -> Result<bool, StorageError> {
         if !cleaning.surveyed {
-            cleaning.survey_step(self).await?;
+            if !cleaning.survey_step(self).await? {
+                return Ok(false);
+            }
             if cleaning.surveyed && cleaning.sources.is_empty() {
                 self.note_undecided(cleaning);
             }
@@ -205,6 +202,19 @@ impl Lane {
         if let Some(group) = cleaning.group {
             self.abandon_tables(&[group.id]).await;
         }
+    }
+
+    /// Remembers the timestamp of the survey's first batch. Returns whether the cleaning is due,
+    /// now that this is known.
+    fn note_age(&self, cleaning: &mut CleanJob, timestamp: i64) -> bool {
+        let mut state = self.state.borrow_mut();
+        let partition = state.partition_mut(cleaning.request.key);
+        let Some(partition) = partition.filter(|known| cleaning.is_of(known)) else {
+            return false;
+        };
+        partition.first_surveyed = Some((cleaning.survey.start(), timestamp));
+        cleaning.dirty_bytes = cleaning.dirty_bytes.max(1);
+        cleaning.request.is_due(partition)
     }
 
     /// Remembers that the survey ended in an open transaction, so that it is not repeated over the
@@ -340,19 +350,17 @@ impl CleanJob {
     }
 
     /// Surveys the next new batches. At the end of the survey, keeps only the sources that begin
-    /// before its end.
-    async fn survey_step(&mut self, lane: &Lane) -> Result<(), StorageError> {
-        let CleanJob {
-            survey, sources, ..
-        } = self;
-        let start = survey.end();
-        let Some(source) = sources.get_mut(self.at).filter(|_| !survey.is_done()) else {
+    /// before its end. Returns `false` if the first batch shows that no cleaning is due.
+    async fn survey_step(&mut self, lane: &Lane) -> Result<bool, StorageError> {
+        let (start, is_done) = (self.survey.end(), self.survey.is_done());
+        let Some(source) = self.sources.get_mut(self.at).filter(|_| !is_done) else {
             self.end_survey();
-            return Ok(());
+            return Ok(true);
         };
-        if source.range.end <= start {
+        let range_end = source.range.end;
+        if range_end <= start {
             self.pass_source();
-            return Ok(());
+            return Ok(true);
         }
         let part = source.range.part();
         let end = part.position + source.range.batch_bytes();
@@ -361,13 +369,19 @@ impl CleanJob {
         let bytes = source.cursor.batches_at(&(position..end)).await?;
         let (mut at, mut since) = (0, now());
         while let Some((info, batch)) = batch_at(&bytes, at) {
-            if survey.is_done() {
+            if self.survey.is_done() {
                 self.end_survey();
-                return Ok(());
+                return Ok(true);
             }
-            let counts = info.base_offset < source.range.end;
-            if counts && info.next_offset() > survey.end() {
-                survey.take(&batch).await;
+            if info.base_offset < range_end && info.next_offset() > self.survey.end() {
+                let is_first = self.survey.end() == self.survey.start();
+                if is_first && !lane.note_age(self, info.max_timestamp) {
+                    return Ok(false);
+                }
+                if self.request.is_too_young(info.max_timestamp) {
+                    self.survey.close();
+                }
+                self.survey.take(&batch).await;
             }
             at += info.size_bytes;
             lane.give_way(&mut since).await;
@@ -378,7 +392,7 @@ impl CleanJob {
         if next == end {
             self.pass_source();
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Continues with the next source. Frees the memory of this one, because there may be
@@ -494,61 +508,5 @@ fn mem_batch(bytes: Buf) -> MemBatch {
         last_offset: info.last_offset(),
         max_timestamp: info.max_timestamp,
         bytes,
-    }
-}
-
-impl CleanRequest {
-    /// Updates the time, because the request may have waited for hours.
-    fn as_of_now(self) -> CleanRequest {
-        let asked = now();
-        let waited_ms = i64::try_from(asked.since(self.asked).as_millis()).unwrap_or(i64::MAX);
-        CleanRequest {
-            now_ms: self.now_ms.saturating_add(waited_ms),
-            asked,
-            ..self
-        }
-    }
-
-    /// The ranges, oldest first, whose records are all decided and old enough to be cleaned.
-    fn cleanable<'a>(&self, partition: &'a Partition) -> &'a [TableRange] {
-        let youngest = self.policy.youngest(self.now_ms);
-        let may = |range: &&TableRange| {
-            let new = range.end > partition.cleaned_end;
-            range.end <= self.upto && (!new || range.part().max_timestamp <= youngest)
-        };
-        let count = partition.ranges.iter().take_while(may).count();
-        partition.ranges.get(..count).unwrap_or_default()
-    }
-
-    /// Whether batches that are only in memory are past the maximum lag.
-    fn is_overdue_in_memory(&self, partition: &Partition) -> bool {
-        let mut memory = partition.mem.iter();
-        memory.next().is_some_and(|oldest| {
-            oldest.last_offset < self.upto
-                && self.policy.is_overdue(oldest.max_timestamp, self.now_ms)
-        })
-    }
-
-    fn is_due(&self, partition: &Partition) -> bool {
-        let dirt = self.dirt(partition);
-        let (start, bytes) = (partition.dirty_start(), dirt.dirty_bytes);
-        let undecided = partition.undecided;
-        let in_vain = undecided.is_some_and(|known| known.bars(start, bytes, now()));
-        !in_vain && self.policy.is_due(dirt, self.now_ms)
-    }
-
-    fn dirt(&self, partition: &Partition) -> Dirt {
-        let mut dirt = Dirt::default();
-        for range in self.cleanable(partition) {
-            if range.end <= partition.cleaned_end {
-                dirt.clean_bytes += range.batch_bytes();
-                continue;
-            }
-            if let Some(first) = range.part().index.first() {
-                dirt.see_timestamp(first.max_timestamp);
-            }
-            dirt.dirty_bytes += range.batch_bytes();
-        }
-        dirt
     }
 }

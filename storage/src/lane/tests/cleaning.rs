@@ -323,7 +323,7 @@ fn the_last_batch_of_a_producer_keeps_its_header() {
 #[test]
 fn a_quiet_partition_is_compacted_when_its_longest_lag_is_over() {
     // Proves that records in memory are flushed and compacted after max.compaction.lag.ms, and not
-    // earlier. Also that min.compaction.lag.ms delays a table with one younger record.
+    // earlier. Also that min.compaction.lag.ms delays a younger batch.
     let dir = tempfile::tempdir().unwrap();
     run_alone(async {
         let (lane, _, _) = started(dir.path(), small()).await;
@@ -373,6 +373,52 @@ fn a_quiet_partition_is_compacted_when_its_longest_lag_is_over() {
         lane.close().await.unwrap();
     })
     .unwrap();
+}
+
+#[test]
+fn young_records_in_a_range_do_not_delay_its_old_ones() {
+    // One range has a value of one key for each tenth minute up to 90, all under one index entry.
+    // A case has both lags. Each of its steps has the time, and the first offset that stays.
+    const MINUTE: i64 = 60_000;
+    let cases = [
+        (30, 40, [(49, 0), (51, 1), (69, 1), (95, 5)]),
+        (30, 30, [(39, 0), (61, 2), (69, 2), (121, 8)]),
+        (0, 90, [(91, 0), (99, 0), (101, 8), (200, 8)]),
+    ];
+    for (min, max, steps) in cases {
+        let dir = tempfile::tempdir().unwrap();
+        run_alone(async {
+            let (lane, _, _) = started(dir.path(), small()).await;
+            for nth in 1..=9 {
+                let mut builder = BatchBuilder::new(Codec::None);
+                builder.push(&NewRecord {
+                    timestamp: nth * 10 * MINUTE,
+                    key: Some(b"key"),
+                    value: Some(b"value"),
+                    headers: &[],
+                });
+                append(&lane, key(0), &builder.build()).await;
+            }
+            let end = flushed(&lane, 0).await;
+            let policy = CleanPolicy {
+                min_compaction_lag_ms: min * MINUTE,
+                max_compaction_lag_ms: max * MINUTE,
+                min_cleanable_dirty_ppm: 1_000_000,
+                ..POLICY
+            };
+            for (minute, first) in steps {
+                lane.clean(key(0), policy, end, minute * MINUTE);
+                // The keeper has not run yet, so the test gets the job.
+                if let Some(mut job) = lane.begin_cleaning() {
+                    while lane.clean_step(&mut job).await.unwrap() {}
+                }
+                let left: Vec<i64> = records_of(&lane, 0, 1 << 20).await.into_keys().collect();
+                assert_eq!(left, (first..9).collect::<Vec<_>>(), "{min} {max} {minute}");
+            }
+            lane.close().await.unwrap();
+        })
+        .unwrap();
+    }
 }
 
 /// One record of a key, with a kilobyte of value or as a tombstone.
