@@ -71,5 +71,5 @@ jobs:
           name: ${{ matrix.part }}
           path: |
             target/benchmarks
-            target/coverage/*/html
+            target/coverage/html
             target/coverage/*/coverage.*
