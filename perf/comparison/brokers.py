@@ -16,9 +16,7 @@ STOP_S = 30
 PORT_FIRST, PORT_LAST, PORT_STEP = 23_000, 28_000, 20
 KAFKA_CLUSTER = "4L6g3nShT-eMCtK--X86sw"
 
-OURS, SHIPPED, SYNCED = "streambus", "kafka", "kafka-synced"
-# Two processes of an earlier build. What differs between them is noise.
-OLD, OLD_AGAIN = "old", "old-again"
+OURS, SHIPPED = "streambus", "kafka"
 
 
 def free_block(after):
@@ -81,12 +79,12 @@ class Broker:
                 self.process.wait()
 
 
-def ours(binary, home, port, more=(), name=OURS):
+def ours(binary, home, port, more=()):
     """Our broker with its defaults, and `more` settings."""
     command = [binary, "start", "--data-dir", home / "data", "--port", port, "--admin-address", f"127.0.0.1:{port + PORT_STEP - 1}",
                "--log-format", "text", "--set", f"listeners.main.core_port_first={port + 1}"]
     command += [word for setting in more for word in ("--set", setting)]
-    return Broker(name, command, home, port)
+    return Broker(OURS, command, home, port)
 
 
 def metric(broker, name):
@@ -95,9 +93,9 @@ def metric(broker, name):
         return sum(float(line.split()[-1]) for line in answer.read().decode().splitlines() if line.startswith(name))
 
 
-def kafka(jars, home, port, synced, ports=()):
-    """One KRaft node that is broker and controller, with the defaults of its quick start; with `synced` each
-    append is followed by a sync of its log. In a cluster, `ports` has the port of every node."""
+def kafka(jars, home, port, ports=()):
+    """One KRaft node that is broker and controller, with the defaults of its quick start.
+    In a cluster, `ports` has the port of every node."""
     settings = {
         "process.roles": "broker,controller", "node.id": 1,
         "controller.quorum.bootstrap.servers": f"127.0.0.1:{port + 1}",
@@ -109,8 +107,6 @@ def kafka(jars, home, port, synced, ports=()):
         "transaction.state.log.replication.factor": 1, "transaction.state.log.min.isr": 1,
         "share.coordinator.state.topic.replication.factor": 1, "share.coordinator.state.topic.min.isr": 1,
     }
-    if synced:
-        settings["log.flush.interval.messages"] = 1
     if ports:
         del settings["controller.quorum.bootstrap.servers"]
         settings["node.id"] = ports.index(port)
@@ -129,11 +125,11 @@ def kafka(jars, home, port, synced, ports=()):
     # The memory and collector that bin/kafka-server-start.sh gives it.
     tuned = ["-Xms1G", "-Xmx1G", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
              "-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent"]
-    return Broker(SYNCED if synced else SHIPPED, [*java, *tuned, "kafka.Kafka", properties], home, port)
+    return Broker(SHIPPED, [*java, *tuned, "kafka.Kafka", properties], home, port)
 
 
 @contextlib.contextmanager
-def kafka_cluster(kit, directory):
+def kafka_cluster(jars, directory):
     """Three nodes of Kafka as shipped. They start at once, because none listens without a majority."""
     ports, starts = [], []
     for node in range(3):
@@ -141,7 +137,7 @@ def kafka_cluster(kit, directory):
         (directory / f"kafka-{node}").mkdir()
     try:
         with concurrent.futures.ThreadPoolExecutor(len(ports)) as pool:
-            starts = [pool.submit(kafka, kit.jars, directory / f"kafka-{node}", port, False, ports)
+            starts = [pool.submit(kafka, jars, directory / f"kafka-{node}", port, ports)
                       for node, port in enumerate(ports)]
         yield [start.result() for start in starts]
     finally:
@@ -165,10 +161,10 @@ def side_by_side(wanted, directory):
             home = place / name
             home.mkdir(parents=True)
             port = free_block(port)
-            if name in (SHIPPED, SYNCED):
-                running.append(kafka(program, home, port, name == SYNCED))
+            if name == SHIPPED:
+                running.append(kafka(program, home, port))
             else:
-                running.append(ours(program.resolve(), home, port, name=name))
+                running.append(ours(program.resolve(), home, port))
             port += PORT_STEP
         yield running
     finally:

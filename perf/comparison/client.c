@@ -1,10 +1,8 @@
-/* What rdkafka_performance can't do for a comparison: make and remove a topic, count what is in it,
- * and produce one record at a time.
+/* What rdkafka_performance can't do for a comparison: make and remove a topic, and count what is in it.
  *
  * usage: client BROKERS create TOPIC PARTITIONS [copies=N] [SETTING=VALUE ...]
  *        client BROKERS delete TOPIC
  *        client BROKERS count TOPIC PARTITIONS      prints the records that a consumer got, and their bytes
- *        client BROKERS one TOPIC BYTES COUNT       prints the microseconds of each, a line each
  *
  * Exit code 0 when all went well, else 1 and a line on stderr.
  */
@@ -13,11 +11,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #define TIMEOUT_MS 60000
-/* Deliveries before the figures begin: connections, metadata, a JVM that compiles. */
-#define WARM_UP 1000
 
 static char text[512];
 
@@ -154,71 +149,6 @@ static void count(rd_kafka_conf_t *conf, const char *topic, int partitions) {
         free(next);
 }
 
-static double now_us(void) {
-        struct timespec now;
-        clock_gettime(CLOCK_MONOTONIC, &now);
-        return (double)now.tv_sec * 1e6 + (double)now.tv_nsec / 1e3;
-}
-
-static int delivered;
-
-static void on_delivery(rd_kafka_t *rk, const rd_kafka_message_t *message, void *opaque) {
-        (void)rk, (void)opaque;
-        if (message->err)
-                fail("delivery", rd_kafka_err2str(message->err));
-        delivered++;
-}
-
-/* A producer to one topic, and what it sends. */
-struct producer {
-        rd_kafka_t *rk;
-        rd_kafka_topic_t *topic;
-        char *payload;
-        size_t bytes;
-};
-
-static struct producer start_producer(rd_kafka_conf_t *conf, const char *topic, size_t bytes,
-                                      const char *linger_ms) {
-        struct producer all = {.payload = malloc(bytes), .bytes = bytes};
-        memset(all.payload, 'x', bytes);
-        set(conf, "linger.ms", linger_ms);
-        set(conf, "acks", "-1");
-        rd_kafka_conf_set_dr_msg_cb(conf, on_delivery);
-        all.rk    = start(RD_KAFKA_PRODUCER, conf);
-        all.topic = rd_kafka_topic_new(all.rk, topic, NULL);
-        return all;
-}
-
-/* One record; 0 when the client's buffer is full. */
-static int produce(const struct producer *to, int partition) {
-        if (!rd_kafka_produce(to->topic, partition, RD_KAFKA_MSG_F_COPY, to->payload, to->bytes,
-                              NULL, 0, NULL))
-                return 1;
-        if (rd_kafka_last_error() != RD_KAFKA_RESP_ERR__QUEUE_FULL)
-                fail("produce", rd_kafka_err2str(rd_kafka_last_error()));
-        return 0;
-}
-
-static void end_producer(struct producer *all) {
-        rd_kafka_topic_destroy(all->topic);
-        rd_kafka_destroy(all->rk);
-        free(all->payload);
-}
-
-static void one(rd_kafka_conf_t *conf, const char *topic, size_t bytes, int wanted) {
-        struct producer to = start_producer(conf, topic, bytes, "0");
-        for (int i = 0; i < WARM_UP + wanted; i++) {
-                double began = now_us();
-                if (!produce(&to, 0))
-                        fail("one", "the buffer is full");
-                while (delivered <= i)
-                        rd_kafka_poll(to.rk, 1000);
-                if (i >= WARM_UP)
-                        printf("%.1f\n", now_us() - began);
-        }
-        end_producer(&to);
-}
-
 int main(int argc, char **argv) {
         rd_kafka_conf_t *conf = rd_kafka_conf_new();
         const char *verb      = argc > 3 ? argv[2] : "";
@@ -230,8 +160,6 @@ int main(int argc, char **argv) {
                 delete (conf, argv[3]);
         else if (argc == 5 && !strcmp(verb, "count"))
                 count(conf, argv[3], atoi(argv[4]));
-        else if (argc == 6 && !strcmp(verb, "one"))
-                one(conf, argv[3], (size_t)atol(argv[4]), atoi(argv[5]));
         else
                 fail("usage", "client BROKERS VERB TOPIC ...; see client.c");
         return 0;

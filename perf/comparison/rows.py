@@ -3,9 +3,7 @@
 import dataclasses
 import re
 import subprocess
-import typing
 
-# A synced Kafka takes 40 s for the longest row on a slow disk.
 RUN_TIMEOUT_S = 300
 PRODUCED = re.compile(r"(\d+) delivered \(offset -?\d+, (\d+) failed\) in (\d+)ms")
 
@@ -19,14 +17,9 @@ class Row:
     """One row."""
 
     name: str
-    title: str
-    unit: str
-    run: typing.Callable
     records: int
     record_bytes: int
     partitions: int
-    # What must be reached: times Kafka as shipped, times Kafka synced.
-    wanted: str
     batch: tuple = ("batch.size=65536", "linger.ms=50")
     copies: int = 1
 
@@ -75,18 +68,3 @@ class Topic:
         if not found or (int(found[1]), int(found[2])) != (row.records, 0):
             raise Void(f"not all was delivered: {out[-200:].strip()}")
         return int(found[3]) / 1e3
-
-
-def one_at_a_time(kit, broker, row):
-    """The median and the 99th percentile, ms, of produce to delivery."""
-    with Topic(kit, broker, row) as topic:
-        out = _client(kit, broker, "one", topic.name, row.record_bytes, row.records)
-        taken = sorted(float(line) / 1e3 for line in out.split())
-        if len(taken) != row.records:
-            raise Void(f"{len(taken)} of {row.records} were timed")
-        topic.holds(row.records + WARM_UP_RECORDS, row.record_bytes)
-    return {"p50": taken[len(taken) // 2], "p99": taken[len(taken) * 99 // 100]}
-
-
-# What `client one` produces before it times.
-WARM_UP_RECORDS = 1_000

@@ -14,10 +14,9 @@ BUILD_TIMEOUT_S = 1_200
 class Kit:
     """Paths of the tools."""
 
-    def __init__(self, librdkafka, client, jars):
+    def __init__(self, librdkafka, client):
         self.rdkafka_performance = librdkafka / "examples" / "rdkafka_performance"
         self.client = client
-        self.jars = jars
 
 
 def run(command, **how):
@@ -29,8 +28,8 @@ def run(command, **how):
     return done.stdout
 
 
-def prepare(jars=True):
-    """Builds what is missing; without `jars` nothing of Kafka's."""
+def prepare():
+    """Builds what is missing."""
     librdkafka = pathlib.Path(run([ROOT / "tests" / "clients" / "librdkafka-build"]).splitlines()[-1])
     WORK.mkdir(parents=True, exist_ok=True)
     headers = WORK / "include" / "librdkafka"
@@ -41,7 +40,7 @@ def prepare(jars=True):
     if not client.exists() or client.stat().st_mtime < source.stat().st_mtime:
         run(["gcc", "-O2", "-Wall", f"-I{headers.parent}", source, "-o", client, f"-L{librdkafka / 'src'}",
              f"-Wl,-rpath,{librdkafka / 'src'}", "-lrdkafka"])
-    return Kit(librdkafka, client, kafka_jars() if jars else None)
+    return Kit(librdkafka, client)
 
 
 def kafka_jars():
