@@ -108,7 +108,7 @@ const SHARDS: Layers = Layers {
         &["real_task"],
         &["task"],
         &["time"],
-        &["heartbeat", "sockets", "timers"],
+        &["heap", "heartbeat", "sockets", "timers"],
         &["ring_memory"],
         &["backend", "file_threads", "uring"],
         &["spin"],

@@ -407,10 +407,12 @@ fn young_records_in_a_range_do_not_delay_its_old_ones() {
                 ..POLICY
             };
             for (minute, first) in steps {
-                lane.clean(key(0), policy, end, minute * MINUTE);
-                // The keeper has not run yet, so the test gets the job.
-                if let Some(mut job) = lane.begin_cleaning() {
-                    while lane.clean_step(&mut job).await.unwrap() {}
+                let deadline = now() + PATIENCE;
+                while lane.clean(key(0), policy, end, minute * MINUTE)
+                    || !lane.state.borrow().cleans.is_empty()
+                {
+                    assert!(now() < deadline, "{min} {max} {minute}: it stays due");
+                    sleep(Duration::from_millis(5)).await;
                 }
                 let left: Vec<i64> = records_of(&lane, 0, 1 << 20).await.into_keys().collect();
                 assert_eq!(left, (first..9).collect::<Vec<_>>(), "{min} {max} {minute}");
