@@ -8,6 +8,7 @@ mod metering;
 mod operations;
 pub(crate) mod player;
 mod queries;
+mod rare;
 pub(crate) mod row;
 mod securing;
 

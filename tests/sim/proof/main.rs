@@ -10,6 +10,7 @@ mod damage;
 mod disks;
 mod failover;
 mod faults;
+mod gathering;
 mod large_topic;
 mod mirror;
 mod node;

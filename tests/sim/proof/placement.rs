@@ -13,7 +13,7 @@ use streambus_settings::node::Advertise;
 use streambus_shards::sim::Kill;
 use streambus_shards::{now, sleep, spawn};
 use streambus_tests::client::{Client, ClientConfig};
-use streambus_tests::cluster::{CORE_PORT, Node};
+use streambus_tests::cluster::{CORE_PORT, DATA_DIR, Node};
 
 use crate::cluster::draw;
 use crate::rig::{PARTITIONS, Rig, TOPIC, clustered, growing, rigged};
@@ -182,6 +182,32 @@ fn a_move_between_cores_keeps_the_log_start() {
         assert_eq!(rig.restart().await, Ok(()));
         assert_eq!(rig.produce(3, 30_000).await, 3);
         assert_eq!(rig.held().await, 303 - 137);
+        rig.verify().await;
+    });
+}
+
+#[test]
+fn a_move_between_cores_waits_for_space_and_loses_nothing() {
+    rigged(0, |rig| async move {
+        rig.reconfigure(&rig.node, two_cores).await;
+        rig.move_to_brokers(vec![0]).await;
+        assert_eq!(rig.produce(300, 30_000).await, 300);
+        let disk = rig.world.disk(rig.node.host());
+        disk.set_capacity(DATA_DIR, Some(1 << 20));
+        sleep(Duration::from_secs(1)).await;
+        let client = Rc::clone(&rig.client);
+        let asking = async move { client.try_reassign(TOPIC, PARTITIONS, Some(&[1])).await };
+        rig.on_client(asking).await.unwrap();
+        sleep(SETTLE_LIMIT).await;
+        let is_on = |core| move |one: &Partition| one.replicas.iter().map(|id| id.0).eq([core]);
+        rig.settled(TOPIC, is_on(0)).await;
+        assert_eq!(rig.held().await, 300);
+
+        disk.set_capacity(DATA_DIR, None);
+        rig.settled(TOPIC, is_on(1)).await;
+        assert_eq!(rig.produce(30, 30_000).await, 30);
+        rig.node.kill(Kill::Power);
+        assert_eq!(rig.restart().await, Ok(()));
         rig.verify().await;
     });
 }
