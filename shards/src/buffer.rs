@@ -166,11 +166,6 @@ impl BufMut {
         self.len += count;
     }
 
-    /// Forgets the filled bytes that were not split off.
-    pub fn clear(&mut self) {
-        self.len = 0;
-    }
-
     /// Splits off all filled bytes as a shared buffer. The free bytes stay here.
     pub fn split(&mut self) -> Buf {
         self.split_to(self.len)

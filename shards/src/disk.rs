@@ -205,11 +205,6 @@ impl File {
         })
     }
 
-    /// The path that was used to open it.
-    pub fn path(&self) -> &Path {
-        &self.path
-    }
-
     fn check(&self, position: u64, len: usize, memory: *const u8) {
         if self.direct {
             let block = BLOCK_BYTES as u64;

@@ -242,15 +242,6 @@ impl Stream {
             Ends::Tls(stream) => stream.shutdown(),
         }
     }
-
-    /// The number of the file descriptor, which identifies connections in logs.
-    pub fn id(&self) -> i32 {
-        match &self.0 {
-            Ends::Real(stream) => stream.id(),
-            Ends::Sim(stream) => stream.id(),
-            Ends::Tls(stream) => stream.raw.id(),
-        }
-    }
 }
 
 /// A connection on its way to another thread of this process. Dropping it closes the connection.

@@ -167,7 +167,8 @@ impl RealStream {
     pub(crate) fn unacknowledged(&self) -> io::Result<usize> {
         let mut bytes: libc::c_int = 0;
         // SAFETY: TIOCOUTQ (SIOCOUTQ of sockets) writes one int, and the descriptor is open.
-        let failed = unsafe { libc::ioctl(self.id(), libc::TIOCOUTQ, &raw mut bytes) };
+        let failed =
+            unsafe { libc::ioctl(self.socket.as_raw_fd(), libc::TIOCOUTQ, &raw mut bytes) };
         if failed != 0 {
             return Err(io::Error::last_os_error());
         }
@@ -177,10 +178,6 @@ impl RealStream {
     pub(crate) fn shutdown(&self) {
         // This fails only if the other end has closed the connection, which is fine.
         let _ = self.socket.shutdown(std::net::Shutdown::Both);
-    }
-
-    pub(crate) fn id(&self) -> i32 {
-        self.socket.as_raw_fd()
     }
 }
 

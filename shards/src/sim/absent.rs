@@ -245,9 +245,6 @@ pub(crate) mod network {
             pub(crate) fn shutdown(&self) {
                 match *self {}
             }
-            pub(crate) fn id(&self) -> i32 {
-                match *self {}
-            }
         }
 
         pub(crate) async fn connect(world: &WorldState, _: SocketAddr) -> io::Result<SimStream> {

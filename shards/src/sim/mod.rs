@@ -267,11 +267,6 @@ impl World {
         self.0.below(stream, end)
     }
 
-    /// Returns true `per_million` times in a million.
-    pub fn chance(&self, stream: RandomStream, per_million: u32) -> bool {
-        self.0.chance(stream, per_million)
-    }
-
     /// Adds a line to the record of events.
     pub fn note(&self, what: impl Into<String>) {
         self.0.note(what.into());

@@ -124,11 +124,6 @@ impl Answers {
             self.rest.push((ticket, answer));
         }
     }
-
-    /// All answers with their tickets, in the order in which they were added.
-    pub fn iter(&self) -> impl Iterator<Item = &(Ticket, Answer)> {
-        self.first.iter().chain(&self.rest)
-    }
 }
 
 impl IntoIterator for Answers {

@@ -251,11 +251,6 @@ impl SimStream {
         Ok(self.0.addresses[1 - self.0.side])
     }
 
-    pub(crate) fn id(&self) -> i32 {
-        let number = self.0.id * 2 + self.0.side as u64;
-        i32::try_from(number).unwrap_or(i32::MAX)
-    }
-
     pub(crate) async fn read(&self, mut buf: BufMut) -> (io::Result<usize>, BufMut) {
         let outcome = poll_fn(|cx| self.poll_read(cx, &mut buf)).await;
         (outcome, buf)
