@@ -11,6 +11,7 @@ mod disks;
 mod failover;
 mod faults;
 mod gathering;
+mod isolation;
 mod large_topic;
 mod mirror;
 mod node;

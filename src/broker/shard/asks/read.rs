@@ -271,6 +271,9 @@ impl Shard {
 
     /// The aborted transactions with records from `from` up to, but not including, `until`, in the
     /// order of their markers.
+    ///
+    /// Fails if the log start has passed `from`, as it may while the caller reads the records. The
+    /// transactions before it are forgotten, so their records would pass for committed ones.
     pub(in crate::shard) async fn aborted_between(
         &self,
         key: PartitionKey,
@@ -283,6 +286,11 @@ impl Shard {
         let newest: Vec<AbortedTransaction> = {
             let hosted = self.partitions.readable(key, ReadFrom::Here);
             let hosted = hosted.ok_or(ErrorCode::NotLeaderOrFollower)?;
+            if from < hosted.partition.log_start()
+                || lane.ends(key).is_some_and(|ends| from < ends.start)
+            {
+                return Err(ErrorCode::OffsetNotAvailable);
+            }
             let newest = hosted.partition.aborted_since_snapshot(from, until);
             newest.copied().collect()
         };

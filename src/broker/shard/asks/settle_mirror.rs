@@ -199,18 +199,19 @@ impl Shard {
 
     /// Reads the fork from the log, because an earlier leader may have written the markers.
     async fn fork(&self, key: PartitionKey, first_own: LeaderEpoch) -> Result<Fork, ErrorCode> {
-        let (lane, tail, log_end): (_, _, Offset) = {
+        let (lane, tail, from, log_end): (_, _, _, Offset) = {
             let led = self.partitions.led(key);
             let led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
             let log_end = led.partition.log_end();
             let mut epochs = led.epochs(key).into_iter();
             let own = epochs.find(|(epoch, _)| *epoch >= first_own);
             let tail = led.tail_at(key, own.map_or(log_end, |(_, start)| start));
-            (Rc::clone(&led.lane), tail, log_end)
+            let from = tail.end.max(led.partition.log_start());
+            (Rc::clone(&led.lane), tail, from, log_end)
         };
         let mut aborted = Vec::new();
         if tail.end < log_end {
-            aborted = self.aborted_between(key, &lane, tail.end, log_end).await?;
+            aborted = self.aborted_between(key, &lane, from, log_end).await?;
         }
         let listed = aborted.iter().take(FORK_ABORTS_MAX);
         Ok(Fork {
