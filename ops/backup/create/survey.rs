@@ -30,6 +30,11 @@ use crate::{BackupError, Connector, Warning};
 
 /// How often the topics are listed, if one is deleted meanwhile.
 const TRIES_MAX: u32 = 3;
+/// The broker calls a missing topic of a tenant invalid, for the slash in its name.
+const DELETED: [ErrorCode; 2] = [
+    ErrorCode::UnknownTopicOrPartition,
+    ErrorCode::InvalidTopicException,
+];
 
 /// A cluster at the start of a backup.
 pub(super) struct Survey {
@@ -70,7 +75,7 @@ impl Survey {
         for tries in 1.. {
             match survey.read_topics(client, connector, pattern) {
                 Err(BackupError::Client(error))
-                    if error.code() == Some(ErrorCode::UnknownTopicOrPartition)
+                    if error.code().is_some_and(|code| DELETED.contains(&code))
                         && tries < TRIES_MAX => {}
                 read => {
                     read?;

@@ -127,6 +127,8 @@ pub(crate) fn of_topics(
 ) -> Result<BTreeMap<String, ConfigSet>> {
     let names: Vec<&str> = topics.iter().map(|topic| &*topic.name).collect();
     let sets = client.gather_configs(ConfigOwner::Topic, &names, Some(keys))?;
+    // The broker calls a missing topic of a tenant invalid, for the slash in its name.
+    let sets = sets.excusing(ErrorCode::InvalidTopicException);
     Ok(sets.excusing(ErrorCode::UnknownTopicOrPartition).whole()?)
 }
 

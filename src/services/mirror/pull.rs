@@ -265,6 +265,8 @@ impl Dispatcher {
             .local
             .client()?
             .gather_configs(ConfigOwner::Topic, names, None)?;
+        // The broker calls a missing topic of a tenant invalid, for the slash in its name.
+        let found = found.excusing(ErrorCode::InvalidTopicException);
         let found = found.excusing(ErrorCode::UnknownTopicOrPartition).whole()?;
         for slot in slots {
             if let Some(configs) = found.get(&*slot.partition.topic) {
