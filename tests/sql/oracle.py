@@ -35,7 +35,7 @@ class Oracle:
         return [dict(zip(names, row, strict=True)) for row in result.fetchall()]
 
 
-def plain(value):
+def plain(value, digits=12):
     """A value of either side, in a form that is equal if the values are."""
     if isinstance(value, bool):
         return str(value)
@@ -48,17 +48,24 @@ def plain(value):
             return NOT_FINITE[str(value)]
         # Sums of doubles depend on their order in the last digits.
         if value != int(value) or abs(value) >= 2**53:
-            value = float(f"{float(value):.11e}")
+            value = float(f"{float(value):.{digits - 1}e}")
         return int(value) if value == int(value) and abs(value) < 2**53 else value
     if isinstance(value, dict):
-        return {name: plain(item) for name, item in value.items()}
-    return [plain(item) for item in value] if isinstance(value, list) else value
+        return {name: plain(item, digits) for name, item in value.items()}
+    return [plain(item, digits) for item in value] if isinstance(value, list) else value
 
 
 def difference(ours, wanted):
     """Describes how two lists of rows differ, in any order. Empty if they do not."""
-    one, two = (collections.Counter(json.dumps(plain(row), sort_keys=True) for row in all) for all in (ours, wanted))
-    if one == two:
+    def text(row, digits=12):
+        return json.dumps(plain(row, digits), sort_keys=True)
+
+    one, two = (collections.Counter(map(text, all)) for all in (ours, wanted))
+    # Two doubles may lie on either side of a rounding boundary. With one more digit they are equal.
+    disputed = (one - two) + (two - one)
+    finer = [collections.Counter(text(row, 13) for row in all if disputed and text(row) in disputed)
+             for all in (ours, wanted)]
+    if finer[0] == finer[1]:
         return ""
     lines = [f"{len(ours)} rows, and DuckDB has {len(wanted)}"]
     lines += [f"  only ours:   {row}" for row in sorted(one - two)[:3]]
