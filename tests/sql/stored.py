@@ -2,6 +2,7 @@
 
 import dataclasses
 import json
+import re
 import struct
 import time
 
@@ -93,6 +94,14 @@ class Job:
     fields: dict | None = None
 
 
+def without_look_ahead(chance, kind):
+    """A row does not wait for an idle table, so it cannot see the versions of the next session."""
+    while True:
+        query = generate.query(chance, kind, generate.DISORDER)
+        if kind != "look_up" or not re.search(r"\+ INTERVAL '\d", query.ours):
+            return query
+
+
 def prepare(topics, oracle, chance, formats):
     """Creates the sources. Returns their records by session, and the queries."""
     sessions = [{}, {}, {}]
@@ -108,7 +117,7 @@ def prepare(topics, oracle, chance, formats):
         for partition, row in pairs + [(partition, last) for partition in range(generate.PARTITIONS)]:
             ms = row["ns"] // 10**6 if codec else row["ts"]
             sessions[min(2, (ms - generate.START) // SESSION_MS)].setdefault(topic, []).append((partition, row))
-    queries = [generate.query(chance, chance.choice(kinds), generate.DISORDER) for kinds in KINDS]
+    queries = [without_look_ahead(chance, chance.choice(kinds)) for kinds in KINDS]
     jobs = [Job(query.kind, query.ours, oracle.rows(query.duck)) for query in queries]
     for name, (fields, sql) in market.QUERIES.items():
         rows = [market.exact(row) for row in market.expected(oracle, layout(fields), sql)]
