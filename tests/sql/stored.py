@@ -2,7 +2,6 @@
 
 import dataclasses
 import json
-import re
 import struct
 import time
 
@@ -18,6 +17,8 @@ IDLE_SECONDS = 2
 RECORDS = 300
 # The records come in three sessions of this length. The input is idle between them.
 SESSION_MS = RECORDS * 200 // 3
+# A look-up does not wait for an idle table. So the table's sessions reach as far ahead as a look-up does.
+LOOK_AHEAD_MS = 1500
 MODES = ["live", "paused", "backfill"]
 # One query of each line runs.
 KINDS = [
@@ -94,14 +95,6 @@ class Job:
     fields: dict | None = None
 
 
-def without_look_ahead(chance, kind):
-    """A row does not wait for an idle table, so it cannot see the versions of the next session."""
-    while True:
-        query = generate.query(chance, kind, generate.DISORDER)
-        if kind != "look_up" or not re.search(r"\+ INTERVAL '\d", query.ours):
-            return query
-
-
 def prepare(topics, oracle, chance, formats):
     """Creates the sources. Returns their records by session, and the queries."""
     sessions = [{}, {}, {}]
@@ -116,8 +109,10 @@ def prepare(topics, oracle, chance, formats):
         last = market.record(chance, -1, "END", end * 10**6) if codec else {"id": -1, "ts": end}
         for partition, row in pairs + [(partition, last) for partition in range(generate.PARTITIONS)]:
             ms = row["ns"] // 10**6 if codec else row["ts"]
+            if topic == "b":
+                ms = max(generate.START, ms - LOOK_AHEAD_MS)
             sessions[min(2, (ms - generate.START) // SESSION_MS)].setdefault(topic, []).append((partition, row))
-    queries = [without_look_ahead(chance, chance.choice(kinds)) for kinds in KINDS]
+    queries = [generate.query(chance, chance.choice(kinds), generate.DISORDER) for kinds in KINDS]
     jobs = [Job(query.kind, query.ours, oracle.rows(query.duck)) for query in queries]
     for name, (fields, sql) in market.QUERIES.items():
         rows = [market.exact(row) for row in market.expected(oracle, layout(fields), sql)]
