@@ -388,14 +388,21 @@ pub(super) async fn delete_records<'a>(
         },
     );
     let (mut changes, mut logged) = (Vec::new(), 0);
-    for topic in request.topics.iter().filter(|_| call.conn.audit.is_some()) {
+    // A filter would decode all topics without a yield.
+    let audited = || {
+        request
+            .topics
+            .iter()
+            .take_while(|_| call.conn.audit.is_some())
+    };
+    for topic in audited() {
         logged += 1 + topic.partitions.len();
         if logged > LOGGED_MAX {
             return call.refuse(request, ErrorCode::InvalidRequest, None).await;
         }
     }
     answer.first_errors = call.conn.audit.is_some().then(Vec::new);
-    for topic in request.topics.iter().filter(|_| call.conn.audit.is_some()) {
+    for topic in audited() {
         let offsets = topic.partitions.iter();
         let offsets =
             offsets.map(|one| json!({"partition": one.partition_index, "before": one.offset}));
