@@ -31,6 +31,7 @@ mod producers;
 mod read;
 mod replace;
 mod restore;
+mod retention;
 mod scrub;
 mod space;
 mod state;
@@ -69,7 +70,6 @@ pub use self::times::TimestampHit;
 use crate::cache::BlockCache;
 use crate::error::{AppendError, StorageError};
 use crate::observer::LaneObserver;
-use crate::retention::{Limits, log_start_after};
 use crate::stats::LaneStats;
 use crate::table::files::TableFiles;
 use crate::wal::files::WalFiles;
@@ -306,41 +306,6 @@ impl Lane {
         let sequence = control.await?;
         self.drop_watches.dropped(key);
         self.wait_durable(sequence).await
-    }
-
-    /// Applies the limits on age and size, `None` for no limit. Returns the new log start if it
-    /// moved. Pass the high watermark as `upto`: later records are kept, because replicas may still
-    /// need them.
-    ///
-    /// The new start is valid at once, and durable with the next commit. Tables are deleted in the
-    /// background. A log start that another call moved is not returned, because it may not be
-    /// durable, and that call waits for it.
-    pub fn enforce_retention(
-        &self,
-        key: PartitionKey,
-        retention_ms: Option<u64>,
-        retention_bytes: Option<u64>,
-        upto: Offset,
-        now_ms: i64,
-    ) -> Option<Offset> {
-        let mut state = self.state.borrow_mut();
-        let partition = state.partition(key)?;
-        let limits = Limits {
-            retention_ms,
-            retention_bytes,
-        };
-        let start = partition.log_start;
-        // Records that are not durable are new, whatever their timestamps are.
-        let upto = upto.min(partition.durable_end);
-        let held = partition.held().take_while(|part| part.end <= upto);
-        let moved = log_start_after(start, held, limits, now_ms);
-        if moved == start || apply(&mut state, RecordKind::LogStart, key, Some(moved)).is_err() {
-            return None;
-        }
-        drop(state);
-        self.wal_wake.notify_one();
-        self.keeper_wake.notify_one();
-        Some(moved)
     }
 
     /// The bytes of the lane's files on disk.

@@ -180,6 +180,8 @@ pub(crate) struct Partition {
     /// The start of the last survey, and the timestamp of its first batch. An index has only the
     /// newest timestamp of many batches. Not durable.
     pub(crate) first_surveyed: Option<(Offset, i64)>,
+    /// The timestamp of the first batch when retention last read it. Not durable.
+    pub(crate) oldest_ms: Option<i64>,
     /// Whether new tables get filters for the keys. Not durable: it is set if the tables have
     /// filters, or when the owner has the partition cleaned.
     pub(crate) keyed: bool,
@@ -215,6 +217,7 @@ impl Partition {
             cleaned_end: Offset(0),
             undecided: None,
             first_surveyed: None,
+            oldest_ms: None,
             keyed: false,
             appended_ms: 0,
             memtable: None,

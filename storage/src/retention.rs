@@ -20,6 +20,33 @@ pub(crate) struct Limits {
     pub(crate) retention_bytes: Option<u64>,
 }
 
+/// Judges timestamps by `retention.ms`. A negative timestamp is unknown, and never too old.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Expiry {
+    retention_ms: i64,
+    now_ms: i64,
+}
+
+impl Expiry {
+    pub(crate) fn new(retention_ms: u64, now_ms: i64) -> Expiry {
+        Expiry {
+            retention_ms: i64::try_from(retention_ms).unwrap_or(i64::MAX),
+            now_ms,
+        }
+    }
+
+    pub(crate) fn has_expired(self, timestamp: i64) -> bool {
+        timestamp >= 0 && self.now_ms.saturating_sub(timestamp) > self.retention_ms
+    }
+
+    /// Whether it expired more than a quarter of `retention.ms` ago. Most ranges go as a whole
+    /// within that time. Deleting a part of one costs a rewrite of its table.
+    pub(crate) fn is_overdue(self, timestamp: i64) -> bool {
+        let now_ms = self.now_ms.saturating_sub(self.retention_ms / 4);
+        Expiry { now_ms, ..self }.has_expired(timestamp)
+    }
+}
+
 /// Returns the log start after retention: `log_start`, or the end of the last part that is deleted.
 ///
 /// Like Kafka, it deletes the oldest parts first, and stops at the first part that must stay. A
@@ -38,11 +65,9 @@ pub(crate) fn log_start_after(
         (all, limit)
     });
     let mut start = log_start;
+    let expiry = limits.retention_ms.map(|limit| Expiry::new(limit, now_ms));
     for part in parts {
-        let too_old = limits.retention_ms.is_some_and(|limit| {
-            let limit = i64::try_from(limit).unwrap_or(i64::MAX);
-            part.max_timestamp >= 0 && now_ms.saturating_sub(part.max_timestamp) > limit
-        });
+        let too_old = expiry.is_some_and(|expiry| expiry.has_expired(part.max_timestamp));
         let too_much = size.is_some_and(|(left, limit)| left - part.bytes >= limit);
         if !too_old && !too_much {
             break;

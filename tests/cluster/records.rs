@@ -418,6 +418,32 @@ fn records_go_by_age_as_often_as_is_set_and_by_size_soon() {
 }
 
 #[test]
+fn old_records_go_although_their_table_has_young_ones() {
+    let home = tempfile::tempdir().unwrap();
+    let small = ("STREAMBUS_STORAGE__MEMTABLE_BYTES", "1048576");
+    let broker = Broker::start(home.path(), &[small]);
+    let mut wire = Wire::connect(broker.node);
+    create(&mut wire, "t", &[]);
+    let mut young = BatchBuilder::new(Codec::None);
+    young.push(&NewRecord {
+        timestamp: streambus_shards::wall_ms(),
+        value: Some(&vec![7; 200_000]),
+        ..NewRecord::default()
+    });
+    // More than the memtables hold, so the first ones are in a table.
+    let mut batches = vec![honest()];
+    batches.resize(60, young.build());
+    for batch in batches {
+        assert_eq!(send(&mut wire, "t", &batch, PRODUCE).code, 0);
+    }
+    drop(broker);
+    let often = ("STREAMBUS_TOPICS__RETENTION_CHECK_INTERVAL_MS", "100");
+    let broker = Broker::start(home.path(), &[small, often]);
+    let mut wire = Wire::connect(broker.node);
+    eventually("the old records go", || offset_of(&mut wire, "t", -2) == 3);
+}
+
+#[test]
 fn a_repeated_partition_names_its_producers_once() {
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_proto::ids::Offset;
 use streambus_shards::{Instant, now, sleep, wall_ms, yield_if_needed};
 use streambus_storage::{CleanPolicy, PartitionKey};
 
@@ -83,6 +84,9 @@ impl Shard {
             self.expire_producers(now_ms).await;
             for key in self.partitions.keys() {
                 self.retain(key, now_ms, by_age);
+                if by_age {
+                    self.remove_overdue(key, now_ms).await;
+                }
                 yield_if_needed().await;
             }
             self.metrics().topics.show_log_bytes();
@@ -105,6 +109,32 @@ impl Shard {
         let figures = &hosted.figures;
         figures.sized(hosted.lane.size_bytes(key).unwrap_or(0));
     }
+
+    /// Removes expired records that share their range with young ones. `None` if there are none.
+    async fn remove_overdue(&self, key: PartitionKey, now_ms: i64) -> Option<()> {
+        let (lane, limit_ms) = {
+            let hosted = self.partitions.get(key)?;
+            (Rc::clone(&hosted.lane), age_limit_ms(&hosted)?)
+        };
+        let end = lane.overdue_end(key, limit_ms, now_ms).await?;
+        let mut led = self.partitions.get_mut(key)?;
+        // The leader, the settings and the lane may have changed during the read.
+        if age_limit_ms(&led) != Some(limit_ms) || !Rc::ptr_eq(&led.lane, &lane) {
+            return None;
+        }
+        let start = lane.retain_from(key, end.min(led.partition.high_watermark()))?;
+        advance_log_start(&mut led, key, start);
+        led.tell_positions(key);
+        Some(())
+    }
+}
+
+/// The partition's `retention.ms`, if this replica deletes by age now.
+fn age_limit_ms(hosted: &HostedPartition) -> Option<u64> {
+    let deletes = hosted.is_led() && !hosted.is_being_cut && hosted.settings.cleanup_policy.delete;
+    // Negative means no limit.
+    let limit_ms = u64::try_from(hosted.settings.retention_ms).ok();
+    limit_ms.filter(|_| deletes)
 }
 
 /// Removes records whose key has a newer one, if the topic wants that. Each replica does this by
@@ -131,21 +161,23 @@ fn remove_old(led: &mut HostedPartition, key: PartitionKey, now_ms: i64, by_age:
     if !led.settings.cleanup_policy.delete {
         return;
     }
-    // Negative means no limit.
-    let limit_ms = u64::try_from(led.settings.retention_ms).ok();
-    let limit_ms = limit_ms.filter(|_| by_age);
+    let limit_ms = age_limit_ms(led).filter(|_| by_age);
     let limit_bytes = u64::try_from(led.settings.retention_bytes).ok();
     let committed = led.partition.high_watermark();
     let start = led
         .lane
         .enforce_retention(key, limit_ms, limit_bytes, committed, now_ms);
     if let Some(start) = start {
-        let moved = led.partition.advance_log_start(start);
-        assert!(
-            moved.is_ok(),
-            "retention of {key} stops at what is committed, {start}"
-        );
+        advance_log_start(led, key, start);
     }
+}
+
+fn advance_log_start(led: &mut HostedPartition, key: PartitionKey, start: Offset) {
+    let moved = led.partition.advance_log_start(start);
+    assert!(
+        moved.is_ok(),
+        "retention of {key} stops at what is committed, {start}"
+    );
 }
 
 #[cfg(test)]

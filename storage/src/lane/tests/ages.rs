@@ -1,4 +1,4 @@
-//! Tests the retention of records without a timestamp. It uses the time of their append.
+//! Tests retention by age. Records without a timestamp have the age of their append.
 
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 use streambus_shards::{wall_ms, yield_now};
@@ -82,6 +82,55 @@ fn records_without_a_timestamp_expire_by_when_they_were_appended() {
         })
         .unwrap();
     }
+}
+
+#[test]
+fn overdue_batches_go_although_their_range_has_young_ones() {
+    // Proves that the log starts at the first batch that must stay, wherever it is in the index,
+    // and that nothing is read while no batch can be overdue.
+    let dir = tempfile::tempdir().unwrap();
+    run_alone(async {
+        let (lane, _, _) = started(dir.path(), small()).await;
+        for offset in 0..50 {
+            let timestamp = match offset {
+                30 => 0,
+                35 => 4_500,
+                47 => -1,
+                _ => offset * 100,
+            };
+            append(&lane, key(0), &batch(1, timestamp, &[7; 500])).await;
+        }
+        flush(&lane).await;
+        let reads = || (lane.stats().cache_hits, lane.stats().table_read_bytes);
+        // The time, whether the table is read, and the new log start.
+        let steps = [
+            (1_200, true, None),
+            (1_250, false, None),
+            (1_251, true, Some(3)),
+            (1_252, true, None),
+            (1_550, false, None),
+            (3_500, true, Some(25)),
+            (5_400, true, Some(35)),
+            (5_850, true, Some(47)),
+            (5_860, true, None),
+            (5_870, false, None),
+        ];
+        for (now_ms, is_read, start) in steps {
+            let whole = lane.enforce_retention(key(0), Some(1_000), None, ALL, now_ms);
+            assert_eq!(whole, None, "at {now_ms}");
+            let earlier = reads();
+            let end = lane.overdue_end(key(0), 1_000, now_ms).await;
+            let moved = end.and_then(|end| lane.retain_from(key(0), end));
+            assert_eq!(moved, start.map(Offset), "at {now_ms}");
+            assert_eq!(reads() != earlier, is_read, "at {now_ms}");
+        }
+        lane.close().await.unwrap();
+        drop(lane);
+        let (lane, _, _) = started(dir.path(), small()).await;
+        assert_eq!(lane.ends(key(0)).unwrap().start, Offset(47));
+        lane.close().await.unwrap();
+    })
+    .unwrap();
 }
 
 #[test]
