@@ -135,6 +135,12 @@ impl Uring {
             .flatten()
     }
 
+    /// The operations of this core that have not completed.
+    #[cfg(test)]
+    pub(crate) fn unfinished() -> usize {
+        Uring::existing().map_or(0, |uring| OPERATIONS_MAX - uring.inner.borrow().free.len())
+    }
+
     /// Called when an executor begins on this thread.
     pub(crate) fn begin() {
         ENDING.set(false);

@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use super::*;
 use crate::sim::{Simulation, World, run};
+use crate::uring::Uring;
 use crate::{DirLock, LockError, now, run_alone, spawn, yield_now};
 
 /// Runs `body` on real files, and in the simulated world with twenty seeds, where transfers are cut
@@ -241,6 +242,12 @@ fn dropped_operation_keeps_its_memory_until_it_is_done() {
         }
         file.write_at(0, &Buf::empty()).await.unwrap();
         file.datasync().await.unwrap();
+        // The sync may overtake writes, and an executor that ends never frees their memory.
+        let began = now();
+        while Uring::unfinished() > 0 {
+            assert!(began.elapsed().as_secs() < 120, "a place is lost");
+            yield_now().await;
+        }
     });
 }
 
