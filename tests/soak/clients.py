@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 import confluent_kafka as kafka
-from checkers import check_record, require
+from checkers import Violation, check_record, require
 from launcher import User
 from records import PARTITIONS, Stream
 
@@ -43,5 +43,9 @@ def number_of(record: Record) -> int:
 def verified(stream: Stream, record: Record) -> tuple[int, int]:
     """The partition and the number of a record that is as it was written."""
     place = record.partition(), number_of(record)
-    check_record(stream, *place, (record.key(), record.value(), record.timestamp()[1]))
+    try:
+        check_record(stream, *place, (record.key(), record.value(), record.timestamp()[1]))
+    except Violation as error:
+        raise Violation(f"{error} (offset {record.offset()} of {record.topic()}, "
+                        f"timestamp {record.timestamp()[1]})") from None
     return place
