@@ -7,6 +7,8 @@ import logging
 import os
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
+
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
@@ -51,6 +53,12 @@ def retried(call, *arguments):
             if not error.args[0].retriable():
                 raise
             logging.info("%s is repeated: %s", call.__name__, error)
+
+
+def send_offsets(producer, *arguments):
+    """Raises TimeoutError if librdkafka ignores its own timeout, which it does if the coordinator has left the
+    metadata: https://github.com/confluentinc/librdkafka/issues/5511"""
+    return ThreadPoolExecutor(1).submit(producer.send_offsets_to_transaction, *arguments).result(4 * CALL_S)
 
 
 class Workload:
@@ -120,14 +128,26 @@ class Workload:
             producer.poll(0)
         producer.flush()
 
+    def _transactional_producer(self):
+        """It aborts the open transaction of the last one."""
+        producer = Producer({**self._settings, **PRODUCER, "transactional.id": "writer"})
+        retried(producer.init_transactions)
+        return producer
+
     def _transact(self):
         """Each transaction also commits its number as an offset. Every third one is aborted."""
-        producer = Producer({**self._settings, **PRODUCER, "transactional.id": "writer"})
+        producer = self._transactional_producer()
         group = Consumer({**self._settings, **CONSUMER, "group.id": "writer"})
-        retried(producer.init_transactions)
         for number in itertools.takewhile(lambda _: self._writes, itertools.count()):
             began = time.monotonic()
-            if written := self._try_transaction(producer, group, number):
+            try:
+                written = self._try_transaction(producer, group, number)
+            except TimeoutError:
+                logging.info("transaction %d hangs in the client, which is replaced", number)
+                producer = self._transactional_producer()
+                self.history.aborted.add(number)
+                continue
+            if written:
                 self.history.committed.add(number)
                 self.history.acknowledged.update(written)
                 self._succeeded["transactions"] = began
@@ -151,8 +171,7 @@ class Workload:
                 producer.produce(TRANSACTED, value(number), partition=index,
                                  on_delivery=lambda _, message: written.append(record(message)))
             producer.flush()
-            retried(producer.send_offsets_to_transaction, [TopicPartition(PLAIN, 0, number)],
-                    group.consumer_group_metadata())
+            retried(send_offsets, producer, [TopicPartition(PLAIN, 0, number)], group.consumer_group_metadata())
             if number % 3 == 1:
                 return None
             retried(producer.commit_transaction)
