@@ -107,8 +107,8 @@ impl Lane {
         Ok((oldest_ms, Some(end)))
     }
 
-    /// The first batch with records from `start` on whose timestamp `fits`. Skips each stride of the
-    /// index whose largest timestamp does not.
+    /// The first batch with records from `start` on whose timestamp `fits`. Skips each stride of
+    /// the index whose largest timestamp does not.
     async fn first_batch(
         &self,
         range: &TableRange,
