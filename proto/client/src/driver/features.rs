@@ -26,18 +26,9 @@ impl AsyncClient {
     /// # Errors
     /// If no broker answers.
     pub async fn cluster_version(&mut self) -> Result<Option<i16>, ClientError> {
-        patiently!(self, |client| {
-            let mut found = Err(super::groups::unanswered("the cluster's version"));
-            for broker in client.brokers_in_service().await? {
-                found = client
-                    .feature(broker, crate::versions::VERSION_FEATURE)
-                    .await;
-                if found.is_ok() {
-                    break;
-                }
-            }
-            found.map(|feature| feature.map(|it| it.finalized))
-        })
+        // Any broker knows it, and one that is picked by its id may just have failed.
+        let feature = self.feature_of(None, crate::versions::VERSION_FEATURE);
+        Ok(feature.await?.map(|it| it.finalized))
     }
 
     /// A feature of a broker. `None` if it does not have it.
@@ -49,11 +40,19 @@ impl AsyncClient {
         broker: BrokerId,
         name: &str,
     ) -> Result<Option<Feature>, ClientError> {
+        self.feature_of(Some(broker), name).await
+    }
+
+    async fn feature_of(
+        &mut self,
+        broker: Option<BrokerId>,
+        name: &str,
+    ) -> Result<Option<Feature>, ClientError> {
         let request = ApiVersionsRequest {
             client_software_name: env!("CARGO_PKG_NAME").into(),
             client_software_version: env!("CARGO_PKG_VERSION").into(),
         };
-        let reply = patiently!(self, |client| client.call(Some(broker), &request).await)?;
+        let reply = patiently!(self, |client| client.call(broker, &request).await)?;
         let answer = reply.read()?;
         let known = answer
             .supported_features
