@@ -45,6 +45,8 @@ const PATIENCE: Duration = Duration::from_secs(4);
 pub(crate) enum Question {
     /// Its cores, and its totals over this time.
     Load { last_ms: u64 },
+    /// The same with marks on partial lags. It needs cluster version 3.
+    MarkedLoad { last_ms: u64 },
     /// The rates and lags of its topics.
     Topics,
     /// The recent lag of a group.
@@ -124,7 +126,8 @@ fn keep_answering(sources: &ReportSources, asked: &Receiver<Asked>) {
             continue;
         };
         let answer = match question {
-            Question::Load { last_ms } => json!(history.load(now_ms(), last_ms)),
+            Question::Load { last_ms } => json!(history.load(now_ms(), last_ms).unmarked()),
+            Question::MarkedLoad { last_ms } => json!(history.load(now_ms(), last_ms)),
             Question::Topics => json!(history.topics()),
             Question::Lag { group } => json!(history.lag(now_ms(), &group)),
             Question::LagGaps { group } => json!(history.lag_gaps(now_ms(), group.as_deref())),
@@ -214,6 +217,10 @@ mod tests {
         let group = "g".to_owned();
         for (question, golden) in [
             (Question::Load { last_ms: 1 }, r#"{"load":{"last_ms":1}}"#),
+            (
+                Question::MarkedLoad { last_ms: 1 },
+                r#"{"marked_load":{"last_ms":1}}"#,
+            ),
             (Question::Topics, r#""topics""#),
             (Question::Lag { group }, r#"{"lag":{"group":"g"}}"#),
             (
