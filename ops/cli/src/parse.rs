@@ -77,6 +77,10 @@ fn stop(name: &str, line: &CommandLine<'_>, exit: &EarlyExit) -> Stop {
         "argument"
     };
     let word = wrong.split_once('=').map_or(wrong, |(flag, _)| flag);
+    // A first one with a value never comes this far: see `profile::take_flag`.
+    if word == "--profile" {
+        return Stop::Usage(format!("{name}: give --profile once, with a name"));
+    }
     let remedy = match closest(word, &known) {
         Some(known) => format!("did you mean {known}?"),
         None => format!("see `{command} --help`"),
@@ -191,6 +195,10 @@ mod tests {
             (
                 "topic create t -partitions=3",
                 "streambus topic create: unknown flag -partitions=3; did you mean --partitions?",
+            ),
+            (
+                "topic create t --profile=second",
+                "streambus: give --profile once, with a name",
             ),
             (
                 "topic create t --zzz",
