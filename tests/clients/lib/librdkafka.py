@@ -25,9 +25,6 @@ PROTOCOLS = {"run": ("classic",), "both": ("classic", "consumer"), "more": (), "
 COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 SUMMARY = re.compile(r"^\| *(\d{4}\S*) +\| +(PASSED|FAILED|SKIPPED|RUNNING) +\| +([\d.]+)s +\| ?(.*)$", re.M)
 FAILURE = re.compile(r'^### Test "\d{4}.*\n(.*)$', re.M)
-# librdkafka 2.12 clears a broker's mark "down" and lowers their count in two steps. A bootstrap connection that it
-# retires in between counts twice. A connection that really fails is logged with `|FAIL|`, or is the test's first error.
-FALSE_ALARM = "All broker connections are down: 2/2"
 SUBTEST_PASSED = re.compile(r"\[ (.*): PASS .*\]")
 
 
@@ -83,20 +80,15 @@ def run_test(work, bootstrap, logs, test, part, protocol, whole=False, scenario=
     timeout_s = WHOLE_TIMEOUT_S if whole else TEST_TIMEOUT_S
     if not whole and part is None and test not in THOROUGH:
         command.append("-Q")  # which would leave some of the parts out
-    for attempt, note in (("log", ""), ("log-again", "; run again after the client's false alarm")):
-        with open(place / attempt, "w+", errors="replace") as log:
-            try:
-                code = subprocess.run(command, cwd=f"{work}/tests", env=environment, stdin=subprocess.DEVNULL,
-                                      stdout=log, stderr=log, timeout=timeout_s, check=False).returncode
-            except subprocess.TimeoutExpired:
-                return Outcome(name, "FAIL", f"took more than {timeout_s} s")
-            log.seek(0)
-            text = COLOUR.sub("", log.read())
-        judged = judge(name, part, code, text)
-        outcome = Outcome(name, judged.result, judged.why + note)
-        if FALSE_ALARM not in judged.why or "|FAIL|" in text:
-            break
-    return outcome
+    with open(place / "log", "w+", errors="replace") as log:
+        try:
+            code = subprocess.run(command, cwd=f"{work}/tests", env=environment, stdin=subprocess.DEVNULL,
+                                  stdout=log, stderr=log, timeout=timeout_s, check=False).returncode
+        except subprocess.TimeoutExpired:
+            return Outcome(name, "FAIL", f"took more than {timeout_s} s")
+        log.seek(0)
+        text = COLOUR.sub("", log.read())
+    return judge(name, part, code, text)
 
 
 def judge(name, part, code, text):
