@@ -120,6 +120,24 @@ fn a_failover_of_started_nodes_loses_nothing() {
     assert_eq!(std::fs::read_dir(&home).unwrap().count(), 0);
 }
 
+#[test]
+fn a_report_claims_no_sync_for_a_topic_that_caches() {
+    let home = tempfile::tempdir().unwrap();
+    for (flags, syncs) in [
+        ("--replicas 3", false),
+        ("--replicas 1", true),
+        ("--replicas 3 --topic-config min.insync.replicas=1", true),
+        ("--replicas 3 --transaction-records 5", true),
+    ] {
+        let words = format!(
+            "run end-to-end --start streambus,node.cores=1,node.spin_us=0 --nodes 3 --warm-up 0 \
+             --duration 500ms --rate 100 --no-probe --topic-config write.caching=true {flags}"
+        );
+        let run = &perf(home.path(), &words)["runs"][0];
+        assert_eq!(run["conditions"]["syncs"], syncs, "{flags}");
+    }
+}
+
 /// A process that is killed when this is dropped.
 struct Running(Child);
 

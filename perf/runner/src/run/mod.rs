@@ -194,10 +194,9 @@ impl Runner {
         let processes = subject.processes();
         let conditions = &mut result.conditions;
         if processes.runs("java") {
-            (conditions.syncs, conditions.uses_page_cache) =
-                (topic.flushes_each_append(), Some(true));
+            (conditions.syncs, conditions.uses_page_cache) = (topic.kafka_syncs(), Some(true));
         } else if processes.runs("streambus") || !subject.admins.is_empty() {
-            (conditions.syncs, conditions.uses_page_cache) = (Some(true), Some(false));
+            (conditions.syncs, conditions.uses_page_cache) = (topic.streambus_syncs(), Some(false));
         }
         if !processes.0.is_empty() && !plan.preparation.settle_max.is_zero() {
             conditions.disk_settled = Some(self.settle(plan.preparation.settle_max)?);

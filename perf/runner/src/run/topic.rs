@@ -1,5 +1,6 @@
 //! A topic for the length of one load: its creation, its backlog, its verification, its deletion.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant, SystemTime};
@@ -9,6 +10,8 @@ use streambus_client::consumer::Isolation;
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
+use streambus_settings::caching::{self, WRITE_CACHING};
+use streambus_settings::topics::IN_SYNC_MIN;
 
 use super::team::Team;
 use super::{Plan, Runner, Subject};
@@ -106,7 +109,7 @@ impl<'r> LoadedTopic<'r> {
             .describe_log_dirs(first.leader?, &topic.name, &[0]);
         let free = dirs.ok()?.iter().filter_map(|dir| dir.usable_bytes).min()?;
         let brokers = self.client.router().brokers();
-        let hosts: std::collections::BTreeSet<_> = brokers.map(|broker| &broker.host).collect();
+        let hosts: BTreeSet<_> = brokers.map(|broker| &broker.host).collect();
         let replicas = first.replicas.len().max(1);
         Some(free as u64 / 2 / replicas as u64 * hosts.len().max(1) as u64)
     }
@@ -167,14 +170,38 @@ impl<'r> LoadedTopic<'r> {
         Team::prepare(self.runner, &self.endpoint, self.plan, self.job.clone())
     }
 
-    /// Whether Kafka syncs each append to this topic, if it tells.
-    pub(super) fn flushes_each_append(&mut self) -> Option<bool> {
+    /// The settings that have a value, if the broker tells.
+    fn settings(&mut self) -> Option<BTreeMap<String, String>> {
         let topic = ConfigResource::Topic(self.job.topic.clone());
-        let settings = self.client.describe_configs(&topic, false).ok()?;
-        let setting = settings
+        let all = self.client.describe_configs(&topic, false).ok()?;
+        let set = all
             .into_iter()
-            .find(|one| one.name == "flush.messages")?;
-        Some(setting.value? == "1")
+            .filter_map(|one| Some((one.name, one.value?)));
+        Some(set.collect())
+    }
+
+    /// Whether Kafka syncs each append to this topic, if it tells.
+    pub(super) fn kafka_syncs(&mut self) -> Option<bool> {
+        Some(self.settings()?.get("flush.messages")? == "1")
+    }
+
+    /// Whether StreamBus syncs the job's records before it acknowledges them, if it tells.
+    pub(super) fn streambus_syncs(&mut self) -> Option<bool> {
+        // Only a topic's own setting turns caching on, and transactions always sync.
+        let Workload { topic, produce, .. } = &self.job.workload;
+        let asked = topic
+            .configs
+            .iter()
+            .rfind(|(name, _)| name == WRITE_CACHING);
+        if !asked.is_some_and(|(_, value)| caching::is_on(value))
+            || produce.transaction_records.is_some()
+        {
+            return Some(true);
+        }
+        let in_sync_min = self.settings()?.get(IN_SYNC_MIN)?.trim().parse().ok()?;
+        let topic = self.client.router().topic(&self.job.topic)?;
+        let replicas = topic.partitions.get(&0)?.replicas.len();
+        Some(caching::obstacle(&topic.name, replicas, in_sync_min).is_some())
     }
 
     /// Lets the team end. Returns the tally, and the ends of the partitions.
