@@ -71,9 +71,9 @@ pub fn remedy(error: &ClientError) -> &'static str {
             "; check ca_file and cert_file in the profile, and that the broker's certificate names this host"
         }
         ClientError::Refused { refusal, .. } | ClientError::Group(GroupError::Refused(refusal)) => {
-            // A broker that explains a denial also says what to do.
+            // A broker that explains a denial or an outage also says what to do.
             let is_denial = ErrorKind::of_code(refusal.code) == ErrorKind::Forbidden;
-            if is_denial && refusal.message.is_some() {
+            if (is_denial || error.may_pass()) && refusal.message.is_some() {
                 ""
             } else {
                 remedy_of(refusal.code)
@@ -95,6 +95,35 @@ fn remedy_of(code: ErrorCode) -> &'static str {
         | ErrorCode::TransactionalIdAuthorizationFailed => {
             "; the user lacks a right: the audit log names it, and an admin's `streambus acl explain` shows why"
         }
+        ErrorCode::NotCoordinator
+        | ErrorCode::CoordinatorNotAvailable
+        | ErrorCode::CoordinatorLoadInProgress => {
+            "; the coordinator is moving or its node is down: check `streambus cluster health`, and try again"
+        }
+        ErrorCode::NotLeaderOrFollower | ErrorCode::LeaderNotAvailable => {
+            "; the leader is moving or its node is down: check `streambus cluster health`, and try again"
+        }
         _ => "",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bare_code_of_a_failover_is_explained() {
+        for (code, subject) in [
+            (ErrorCode::NotCoordinator, "the coordinator"),
+            (ErrorCode::CoordinatorNotAvailable, "the coordinator"),
+            (ErrorCode::CoordinatorLoadInProgress, "the coordinator"),
+            (ErrorCode::NotLeaderOrFollower, "the leader"),
+            (ErrorCode::LeaderNotAvailable, "the leader"),
+        ] {
+            let bare = ClientError::check("orders", code as i16, None).unwrap_err();
+            assert!(remedy(&bare).contains(subject), "{code}");
+            let explained = ClientError::refused("orders", code, "node 2 is down; start it");
+            assert_eq!(remedy(&explained), "", "{code}");
+        }
     }
 }
