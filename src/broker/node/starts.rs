@@ -68,8 +68,9 @@ fn encode(incarnations: &Vec<u64>) -> Vec<u8> {
 }
 
 fn decode(file: &[u8]) -> Option<Vec<u64>> {
-    let (body, checksum) = file.split_last_chunk()?;
-    (crc32fast::hash(body).to_le_bytes() == *checksum).then(|| Vec::from_archive(body))?
+    // A CRC-32 misses some changes of the length, and an archive ignores bytes in front of it.
+    let (body, _checksum) = file.split_last_chunk::<4>()?;
+    Vec::from_archive(body).filter(|starts| encode(starts) == file)
 }
 
 #[cfg(test)]
@@ -100,7 +101,17 @@ mod tests {
             b"\x01\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\xf0\xff\xff\xff\x02\0\0\0\xd5\x70\xb0\x4c";
         assert_golden(FILE, &bytes, golden);
         streambus_shards::sim::mutated(&[bytes], |bytes| {
-            assert!(decode(bytes).is_none_or(|starts| starts == [1, 2]) || bytes.len() < 8);
+            assert!(decode(bytes).is_none_or(|starts| starts == [1, 2]));
         });
+    }
+
+    #[test]
+    fn extra_bytes_that_pass_the_checksum_are_damage() {
+        let shifted = [b"\xff\x01\0\0\xff", &encode(&vec![1, 2])[4..]].concat();
+        assert_eq!(decode(&shifted), None);
+        for zeros in 0..64 {
+            let file = [vec![0xff; 4], vec![0; zeros], vec![0xff; 4]].concat();
+            assert_eq!(decode(&file), None, "{zeros} zeros");
+        }
     }
 }
