@@ -131,6 +131,13 @@ impl Local {
         }
     }
 
+    /// Makes each task ask again for the schemas that were missing. Call it for each fetch.
+    pub fn forget_missing_schemas(&mut self) {
+        for task in self.tasks.iter_mut().flatten() {
+            task.forget_missing_schemas();
+        }
+    }
+
     /// Takes the next record of a partition.
     ///
     /// # Errors

@@ -525,3 +525,48 @@ fn routes_manage_queries_and_send_rows() {
         json!([[{"v": 4}], true])
     );
 }
+
+#[test]
+fn running_readers_find_a_schema_that_was_missing() {
+    const SCHEMA: &[u8] = br#"{"type":"record","name":"R","fields":[{"name":"v","type":"int"}]}"#;
+    let (site, home) = (Site::new(PROGRAM), tempfile::tempdir().unwrap());
+    let broker = prepared(&site, "");
+    let registry = format!("--registry={}/registry", broker.admin);
+    // Schema 1, with v = 2.
+    let produce_avro = || good(broker.core, &["topic", "produce", "t"], b"\0\0\0\0\x01\x04");
+    produce_avro();
+    produce(&broker, [json!({"v": 1})]);
+    create(&broker, "INSERT INTO out SELECT v FROM t", &[]);
+    let tails: [&[&str]; 2] = [
+        &[
+            "sql",
+            "-f",
+            "--from=start",
+            "--format=json",
+            "SELECT v FROM t",
+        ],
+        &["topic", "consume", "t", "--follow", "--decode", &registry],
+    ];
+    let _running = tails.map(|tail| {
+        let out = std::fs::File::create(home.path().join(tail[0])).unwrap();
+        WorkerProcess(command(broker.core, tail).stdout(out).spawn().unwrap())
+    });
+    let both_print = |row: &str| {
+        let printed = |name| std::fs::read_to_string(home.path().join(name)).unwrap();
+        tails.iter().all(|tail| printed(tail[0]).contains(row))
+    };
+    await_rows(&broker, "out", &json!([{"v": 1}]));
+    eventually("both pass the unknown id", || both_print(r#"{"v":1}"#));
+
+    good(
+        broker.core,
+        &["schema", "create", "t-value", &registry],
+        SCHEMA,
+    );
+    produce_avro();
+    await_rows(&broker, "out", &json!([{"v": 1}, {"v": 2}]));
+    eventually("both decode", || {
+        produce_avro();
+        both_print(r#"{"v":2}"#)
+    });
+}

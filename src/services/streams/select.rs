@@ -251,6 +251,7 @@ impl Select {
     ) -> Result<Vec<String>> {
         if self.needs_input() {
             self.fetch(consumer).await?;
+            self.engine.forget_missing_schemas();
             Box::pin(self.confirm_quiet(asker)).await;
         }
         let (began, now) = (Instant::now(), now_ms());

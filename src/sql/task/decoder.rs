@@ -151,6 +151,12 @@ impl Decoder {
         self.schemas.insert(id, schema);
     }
 
+    pub(super) fn forget_missing_schemas(&mut self) {
+        // Small binary numbers begin like id 0, which no schema will get.
+        self.schemas
+            .retain(|id, found| found.is_ok() || matches!(id, SchemaId::Number(..=0)));
+    }
+
     pub(super) fn check_schemas(&self, record: &Record<'_>) -> Result<(), Halt> {
         let key = record
             .key

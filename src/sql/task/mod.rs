@@ -205,6 +205,14 @@ impl Task {
         }
     }
 
+    /// Asks again for the schemas that were missing. Call it for each fetch, whose records may be
+    /// newer than the registry's answer.
+    pub fn forget_missing_schemas(&mut self) {
+        if let Some(source) = &mut self.source {
+            source.decoder.forget_missing_schemas();
+        }
+    }
+
     pub(crate) fn check_schemas(&self, record: &Record<'_>) -> Result<(), Halt> {
         self.source
             .as_ref()

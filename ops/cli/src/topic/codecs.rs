@@ -1,6 +1,7 @@
 //! Turns records into JSON and back, with the schemas of the registry.
 
 use std::collections::HashMap;
+use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use streambus_client::blocking::{Client, ConfigResource};
@@ -15,6 +16,8 @@ use crate::registry::RegistryClient;
 
 /// The most schemas that a consumer remembers. Keys that are numbers look like schema ids.
 const CACHED_MAX: usize = 10_000;
+/// How long an id counts as unknown. A mirror may bring a schema later than its records.
+const MISSING_FOR: Duration = Duration::from_secs(1);
 /// The most records that get a warning of their own.
 const WARNINGS_MAX: u64 = 10;
 
@@ -77,7 +80,8 @@ pub(super) struct RecordDecoder {
     registry: RegistryClient,
     /// A subject that selects the context.
     subject: String,
-    schemas: HashMap<SchemaId, Option<Schema>>,
+    /// The error is when the registry lacked it.
+    schemas: HashMap<SchemaId, Result<Schema, Instant>>,
     undecoded: u64,
 }
 
@@ -138,18 +142,22 @@ impl RecordDecoder {
             Err(why) => return Ok(Err(why.to_string())),
         };
         let id = framed.id;
-        if !self.schemas.contains_key(&id) {
+        let is_answered = self.schemas.get(&id).is_some_and(|found| match found {
+            Ok(_) => true,
+            Err(asked) => asked.elapsed() < MISSING_FOR,
+        });
+        if !is_answered {
             if self.schemas.len() == CACHED_MAX {
                 self.schemas.clear();
             }
-            self.schemas
-                .insert(id, self.registry.schema_by_id(id, &self.subject)?);
+            let found = self.registry.schema_by_id(id, &self.subject)?;
+            self.schemas.insert(id, found.ok_or_else(Instant::now));
         }
         Ok(match &self.schemas[&id] {
-            Some(schema) => schema
+            Ok(schema) => schema
                 .decode_framed(&framed)
                 .map_err(|why| format!("it does not fit schema {id}: {why}")),
-            None => Err(format!("the registry has no schema {id}")),
+            Err(_) => Err(format!("the registry has no schema {id}")),
         })
     }
 

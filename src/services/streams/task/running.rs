@@ -128,6 +128,7 @@ impl<'a> RunningTask<'a> {
                     IDLE_WAIT
                 };
                 self.fetch(client, wait, output_bytes_max).await?;
+                self.engine.forget_missing_schemas();
             }
             if self.engine.wants_ends() {
                 Box::pin(self.supply_ends(client)).await?;
