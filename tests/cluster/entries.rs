@@ -118,11 +118,10 @@ fn stall_max() -> Duration {
     }
 }
 
-fn start(home: &Path, settings: &[(&str, &str)]) -> (Broker, Client) {
+fn start(home: &Path) -> (Broker, Client) {
     // A client that waits for its core has to be on the same one.
     let cores = if other_binary().is_some() { "1" } else { "2" };
-    let settings = [&[("STREAMBUS_NODE__CORES", cores)], settings].concat();
-    let broker = Broker::start(home, &settings);
+    let broker = Broker::start(home, &[("STREAMBUS_NODE__CORES", cores)]);
     let client = Client::connect(&broker.core.to_string(), ClientConfig::default()).unwrap();
     (broker, client)
 }
@@ -253,13 +252,7 @@ fn entries_cost_no_more_than_is_charged_for_them() {
     // at most the request's size plus 64 MiB, none of it stays, and no task runs for long without a
     // yield.
     let home = tempfile::tempdir().unwrap();
-    // Each further try of the largest OffsetCommit stores 4 MB of records, which would look like a
-    // leak. This memtable holds what all first tries store.
-    let memtables = [
-        ("STREAMBUS_STORAGE__MEMTABLE_BYTES", "8MiB"),
-        ("STREAMBUS_STORAGE__MEMTABLES_KEPT_BYTES", "0"),
-    ];
-    let (broker, mut client) = start(home.path(), &memtables);
+    let (broker, mut client) = start(home.path());
     client.create_topic(requests::TOPIC, 1, 1).unwrap();
     give_much_to_tell(&broker, &mut client);
     let before = resident(broker.id());

@@ -35,7 +35,7 @@ fn in_short_steps<R: Request>(broker: &Broker, request: &R, version: i16) -> Opt
 fn answers_about_many_partitions_are_built_in_steps() {
     // Proves it for topics that are too few for their number alone to make the answer long work.
     let home = tempfile::tempdir().unwrap();
-    let (broker, mut client) = start(home.path(), &[]);
+    let (broker, mut client) = start(home.path());
     for (topic, partitions) in (0..100).map(|topic| (topic, 500)).chain([(100, 10_000)]) {
         client
             .create_topic(&format!("t{topic}"), partitions, 1)
@@ -55,7 +55,7 @@ fn long_names_do_not_make_long_steps() {
     // Proves that a name is not repeated at length for each partition, and that long names are
     // refused unread.
     let home = tempfile::tempdir().unwrap();
-    let (broker, _) = start(home.path(), &[]);
+    let (broker, _) = start(home.path());
     let name = "\u{1f600}".repeat(249);
     let answer_bytes = 30_000 * 100..30_000 * 320;
 
