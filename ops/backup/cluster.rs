@@ -53,6 +53,12 @@ pub(crate) fn holds_schemas(topic: &str) -> bool {
     InternalTopic::named(topic) == Some(InternalTopic::SCHEMAS)
 }
 
+/// The topic with the schemas that the records of this one may name.
+pub(crate) fn schemas_of(topic: &str) -> String {
+    let name = InternalTopic::SCHEMAS.name();
+    tenant_of(topic).map_or_else(|| name.to_owned(), |id| joined(id, name))
+}
+
 /// How a report names a group of a tenant, or of none.
 pub(crate) fn group_name(tenant: Option<&str>, group: &str) -> String {
     tenant.map_or_else(|| group.to_owned(), |id| joined(id, group))

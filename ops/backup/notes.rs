@@ -99,6 +99,22 @@ pub enum Warning {
     /// The cluster has its own version of this, and keeps it.
     #[error("{0} differs from the backup, and stays as this cluster has it")]
     Differs(String),
+    /// The registry in this topic gives these ids of the backup another meaning.
+    #[error("this cluster's {0} has other schemas for the ids {ids}: restored records that name them decode to wrong values", ids = some_of(.1))]
+    OtherSchemas(String, Vec<String>),
+    /// The registry in this topic lacks these ids of the backup.
+    #[error("this cluster's {0} lacks the backup's schema ids {ids}: restored records that name them cannot be decoded, or get wrong values once other schemas have these ids", ids = some_of(.1))]
+    MissingSchemas(String, Vec<String>),
+    /// The cluster's schemas may be others than those of the backup.
+    #[error(
+        "this cluster's {topic} cannot be compared with the backup ({reason}): restored records with schema ids may decode to wrong values"
+    )]
+    UncheckedSchemas {
+        /// The registry's topic in the cluster.
+        topic: String,
+        /// Why not.
+        reason: String,
+    },
     /// A restored ACL reaches topics that are not from the backup.
     #[error("the ACL to {acl} also opens this cluster's own {}", some_of(.topics))]
     OpensOwnTopics {
@@ -191,6 +207,11 @@ pub enum Omission {
     /// A topic that the pattern spells out.
     #[error("topic {0} is not in the backup: it does not exist, or this user may not see it")]
     NamedTopic(String),
+    /// The registry of the chosen topics, in this topic.
+    #[error(
+        "the schemas in {0} are not in the backup; if the topics' records have schema ids, add it to --topics"
+    )]
+    Schemas(String),
     /// The records that a restore has not brought yet.
     #[error("topic {0} is incomplete in the backup, because its restore had not ended")]
     Unrestored(String),

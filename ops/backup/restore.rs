@@ -11,6 +11,7 @@ mod cut;
 mod plan;
 mod request;
 mod rewind;
+mod schemas;
 mod topics;
 
 use std::collections::BTreeMap;
@@ -61,6 +62,12 @@ pub fn restore(
     let mut client = connect(connector)?;
     let mut targets = restore.plan(&mut client, repository, &manifest, &mut tally.notes)?;
     restore.name_conflicts(&mut client, &manifest.contents, &targets, &mut tally.notes)?;
+    schemas::warn_of_schemas(
+        &mut client,
+        (repository, &manifest),
+        &targets,
+        &mut tally.notes,
+    );
     if request.dry_run {
         topics::warn_of_expiry(&targets, topics::planned_retention_ms, &mut tally.notes);
         restore.restore_queries(&mut client, &manifest.contents, &targets, &mut tally);

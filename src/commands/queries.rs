@@ -32,6 +32,7 @@ pub(super) fn start(
         (lanes, plan.resources.memory_bytes),
         node.in_process.clone(),
         get,
+        streambus_mirror::schema_origin(node.in_process.clone(), "queries"),
         node.registry.clone(),
     )?;
     Ok(Arc::new(queries))

@@ -133,8 +133,12 @@ fn start_services(
         admin_address: node.admin_address,
     };
     let gate = streambus_api::Gate::new(settings, node.in_process.clone());
-    let schemas =
-        streambus_registry::Registry::start(settings, node.in_process.clone(), &node.registry)?;
+    let schemas = streambus_registry::Registry::start(
+        settings,
+        node.in_process.clone(),
+        streambus_mirror::schema_origin(node.in_process.clone(), "registry"),
+        &node.registry,
+    )?;
     let schemas_port = super::registry::listen(settings, &node, &schemas, &gate)?;
     let queries = super::queries::start(settings, &node, &schemas)?;
     let api = streambus_api::router(

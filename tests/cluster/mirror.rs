@@ -5,6 +5,7 @@ mod failbacks;
 mod guards;
 mod nodes;
 mod reports;
+mod schemas;
 mod share_groups;
 mod stops;
 mod switches;

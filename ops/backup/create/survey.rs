@@ -20,8 +20,8 @@ use super::TopicPattern;
 use crate::clock::now_ms;
 use crate::cluster::groups::TopicNames;
 use crate::cluster::{
-    RESTORE_LABEL, connect_as, group_name, groups, logs, rights, settings, share_groups, tenant_of,
-    tenants,
+    RESTORE_LABEL, connect_as, group_name, groups, logs, rights, schemas_of, settings,
+    share_groups, tenant_of, tenants,
 };
 use crate::create::CreateRequest;
 use crate::manifest::{Contents, SavedGroup, SavedPartition, SavedTopic};
@@ -197,11 +197,17 @@ impl Survey {
             .flat_map(|query| &query.outputs)
             .map(String::as_str)
             .collect();
+        let chosen = topics.iter().filter(|it| is_chosen(&it.name, pattern));
+        let needed: BTreeSet<_> = chosen.map(|it| schemas_of(&it.name)).collect();
+        self.omissions = topics
+            .iter()
+            .filter(|it| needed.contains(&*it.name) && !is_chosen(&it.name, pattern))
+            .map(|it| Omission::Schemas(it.name.to_string()))
+            .collect();
         topics.retain(|topic| {
             !topic.is_internal
                 && (is_chosen(&topic.name, pattern) || outputs.contains(&*topic.name))
         });
-        self.omissions.clear();
         let denied = topics.extract_if(.., |topic| {
             &*topic.name == InternalTopic::AUDIT.name() && logs::is_denied(client, &topic.name)
         });

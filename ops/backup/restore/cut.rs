@@ -53,7 +53,7 @@ pub(super) fn between(batches: &[u8], from: i64, end: i64) -> Result<Vec<u8>, Re
 }
 
 /// What a broker has stored was acceptable to it, so only the size is bounded.
-fn limits() -> DecompressLimits {
+pub(super) fn limits() -> DecompressLimits {
     DecompressLimits {
         ratio_max: usize::MAX,
         ..DecompressLimits::default()

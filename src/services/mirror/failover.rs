@@ -7,12 +7,13 @@ use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::LeaderEpoch;
 
 use crate::error::Result;
+use crate::follow::not_carried;
 use crate::operations::chosen;
 use crate::options::{Ending, LinkOptions, edit, find, latest, topics_of};
 use crate::pattern::unmatched;
 use crate::read::aborted_by;
 use crate::requests::across_tenants;
-use crate::settings::LinkSettings;
+use crate::settings::{LinkSettings, holds_schemas};
 use crate::status;
 use crate::status::LinkStatus;
 
@@ -200,13 +201,21 @@ fn report(
         partitions: Vec::new(),
         notes: losses(status, &topics),
         groups_at_risk: Vec::new(),
-        not_carried: settings.not_carried(),
+        not_carried: not_carried((client, &mirrors), name, &settings).0,
     };
     report.notes.extend(
         unknown
             .iter()
             .map(|topic| format!("link {name} has no topic {topic} to switch")),
     );
+    if topics.iter().any(|topic| topic.state.is_mirror()) {
+        report.notes.extend(
+            status
+                .error
+                .iter()
+                .map(|error| format!("the link has an error: {error}")),
+        );
+    }
     if is_forced {
         report.notes.extend(risks(status));
         report.notes.push("what the source changed after its last answer, or while the link was paused, is missing too: topics, offsets, settings and ACLs".to_owned());
@@ -228,9 +237,32 @@ fn report(
                 Some(one.offset.max(*end))
             });
         }
+        if is_forced && holds_schemas(&topic.name) {
+            let skips_ids = client.cluster_version()? >= Some(3);
+            report
+                .notes
+                .extend(own.iter().filter_map(|one| lost_schemas(one, skips_ids)));
+        }
         report.partitions.extend(own);
     }
     Ok(report)
+}
+
+fn lost_schemas(switch: &PartitionSwitch, skips_ids: bool) -> Option<String> {
+    let lacks = match switch.source_end {
+        Some(end) if end > switch.offset => "lacks",
+        Some(_) if skips_ids => return None,
+        _ => "may lack",
+    };
+    let consequence = if skips_ids {
+        "records that name its newest schemas cannot be decoded until you import those"
+    } else {
+        "its newest ids are given again, and records decode to wrong values, unless `streambus cluster upgrade finalize` comes before the next change of schemas"
+    };
+    Some(format!(
+        "{} {lacks} records of the source: {consequence}",
+        switch.topic
+    ))
 }
 
 fn switch(

@@ -14,6 +14,7 @@
 //! | what else follows, and how a promotion works | `follow` |
 //! | what is stored | `options`, `settings`, `secret`, `status` |
 //! | what a command or a route does | `operations`, `report`, `failover`, `failback`, `compare` |
+//! | what other services learn about copied schemas | `origin` |
 #![forbid(unsafe_code)]
 
 mod compare;
@@ -24,6 +25,7 @@ mod follow;
 mod link;
 mod operations;
 mod options;
+mod origin;
 mod pattern;
 mod pull;
 mod read;
@@ -46,6 +48,7 @@ pub use operations::{
     resume, settings_of, unfreeze,
 };
 pub use options::JobKind;
+pub use origin::schema_origin;
 pub use report::{LinkReport, LinkState, TopicReport, describe, list};
 pub use secret::SourceSecurity;
 pub use service::MirrorService;

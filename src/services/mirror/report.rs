@@ -7,6 +7,7 @@ use utoipa::ToSchema;
 
 use crate::error::Result;
 use crate::failover::{losses, risks};
+use crate::follow::not_carried;
 use crate::options::{Ending, JobKind, LinkOptions, find, latest, topics_of};
 use crate::requests::{across_tenants, now_ms};
 use crate::settings::LinkSettings;
@@ -61,6 +62,9 @@ pub struct LinkReport {
     pub notes: Vec<String>,
     /// The kinds of state that it never copies.
     pub not_carried: Vec<String>,
+    /// Whether `not_carried` lacks the schemas.
+    #[serde(skip)]
+    pub copies_schemas: bool,
     /// The job that runs, or the last one.
     pub job: Option<JobStatus>,
     /// Its topics, by name.
@@ -162,6 +166,8 @@ fn link_report(client: &mut Client, link: &MirrorLink, mirrors: &Mirrors) -> Res
     // A link that fails before it has a topic has copied nothing, so 0 would mislead.
     let measured =
         live.filter(|it| !reports.is_empty() || (it.error.is_none() && !it.is_source_down));
+    let (not_carried, copies_schemas) =
+        not_carried((client, mirrors), &link.name, &options.settings);
     Ok(LinkReport {
         name: link.name.clone(),
         state: state(&options, status, &topics),
@@ -185,7 +191,8 @@ fn link_report(client: &mut Client, link: &MirrorLink, mirrors: &Mirrors) -> Res
                 }
             })
             .unwrap_or_default(),
-        not_carried: options.settings.not_carried(),
+        not_carried,
+        copies_schemas,
         settings: options.settings,
         security: options.security,
         job,

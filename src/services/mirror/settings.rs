@@ -67,6 +67,11 @@ impl LinkSettings {
             .collect()
     }
 
+    pub(crate) fn asks_for_schemas(&self) -> bool {
+        self.schemas
+            && !Pattern::new("exclude", &self.exclude).is_ok_and(|it| it.matches(SCHEMAS_TOPIC))
+    }
+
     /// The kinds of state that such a link leaves, each with the reason.
     pub fn not_carried(&self) -> Vec<String> {
         let absence = |kind: &StateKind| {
@@ -74,7 +79,7 @@ impl LinkSettings {
                 StateKind::Acls if self.acls => Carriage::Carried,
                 StateKind::Deletions if self.deletions => Carriage::Carried,
                 StateKind::Tenants if !self.tenants.is_empty() => Carriage::Carried,
-                StateKind::Schemas if !self.schemas => Carriage::Left("not asked for"),
+                StateKind::Schemas if !self.asks_for_schemas() => Carriage::Left("not asked for"),
                 StateKind::GroupOffsets | StateKind::ShareProgress
                     if self.groups.trim().is_empty() =>
                 {

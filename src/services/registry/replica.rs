@@ -98,6 +98,7 @@ impl StateRules for SchemaLog {
         for (offset, record) in records {
             let bytes = record.key.len() + record.value.as_ref().map_or(0, Vec::len);
             self.log_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+            state.last_offset = Some(*offset);
             let Err(reason) = state.apply(record) else {
                 continue;
             };

@@ -4,6 +4,7 @@ mod delete;
 mod query;
 mod register;
 mod settings;
+mod skip;
 #[cfg(test)]
 mod tests;
 
@@ -11,6 +12,7 @@ use streambus_schemas::{Dependency, Reference, Schema, dependencies};
 
 pub(crate) use query::{Visible, answer, is_settled, locate};
 pub(crate) use settings::follow_alias;
+pub(crate) use skip::skip_ids;
 
 use crate::error::{Code, RegistryError, Result, short};
 use crate::record::{Content, Key, SchemaView, StoredRecord};

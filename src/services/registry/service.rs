@@ -14,7 +14,7 @@ use axum::http::{Method, Uri};
 use serde_json::json;
 use streambus_client::driver::InProcess;
 use streambus_proto::in_process::{Caller, Entry, StorageFull};
-use streambus_runtime::{Executor, TurnLimits, WorkLost, Workers};
+use streambus_runtime::{Executor, SchemaOrigin, TurnLimits, WorkLost, Workers};
 use streambus_schemas::Catalog;
 use streambus_settings::Config;
 use streambus_settings::security::AuditOutput;
@@ -68,6 +68,7 @@ pub struct Registry {
 /// What the registries of all tenants on a node share.
 pub(crate) struct Workshop {
     node: Arc<dyn Entry>,
+    origin: Arc<dyn SchemaOrigin>,
     pub(crate) metrics: Arc<SchemaMetrics>,
     pub(crate) deletions: Arc<AtomicU64>,
     /// Whether there are ACLs or an audit log.
@@ -92,7 +93,11 @@ impl Workshop {
             tenant: tenant.unwrap_or_default().to_owned(),
             workers: self.workers.clone(),
             replica: Arc::clone(&replica),
-            writer: Mutex::new(Writer::new(Arc::clone(&replica))),
+            writer: Mutex::new(Writer::new(
+                Arc::clone(&replica),
+                Arc::clone(&self.origin),
+                tenant,
+            )),
             rights: self.is_watched.then(|| Rights::new(transport.clone())),
             transport,
             runtime: self.runtime.clone(),
@@ -125,6 +130,7 @@ impl Registry {
     pub fn start(
         settings: &Config,
         node: Arc<dyn Entry>,
+        origin: Arc<dyn SchemaOrigin>,
         metrics: &streambus_telemetry::Registry,
     ) -> Result<Registry, String> {
         let threads = streambus_runtime::Service::new("registry", metrics).with_stack(STACK_BYTES);
@@ -132,6 +138,7 @@ impl Registry {
         let executor = executor.map_err(|error| error.to_string())?;
         let workshop = Arc::new(Workshop {
             node,
+            origin,
             metrics: Arc::new(SchemaMetrics::new(metrics)),
             deletions: Arc::default(),
             is_watched: settings.security.authorize || settings.audit.output != AuditOutput::Off,

@@ -8,6 +8,7 @@ use std::ops::Bound;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde_json::{Map, Value};
+use streambus_proto::ids::Offset;
 use streambus_schemas::{Guid, Schema};
 
 use crate::record::{
@@ -19,6 +20,9 @@ use crate::subject::{self, ANY_CONTEXT, DEFAULT_CONTEXT};
 const PARSED_BYTES_MAX: usize = 4 << 20;
 /// What a parsed schema counts at least.
 const PARSED_BYTES_MIN: usize = 2 << 10;
+
+/// In the record of the highest ids, from cluster version 3: the least that each context has.
+pub(crate) const EVERY_CONTEXT: &str = "*";
 
 /// A subject and one of its versions.
 pub(crate) type Place = (Arc<str>, i32);
@@ -73,6 +77,8 @@ pub(crate) struct State {
     version_count: usize,
     text_bytes: usize,
     deletions: u64,
+    /// The offset of the last record.
+    pub(crate) last_offset: Option<Offset>,
 }
 
 impl State {
@@ -305,6 +311,12 @@ impl State {
 
     pub(crate) fn context(&self, name: &str) -> Option<&Context> {
         self.contexts.get(name)
+    }
+
+    /// A new schema of this context gets an id above this one.
+    pub(crate) fn highest_id(&self, context: &str) -> i32 {
+        let of = |name| self.context(name).map_or(0, |it| it.highest_id);
+        of(context).max(of(EVERY_CONTEXT))
     }
 
     /// Whether a context is listed.

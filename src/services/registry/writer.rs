@@ -1,8 +1,11 @@
 //! Decides a change, and decides it again until its records are committed.
 
+use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 
 use streambus_proto::ids::TopicId;
+use streambus_proto::tenant::joined;
+use streambus_runtime::SchemaOrigin;
 use streambus_runtime::store::{AppendOutcome, Position, StoreError, StoreWriter, TopicShape};
 use tokio::time::Instant;
 
@@ -30,15 +33,24 @@ pub(crate) async fn decide(service: &Service, request: &Arc<Request>) -> Result<
 pub(crate) struct Writer {
     replica: Arc<Replica>,
     log: StoreWriter<SchemaLog>,
+    origin: Arc<dyn SchemaOrigin>,
+    /// With its tenant in front.
+    topic: String,
     /// The topic that was found fit for schemas.
     checked: Option<TopicId>,
 }
 
 impl Writer {
-    pub(crate) fn new(replica: Arc<Replica>) -> Writer {
+    pub(crate) fn new(
+        replica: Arc<Replica>,
+        origin: Arc<dyn SchemaOrigin>,
+        tenant: Option<&str>,
+    ) -> Writer {
         Writer {
             log: StoreWriter::new(Arc::clone(&replica.store)),
             replica,
+            origin,
+            topic: tenant.map_or_else(|| TOPIC.to_owned(), |id| joined(id, TOPIC)),
             checked: None,
         }
     }
@@ -52,6 +64,7 @@ impl Writer {
         mut decided: (Plan, Position),
         deadline: Instant,
     ) -> Result<String> {
+        let mut are_ids_safe = false;
         while Instant::now() < deadline {
             if decided.1 != self.replica.store.position().await {
                 decided = decide(service, request).await?;
@@ -64,12 +77,32 @@ impl Writer {
                 self.checked = Some(check(&self.log.prepare(deadline).await?)?);
                 continue;
             }
+            if !are_ids_safe {
+                are_ids_safe = Box::pin(self.skip_lost_ids(deadline)).await?;
+                continue;
+            }
             match self.log.append(*end, &plan.records, deadline).await? {
                 AppendOutcome::Committed => return Ok(decided.0.answer),
                 AppendOutcome::Outdated => self.replica.metrics.conflicts.increment(1),
             }
         }
         Err(StoreError::Unavailable(None).into())
+    }
+
+    /// Skips ids before the first change after a switch or a restore. Returns `false` if another
+    /// record came in between.
+    async fn skip_lost_ids(&mut self, deadline: Instant) -> Result<bool> {
+        let store = &self.replica.store;
+        let (end, last) = {
+            let snapshot = store.read().await;
+            (snapshot.position, snapshot.state.last_offset)
+        };
+        let must_skip = self.origin.must_skip_ids(&self.topic, last).await;
+        if !must_skip.map_err(|cause| StoreError::Unavailable(Some(cause)))? {
+            return Ok(true);
+        }
+        let record = rules::skip_ids(&store.read().await.state, RandomState::new().hash_one(0));
+        Ok(self.log.append(end, &[record], deadline).await? == AppendOutcome::Committed)
     }
 }
 

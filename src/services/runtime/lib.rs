@@ -12,9 +12,11 @@
 //! | end work | [`stop_pair`] |
 //! | share threads or memory between tenants | [`Workers`], [`Turns`] |
 //! | keep state in a topic | [`store::Store`] |
+//! | ask about copied schemas | [`SchemaOrigin`] |
 #![forbid(unsafe_code)]
 
 mod executor;
+mod origin;
 mod panics;
 mod restart;
 mod service;
@@ -24,6 +26,7 @@ mod turns;
 mod workers;
 
 pub use executor::Executor;
+pub use origin::{OriginAnswer, SchemaOrigin};
 pub use panics::{Panicked, catch, catch_async, lock, log_internal_error};
 pub use restart::RestartPause;
 pub use service::{Service, ServiceThread, ThreadRefused};

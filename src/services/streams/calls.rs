@@ -209,6 +209,9 @@ pub(crate) enum ServiceCall {
     Schema {
         topic: String,
         id: String,
+        /// Its partition and offset. With them, a schema that may still arrive is unavailable.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        record: Option<(i32, i64)>,
     },
     /// The recent versions of a topic's subject, unless the latest is `known`.
     Versions {

@@ -5,14 +5,16 @@ use std::ops::RangeInclusive;
 
 use streambus_client::consumer::Isolation;
 use streambus_client::driver::{AsyncClient, NewTopic, OffsetSpec};
+use streambus_client::mirror::{MirrorQuery, MirrorState};
 use streambus_client::router::Topic;
 use streambus_proto::acl::{AclOperation, ResourceType};
+use streambus_proto::tenant::ALL_TENANTS_CLIENT;
 use streambus_sql::PLAN_VERSION;
 
 use crate::calls::{NewQuery, QueryChange};
 use crate::catalogue::{Decision, Stored, create_topic, new_topic};
 use crate::connector::{
-    existing_topic, find_topic, now_ms, offsets_of, partition_count, random_id,
+    PATIENCE, existing_topic, find_topic, now_ms, offsets_of, partition_count, random_id,
 };
 use crate::definition::{Definition, FORMAT, Source, check_name, key};
 use crate::error::{RefusalKind, Result};
@@ -89,6 +91,7 @@ pub(crate) async fn create(
         query.sink_schema = sink_schema(service, visitor, sink, &mut notes).await?;
         Box::pin(check_sink(service, visitor, &query, sink)).await?;
     }
+    notes.extend(Box::pin(read_only_outputs(service, &query, sink)).await?);
     let mut wanted = vec![new_topic(
         &query.side_topic(),
         1,
@@ -123,6 +126,39 @@ pub(crate) async fn create(
         name: new.name,
         notes,
     })
+}
+
+/// Warns of a sink or a side topic that takes no records. Such a query may wait for a switch.
+async fn read_only_outputs(
+    service: &Service,
+    query: &Definition,
+    sink: &str,
+) -> Result<Vec<String>> {
+    let mut client = service
+        .itself
+        .connect_as(ALL_TENANTS_CLIENT, PATIENCE)
+        .await?;
+    let mut notes = Vec::new();
+    for (name, what, remedy) in [
+        (sink, "row", "sink"),
+        (&query.side_topic(), "rejected record", "name"),
+    ] {
+        let asked = MirrorQuery {
+            topics: Some(vec![query.owner.stored_name(name)]),
+            ..MirrorQuery::default()
+        };
+        let mirrors = Box::pin(client.describe_mirrors(&asked)).await?;
+        if mirrors
+            .topics
+            .iter()
+            .any(|it| it.state != MirrorState::Writable)
+        {
+            notes.push(format!(
+                "topic {name} is read-only because of a mirror or a restore; until it is writable, the query fails at its first {what}; to run the query now, give it another {remedy}"
+            ));
+        }
+    }
+    Ok(notes)
 }
 
 /// Warns of a sink that has records, as after a switch to a mirror.

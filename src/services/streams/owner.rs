@@ -20,6 +20,12 @@ pub(crate) struct Owner {
 }
 
 impl Owner {
+    /// The name that one of its topics has for an operator.
+    pub(crate) fn stored_name(&self, topic: &str) -> String {
+        let tenant = self.tenant.as_ref();
+        tenant.map_or_else(|| topic.to_owned(), |id| joined(id, topic))
+    }
+
     /// Refuses a caller that could not be restored exactly, because its query would act as another.
     pub(crate) fn of(caller: &Caller) -> Result<Owner> {
         let owner = Owner {

@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use streambus_client::blocking::Client;
-use streambus_proto::tenant::{ALL_TENANTS_CLIENT, joined};
+use streambus_proto::tenant::ALL_TENANTS_CLIENT;
 
 use crate::audit::AskedChange;
 use crate::calls::{ServiceCall, ask};
@@ -74,7 +74,7 @@ impl RecoveryCall {
             RecoveryCall::Void { name, .. } => AskedChange::new("pause", name, ""),
             RecoveryCall::Import { definition, .. } => {
                 let query = Definition::read(definition.to_string().as_bytes())?;
-                AskedChange::new("restore", &stored_name(&query, &query.name), "")
+                AskedChange::new("restore", &query.owner.stored_name(&query.name), "")
             }
         })
     }
@@ -173,14 +173,6 @@ fn key_of(name: &str) -> String {
     }
 }
 
-fn stored_name(query: &Definition, name: &str) -> String {
-    query
-        .owner
-        .tenant
-        .as_ref()
-        .map_or_else(|| name.to_owned(), |id| joined(id, name))
-}
-
 fn make_void(query: &mut Definition, reason: &str) {
     query.paused = Some(format!("{reason:.2000}{BEGIN_AGAIN}"));
     for source in &mut query.sources {
@@ -204,7 +196,7 @@ async fn exported(
         }
     };
     let (plan, named) = (service.sql.outline(query).await?, |name: String| {
-        stored_name(query, &name)
+        query.owner.stored_name(&name)
     });
     let sink = plan.sink.clone().unwrap_or_default();
     let outputs = query
@@ -250,7 +242,7 @@ async fn imported(
             .await?;
         Box::pin(client.catch_up()).await?;
         for place in 0..query.sources.len() {
-            let name = stored_name(&query, &query.sources[place].topic);
+            let name = query.owner.stored_name(&query.sources[place].topic);
             query.sources[place].id = existing_topic(&mut client, &name).await?.id.to_string();
         }
     }

@@ -4,10 +4,12 @@
 use std::collections::HashMap;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use streambus_client::driver::{AsyncClient, ConfigResource};
+use streambus_client::partition::TopicPartition;
 use streambus_proto::in_process::Caller;
 use streambus_schemas::subjects::{context_of, escaped, references};
 use streambus_schemas::{
@@ -26,6 +28,11 @@ type RegistryAnswer = Pin<Box<dyn Future<Output = Result<Option<String>, (u16, S
 /// The most versions of a subject that a query looks at, and the size after which it stops.
 const VERSIONS_MAX: usize = 32;
 const VERSIONS_BYTES: usize = 512 << 10;
+
+/// How long a reader waits for a schema before it fails. A link looks at its source each second.
+const ARRIVES_WITHIN: Duration = Duration::from_secs(5);
+/// The pause between its questions doubles from the first to the second.
+const PAUSES: [Duration; 2] = [Duration::from_millis(25), Duration::from_millis(500)];
 
 /// A schema with all that it refers to.
 #[derive(Debug, Serialize, Deserialize)]
@@ -52,21 +59,37 @@ pub(crate) async fn fetch_schema(
     client: &mut AsyncClient,
     topic: &str,
     id: SchemaId,
+    record: Option<(i32, i64)>,
 ) -> Result<Result<Schema, String>> {
     let call = ServiceCall::Schema {
         topic: topic.to_owned(),
         id: id.to_string(),
+        record,
     };
     Ok(parsed(id, Box::pin(ask_async(client, &call)).await?))
 }
 
 /// As [`fetch_schema`], and its fields also go by their names in the subject's other versions.
+/// It waits for a schema that a mirror brings later than this record.
 pub(crate) async fn reading_schema(
     client: &mut AsyncClient,
-    topic: &str,
+    (partition, offset): (&TopicPartition, i64),
     id: SchemaId,
 ) -> Result<Result<Schema, String>> {
-    let mut found = fetch_schema(client, topic, id).await?;
+    let (topic, began, mut pause) = (&*partition.topic, Instant::now(), PAUSES[0]);
+    // Small binary numbers begin like id 0, which no schema will get.
+    let record = (!matches!(id, SchemaId::Number(..=0))).then_some((partition.index, offset));
+    let mut found = loop {
+        match fetch_schema(client, topic, id, record).await {
+            Err(error)
+                if error.kind == RefusalKind::Unavailable && began.elapsed() < ARRIVES_WITHIN =>
+            {
+                client.sleep(pause).await;
+                pause = PAUSES[1].min(pause * 2);
+            }
+            answer => break answer?,
+        }
+    };
     if let Some(schema) = found.as_mut().ok().filter(|it| it.format() != Format::Json) {
         for (_, version) in fetch_versions(client, topic, None).await?.iter().rev() {
             schema.learn_names(version);

@@ -259,8 +259,8 @@ impl Select {
             match (self.step(now), self.inbox.first()) {
                 (Ok(()), _) if began.elapsed() >= slice => break,
                 (Ok(()), _) => {}
-                (Err(Halt::NeedsSchema(id)), Some((partition, _))) => {
-                    let schema = reading_schema(asker, &partition.topic, id).await?;
+                (Err(Halt::NeedsSchema(id)), Some(record)) => {
+                    let schema = reading_schema(asker, record, id).await?;
                     self.engine.add_schema(id, schema);
                 }
                 (Err(halt), _) => return Err(RefusalKind::Conflict.because(halt.to_string())),

@@ -10,9 +10,11 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::{Value, json};
+use streambus_client::partition::TopicPartition;
+use streambus_proto::ids::Offset;
 use streambus_proto::in_process::{Caller, Entry};
 use streambus_proto::queries::QueryService;
-use streambus_runtime::{Executor, TurnLimits, Turns, lock};
+use streambus_runtime::{Executor, SchemaOrigin, TurnLimits, Turns, lock};
 use streambus_settings::Config;
 use streambus_telemetry::Registry;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -21,7 +23,7 @@ use tokio::time::{Instant, timeout};
 use crate::calls::ServiceCall;
 use crate::catalogue::Catalogue;
 use crate::child::{ChildLimits, SqlProcess};
-use crate::connector::Connector;
+use crate::connector::{Connector, existing_topic};
 use crate::definition::{Definition, key};
 use crate::error::{MET_A_BUG, RefusalKind, Result};
 use crate::external_failures::ExternalFailures;
@@ -82,6 +84,7 @@ pub(crate) struct Service {
     pub(crate) itself: Connector,
     pub(crate) catalogue: Catalogue,
     pub(crate) registry: RegistryGet,
+    origin: Arc<dyn SchemaOrigin>,
     pub(crate) sql: SqlProcess,
     pub(crate) alarm: Alarm,
     pub(crate) external_failures: ExternalFailures,
@@ -103,6 +106,7 @@ impl Queries {
         (lanes, memory_bytes): (u16, u64),
         entry: Arc<dyn Entry>,
         registry: RegistryGet,
+        origin: Arc<dyn SchemaOrigin>,
         metrics: Registry,
     ) -> Result<Queries, String> {
         let threads = streambus_runtime::Service::new("queries", &metrics);
@@ -125,6 +129,7 @@ impl Queries {
             catalogue: Catalogue::new(itself.clone()),
             itself,
             registry,
+            origin,
             sql,
             alarm: Alarm::default(),
             external_failures: ExternalFailures::default(),
@@ -280,8 +285,21 @@ Err(_) => Err(RefusalKind::Unavailable.because(
             ServiceCall::Recovery(call) => {
                 Box::pin(crate::recovery::answer(self, visitor, call)).await
             }
-            ServiceCall::Schema { topic, id } => {
+            ServiceCall::Schema { topic, id, record } => {
                 let schemas = TopicSchemas::of(&self.registry, visitor, &topic).await?;
+                let texts = schemas.texts(&id).await?;
+                let (None, Some((index, offset))) = (&texts, record) else {
+                    return Ok(json!(texts));
+                };
+                let partition = TopicPartition::new(visitor.who.stored_name(&topic), index);
+                if let Some(why) = self.origin.delay(&partition, Offset(offset)).await? {
+                    // The reason names a link, which is nothing for whoever may not see the topic.
+                    existing_topic(&mut visitor.client, &topic).await?;
+                    return Err(RefusalKind::Unavailable.because(format!(
+                        "offset {offset} of {topic}-{index} needs schema {id}, and {why}"
+                    )));
+                }
+                // It may have arrived between both questions.
                 as_json(schemas.texts(&id).await)
             }
             ServiceCall::Versions { topic, known } => {

@@ -38,7 +38,7 @@ impl SinkFormat {
         id: i32,
     ) -> Result<SinkFormat> {
         let topic = plan.sink().unwrap_or_default().to_owned();
-        let found = fetch_schema(client, &topic, SchemaId::Number(id)).await?;
+        let found = fetch_schema(client, &topic, SchemaId::Number(id), None).await?;
         let schema = found.map_err(|why| RefusalKind::Conflict.because(why))?;
         let is_typed = plan.is_typed() && schema.format() != Format::Json;
         Ok(SinkFormat {

@@ -150,13 +150,18 @@ fn after_a_failback_an_id_names_the_schema_of_the_cluster_that_took_over() {
     register(&new, "string");
     old.good(&failback(&old, &new));
     old.await_records("_schemas", &new);
-    eventually("the registry answers", || {
-        let found = exchange(
-            old.broker().admin,
-            "GET /registry/schemas/ids/2",
+    let get = |side: &Side, path: &str| {
+        exchange(
+            side.broker().admin,
+            &format!("GET /registry/{path}"),
             "",
             &Value::Null,
-        );
-        found.is_some_and(|(_, body)| body["schema"] == "\"string\"")
+        )
+    };
+    let id = get(&new, "subjects/string/versions/1").unwrap().1["id"].take();
+    eventually("the registry answers", || {
+        get(&old, &format!("schemas/ids/{id}"))
+            .is_some_and(|(_, body)| body["schema"] == "\"string\"")
     });
+    assert_eq!(get(&old, "schemas/ids/2").unwrap().0, 404);
 }

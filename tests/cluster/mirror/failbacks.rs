@@ -125,7 +125,8 @@ fn a_registry_serves_the_topics_that_stay_and_forgets_what_a_failback_removes() 
         )
         .unwrap()
         .1["id"]
-            .clone()
+            .as_i64()
+            .unwrap()
     };
     old.good("topic create moves");
     old.good("topic create stays");
@@ -136,13 +137,11 @@ fn a_registry_serves_the_topics_that_stay_and_forgets_what_a_failback_removes() 
             .errors
             .contains("_schemas stays writable")
     );
+    let first = register(&new, "string");
+    assert!(first > 100_000, "{first}");
     assert_eq!(
-        [
-            register(&old, "long"),
-            register(&new, "string"),
-            register(&new, "bytes")
-        ],
-        [2, 2, 3]
+        [register(&old, "long"), register(&new, "bytes")],
+        [2, first + 1]
     );
     old.refuses(&old.failback(&new), "topic stays stays here");
     assert_eq!(
@@ -157,7 +156,7 @@ fn a_registry_serves_the_topics_that_stay_and_forgets_what_a_failback_removes() 
         &Value::Null,
     );
     assert_eq!(subjects.unwrap().1, json!(["bytes", "int", "string"]));
-    assert_eq!(register(&old, "float"), 4);
+    assert!(register(&old, "float") > first + 100_000);
     new.good(&new.failback(&old));
 }
 

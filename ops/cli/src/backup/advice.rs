@@ -63,6 +63,10 @@ pub(super) fn for_warning(warning: &Warning) -> String {
         Warning::EndsEarly(_) => ", before --until",
         Warning::EarlierHasMore { .. } | Warning::NewerPartial(_) => "; --id chooses it",
         Warning::TopicKept(_) => "; --topic and --as restore it under another name",
+        Warning::OtherSchemas(..) => {
+            "; import the backup's schemas into a context, and name it in each topic's schema.context"
+        }
+        Warning::MissingSchemas(..) => "; restore that topic too, or import the schemas",
         Warning::Expired(_) => {
             "; to keep them, delete the topic and restore it with --set retention.ms=-1"
         }

@@ -100,7 +100,7 @@ fn text(link: &LinkReport) -> String {
         ("topics", Some(settings.topics.clone())),
         ("exclude", Some(settings.exclude.clone())),
         ("groups", Some(settings.groups.clone())),
-        ("schemas", follows(settings.schemas)),
+        ("schemas", follows(link.copies_schemas)),
         ("acls", follows(settings.acls)),
         ("tenants", Some(settings.tenants.clone())),
         ("deletions", follows(settings.deletions)),

@@ -281,8 +281,8 @@ impl AsyncClient {
         Duration::from_millis(std::mem::replace(own, timeout_ms))
     }
 
-    /// Lets the time pass.
-    async fn sleep(&self, time: Duration) {
+    /// Lets the time pass, also where no runtime drives the client.
+    pub async fn sleep(&self, time: Duration) {
         self.transport.sleep(time).await;
     }
 

@@ -219,7 +219,17 @@ impl Follower {
         let mut partitions = survey.partitions(topics);
         let known = |it: &TopicPartition| Some((it.clone(), *survey.local_ends.get(it)?));
         let mut notes = self.copy_all_groups(&partitions.iter().filter_map(known).collect())?;
-        notes.extend(shared.iter().map(|it| format!("{} stays writable at the source for its other topics; from now on, both registries give out the same ids to different schemas", it.name)));
+        let consequence = if self.local.client()?.cluster_version()? >= Some(3) {
+            "neither registry gets the new schemas of the other"
+        } else {
+            "both registries give out the same ids to different schemas"
+        };
+        notes.extend(shared.iter().map(|it| {
+            format!(
+                "{} stays writable at the source for its other topics; from now on, {consequence}",
+                it.name
+            )
+        }));
         // The offsets of many groups take their time. And each record needs its schema.
         let schemas = survey.topics.iter().filter(|it| {
             holds_schemas(&it.name)

@@ -19,10 +19,11 @@ use streambus_rules::mirror_pull::PullStop;
 use streambus_settings::recovery::{EFFECTIVE, is_placement};
 
 use super::quotas::above_quotas;
+use super::schemas::{clash, is_unused, other_registries};
 use super::{Follower, Survey};
 use crate::error::{MirrorError, Result};
 use crate::options::topics_of;
-use crate::requests::{ends_now, full_name, partitions_of};
+use crate::requests::full_name;
 use crate::settings::{SCHEMAS_TOPIC, Selection, holds_schemas, tenant_of};
 
 /// A broker that has just started may not list a topic yet.
@@ -32,6 +33,7 @@ const CREATED_AT_ONCE: usize = 200;
 /// The protocol's numbers for a setting of the topic itself, and for a default.
 const OWN: i8 = 1;
 const DEFAULT: i8 = 5;
+const SCHEMA_CONTEXT: &str = "schema.context";
 
 /// The topics of a source that a link is to create, and why it leaves others out.
 pub(crate) struct TopicPlan<'v> {
@@ -61,11 +63,18 @@ pub(crate) fn plan<'v>(
             "the source is this cluster; --source names the other one, --bootstrap this one";
         return Err(MirrorError::Conflict(message.to_owned()));
     }
-    let (mut new, mut notes) = (Vec::new(), Vec::new());
-    let returning = match wanted.as_slice() {
-        [] => BTreeSet::new(),
-        _ => mirrors_of(source, here.cluster_id.as_deref())?,
-    };
+    let copying = topics_of(mirrors, link)
+        .into_iter()
+        .filter(|it| it.state.is_mirror());
+    let copying = copying.map(|it| &*it.name).chain(names);
+    let mut others = other_registries((local, mirrors), view, copying)?;
+    let mut returning = BTreeSet::new();
+    if !wanted.is_empty() || !others.is_empty() {
+        returning = mirrors_of(source, here.cluster_id.as_deref())?;
+    }
+    others.retain(|name| !returning.contains(name));
+    let (mut new, mut notes): (_, Vec<_>) =
+        (Vec::new(), others.iter().map(|name| clash(name)).collect());
     let existing: BTreeMap<&str, &Topic> = here.topics.iter().map(|it| (&*it.name, it)).collect();
     for topic in wanted
         .into_iter()
@@ -73,7 +82,7 @@ pub(crate) fn plan<'v>(
     {
         let has_state = mirrors.topics.iter().any(|one| one.name == *topic.name);
         match existing.get(&*topic.name) {
-            // The registry creates its topic before its first schema.
+            Some(own) if others.iter().any(|name| **name == *own.name) => {}
             Some(own) if holds_schemas(&own.name) && !has_state && is_unused(local, own) => new.push(topic),
             Some(_) => notes.push(format!(
                 "topic {} is left out: this cluster has a topic of that name; delete that one, or exclude it",
@@ -90,12 +99,6 @@ pub(crate) fn plan<'v>(
         ))
     }));
     Ok(TopicPlan { new, notes })
-}
-
-fn is_unused(local: &mut Client, topic: &Topic) -> bool {
-    let partitions: Vec<_> = partitions_of(topic).collect();
-    let ends = ends_now(local, &partitions).whole();
-    ends.is_ok_and(|ends| ends.values().all(|end| end.0 == 0))
 }
 
 /// The topics that a source mirrors from this cluster. Copying them back would be a loop.
@@ -258,11 +261,18 @@ impl Follower {
             let Some(source) = sources.get(&name) else {
                 continue;
             };
-            let wanted = changes(source, &own, is_kafka);
+            let mut wanted = changes(source, &own, is_kafka);
+            let has_schemas = names
+                .binary_search(&&*full_name(tenant_of(&name), SCHEMAS_TOPIC))
+                .is_ok();
+            // Only this cluster knows into which context the source's schemas were imported.
+            if !has_schemas && own.own().any(|one| one.name == SCHEMA_CONTEXT) {
+                wanted.retain(|one| one.name != SCHEMA_CONTEXT);
+            }
             let validates = source.own().any(|one| {
                 one.name.ends_with(".schema.validation") && one.value.as_deref() != Some("off")
             });
-            if validates && !names.contains(&&*full_name(tenant_of(&name), SCHEMAS_TOPIC)) {
+            if validates && !has_schemas {
                 notes.push(format!(
                     "topic {name} validates its records, and the link copies no schemas for it"
                 ));

@@ -204,7 +204,7 @@ impl<'a> Candidate<'a> {
         };
         let id = match state.ids(home, self.content.guid).find(is_same) {
             Some(id) => id,
-            None => successor(state.context(home).map_or(0, |it| it.highest_id), "id")?,
+            None => successor(state.highest_id(home), "id")?,
         };
         Ok((id, number))
     }

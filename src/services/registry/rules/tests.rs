@@ -597,3 +597,43 @@ fn any_bytes_of_a_record_or_a_request_leave_a_state_that_answers() {
         assert_eq!(all.as_array().unwrap().len(), bench.state.version_count());
     }
 }
+
+#[test]
+fn skipped_ids_stay_skipped_in_every_context() {
+    let mut bench = Bench::default();
+    bench.run(
+        r#"
+        POST /subjects/a/versions <A> => {"id":1}
+        POST /subjects/:.small:a/versions <A> => {"id":1}
+        PUT /mode/:.full:a {"mode":"IMPORT"}
+        POST /subjects/:.full:a/versions <A> {"id":2147483637}
+        "#,
+    );
+    let record = skip_ids(&bench.state, 800_007);
+    assert_eq!(record.key, br#"{"magic":0,"keytype":"NOOP"}"#);
+    assert_eq!(
+        record.value.as_deref().unwrap(),
+        br#"{"highestIds":{"*":200007,".":200008,".full":2147483642}}"#
+    );
+    bench.append(record);
+    bench.run(
+        r#"
+        POST /subjects/b/versions <A> => {"id":1}
+        DELETE /subjects/b
+        DELETE /subjects/b?permanent=true
+        "#,
+    );
+    for mut bench in [bench.compacted(), bench] {
+        bench.run(
+            r#"
+            GET /contexts => [".",".full",".small"]
+            POST /subjects/b/versions <B> => {"id":200009}
+            POST /subjects/:.small:b/versions <B> => {"id":200008}
+            POST /subjects/:.new:b/versions <B> => {"id":200008}
+            POST /subjects/:.full:b/versions <B> => {"id":2147483643}
+            "#,
+        );
+        bench.append(skip_ids(&bench.state, 0));
+        bench.run(r#"POST /subjects/:.new:c/versions <C> => {"id":400008}"#);
+    }
+}

@@ -1,7 +1,9 @@
 use std::io;
 
+use streambus_client::partition::TopicPartition;
+use streambus_proto::ids::Offset;
 use streambus_proto::in_process::Channel;
-use streambus_runtime::stop_pair;
+use streambus_runtime::{OriginAnswer, stop_pair};
 use streambus_schemas::SchemaId;
 use tokio::time::{sleep, timeout};
 
@@ -16,9 +18,25 @@ impl Entry for ClosedNode {
     }
 }
 
+impl SchemaOrigin for ClosedNode {
+    fn must_skip_ids(&self, _: &str, _: Option<Offset>) -> OriginAnswer<'_, bool> {
+        Box::pin(std::future::pending())
+    }
+
+    fn delay(&self, _: &TopicPartition, _: Offset) -> OriginAnswer<'_, Option<String>> {
+        Box::pin(std::future::pending())
+    }
+}
+
 fn started() -> Registry {
     let metrics = streambus_telemetry::Registry::new();
-    Registry::start(&Config::default(), Arc::new(ClosedNode), &metrics).unwrap()
+    Registry::start(
+        &Config::default(),
+        Arc::new(ClosedNode),
+        Arc::new(ClosedNode),
+        &metrics,
+    )
+    .unwrap()
 }
 
 fn fail() -> Result<()> {

@@ -140,8 +140,13 @@ impl<'a> RunningTask<'a> {
                 .map_or(self.fetched.offset, |(_, offset)| offset);
             if let Some(Halt::NeedsSchema(id)) = halt {
                 let mut client = spec.run.connector.connect().await?;
-                let schema = reading_schema(&mut client, &spec.input.topic, id).await?;
-                self.engine.add_schema(id, schema);
+                let schema = reading_schema(&mut client, (&spec.input, self.next.offset), id).await;
+                if schema.is_err() {
+                    // The rows of earlier records need not wait with it.
+                    Box::pin(self.commit(false)).await?;
+                    self.post(false);
+                }
+                self.engine.add_schema(id, schema?);
                 halt = None;
             }
             let ends = halt.is_some() || stop.is_set() || board.is_halted();

@@ -1,0 +1,72 @@
+//! Says where a link's records meet another registry than the one that gave them their ids.
+
+use std::collections::BTreeSet;
+
+use streambus_client::blocking::Client;
+use streambus_client::mirror::Mirrors;
+use streambus_client::router::{ClusterView, Topic};
+
+use crate::error::Result;
+use crate::options::topics_of;
+use crate::requests::{ends_now, partitions_of};
+use crate::settings::{LinkSettings, SCHEMAS_TOPIC, holds_schemas, tenant_of};
+
+/// Whether a topic never had a record. The registry creates its topic before its first schema.
+pub(super) fn is_unused(local: &mut Client, topic: &Topic) -> bool {
+    let partitions: Vec<_> = partitions_of(topic).collect();
+    let ends = ends_now(local, &partitions).whole();
+    ends.is_ok_and(|ends| ends.values().all(|end| end.0 == 0))
+}
+
+/// The registries that the source has for these topics, and of which this cluster has its own.
+pub(super) fn other_registries<'t>(
+    (local, mirrors): (&mut Client, &Mirrors),
+    source: &ClusterView,
+    topics: impl Iterator<Item = &'t str>,
+) -> Result<Vec<String>> {
+    let tenants: BTreeSet<_> = topics.map(tenant_of).collect();
+    let is_copied = |topic: &Topic| {
+        let mut all = mirrors.topics.iter();
+        all.any(|it| {
+            it.state.is_mirror() && it.name == *topic.name && it.source.topic_id == topic.id
+        })
+    };
+    let names: Vec<&str> = source
+        .topics
+        .iter()
+        .filter(|it| {
+            holds_schemas(&it.name) && tenants.contains(&tenant_of(&it.name)) && !is_copied(it)
+        })
+        .map(|it| &*it.name)
+        .collect();
+    let own = local.metadata(Some(&names))?.topics;
+    let used = own.iter().filter(|it| !is_unused(local, it));
+    Ok(used.map(|it| it.name.to_string()).collect())
+}
+
+/// The note for one of the [`other_registries`].
+pub(super) fn clash(topic: &str) -> String {
+    format!(
+        "topic {topic} is left out, and this cluster has its own schemas: mirrored records with schema ids may decode to wrong values; import the source's schemas into a context, and name it in each topic's schema.context"
+    )
+}
+
+/// The kinds of state that a link leaves, each with the reason, and whether it copies schemas.
+pub(crate) fn not_carried(
+    (local, mirrors): (&mut Client, &Mirrors),
+    link: &str,
+    settings: &LinkSettings,
+) -> (Vec<String>, bool) {
+    let mut kinds = settings.not_carried();
+    let is_taken = settings.asks_for_schemas()
+        && topics_of(mirrors, link)
+            .iter()
+            .all(|it| it.name != SCHEMAS_TOPIC)
+        && local
+            .metadata(Some(&[SCHEMAS_TOPIC]))
+            .is_ok_and(|view| view.topics.iter().any(|it| !is_unused(local, it)));
+    kinds.extend(
+        is_taken.then(|| format!("schemas (this cluster has another topic {SCHEMAS_TOPIC})")),
+    );
+    (kinds, settings.asks_for_schemas() && !is_taken)
+}

@@ -1,0 +1,205 @@
+//! Tells other services how whole a copied topic `_schemas` is.
+
+use std::sync::{Arc, Mutex};
+
+use streambus_client::driver::{AsyncClient, InProcess};
+use streambus_client::error::ClientError;
+use streambus_client::mirror::{MirrorQuery, MirroredTopic, Mirrors};
+use streambus_client::partition::TopicPartition;
+use streambus_proto::ids::Offset;
+use streambus_proto::in_process::{Caller, Entry};
+use streambus_runtime::{OriginAnswer, SchemaOrigin, lock};
+
+use crate::options::{LinkOptions, find};
+use crate::requests::full_name;
+use crate::settings::{SCHEMAS_TOPIC, tenant_of};
+use crate::source::client_config;
+use crate::status::{LinkStatus, STATUS_TOPIC};
+
+struct Origin {
+    transport: InProcess,
+    /// Kept between questions, because the registry asks at each change.
+    idle: Mutex<Option<AsyncClient>>,
+}
+
+/// For the service of this name, on whose thread the answers are found. The node need not serve
+/// yet.
+pub fn schema_origin(entry: Arc<dyn Entry>, service: &'static str) -> Arc<dyn SchemaOrigin> {
+    Arc::new(Origin {
+        transport: InProcess::new(entry, Caller::service(service, None)),
+        idle: Mutex::default(),
+    })
+}
+
+impl Origin {
+    async fn client(&self) -> Result<AsyncClient, ClientError> {
+        if let Some(client) = lock(&self.idle).take() {
+            return Ok(client);
+        }
+        let connecting = AsyncClient::in_process(self.transport.clone(), client_config(true));
+        Box::pin(connecting).await
+    }
+}
+
+impl SchemaOrigin for Origin {
+    fn must_skip_ids<'a>(&'a self, topic: &'a str, last: Option<Offset>) -> OriginAnswer<'a, bool> {
+        Box::pin(async move {
+            let mut client = self.client().await?;
+            let answer = must_skip_ids(&mut client, topic, last).await?;
+            *lock(&self.idle) = Some(client);
+            Ok(answer)
+        })
+    }
+
+    fn delay<'a>(
+        &'a self,
+        partition: &'a TopicPartition,
+        offset: Offset,
+    ) -> OriginAnswer<'a, Option<String>> {
+        Box::pin(async move {
+            let mut client = self.client().await?;
+            let answer = delay(&mut client, partition, offset).await?;
+            *lock(&self.idle) = Some(client);
+            Ok(answer)
+        })
+    }
+}
+
+/// As the node knows them, so that no answer needs a controller.
+async fn known(
+    client: &mut AsyncClient,
+    topics: &[&str],
+    with_forks: bool,
+) -> Result<Mirrors, ClientError> {
+    let query = MirrorQuery {
+        topics: Some(topics.iter().map(ToString::to_string).collect()),
+        with_forks,
+        ..MirrorQuery::default()
+    };
+    match Box::pin(client.describe_mirrors(&query)).await {
+        Err(ClientError::Unsupported(_)) => Ok(Mirrors::default()),
+        mirrors => mirrors,
+    }
+}
+
+fn options_of(mirrors: &Mirrors, topic: &MirroredTopic) -> Option<LinkOptions> {
+    LinkOptions::of(find(mirrors, &topic.source.link).ok()?).ok()
+}
+
+/// The status of a topic's link. It is empty if it cannot be read, and so proves nothing.
+async fn status_of(client: &mut AsyncClient, topic: &MirroredTopic) -> LinkStatus {
+    let found = Box::pin(client.lookup_key(STATUS_TOPIC, &[0], topic.source.link.as_bytes())).await;
+    let value = found.ok().flatten().and_then(|record| record.value);
+    serde_json::from_slice(&value.unwrap_or_default()).unwrap_or_default()
+}
+
+/// A promotion counts too: its source may go on, or may have failed over and not skipped yet.
+async fn must_skip_ids(
+    client: &mut AsyncClient,
+    name: &str,
+    last: Option<Offset>,
+) -> Result<bool, ClientError> {
+    let mirrors = known(client, &[name], true).await?;
+    // This node may hear of a switch later than the partition's leader.
+    let is_untouched = |topic: &MirroredTopic| {
+        topic.state.is_mirror() || topic.forks.iter().any(|fork| last < Some(fork.offset))
+    };
+    Ok(mirrors.topics.iter().any(is_untouched)
+        && Box::pin(client.cluster_version()).await? >= Some(3))
+}
+
+async fn delay(
+    client: &mut AsyncClient,
+    partition: &TopicPartition,
+    offset: Offset,
+) -> Result<Option<String>, ClientError> {
+    let name = full_name(tenant_of(&partition.topic), SCHEMAS_TOPIC);
+    let mirrors = known(client, &[&partition.topic, &name], false).await?;
+    let named = |name: &str| mirrors.topics.iter().find(|it| it.name == name);
+    let Some(topic) = named(&partition.topic) else {
+        return Ok(None);
+    };
+    let schemas =
+        named(&name).filter(|it| it.state.is_mirror() && it.source.cluster == topic.source.cluster);
+    let link = &schemas.unwrap_or(topic).source.link;
+    if schemas.is_some() && link.contains(':') {
+        let why = format!("the restore of {SCHEMAS_TOPIC} has not ended; let it finish");
+        return Ok(Some(why));
+    }
+    // A link creates the topic a moment after the source's first schema.
+    let copies_schemas = |options: LinkOptions| {
+        let selection = options.settings.selection();
+        schemas.is_some() || selection.is_ok_and(|it| it.has_topic(&name))
+    };
+    if !options_of(&mirrors, schemas.unwrap_or(topic)).is_some_and(copies_schemas) {
+        return Ok(None);
+    }
+    let mut seen = None;
+    if topic.state.is_mirror() && options_of(&mirrors, topic).is_some() {
+        seen = Some(status_of(client, topic).await);
+    }
+    let mut is_whole = seen
+        .as_ref()
+        .is_none_or(|it| has_seen(it, partition, offset));
+    if let Some(schemas) = schemas.filter(|_| is_whole) {
+        let status = status_of(client, schemas).await;
+        let since_ms = last_seen_ms(seen.as_ref().unwrap_or(&status), &topic.name);
+        is_whole = has_caught_up(&status, &name, since_ms);
+    }
+    Ok((!is_whole).then(|| {
+        format!(
+            "link {link} may not have copied it yet; `streambus mirror describe {link}` shows why {SCHEMAS_TOPIC} is behind, and a failover ends the wait"
+        )
+    }))
+}
+
+/// Whether a link has looked at its source after the source got this record.
+fn has_seen(status: &LinkStatus, partition: &TopicPartition, offset: Offset) -> bool {
+    let topic = status.topics.get(&*partition.topic);
+    topic.and_then(|it| it.source_ends.get(&partition.index)) > Some(&offset.0)
+}
+
+/// When the link began its last look at a topic of its source, as far as the status tells.
+fn last_seen_ms(status: &LinkStatus, topic: &str) -> i64 {
+    if status.is_source_down {
+        return status.topics.get(topic).map_or(0, |it| it.reached_ms);
+    }
+    status.checked_ms
+}
+
+fn has_caught_up(status: &LinkStatus, topic: &str, since_ms: i64) -> bool {
+    let known = status.topics.get(topic);
+    known.is_some_and(|it| it.lag_records == 0 && it.reached_ms >= since_ms)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn schemas_are_whole_if_they_had_no_lag_when_the_link_saw_the_record() {
+        // The record, whether the source is down, the lag of the schemas and when they had none.
+        for (offset, is_down, lag, reached_ms, expected) in [
+            (4, false, 0, 91, true),
+            (5, false, 0, 91, false),
+            (4, false, 1, 50, false),
+            (4, false, 0, 50, false),
+            (4, true, 0, 50, true),
+            (5, true, 0, 50, false),
+            (4, true, 1, 50, false),
+            (4, true, 0, 40, false),
+        ] {
+            let topics = json!({
+                "t": {"source_ends": {"0": 5}, "reached_ms": 50},
+                "s": {"lag_records": lag, "reached_ms": reached_ms},
+            });
+            let status = json!({"checked_ms": 90, "is_source_down": is_down, "topics": topics});
+            let status = serde_json::from_value(status).unwrap();
+            let is_whole = has_seen(&status, &TopicPartition::new("t", 0), Offset(offset))
+                && has_caught_up(&status, "s", last_seen_ms(&status, "t"));
+            assert_eq!(is_whole, expected, "{offset} {status:?}");
+        }
+    }
+}

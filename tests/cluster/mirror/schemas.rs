@@ -1,0 +1,214 @@
+//! Copied records name the schemas of another registry.
+
+use super::*;
+
+const ABOVE_ACLS: &str = "security.authorize=true security.super_users=User:ANONYMOUS";
+const UNDER_ACLS: &str = "security.authorize=true security.super_users=User:admin";
+
+impl Side {
+    fn restart(&mut self, settings: &'static str) {
+        self.kill();
+        self.settings = settings;
+        self.start();
+    }
+
+    /// Registers a record with one field, and returns its id.
+    fn register(&self, subject: &str, field: &str) -> i64 {
+        let fields = json!([{"name": field, "type": "int", "default": 0}]);
+        let schema = json!({"type": "record", "name": "R", "fields": fields});
+        let (request, body) = (
+            format!("POST /registry/subjects/{subject}/versions"),
+            json!({"schema": schema.to_string()}),
+        );
+        let (_, answer) = exchange(self.broker().admin, &request, "", &body).unwrap();
+        answer["id"].as_i64().unwrap_or_else(|| panic!("{answer}"))
+    }
+
+    fn registry(&self) -> String {
+        format!("--registry=http://{}/registry", self.broker().admin)
+    }
+
+    fn encode(&self, row: &str) {
+        self.write(&format!("t --encode {}", self.registry()), row);
+    }
+
+    fn decoded(&self) -> String {
+        let line = format!("topic consume t --decode {}", self.registry());
+        self.run(&line, "").out
+    }
+
+    fn create_query(&self, sql: &str) -> CommandOutput {
+        good(
+            self.broker().core,
+            &["query", "create", "q", "--sql", sql],
+            b"",
+        )
+    }
+}
+
+/// A cluster whose topic `t` has a record of schema 1.
+fn typed_source(settings: &'static str) -> Side {
+    let source = Side::with(settings);
+    source.good("topic create t -p 1");
+    assert_eq!(source.register("t-value", "a"), 1);
+    source.encode(r#"{"a":1}"#);
+    source
+}
+
+/// The mirror has a record of schema 2, and may not copy that schema.
+fn with_schemas_behind() -> (Side, Side) {
+    let (mut source, mut mirror) = (typed_source(ABOVE_ACLS), Side::new());
+    source.good("acl create --user=ANONYMOUS --operation=all --topic=* --group=* --cluster");
+    source.good("acl create --user=ANONYMOUS --operation=read --topic=_schemas --deny");
+    mirror.link("dr", &source, "");
+    mirror.await_records("_schemas", &source);
+    mirror.kill();
+    assert_eq!(source.register("t-value", "b"), 2);
+    assert_eq!(source.register(":.late:s", "a"), 1);
+    source.encode(r#"{"b":2}"#);
+    source.restart(UNDER_ACLS);
+    mirror.start();
+    mirror.await_records("t", &source);
+    (source, mirror)
+}
+
+#[test]
+fn after_a_failover_no_id_of_the_source_is_given_again() {
+    let (mut source, mut mirror) = with_schemas_behind();
+    mirror.await_source_end("_schemas", source.end("_schemas").unwrap());
+    let notes = mirror.json("mirror failover dr")["notes"].to_string();
+    let first = mirror.register("other", "wrong");
+    assert!(first > 100_000, "{first}");
+    assert!(!mirror.decoded().contains("wrong"));
+    assert!(notes.contains("_schemas lacks"), "{notes}");
+
+    mirror.restart("");
+    assert_eq!(mirror.register("other", "next"), first + 1);
+    assert!(mirror.register(":.late:s", "wrong") > 100_000);
+
+    source.restart(ABOVE_ACLS);
+    let export = source.good(&format!("schema export --prefix=t {}", source.registry()));
+    let imported = mirror.run(&format!("schema import {}", mirror.registry()), &export.out);
+    assert_eq!(mirror.decoded(), source.decoded(), "{imported:?}");
+}
+
+#[test]
+fn the_ids_that_a_failback_removes_are_not_given_again() {
+    let (mut old, new) = with_schemas_behind();
+    new.good("mirror failover dr");
+    old.restart(ABOVE_ACLS);
+    old.good(&old.failback(&new));
+    old.good("mirror promote back");
+    assert!(old.register("other", "wrong") > 100_000);
+}
+
+#[test]
+fn a_dry_run_names_the_error_of_the_link() {
+    let (_source, mirror) = with_schemas_behind();
+    for verb in ["promote", "failover"] {
+        eventually("a note has the error", || {
+            let notes = mirror.json(&format!("mirror {verb} dr --dry-run"))["notes"].to_string();
+            notes.contains("TOPIC_AUTHORIZATION_FAILED")
+        });
+    }
+}
+
+#[test]
+fn a_query_waits_for_a_schema_that_may_come_and_for_no_other() {
+    let (mut source, mirror) = with_schemas_behind();
+    mirror.create_query("INSERT INTO out SELECT * FROM t");
+    let has_rows = |rows: &str| mirror.good("topic consume out").out.replace('\n', "") == rows;
+    eventually("the query says what it waits for", || {
+        let query = mirror.json("query describe q");
+        assert_eq!(query["rejected"], 0);
+        query.to_string().contains("needs schema 2")
+    });
+    eventually("the earlier row is out", || has_rows(r#"{"a":1}"#));
+    let once = run(mirror.broker().core, &["sql", "SELECT * FROM t"], b"");
+    assert!(
+        once.code == Some(1) && once.errors.contains("needs schema 2"),
+        "{once:?}"
+    );
+
+    source.restart(ABOVE_ACLS);
+    source.write("t", "\0\0\0\0\x63\x02");
+    source.encode(r#"{"b":3}"#);
+    eventually("only the record of no schema is rejected", || {
+        has_rows(r#"{"a":1}{"b":2}{"b":3}"#) && mirror.json("query describe q")["rejected"] == 1
+    });
+}
+
+#[test]
+fn a_new_query_names_its_topics_that_are_read_only() {
+    let (source, mirror) = (typed_source(""), Side::new());
+    let sql = "INSERT INTO out SELECT * FROM t";
+    assert!(!source.create_query(sql).errors.contains("read-only"));
+    mirror.link("dr", &source, "");
+    let said = mirror.create_query(sql).errors;
+    for topic in ["out", "_query.q.rejected"] {
+        assert!(said.contains(&format!("{topic} is read-only")), "{said}");
+    }
+}
+
+#[test]
+fn a_link_warns_of_other_schemas_and_a_context_takes_those_of_the_source() {
+    let (source, mirror) = (typed_source(""), Side::new());
+    mirror.register("own", "wrong");
+    let create = format!("mirror create dr --source 127.0.0.1:{}", source.port);
+    for flags in [" --dry-run --no-schemas", " --dry-run", ""] {
+        let said = mirror.good(&format!("{create}{flags}")).errors;
+        assert!(said.contains("wrong values"), "{flags}: {said}");
+    }
+    mirror.await_note("schemas   do not follow");
+    for line in ["mirror describe dr", "mirror failover dr --dry-run"] {
+        let left = mirror.json(line)["not_carried"].to_string();
+        assert!(left.contains("schemas"), "{left}");
+    }
+
+    let export = source.good(&format!("schema export {}", source.registry()));
+    let import = format!("schema import {}/contexts/.east", mirror.registry());
+    let imported = mirror.run(&import, &export.out);
+    mirror.good("topic alter t --set schema.context=.east");
+    // A promotion compares the settings once more.
+    mirror.good("mirror promote dr");
+    assert_eq!(mirror.decoded(), source.decoded(), "{imported:?}");
+}
+
+#[test]
+fn a_restore_names_the_ids_that_mean_something_else_here() {
+    let (old, new) = (typed_source(""), Side::new());
+    old.register("t-value", "b");
+    let [whole, part] = ["whole", "part"].map(|name| old.path(name).display().to_string());
+    old.good(&format!("backup create --to {whole}"));
+    let warnings = |side: &Side, place: &str, flags: &str| {
+        side.json(&format!("backup restore --from {place} --dry-run {flags}"))["warnings"]
+            .to_string()
+    };
+    assert_eq!(warnings(&old, &whole, "--topic t --as u"), "[]");
+    assert_eq!(warnings(&new, &whole, "--topic t --topic _schemas"), "[]");
+    assert!(warnings(&new, &whole, "--topic t").contains("lacks the backup's schema ids 1, 2"));
+
+    new.register("own", "wrong");
+    new.register("own", "b");
+    for flags in ["--topic t", "--skip-existing"] {
+        let said = warnings(&new, &whole, flags);
+        assert!(
+            said.contains("other schemas for the ids 1:") && !said.contains("lacks"),
+            "{said}"
+        );
+    }
+    let created = old.good(&format!("backup create --to {part} --topics t"));
+    assert!(created.errors.contains("_schemas are not in the backup"));
+    assert!(warnings(&new, &part, "--topic t").contains("wrong values"));
+    assert_eq!(warnings(&old, &part, "--topic t --as u"), "[]");
+}
+
+#[test]
+fn after_a_restore_no_id_that_is_newer_than_the_backup_is_given_again() {
+    let (old, new) = (typed_source(""), Side::new());
+    let place = old.path("backups").display().to_string();
+    old.good(&format!("backup create --to {place}"));
+    new.good(&format!("backup restore --from {place}"));
+    assert_eq!(new.register("t-value", "a"), 1);
+    assert!(new.register("t-value", "b") > 100_000);
+}
