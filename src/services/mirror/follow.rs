@@ -28,7 +28,6 @@ use crate::error::{MirrorError, Result};
 use crate::link::{ActiveLink, Local};
 use crate::options::{Ending, Job, JobKind, LinkOptions, edit, find, latest, topics_of};
 use crate::requests::{ends_now, now_ms, partitions_of};
-use crate::settings::holds_schemas;
 use crate::source::Source;
 use crate::status;
 use crate::status::{JobState, JobStatus, LinkStatus};
@@ -305,20 +304,9 @@ impl Follower {
     /// Reads the ends of both sides, the source first, and works out the lag.
     fn measure(&mut self, survey: &mut Survey) -> Result<()> {
         let (partitions, now_ms) = (survey.partitions(&survey.topics), now_ms());
-        let (schemas, others): (Vec<_>, Vec<_>) = partitions
-            .iter()
-            .cloned()
-            .partition(|it| holds_schemas(&it.topic));
-        let (mut source_ends, mut source_gaps) = (Offsets::new(), Vec::new());
-        // The schemas come last, so that their ends cover the records before the other ends.
-        for some in [others, schemas] {
-            let (ends, gaps) = self
-                .source
-                .ask(|client| Ok(ends_now(client, &some)))?
-                .partial();
-            source_ends.extend(ends);
-            source_gaps.extend(gaps);
-        }
+        let (source_ends, source_gaps) = self
+            .source
+            .ask(|client| Ok(schemas::covered_ends(client, &partitions)))?;
         let local = self.local.client()?;
         let names: Vec<&str> = survey
             .topics

@@ -1,15 +1,33 @@
-//! Says where a link's records meet another registry than the one that gave them their ids.
+//! Whether the records of a link have their schemas here.
 
 use std::collections::BTreeSet;
 
-use streambus_client::blocking::Client;
+use streambus_client::blocking::{Client, Offsets};
+use streambus_client::gathered::Gap;
 use streambus_client::mirror::Mirrors;
+use streambus_client::partition::TopicPartition;
 use streambus_client::router::{ClusterView, Topic};
 
 use crate::error::Result;
 use crate::options::topics_of;
 use crate::requests::{ends_now, partitions_of};
 use crate::settings::{LinkSettings, SCHEMAS_TOPIC, holds_schemas, tenant_of};
+
+/// The ends of partitions. Those of the schemas are read last, so that they cover all other ends.
+pub(super) fn covered_ends(
+    source: &mut Client,
+    partitions: &[TopicPartition],
+) -> (Offsets, Vec<Gap>) {
+    let (schemas, others): (Vec<_>, Vec<_>) = partitions
+        .iter()
+        .cloned()
+        .partition(|it| holds_schemas(&it.topic));
+    let (mut ends, mut gaps) = ends_now(source, &others).partial();
+    let (more_ends, more_gaps) = ends_now(source, &schemas).partial();
+    ends.extend(more_ends);
+    gaps.extend(more_gaps);
+    (ends, gaps)
+}
 
 /// Whether a topic never had a record. The registry creates its topic before its first schema.
 pub(super) fn is_unused(local: &mut Client, topic: &Topic) -> bool {
