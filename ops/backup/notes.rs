@@ -115,6 +115,9 @@ pub enum Warning {
         /// Why not.
         reason: String,
     },
+    /// The registry of this cluster version skips no ids after a restore.
+    #[error("before cluster version 3, schema ids that are newer than the backup are given again")]
+    ReusedSchemaIds,
     /// A restored ACL reaches topics that are not from the backup.
     #[error("the ACL to {acl} also opens this cluster's own {}", some_of(.topics))]
     OpensOwnTopics {

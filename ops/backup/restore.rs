@@ -65,7 +65,7 @@ pub fn restore(
     schemas::warn_of_schemas(
         &mut client,
         (repository, &manifest),
-        &targets,
+        (request, &targets),
         &mut tally.notes,
     );
     if request.dry_run {

@@ -120,15 +120,25 @@ impl Local {
         })
     }
 
-    /// As [`Task::add_schema`].
+    /// As [`Task::add_schema`], for one topic. In another, the id may name another schema.
     #[allow(
         clippy::needless_pass_by_value,
         reason = "the same signature as a task's"
     )]
-    pub fn add_schema(&mut self, id: SchemaId, schema: Result<Schema, String>) {
-        for task in self.tasks.iter_mut().flatten() {
+    pub fn add_schema(&mut self, topic: &str, id: SchemaId, schema: Result<Schema, String>) {
+        let stages = self.plan.stages().iter().zip(&mut self.tasks);
+        let reading = stages.filter(|(stage, _)| stage.topic() == Some(topic));
+        for task in reading.flat_map(|(_, tasks)| tasks) {
             task.add_schema(id, schema.clone());
         }
+    }
+
+    /// As [`Task::forget_schemas`].
+    pub fn forget_schemas(&mut self) {
+        self.tasks
+            .iter_mut()
+            .flatten()
+            .for_each(Task::forget_schemas);
     }
 
     /// Makes each task ask again for the schemas that were missing. Call it for each fetch.

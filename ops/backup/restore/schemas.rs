@@ -11,12 +11,12 @@ use streambus_proto::recovery::InternalTopic;
 
 use super::cut::limits;
 use super::plan::Target;
-use crate::cluster::schemas_of;
+use crate::cluster::{holds_schemas, schemas_of};
 use crate::digest::sha256;
 use crate::manifest::{Manifest, SavedTopic};
 use crate::notes::Notes;
 use crate::repository::Repository;
-use crate::{BackupError, Warning};
+use crate::{BackupError, RestoreRequest, Warning};
 
 /// The id and a hash of the schema, by subject and version.
 #[derive(Default)]
@@ -82,9 +82,19 @@ impl SchemaVersions {
 pub(super) fn warn_of_schemas(
     client: &mut Client,
     (repository, manifest): (&Repository, &Manifest),
-    targets: &[Target<'_>],
+    (request, targets): (&RestoreRequest, &[Target<'_>]),
     notes: &mut Notes<'_>,
 ) {
+    if targets.iter().any(|it| holds_schemas(&it.name))
+        && client.cluster_version().is_ok_and(|it| it < Some(3))
+    {
+        notes.warn(Warning::ReusedSchemaIds);
+    }
+    let context = request
+        .settings
+        .iter()
+        .rfind(|(name, _)| name == "schema.context");
+    let context = context.map(|(_, value)| value.trim_matches(':').trim_start_matches('.'));
     let mut registries: BTreeSet<_> = targets
         .iter()
         .filter(|it| InternalTopic::named(&it.saved.name).is_none())
@@ -95,17 +105,25 @@ pub(super) fn warn_of_schemas(
     }
     for (saved, topic) in registries {
         // A restore must not fail for a topic that it does not need.
-        if let Err(error) = compare(client, (repository, manifest), (&saved, &topic), notes) {
+        if let Err(error) = compare(
+            client,
+            (repository, manifest),
+            (&saved, &topic),
+            context,
+            notes,
+        ) {
             let reason = error.to_string();
             notes.warn(Warning::UncheckedSchemas { topic, reason });
         }
     }
 }
 
+/// `context` takes the place of the backup's default context.
 fn compare(
     client: &mut Client,
     (repository, manifest): (&Repository, &Manifest),
     (saved_name, topic): (&str, &str),
+    context: Option<&str>,
     notes: &mut Notes<'_>,
 ) -> Result<(), BackupError> {
     let (summary, mut topics) = (&manifest.summary, manifest.contents.topics.iter());
@@ -131,7 +149,8 @@ fn compare(
             ("", id) => id.to_string(),
             (context, id) => format!("{id} of context .{context}"),
         };
-        match own.get(&place) {
+        let home = context.filter(|_| place.0.is_empty()).unwrap_or(place.0);
+        match own.get(&(home, place.1)) {
             None => missing.push(name),
             Some(own) if *own != hash => other.push(name),
             Some(_) => {}

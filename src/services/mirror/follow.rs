@@ -32,7 +32,7 @@ use crate::source::Source;
 use crate::status;
 use crate::status::{JobState, JobStatus, LinkStatus};
 
-pub(crate) use schemas::not_carried;
+pub(crate) use schemas::{hidden_schemas, not_carried};
 pub(crate) use topics::{create, mirrors_of, plan};
 
 const PAUSE: Duration = Duration::from_secs(1);
@@ -63,6 +63,7 @@ struct Follower {
     unfollowed: Option<String>,
     settings_compared: Option<Instant>,
     tenants_counted: Option<Instant>,
+    schemas_sought: Option<Instant>,
     promotion: Option<promote::Promotion>,
     verification: Option<verify::Verification>,
 }
@@ -143,6 +144,7 @@ impl Follower {
             unfollowed: None,
             settings_compared: None,
             tenants_counted: None,
+            schemas_sought: None,
             promotion: None,
             verification: None,
         })
@@ -238,6 +240,7 @@ impl Follower {
         view.topics
             .sort_unstable_by(|one, other| one.name.cmp(&other.name));
         let has_changed = self.follow_topics(&view, mirrors, is_paused)?;
+        self.note_hidden_schemas(&view)?;
         let newer = has_changed
             .then(|| latest(self.local.client()?, false))
             .transpose()?;

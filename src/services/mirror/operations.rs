@@ -8,7 +8,7 @@ use streambus_client::mirror::{MirrorChange, MirrorState, MirroredTopic, Mirrors
 use streambus_proto::error_code::ErrorCode;
 
 use crate::error::{MirrorError, Result};
-use crate::follow::plan;
+use crate::follow::{hidden_schemas, plan};
 use crate::options::{Ending, Job, JobKind, LinkOptions, edit, find, latest, retrying, topics_of};
 use crate::pattern::Pattern;
 use crate::requests::{across_tenants, now_ms, require_third_version};
@@ -365,9 +365,10 @@ pub fn preview(
     let mut source = crate::source::connect(settings, &security.for_client()?)?;
     let view = source.metadata(None)?;
     let found = plan((client, &mirrors), (&mut source, &view), (name, &selection))?;
+    let hidden = Vec::from_iter(hidden_schemas(&mut source, &view, settings)?);
     Ok(LinkPreview {
         topics: found.new.iter().map(|it| it.name.to_string()).collect(),
-        notes: [found.notes, settings.unlisted_topics(&view)].concat(),
+        notes: [found.notes, hidden, settings.unlisted_topics(&view)].concat(),
     })
 }
 

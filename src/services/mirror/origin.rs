@@ -1,4 +1,4 @@
-//! Tells other services how whole a copied topic `_schemas` is.
+//! Tells other services which schemas of copied records may be missing.
 
 use std::sync::{Arc, Mutex};
 
@@ -8,7 +8,7 @@ use streambus_client::mirror::{MirrorQuery, MirroredTopic, Mirrors};
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
 use streambus_proto::in_process::{Caller, Entry};
-use streambus_runtime::{OriginAnswer, SchemaOrigin, lock};
+use streambus_runtime::{ForeignCopies, OriginAnswer, SchemaOrigin, lock};
 
 use crate::options::{LinkOptions, find};
 use crate::requests::full_name;
@@ -42,10 +42,10 @@ impl Origin {
 }
 
 impl SchemaOrigin for Origin {
-    fn must_skip_ids<'a>(&'a self, topic: &'a str, last: Option<Offset>) -> OriginAnswer<'a, bool> {
+    fn copies<'a>(&'a self, topic: &'a str) -> OriginAnswer<'a, ForeignCopies> {
         Box::pin(async move {
             let mut client = self.client().await?;
-            let answer = must_skip_ids(&mut client, topic, last).await?;
+            let answer = copies(&mut client, topic).await?;
             *lock(&self.idle) = Some(client);
             Ok(answer)
         })
@@ -68,11 +68,11 @@ impl SchemaOrigin for Origin {
 /// As the node knows them, so that no answer needs a controller.
 async fn known(
     client: &mut AsyncClient,
-    topics: &[&str],
+    topics: Option<&[&str]>,
     with_forks: bool,
 ) -> Result<Mirrors, ClientError> {
     let query = MirrorQuery {
-        topics: Some(topics.iter().map(ToString::to_string).collect()),
+        topics: topics.map(|all| all.iter().map(ToString::to_string).collect()),
         with_forks,
         ..MirrorQuery::default()
     };
@@ -93,19 +93,34 @@ async fn status_of(client: &mut AsyncClient, topic: &MirroredTopic) -> LinkStatu
     serde_json::from_slice(&value.unwrap_or_default()).unwrap_or_default()
 }
 
-/// A promotion counts too: its source may go on, or may have failed over and not skipped yet.
-async fn must_skip_ids(
-    client: &mut AsyncClient,
-    name: &str,
-    last: Option<Offset>,
-) -> Result<bool, ClientError> {
-    let mirrors = known(client, &[name], true).await?;
-    // This node may hear of a switch later than the partition's leader.
-    let is_untouched = |topic: &MirroredTopic| {
-        topic.state.is_mirror() || topic.forks.iter().any(|fork| last < Some(fork.offset))
-    };
-    Ok(mirrors.topics.iter().any(is_untouched)
-        && Box::pin(client.cluster_version()).await? >= Some(3))
+async fn copies(client: &mut AsyncClient, name: &str) -> Result<ForeignCopies, ClientError> {
+    let Mirrors {
+        links, mut topics, ..
+    } = known(client, None, false).await?;
+    topics.retain(|it| tenant_of(&it.name) == tenant_of(name) && !it.source.cluster.is_empty());
+    let mut copies = ForeignCopies::default();
+    if topics.is_empty() || Box::pin(client.cluster_version()).await? < Some(3) {
+        return Ok(copies);
+    }
+    if let Some(own) = known(client, Some(&[name]), true).await?.topics.pop() {
+        // This node may hear of a switch later than the partition's leader.
+        let coming = own.state.is_mirror().then_some(Offset(i64::MAX));
+        copies.fork = coming.or(own.forks.first().map(|fork| fork.offset));
+    }
+    // Whoever turns a link's schemas off keeps this registry as it is, until the topics switch.
+    for link in links
+        .iter()
+        .filter(|it| LinkOptions::of(it).is_ok_and(|it| !it.settings.schemas))
+    {
+        topics.retain(|it| !it.state.is_mirror() || it.source.link != link.name);
+    }
+    topics.retain(|it| client.router().cluster_id() != Some(&it.source.cluster));
+    copies.sources.extend(
+        topics
+            .into_iter()
+            .map(|it| (it.source.cluster, it.state.is_mirror())),
+    );
+    Ok(copies)
 }
 
 async fn delay(
@@ -114,7 +129,7 @@ async fn delay(
     offset: Offset,
 ) -> Result<Option<String>, ClientError> {
     let name = full_name(tenant_of(&partition.topic), SCHEMAS_TOPIC);
-    let mirrors = known(client, &[&partition.topic, &name], false).await?;
+    let mirrors = known(client, Some(&[&partition.topic, &name]), false).await?;
     let named = |name: &str| mirrors.topics.iter().find(|it| it.name == name);
     let Some(topic) = named(&partition.topic) else {
         return Ok(None);

@@ -4,7 +4,7 @@
 //! is part of the format. A record without a value removes its key.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -231,6 +231,9 @@ pub(crate) struct DeletionValue {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct HighestIds {
     pub(crate) highest_ids: BTreeMap<String, i32>,
+    /// From cluster version 3: the sources of copies at the last skip of ids.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) sources: BTreeSet<(String, bool)>,
 }
 
 pub(crate) fn to_json(value: &impl Serialize) -> String {

@@ -79,6 +79,8 @@ pub(crate) struct State {
     deletions: u64,
     /// The offset of the last record.
     pub(crate) last_offset: Option<Offset>,
+    /// See [`HighestIds::sources`].
+    pub(crate) skipped_sources: BTreeSet<(String, bool)>,
 }
 
 impl State {
@@ -146,7 +148,12 @@ impl State {
             }
             Key::Context(name) => self.context_mut(&name).is_stored = true,
             Key::HighestIds => {
-                for (name, id) in from_json::<HighestIds>(value)?.highest_ids {
+                let HighestIds {
+                    highest_ids,
+                    sources,
+                } = from_json(value)?;
+                self.skipped_sources = sources;
+                for (name, id) in highest_ids {
                     let context = self.context_mut(&name);
                     (context.highest_id, context.is_marked) = (context.highest_id.max(id), true);
                 }

@@ -89,19 +89,18 @@ impl Writer {
         Err(StoreError::Unavailable(None).into())
     }
 
-    /// Skips ids before the first change after a switch or a restore. Returns `false` if another
-    /// record came in between.
+    /// Skips the ids that another cluster may have given. Returns `false` if another record came
+    /// in between.
     async fn skip_lost_ids(&mut self, deadline: Instant) -> Result<bool> {
-        let store = &self.replica.store;
-        let (end, last) = {
-            let snapshot = store.read().await;
-            (snapshot.position, snapshot.state.last_offset)
-        };
-        let must_skip = self.origin.must_skip_ids(&self.topic, last).await;
-        if !must_skip.map_err(|cause| StoreError::Unavailable(Some(cause)))? {
+        let copies = self.origin.copies(&self.topic).await;
+        let copies = copies.map_err(|cause| StoreError::Unavailable(Some(cause)))?;
+        let snapshot = self.replica.store.read().await;
+        let Some(record) = rules::skip_ids(&snapshot.state, copies, RandomState::new().hash_one(0))
+        else {
             return Ok(true);
-        }
-        let record = rules::skip_ids(&store.read().await.state, RandomState::new().hash_one(0));
+        };
+        let end = snapshot.position;
+        drop(snapshot);
         Ok(self.log.append(end, &[record], deadline).await? == AppendOutcome::Committed)
     }
 }

@@ -26,7 +26,7 @@ mod turns;
 mod workers;
 
 pub use executor::Executor;
-pub use origin::{OriginAnswer, SchemaOrigin};
+pub use origin::{ForeignCopies, OriginAnswer, SchemaOrigin};
 pub use panics::{Panicked, catch, catch_async, lock, log_internal_error};
 pub use restart::RestartPause;
 pub use service::{Service, ServiceThread, ThreadRefused};

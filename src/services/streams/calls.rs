@@ -213,6 +213,10 @@ pub(crate) enum ServiceCall {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         record: Option<(i32, i64)>,
     },
+    /// The subject of a topic's values, with its context.
+    Subject {
+        topic: String,
+    },
     /// The recent versions of a topic's subject, unless the latest is `known`.
     Versions {
         topic: String,

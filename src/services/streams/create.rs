@@ -344,7 +344,7 @@ async fn sink_schema(
     sink: &str,
     notes: &mut Vec<String>,
 ) -> Result<Option<i32>> {
-    let schemas = TopicSchemas::of(&service.registry, visitor, sink).await?;
+    let schemas = TopicSchemas::of(service, visitor, sink).await?;
     let subject = &schemas.subject;
     match schemas.latest().await {
         Ok(id) => {

@@ -34,6 +34,7 @@ mod changelog;
 mod changes;
 mod child;
 mod connector;
+mod contexts;
 mod create;
 mod definition;
 mod describe;

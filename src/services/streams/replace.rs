@@ -47,7 +47,7 @@ impl Replacement {
         }
         let sink = plan.sink.as_deref().unwrap_or_default();
         if old.sink_schema.is_some() {
-            new.sink_schema = TopicSchemas::of(&service.registry, visitor, sink)
+            new.sink_schema = TopicSchemas::of(service, visitor, sink)
                 .await?
                 .latest()
                 .await?

@@ -11,14 +11,17 @@ use serde_json::Value;
 use streambus_client::driver::{AsyncClient, ConfigResource};
 use streambus_client::partition::TopicPartition;
 use streambus_proto::in_process::Caller;
+use streambus_proto::tenant::ALL_TENANTS_CLIENT;
 use streambus_schemas::subjects::{context_of, escaped, references};
 use streambus_schemas::{
     Dependency, Format, Reference, Schema, SchemaError, SchemaId, dependencies,
 };
 
 use crate::calls::{ServiceCall, ask_async};
-use crate::error::{QueryError, RefusalKind, Result};
+use crate::connector::PATIENCE;
+use crate::error::{RefusalKind, Result};
 use crate::rights::Visitor;
+use crate::service::Service;
 
 /// Sends a GET to the node's registry as a caller. It yields `None` for what does not exist, and
 /// the HTTP status with the message for any other refusal.
@@ -155,7 +158,7 @@ impl From<SchemaError> for Unresolved {
 
 impl<'a> TopicSchemas<'a> {
     pub(crate) async fn of(
-        registry: &'a RegistryGet,
+        service: &'a Service,
         visitor: &mut Visitor,
         topic: &str,
     ) -> Result<TopicSchemas<'a>> {
@@ -164,13 +167,13 @@ impl<'a> TopicSchemas<'a> {
             .await?
             .is_some()
         {
-            let resource = ConfigResource::Topic(topic.to_owned());
-            let configs = Box::pin(visitor.client.describe_configs(&resource, false)).await;
-            let configs = match configs.map_err(QueryError::from) {
-                // Like `topic consume`, a user who may not read the setting gets its default.
-                Err(error) if error.kind == RefusalKind::Forbidden => Vec::new(),
-                configs => configs?,
-            };
+            // A reader needs no right to see the setting, and gets wrong values without it.
+            let mut client = service
+                .itself
+                .connect_as(ALL_TENANTS_CLIENT, PATIENCE)
+                .await?;
+            let resource = ConfigResource::Topic(visitor.who.stored_name(topic));
+            let configs = Box::pin(client.describe_configs(&resource, false)).await?;
             let setting = configs.into_iter().find(|one| one.name == "schema.context");
             context = setting.and_then(|one| one.value).unwrap_or_default();
         }
@@ -179,7 +182,7 @@ impl<'a> TopicSchemas<'a> {
             context => format!(":.{context}:{topic}-value"),
         };
         Ok(TopicSchemas {
-            registry,
+            registry: &service.registry,
             caller: visitor.who.caller(),
             subject,
         })

@@ -17,6 +17,7 @@ use streambus_sql::{Destination, Halt, Local, Output, Plan};
 use utoipa::ToSchema;
 
 use crate::connector::{existing_topic, now_ms, offsets_of, partition_count, partitions_of};
+use crate::contexts::ContextWatch;
 use crate::error::{RefusalKind, Result};
 use crate::inbox::Inbox;
 use crate::rights::question;
@@ -68,6 +69,7 @@ pub struct Select {
     held_back: Vec<String>,
     read: u64,
     inbox: Inbox,
+    contexts: ContextWatch,
     next: NextMove,
     /// Since when fetches have brought nothing.
     stuck_since: Option<Instant>,
@@ -162,6 +164,7 @@ impl Select {
             held_back,
             read: 0,
             inbox: Inbox::default(),
+            contexts: ContextWatch::default(),
             next: NextMove::Fetch,
             stuck_since: None,
         })
@@ -252,6 +255,9 @@ impl Select {
         if self.needs_input() {
             self.fetch(consumer).await?;
             self.engine.forget_missing_schemas();
+            if !self.inbox.is_empty() && self.contexts.has_changed(asker).await {
+                self.engine.forget_schemas();
+            }
             Box::pin(self.confirm_quiet(asker)).await;
         }
         let (began, now) = (Instant::now(), now_ms());
@@ -260,8 +266,9 @@ impl Select {
                 (Ok(()), _) if began.elapsed() >= slice => break,
                 (Ok(()), _) => {}
                 (Err(Halt::NeedsSchema(id)), Some(record)) => {
+                    self.contexts.add(asker, &record.0.topic).await;
                     let schema = reading_schema(asker, record, id).await?;
-                    self.engine.add_schema(id, schema);
+                    self.engine.add_schema(&record.0.topic, id, schema);
                 }
                 (Err(halt), _) => return Err(RefusalKind::Conflict.because(halt.to_string())),
             }

@@ -224,7 +224,10 @@ Err(_) => Err(RefusalKind::Unavailable.because(
         if who.tenant.is_some()
             && !matches!(
                 call,
-                ServiceCall::Report(_) | ServiceCall::Schema { .. } | ServiceCall::Versions { .. }
+                ServiceCall::Report(_)
+                    | ServiceCall::Schema { .. }
+                    | ServiceCall::Subject { .. }
+                    | ServiceCall::Versions { .. }
             )
         {
             Box::pin(orphans::sweep(self, who.tenant.as_deref())).await?;
@@ -286,7 +289,7 @@ Err(_) => Err(RefusalKind::Unavailable.because(
                 Box::pin(crate::recovery::answer(self, visitor, call)).await
             }
             ServiceCall::Schema { topic, id, record } => {
-                let schemas = TopicSchemas::of(&self.registry, visitor, &topic).await?;
+                let schemas = TopicSchemas::of(self, visitor, &topic).await?;
                 let texts = schemas.texts(&id).await?;
                 let (None, Some((index, offset))) = (&texts, record) else {
                     return Ok(json!(texts));
@@ -302,8 +305,12 @@ Err(_) => Err(RefusalKind::Unavailable.because(
                 // It may have arrived between both questions.
                 as_json(schemas.texts(&id).await)
             }
+            ServiceCall::Subject { topic } => Ok(TopicSchemas::of(self, visitor, &topic)
+                .await?
+                .subject
+                .into()),
             ServiceCall::Versions { topic, known } => {
-                let schemas = TopicSchemas::of(&self.registry, visitor, &topic).await?;
+                let schemas = TopicSchemas::of(self, visitor, &topic).await?;
                 as_json(Box::pin(schemas.versions(known)).await)
             }
             ServiceCall::Owned | ServiceCall::Report(_) | ServiceCall::Halt { .. } => {

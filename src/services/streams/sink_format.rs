@@ -165,7 +165,7 @@ pub(crate) async fn latest_schemas(
 ) -> Result<Vec<(String, i32, SchemaTexts)>> {
     let (mut schemas, mut bytes) = (Vec::new(), 0);
     for topic in topics {
-        let subject = TopicSchemas::of(&service.registry, visitor, topic).await?;
+        let subject = TopicSchemas::of(service, visitor, topic).await?;
         let latest = match subject.latest().await {
             Err(error) if error.kind == RefusalKind::Forbidden => None,
             latest => latest?,

@@ -151,6 +151,10 @@ impl Decoder {
         self.schemas.insert(id, schema);
     }
 
+    pub(super) fn forget_schemas(&mut self) {
+        self.schemas.clear();
+    }
+
     pub(super) fn forget_missing_schemas(&mut self) {
         // Small binary numbers begin like id 0, which no schema will get.
         self.schemas

@@ -205,6 +205,13 @@ impl Task {
         }
     }
 
+    /// Asks again for all schemas, because their ids have got another meaning.
+    pub fn forget_schemas(&mut self) {
+        if let Some(source) = &mut self.source {
+            source.decoder.forget_schemas();
+        }
+    }
+
     /// Asks again for the schemas that were missing. Call it for each fetch, whose records may be
     /// newer than the registry's answer.
     pub fn forget_missing_schemas(&mut self) {

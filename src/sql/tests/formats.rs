@@ -203,7 +203,7 @@ fn each_format_of_the_registry_gives_the_same_row() {
                 local.process("t", 0, &record, 0, &mut out),
                 Err(Halt::NeedsSchema(id))
             );
-            local.add_schema(id, answer);
+            local.add_schema("t", id, answer);
             local.process("t", 0, &record, 0, &mut out).unwrap();
         }
         assert_eq!(

@@ -302,7 +302,7 @@ fn equal_values_of_two_schemas_are_one_group_that_keeps_a_form() {
     );
     for (id, (schema, json)) in (1..).zip(sources()) {
         let bytes = schema.encode_framed(id, &[], json).unwrap();
-        local.add_schema(SchemaId::Number(id), Ok(schema));
+        local.add_schema("t", SchemaId::Number(id), Ok(schema));
         local
             .process(
                 "t",

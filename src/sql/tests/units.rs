@@ -23,7 +23,7 @@ fn answer(sql: &str) -> String {
         Local::new(&plan, &[], true, 1 << 20).unwrap(),
         Output::default(),
     );
-    local.add_schema(SchemaId::Number(1), Ok(schema.clone()));
+    local.add_schema("t", SchemaId::Number(1), Ok(schema.clone()));
     for n in [2, 4] {
         let json =
             format!(r#"{{"a":0,"b":{n}000000,"zero":0,"ms":{n}000,"o":{{"day":{n}}},"n":{n}}}"#);

@@ -1,5 +1,7 @@
 //! Copied records name the schemas of another registry.
 
+use streambus_harness::skips::skip;
+
 use super::*;
 
 const ABOVE_ACLS: &str = "security.authorize=true security.super_users=User:ANONYMOUS";
@@ -197,6 +199,12 @@ fn a_restore_names_the_ids_that_mean_something_else_here() {
             "{said}"
         );
     }
+    new.register(":.east:s", "a");
+    new.register(":.east:s", "b");
+    assert_eq!(
+        warnings(&new, &whole, "--topic t --set schema.context=.east"),
+        "[]"
+    );
     let created = old.good(&format!("backup create --to {part} --topics t"));
     assert!(created.errors.contains("_schemas are not in the backup"));
     assert!(warnings(&new, &part, "--topic t").contains("wrong values"));
@@ -211,4 +219,101 @@ fn after_a_restore_no_id_that_is_newer_than_the_backup_is_given_again() {
     new.good(&format!("backup restore --from {place}"));
     assert_eq!(new.register("t-value", "a"), 1);
     assert!(new.register("t-value", "b") > 100_000);
+}
+
+#[test]
+fn a_link_names_schemas_that_it_may_not_see_and_their_ids_stay_free() {
+    let (mut source, mirror) = (typed_source(ABOVE_ACLS), Side::new());
+    source.good("acl create --user=ANONYMOUS --operation=all --topic=t");
+    source.restart(UNDER_ACLS);
+    let plan = format!(
+        "mirror create dr --source 127.0.0.1:{} --dry-run",
+        source.port
+    );
+    assert!(mirror.good(&plan).errors.contains("may not see _schemas"));
+    mirror.link("dr", &source, "");
+    mirror.await_note("may not see _schemas");
+    let first = mirror.register("own", "wrong");
+    assert!(first > 100_000, "{first}");
+    assert_eq!(mirror.register("own", "next"), first + 1);
+}
+
+#[test]
+fn a_failover_skips_ids_also_in_a_context_of_imported_schemas() {
+    let (source, mirror) = (typed_source(""), Side::new());
+    mirror.link("dr", &source, "--no-schemas");
+    let line = json!({"subject": ":.east:s", "version": 1, "id": 5_000_000, "schema": "\"int\""});
+    mirror.run(
+        &format!("schema import {}", mirror.registry()),
+        &line.to_string(),
+    );
+    mirror.good("mirror failover dr");
+    assert!(mirror.register(":.east:t-value", "wrong") > 5_100_000);
+}
+
+#[test]
+fn a_second_link_has_no_note_on_the_schemas_of_the_first() {
+    let (source, mirror) = (typed_source(""), Side::new());
+    source.good("topic create u -p 1");
+    mirror.link("first", &source, "--topics t");
+    mirror.link("dr", &source, "--topics u");
+    assert_eq!(mirror.json("mirror describe dr")["notes"], json!([]));
+}
+
+#[test]
+fn a_running_query_follows_a_new_context() {
+    let side = typed_source("");
+    side.register(":.east:t-value", "b");
+    side.create_query("INSERT INTO out SELECT * FROM t");
+    let has = |row: &str| side.good("topic consume out").out.contains(row);
+    eventually("the query knows schema 1", || has(r#"{"a":1}"#));
+    side.good("topic alter t --set schema.context=.east");
+    eventually("it takes that of the context", || {
+        side.encode(r#"{"b":2}"#);
+        has(r#"{"b":2}"#)
+    });
+}
+
+#[test]
+fn each_side_of_a_join_has_its_own_context_whatever_the_rights() {
+    let mut side = typed_source(ABOVE_ACLS);
+    side.register(":.east:s", "b");
+    side.good("topic create u -p 1 -c schema.context=.east");
+    side.write(&format!("u --subject s {}", side.registry()), r#"{"b":1}"#);
+    side.good("acl create --user=ANONYMOUS --operation=read --topic=* --subject=*");
+    for settings in [ABOVE_ACLS, UNDER_ACLS] {
+        side.restart(settings);
+        let sql =
+            "SELECT t.a, u.b FROM u ASOF JOIN t ON t.a = u.b AND u._timestamp >= t._timestamp";
+        let ran = good(side.broker().core, &["sql", "--format=json", sql], b"");
+        assert_eq!(ran.out, "{\"a\":1,\"b\":1}\n", "{ran:?}");
+    }
+}
+
+#[test]
+fn before_finalize_a_recovery_warns_and_writes_no_skip() {
+    let Some(released) = std::env::var_os("STREAMBUS_RELEASED_BINARY") else {
+        return skip("STREAMBUS_RELEASED_BINARY is not set");
+    };
+    let (old, site) = (typed_source(""), Site::new(PROGRAM));
+    // A node without seeds finalizes by itself.
+    let peers = site.addresses(0).peers;
+    let settings: &str = format!("cluster.address={peers} cluster.seeds={peers}").leak();
+    let mut new = Side {
+        node: Some(site.launch(0, site.node_command(Some(released.as_ref()), 0, settings))),
+        port: site.addresses(0).node.port(),
+        site,
+        settings,
+    };
+    new.good("topic create founded");
+    new.restart(settings);
+    let place = old.path("backups").display().to_string();
+    old.good(&format!("backup create --to {place}"));
+    let restore = new.good(&format!("backup restore --from {place} --dry-run"));
+    new.link("dr", &old, "");
+    new.await_records("_schemas", &old);
+    for ran in [restore, new.good("mirror failover dr")] {
+        assert!(ran.errors.contains("upgrade finalize"), "{ran:?}");
+    }
+    assert_eq!(new.register("t-value", "b"), 2);
 }

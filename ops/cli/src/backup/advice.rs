@@ -66,7 +66,12 @@ pub(super) fn for_warning(warning: &Warning) -> String {
         Warning::OtherSchemas(..) => {
             "; import the backup's schemas into a context, and name it in each topic's schema.context"
         }
-        Warning::MissingSchemas(..) => "; restore that topic too, or import the schemas",
+        Warning::MissingSchemas(..) => {
+            "; import the schemas, or restore that topic too if the cluster has none"
+        }
+        Warning::ReusedSchemaIds => {
+            "; run `streambus cluster upgrade finalize` before the next change of schemas"
+        }
         Warning::Expired(_) => {
             "; to keep them, delete the topic and restore it with --set retention.ms=-1"
         }

@@ -10,6 +10,7 @@ use streambus_client::partitioner::Partitioner;
 use streambus_client::producer::ProducerConfig;
 use streambus_operations::{partitions, topics};
 use streambus_proto::records::{Codec, Header, NewRecord};
+use streambus_schemas::subjects::context_of;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::files::is_utf16;
 use streambus_terminal::output::count;
@@ -258,13 +259,17 @@ impl Produce {
             };
         }
         let registry = &mut RegistryClient::new(self.registry.as_deref(), &self.bootstrap)?;
-        let key = self.key_subject.as_ref();
-        let key = key.map(|subject| RecordEncoder::new(registry, subject, "latest", None));
+        // Readers look the id up in the topic's context.
+        let prefix = subject_prefix(client, &self.name, None)?;
+        let in_context = |subject: &str| match context_of(subject) {
+            "" => format!("{prefix}{subject}"),
+            _ => subject.to_owned(),
+        };
+        let key = self.key_subject.as_deref().map(in_context);
+        let key = key.map(|subject| RecordEncoder::new(registry, &subject, "latest", None));
         let value = encodes.then(|| {
-            let subject = match &self.subject {
-                Some(subject) => subject.clone(),
-                None => subject_prefix(client, &self.name, None)? + &self.name + "-value",
-            };
+            let own = format!("{}-value", self.name);
+            let subject = in_context(self.subject.as_ref().unwrap_or(&own));
             let version = self.schema_version.as_deref().unwrap_or("latest");
             RecordEncoder::new(registry, &subject, version, self.message.as_deref())
         });

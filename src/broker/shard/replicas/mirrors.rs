@@ -48,7 +48,7 @@ impl HostedMirror {
                 "the topic is read-only, because its mirror takes over; produce to that cluster"
             }
             _ => {
-                "the topic is a read-only mirror; produce to its source, or make it writable with `streambus mirror promote` or `failover`"
+                "the topic is a read-only mirror; produce to its source, or make it writable with `streambus mirror promote` or `failover`; if a restore fills it, let that finish"
             }
         };
         let refusal = AppendRefusal::new(ErrorCode::PolicyViolation, message.to_owned());

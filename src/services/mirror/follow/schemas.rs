@@ -1,17 +1,24 @@
 //! Whether the records of a link have their schemas here.
 
 use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
 
-use streambus_client::blocking::{Client, Offsets};
+use streambus_client::blocking::{Client, ConfigResource, Offsets};
+use streambus_client::error::ClientError;
 use streambus_client::gathered::Gap;
 use streambus_client::mirror::Mirrors;
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::{ClusterView, Topic};
+use streambus_proto::error_code::ErrorCode;
 
+use super::Follower;
 use crate::error::Result;
 use crate::options::topics_of;
 use crate::requests::{ends_now, partitions_of};
 use crate::settings::{LinkSettings, SCHEMAS_TOPIC, holds_schemas, tenant_of};
+
+/// Each refusal is a line in the source's audit log.
+const SOUGHT_EVERY: Duration = Duration::from_mins(1);
 
 /// The ends of partitions. Those of the schemas are read last, so that they cover all other ends.
 pub(super) fn covered_ends(
@@ -36,6 +43,51 @@ pub(super) fn is_unused(local: &mut Client, topic: &Topic) -> bool {
     ends.is_ok_and(|ends| ends.values().all(|end| end.0 == 0))
 }
 
+/// Whether any link mirrors this topic of a source.
+pub(super) fn is_copied(mirrors: &Mirrors, topic: &Topic) -> bool {
+    let mut all = mirrors.topics.iter();
+    all.any(|it| it.state.is_mirror() && it.name == *topic.name && it.source.topic_id == topic.id)
+}
+
+/// A note if the source hides its schemas. It then hides whether it has any, too.
+pub(crate) fn hidden_schemas(
+    source: &mut Client,
+    view: &ClusterView,
+    settings: &LinkSettings,
+) -> Result<Option<String>> {
+    if !settings.asks_for_schemas() || view.topics.iter().any(|it| &*it.name == SCHEMAS_TOPIC) {
+        return Ok(None);
+    }
+    let topic = ConfigResource::Topic(SCHEMAS_TOPIC.to_owned());
+    match source.with_patience(Duration::ZERO, |source| {
+        source.describe_configs(&topic, false)
+    }) {
+        Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => {
+            Ok(Some(format!(
+                "no schemas follow: the link's user may not see {SCHEMAS_TOPIC} at the source, so records with schema ids cannot be decoded, or get wrong values; allow read and describe-configs on it, or turn the link's schemas off"
+            )))
+        }
+        Ok(_) | Err(ClientError::Refused { .. }) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}
+
+impl Follower {
+    pub(super) fn note_hidden_schemas(&mut self, view: &ClusterView) -> Result<()> {
+        let is_listed = view.topics.iter().any(|it| &*it.name == SCHEMAS_TOPIC);
+        if is_listed
+            || self
+                .schemas_sought
+                .is_none_or(|at| at.elapsed() >= SOUGHT_EVERY)
+        {
+            let note = hidden_schemas(self.source.client()?, view, &self.link.settings)?;
+            self.note("hidden schemas", Vec::from_iter(note));
+            self.schemas_sought = (!is_listed).then(Instant::now);
+        }
+        Ok(())
+    }
+}
+
 /// The registries that the source has for these topics, and of which this cluster has its own.
 pub(super) fn other_registries<'t>(
     (local, mirrors): (&mut Client, &Mirrors),
@@ -43,17 +95,13 @@ pub(super) fn other_registries<'t>(
     topics: impl Iterator<Item = &'t str>,
 ) -> Result<Vec<String>> {
     let tenants: BTreeSet<_> = topics.map(tenant_of).collect();
-    let is_copied = |topic: &Topic| {
-        let mut all = mirrors.topics.iter();
-        all.any(|it| {
-            it.state.is_mirror() && it.name == *topic.name && it.source.topic_id == topic.id
-        })
-    };
     let names: Vec<&str> = source
         .topics
         .iter()
         .filter(|it| {
-            holds_schemas(&it.name) && tenants.contains(&tenant_of(&it.name)) && !is_copied(it)
+            holds_schemas(&it.name)
+                && tenants.contains(&tenant_of(&it.name))
+                && !is_copied(mirrors, it)
         })
         .map(|it| &*it.name)
         .collect();
@@ -65,7 +113,7 @@ pub(super) fn other_registries<'t>(
 /// The note for one of the [`other_registries`].
 pub(super) fn clash(topic: &str) -> String {
     format!(
-        "topic {topic} is left out, and this cluster has its own schemas: mirrored records with schema ids may decode to wrong values; import the source's schemas into a context, and name it in each topic's schema.context"
+        "topic {topic} is left out, and this cluster has its own schemas: mirrored records with schema ids may decode to wrong values, unless their topic's schema.context names a context into which you import the source's schemas"
     )
 }
 

@@ -19,7 +19,7 @@ use streambus_rules::mirror_pull::PullStop;
 use streambus_settings::recovery::{EFFECTIVE, is_placement};
 
 use super::quotas::above_quotas;
-use super::schemas::{clash, is_unused, other_registries};
+use super::schemas::{clash, is_copied, is_unused, other_registries};
 use super::{Follower, Survey};
 use crate::error::{MirrorError, Result};
 use crate::options::topics_of;
@@ -82,6 +82,7 @@ pub(crate) fn plan<'v>(
     {
         let has_state = mirrors.topics.iter().any(|one| one.name == *topic.name);
         match existing.get(&*topic.name) {
+            Some(own) if holds_schemas(&own.name) && is_copied(mirrors, topic) => {}
             Some(own) if others.iter().any(|name| **name == *own.name) => {}
             Some(own) if holds_schemas(&own.name) && !has_state && is_unused(local, own) => new.push(topic),
             Some(_) => notes.push(format!(

@@ -123,7 +123,11 @@ fn removal(state: &State, subject: &str, numbers: &[i32]) -> Vec<StoredRecord> {
         keys.extend(state.config(subject).map(|_| Key::Config(name())));
         keys.extend(state.mode(subject).map(|_| Key::Mode(name())));
     }
-    let mut records = vec![Key::HighestIds.with(&HighestIds { highest_ids })];
+    let sources = state.skipped_sources.clone();
+    let mut records = vec![Key::HighestIds.with(&HighestIds {
+        highest_ids,
+        sources,
+    })];
     records.extend(keys.iter().flat_map(|key| state.tombstones(key)));
     records
 }

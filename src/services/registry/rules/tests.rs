@@ -609,11 +609,15 @@ fn skipped_ids_stay_skipped_in_every_context() {
         POST /subjects/:.full:a/versions <A> {"id":2147483637}
         "#,
     );
-    let record = skip_ids(&bench.state, 800_007);
+    let copies = |is_mirror| streambus_runtime::ForeignCopies {
+        fork: None,
+        sources: [("east".to_owned(), is_mirror)].into(),
+    };
+    let record = skip_ids(&bench.state, copies(true), 800_007).unwrap();
     assert_eq!(record.key, br#"{"magic":0,"keytype":"NOOP"}"#);
     assert_eq!(
         record.value.as_deref().unwrap(),
-        br#"{"highestIds":{"*":200007,".":200008,".full":2147483642}}"#
+        br#"{"highestIds":{"*":200007,".":200008,".full":2147483642},"sources":[["east",true]]}"#
     );
     bench.append(record);
     bench.run(
@@ -633,7 +637,8 @@ fn skipped_ids_stay_skipped_in_every_context() {
             POST /subjects/:.full:b/versions <B> => {"id":2147483643}
             "#,
         );
-        bench.append(skip_ids(&bench.state, 0));
+        assert!(skip_ids(&bench.state, copies(true), 0).is_none());
+        bench.append(skip_ids(&bench.state, copies(false), 0).unwrap());
         bench.run(r#"POST /subjects/:.new:c/versions <C> => {"id":400008}"#);
     }
 }

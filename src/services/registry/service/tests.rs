@@ -3,7 +3,7 @@ use std::io;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
 use streambus_proto::in_process::Channel;
-use streambus_runtime::{OriginAnswer, stop_pair};
+use streambus_runtime::{ForeignCopies, OriginAnswer, stop_pair};
 use streambus_schemas::SchemaId;
 use tokio::time::{sleep, timeout};
 
@@ -19,7 +19,7 @@ impl Entry for ClosedNode {
 }
 
 impl SchemaOrigin for ClosedNode {
-    fn must_skip_ids(&self, _: &str, _: Option<Offset>) -> OriginAnswer<'_, bool> {
+    fn copies(&self, _: &str) -> OriginAnswer<'_, ForeignCopies> {
         Box::pin(std::future::pending())
     }
 

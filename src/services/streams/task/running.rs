@@ -15,6 +15,7 @@ use super::rejections::RejectionWatch;
 use super::{STOP_WITHIN, TaskSpec};
 use crate::changelog::{Checkpoint, SourceTime, halted};
 use crate::connector::{existing_topic, now_ms, offsets_of};
+use crate::contexts::ContextWatch;
 use crate::error::{RefusalKind, Result};
 use crate::inbox::Inbox;
 use crate::outlets::Outlets;
@@ -51,6 +52,7 @@ pub(super) struct RunningTask<'a> {
     outlets: Outlets,
     producer: AsyncTransactionalProducer<'a>,
     inbox: Inbox,
+    contexts: ContextWatch,
     fetched: FetchEnd,
     /// What the next transaction writes. It is not begun before, so that it is open only briefly.
     output: Output,
@@ -77,6 +79,7 @@ impl<'a> RunningTask<'a> {
             outlets,
             producer,
             inbox: Inbox::default(),
+            contexts: ContextWatch::default(),
             fetched: FetchEnd {
                 offset: committed.offset,
                 is_at_end: false,
@@ -129,6 +132,9 @@ impl<'a> RunningTask<'a> {
                 };
                 self.fetch(client, wait, output_bytes_max).await?;
                 self.engine.forget_missing_schemas();
+                if !self.inbox.is_empty() && self.contexts.has_changed(client).await {
+                    self.engine.forget_schemas();
+                }
             }
             if self.engine.wants_ends() {
                 Box::pin(self.supply_ends(client)).await?;
@@ -140,6 +146,7 @@ impl<'a> RunningTask<'a> {
                 .map_or(self.fetched.offset, |(_, offset)| offset);
             if let Some(Halt::NeedsSchema(id)) = halt {
                 let mut client = spec.run.connector.connect().await?;
+                self.contexts.add(&mut client, &spec.input.topic).await;
                 let schema = reading_schema(&mut client, (&spec.input, self.next.offset), id).await;
                 if schema.is_err() {
                     // The rows of earlier records need not wait with it.
