@@ -341,6 +341,16 @@ mod tests {
         (after - before, filled)
     }
 
+    /// An executor that ends leaks the memory of unfinished operations, which fails the sanitizer.
+    async fn let_the_kernel_finish() {
+        loop {
+            crate::sleep(std::time::Duration::from_millis(1)).await;
+            if Uring::unfinished() == 0 {
+                return;
+            }
+        }
+    }
+
     #[test]
     fn memory_in_stock_costs_its_first_user_no_page_fault() {
         // Proves that the kernel has already faulted in the stocked pieces, and that the stock has
@@ -401,6 +411,7 @@ mod tests {
                     crate::sleep(std::time::Duration::from_millis(1)).await;
                 }
             }
+            let_the_kernel_finish().await;
         });
         outcome.expect("a core to run on");
     }
@@ -432,6 +443,7 @@ mod tests {
             assert_eq!(free(), 28);
             stock_log_memory(LOG_PIECE_BYTES, 8).await;
             assert_eq!(free(), POOLED[class].1);
+            let_the_kernel_finish().await;
         })
         .unwrap();
     }
