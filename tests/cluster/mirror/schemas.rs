@@ -141,6 +141,18 @@ fn a_query_waits_for_a_schema_that_may_come_and_for_no_other() {
 }
 
 #[test]
+fn a_failover_ends_the_wait_of_a_query() {
+    let (_source, mirror) = with_schemas_behind();
+    mirror.create_query("INSERT INTO out SELECT * FROM t");
+    let query = || mirror.json("query describe q");
+    eventually("it waits", || query()["state"] == "failing");
+    mirror.good("mirror failover dr");
+    mirror.encode(r#"{"a":3}"#);
+    eventually("it goes on", || query()["written"] == 2);
+    assert_eq!(query()["rejected"], 1);
+}
+
+#[test]
 fn a_new_query_names_its_topics_that_are_read_only() {
     let (source, mirror) = (typed_source(""), Side::new());
     let sql = "INSERT INTO out SELECT * FROM t";
