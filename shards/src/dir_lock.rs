@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use crate::sim::{disk as simulated, world};
 
 /// A locked directory. The lock ends when this is dropped or the process ends, for whatever reason.
+/// A direct write may last longer: see `disk::has_writer`.
 #[derive(Debug)]
 pub struct DirLock {
     _held: LockHandle,

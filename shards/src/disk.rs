@@ -4,8 +4,10 @@ mod budget;
 mod real;
 mod threaded;
 mod vectored;
+mod writers;
 
 pub use budget::{COMMITS_EXPECTED, CommitMeter, DiskScheduler, DiskWork};
+pub use writers::has_writer;
 
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
@@ -142,7 +144,11 @@ impl FileHandle {
             let opened = simulated::SimFile::open(world, path, options).await;
             return opened.map(FileHandle::Sim);
         }
-        real::open(path, options).await.map(FileHandle::Real)
+        let file = real::open(path, options).await?;
+        if options.write && options.direct {
+            writers::mark(&file);
+        }
+        Ok(FileHandle::Real(file))
     }
 
     /// Reads up to `want` bytes into the free space of `buf`, with one call.

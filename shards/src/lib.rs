@@ -27,8 +27,8 @@
 //! `unsafe` is in: `buffer` (raw memory, and its address given to the kernel), `ring` (slots handed
 //! between threads), `uring` and `disk::real` (pointers given to the kernel), `real_task` (a pinned
 //! field), `net::real` (uninitialised receive space), `node`, `time`, `rng`, `dir_lock`,
-//! `activity`, `affinity`, `off_core`, `epoll::alarm`, `disk::threaded`, `seccomp` and `probe`
-//! (libc calls), and `scheduler::dump` (a waker).
+//! `activity`, `affinity`, `off_core`, `epoll::alarm`, `disk::threaded`, `disk::writers`, `seccomp`
+//! and `probe` (libc calls), and `scheduler::dump` (a waker).
 
 mod activity;
 mod affinity;

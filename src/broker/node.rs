@@ -28,6 +28,7 @@ mod control_thread;
 mod core;
 mod disks;
 mod lane_count;
+mod late_writes;
 mod listeners;
 mod metrics;
 mod prepare;
@@ -37,6 +38,7 @@ mod task_dumps;
 
 pub use self::core::run_core;
 pub use self::disks::Disks;
+pub use self::late_writes::{LateWrite, await_late_writes};
 pub use self::listeners::{TakenAddresses, take_listeners};
 use self::prepare::refuse_in_use;
 pub use self::prepare::{LANE_PREFIX, METADATA_DIR, PreparedNode, Start, Surroundings, prepare};
@@ -226,7 +228,7 @@ pub fn run(
     };
     let prepared =
         run_alone(preparing).map_err(|failed| NodeError::Machine(failed.to_string()))??;
-    let start = prepared.start();
+    let start = prepared.locked_until_exit();
     let ended = run_node(&plan, move |context| run_core(Arc::clone(&start), context));
     let ended = ended.map_err(|failed| NodeError::Machine(failed.to_string()))?;
     drop(services);

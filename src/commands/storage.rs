@@ -11,7 +11,7 @@ use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
 use streambus::config::choose_io;
 use streambus::control::log::{LogError, MetadataLog};
-use streambus::node::{Disks, METADATA_DIR, mark_repaired, repair_lane};
+use streambus::node::{Disks, METADATA_DIR, await_late_writes, mark_repaired, repair_lane};
 use streambus_metadata::{Identity, Image};
 use streambus_proto::ids::TopicId;
 use streambus_shards::{DirLock, LockError, disk, run_alone};
@@ -239,6 +239,9 @@ impl Directory {
         for directory in disks.directories().filter(|one| disk::exists(one)) {
             locks.extend(lock(directory, changes).map_err(usage)?);
         }
+        run_alone(await_late_writes(&disks))
+            .map_err(|error| machine(&error))?
+            .map_err(|late| CommandFailure(late.to_string(), EXIT_UNREAD))?;
         let metadata = match read_metadata(&path.join(METADATA_DIR))? {
             Ok(None) if !lanes.iter().all(|lane| offline::is_empty(lane)) => Err(MetadataFault {
                 reason: "it is missing, but there are lanes, whose partitions only it can name"

@@ -3,15 +3,16 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use streambus_client::blocking::{Acks, Client, ClientConfig};
+use streambus_client::consumer::Isolation;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 
-use crate::process::Broker;
+use crate::process::{Broker, eventually};
 use crate::volume::{Volume, or_skip};
 
 const BYTES_PER_SECOND: u64 = 1 << 20;
@@ -130,4 +131,106 @@ fn slow_disk_delays_its_producers_and_nobody_else() {
         "before {before:?}, during {during:?}, after {after:?}"
     );
     broker.kill();
+}
+
+/// Starts a broker that must wait for a file with this name, until `release` is called.
+fn start_after(data: &Path, file: &str, release: impl FnOnce()) -> Broker {
+    let logs = tempfile::tempdir().unwrap();
+    let log = logs.path().join("log");
+    thread::scope(|scope| {
+        let starting = scope.spawn(|| Broker::start_logged(data, &[], &log));
+        eventually("the broker says that it waits", || {
+            assert!(
+                !starting.is_finished(),
+                "the broker did not wait for {file}"
+            );
+            let said = fs::read_to_string(&log).unwrap_or_default();
+            said.contains("a write of an earlier process") && said.contains(file)
+        });
+        release();
+        starting.join().unwrap()
+    })
+}
+
+#[test]
+fn a_start_waits_for_writers_of_lanes_and_metadata_but_not_of_other_files() {
+    let data = tempfile::tempdir().unwrap();
+    Broker::start(data.path(), &[]).kill();
+    let _log = fs::File::create(data.path().join("broker.log")).unwrap();
+    for folder in ["metadata", "lane-0"] {
+        let entries = fs::read_dir(data.path().join(folder)).unwrap();
+        let mut paths = entries.map(|entry| entry.unwrap().path());
+        let path = paths.find(|path| path.is_file()).unwrap();
+        let writer = fs::File::options().write(true).open(&path).unwrap();
+        start_after(data.path(), path.to_str().unwrap(), || drop(writer)).kill();
+    }
+}
+
+#[test]
+fn a_commit_that_outlives_its_process_overwrites_nothing() {
+    let name = "a_commit_that_outlives_its_process_overwrites_nothing";
+    let Some(volume) = or_skip(name, Volume::ext4(384 << 20)) else {
+        return;
+    };
+    let to = TopicPartition::new("slow", 0);
+    let connect = |broker: &Broker| {
+        let mut client =
+            Client::connect(&broker.core.to_string(), ClientConfig::default()).unwrap();
+        client.wait_for_topic("slow").unwrap();
+        client
+    };
+    let mut killed = Broker::start(&volume.path(), &[]);
+    let mut client = Client::connect(&killed.core.to_string(), ClientConfig::default()).unwrap();
+    client.create_topic("slow", 1, 1).unwrap();
+    client.wait_for_topic("slow").unwrap();
+    client.produce_batch(&to, &batch(), Acks::All).unwrap();
+    // A log that is still being filled with zeros would keep a thread, and so the process.
+    let mut last = (String::new(), Instant::now());
+    let counters = format!("/sys/dev/block/{}/stat", volume.device_numbers());
+    eventually("the disk is idle", || {
+        let counted = fs::read_to_string(&counters).unwrap();
+        if counted != last.0 {
+            last = (counted, Instant::now());
+        }
+        last.1.elapsed() > Duration::from_secs(1)
+    });
+    let throttle = match Throttle::on(killed.id(), volume.device_numbers()) {
+        Ok(throttle) => throttle,
+        Err(reason) => {
+            return streambus_harness::skips::skip(&format!("no blkio control group: {reason}"));
+        }
+    };
+    throttle
+        .set("blkio.throttle.write_bps_device", 1_000)
+        .unwrap();
+    client
+        .as_async()
+        .set_request_timeout(Duration::from_secs(2));
+    let held = client.with_patience(Duration::ZERO, |client| {
+        client.produce_batch(&to, &batch(), Acks::All)
+    });
+    assert!(held.is_err(), "the disk did not hold the commit");
+    crate::process::signal(killed.id(), "KILL");
+    let threads = format!("/proc/{}/task", killed.id());
+    let deadline = Instant::now() + Duration::from_secs(10);
+    while fs::read_dir(&threads).unwrap().count() > 1 {
+        if Instant::now() > deadline {
+            return streambus_harness::skips::skip(
+                "here a thread waits for the write, and keeps the lock",
+            );
+        }
+        thread::sleep(Duration::from_millis(10));
+    }
+    killed.ended();
+
+    let next = start_after(&volume.path(), "wal-", || drop(throttle));
+    produce(&next.core.to_string());
+    let end = |broker: &Broker| {
+        connect(broker)
+            .end_offset(&to, Isolation::ReadUncommitted)
+            .unwrap()
+    };
+    let acknowledged = end(&next);
+    next.kill();
+    assert_eq!(end(&Broker::start(&volume.path(), &[])), acknowledged);
 }

@@ -171,6 +171,8 @@ pub(crate) struct FaultMix {
     pub(crate) down_max: Duration,
     /// Chances that hold as long as the seed has faults, of a million.
     pub(crate) short_io_per_million: u32,
+    /// Whether the last writes of a killed process arrive late.
+    pub(crate) has_late_writes: bool,
 }
 
 /// A kind of fault.
@@ -582,6 +584,7 @@ fn fault_mix(seed: u64, faults: &Dice) -> FaultMix {
         kinds,
         pause_max: faults.time(100, 1_500),
         down_max: faults.time(0, 1_000),
+        has_late_writes: seed % 19 >= 14,
         short_io_per_million: if share > 0 && faults.percent(30) {
             u32::try_from(faults.between(1, 50_000)).expect("a small number")
         } else {

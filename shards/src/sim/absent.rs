@@ -165,6 +165,9 @@ pub(crate) mod disk {
     pub(crate) fn exists(world: &WorldState, _: &Path) -> bool {
         match *world {}
     }
+    pub(crate) fn has_late_write(world: &WorldState, _: &Path) -> bool {
+        match *world {}
+    }
     pub(crate) fn space(world: &WorldState, _: &Path) -> io::Result<(u64, u64)> {
         match *world {}
     }

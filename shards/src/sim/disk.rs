@@ -48,6 +48,8 @@ type Draw<'a> = &'a mut dyn FnMut(u64) -> u64;
 struct PendingOperation {
     event: EventKey,
     operation: Operation,
+    /// Whether the device holds this write, so that it outlives its process.
+    is_held: bool,
 }
 
 #[derive(Default)]
@@ -83,14 +85,23 @@ impl Disks {
         result
     }
 
-    /// Called when a host was killed. Its pending operations take effect or not.
+    /// Called when a host was killed. Its pending operations take effect or not. Writes that the
+    /// device holds stay pending, unless the power has failed.
     pub(crate) fn killed(&self, world: &Rc<WorldState>, host: HostId, how: Kill) {
-        let under_way = {
+        let under_way: Vec<_> = {
             let mut disks = self.0.borrow_mut();
-            std::mem::take(&mut disks.entry(host).or_default().under_way)
+            let pending = &mut disks.entry(host).or_default().under_way;
+            let ending = pending.extract_if(.., |_, one| how == Kill::Power || !one.is_held);
+            ending.collect()
         };
         let mut operations = Vec::with_capacity(under_way.len());
-        for (_, PendingOperation { event, operation }) in under_way {
+        for (
+            _,
+            PendingOperation {
+                event, operation, ..
+            },
+        ) in under_way
+        {
             world.forget(event);
             operations.push(operation);
         }
@@ -116,20 +127,27 @@ impl Disks {
             disk.faults.slowness(&disk.path_of(&operation))
         });
         let length = (shortest + world.below(RandomStream::Disk, longer)).saturating_mul(slowness);
-        let number = {
+        let (number, held_ns) = {
             let mut disks = self.0.borrow_mut();
             let disk = disks.entry(place.host).or_default();
             disk.operations += 1;
-            disk.operations
+            (
+                disk.operations,
+                disk.disk.holds_for_ns(&operation, world.now_ns()),
+            )
         };
         let to_wake = Rc::clone(&waiter);
-        let event = world.after(length, move |world| {
+        let event = world.after(length.saturating_add(held_ns), move |world| {
             world.disks.happen(world, place, number, kind, &to_wake);
         });
         let mut disks = self.0.borrow_mut();
         let disk = disks.entry(place.host).or_default();
-        disk.under_way
-            .insert(number, PendingOperation { event, operation });
+        let pending = PendingOperation {
+            event,
+            operation,
+            is_held: held_ns > 0,
+        };
+        disk.under_way.insert(number, pending);
         OperationFuture { waiter, place }
     }
 
@@ -385,6 +403,19 @@ pub(crate) fn list(world: &WorldState, path: &Path) -> io::Result<Vec<String>> {
 
 pub(crate) fn exists(world: &WorldState, path: &Path) -> bool {
     here(world, |disk, _| disk.files.find(path)).is_ok()
+}
+
+/// Whether the device holds a write to the file.
+pub(crate) fn has_late_write(world: &WorldState, path: &Path) -> bool {
+    let Ok((node, place)) = here(world, |disk, place| Ok((disk.files.find(path)?, place))) else {
+        return false;
+    };
+    let disks = world.disks.0.borrow();
+    let mut held = disks[&place.host]
+        .under_way
+        .values()
+        .filter(|one| one.is_held);
+    held.any(|one| matches!(&one.operation, Operation::Write { open, .. } if open.node == node))
 }
 
 pub(crate) fn space(world: &WorldState, path: &Path) -> io::Result<(u64, u64)> {

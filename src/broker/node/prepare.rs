@@ -16,6 +16,7 @@ use streambus_telemetry::{BreakerMetrics, Health, Registry, State};
 
 use super::disks::Disks;
 use super::lane_count;
+use super::late_writes::await_late_writes;
 use super::listeners::{TakenAddresses, TakenCluster, TakenListener};
 use super::{NodeError, Ready, ReadyListener};
 use crate::control::founding;
@@ -126,13 +127,20 @@ pub(super) fn marks(directory: &Path) -> Vec<PathBuf> {
 /// A node that is ready to start. Its data directory is locked until this is dropped.
 pub struct PreparedNode {
     start: Arc<Start>,
-    _locks: Vec<DirLock>,
+    locks: Vec<DirLock>,
 }
 
 impl PreparedNode {
     /// What each core needs to start.
     pub fn start(&self) -> Arc<Start> {
         Arc::clone(&self.start)
+    }
+
+    /// The same, and keeps the directories locked until the last thread of the process has ended.
+    /// After the cores have stopped, a thread may still wait in a rename or a write.
+    pub(super) fn locked_until_exit(self) -> Arc<Start> {
+        std::mem::forget(self.locks);
+        self.start
     }
 }
 
@@ -166,6 +174,8 @@ async fn lock_and_check(
         path: directory.display().to_string(),
         reason,
     };
+    let settled = await_late_writes(&disks).await;
+    settled.map_err(|late| failed(late.to_string()))?;
     let endpoints = listeners.iter().map(|one| one.endpoint(cluster.as_ref()));
     let endpoints: Vec<Endpoint> = endpoints.collect();
     if let Some(cluster) = &cluster {
@@ -218,7 +228,7 @@ async fn lock_and_check(
     };
     Ok(PreparedNode {
         start: Arc::new(start),
-        _locks: locks,
+        locks,
     })
 }
 

@@ -13,6 +13,7 @@ mod faults;
 mod gathering;
 mod isolation;
 mod large_topic;
+mod late_writes;
 mod mirror;
 mod node;
 mod operators;

@@ -142,7 +142,7 @@ async fn happen(scene: &Rc<Scene>, kind: FaultKind, passing: &TransientFaults) {
         DATA_DIR.into()
     };
     match kind {
-        FaultKind::KillProcess => node.kill(Kill::Process),
+        FaultKind::KillProcess => kill_process(scene, node, &disk).await,
         FaultKind::KillPower => node.kill(Kill::Power),
         FaultKind::Stop => {
             // One that can't stop for another fault is killed.
@@ -196,6 +196,14 @@ async fn happen(scene: &Rc<Scene>, kind: FaultKind, passing: &TransientFaults) {
         FaultKind::Blackout => blackout(scene, &disk).await,
         FaultKind::Wipe => wipe(scene, node, passing),
     }
+}
+
+async fn kill_process(scene: &Scene, node: &Node, disk: &DiskFaults) {
+    if scene.mix.faults.has_late_writes && node.is_alive() {
+        disk.hold_writes(scene.trouble.time(100, 3_000));
+        sleep(scene.trouble.time(1, 100)).await;
+    }
+    node.kill(Kill::Process);
 }
 
 /// The replicas of a partition differ most if one disk has not written what the others have.

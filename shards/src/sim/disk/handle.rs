@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::time::Duration;
 
 use super::faults::{Fault, Frequency};
 use super::operation::Disk;
@@ -130,6 +131,15 @@ impl DiskFaults {
         let under = under.as_ref();
         self.note(&format!("{times} times slower below {}", under.display()));
         self.with(|disk| disk.faults.slow(under, times));
+    }
+
+    /// Holds the direct writes of the running process until `length` has passed. They arrive even
+    /// if the process is killed meanwhile, and those of the next process overtake them.
+    pub fn hold_writes(&self, length: Duration) {
+        self.note(&format!("writes are held for {length:?}"));
+        let length_ns = u64::try_from(length.as_nanos()).expect("less than centuries");
+        let until_ns = self.world.now_ns() + length_ns;
+        self.with(|disk| disk.holds_writes_until_ns = until_ns);
     }
 
     /// Flips one bit of the byte at `position` of a file, on the medium. Returns whether the file

@@ -100,6 +100,8 @@ pub(crate) struct Disk {
     pub(crate) faults: Faults,
     /// For each locked directory, the life of the host that holds the lock.
     pub(crate) locks: BTreeMap<NodeId, u32>,
+    /// The device holds the direct writes of this life until then.
+    pub(crate) holds_writes_until_ns: u64,
     /// Damaged sectors: the file, the position, and how to restore them.
     pub(crate) damaged: Vec<(NodeId, u64, [Damage; 2])>,
     /// Sectors that can't be read: the file and the position.
@@ -150,6 +152,16 @@ impl Disk {
             content.is_ok_and(|content| content.mend(*position, damage))
         });
         lost + mended.count()
+    }
+
+    /// How long the device holds an operation that begins now.
+    pub(crate) fn holds_for_ns(&self, operation: &Operation, now_ns: u64) -> u64 {
+        match operation {
+            Operation::Write { open, .. } if open.options.direct => {
+                self.holds_writes_until_ns.saturating_sub(now_ns)
+            }
+            _ => 0,
+        }
     }
 
     /// The path that decides which faults apply to an operation.
@@ -418,6 +430,7 @@ impl Disk {
             drop(self.perform(operation, draw));
         }
         self.locks.clear();
+        self.holds_writes_until_ns = 0;
         if power {
             self.files.power_loss(draw);
         } else {
