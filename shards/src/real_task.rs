@@ -25,6 +25,11 @@ struct Cancellation {
 }
 
 impl Cancellation {
+    fn remember(&self, waker: &Waker) {
+        let known = self.waker.take().filter(|known| known.will_wake(waker));
+        self.waker.set(Some(known.unwrap_or_else(|| waker.clone())));
+    }
+
     fn give_up(&self) {
         self.given_up.set(true);
         if let Some(waker) = self.waker.take() {
@@ -65,50 +70,63 @@ pub(crate) struct RealTask<T> {
     link: Rc<Cancellation>,
 }
 
-impl<T: 'static> RealTask<T> {
-    /// Runs a future with glommio, in the way that `spawn` says: in the queue for foreground tasks,
-    /// or in one for `background` tasks.
-    pub(crate) fn new<F: Future<Output = T> + 'static>(
-        background: bool,
-        future: F,
-        spawn: impl FnOnce(Run<F>) -> glommio::Task<Option<T>>,
-    ) -> RealTask<T> {
+/// A task that no executor has yet.
+pub(crate) struct TaskBody<T> {
+    name: &'static str,
+    link: Rc<Cancellation>,
+    run: Pin<Box<dyn Future<Output = Option<T>>>>,
+}
+
+impl<T: 'static> TaskBody<T> {
+    pub(crate) fn new(background: bool, future: impl Future<Output = T> + 'static) -> TaskBody<T> {
         let link = Rc::new(Cancellation::default());
-        let task = spawn(Run {
-            link: Rc::clone(&link),
-            begun: false,
-            background,
-            _counted: CountedTask::new(),
-            future,
+        TaskBody {
+            name: std::any::type_name_of_val(&future),
+            run: Box::pin(Run {
+                link: Rc::clone(&link),
+                background,
+                _counted: CountedTask::new(),
+                future,
+            }),
+            link,
+        }
+    }
+
+    /// Runs it with our own scheduler, in `queue` or in the caller's.
+    pub(crate) fn schedule(self, queue: Option<usize>) -> RealTask<T> {
+        let task = scheduler::spawn(queue, self.name, self.run);
+        RealTask {
+            task: Some(BackendTask::Scheduled(task)),
+            link: self.link,
+        }
+    }
+
+    /// Runs it with glommio, in `queue` or in the caller's.
+    pub(crate) fn give_to_glommio(self, queue: Option<glommio::TaskQueueHandle>) -> RealTask<T> {
+        let TaskBody { link, mut run, .. } = self;
+        // glommio polls a new task within the call that spawns it, where the caller may hold what
+        // the task needs. The other executors do not, so the task starts later here too.
+        let mut has_begun = false;
+        let later = std::future::poll_fn(move |cx| {
+            if std::mem::replace(&mut has_begun, true) {
+                return run.as_mut().poll(cx);
+            }
+            cx.waker().wake_by_ref();
+            Poll::Pending
         });
+        let task = match queue {
+            Some(queue) => glommio::spawn_local_into(later, queue)
+                .expect("the queue was made with this executor"),
+            None => glommio::spawn_local(later),
+        };
         RealTask {
             task: Some(BackendTask::Glommio(task)),
             link,
         }
     }
+}
 
-    /// Runs a future with our own scheduler, in `queue` or in the caller's.
-    pub(crate) fn scheduled(
-        queue: Option<usize>,
-        background: bool,
-        future: impl Future<Output = T> + 'static,
-    ) -> RealTask<T> {
-        let link = Rc::new(Cancellation::default());
-        let name = std::any::type_name_of_val(&future);
-        let run = Box::pin(Run {
-            link: Rc::clone(&link),
-            // The scheduler polls no task within the call that spawns it.
-            begun: true,
-            background,
-            _counted: CountedTask::new(),
-            future,
-        });
-        RealTask {
-            task: Some(BackendTask::Scheduled(scheduler::spawn(queue, name, run))),
-            link,
-        }
-    }
-
+impl<T: 'static> RealTask<T> {
     pub(crate) fn detach(mut self) {
         if let Some(task) = self.task.take() {
             task.detach();
@@ -151,12 +169,8 @@ impl<T> fmt::Debug for RealTask<T> {
 }
 
 /// Runs a future until it ends or is cancelled.
-pub(crate) struct Run<F> {
+struct Run<F> {
     link: Rc<Cancellation>,
-    /// Whether the task has left the call that spawned it. glommio polls a new task within that
-    /// call, where the caller may hold what the task needs. The simulator does not, so tasks start
-    /// later in both worlds.
-    begun: bool,
     background: bool,
     _counted: CountedTask,
     future: F,
@@ -171,18 +185,12 @@ impl<F: Future> Future for Run<F> {
         // the future is.
         let Run {
             link,
-            begun,
             background,
             future,
             ..
         } = unsafe { self.get_unchecked_mut() };
         if link.given_up.get() {
             return Poll::Ready(None);
-        }
-        if !*begun {
-            *begun = true;
-            cx.waker().wake_by_ref();
-            return Poll::Pending;
         }
         let _turn = Turn::begin(*background);
         let _watch = StallWatch::begin::<F>();
@@ -198,10 +206,7 @@ impl<F: Future> Future for Run<F> {
             // The future ended by itself.
             return Poll::Ready(None);
         }
-        let known = link.waker.take();
-        let known = known.filter(|waker| waker.will_wake(cx.waker()));
-        link.waker
-            .set(Some(known.unwrap_or_else(|| cx.waker().clone())));
+        link.remember(cx.waker());
         Poll::Pending
     }
 }

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Waker};
 
 use glommio::{Latency, Shares, TaskQueueHandle};
 
-use crate::real_task::RealTask;
+use crate::real_task::{RealTask, TaskBody};
 use crate::scheduler;
 use crate::sim::{executor::SimTask, world};
 use crate::spin;
@@ -136,18 +136,7 @@ impl<T> Future for Task<T> {
 
 /// Runs a future on this core, in the queue of the calling task.
 pub fn spawn<T: 'static>(future: impl Future<Output = T> + 'static) -> Task<T> {
-    if let Some(world) = world::current() {
-        return Task::simulated(world.spawn(None, future));
-    }
-    if scheduler::is_running() {
-        let task = RealTask::scheduled(None, spin::in_background(), future);
-        return Task(TaskHandle::Real(task));
-    }
-    Task(TaskHandle::Real(RealTask::new(
-        spin::in_background(),
-        future,
-        glommio::spawn_local,
-    )))
+    start(None, future)
 }
 
 /// Starts a future at once, and continues it in a task as [`spawn`] does. Everything before its
@@ -169,31 +158,31 @@ pub fn spawn_begun<T: 'static>(future: impl Future<Output = T> + 'static) -> Tas
 
 /// Runs a future on this core, in the given queue.
 pub fn spawn_in<T: 'static>(queue: Queue, future: impl Future<Output = T> + 'static) -> Task<T> {
+    start(Some(queue), future)
+}
+
+/// Each executor gets a boxed future, so that it is not compiled again for each caller.
+fn start<T: 'static>(queue: Option<Queue>, future: impl Future<Output = T> + 'static) -> Task<T> {
     if let Some(world) = world::current() {
-        return Task::simulated(world.spawn(Some(queue), future));
+        let future: Pin<Box<dyn Future<Output = T>>> = Box::pin(future);
+        return Task::simulated(world.spawn(queue, future));
     }
-    let background = queue != Queue::Foreground;
+    let background = queue.map_or_else(spin::in_background, |queue| queue != Queue::Foreground);
+    start_real(queue, TaskBody::new(background, future))
+}
+
+fn start_real<T: 'static>(queue: Option<Queue>, body: TaskBody<T>) -> Task<T> {
     if scheduler::is_running() {
-        let task = RealTask::scheduled(Some(queue as usize), background, future);
-        return Task(TaskHandle::Real(task));
+        let queue = queue.map(|queue| queue as usize);
+        return Task(TaskHandle::Real(body.schedule(queue)));
     }
-    let Some(queues) = QUEUES.get() else {
-        return spawn(future);
-    };
-    let handle = match queue {
+    let handle = queue.zip(QUEUES.get()).map(|(queue, queues)| match queue {
         Queue::Foreground => queues.foreground,
         Queue::ColdRead => queues.cold_read,
         Queue::Background => queues.background,
         Queue::Scrub => queues.scrub,
-    };
-    Task(TaskHandle::Real(RealTask::new(
-        background,
-        future,
-        |future| {
-            glommio::spawn_local_into(future, handle)
-                .expect("the queue was made with this executor")
-        },
-    )))
+    });
+    Task(TaskHandle::Real(body.give_to_glommio(handle)))
 }
 
 /// Lets other tasks run if this one has used up its time.
