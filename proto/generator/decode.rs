@@ -147,7 +147,7 @@ fn tagged(out: &mut String, message: &Message, item: &Struct, arm: impl Fn(&Fiel
         .filter_map(|field| field.tag.map(|tag| (field, tag)))
         .collect();
     if tagged.is_empty() {
-        out.push_str("            reader.tagged(|_, _| Ok(false))?;\n");
+        out.push_str("            reader.skip_tagged()?;\n");
         return;
     }
     out.push_str("            reader.tagged(|tag, reader| {\n                match tag {\n");

@@ -251,6 +251,16 @@ pub(super) fn plain_runs<'m>(
 fn structure(out: &mut String, message: &Message, item: &Struct) {
     let name = &item.name;
     let life = lifetime(message, name);
+    // Each crate compiles an inlined codec again, and each array its element. Only the data path
+    // gains from that.
+    let is_hot = ["Produce", "Fetch"]
+        .iter()
+        .any(|api| message.name.starts_with(&format!("{api}Re")));
+    let inline = if is_hot {
+        "#[inline]"
+    } else {
+        "#[inline(never)]"
+    };
     let _ = writeln!(
         out,
         "    /// Part of `{}`.\n    #[derive(Debug, Clone, PartialEq)]\n    pub struct {name}{life} {{",
@@ -280,12 +290,18 @@ fn structure(out: &mut String, message: &Message, item: &Struct) {
     out.push_str("            }\n        }\n    }\n\n");
     let _ = writeln!(
         out,
-        "    impl<'a> Element<'a> for {name}{life} {{\n        #[inline]\n        fn decode(reader: &mut Reader<'a>, version: i16) -> Result<Self, DecodeError> {{\n            let _ = version;"
+        "    impl<'a> Element<'a> for {name}{life} {{\n        {inline}\n        fn decode(reader: &mut Reader<'a>, version: i16) -> Result<Self, DecodeError> {{\n            let _ = version;"
     );
     decode::decode(out, message, item);
-    out.push_str("        }\n\n        #[inline]\n        fn skip(mut reader: Reader<'a>, count: usize, version: i16) -> Result<Reader<'a>, DecodeError> {\n            let _ = version;\n");
+    let _ = writeln!(
+        out,
+        "        }}\n\n        {inline}\n        fn skip(mut reader: Reader<'a>, count: usize, version: i16) -> Result<Reader<'a>, DecodeError> {{\n            let _ = version;"
+    );
     decode::skip(out, message, item);
-    out.push_str("        }\n\n        #[inline]\n        fn encode(&self, writer: &mut Writer, version: i16) -> Result<(), EncodeError> {\n            let _ = version;\n");
+    let _ = writeln!(
+        out,
+        "        }}\n\n        {inline}\n        fn encode(&self, writer: &mut Writer, version: i16) -> Result<(), EncodeError> {{\n            let _ = version;"
+    );
     encode::encode(out, message, item);
     out.push_str("        }\n    }\n\n");
 }

@@ -109,7 +109,7 @@ impl<'a> RequestHeader<'a> {
         header.client_id = reader.nullable_string()?;
         if api.request_is_flexible(header.api_version) {
             reader.set_flexible(true);
-            reader.tagged(|_, _| Ok(false))?;
+            reader.skip_tagged()?;
         }
         Ok(header)
     }

@@ -223,7 +223,7 @@ impl<R: Request> Reply<R> {
         reader.i32()?;
         if R::KEY.response_is_flexible(version) {
             reader.set_flexible(true);
-            reader.tagged(|_, _| Ok(false))?;
+            reader.skip_tagged()?;
         }
         Message::read(&mut reader, version)
     }

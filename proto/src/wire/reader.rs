@@ -538,6 +538,15 @@ impl<'a> Reader<'a> {
         }
         Ok(())
     }
+
+    /// Skips all tagged fields. Its callers share one copy of that code.
+    ///
+    /// # Errors
+    /// [`DecodeError`].
+    #[inline]
+    pub fn skip_tagged(&mut self) -> Result<(), DecodeError> {
+        self.tagged(|_, _| Ok(false))
+    }
 }
 
 // The functions below handle rare cases. They take and return positions by value, so that the
