@@ -69,6 +69,11 @@ impl ReplyTo {
         let mut writer = Writer::new();
         frame::response_header(&mut writer, self.api, self.version, self.correlation_id);
         message.write(&mut writer, self.version)?;
+        self.finish(writer, records)
+    }
+
+    /// The part that does not depend on the message, and so is compiled once.
+    fn finish(self, writer: Writer, records: Vec<Vec<Buf>>) -> Result<Slices, ResponseError> {
         for (code, count) in writer.errors() {
             let name = ErrorCode::from_i16(*code).name();
             self.figures.errors(*code, name, *count);

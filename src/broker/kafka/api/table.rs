@@ -119,11 +119,10 @@ macro_rules! table {
                     let (request, entries) = body.read(&call)?;
                     // The handler goes through the entries again.
                     Steps::default().take(entries).await;
-                    if let Err(code) = call.gate($needs) {
-                        let refused = Box::pin(call.refuse(&request, code, None)).await?;
-                        return Ok(reply_to.with(&call.throttled(refused))?);
-                    }
-                    let response = metered!($pays $handler, call, request, reply_to);
+                    let response = match call.gate($needs) {
+                        Ok(()) => metered!($pays $handler, call, request, reply_to),
+                        Err(code) => Box::pin(call.refuse(&request, code, None)).await?,
+                    };
                     Ok(reply_to.with(&call.throttled(response))?)
                 })
             }))?,
