@@ -9,8 +9,8 @@ use streambus_proto::messages::metadata_request::MetadataRequest;
 
 use super::link::Link;
 use super::{AsyncClient, TransportError, metadata_request};
+use crate::connection::Answer;
 use crate::error::ClientError;
-use crate::request::{Reply, Request};
 use crate::router::cluster_view;
 
 /// After each silence of this length, the cluster is asked. It has as long for its answer.
@@ -37,20 +37,16 @@ pub(super) fn is_question(key: ApiKey) -> bool {
 }
 
 impl AsyncClient {
-    /// As [`AsyncClient::call_up_to`], for a [question](is_question).
-    pub(super) async fn ask_unless_fenced<R: Request>(
+    /// Waits for the answer to a [question](is_question) that was just sent.
+    pub(super) async fn answer_unless_fenced(
         &mut self,
         broker: BrokerId,
-        last: i16,
-        request: &R,
-    ) -> Result<Reply<R>, ClientError> {
-        let id = on_link!(self, Some(broker), |link| link
-            .send_up_to(last, request, &[])
-            .await)?;
+        id: i32,
+    ) -> Result<Answer, ClientError> {
         let mut link = self.links.remove(&broker).expect("it has just sent");
         let awaited = self.await_unless_fenced(broker, &mut link, id).await;
         awaited.inspect_err(|_| self.router.suspect())?;
-        self.links.entry(broker).or_insert(link).wait(id).await
+        self.links.entry(broker).or_insert(link).answer(id).await
     }
 
     /// Returns once the link has the answer with this id.

@@ -12,7 +12,7 @@ use streambus_proto::messages::api_versions_request::ApiVersionsRequest;
 use super::transport::{Clock, Stream, Transport, TransportError};
 use crate::connection::{Answer, Connection, ConnectionConfig};
 use crate::error::ClientError;
-use crate::request::{Reply, Request, encode};
+use crate::request::{EncodedRequest, Reply, Request, encode};
 use crate::security::Login;
 use crate::versions::{TransactionVersion, Versions};
 
@@ -177,9 +177,15 @@ impl Link {
         request: &R,
         spliced: &[&[u8]],
     ) -> Result<i32, ClientError> {
-        let version = self.version_up_to(R::KEY, last)?;
-        self.renew_login().await?;
+        let version = self.prepare(R::KEY, last).await?;
         self.send_in(request, version, spliced).await
+    }
+
+    /// Logs in again if that is due. Returns the version for the next request.
+    pub(super) async fn prepare(&mut self, key: ApiKey, last: i16) -> Result<i16, ClientError> {
+        let version = self.version_up_to(key, last)?;
+        self.renew_login().await?;
+        Ok(version)
     }
 
     /// Sends what will not be answered.
@@ -188,10 +194,10 @@ impl Link {
         request: &R,
         spliced: &[&[u8]],
     ) -> Result<(), ClientError> {
-        let version = self.version(R::KEY)?;
-        self.renew_login().await?;
+        let version = self.prepare(R::KEY, i16::MAX).await?;
         let id = self.connection.begin_unanswered();
-        self.write(request, version, id, spliced).await
+        let outgoing = encode(request, version, id, &self.client_id)?;
+        self.write(outgoing, spliced).await
     }
 
     async fn send_in<R: Request>(
@@ -200,21 +206,28 @@ impl Link {
         version: i16,
         spliced: &[&[u8]],
     ) -> Result<i32, ClientError> {
-        let id = self
-            .connection
-            .begin(R::KEY as i16, version, self.clock.now_ms())?;
-        self.write(request, version, id, spliced).await?;
+        let (id, outgoing) = self.begin_request(request, version)?;
+        self.write(outgoing, spliced).await?;
         Ok(id)
     }
 
-    async fn write<R: Request>(
+    /// Returns the id to wait for, and the frame that must be written next.
+    pub(super) fn begin_request<R: Request>(
         &mut self,
         request: &R,
         version: i16,
-        correlation_id: i32,
+    ) -> Result<(i32, EncodedRequest), ClientError> {
+        let id = self
+            .connection
+            .begin(R::KEY as i16, version, self.clock.now_ms())?;
+        Ok((id, encode(request, version, id, &self.client_id)?))
+    }
+
+    pub(super) async fn write(
+        &mut self,
+        outgoing: EncodedRequest,
         spliced: &[&[u8]],
     ) -> Result<(), ClientError> {
-        let outgoing = encode(request, version, correlation_id, &self.client_id)?;
         assert_eq!(
             outgoing.splices.len(),
             spliced.len(),
@@ -243,18 +256,23 @@ impl Link {
         &mut self,
         correlation_id: i32,
     ) -> Result<Reply<R>, ClientError> {
+        self.answer(correlation_id).await.map(Reply::new)
+    }
+
+    /// As [`Link::wait`], for a request of any type.
+    pub(super) async fn answer(&mut self, correlation_id: i32) -> Result<Answer, ClientError> {
         if let Some(place) = self
             .early
             .iter()
             .position(|answer| answer.request.correlation_id == correlation_id)
             && let Some(answer) = self.early.remove(place)
         {
-            return Ok(Reply::new(answer));
+            return Ok(answer);
         }
         loop {
             let answer = self.receive(u64::MAX).await?;
             if answer.request.correlation_id == correlation_id {
-                return Ok(Reply::new(answer));
+                return Ok(answer);
             }
             self.keep(answer);
         }

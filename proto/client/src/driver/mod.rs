@@ -6,6 +6,9 @@
 //!
 //! A call of the client itself may be dropped at any point; its request may still take effect.
 //! After dropping a call of a producer or a consumer, drop that producer or consumer too.
+//!
+//! Each crate that polls an `async fn` compiles it again, once for each type of request. So what
+//! all calls share returns a [`Pending`], and is compiled once.
 
 #[macro_use]
 mod attempts;
@@ -55,6 +58,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use streambus_proto::api::ApiKey;
 use streambus_proto::ids::BrokerId;
 use streambus_proto::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 
@@ -94,10 +98,10 @@ pub use users::UserDescription;
 pub use {in_process::InProcess, tcp::Tcp};
 
 use crate::category::NOT_AN_ADDRESS;
-use crate::connection::ConnectionConfig;
+use crate::connection::{Answer, ConnectionConfig};
 use crate::error::ClientError;
 use crate::partition::TopicPartition;
-use crate::request::{Reply, Request};
+use crate::request::{EncodedRequest, Reply, Request};
 use crate::retry::PAUSE_MIN as RETRY_PAUSE;
 use crate::router::{ClusterView, Router, cluster_view};
 use link::{Link, LinkConfig};
@@ -243,10 +247,46 @@ impl AsyncClient {
         last: i16,
         request: &R,
     ) -> Result<Reply<R>, ClientError> {
-        if let Some(id) = broker.filter(|_| fencing::is_question(R::KEY)) {
-            return Box::pin(self.ask_unless_fenced(id, last, request)).await;
-        }
-        on_link!(self, broker, |link| link.call_up_to(last, request).await)
+        let version = self.prepare_call(broker, R::KEY, last).await?;
+        let begun = self.prepared_link(broker).begin_request(request, version);
+        self.exchange(broker, R::KEY, begun).await.map(Reply::new)
+    }
+
+    /// Connects and logs in if necessary. Returns the version for the request.
+    fn prepare_call(
+        &mut self,
+        broker: Option<BrokerId>,
+        key: ApiKey,
+        last: i16,
+    ) -> Pending<'_, Result<i16, ClientError>> {
+        Box::pin(async move { on_link!(self, broker, |link| link.prepare(key, last).await) })
+    }
+
+    fn prepared_link(&mut self, broker: Option<BrokerId>) -> &mut Link {
+        let link = match broker {
+            Some(id) => self.links.get_mut(&id),
+            None => self.first.as_mut(),
+        };
+        link.expect("the call was just prepared")
+    }
+
+    /// Writes a request that its link has begun, and waits for the answer.
+    fn exchange(
+        &mut self,
+        broker: Option<BrokerId>,
+        key: ApiKey,
+        begun: Result<(i32, EncodedRequest), ClientError>,
+    ) -> Pending<'_, Result<Answer, ClientError>> {
+        Box::pin(async move {
+            let id = on_link!(self, broker, |link| {
+                let (id, outgoing) = begun?;
+                link.write(outgoing, &[]).await.map(|()| id)
+            })?;
+            match broker.filter(|_| fencing::is_question(key)) {
+                Some(broker) => Box::pin(self.answer_unless_fenced(broker, id)).await,
+                None => on_link!(self, broker, |link| link.answer(id).await),
+            }
+        })
     }
 
     /// The versions of `R` are known to both sides: the highest of them.
@@ -333,57 +373,62 @@ impl AsyncClient {
     }
 
     /// Opens a new connection to a broker, whose answers may take this long.
-    async fn open_link(
+    fn open_link(
         &mut self,
         id: BrokerId,
         request_timeout_ms: u64,
-    ) -> Result<Link, ClientError> {
-        let Some(broker) = self.router.broker(id) else {
-            self.router.suspect();
-            return Err(ClientError::GaveUp(format!(
-                "broker {id} is not in the cluster"
-            )));
-        };
-        let mut config = self.link_config();
-        config.connection.request_timeout_ms = request_timeout_ms;
-        let begun = Link::begin(
-            &*self.transport,
-            &broker.host,
-            broker.port,
-            &config,
-            self.clock,
-        )
-        .await;
-        let opening = async {
-            let (mut link, asked) = begun?;
-            self.await_unless_fenced(id, &mut link, asked).await?;
-            link.finish(&*self.transport, asked).await
-        };
-        Box::pin(opening)
-            .await
-            .inspect_err(|_| self.router.suspect())
+    ) -> Pending<'_, Result<Link, ClientError>> {
+        Box::pin(async move {
+            let Some(broker) = self.router.broker(id) else {
+                self.router.suspect();
+                return Err(ClientError::GaveUp(format!(
+                    "broker {id} is not in the cluster"
+                )));
+            };
+            let mut config = self.link_config();
+            config.connection.request_timeout_ms = request_timeout_ms;
+            let begun = Link::begin(
+                &*self.transport,
+                &broker.host,
+                broker.port,
+                &config,
+                self.clock,
+            )
+            .await;
+            let opening = async {
+                let (mut link, asked) = begun?;
+                self.await_unless_fenced(id, &mut link, asked).await?;
+                link.finish(&*self.transport, asked).await
+            };
+            opening.await.inspect_err(|_| self.router.suspect())
+        })
     }
 
     /// Connects to the first that answers of the bootstrap addresses and the brokers known.
-    async fn link_to_any(&self, config: &LinkConfig) -> Result<Link, ClientError> {
-        let known = self
-            .router
-            .brokers()
-            .map(|broker| (broker.host.clone(), broker.port));
-        let mut last = ClientError::GaveUp("no broker's address is known".to_owned());
-        let addresses: Vec<_> = self.bootstrap.iter().cloned().chain(known).collect();
-        for (host, port) in addresses {
-            match Link::open(&*self.transport, &host, port, config, self.clock).await {
-                Ok(link) => return Ok(link),
-                Err(error) => last = error,
+    fn link_to_any<'a>(&'a self, config: &'a LinkConfig) -> Pending<'a, Result<Link, ClientError>> {
+        Box::pin(async move {
+            let known = self
+                .router
+                .brokers()
+                .map(|broker| (broker.host.clone(), broker.port));
+            let mut last = ClientError::GaveUp("no broker's address is known".to_owned());
+            let addresses: Vec<_> = self.bootstrap.iter().cloned().chain(known).collect();
+            for (host, port) in addresses {
+                match Link::open(&*self.transport, &host, port, config, self.clock).await {
+                    Ok(link) => return Ok(link),
+                    Err(error) => last = error,
+                }
             }
-        }
-        Err(last)
+            Err(last)
+        })
     }
 
     /// Asks for metadata and remembers it.
-    async fn refresh(&mut self, topics: Option<&[&str]>) -> Result<ClusterView, ClientError> {
-        Ok(self.refresh_with_reply(topics).await?.0)
+    fn refresh<'a>(
+        &'a mut self,
+        topics: Option<&'a [&'a str]>,
+    ) -> Pending<'a, Result<ClusterView, ClientError>> {
+        Box::pin(async move { Ok(self.refresh_with_reply(topics).await?.0) })
     }
 
     async fn refresh_with_reply(

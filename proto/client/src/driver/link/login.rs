@@ -6,7 +6,7 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 
 use super::Link;
-use crate::driver::TransportError;
+use crate::driver::{Pending, TransportError};
 use crate::error::{ClientError, Refusal};
 use crate::request::{Reply, Request};
 use crate::security::{Login, Secret};
@@ -32,25 +32,27 @@ impl Link {
             return Ok(());
         };
         // The broker closes the connection after a failure. A new one then reports the reason.
-        let renewed = Box::pin(self.log_in(login)).await;
+        let renewed = self.log_in(login).await;
         renewed.map_err(|_| TransportError::Closed.into())
     }
 
-    pub(super) async fn log_in(&mut self, login: Login) -> Result<(), ClientError> {
-        let began_ms = self.clock.now_ms();
-        let mechanism = login.mechanism().name().into();
-        let reply = self.ask(&SaslHandshakeRequest { mechanism }).await?;
-        let answer = reply.read()?;
-        let offered: Vec<_> = answer.mechanisms.iter().collect();
-        let offered = match &offered[..] {
-            [] => "the listener takes no login".to_owned(),
-            all => format!("the listener offers {}", all.join(", ")),
-        };
-        ClientError::check(format!("{login:?}"), answer.error_code, Some(&offered))?;
-        let (_, lifetime_ms) = self.exchange(&login).await?;
-        let due_ms = began_ms.saturating_add(lifetime_ms / 100 * RENEWED_AT_PERCENT);
-        self.renewal = (lifetime_ms > 0).then_some((login, due_ms));
-        Ok(())
+    pub(super) fn log_in(&mut self, login: Login) -> Pending<'_, Result<(), ClientError>> {
+        Box::pin(async move {
+            let began_ms = self.clock.now_ms();
+            let mechanism = login.mechanism().name().into();
+            let reply = self.ask(&SaslHandshakeRequest { mechanism }).await?;
+            let answer = reply.read()?;
+            let offered: Vec<_> = answer.mechanisms.iter().collect();
+            let offered = match &offered[..] {
+                [] => "the listener takes no login".to_owned(),
+                all => format!("the listener offers {}", all.join(", ")),
+            };
+            ClientError::check(format!("{login:?}"), answer.error_code, Some(&offered))?;
+            let (_, lifetime_ms) = self.exchange(&login).await?;
+            let due_ms = began_ms.saturating_add(lifetime_ms / 100 * RENEWED_AT_PERCENT);
+            self.renewal = (lifetime_ms > 0).then_some((login, due_ms));
+            Ok(())
+        })
     }
 
     /// Returns the broker's last answer.
