@@ -51,7 +51,7 @@ def differences() -> dict[Crate, list[str]]:
     """The crates that some package resolves differently, with the features of `cargo test`."""
     workspace = cargo("metadata", "--no-deps", "--format-version", "1")
     selected = [package for package in workspace["packages"] if package["id"] in workspace["workspace_default_members"]]
-    selected.append({"name": "streambus-librdkafka-tests"})
+    selected += [{"name": "streambus-librdkafka-tests"}, {"name": "streambus-proto-tests"}]
     whole = features("--workspace")
     return {
         crate: whole[crate]

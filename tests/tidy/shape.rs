@@ -50,7 +50,8 @@ fn top_level_is_exactly_the_planned_one() {
 }
 
 /// The tracked hidden files and folders of the top level.
-const HIDDEN: [&str; 5] = [
+const HIDDEN: [&str; 6] = [
+    ".cargo",
     ".ci",
     ".clippy.toml",
     ".github",

@@ -55,5 +55,3 @@ pub use timestamps::{OffsetAndTimestamp, TimestampRange, TimestampSearch};
 
 #[cfg(test)]
 mod hostile_tests;
-#[cfg(test)]
-mod oracle_tests;

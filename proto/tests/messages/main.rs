@@ -10,6 +10,7 @@
 #[allow(dead_code, reason = "the generator uses what the tests don't")]
 mod table;
 
+mod batches;
 mod bounds;
 mod oracle;
 mod ranges;

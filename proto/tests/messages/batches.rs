@@ -1,10 +1,10 @@
 //! Batches against an independent implementation, both ways, over seeded random records.
 
-use super::*;
-use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use kafka_protocol::indexmap::IndexMap;
 use kafka_protocol::protocol::StrBytes;
 use kafka_protocol::records as oracle;
+use streambus_proto::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
+use streambus_proto::records::*;
 
 struct Random(u64);
 
