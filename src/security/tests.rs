@@ -1,5 +1,6 @@
 //! Settings and files, through [`NodeSecurity`].
 
+mod issuing;
 mod logins;
 mod shapes;
 

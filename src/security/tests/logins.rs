@@ -287,8 +287,7 @@ fn keys_are_fetched_and_fetched_again_for_an_unknown_one() {
 #[test]
 fn a_modulus_may_begin_with_a_zero() {
     let folder = Folder::new();
-    folder.openssl("genrsa -traditional -out rsa.key 2048");
-    let key = tls::private_key(&fs::read(folder.dir.path().join("rsa.key")).unwrap()).unwrap();
+    let key = tls::private_key(issuing::traditional_rsa_key().as_bytes()).unwrap();
     let issuer = EncodingKey::from_rsa_der(key.secret_der());
     let mut jwk = json!(Jwk::from_encoding_key(&issuer, Algorithm::RS256).unwrap());
     let modulus = URL_SAFE_NO_PAD.decode(jwk["n"].as_str().unwrap()).unwrap();

@@ -1,41 +1,12 @@
-//! Certificates and keys as people have them. OpenSSL makes these, as it does for them.
-
-use std::process::Command;
+//! Certificates and keys as people have them.
 
 use streambus_auth::tls::{client_from_files, try_handshake};
 
 use super::*;
 
-const NEW_KEY: &str = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes";
 const NAMED: &str = "subjectAltName=DNS:localhost";
 
 impl Folder {
-    pub(super) fn openssl(&self, line: &str) {
-        let ran = Command::new("openssl")
-            .args(line.split_whitespace())
-            .current_dir(&self.dir)
-            .output();
-        let ran = ran.expect("these tests need the package openssl");
-        assert!(ran.status.success(), "{line}: {ran:?}");
-    }
-
-    fn text(&self, name: &str) -> String {
-        fs::read_to_string(self.dir.path().join(name)).unwrap()
-    }
-
-    fn sign(&self, name: &str, common_name: &str, issuer: &str, extensions: &str) {
-        self.write("extensions", &extensions.replace(' ', "\n"));
-        let file = if extensions.is_empty() {
-            ""
-        } else {
-            "-extfile extensions"
-        };
-        self.openssl(&format!(
-            "req {NEW_KEY} -subj /CN={common_name} -keyout {name}.key -out request"
-        ));
-        self.openssl(&format!("x509 -req -in request -CA {issuer}.pem -CAkey {issuer}.key -set_serial 7 {file} -out {name}.pem"));
-    }
-
     /// Each end has a pair, and trusts a file. The error is the same in both versions of TLS.
     #[track_caller]
     fn meet(
@@ -73,12 +44,11 @@ impl Folder {
 fn a_certificate_is_verified_or_pinned_or_its_refusal_has_the_remedy() {
     let folder = Folder::new();
     for name in ["own", "twin"] {
-        folder.openssl(&format!(
-            "req -x509 {NEW_KEY} -subj /CN=localhost -keyout {name}.key -out {name}.pem"
-        ));
+        folder.sign_itself(name, 30);
     }
     let leaf = "basicConstraints=CA:FALSE";
-    folder.sign("bare", "localhost", "ca", "");
+    folder.sign_version_1("bare", "localhost", "ca");
+    folder.sign("plain", "localhost", "ca", "");
     folder.sign("cn", "localhost", "ca", leaf);
     folder.sign("far", "elsewhere", "ca", leaf);
     folder.sign("masked", "localhost", "ca", "subjectAltName=DNS:elsewhere");
@@ -90,19 +60,14 @@ fn a_certificate_is_verified_or_pinned_or_its_refusal_has_the_remedy() {
         "basicConstraints=CA:TRUE nameConstraints=permitted;DNS:example.com",
     );
     folder.sign("beyond", "localhost", "narrow", leaf);
-    folder.openssl("x509 -in bare.pem -text -out bare.txt");
-    // From 3.2 on, OpenSSL writes version 3.
-    let of_bare = if folder.text("bare.txt").contains("Version: 1") {
-        "-extfile"
-    } else {
-        "met"
-    };
     // A certificate, the file that the other end trusts, and what it gets as a server and a client.
     for (name, trusted, as_server, as_client) in [
         ("own", "own", "met", "met"),
         ("twin", "own", ">> ca.pem", ">> ca.pem"),
         ("bare", "bare", "met", "met"),
-        ("bare", "ca", of_bare, of_bare),
+        ("bare", "ca", "-extfile", "-extfile"),
+        ("plain", "plain", "met", "met"),
+        ("plain", "ca", "met", "met"),
         ("cn", "ca", "met", "met"),
         ("cn", "cn", "met", "met"),
         ("far", "ca", "no subjectAltName", "met"),
@@ -114,14 +79,14 @@ fn a_certificate_is_verified_or_pinned_or_its_refusal_has_the_remedy() {
         folder.meet((name, "ca"), ("node", trusted), as_server);
         folder.meet(("node", trusted), (name, "ca"), as_client);
     }
-    folder.openssl("x509 -in own.pem -signkey own.key -days -1 -out own.pem");
+    folder.sign_itself("own", -1);
     folder.meet(("node", "own"), ("own", "ca"), "Expired");
 }
 
 #[test]
 fn a_pinned_certificate_is_worthless_without_its_key() {
     let folder = Folder::new();
-    folder.sign("bare", "localhost", "ca", "");
+    folder.sign_version_1("bare", "localhost", "ca");
     for version in ["TLSv1.2", "TLSv1.3"] {
         let ciphers = Ciphers::named(&[version.to_owned()], &[]).unwrap();
         let key = tls::private_key(folder.text("node.key").as_bytes()).unwrap();

@@ -1,14 +1,12 @@
 //! An open cluster becomes the bed by the manual's steps, and keeps its services.
 
-use std::process::Command;
-
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, PKCS_ED25519};
 use serde_json::{Value, json};
 use streambus_harness::bed::RECOVERY_TIME_MAX;
 use streambus_harness::http::Http;
 use streambus_harness::ports::free_range;
 use streambus_harness::process::{Broker, eventually, within};
 use streambus_harness::site::{NODE_TLS, PASSWORD, SECURED, Site, together};
-use streambus_harness::skips::{is_installed, skip};
 
 use crate::PROGRAM;
 use crate::sql_process::{await_row, store};
@@ -98,16 +96,17 @@ fn the_registry_rest_and_queries_outlast_each_step() {
 
 #[test]
 fn a_link_trusts_a_self_signed_source_as_its_profile_does() {
-    if !is_installed("openssl") {
-        return skip("it needs openssl");
-    }
     let site = Site::new(PROGRAM);
-    let line = "req -x509 -newkey ed25519 -nodes -subj /CN=127.0.0.1 -keyout own.key -out own.pem";
-    let made = Command::new("openssl")
-        .args(line.split(' '))
-        .current_dir(site.path(""))
-        .output();
-    assert!(made.unwrap().status.success());
+    // As `openssl req -x509` makes it: an authority that names its host only in its subject.
+    let mut params = CertificateParams::default();
+    params
+        .distinguished_name
+        .push(DnType::CommonName, "127.0.0.1");
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let key = KeyPair::generate_for(&PKCS_ED25519).unwrap();
+    let certificate = params.self_signed(&key).unwrap();
+    std::fs::write(site.path("own.pem"), certificate.pem()).unwrap();
+    std::fs::write(site.path("own.key"), key.serialize_pem()).unwrap();
     let tls = "listeners.node.tls_cert_file=@own.pem listeners.node.tls_key_file=@own.key";
     let [source, target]: [Broker; 2] =
         [(0, tls), (1, "")].map(|(node, own)| site.start(node, &format!("{QUICK} {own}")));
