@@ -3,6 +3,7 @@
 use std::fs;
 
 use streambus_harness::site::Site;
+use streambus_harness::skips::skip;
 use streambus_proto::ids::BrokerId;
 use streambus_shards::online_cpus;
 
@@ -27,7 +28,7 @@ fn cores_raft_and_services_keep_to_their_cpus() {
         assert!(said.contains(expected), "{said}");
     }
     let [data, control, ..] = online_cpus()[..] else {
-        return eprintln!("skipped: pinning needs two CPUs");
+        return skip("pinning needs two CPUs");
     };
     let own = site.addresses(0).peers;
     let cluster = format!("cluster.address={own} cluster.seeds={own} node.cores=1");
