@@ -37,18 +37,26 @@ pub fn is_id(id: &str) -> bool {
         && id != DEFAULT_TENANT
 }
 
+/// A text that can't be the id of a tenant.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "\"{shown}\" cannot be a tenant's id: use 1 to {ID_BYTES_MAX} ASCII letters, digits, '-' and '_', begin with a letter or digit, and do not use \"{DEFAULT_TENANT}\""
+)]
+pub struct InvalidTenantId {
+    /// The start of the text, escaped.
+    shown: String,
+}
+
 /// Checks the id of a new tenant.
 ///
 /// # Errors
 /// What is wrong, and what is right.
-pub fn check_id(id: &str) -> Result<(), String> {
+pub fn check_id(id: &str) -> Result<(), InvalidTenantId> {
     if is_id(id) {
         return Ok(());
     }
     let shown: String = id.escape_default().take(2 * ID_BYTES_MAX).collect();
-    Err(format!(
-        "\"{shown}\" cannot be a tenant's id: use 1 to {ID_BYTES_MAX} ASCII letters, digits, '-' and '_', begin with a letter or digit, and do not use \"{DEFAULT_TENANT}\""
-    ))
+    Err(InvalidTenantId { shown })
 }
 
 /// The stored name of a tenant's topic or user.

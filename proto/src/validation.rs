@@ -82,7 +82,15 @@ pub trait BatchValidator {
     /// Asks the registry for schemas that were [`RecordVerdict::Unknown`]. After a bounded number
     /// of look-ups, no record of the batch is unknown. An error says why the registry cannot
     /// answer now.
-    fn look_up(self: Rc<Self>) -> Pin<Box<dyn Future<Output = Result<(), String>>>>;
+    fn look_up(self: Rc<Self>) -> Pin<Box<dyn Future<Output = Result<(), RegistryUnavailable>>>>;
+}
+
+/// The registry can't say now whether it has a schema. A later try may succeed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{reason}")]
+pub struct RegistryUnavailable {
+    /// What the registry has answered.
+    pub reason: String,
 }
 
 /// A check that is too slow for a core. Its error says why the record is invalid.

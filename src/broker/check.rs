@@ -159,7 +159,7 @@ pub fn security(config: &Config) -> Vec<Finding> {
         Ok(loaded) => loaded,
         Err(reason) => {
             return vec![finding(
-                reason,
+                reason.to_string(),
                 Some((Verdict::Fail, "correct that setting or file")),
             )];
         }

@@ -267,7 +267,8 @@ async fn note_reserved_cpu(directory: &Path) -> Result<(), NodeError> {
 
 /// Loads certificates and passwords, and makes the queue of the audit log.
 fn secure(config: &Config, registry: &Registry) -> Result<(Guard, Option<AuditLines>), NodeError> {
-    let security = NodeSecurity::start(config, registry).map_err(NodeError::Machine)?;
+    let security = NodeSecurity::start(config, registry)
+        .map_err(|error| NodeError::Machine(error.to_string()))?;
     for risk in advice::risks(config) {
         tracing::warn!("{}; {}", risk.found, risk.remedy);
     }

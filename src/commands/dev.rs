@@ -61,7 +61,9 @@ pub(crate) struct Dev {
 }
 
 fn directory(path: &str) -> Result<PathBuf, String> {
-    expand_home(path).map(PathBuf::from)
+    expand_home(path)
+        .map(PathBuf::from)
+        .map_err(|error| error.to_string())
 }
 
 enum NodeEvent {

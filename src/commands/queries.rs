@@ -34,7 +34,8 @@ pub(super) fn start(
         get,
         streambus_mirror::schema_origin(node.in_process.clone(), "queries"),
         node.registry.clone(),
-    )?;
+    )
+    .map_err(|error| error.to_string())?;
     Ok(Arc::new(queries))
 }
 

@@ -115,10 +115,15 @@ fn quoted(path: &Path) -> String {
 }
 
 impl Folder {
+    fn at(dir: &str) -> Result<Folder, String> {
+        let dir = expand_home(dir).map_err(|error| error.to_string())?;
+        Ok(Folder(dir.into()))
+    }
+
     /// Only files with a secret are private.
     fn write(&self, name: &str, text: &str) -> Result<(), String> {
         let path = self.0.join(name);
-        write_private(&path, text)?;
+        write_private(&path, text).map_err(|error| error.to_string())?;
         if path
             .extension()
             .is_some_and(|end| end == "pem" || end == "toml")
@@ -165,7 +170,10 @@ impl Folder {
         let read = |name| {
             files::read(&self.0.join(name)).map(|it| String::from_utf8_lossy(&it).into_owned())
         };
-        let (certificate, key) = (read("ca.pem")?, read("ca.key"));
+        let (certificate, key) = (
+            read("ca.pem").map_err(|error| error.to_string())?,
+            read("ca.key"),
+        );
         let key = key.map_err(|reason| format!("{reason}; put it back while this command runs"))?;
         let opened = Authority::open(&PemPair { certificate, key });
         opened
@@ -198,8 +206,9 @@ impl SecurityCommand {
                         "the name {name:?} is refused: use letters, digits, dots, - and _"
                     ));
                 }
-                let (folder, file) = (Folder(expand_home(dir)?.into()), format!("client-{name}"));
-                folder.save(&file, &folder.authority()?.client(name, *days)?)?;
+                let (folder, file) = (Folder::at(dir)?, format!("client-{name}"));
+                let pair = folder.authority()?.client(name, *days);
+                folder.save(&file, &pair.map_err(|error| error.to_string())?)?;
                 eprintln!("its user is CN={name}");
                 Ok(())
             }
@@ -248,7 +257,7 @@ impl Init {
 
     /// Writes the files that are missing. Returns their directory.
     pub(super) fn write(&self) -> Result<PathBuf, String> {
-        let (given, folder) = (self.hosts()?, Folder(expand_home(&self.dir)?.into()));
+        let (given, folder) = (self.hosts()?, Folder::at(&self.dir)?);
         let mut hosts = given.clone();
         hosts.extend(
             folder
@@ -264,7 +273,10 @@ impl Init {
                     folder.0.display()
                 ));
             }
-            folder.save("ca", &Authority::create()?)?;
+            folder.save(
+                "ca",
+                &Authority::create().map_err(|error| error.to_string())?,
+            )?;
         }
         let authority = folder.authority()?;
         // The hosts may be several names of one node, so each certificate has all.
@@ -274,7 +286,8 @@ impl Init {
             let file = node_file(host);
             let renews = self.renew && (given.is_empty() || given.contains(host));
             if renews || !folder.has(&file) {
-                folder.save(&file, &authority.node(host, &names, self.days)?)?;
+                let pair = authority.node(host, &names, self.days);
+                folder.save(&file, &pair.map_err(|error| error.to_string())?)?;
             }
             if hosts.len() > 1 {
                 folder.add(&format!("{file}.toml"), &self.settings(host, &hosts))?;
@@ -337,7 +350,8 @@ fn node_file(host: &str) -> String {
 
 /// The admin's settings for `--command-config` of Kafka's tools.
 fn java_settings(dir: &Path) -> Result<String, String> {
-    let password = files::read_secret(&dir.join("admin.password"))?;
+    let password =
+        files::read_secret(&dir.join("admin.password")).map_err(|error| error.to_string())?;
     let authority = std::path::absolute(dir.join("ca.pem")).map_err(|error| error.to_string())?;
     // Each backslash is read twice: in the file, and between the quotes.
     let password = password.replace('\\', r"\\\\").replace('"', r#"\\""#);

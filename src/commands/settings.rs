@@ -99,7 +99,8 @@ fn locate_files(loaded: &mut LoadedConfig) -> Result<(), String> {
             .map_err(|why| format!("{section}.{key} = {written:?} is refused: {why}"))?;
         if let config::Origin::File { path: file, .. } = loaded.origin(&format!("{section}.{key}"))
         {
-            let file = std::path::PathBuf::from(expand_home(&file)?);
+            let file =
+                std::path::PathBuf::from(expand_home(&file).map_err(|error| error.to_string())?);
             path = file.with_file_name("").join(path).display().to_string();
         }
         let listener = section.strip_prefix("listeners.");

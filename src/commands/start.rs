@@ -119,6 +119,7 @@ fn start_debug(loaded: &LoadedConfig, node: &NodeHandles) -> Result<DebugService
         &standard_variable,
         &node.registry,
     )
+    .map_err(|error| error.to_string())
 }
 
 /// Starts the services. They stop in the order of `running`.
@@ -138,7 +139,8 @@ fn start_services(
         node.in_process.clone(),
         streambus_mirror::schema_origin(node.in_process.clone(), "registry"),
         &node.registry,
-    )?;
+    )
+    .map_err(|error| error.to_string())?;
     let schemas_port = super::registry::listen(settings, &node, &schemas, &gate)?;
     let queries = super::queries::start(settings, &node, &schemas)?;
     let api = streambus_api::router(
@@ -160,12 +162,14 @@ fn start_services(
         slow_requests: debug.slow_requests(),
         audit_file: (settings.audit.output == AuditOutput::File)
             .then(|| streambus_audit::file_path(settings)),
-    })?;
+    })
+    .map_err(|error| error.to_string())?;
     let mirror = MirrorService::start(
         node.in_process.clone(),
         node.mirror_links_changed.clone(),
         node.registry.clone(),
-    )?;
+    )
+    .map_err(|error| error.to_string())?;
     let handles = Handles {
         registry: node.registry.clone(),
         health: node.health.clone(),
@@ -188,7 +192,7 @@ fn start_services(
         running: Box::new((
             mirror,
             ops,
-            audit.transpose()?,
+            audit.transpose().map_err(|error| error.to_string())?,
             debug,
             schemas,
             schemas_port,

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_settings::layers::ConfigMap;
-use streambus_settings::units;
 use streambus_settings::value::{Kind, list_items};
+use streambus_settings::{SettingError, units};
 
 use super::command::Refusal;
 
@@ -98,9 +98,9 @@ pub(super) struct Rules<'a> {
     /// The word for messages: "topic", "group" or "broker".
     pub(super) noun: &'static str,
     /// The type of a setting, or why there is no such setting.
-    pub(super) kind: &'a dyn Fn(&str) -> Result<Kind, String>,
+    pub(super) kind: &'a dyn Fn(&str) -> Result<Kind, SettingError>,
     /// Checks a value, and says what is wrong with it.
-    pub(super) check: &'a dyn Fn(&str, &str) -> Result<(), String>,
+    pub(super) check: &'a dyn Fn(&str, &str) -> Result<(), SettingError>,
     /// The current value of a setting. Changes of a list start from it.
     pub(super) current: &'a dyn Fn(&str) -> String,
 }
@@ -148,7 +148,7 @@ fn edited(
         if !seen.insert(name) {
             return Err(duplicate(name));
         }
-        let kind = (rules.kind)(name).map_err(invalid)?;
+        let kind = (rules.kind)(name)?;
         let value = match edit.op {
             ConfigOp::Delete => {
                 after.remove(name);
@@ -194,8 +194,8 @@ fn checked(name: &str, value: &str, rules: &Rules<'_>) -> Result<String, Refusal
             "The configuration value cannot be added because it exceeds the maximum value size of {VALUE_BYTES_MAX} bytes."
         )));
     }
-    let value = units::plain(name, (rules.kind)(name).map_err(invalid)?, value);
-    (rules.check)(name, &value).map_err(invalid)?;
+    let value = units::plain(name, (rules.kind)(name)?, value);
+    (rules.check)(name, &value)?;
     Ok(value)
 }
 
@@ -211,6 +211,12 @@ fn present<'a>(
             name.escape_default()
         ))
     })
+}
+
+impl From<SettingError> for Refusal {
+    fn from(error: SettingError) -> Refusal {
+        invalid(error.to_string())
+    }
 }
 
 fn invalid(message: String) -> Refusal {

@@ -171,8 +171,7 @@ pub(crate) fn create_topic(
     let layers = file.layers(image);
     let current = |name: &str| topic_value(&layers, None, name);
     let mut configs = alteration::replaced(configs, &topic_rules(&current))?;
-    topics::check_together(&configs)
-        .map_err(|message| Refusal::new(ErrorCode::InvalidConfig, message))?;
+    topics::check_together(&configs)?;
     check_validation(image, name, &configs)?;
     let (partitions, factor) = match layout {
         Layout::Auto {
@@ -229,7 +228,7 @@ fn check_new_name(image: &Image, name: &str) -> Result<(), Refusal> {
         _ => name,
     };
     topic_name::check(own)
-        .map_err(|message| Refusal::new(ErrorCode::InvalidTopicException, message))?;
+        .map_err(|why| Refusal::new(ErrorCode::InvalidTopicException, why.to_string()))?;
     if own.len() < name.len() && topic_name::is_reserved(own) {
         let message = format!("Creation of internal topic {own} is prohibited.");
         return Err(Refusal::new(ErrorCode::InvalidRequest, message));
@@ -525,8 +524,7 @@ fn alter_topic_config(
     dead_letters::check_version(image, &configs)?;
     check_internal(topic, &configs)?;
     check_validation(image, name, &configs)?;
-    topics::check_together(&configs)
-        .map_err(|message| Refusal::new(ErrorCode::InvalidConfig, message))?;
+    topics::check_together(&configs)?;
     Ok(Change::TopicConfigsSet {
         id: topic.id,
         configs,
@@ -664,8 +662,7 @@ fn alter_group_config(
         current: &current,
     };
     let configs = alteration::altered(before.unwrap_or(&none), alteration, &rules)?;
-    groups::check_together(&layers, &configs)
-        .map_err(|message| Refusal::new(ErrorCode::InvalidConfig, message))?;
+    groups::check_together(&layers, &configs)?;
     dead_letters::check_group(image, &layers, group, &configs)?;
     let is_full = image.groups_with_configs().len() >= GROUPS_WITH_CONFIGS_MAX;
     if before.is_none() && !configs.is_empty() && is_full {

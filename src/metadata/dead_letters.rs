@@ -20,6 +20,36 @@ pub enum DeadLetterTarget {
     Missing(String),
 }
 
+/// Why a topic takes no dead letters.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum DeadLetterRefusal {
+    /// No topic can have the name.
+    #[error(transparent)]
+    Name(#[from] topic_name::InvalidTopicName),
+    /// The broker keeps this name for itself.
+    #[error("{0} is reserved for the broker; choose another topic")]
+    Reserved(String),
+    /// The name lacks the prefix that the settings demand.
+    #[error("{name} must begin with {prefix:?}, the value of {DEAD_LETTER_TOPIC}.prefix")]
+    Prefix {
+        /// The name.
+        name: String,
+        /// The prefix.
+        prefix: String,
+    },
+    /// This topic is compacted.
+    #[error(
+        "{0} is compacted, so it would refuse letters without a key and drop others; set cleanup.policy=delete on it"
+    )]
+    Compacted(String),
+    /// The settings of this topic do not allow them.
+    #[error("{0} takes no dead letters; set {TAKES_DEAD_LETTERS}=true on that topic")]
+    NotEnabled(String),
+    /// This topic does not exist, and the broker may not create it.
+    #[error("there is no topic {0}; create it with {TAKES_DEAD_LETTERS}=true")]
+    Missing(String),
+}
+
 impl Image {
     /// Finds the topic `name` within the tenant of a group.
     ///
@@ -30,18 +60,17 @@ impl Image {
         group: &str,
         name: &str,
         settings: &GroupsConfig,
-    ) -> Result<DeadLetterTarget, String> {
+    ) -> Result<DeadLetterTarget, DeadLetterRefusal> {
         topic_name::check(name)?;
         let prefix = &settings.dead_letter_topic_prefix;
         if name.starts_with("__") || InternalTopic::named(name).is_some() {
-            return Err(format!(
-                "{name} is reserved for the broker; choose another topic"
-            ));
+            return Err(DeadLetterRefusal::Reserved(name.to_owned()));
         }
         if !name.starts_with(prefix) {
-            return Err(format!(
-                "{name} must begin with {prefix:?}, the value of {DEAD_LETTER_TOPIC}.prefix"
-            ));
+            return Err(DeadLetterRefusal::Prefix {
+                name: name.to_owned(),
+                prefix: prefix.clone(),
+            });
         }
         let stored =
             split_marked(group).map_or_else(|| name.to_owned(), |(id, _)| joined(id, name));
@@ -52,20 +81,14 @@ impl Image {
                     .get("cleanup.policy")
                     .is_some_and(|policy| policy.contains("compact")) =>
             {
-                Err(format!(
-                    "{name} is compacted, so it would refuse letters without a key and drop others; set cleanup.policy=delete on it"
-                ))
+                Err(DeadLetterRefusal::Compacted(name.to_owned()))
             }
             Some(topic) if shares::takes_dead_letters(&topic.configs) => {
                 Ok(DeadLetterTarget::Existing(Rc::clone(topic)))
             }
-            Some(_) => Err(format!(
-                "{name} takes no dead letters; set {TAKES_DEAD_LETTERS}=true on that topic"
-            )),
+            Some(_) => Err(DeadLetterRefusal::NotEnabled(name.to_owned())),
             None if settings.dead_letter_auto_create => Ok(DeadLetterTarget::Missing(stored)),
-            None => Err(format!(
-                "there is no topic {name}; create it with {TAKES_DEAD_LETTERS}=true"
-            )),
+            None => Err(DeadLetterRefusal::Missing(name.to_owned())),
         }
     }
 }

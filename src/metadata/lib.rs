@@ -49,7 +49,7 @@ pub use apply::{Limits, apply};
 pub use availability::NodeAvailability;
 pub use cluster::{DataDirectory, InSyncChange};
 pub use command::{Command, Decide, Decision, Layout, ManualPartition, Refusal};
-pub use dead_letters::DeadLetterTarget;
+pub use dead_letters::{DeadLetterRefusal, DeadLetterTarget};
 pub use delta::{Change, Delta, MetadataIndex};
 pub use image::{ConfigScope, Image, PartitionPlace, Replica, Topic};
 pub use members::{JoinRequest, next_voter};

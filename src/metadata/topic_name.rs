@@ -24,30 +24,45 @@ pub fn is_internal(name: &str) -> bool {
     INTERNAL.contains(&name)
 }
 
+/// Why no topic can have a name. The messages are Kafka's.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidTopicName {
+    /// It is empty.
+    #[error("Topic name is invalid: the empty string is not allowed")]
+    Empty,
+    /// It is `.` or `..`.
+    #[error("Topic name is invalid: '{0}' is not allowed")]
+    Dots(String),
+    /// It has this many bytes. The name is left out, because it can be as long as the request.
+    #[error(
+        "Topic name is invalid: its length {0} is longer than the max allowed length {NAME_BYTES_MAX}"
+    )]
+    TooLong(usize),
+    /// This name, which is escaped, has an illegal character.
+    #[error(
+        "Topic name is invalid: '{0}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"
+    )]
+    Characters(String),
+}
+
 /// Checks a name.
 ///
 /// # Errors
 /// Kafka's message about what is wrong.
-pub fn check(name: &str) -> Result<(), String> {
-    let wrong = if name.is_empty() {
-        "the empty string is not allowed".to_owned()
+pub fn check(name: &str) -> Result<(), InvalidTopicName> {
+    if name.is_empty() {
+        Err(InvalidTopicName::Empty)
     } else if name == "." || name == ".." {
-        format!("'{name}' is not allowed")
+        Err(InvalidTopicName::Dots(name.to_owned()))
     } else if name.len() > NAME_BYTES_MAX {
-        // The name is not part of the message, because it can be as long as the request.
-        format!(
-            "its length {} is longer than the max allowed length {NAME_BYTES_MAX}",
-            name.len()
-        )
+        Err(InvalidTopicName::TooLong(name.len()))
     } else if !name.bytes().all(is_legal) {
-        let shown = name.escape_default();
-        format!(
-            "'{shown}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"
-        )
+        Err(InvalidTopicName::Characters(
+            name.escape_default().to_string(),
+        ))
     } else {
-        return Ok(());
-    };
-    Err(format!("Topic name is invalid: {wrong}"))
+        Ok(())
+    }
 }
 
 fn is_legal(byte: u8) -> bool {
@@ -88,7 +103,7 @@ mod tests {
             ("ü", "contains one or more characters"),
             ("a b", "contains one or more characters"),
         ] {
-            let refused = check(bad).expect_err(bad);
+            let refused = check(bad).expect_err(bad).to_string();
             assert!(refused.contains(part), "{refused}");
         }
     }

@@ -2,6 +2,8 @@
 
 use std::pin::Pin;
 
+use streambus_proto::validation::RegistryUnavailable;
+
 use crate::{Schema, SchemaError, SchemaId};
 
 /// The schemas of a registry. Data cores call it, so its methods must not lock, parse or block.
@@ -19,7 +21,7 @@ pub trait Catalog: Send + Sync + 'static {
         context: &str,
         id: SchemaId,
         fresh: bool,
-    ) -> Pin<Box<dyn Future<Output = Result<Option<Registered>, String>> + Send>>;
+    ) -> Pin<Box<dyn Future<Output = Result<Option<Registered>, RegistryUnavailable>> + Send>>;
 }
 
 /// A schema that a [`Catalog`] has found.

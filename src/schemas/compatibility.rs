@@ -9,6 +9,15 @@ pub(crate) const COMPARE_DEPTH_MAX: usize = 150;
 /// The work of one direction of a check: about a second.
 pub(crate) const COMPARE_UNITS: usize = 5_000_000;
 
+/// A text names no format, level or policy.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("`{text}` is not a {what}; use one of {}", names.join(", "))]
+pub struct UnknownName {
+    pub(crate) text: String,
+    pub(crate) what: &'static str,
+    pub(crate) names: &'static [&'static str],
+}
+
 /// Declares an enum whose variants have names in the REST API.
 macro_rules! named_enum {
     ($(#[$meta:meta])* $kind:ident, $what:literal:
@@ -39,13 +48,14 @@ macro_rules! named_enum {
         }
 
         impl std::str::FromStr for $kind {
-            type Err = String;
+            type Err = crate::UnknownName;
 
-            fn from_str(text: &str) -> Result<$kind, String> {
+            fn from_str(text: &str) -> Result<$kind, Self::Err> {
                 let mut all = $kind::ALL.into_iter();
-                all.find(|one| one.name().eq_ignore_ascii_case(text)).ok_or_else(|| {
-                    let (text, names) = (crate::error::brief(text), [$($name),+].join(", "));
-                    format!("`{text}` is not a {}; use one of {names}", $what)
+                all.find(|one| one.name().eq_ignore_ascii_case(text)).ok_or_else(|| crate::UnknownName {
+                    text: crate::error::brief(text),
+                    what: $what,
+                    names: &[$($name),+],
                 })
             }
         }

@@ -88,17 +88,21 @@ impl fmt::Display for Guid {
     }
 }
 
-impl FromStr for Guid {
-    type Err = String;
+/// A text is no [`Guid`].
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("`{text}` is not a GUID, which has 8-4-4-4-12 hexadecimal digits")]
+pub struct InvalidGuid {
+    text: String,
+}
 
-    fn from_str(text: &str) -> Result<Guid, String> {
+impl FromStr for Guid {
+    type Err = InvalidGuid;
+
+    fn from_str(text: &str) -> Result<Guid, InvalidGuid> {
         let number = u128::from_str_radix(&text.replace('-', ""), 16).ok();
         let guid = number.map(|number| Guid(number.to_be_bytes()));
         guid.filter(|guid| guid.to_string().eq_ignore_ascii_case(text))
-            .ok_or_else(|| {
-                let text = brief(text);
-                format!("`{text}` is not a GUID, which has 8-4-4-4-12 hexadecimal digits")
-            })
+            .ok_or_else(|| InvalidGuid { text: brief(text) })
     }
 }
 

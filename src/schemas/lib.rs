@@ -27,12 +27,12 @@ mod varint;
 
 pub use budget::PAYLOAD_BYTES_MAX;
 pub use catalog::{Catalog, Registered};
-pub use compatibility::{Incompatibility, Level, Policy};
+pub use compatibility::{Incompatibility, Level, Policy, UnknownName};
 pub use datum::{Datum, Named, Spelling};
 pub use error::{DataError, SchemaError};
 pub use fields::{FieldOutline, ValueKind};
 pub use framing::{Framed, KEY_HEADER, SchemaId, VALUE_HEADER};
-pub use guid::Guid;
+pub use guid::{Guid, InvalidGuid};
 pub use moment::{Moment, TimeForm};
 pub use references::{DEPENDENCIES_MAX, Dependency, Reference, TOTAL_BYTES_MAX, dependencies};
 pub use schema::{Format, Schema, TEXT_BYTES_MAX};

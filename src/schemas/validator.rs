@@ -12,8 +12,8 @@ use std::sync::Arc;
 
 use streambus_proto::records::Record;
 use streambus_proto::validation::{
-    BatchValidator, CoreValidator, NameStrategy, PartValidation, RecordVerdict, TopicValidation,
-    ValidationMode, Validators,
+    BatchValidator, CoreValidator, NameStrategy, PartValidation, RecordVerdict,
+    RegistryUnavailable, TopicValidation, ValidationMode, Validators,
 };
 
 use crate::budget::Budget;
@@ -172,7 +172,7 @@ impl BatchValidator for BatchCheck {
         }
     }
 
-    fn look_up(self: Rc<Self>) -> Pin<Box<dyn Future<Output = Result<(), String>>>> {
+    fn look_up(self: Rc<Self>) -> Pin<Box<dyn Future<Output = Result<(), RegistryUnavailable>>>> {
         Box::pin(async move {
             let wanted = std::mem::take(&mut self.state.borrow_mut().wanted);
             let (cache, context) = (&self.cache, &self.topic.context);

@@ -7,6 +7,7 @@ use streambus_auth::files;
 use streambus_auth::scram::{Credential, Hash};
 use streambus_settings::security::SecurityConfig;
 
+use crate::error::SecurityError;
 use crate::watched::{Content, NamedFile, Watched};
 
 #[derive(Debug)]
@@ -24,7 +25,7 @@ pub(crate) struct AdminPassword {
 }
 
 impl FirstAdmin {
-    pub(crate) fn load(config: &SecurityConfig) -> Result<Option<FirstAdmin>, String> {
+    pub(crate) fn load(config: &SecurityConfig) -> Result<Option<FirstAdmin>, SecurityError> {
         let (Some(name), Some(path)) = (&config.admin_user, &config.admin_password_file) else {
             return Ok(None);
         };
@@ -34,7 +35,7 @@ impl FirstAdmin {
         };
         let make = |contents: &[Content<'_>]| {
             Ok(AdminPassword {
-                text: contents[0].parse(|bytes| Ok(files::secret(bytes)?.to_owned()))?,
+                text: contents[0].parse(|bytes| files::secret(bytes).map(str::to_owned))?,
                 stamp: streambus_auth::random_bytes(),
                 hashed: Default::default(),
             })

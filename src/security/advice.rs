@@ -10,12 +10,13 @@ use streambus_settings::node::ListenerConfig;
 use streambus_settings::security::{AuditOutput, ClientAuth};
 
 use crate::certificates::TlsFiles;
+use crate::error::SecurityError;
 
 /// Refuses settings that would leave open what they seem to protect.
 ///
 /// # Errors
 /// The setting that is missing.
-pub fn check(config: &Config) -> Result<(), String> {
+pub fn check(config: &Config) -> Result<(), SecurityError> {
     for (name, listener) in &config.listeners {
         check_files(
             &TlsFiles::of_listener(name, listener),
@@ -65,17 +66,17 @@ pub fn check(config: &Config) -> Result<(), String> {
     )
 }
 
-fn check_tokens(config: &Config) -> Result<(), String> {
+fn check_tokens(config: &Config) -> Result<(), SecurityError> {
     let security = &config.security;
     let (url, file) = (
         security.oauth_jwks_url.is_some(),
         security.oauth_jwks_file.is_some(),
     );
     if url && file {
-        return Err(
+        return Err(SecurityError::Refused(
             "security.oauth_jwks_url and security.oauth_jwks_file exclude each other; remove one"
                 .to_owned(),
-        );
+        ));
     }
     let mut listeners = config.listeners.values();
     let bearer = (
@@ -103,14 +104,20 @@ fn check_tokens(config: &Config) -> Result<(), String> {
 }
 
 /// Each is a setting, and whether it has a value.
-fn needs((one, is_set): (&str, bool), (other, is_there): (&str, bool)) -> Result<(), String> {
+fn needs(
+    (one, is_set): (&str, bool),
+    (other, is_there): (&str, bool),
+) -> Result<(), SecurityError> {
     if is_set && !is_there {
-        return Err(format!("{one} needs {other}; set that too"));
+        return Err(SecurityError::Missing {
+            setting: one.to_owned(),
+            needed: other.to_owned(),
+        });
     }
     Ok(())
 }
 
-fn check_files(files: &TlsFiles<'_>, clients: ClientAuth) -> Result<(), String> {
+fn check_files(files: &TlsFiles<'_>, clients: ClientAuth) -> Result<(), SecurityError> {
     let names = ["cert_file", "key_file", "ca_file", "client_auth"];
     let names = names.map(|name| format!("{}.tls_{name}", files.section));
     let certificate = (&*names[0], files.certificate.is_some());

@@ -6,6 +6,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256,
 };
+use streambus_auth::tls::{self, PemError};
 
 /// The value of `cluster.tls_node_subjects` for the nodes of such an authority.
 pub const NODE_SUBJECTS: &str = "CN=[^,]*,OU=StreamBus nodes";
@@ -25,13 +26,30 @@ pub struct PemPair {
 /// Signs certificates.
 pub struct Authority(Issuer<'static, KeyPair>);
 
+/// Why an authority can't sign.
+#[derive(Debug, thiserror::Error)]
+pub enum AuthorityError {
+    /// Its key can't be decoded.
+    #[error("its key is not PEM")]
+    Key,
+    /// Its certificate can't be decoded.
+    #[error(transparent)]
+    Certificate(#[from] PemError),
+    /// [`Authority::create`] has not made this pair.
+    #[error("its certificate and key are not a pair that StreamBus has made")]
+    Foreign,
+    /// The library refuses a name, or fails.
+    #[error(transparent)]
+    Signing(#[from] rcgen::Error),
+}
+
 fn parameters(
     name: &str,
     unit: Option<&str>,
     hosts: &[String],
     days: u32,
-) -> Result<CertificateParams, String> {
-    let mut params = CertificateParams::new(hosts).map_err(|error| error.to_string())?;
+) -> Result<CertificateParams, AuthorityError> {
+    let mut params = CertificateParams::new(hosts)?;
     params.distinguished_name = DistinguishedName::new();
     if let Some(unit) = unit {
         params
@@ -46,7 +64,7 @@ fn parameters(
 }
 
 /// The name follows from the key, so that the key alone can sign again later.
-fn own_parameters(key: &KeyPair) -> Result<CertificateParams, String> {
+fn own_parameters(key: &KeyPair) -> Result<CertificateParams, AuthorityError> {
     let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, key.public_key_raw());
     let id = u32::from_be_bytes(*digest.as_ref().first_chunk().expect("it has 32 bytes"));
     let mut params = parameters(
@@ -65,11 +83,11 @@ impl Authority {
     ///
     /// # Errors
     /// Only if the library fails.
-    pub fn create() -> Result<PemPair, String> {
+    pub fn create() -> Result<PemPair, AuthorityError> {
         let key = new_key()?;
         let certificate = own_parameters(&key)?.self_signed(&key);
         Ok(PemPair {
-            certificate: certificate.map_err(|error| error.to_string())?.pem(),
+            certificate: certificate?.pem(),
             key: key.serialize_pem(),
         })
     }
@@ -78,20 +96,16 @@ impl Authority {
     ///
     /// # Errors
     /// If the pair is of another authority, or does not belong together.
-    pub fn open(pair: &PemPair) -> Result<Authority, String> {
-        let key = KeyPair::from_pem(&pair.key).map_err(|_| "its key is not PEM")?;
+    pub fn open(pair: &PemPair) -> Result<Authority, AuthorityError> {
+        let key = KeyPair::from_pem(&pair.key).map_err(|_| AuthorityError::Key)?;
         let params = own_parameters(&key)?;
-        let expected = params
-            .self_signed(&key)
-            .map_err(|error| error.to_string())?;
-        let found = streambus_auth::tls::certificates(pair.certificate.as_bytes())?;
+        let expected = params.self_signed(&key)?;
+        let found = tls::certificates(pair.certificate.as_bytes())?;
         if !found
             .iter()
             .any(|one| crate::subject::of(one) == crate::subject::of(expected.der()))
         {
-            return Err(
-                "its certificate and key are not a pair that StreamBus has made".to_owned(),
-            );
+            return Err(AuthorityError::Foreign);
         }
         Ok(Authority(Issuer::new(params, key)))
     }
@@ -100,7 +114,7 @@ impl Authority {
     ///
     /// # Errors
     /// If a host is neither a name nor an address.
-    pub fn node(&self, name: &str, hosts: &[String], days: u32) -> Result<PemPair, String> {
+    pub fn node(&self, name: &str, hosts: &[String], days: u32) -> Result<PemPair, AuthorityError> {
         let mut params = parameters(name, Some(NODE_UNIT), hosts, days)?;
         params
             .extended_key_usages
@@ -112,11 +126,11 @@ impl Authority {
     ///
     /// # Errors
     /// Only if the library fails.
-    pub fn client(&self, name: &str, days: u32) -> Result<PemPair, String> {
+    pub fn client(&self, name: &str, days: u32) -> Result<PemPair, AuthorityError> {
         self.sign(parameters(name, None, &[], days)?)
     }
 
-    fn sign(&self, mut params: CertificateParams) -> Result<PemPair, String> {
+    fn sign(&self, mut params: CertificateParams) -> Result<PemPair, AuthorityError> {
         params
             .extended_key_usages
             .push(ExtendedKeyUsagePurpose::ClientAuth);
@@ -126,13 +140,13 @@ impl Authority {
         let key = new_key()?;
         let certificate = params.signed_by(&key, &self.0);
         Ok(PemPair {
-            certificate: certificate.map_err(|error| error.to_string())?.pem(),
+            certificate: certificate?.pem(),
             key: key.serialize_pem(),
         })
     }
 }
 
 /// Every client knows P-256, and its handshakes are the fastest.
-fn new_key() -> Result<KeyPair, String> {
-    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(|error| error.to_string())
+fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
 }

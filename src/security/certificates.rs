@@ -13,6 +13,7 @@ use streambus_settings::cluster::ClusterConfig;
 use streambus_settings::node::{AdminConfig, ListenerConfig};
 use streambus_settings::security::ClientAuth;
 
+use crate::error::SecurityError;
 use crate::subject;
 use crate::watched::{Content, NamedFile, Watched};
 
@@ -53,8 +54,8 @@ impl<'a> TlsFiles<'a> {
         &self,
         clients: ClientAuth,
         ciphers: &Ciphers,
-        trial: impl Fn(&LoadedTls) -> Result<(), String> + Send + Sync + 'static,
-    ) -> Result<Option<Watched<LoadedTls>>, String> {
+        trial: impl Fn(&LoadedTls) -> Result<(), SecurityError> + Send + Sync + 'static,
+    ) -> Result<Option<Watched<LoadedTls>>, SecurityError> {
         if self.certificate.is_none() {
             return Ok(None);
         }
@@ -105,7 +106,7 @@ impl LoadedTls {
         contents: &[Content<'_>],
         clients: ClientAuth,
         ciphers: &Ciphers,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, SecurityError> {
         let [own, key, authorities @ ..] = contents else {
             unreachable!("a certificate has a key");
         };
@@ -115,8 +116,10 @@ impl LoadedTls {
         let start = chain.iter().filter_map(|one| subject::start(one)).max();
 
         let identity = ciphers.identity(chain, key.parse(tls::private_key)?);
-        let identity = identity
-            .map_err(|reason| format!("{} and {}: {reason}", own.file.setting, key.file.setting))?;
+        let identity = identity.map_err(|reason| {
+            let both = format!("{} and {}", own.file.setting, key.file.setting);
+            SecurityError::of(&both, reason)
+        })?;
         let mut roots = Authorities::of(Vec::new());
         if let Some(file) = authorities.first() {
             roots = file.parse(tls::authorities)?;
@@ -138,17 +141,17 @@ impl LoadedTls {
         })
     }
 
-    fn check_dates(&self) -> Result<(), String> {
+    fn check_dates(&self) -> Result<(), SecurityError> {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         if self.start > now.as_secs() {
-            return Err(format!(
+            return Err(SecurityError::Refused(format!(
                 "the certificate of {} is valid only in {} s; it is taken then",
                 self.subject,
                 self.start - now.as_secs()
-            ));
+            )));
         }
         match self.expiries.iter().find(|(_, end)| *end <= now.as_secs()) {
-            Some((setting, _)) => Err(format!("{setting}: the certificate has expired")),
+            Some((setting, _)) => Err(SecurityError::of(setting, "the certificate has expired")),
             None => Ok(()),
         }
     }
@@ -183,12 +186,14 @@ impl ServerTls {
         files: &TlsFiles<'_>,
         clients: ClientAuth,
         ciphers: &Ciphers,
-    ) -> Result<Option<Arc<ServerTls>>, String> {
+    ) -> Result<Option<Arc<ServerTls>>, SecurityError> {
         let section = files.section.clone();
         let (setting, own) = (format!("{section}.tls_cert_file"), ciphers.clone());
         let loaded = files.watch(clients, ciphers, move |new| {
             let tried = own.try_serving(Arc::clone(&new.identity));
-            tried.map_err(|error| format!("{setting}: clients would refuse it: {error}"))
+            tried.map_err(|error| {
+                SecurityError::of(&setting, format!("clients would refuse it: {error}"))
+            })
         })?;
         Ok(loaded.map(|loaded| Arc::new(ServerTls { section, loaded })))
     }
@@ -217,16 +222,16 @@ struct NodeTrial {
 }
 
 impl NodeTrial {
-    fn run(&self, own: &LoadedTls) -> Result<(), String> {
+    fn run(&self, own: &LoadedTls) -> Result<(), SecurityError> {
         if self
             .subjects
             .as_ref()
             .is_some_and(|it| !it.is_match(&own.subject))
         {
-            return Err(format!(
+            return Err(SecurityError::Refused(format!(
                 "cluster.tls_node_subjects does not match this node's own subject, {:?}, so other nodes would refuse it",
                 own.subject
-            ));
+            )));
         }
         // Dates have a message of their own.
         let Some(host) = self.host.as_ref().filter(|_| own.check_dates().is_ok()) else {
@@ -243,8 +248,12 @@ impl NodeTrial {
                 Authorities::of(own.identity.cert.clone()),
             );
         }
-        tried
-            .map_err(|error| format!("cluster.tls_cert_file: other nodes would refuse it: {error}"))
+        tried.map_err(|error| {
+            SecurityError::of(
+                "cluster.tls_cert_file",
+                format!("other nodes would refuse it: {error}"),
+            )
+        })
     }
 }
 
@@ -261,10 +270,10 @@ impl NodeTls {
     pub(crate) fn load(
         config: &ClusterConfig,
         ciphers: &Ciphers,
-    ) -> Result<Option<Arc<NodeTls>>, String> {
+    ) -> Result<Option<Arc<NodeTls>>, SecurityError> {
         let subjects = config.tls_node_subjects.as_deref().map(|pattern| {
             crate::principal_rules::whole(pattern)
-                .map_err(|reason| format!("cluster.tls_node_subjects: {reason}"))
+                .map_err(|reason| SecurityError::of("cluster.tls_node_subjects", reason))
         });
         let subjects = subjects.transpose()?;
         let address = config.address.as_deref().and_then(|it| it.rsplit_once(':'));
@@ -288,14 +297,14 @@ impl NodeTls {
     }
 
     /// Refuses settings with which any client of `server` could pose as a node.
-    pub(crate) fn check_apart_from(&self, server: &ServerTls) -> Result<(), String> {
+    pub(crate) fn check_apart_from(&self, server: &ServerTls) -> Result<(), SecurityError> {
         let (own, other) = (self.loaded.get(), server.loaded.get());
         if self.subjects.is_none() && own.authorities.overlap(&other.authorities) {
-            return Err(format!(
+            return Err(SecurityError::Refused(format!(
                 "cluster.tls_ca_file and {}.tls_ca_file share an authority, so any client could act as a node; set cluster.tls_node_subjects, for instance to {:?}",
                 server.section,
                 regex::escape(&own.subject)
-            ));
+            )));
         }
         Ok(())
     }

@@ -18,6 +18,7 @@ mod admin;
 pub mod advice;
 pub mod authority;
 mod certificates;
+mod error;
 pub mod login;
 mod principal_rules;
 mod signing_keys;
@@ -41,6 +42,7 @@ use streambus_telemetry::Registry;
 use admin::FirstAdmin;
 use certificates::TlsFiles;
 pub use certificates::{NodeTls, ServerTls};
+pub use error::{SecurityError, SubjectError};
 use principal_rules::PrincipalRules;
 use tokens::Tokens;
 
@@ -71,7 +73,7 @@ pub struct ListenerSecurity {
 }
 
 impl ListenerSecurity {
-    fn load(name: &str, config: &ListenerConfig, ciphers: &Ciphers) -> Result<Self, String> {
+    fn load(name: &str, config: &ListenerConfig, ciphers: &Ciphers) -> Result<Self, SecurityError> {
         let files = TlsFiles::of_listener(name, config);
         let mechanisms = Mechanism::ALL.into_iter();
         Ok(ListenerSecurity {
@@ -88,11 +90,11 @@ impl NodeSecurity {
     ///
     /// # Errors
     /// The setting that is wrong, and what to do.
-    pub fn load(config: &Config) -> Result<NodeSecurity, String> {
+    pub fn load(config: &Config) -> Result<NodeSecurity, SecurityError> {
         advice::check(config)?;
         let security = &config.security;
         let ciphers = Ciphers::named(&security.tls_versions.0, &security.tls_cipher_suites.0)
-            .map_err(|reason| format!("security.tls_cipher_suites: {reason}"))?;
+            .map_err(|reason| SecurityError::of("security.tls_cipher_suites", reason))?;
         let mut listeners = BTreeMap::new();
         for (name, listener) in &config.listeners {
             let loaded = ListenerSecurity::load(name, listener, &ciphers)?;
@@ -108,7 +110,7 @@ impl NodeSecurity {
             admin: FirstAdmin::load(security)?,
             tokens: Tokens::load(security)?,
             principal_rules: PrincipalRules::parse(&security.tls_principal_rules)
-                .map_err(|reason| format!("security.tls_principal_rules: {reason}"))?,
+                .map_err(|reason| SecurityError::of("security.tls_principal_rules", reason))?,
             super_users: security.super_user_names().map(str::to_owned).collect(),
         };
         if let Some(cluster) = &loaded.cluster {
@@ -123,7 +125,7 @@ impl NodeSecurity {
     ///
     /// # Errors
     /// As for [`NodeSecurity::load`].
-    pub fn start(config: &Config, registry: &Registry) -> Result<Arc<NodeSecurity>, String> {
+    pub fn start(config: &Config, registry: &Registry) -> Result<Arc<NodeSecurity>, SecurityError> {
         let security = Arc::new(NodeSecurity::load(config)?);
         registry.count_reload_failures(0);
         if let Some(tokens) = &security.tokens {
@@ -142,7 +144,7 @@ impl NodeSecurity {
             let watched = Arc::downgrade(&security);
             let builder = thread::Builder::new().name("certificates".to_owned());
             let started = builder.spawn(move || upkeep.run(&watched, every));
-            started.map_err(|error| format!("the thread for certificates can't start: {error}"))?;
+            started.map_err(|error| SecurityError::Thread("certificates", error))?;
         }
         Ok(security)
     }
@@ -172,12 +174,11 @@ impl NodeSecurity {
     ///
     /// # Errors
     /// Why it names nobody.
-    pub fn user_of(&self, certificate: &[u8]) -> Result<String, String> {
-        let subject = subject::of(certificate).ok_or("the certificate's subject can't be read")?;
+    pub fn user_of(&self, certificate: &[u8]) -> Result<String, SubjectError> {
+        let subject = subject::of(certificate).ok_or(SubjectError::Unreadable)?;
         let user = self.principal_rules.apply(&subject);
-        user.filter(|user| !user.is_empty()).ok_or_else(|| {
-            format!("no rule of security.tls_principal_rules gives a name to {subject:?}")
-        })
+        user.filter(|user| !user.is_empty())
+            .ok_or(SubjectError::NoRule(subject))
     }
 
     fn servers(&self) -> impl Iterator<Item = &ServerTls> {

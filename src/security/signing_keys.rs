@@ -23,6 +23,7 @@ use ureq::Agent;
 use ureq::http::Uri;
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
 
+use crate::error::SecurityError;
 use crate::watched::{Content, NamedFile, Watched};
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -98,7 +99,7 @@ pub(crate) struct RemoteKeys {
 }
 
 impl SigningKeys {
-    pub(crate) fn load(config: &SecurityConfig) -> Result<Option<SigningKeys>, String> {
+    pub(crate) fn load(config: &SecurityConfig) -> Result<Option<SigningKeys>, SecurityError> {
         if let Some(path) = &config.oauth_jwks_file {
             let file = NamedFile {
                 setting: "security.oauth_jwks_file".to_owned(),
@@ -113,7 +114,7 @@ impl SigningKeys {
             return Ok(None);
         };
         Ok(Some(SigningKeys::Address(Arc::new(RemoteKeys {
-            address: safe_address(address)?,
+            address: safe_address(address).map_err(SecurityError::Refused)?,
             agent: agent(config.oauth_ca_file.as_deref())?,
             every: Duration::from_millis(config.oauth_refresh_ms),
             keys: ArcSwap::default(),
@@ -145,7 +146,7 @@ impl SigningKeys {
 
     /// Fetches the keys now, and from then on in a thread. A node starts while the issuer is down:
     /// it refuses tokens until then, and serves everybody else.
-    pub(crate) fn keep_fetching(&self, registry: &Registry) -> Result<(), String> {
+    pub(crate) fn keep_fetching(&self, registry: &Registry) -> Result<(), SecurityError> {
         let SigningKeys::Address(remote) = self else {
             return Ok(());
         };
@@ -155,7 +156,7 @@ impl SigningKeys {
         let started = builder.spawn(move || keep_refreshing(&remote, &registry));
         started
             .map(drop)
-            .map_err(|error| format!("the thread for signing keys can't start: {error}"))
+            .map_err(|error| SecurityError::Thread("signing keys", error))
     }
 }
 
@@ -216,14 +217,14 @@ fn safe_address(text: &str) -> Result<Uri, String> {
     })
 }
 
-fn agent(ca_file: Option<&str>) -> Result<Agent, String> {
+fn agent(ca_file: Option<&str>) -> Result<Agent, SecurityError> {
     let own = ca_file.map(|path| {
-        let all = files::read(Path::new(path))?;
+        let all = files::read(Path::new(path)).map_err(|error| error.to_string())?;
         tls::certificates(&all).map_err(|reason| format!("{path} {reason}"))
     });
     let own = own
         .transpose()
-        .map_err(|reason| format!("security.oauth_ca_file: {reason}"))?;
+        .map_err(|reason| SecurityError::of("security.oauth_ca_file", reason))?;
     let roots = own.unwrap_or_else(tls::system_certificates);
     let roots = roots
         .iter()

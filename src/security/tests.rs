@@ -66,7 +66,7 @@ impl Folder {
     }
 
     fn load(&self, settings: &str) -> Result<NodeSecurity, String> {
-        NodeSecurity::load(&self.config(settings))
+        NodeSecurity::load(&self.config(settings)).map_err(|error| error.to_string())
     }
 
     fn client(&self, ciphers: &Ciphers, own: Option<&PemPair>) -> Connection {

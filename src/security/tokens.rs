@@ -8,6 +8,7 @@ use jsonwebtoken::{Validation, decode, decode_header};
 use serde_json::Value;
 use streambus_settings::security::{SecurityConfig, USER_BYTES_MAX};
 
+use crate::error::SecurityError;
 use crate::signing_keys::{SigningKey, SigningKeys};
 
 pub(crate) struct Tokens {
@@ -25,7 +26,7 @@ impl fmt::Debug for Tokens {
 }
 
 impl Tokens {
-    pub(crate) fn load(config: &SecurityConfig) -> Result<Option<Arc<Tokens>>, String> {
+    pub(crate) fn load(config: &SecurityConfig) -> Result<Option<Arc<Tokens>>, SecurityError> {
         Ok(SigningKeys::load(config)?.map(|keys| {
             Arc::new(Tokens {
                 keys,

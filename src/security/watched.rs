@@ -3,6 +3,7 @@
 //! The content is compared, because Kubernetes replaces a symlink above the file, and tools replace
 //! a certificate and its key one after the other.
 
+use crate::error::SecurityError;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -26,18 +27,19 @@ pub(crate) struct Content<'a> {
 
 impl Content<'_> {
     /// Parses the content. An error gets the setting and the path in front.
-    pub(crate) fn parse<T>(
+    pub(crate) fn parse<T, E: fmt::Display>(
         &self,
-        parse: impl FnOnce(&[u8]) -> Result<T, String>,
-    ) -> Result<T, String> {
+        parse: impl FnOnce(&[u8]) -> Result<T, E>,
+    ) -> Result<T, SecurityError> {
         let NamedFile { setting, path } = self.file;
-        parse(self.bytes).map_err(|reason| format!("{setting}: {} {reason}", path.display()))
+        parse(self.bytes)
+            .map_err(|reason| SecurityError::of(setting, format!("{} {reason}", path.display())))
     }
 }
 
-type Make<T> = Box<dyn Fn(&[Content<'_>]) -> Result<T, String> + Send + Sync>;
-/// The content of all files, or why one cannot be read.
-type Seen = Result<Vec<Vec<u8>>, String>;
+type Make<T> = Box<dyn Fn(&[Content<'_>]) -> Result<T, SecurityError> + Send + Sync>;
+/// The content of all files, or the setting of one that cannot be read and the reason.
+type Seen = Result<Vec<Vec<u8>>, (String, String)>;
 
 pub(crate) struct Watched<T> {
     files: Vec<NamedFile>,
@@ -57,13 +59,16 @@ impl<T> fmt::Debug for Watched<T> {
 
 fn read_all(all: &[NamedFile]) -> Seen {
     let read = |file: &NamedFile| {
-        files::read(&file.path).map_err(|reason| format!("{}: {reason}", file.setting))
+        files::read(&file.path).map_err(|reason| (file.setting.clone(), reason.to_string()))
     };
     all.iter().map(read).collect()
 }
 
-fn made<T>(make: &Make<T>, files: &[NamedFile], seen: &Seen) -> Result<T, String> {
-    let contents = files.iter().zip(seen.as_ref().map_err(String::clone)?);
+fn made<T>(make: &Make<T>, files: &[NamedFile], seen: &Seen) -> Result<T, SecurityError> {
+    let seen = seen
+        .as_ref()
+        .map_err(|(setting, reason)| SecurityError::of(setting, reason))?;
+    let contents = files.iter().zip(seen);
     let contents: Vec<_> = contents
         .map(|(file, bytes)| Content { file, bytes })
         .collect();
@@ -74,8 +79,8 @@ impl<T> Watched<T> {
     /// Makes the value for the first time. `make` gets the contents in the order of the files.
     pub(crate) fn load(
         files: Vec<NamedFile>,
-        make: impl Fn(&[Content<'_>]) -> Result<T, String> + Send + Sync + 'static,
-    ) -> Result<Watched<T>, String> {
+        make: impl Fn(&[Content<'_>]) -> Result<T, SecurityError> + Send + Sync + 'static,
+    ) -> Result<Watched<T>, SecurityError> {
         let (make, seen): (Make<T>, _) = (Box::new(make), read_all(&files));
         Ok(Watched {
             current: ArcSwap::from_pointee(made(&make, &files, &seen)?),
@@ -114,7 +119,7 @@ impl<T> Watched<T> {
             Err(_) if is_same => true,
             Err(error) => {
                 tracing::warn!(
-                    error,
+                    error = error.to_string(),
                     "a changed file can't be used, so the old content stays in use"
                 );
                 false

@@ -6,7 +6,7 @@ use crate::section::section;
 use crate::shares::{self, REACHES_SHARES};
 use crate::table;
 use crate::value::Bound::{Any, AtLeast, Between, OneOf};
-use crate::{Scope::Cluster, Scope::Group, Scope::Node, TextList};
+use crate::{Scope::Cluster, Scope::Group, Scope::Node, SettingError, TextList};
 
 /// The test that shows that these settings reach the rules of groups.
 const REACHES_GROUPS: Effect = Tested("groups_have_the_brokers_settings");
@@ -250,7 +250,7 @@ struct Range<'a> {
 ///
 /// # Errors
 /// Kafka's sentence about the problem.
-pub fn check_together(layers: &Layers<'_>, own: &ConfigMap) -> Result<(), String> {
+pub fn check_together(layers: &Layers<'_>, own: &ConfigMap) -> Result<(), SettingError> {
     let groups: GroupsConfig = layers.resolve();
     let mut settings = GroupSettings::default();
     layers.apply(&mut settings, Some(own));
@@ -270,20 +270,20 @@ pub fn check_together(layers: &Layers<'_>, own: &ConfigMap) -> Result<(), String
             _ => continue,
         };
         let of_broker = name.replacen('.', &format!(".{bound}."), 1);
-        return Err(format!(
+        return Err(SettingError::Conflict(format!(
             "{name} must be {word} than or equal to group.{of_broker}, which is {limit}"
-        ));
+        )));
     }
     if settings.consumer_session_timeout_ms <= settings.consumer_heartbeat_interval_ms {
-        return Err(
+        return Err(SettingError::Conflict(
             "consumer.session.timeout.ms must be greater than consumer.heartbeat.interval.ms"
                 .to_owned(),
-        );
+        ));
     }
     if settings.share_session_timeout_ms <= settings.share_heartbeat_interval_ms {
-        return Err(
+        return Err(SettingError::Conflict(
             "share.session.timeout.ms must be greater than share.heartbeat.interval.ms".to_owned(),
-        );
+        ));
     }
     Ok(())
 }
@@ -292,7 +292,7 @@ pub fn check_together(layers: &Layers<'_>, own: &ConfigMap) -> Result<(), String
 ///
 /// # Errors
 /// Kafka's sentence about the problem, and a suggestion for an unknown name.
-pub fn check(name: &str, value: &str) -> Result<(), String> {
+pub fn check(name: &str, value: &str) -> Result<(), SettingError> {
     table::known_group(name)?.check(name, value)?;
     shares::check(name, value)
 }
@@ -325,6 +325,7 @@ mod tests {
         ];
         for (name, value, expected) in cases {
             let refused = check_together(&layers, &map(&[(name, value)])).err();
+            let refused = refused.map(|error| error.to_string());
             assert_eq!(refused.unwrap_or_default(), expected, "{name}={value}");
         }
         let file = map(&[("group.consumer.max.session.timeout.ms", "46000")]);
@@ -343,6 +344,9 @@ mod tests {
         ]);
         let own = map(&[("consumer.heartbeat.interval.ms", "2000")]);
         let refused = check_together(&Layers::of_file(&file), &own).expect_err("equal");
-        assert!(refused.contains("must be greater than"), "{refused}");
+        assert!(
+            refused.to_string().contains("must be greater than"),
+            "{refused}"
+        );
     }
 }

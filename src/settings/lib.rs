@@ -23,6 +23,7 @@
 pub mod caching;
 pub mod cluster;
 mod config;
+mod error;
 mod field;
 pub mod groups;
 mod kafka;
@@ -47,6 +48,7 @@ pub mod validation;
 pub mod value;
 
 pub use config::{Config, DEFAULT_LISTENER, LISTENERS, NodeSettings};
+pub use error::SettingError;
 pub use field::{Field, Millionths, TextList};
 pub use section::Section;
 pub use setting::{Effect, FileKey, Preset, Scope, Setting};

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use crate::SettingError;
 use crate::units::Unit;
 use crate::value::{Bound, Kind, judge};
 
@@ -164,14 +165,18 @@ impl Setting {
     ///
     /// # Errors
     /// Kafka's sentence about the problem.
-    pub fn check(&self, name: &str, value: &str) -> Result<(), String> {
+    pub fn check(&self, name: &str, value: &str) -> Result<(), SettingError> {
         let value = value.trim();
         judge(self.kind, self.bound, value).map_err(|why| {
             let is_number = value.parse::<i128>().is_ok();
             let unit = Unit::of(name).filter(|_| self.kind.is_whole_number() && !is_number);
             let hint = unit.map(|unit| format!(", or {}", unit.example()));
             let hint = hint.unwrap_or_default();
-            format!("Invalid value {value} for configuration {name}: {why}{hint}")
+            SettingError::Value {
+                name: name.to_owned(),
+                value: value.to_owned(),
+                reason: format!("{why}{hint}"),
+            }
         })?;
         match self.effect {
             Effect::Refused { reason, .. }
@@ -179,7 +184,7 @@ impl Setting {
                     .default_text()
                     .is_none_or(|default| !default.eq_ignore_ascii_case(value)) =>
             {
-                Err(reason.to_owned())
+                Err(SettingError::Unsupported(reason))
             }
             _ => Ok(()),
         }

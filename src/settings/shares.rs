@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::layers::ConfigMap;
 use crate::value::{Bound, Kind};
-use crate::{Effect, Preset, Scope, Setting, table};
+use crate::{Effect, Preset, Scope, Setting, SettingError, table};
 
 /// The setting of a group that names the topic for its dead letters (KIP-1191).
 pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
@@ -124,14 +124,16 @@ fn iso_duration(text: &str) -> Option<Duration> {
 }
 
 /// Checks what the type of a group's setting does not say.
-pub(crate) fn check(name: &str, value: &str) -> Result<(), String> {
+pub(crate) fn check(name: &str, value: &str) -> Result<(), SettingError> {
     if name != RESET || OffsetReset::parse(value).is_some() {
         return Ok(());
     }
-    Err(format!(
-        "Invalid value {} for configuration {RESET}: use earliest, latest, or by_duration:PnDTnHnMn.nS, such as by_duration:PT1H",
-        value.escape_default()
-    ))
+    Err(SettingError::Value {
+        name: RESET.to_owned(),
+        value: value.escape_default().to_string(),
+        reason: "use earliest, latest, or by_duration:PnDTnHnMn.nS, such as by_duration:PT1H"
+            .to_owned(),
+    })
 }
 
 /// The values of these settings for one group.

@@ -17,7 +17,7 @@ use crate::topics::{TopicSettings, TopicsConfig};
 use crate::tracing::{ProfilingConfig, TracingConfig};
 use crate::transactions::TransactionsConfig;
 use crate::value::suggestion;
-use crate::{Effect, Scope, Setting, caching, kafka, shares, validation};
+use crate::{Effect, Scope, Setting, SettingError, caching, kafka, shares, validation};
 
 /// The tables. Rows are shown in this order in `streambus.toml`.
 const TABLES: &[&[Setting]] = &[
@@ -170,7 +170,7 @@ pub fn in_file(section: &str, key: &str) -> Option<&'static Setting> {
 ///
 /// # Errors
 /// If it is unknown, with a suggestion.
-pub fn known_topic(name: &str) -> Result<&'static Setting, String> {
+pub fn known_topic(name: &str) -> Result<&'static Setting, SettingError> {
     topic(name).ok_or_else(|| unknown("topic", &TOPICS, name))
 }
 
@@ -178,7 +178,7 @@ pub fn known_topic(name: &str) -> Result<&'static Setting, String> {
 ///
 /// # Errors
 /// If it is unknown, with a suggestion.
-pub fn known_group(name: &str) -> Result<&'static Setting, String> {
+pub fn known_group(name: &str) -> Result<&'static Setting, SettingError> {
     group(name).ok_or_else(|| unknown("group", &GROUPS, name))
 }
 
@@ -186,21 +186,21 @@ pub fn known_group(name: &str) -> Result<&'static Setting, String> {
 ///
 /// # Errors
 /// If it is unknown, or can only be set in the file.
-pub fn changeable_broker(name: &str) -> Result<&'static Setting, String> {
+pub fn changeable_broker(name: &str) -> Result<&'static Setting, SettingError> {
     let setting = broker(name).ok_or_else(|| unknown("broker", &BROKERS, name))?;
     if setting.changes_while_running() {
         Ok(setting)
     } else {
-        Err(fixed(&[name]))
+        Err(SettingError::Fixed(name.to_owned()))
     }
 }
 
-fn unknown(owner: &str, rows: &ByName, name: &str) -> String {
-    let meant = suggestion(name, rows.iter().map(|(name, _)| *name))
-        .map(|near| format!("; did you mean {near}?"))
-        .unwrap_or_default();
-    let shown = name.escape_default();
-    format!("Unknown {owner} config name: {shown}{meant}")
+fn unknown(owner: &'static str, rows: &ByName, name: &str) -> SettingError {
+    SettingError::Unknown {
+        owner,
+        name: name.to_owned(),
+        meant: suggestion(name, rows.iter().map(|(name, _)| *name)).map(String::from),
+    }
 }
 
 /// Why broker settings can't change while the broker runs: Kafka's sentence, and the remedy.

@@ -41,7 +41,7 @@ fn the_lags_of_compaction_may_be_equal_but_not_crossed() {
         topics::check_together(&map(&lags))
     };
     assert_eq!(check("5", "5"), Ok(()));
-    let error = check("6", "5").unwrap_err();
+    let error = check("6", "5").unwrap_err().to_string();
     assert!(error.contains("(6) > max.compaction.lag.ms (5)"), "{error}");
 }
 

@@ -8,7 +8,7 @@ use crate::section::section;
 use crate::table;
 use crate::value::Bound::{Any, AtLeast, Between, BetweenOr, OneOf, Real};
 use crate::value::{Kind, list_items};
-use crate::{Effect::Absent, Effect::Tested, Field, Millionths};
+use crate::{Effect::Absent, Effect::Tested, Field, Millionths, SettingError};
 use crate::{Scope::Cluster, Scope::Node, Scope::Topic};
 
 /// The setting that says how many replicas a new topic gets.
@@ -233,7 +233,7 @@ impl TopicSettings {
 ///
 /// # Errors
 /// Kafka's sentence about the problem.
-pub fn check_together(own: &ConfigMap) -> Result<(), String> {
+pub fn check_together(own: &ConfigMap) -> Result<(), SettingError> {
     let none = ConfigMap::new();
     let settings = TopicSettings::resolve(&Layers::of_file(&none), own);
     let (at_least, at_most) = (
@@ -241,10 +241,10 @@ pub fn check_together(own: &ConfigMap) -> Result<(), String> {
         settings.max_compaction_lag_ms,
     );
     if at_least > at_most {
-        return Err(format!(
+        return Err(SettingError::Conflict(format!(
             "conflict topic config setting min.compaction.lag.ms ({at_least}) > \
              max.compaction.lag.ms ({at_most})"
-        ));
+        )));
     }
     Ok(())
 }
@@ -253,6 +253,6 @@ pub fn check_together(own: &ConfigMap) -> Result<(), String> {
 ///
 /// # Errors
 /// Kafka's sentence about the problem, and a suggestion for an unknown name.
-pub fn check(name: &str, value: &str) -> Result<(), String> {
+pub fn check(name: &str, value: &str) -> Result<(), SettingError> {
     table::known_topic(name)?.check(name, value)
 }

@@ -7,13 +7,45 @@ use crate::plan::{Exit, Fold, Label, Operator, Plan, Stage};
 use crate::values::cast::Type;
 use crate::values::{Value, brief};
 
+/// Why the schema of a sink can take no row of a query. Long names are shortened.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum SinkMismatch {
+    /// A column has no field.
+    #[error(
+        "it has no field {column:?}; leave that column out, or name it with AS as one of {fields}"
+    )]
+    NoField {
+        /// The column.
+        column: String,
+        /// The fields of the schema, with commas between them.
+        fields: String,
+    },
+    /// A column has another type than its field.
+    #[error("its field {field:?} takes {takes}, and the column is {found}")]
+    Type {
+        /// The field.
+        field: String,
+        /// Its type.
+        takes: String,
+        /// The type of the column, in words.
+        found: &'static str,
+    },
+    /// This required field has no column.
+    #[error("its field {0:?} has no default; add a column of that name")]
+    NoColumn(String),
+}
+
 impl Plan {
     /// Checks the columns against the schema of the sink. `sources` has the latest schema of each
     /// topic that has one.
     ///
     /// # Errors
     /// Why no row could be written, with the remedy.
-    pub fn check_sink(&self, schema: &Schema, sources: &[(String, Schema)]) -> Result<(), String> {
+    pub fn check_sink(
+        &self,
+        schema: &Schema,
+        sources: &[(String, Schema)],
+    ) -> Result<(), SinkMismatch> {
         let (Some(last), Some((fields, is_closed))) = (self.stages().last(), schema.fields())
         else {
             return Ok(());
@@ -28,11 +60,10 @@ impl Plan {
             match (field, kind) {
                 (None, _) if is_closed => {
                     let names: Vec<_> = fields.iter().map(|it| &*it.names[0]).collect();
-                    return Err(format!(
-                        "it has no field {name:?}; leave that column out, or name it with \
-                         AS as one of {}",
-                        brief(&names.join(", "))
-                    ));
+                    return Err(SinkMismatch::NoField {
+                        column: name.into(),
+                        fields: brief(&names.join(", ")).into(),
+                    });
                 }
                 (
                     Some(FieldOutline {
@@ -42,10 +73,11 @@ impl Plan {
                     }),
                     Some(kind),
                 ) if !takes.contains(kind) => {
-                    return Err(format!(
-                        "its field {name:?} takes {type_name}, and the column is {}",
-                        words(*kind)
-                    ));
+                    return Err(SinkMismatch::Type {
+                        field: name.into(),
+                        takes: type_name.clone(),
+                        found: words(*kind),
+                    });
                 }
                 _ => {}
             }
@@ -55,10 +87,7 @@ impl Plan {
             .iter()
             .find(|it| is_complete && it.is_required && !is_given(it))
         {
-            Some(field) => Err(format!(
-                "its field {:?} has no default; add a column of that name",
-                brief(&field.names[0])
-            )),
+            Some(field) => Err(SinkMismatch::NoColumn(brief(&field.names[0]).into())),
             None => Ok(()),
         }
     }

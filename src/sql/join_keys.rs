@@ -15,6 +15,20 @@ use crate::values::{Value, brief};
 /// An expression, and the stage that evaluates it.
 type StageExpr<'a> = (&'a Stage, &'a Expr);
 
+/// The key of a join needs a cast, because it could mean a time or a number.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the join's key {key:?} of topic {topic} counts {unit}, and the other side may be a plain number; \
+     cast the key to BIGINT to join its {unit}{or_else}"
+)]
+pub struct AmbiguousKey {
+    key: String,
+    topic: String,
+    unit: &'static str,
+    /// The end of the sentence, with another cast if there is one.
+    or_else: &'static str,
+}
+
 impl Plan {
     /// Whether [`Plan::check_join_keys`] has anything to check.
     pub fn has_join_keys(&self) -> bool {
@@ -25,7 +39,7 @@ impl Plan {
     ///
     /// # Errors
     /// Which key needs a cast, and the casts to choose from.
-    pub fn check_join_keys(&self, sources: &[(String, Schema)]) -> Result<(), String> {
+    pub fn check_join_keys(&self, sources: &[(String, Schema)]) -> Result<(), AmbiguousKey> {
         let kinds = Kinds::new(self, sources);
         for pair in self.key_pairs() {
             let [left, right] = pair.map(|key| self.origin(key));
@@ -91,7 +105,7 @@ impl Plan {
 }
 
 /// The refusal for a field whose number is not its milliseconds.
-fn ambiguity(kinds: &Kinds<'_>, (stage, expr): StageExpr<'_>) -> Option<String> {
+fn ambiguity(kinds: &Kinds<'_>, (stage, expr): StageExpr<'_>) -> Option<AmbiguousKey> {
     let Expr::Slot(slot) = expr else {
         return None;
     };
@@ -111,12 +125,12 @@ fn ambiguity(kinds: &Kinds<'_>, (stage, expr): StageExpr<'_>) -> Option<String> 
         TimeForm::MicrosOfDay => ("microseconds", ""),
         _ => return None,
     };
-    Some(format!(
-        "the join's key {:?} of topic {} counts {unit}, and the other side may be a plain number; \
-         cast the key to BIGINT to join its {unit}{or_else}",
-        brief(name),
-        stage.topic()?
-    ))
+    Some(AmbiguousKey {
+        key: brief(name).into(),
+        topic: stage.topic()?.to_owned(),
+        unit,
+        or_else,
+    })
 }
 
 fn may_be_number(kinds: &Kinds<'_>, (stage, expr): StageExpr<'_>) -> bool {

@@ -24,8 +24,11 @@ mod values;
 mod work;
 
 pub use error::{Halt, SqlError};
+pub use fit::SinkMismatch;
+pub use join_keys::AmbiguousKey;
 pub use local::Local;
 pub use plan::{PLAN_VERSION, Plan, Stage};
 pub use planner::{STACK_BYTES, TEXT_BYTES_MAX, compile, compile_here, split_statements};
+pub use succession::PlanDifference;
 pub use task::{Destination, Emitted, Output, Record, Task, TaskConfig, TaskStatus, TypedRow};
 pub use work::ROW_BYTES_MAX;

@@ -6,12 +6,23 @@
 use crate::expr::Expr;
 use crate::plan::{Exit, Operator, Plan, Stage};
 
+/// Why a plan can't replace another.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum PlanDifference {
+    /// Their topics, options or numbers of stages differ.
+    #[error("{0}")]
+    Whole(&'static str),
+    /// The stage with this index stores or sends something else.
+    #[error("stage {0} {1}")]
+    Stage(usize, &'static str),
+}
+
 impl Plan {
     /// Checks that this plan can replace `old`.
     ///
     /// # Errors
     /// The first difference that prevents it.
-    pub fn check_succeeds(&self, old: &Plan) -> Result<(), String> {
+    pub fn check_succeeds(&self, old: &Plan) -> Result<(), PlanDifference> {
         let (options, before) = (&self.0.options, &old.0.options);
         let stored = |plan: &Plan| {
             plan.is_stateful()
@@ -31,11 +42,11 @@ impl Plan {
             ),
         ];
         if let Some((_, why)) = whole.into_iter().find(|it| !it.0) {
-            return Err(why.to_owned());
+            return Err(PlanDifference::Whole(why));
         }
         let mut pairs = self.stages().iter().zip(old.stages()).enumerate();
         pairs.try_for_each(|(index, (new, old))| {
-            difference(new, old).map_or(Ok(()), |why| Err(format!("stage {index} {why}")))
+            difference(new, old).map_or(Ok(()), |why| Err(PlanDifference::Stage(index, why)))
         })
     }
 }
@@ -137,7 +148,8 @@ mod tests {
         ] {
             let verdict = compile(&old.replace(from, to))
                 .unwrap()
-                .check_succeeds(&compile(old).unwrap());
+                .check_succeeds(&compile(old).unwrap())
+                .map_err(|error| error.to_string());
             assert!(format!("{verdict:?}").contains(wanted), "{to}: {verdict:?}");
         }
     }

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use streambus_operations::nodes::Node;
 use streambus_proto::in_process::{Answering, Reporter};
 use streambus_proto::messages::AskServiceRequest;
-use streambus_runtime::{Service, ServiceThread};
+use streambus_runtime::{Service, ServiceThread, ThreadRefused};
 use streambus_telemetry::Registry;
 use tokio::sync::oneshot;
 
@@ -93,7 +93,7 @@ impl Reporter for Desk {
 ///
 /// # Errors
 /// If the system refuses the thread.
-pub fn start_reporter(sources: ReportSources) -> Result<Arc<dyn Reporter>, String> {
+pub fn start_reporter(sources: ReportSources) -> Result<Arc<dyn Reporter>, ThreadRefused> {
     let (questions, asked) = sync_channel(WAITING_MAX);
     let thread = Service::new("reports", &sources.metrics).supervise("reports", move |_| {
         keep_answering(&sources, &asked);
@@ -101,7 +101,7 @@ pub fn start_reporter(sources: ReportSources) -> Result<Arc<dyn Reporter>, Strin
     });
     Ok(Arc::new(Desk {
         questions,
-        _thread: thread.map_err(|error| error.to_string())?,
+        _thread: thread?,
     }))
 }
 

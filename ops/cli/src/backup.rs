@@ -68,7 +68,7 @@ impl Connector for ProfileConnector<'_> {
 
 /// Opens what `--to` or `--from` names.
 fn open(place: &str, may_ask_instance: bool) -> Result<Repository, CliError> {
-    let place = expand_home(place).map_err(CliError::Refused)?;
+    let place = expand_home(place).map_err(CliError::refused)?;
     Ok(Repository::open(&place, may_ask_instance)?)
 }
 

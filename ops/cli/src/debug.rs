@@ -127,7 +127,7 @@ impl Bundle {
         let now = now.unwrap_or_default().as_secs();
         let usual = format!("streambus-bundle-{now}.tar.gz");
         let path = expand_home(self.output.as_ref().unwrap_or(&usual));
-        let path = path.map_err(CliError::Refused)?;
+        let path = path.map_err(CliError::refused)?;
         let mut http = self.client()?;
         let unasked = |why| format!("cannot ask {}: {why}", self.admin);
         let live = http.exchange("GET", "/health/live", "").ok();

@@ -34,6 +34,13 @@ pub enum CliError {
     Output(io::Error),
 }
 
+impl CliError {
+    /// A refusal with the message of another crate's error.
+    pub(crate) fn refused(error: impl std::error::Error) -> CliError {
+        CliError::Refused(error.to_string())
+    }
+}
+
 impl From<MirrorError> for CliError {
     fn from(error: MirrorError) -> CliError {
         match error {

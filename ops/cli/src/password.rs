@@ -14,7 +14,10 @@ use crate::CliError;
 /// The password of a user. A person types a new one twice.
 pub(crate) fn read(file: Option<&str>, user: &str, is_new: bool) -> Result<String, CliError> {
     let password = match file.filter(|file| *file != "-") {
-        Some(file) => expand_home(file).and_then(|path| files::read_secret(Path::new(&path))),
+        Some(file) => {
+            let path = expand_home(file).map_err(CliError::refused)?;
+            files::read_secret(Path::new(&path)).map_err(|error| error.to_string())
+        }
         None if stdin().is_terminal() => typed(user, is_new),
         None => {
             let mut bytes = Vec::new();

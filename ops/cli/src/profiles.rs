@@ -129,7 +129,7 @@ fn own_path(name: &str) -> Result<PathBuf, CliError> {
 }
 
 fn absolute(path: &str) -> Result<String, CliError> {
-    let path = std::path::absolute(expand_home(path).map_err(CliError::Refused)?);
+    let path = std::path::absolute(expand_home(path).map_err(CliError::refused)?);
     Ok(path
         .map_err(|error| CliError::Refused(error.to_string()))?
         .display()
@@ -172,8 +172,8 @@ impl CreateProfile {
             values,
             folder: PathBuf::new(),
         };
-        file.profile().map_err(CliError::Refused)?;
-        write_private(&path, &file.values.to_string()).map_err(CliError::Refused)?;
+        file.profile().map_err(CliError::refused)?;
+        write_private(&path, &file.values.to_string()).map_err(CliError::refused)?;
         eprintln!(
             "created {}; add --profile {name} to commands, or run `streambus profile use {name}`",
             path.display()
@@ -206,13 +206,13 @@ fn list(format: Format) -> Result<(), CliError> {
             .and_then(|file| Some(file.mechanism().ok()??.name()));
         let (tls, error) = (
             file.as_ref().is_ok_and(ProfileFile::has_tls),
-            file.as_ref().err(),
+            file.as_ref().err().map(ToString::to_string),
         );
         objects.push(json!({
             "name": name, "current": is_current, "bootstrap": text("bootstrap"), "tls": tls,
             "mechanism": mechanism, "user": text("user"), "error": error,
         }));
-        let address = text("bootstrap").or(error.map(String::as_str));
+        let address = text("bootstrap").or(error.as_deref());
         let cells = [
             is_current.then_some("*"),
             Some(&*name),
@@ -241,7 +241,7 @@ fn choose(name: Option<&str>) -> Result<(), CliError> {
             chosen = absolute(name)?;
         }
     }
-    write_private(&folder()?.join(CHOICE), &chosen).map_err(CliError::Refused)?;
+    write_private(&folder()?.join(CHOICE), &chosen).map_err(CliError::refused)?;
     eprintln!(
         "commands use {}",
         name.map_or("no profile".to_owned(), |name| format!("profile {name}"))

@@ -193,7 +193,7 @@ impl RegistryClient {
             .as_str()
             .map(str::parse::<Format>)
             .transpose();
-        let format = format.map_err(CliError::Refused)?.unwrap_or_default();
+        let format = format.map_err(CliError::refused)?.unwrap_or_default();
         Ok(Schema::parse_stored(format, &text(answer), &others)?)
     }
 }

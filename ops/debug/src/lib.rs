@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use axum::Router;
 use serde_json::Value;
-use streambus_runtime::Service;
+use streambus_runtime::{Service, ThreadRefused};
 use streambus_settings::Config;
 use streambus_settings::tracing::{SpanExporter, SpanSampler, TracingConfig};
 use streambus_telemetry::traces::{self, Sampler, TracerConfig};
@@ -35,6 +35,22 @@ pub use http_spans::traced;
 use routes::Debugged;
 /// The binary's allocator must be this one, or heap profiles are empty.
 pub use streambus_profile::SamplingAllocator;
+
+/// Why tracing can't start.
+#[derive(Debug, thiserror::Error)]
+pub enum DebugError {
+    /// A setting is wrong.
+    #[error("{reason}")]
+    Setting {
+        /// Its name.
+        setting: &'static str,
+        /// A whole sentence, which names the setting too.
+        reason: String,
+    },
+    /// The system refuses a thread.
+    #[error(transparent)]
+    Thread(#[from] ThreadRefused),
+}
 
 /// The running service. Dropping it sends the last spans.
 pub struct DebugService {
@@ -54,12 +70,14 @@ impl DebugService {
         shown: Value,
         standard_variable: &dyn Fn(&str) -> Option<String>,
         metrics: &Registry,
-    ) -> Result<DebugService, String> {
+    ) -> Result<DebugService, DebugError> {
         let variables = |name: &str| std::env::var(name).ok();
         let exporter = match Exporter::new(settings, &variables) {
             Ok(exporter) => exporter,
             Err(WrongSetting(setting, reason)) => {
-                let variable = standard_variable(setting).ok_or_else(|| reason.clone())?;
+                let Some(variable) = standard_variable(setting) else {
+                    return Err(DebugError::Setting { setting, reason });
+                };
                 tracing::warn!(
                     "variable {variable} is ignored, and no spans are exported: {reason}"
                 );
@@ -78,7 +96,7 @@ impl DebugService {
             queue.map(|queue| SpanThreads::start(&service, queue, exporter, Arc::clone(&state)));
         Ok(DebugService {
             state,
-            _threads: threads.transpose().map_err(|error| error.to_string())?,
+            _threads: threads.transpose()?,
         })
     }
 

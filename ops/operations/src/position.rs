@@ -30,11 +30,19 @@ pub enum Position {
     File(String),
 }
 
-impl FromStr for Position {
-    /// The forms that a position may have.
-    type Err = String;
+/// A text is no [`Position`]. The message lists the forms that one may have.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "expected start, end, an offset, -5 (before the end), -1h30m (before now), 2026-12-18, \
+     2026-12-18T10:30+0200, timestamp:MILLISECONDS, from-file:PATH, or, to move a group, \
+     current or shift-by:5"
+)]
+pub struct InvalidPosition;
 
-    fn from_str(value: &str) -> Result<Self, String> {
+impl FromStr for Position {
+    type Err = InvalidPosition;
+
+    fn from_str(value: &str) -> Result<Self, InvalidPosition> {
         let value = value.trim();
         let position = match value.split_once(':') {
             Some(("offset", text)) => text.parse().ok().filter(|at| *at >= 0).map(Self::Offset),
@@ -45,12 +53,7 @@ impl FromStr for Position {
             Some(("from-file", path)) if !path.is_empty() => Some(Self::File(path.to_owned())),
             _ => Self::short(value),
         };
-        position.ok_or_else(|| {
-            "expected start, end, an offset, -5 (before the end), -1h30m (before now), 2026-12-18, \
-             2026-12-18T10:30+0200, timestamp:MILLISECONDS, from-file:PATH, or, to move a group, \
-             current or shift-by:5"
-                .to_owned()
-        })
+        position.ok_or(InvalidPosition)
     }
 }
 

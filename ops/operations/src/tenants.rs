@@ -44,6 +44,7 @@ pub fn update(
 
 /// What a tenant uses of each quota, in the whole cluster.
 pub fn stats(client: &mut Client, id: &str) -> Result<TenantUse> {
-    streambus_proto::tenant::check_id(id).map_err(|why| ErrorKind::NotFound.because(why))?;
+    streambus_proto::tenant::check_id(id)
+        .map_err(|why| ErrorKind::NotFound.because(why.to_string()))?;
     Ok(client.tenant_use(id)?)
 }

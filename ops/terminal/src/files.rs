@@ -1,21 +1,52 @@
 //! Paths and text files as people write them.
 
-use std::{fs, io, path::Path};
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 /// How people write the home directory. No shell expands these in a file, or after `--flag=`.
 const HOME_NAMES: [&str; 3] = ["~", "$HOME", "${HOME}"];
+
+/// Why the start of a path can't be expanded.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum HomeError {
+    /// It begins with this other variable, or the home of another user.
+    #[error("{0:?} is not expanded, only ~ and $HOME are; write the whole path")]
+    OtherName(String),
+    /// The home directory is unknown.
+    #[error("the variable HOME is not set; write the whole path")]
+    Unset,
+}
+
+/// The system has refused to write a file.
+#[derive(Debug, thiserror::Error)]
+#[error("{path} can't be written: {cause}")]
+pub struct WriteError {
+    path: PathBuf,
+    cause: io::Error,
+}
+
+/// Why bytes are no text.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum EncodingError {
+    /// They only begin as UTF-16.
+    #[error("it is damaged UTF-16; save it as UTF-8")]
+    DamagedUtf16,
+    /// This line, counted from 1, has another encoding.
+    #[error("line {0} is not UTF-8; save the file as UTF-8")]
+    NotUtf8(usize),
+}
 
 /// Replaces `~` or `$HOME` at the start of a path by the home directory. A path that exists as it
 /// is written stays, with `./` in front: it may hold a node's data.
 ///
 /// # Errors
 /// Why the path can't be expanded, and the remedy.
-pub fn expand_home(path: &str) -> Result<String, String> {
+pub fn expand_home(path: &str) -> Result<String, HomeError> {
     let home = std::env::var("HOME").ok();
     expanded(path, home.as_deref(), Path::new(path).exists())
 }
 
-fn expanded(path: &str, home: Option<&str>, exists: bool) -> Result<String, String> {
+fn expanded(path: &str, home: Option<&str>, exists: bool) -> Result<String, HomeError> {
     if !path.starts_with(['~', '$']) {
         return Ok(path.to_owned());
     }
@@ -24,12 +55,10 @@ fn expanded(path: &str, home: Option<&str>, exists: bool) -> Result<String, Stri
     }
     let (first, rest) = path.split_at(path.find('/').unwrap_or(path.len()));
     match home.filter(|home| !home.is_empty()) {
-        _ if !HOME_NAMES.contains(&first) => Err(format!(
-            "{first:?} is not expanded, only ~ and $HOME are; write the whole path"
-        )),
+        _ if !HOME_NAMES.contains(&first) => Err(HomeError::OtherName(first.to_owned())),
         Some(home) if rest.is_empty() => Ok(home.to_owned()),
         Some(home) => Ok(format!("{}{rest}", home.trim_end_matches('/'))),
-        None => Err("the variable HOME is not set; write the whole path".to_owned()),
+        None => Err(HomeError::Unset),
     }
 }
 
@@ -47,7 +76,7 @@ pub fn read_text(path: &str) -> io::Result<String> {
 ///
 /// # Errors
 /// The path and the reason.
-pub fn write_private(path: &Path, text: &str) -> Result<(), String> {
+pub fn write_private(path: &Path, text: &str) -> Result<(), WriteError> {
     use std::io::Write;
     use std::os::unix::fs::OpenOptionsExt;
     let write = || {
@@ -64,7 +93,10 @@ pub fn write_private(path: &Path, text: &str) -> Result<(), String> {
         file.sync_all()?;
         fs::rename(&new, path)
     };
-    write().map_err(|error: io::Error| format!("{} can't be written: {error}", path.display()))
+    write().map_err(|cause| WriteError {
+        path: path.to_owned(),
+        cause,
+    })
 }
 
 /// Whether these bytes begin with a byte order mark of UTF-16.
@@ -76,7 +108,7 @@ pub fn is_utf16(bytes: &[u8]) -> bool {
 ///
 /// # Errors
 /// Why the bytes are no text.
-pub fn decode(bytes: &[u8]) -> Result<String, String> {
+pub fn decode(bytes: &[u8]) -> Result<String, EncodingError> {
     let text = if is_utf16(bytes) {
         let unit = match bytes[0] {
             0xff => u16::from_le_bytes,
@@ -85,12 +117,12 @@ pub fn decode(bytes: &[u8]) -> Result<String, String> {
         let (pairs, rest) = bytes.as_chunks::<2>();
         let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
         let text = String::from_utf16(&units).ok().filter(|_| rest.is_empty());
-        text.ok_or("it is damaged UTF-16; save it as UTF-8")?
+        text.ok_or(EncodingError::DamagedUtf16)?
     } else {
         String::from_utf8(bytes.to_vec()).map_err(|error| {
             let before = &bytes[..error.utf8_error().valid_up_to()];
             let line = before.split(|byte| *byte == b'\n').count();
-            format!("line {line} is not UTF-8; save the file as UTF-8")
+            EncodingError::NotUtf8(line)
         })?
     };
     let text = text.trim_start_matches('\u{feff}');
@@ -117,14 +149,14 @@ mod tests {
         }
         assert_eq!(expanded("~/data", Some("/"), false).unwrap(), "/data");
         for (path, home) in [("~bob/a", Some("/")), ("$DATA", Some("/")), ("~", None)] {
-            let error = expanded(path, home, false).unwrap_err();
+            let error = expanded(path, home, false).unwrap_err().to_string();
             assert!(error.ends_with("write the whole path"), "{error}");
         }
     }
 
     #[test]
     fn another_encoding_is_refused_with_its_line() {
-        let error = decode(b"a\nb\xe4\n").unwrap_err();
+        let error = decode(b"a\nb\xe4\n").unwrap_err().to_string();
         assert!(error.starts_with("line 2 is not UTF-8"), "{error}");
         assert!(decode(b"\xff\xfea").is_err());
     }

@@ -4,6 +4,7 @@
 //! counts.
 
 mod contents;
+mod fault;
 mod properties;
 
 use std::ffi::OsString;
@@ -19,6 +20,7 @@ use toml::Table;
 
 use crate::files::{expand_home, read_text};
 pub use contents::ProfileContents;
+pub use fault::ProfileFault;
 
 const VARIABLE: &str = "STREAMBUS_PROFILE";
 const FLAG: &str = "--profile";
@@ -99,7 +101,9 @@ pub fn folder() -> Result<PathBuf, ProfileError> {
 /// If the environment names no home.
 pub fn path_of(name: &str) -> Result<PathBuf, ProfileError> {
     if name.contains(['/', '.']) {
-        return expand_home(name).map(PathBuf::from).map_err(ProfileError);
+        return expand_home(name)
+            .map(PathBuf::from)
+            .map_err(|why| ProfileError(why.to_string()));
     }
     Ok(folder()?.join("profiles").join(format!("{name}.toml")))
 }
@@ -190,14 +194,12 @@ impl ProfileFile {
     ///
     /// # Errors
     /// What is wrong with it.
-    pub fn read(path: &Path) -> Result<ProfileFile, String> {
-        let text = read_text(&path.to_string_lossy());
-        let text =
-            text.map_err(|error| format!("{error}; `streambus profile list` shows the profiles"))?;
+    pub fn read(path: &Path) -> Result<ProfileFile, ProfileFault> {
+        let text = read_text(&path.to_string_lossy()).map_err(ProfileFault::Unreadable)?;
         let folder = path.parent().unwrap_or(Path::new("")).to_owned();
         if let Some(values) = properties::translate(&text, &folder) {
             return Ok(ProfileFile {
-                values: values?,
+                values: values.map_err(ProfileFault::Properties)?,
                 folder,
             });
         }
@@ -206,25 +208,19 @@ impl ProfileFile {
             let before = text
                 .get(..error.span().unwrap_or_default().start)
                 .unwrap_or_default();
-            format!(
-                "line {} is not TOML: write key = \"value\"",
-                1 + before.matches('\n').count()
-            )
+            ProfileFault::NotToml(1 + before.matches('\n').count())
         })?;
         for (key, value) in &values {
             if !KEYS.contains(&key.as_str()) {
-                return Err(format!(
-                    "there is no key {key:?}; there are {}",
-                    KEYS.join(", ")
-                ));
+                return Err(ProfileFault::UnknownKey(key.clone()));
             }
-            match key.as_str() {
-                "tls" if !value.is_bool() => return Err("tls must be true or false".to_owned()),
-                _ if key != "tls" && !value.is_str() => {
-                    return Err(format!("{key} must be in quotes"));
-                }
-                _ => {}
-            }
+            let rule = match key.as_str() {
+                "tls" if !value.is_bool() => "be true or false",
+                _ if key != "tls" && !value.is_str() => "be in quotes",
+                _ => continue,
+            };
+            let key = key.clone();
+            return Err(ProfileFault::Value { key, rule });
         }
 
         Ok(ProfileFile { values, folder })
@@ -235,23 +231,21 @@ impl ProfileFile {
         self.values.get(key)?.as_str()
     }
 
-    fn path(&self, key: &str) -> Result<Option<PathBuf>, String> {
+    fn path(&self, key: &str) -> Result<Option<PathBuf>, ProfileFault> {
         let path = self.text(key).map(expand_home).transpose()?;
         Ok(path.map(|path| self.folder.join(path)))
     }
 
     /// The text of `ca`, `cert` or `key`. Java's settings may hold it themselves.
-    fn pem(&self, part: &str) -> Result<Option<NamedPem>, String> {
+    fn pem(&self, part: &str) -> Result<Option<NamedPem>, ProfileFault> {
         if let Some(text) = self.text(&format!("{part}_pem")) {
             return Ok(Some(NamedPem::new(
                 &format!("the text of its {part}"),
                 text,
             )));
         }
-        self.path(&format!("{part}_file"))?
-            .as_deref()
-            .map(NamedPem::read)
-            .transpose()
+        let path = self.path(&format!("{part}_file"))?;
+        Ok(path.as_deref().map(NamedPem::read).transpose()?)
     }
 
     /// Whether it uses TLS.
@@ -264,12 +258,12 @@ impl ProfileFile {
     ///
     /// # Errors
     /// What is wrong or missing.
-    pub fn profile(&self) -> Result<Profile, String> {
+    pub fn profile(&self) -> Result<Profile, ProfileFault> {
         let mut security = Security::default();
         if self.has_tls() {
             let (certificate, key) = (self.pem("cert")?, self.pem("key")?);
             if certificate.is_some() != key.is_some() {
-                return Err("cert_file and key_file need each other".to_owned());
+                return Err(ProfileFault::HalfPair);
             }
             security.tls = Some(client_from_pem(self.pem("ca")?, certificate.zip(key))?);
         }
@@ -285,7 +279,7 @@ impl ProfileFile {
     ///
     /// # Errors
     /// If the name is unknown.
-    pub fn mechanism(&self) -> Result<Option<Mechanism>, String> {
+    pub fn mechanism(&self) -> Result<Option<Mechanism>, ProfileFault> {
         let Some(name) = self.text("mechanism") else {
             let by_token = self.text("token_file").map(|_| Mechanism::OAuthBearer);
             let named = ["user", "password", "password_file"]
@@ -293,23 +287,23 @@ impl ProfileFile {
                 .find_map(|key| self.text(key));
             return Ok(by_token.or(named.map(|_| Mechanism::Scram(Hash::Sha256))));
         };
-        let known = Mechanism::ALL.map(Mechanism::name).join(", ");
         Mechanism::from_name(name)
             .map(Some)
-            .ok_or_else(|| format!("mechanism {name:?} is not one of {known}"))
+            .ok_or_else(|| ProfileFault::UnknownMechanism(name.to_owned()))
     }
 
-    fn login(&self) -> Result<Option<Login>, String> {
+    fn login(&self) -> Result<Option<Login>, ProfileFault> {
         let Some(mechanism) = self.mechanism()? else {
             return Ok(None);
         };
-        let lacks = |key: &str| format!("{} needs {key}", mechanism.name());
+        let lacks = |key| ProfileFault::MissingKey(mechanism, key);
         if mechanism == Mechanism::OAuthBearer {
             let path = self
                 .path("token_file")?
                 .ok_or_else(|| lacks("token_file"))?;
             return Ok(Some(Login::token(move || {
-                Ok(read_secret(&path)?.trim().to_owned())
+                let token = read_secret(&path).map_err(|error| error.to_string())?;
+                Ok(token.trim().to_owned())
             })));
         }
         let (user, password) = self.password(mechanism)?;
@@ -319,16 +313,20 @@ impl ProfileFile {
         }))
     }
 
-    fn authorization(&self) -> Result<Option<String>, String> {
+    fn authorization(&self) -> Result<Option<String>, ProfileFault> {
         Ok(Some(match self.mechanism()? {
             None => return Ok(None),
             Some(Mechanism::OAuthBearer) => {
-                let path = self
-                    .path("token_file")?
-                    .ok_or("OAUTHBEARER needs token_file")?;
+                let path = self.path("token_file")?.ok_or(ProfileFault::MissingKey(
+                    Mechanism::OAuthBearer,
+                    "token_file",
+                ))?;
                 let token = read_secret(&path)?.trim().to_owned();
                 if !token.bytes().all(|byte| byte.is_ascii_graphic()) {
-                    return Err("token_file must hold one token, without spaces".to_owned());
+                    return Err(ProfileFault::Value {
+                        key: "token_file".to_owned(),
+                        rule: "hold one token, without spaces",
+                    });
                 }
                 format!("Bearer {token}")
             }
@@ -340,8 +338,8 @@ impl ProfileFile {
     }
 
     /// The user and the password.
-    fn password(&self, mechanism: Mechanism) -> Result<(&str, String), String> {
-        let lacks = |key: &str| format!("{} needs {key}", mechanism.name());
+    fn password(&self, mechanism: Mechanism) -> Result<(&str, String), ProfileFault> {
+        let lacks = |key| ProfileFault::MissingKey(mechanism, key);
         let user = self.text("user").ok_or_else(|| lacks("user"))?;
         let password = match (self.path("password_file")?, self.text("password")) {
             (Some(path), _) => read_secret(&path)?,

@@ -1,27 +1,52 @@
 //! Reads files with secrets and certificates, as people save them.
 
 use std::fs::File;
-use std::io::Read;
-use std::path::Path;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
 
 /// More than a bundle of all public authorities.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 const BOM: &[u8] = b"\xef\xbb\xbf";
 
+/// Why a file can't be used. It never shows the content.
+#[derive(Debug, thiserror::Error)]
+pub enum FileError {
+    /// The system refuses to read it.
+    #[error("{0} can't be read: {1}")]
+    Unreadable(PathBuf, io::Error),
+    /// It is larger than any secret or bundle of certificates.
+    #[error("{0} has more than {FILE_BYTES_MAX} bytes; name the right file")]
+    TooLarge(PathBuf),
+    /// Its content is no secret.
+    #[error("{0} {1}")]
+    NoSecret(PathBuf, SecretError),
+}
+
+/// Why bytes are no password or token. The message follows the name of their source.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum SecretError {
+    /// They are not UTF-8.
+    #[error("is not text; save it as UTF-8")]
+    NotText,
+    /// They have nothing but line breaks.
+    #[error("is empty; write the secret into it")]
+    Empty,
+    /// They have a line break or a zero inside.
+    #[error("has several lines; leave only the secret in it")]
+    SeveralLines,
+}
+
 /// The content of a file, without a byte order mark.
 ///
 /// # Errors
 /// The path and what is wrong with it.
-pub fn read(path: &Path) -> Result<Vec<u8>, String> {
+pub fn read(path: &Path) -> Result<Vec<u8>, FileError> {
     let mut bytes = Vec::new();
     let read =
         File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
-    let path = path.display();
     match read {
-        Err(error) => Err(format!("{path} can't be read: {error}")),
-        Ok(count) if count as u64 > FILE_BYTES_MAX => Err(format!(
-            "{path} has more than {FILE_BYTES_MAX} bytes; name the right file"
-        )),
+        Err(error) => Err(FileError::Unreadable(path.to_owned(), error)),
+        Ok(count) if count as u64 > FILE_BYTES_MAX => Err(FileError::TooLarge(path.to_owned())),
         Ok(_) => Ok(without_mark(bytes)),
     }
 }
@@ -47,13 +72,11 @@ pub fn without_mark(bytes: Vec<u8>) -> Vec<u8> {
 ///
 /// # Errors
 /// What is wrong. It never shows the content.
-pub fn secret(content: &[u8]) -> Result<&str, &'static str> {
-    let text = str::from_utf8(content).map_err(|_| "is not text; save it as UTF-8")?;
+pub fn secret(content: &[u8]) -> Result<&str, SecretError> {
+    let text = str::from_utf8(content).map_err(|_| SecretError::NotText)?;
     match text.trim_end_matches(['\r', '\n']) {
-        "" => Err("is empty; write the secret into it"),
-        text if text.contains(['\n', '\0']) => {
-            Err("has several lines; leave only the secret in it")
-        }
+        "" => Err(SecretError::Empty),
+        text if text.contains(['\n', '\0']) => Err(SecretError::SeveralLines),
         text => Ok(text),
     }
 }
@@ -62,9 +85,9 @@ pub fn secret(content: &[u8]) -> Result<&str, &'static str> {
 ///
 /// # Errors
 /// The path and what is wrong with it.
-pub fn read_secret(path: &Path) -> Result<String, String> {
+pub fn read_secret(path: &Path) -> Result<String, FileError> {
     let content = read(path)?;
-    let secret = secret(&content).map_err(|reason| format!("{} {reason}", path.display()))?;
+    let secret = secret(&content).map_err(|reason| FileError::NoSecret(path.to_owned(), reason))?;
     Ok(secret.to_owned())
 }
 

@@ -7,6 +7,7 @@ mod certificate;
 pub mod files;
 pub mod scram;
 pub mod tls;
+mod tls_error;
 mod verifier;
 
 /// Other crates build their connections with this version of rustls.

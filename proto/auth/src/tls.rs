@@ -16,7 +16,8 @@ use rustls::{
 };
 
 use crate::certificate::in_order;
-use crate::files;
+use crate::files::{self, FileError};
+pub use crate::tls_error::{CipherError, ClientTlsError, KeyError, PemError};
 pub use crate::verifier::Authorities;
 use crate::verifier::{ClientVerifier, ServerVerifier};
 
@@ -43,15 +44,12 @@ fn tidied(pem: &[u8]) -> Vec<u8> {
 ///
 /// # Errors
 /// What is wrong, to follow the name of the file.
-pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
+pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, PemError> {
     let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&tidied(pem)).collect();
     match all {
-        Ok(all) if all.is_empty() => Err(
-            "has no `BEGIN CERTIFICATE`; it must be PEM: `openssl pkcs12 -nodes` converts a key store, and `openssl x509 -in FILE -out NEW` one certificate"
-                .to_owned(),
-        ),
+        Ok(all) if all.is_empty() => Err(PemError::NoCertificate),
         Ok(all) => Ok(all),
-        Err(_) => Err("has a certificate that is cut or damaged; copy it again".to_owned()),
+        Err(_) => Err(PemError::Damaged),
     }
 }
 
@@ -59,21 +57,20 @@ pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> 
 ///
 /// # Errors
 /// What is wrong, to follow the name of the file. It never shows the key.
-pub fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
+pub fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, PemError> {
     if pem.windows(9).any(|word| word == b"ENCRYPTED") {
-        return Err("has a passphrase; remove it with `openssl pkey -in FILE -out NEW`".to_owned());
+        return Err(PemError::Encrypted);
     }
-    PrivateKeyDer::from_pem_slice(&tidied(pem))
-        .map_err(|_| "has no complete `BEGIN PRIVATE KEY`; it must be PEM".to_owned())
+    PrivateKeyDer::from_pem_slice(&tidied(pem)).map_err(|_| PemError::NoKey)
 }
 
 /// The authorities in a PEM text.
 ///
 /// # Errors
 /// What is wrong, to follow the name of the file.
-pub fn authorities(pem: &[u8]) -> Result<Authorities, String> {
+pub fn authorities(pem: &[u8]) -> Result<Authorities, PemError> {
     let trusted = Some(Authorities::of(certificates(pem)?)).filter(|all| !all.is_empty());
-    trusted.ok_or_else(|| "has no certificate that can be an authority".to_owned())
+    trusted.ok_or(PemError::NoAuthority)
 }
 
 /// The authorities that this machine trusts.
@@ -112,14 +109,17 @@ impl Ciphers {
     ///
     /// # Errors
     /// If a suite is unknown, or none fits a version.
-    pub fn named(versions: &[String], suites: &[String]) -> Result<Ciphers, String> {
+    pub fn named(versions: &[String], suites: &[String]) -> Result<Ciphers, CipherError> {
         let mut provider = CryptoProvider::clone(&Ciphers::default().provider);
         let all = &provider.cipher_suites;
         let find = |name: &String| {
             let found = all.iter().find(|suite| suite_name(suite) == *name);
             found.copied().ok_or_else(|| {
                 let known: Vec<String> = all.iter().map(suite_name).collect();
-                format!("{name:?} is no cipher suite of these: {}", known.join(", "))
+                CipherError::Unknown {
+                    name: name.clone(),
+                    known,
+                }
             })
         };
         if !suites.is_empty() {
@@ -133,7 +133,7 @@ impl Ciphers {
         });
         let usable: Vec<_> = usable.map(|(_, version)| version).collect();
         if usable.is_empty() {
-            return Err(format!("no cipher suite fits the versions {versions:?}"));
+            return Err(CipherError::NoneFits(versions.to_vec()));
         }
         Ok(Ciphers {
             provider: Arc::new(provider),
@@ -154,12 +154,12 @@ impl Ciphers {
         &self,
         chain: Vec<CertificateDer<'static>>,
         key: PrivateKeyDer<'static>,
-    ) -> Result<Arc<CertifiedKey>, String> {
+    ) -> Result<Arc<CertifiedKey>, KeyError> {
         let key = self
             .provider
             .key_provider
             .load_private_key(key)
-            .map_err(|error| format!("{error}; use RSA of 2048 bits or more, ECDSA or Ed25519"))?;
+            .map_err(KeyError::Unsupported)?;
         let ordered = key
             .public_key()
             .and_then(|public| in_order(chain.clone(), &public));
@@ -167,7 +167,7 @@ impl Ciphers {
         let identity = CertifiedKey::new(ordered.unwrap_or(chain), key);
         // The library reads some certificates that our stricter parser does not.
         if !is_found && identity.keys_match().is_err() {
-            return Err("the key is not that of the first certificate, nor of another; name a pair that belongs together".to_owned());
+            return Err(KeyError::Mismatch);
         }
         Ok(Arc::new(identity))
     }
@@ -287,7 +287,7 @@ impl NamedPem {
     ///
     /// # Errors
     /// The path and what is wrong with it.
-    pub fn read(path: &Path) -> Result<NamedPem, String> {
+    pub fn read(path: &Path) -> Result<NamedPem, FileError> {
         Ok(NamedPem {
             name: path.display().to_string(),
             bytes: files::read(path)?,
@@ -302,8 +302,8 @@ impl NamedPem {
         }
     }
 
-    fn parse<T>(&self, parse: fn(&[u8]) -> Result<T, String>) -> Result<T, String> {
-        parse(&self.bytes).map_err(|reason| format!("{} {reason}", self.name))
+    fn parse<T>(&self, parse: fn(&[u8]) -> Result<T, PemError>) -> Result<T, ClientTlsError> {
+        parse(&self.bytes).map_err(|reason| ClientTlsError::Pem(self.name.clone(), reason))
     }
 }
 
@@ -314,7 +314,7 @@ impl NamedPem {
 pub fn client_from_pem(
     trusted: Option<NamedPem>,
     identity: Option<(NamedPem, NamedPem)>,
-) -> Result<Arc<ClientConfig>, String> {
+) -> Result<Arc<ClientConfig>, ClientTlsError> {
     let ciphers = Ciphers::default();
     let trusted = trusted.map_or_else(
         || Ok(Authorities::of_system()),
@@ -322,7 +322,11 @@ pub fn client_from_pem(
     )?;
     let identity = identity.map(|(chain, key)| {
         let own = ciphers.identity(chain.parse(certificates)?, key.parse(private_key)?);
-        own.map_err(|reason| format!("{} and {}: {reason}", chain.name, key.name))
+        own.map_err(|reason| ClientTlsError::Identity {
+            chain: chain.name,
+            key: key.name,
+            reason,
+        })
     });
     Ok(Arc::new(ciphers.client(trusted, identity.transpose()?)))
 }
@@ -335,7 +339,7 @@ pub fn client_from_pem(
 pub fn client_from_files(
     ca_file: Option<&Path>,
     identity: Option<(&Path, &Path)>,
-) -> Result<Arc<ClientConfig>, String> {
+) -> Result<Arc<ClientConfig>, ClientTlsError> {
     let trusted = ca_file.map(NamedPem::read).transpose()?;
     let identity = match identity {
         Some((chain, key)) => Some((NamedPem::read(chain)?, NamedPem::read(key)?)),

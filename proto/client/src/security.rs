@@ -28,7 +28,8 @@ impl Security {
         ca_file: Option<&Path>,
         identity: Option<(&Path, &Path)>,
     ) -> Result<Security, String> {
-        self.tls = Some(streambus_auth::tls::client_from_files(ca_file, identity)?);
+        let config = streambus_auth::tls::client_from_files(ca_file, identity);
+        self.tls = Some(config.map_err(|error| error.to_string())?);
         Ok(self)
     }
 

@@ -38,7 +38,9 @@ pub async fn survey(
 ) -> Result<Vec<SurveyedMember>, String> {
     let metrics = BreakerMetrics::new(&Registry::new(), 0);
     // Without TLS, running members would refuse this node and look lost.
-    let tls = streambus_security::NodeSecurity::load(config)?.cluster;
+    let tls = streambus_security::NodeSecurity::load(config)
+        .map_err(|error| error.to_string())?
+        .cluster;
     let network = Network::new(Versions::OWN, &config.cluster, tls, metrics);
     let others = image.members().filter(|member| member.node != own.node);
     let asking = others.map(|member| {

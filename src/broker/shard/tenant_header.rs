@@ -6,7 +6,9 @@ use std::rc::Rc;
 
 use streambus_proto::records::{BatchView, Codec, Record};
 use streambus_proto::tenant::TENANT_HEADER;
-use streambus_proto::validation::{BatchValidator, RecordVerdict, TopicValidation};
+use streambus_proto::validation::{
+    BatchValidator, RecordVerdict, RegistryUnavailable, TopicValidation,
+};
 
 /// The most records and headers that are checked at once, at about 20 ns each.
 const CHECKED_AT_ONCE_MAX: usize = 5_000;
@@ -52,7 +54,7 @@ impl BatchValidator for TenantHeaderCheck {
         schemas.map_or(unchecked, |schemas| schemas.check(record))
     }
 
-    fn look_up(self: Rc<Self>) -> Pin<Box<dyn Future<Output = Result<(), String>>>> {
+    fn look_up(self: Rc<Self>) -> Pin<Box<dyn Future<Output = Result<(), RegistryUnavailable>>>> {
         match &self.schemas {
             Some(schemas) => Rc::clone(schemas).look_up(),
             None => Box::pin(std::future::ready(Ok(()))),

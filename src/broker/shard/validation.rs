@@ -89,7 +89,7 @@ impl Shard {
                 PassOutcome::Incomplete => {
                     self.metrics().produce.validation.lookups.increment(1);
                     let look_up = Rc::clone(&pass.validator).look_up();
-                    look_up.await.map_err(|why| later(&why))?;
+                    look_up.await.map_err(|why| later(&why.reason))?;
                 }
             }
         }

@@ -205,7 +205,7 @@ pub struct AlterTenant {
 impl AlterTenant {
     fn fresh(&self, image: &Image) -> Result<Tenant, Refusal> {
         let id = &self.id;
-        tenant::check_id(id).map_err(invalid)?;
+        tenant::check_id(id).map_err(|why| invalid(why.to_string()))?;
         if image.tenant(id).is_some() {
             let message = format!("tenant {id} exists already; update it, or choose another id");
             return Err(Refusal::new(ErrorCode::DuplicateResource, message));

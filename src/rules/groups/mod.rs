@@ -46,7 +46,7 @@ use streambus_proto::messages::{
 };
 
 pub use admin::{Listing, Position};
-pub use consumer::Pattern;
+pub use consumer::{Pattern, PatternError};
 pub use memory::CoreMemory;
 pub(crate) use memory::MemoryShare;
 pub use outcome::{Answer, Answers, BatchNumber, Outcome, Ticket};

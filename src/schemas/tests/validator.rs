@@ -8,7 +8,8 @@ use std::task::{Context, Poll, Waker};
 
 use streambus_proto::records::{BatchBuilder, BatchView, Codec, Header, NewRecord};
 use streambus_proto::validation::{
-    CoreValidator, NameStrategy, PartValidation, RecordVerdict, TopicValidation, ValidationMode,
+    CoreValidator, NameStrategy, PartValidation, RecordVerdict, RegistryUnavailable,
+    TopicValidation, ValidationMode,
 };
 
 use super::parsed;
@@ -31,13 +32,15 @@ impl Catalog for OneSchema {
         context: &str,
         id: SchemaId,
         _: bool,
-    ) -> Pin<Box<dyn Future<Output = Result<Option<Registered>, String>> + Send>> {
+    ) -> Pin<Box<dyn Future<Output = Result<Option<Registered>, RegistryUnavailable>> + Send>> {
         assert_eq!(context, ".");
         self.look_ups.fetch_add(1, Relaxed);
         let text =
             "syntax = \"proto3\"; package p; message A { repeated string s = 1; } message B {}";
         Box::pin(std::future::ready(match id {
-            SchemaId::Number(0) => Err("no leader".to_owned()),
+            SchemaId::Number(0) => Err(RegistryUnavailable {
+                reason: "no leader".to_owned(),
+            }),
             SchemaId::Number(7) | SchemaId::Guid(_) => Ok(Some(Registered {
                 schema: Ok(parsed(Format::Protobuf, text)),
                 subjects: self.subjects.lock().unwrap().clone(),

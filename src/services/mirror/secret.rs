@@ -71,6 +71,7 @@ impl SourceSecurity {
             self.ca_pem.as_ref().map(|pem| NamedPem::new("ca_pem", pem)),
             identity,
         )
+        .map_err(|error| error.to_string())
     }
 
     fn login(&self) -> Result<Option<Login>, String> {

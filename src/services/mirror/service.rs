@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use streambus_client::mirror::{MirrorChange, MirrorLink, MirrorQuery, MirroredTopic, Mirrors};
 use streambus_proto::in_process::Entry;
-use streambus_runtime::{Service, ServiceThread, StopSignal};
+use streambus_runtime::{Service, ServiceThread, StopSignal, ThreadRefused};
 use streambus_telemetry::{Doorbell, MirrorMetrics, Registry};
 
 use crate::error::Result;
@@ -34,7 +34,7 @@ impl MirrorService {
         entry: Arc<dyn Entry>,
         links_changed: Arc<Doorbell>,
         metrics: Registry,
-    ) -> Result<MirrorService, String> {
+    ) -> Result<MirrorService, ThreadRefused> {
         let service = Service::new("mirror", &metrics);
         let thread = service.clone().supervise("mirror", move |stop| {
             loop {
@@ -52,9 +52,7 @@ impl MirrorService {
                 }
             }
         });
-        Ok(MirrorService {
-            _thread: thread.map_err(|error| error.to_string())?,
-        })
+        Ok(MirrorService { _thread: thread? })
     }
 }
 

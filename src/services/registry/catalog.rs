@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use streambus_proto::validation::RegistryUnavailable;
 use streambus_runtime::WorkLost;
 use streambus_schemas::{Catalog, Registered, SchemaError, SchemaId};
 use tokio::time::Instant;
@@ -30,7 +31,7 @@ impl Catalog for Registry {
         context: &str,
         id: SchemaId,
         fresh: bool,
-    ) -> Pin<Box<dyn Future<Output = Result<Option<Registered>, String>> + Send>> {
+    ) -> Pin<Box<dyn Future<Output = Result<Option<Registered>, RegistryUnavailable>> + Send>> {
         let (registry, context) = (self.clone(), context.to_owned());
         let place = Arc::clone(&self.workshop.arriving).try_acquire_owned();
         let task = place.map(|place| {
@@ -44,7 +45,11 @@ impl Catalog for Registry {
             })
         });
         let finding = async move { task.map_err(busy)?.await.map_err(WorkLost::from)? };
-        Box::pin(async move { finding.await.map_err(|error| error.message) })
+        Box::pin(async move {
+            finding.await.map_err(|error| RegistryUnavailable {
+                reason: error.message,
+            })
+        })
     }
 }
 

@@ -242,7 +242,8 @@ impl Draft {
         let format = members.schema_type.filter(|name| !name.is_empty());
         let format = format
             .map(|name| short(&name).parse::<Format>())
-            .transpose();
+            .transpose()
+            .map_err(|error| error.to_string());
         let references = members.references.unwrap_or_default();
         if references.len() > DEPENDENCIES_MAX {
             let count = references.len();
@@ -337,13 +338,15 @@ pub(crate) fn read_settings(bytes: &[u8]) -> Result<Settings> {
             _ if value.is_null() => continue,
             // Some clients use the name of the answer.
             "compatibility" | "compatibilityLevel" => {
-                let level = short(text()?).parse::<Level>().map_err(invalid)?;
+                let level = short(text()?)
+                    .parse::<Level>()
+                    .map_err(|why| invalid(why.to_string()))?;
                 settings.insert("compatibilityLevel".to_owned(), level.name().into());
                 continue;
             }
             "compatibilityPolicy" => short(text()?)
                 .parse::<Policy>()
-                .map_err(invalid)?
+                .map_err(|why| invalid(why.to_string()))?
                 .name()
                 .into(),
             "alias" | "compatibilityGroup" => Some(text()?).filter(|it| !it.is_empty()).into(),

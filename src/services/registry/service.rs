@@ -14,7 +14,7 @@ use axum::http::{Method, Uri};
 use serde_json::json;
 use streambus_client::driver::InProcess;
 use streambus_proto::in_process::{Caller, Entry, StorageFull};
-use streambus_runtime::{Executor, SchemaOrigin, TurnLimits, WorkLost, Workers};
+use streambus_runtime::{Executor, SchemaOrigin, ThreadRefused, TurnLimits, WorkLost, Workers};
 use streambus_schemas::Catalog;
 use streambus_settings::Config;
 use streambus_settings::security::AuditOutput;
@@ -132,10 +132,9 @@ impl Registry {
         node: Arc<dyn Entry>,
         origin: Arc<dyn SchemaOrigin>,
         metrics: &streambus_telemetry::Registry,
-    ) -> Result<Registry, String> {
+    ) -> Result<Registry, ThreadRefused> {
         let threads = streambus_runtime::Service::new("registry", metrics).with_stack(STACK_BYTES);
-        let executor = threads.executor("registry", WORKERS.shared + WORKERS.reserved);
-        let executor = executor.map_err(|error| error.to_string())?;
+        let executor = threads.executor("registry", WORKERS.shared + WORKERS.reserved)?;
         let workshop = Arc::new(Workshop {
             node,
             origin,

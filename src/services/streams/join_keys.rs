@@ -65,5 +65,5 @@ pub(crate) async fn check_one_off(client: &mut AsyncClient, plan: &Plan) -> Resu
 
 fn check(plan: &Plan, sources: &[(String, Schema)]) -> Result<()> {
     plan.check_join_keys(sources)
-        .map_err(|why| RefusalKind::Invalid.because(why))
+        .map_err(|why| RefusalKind::Invalid.because(why.to_string()))
 }

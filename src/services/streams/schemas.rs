@@ -132,7 +132,11 @@ pub(crate) fn parsed(id: SchemaId, texts: Option<SchemaTexts>) -> Result<Schema,
     let others: Vec<_> = others
         .map(|(name, text)| Dependency { name, text })
         .collect();
-    Schema::parse_stored(texts.format.parse::<Format>()?, &texts.text, &others)
+    let format = texts
+        .format
+        .parse::<Format>()
+        .map_err(|error| error.to_string())?;
+    Schema::parse_stored(format, &texts.text, &others)
         .map_err(|error| format!("schema {id} can't be used: {error}"))
 }
 

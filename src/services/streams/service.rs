@@ -14,7 +14,7 @@ use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
 use streambus_proto::in_process::{Caller, Entry};
 use streambus_proto::queries::QueryService;
-use streambus_runtime::{Executor, SchemaOrigin, TurnLimits, Turns, lock};
+use streambus_runtime::{Executor, SchemaOrigin, ThreadRefused, TurnLimits, Turns, lock};
 use streambus_settings::Config;
 use streambus_telemetry::Registry;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -108,11 +108,9 @@ impl Queries {
         registry: RegistryGet,
         origin: Arc<dyn SchemaOrigin>,
         metrics: Registry,
-    ) -> Result<Queries, String> {
+    ) -> Result<Queries, ThreadRefused> {
         let threads = streambus_runtime::Service::new("queries", &metrics);
-        let thread = threads
-            .executor("query-service", 2)
-            .map_err(|error| error.to_string())?;
+        let thread = threads.executor("query-service", 2)?;
         let limits = ChildLimits::new(settings, lanes, memory_bytes);
         let sql = SqlProcess::new(Arc::clone(&entry), limits, metrics);
         thread

@@ -85,9 +85,7 @@ impl SinkFormat {
             let encoded = if self.is_typed {
                 TypedRow(row).encode(*id, schema)
             } else {
-                schema
-                    .encode_framed(*id, &[], &String::from_utf8_lossy(row))
-                    .map_err(|why| why.to_string())
+                schema.encode_framed(*id, &[], &String::from_utf8_lossy(row))
             };
             match encoded {
                 Ok(bytes) => return Ok(bytes),

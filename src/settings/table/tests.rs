@@ -257,7 +257,7 @@ fn what_does_not_exist_here_is_refused() {
     assert_eq!(names, ["remote.storage.enable"]);
     let setting = known_topic("remote.storage.enable").expect("it is in the table");
     let check = |value| setting.check("remote.storage.enable", value);
-    let reason = check("true").expect_err("no tiered storage");
+    let reason = check("true").expect_err("no tiered storage").to_string();
     assert!(
         reason.starts_with("Tiered Storage functionality is disabled"),
         "{reason}"
@@ -297,7 +297,7 @@ fn values_come_in_the_order_in_which_they_hold() {
 #[test]
 fn unknown_fixed_and_wrong_settings_are_refused_with_a_remedy() {
     // Proves the sentences, and that what a client sends is shown harmless.
-    let refused = |found: Result<&Setting, String>| found.expect_err("refused");
+    let refused = |found: Result<&Setting, SettingError>| found.expect_err("refused").to_string();
     assert_eq!(
         refused(known_topic("retention.m")),
         "Unknown topic config name: retention.m; did you mean retention.ms?"
@@ -318,7 +318,8 @@ fn unknown_fixed_and_wrong_settings_are_refused_with_a_remedy() {
     let setting = changeable_broker("message.max.bytes").expect("it can change");
     let wrong = setting
         .check("message.max.bytes", "-5")
-        .expect_err("negative");
+        .expect_err("negative")
+        .to_string();
     assert_eq!(
         wrong,
         "Invalid value -5 for configuration message.max.bytes: Value must be at least 0"

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use streambus_schemas::{Format, Schema};
+use streambus_schemas::{DataError, Format, Schema};
 
 use super::emit::Origin;
 use super::output::{Headers, header_bytes};
@@ -22,9 +22,9 @@ impl TypedRow<'_> {
     ///
     /// # Errors
     /// Which field can't take its value, and the remedy.
-    pub fn encode(self, id: i32, schema: &Schema) -> Result<Vec<u8>, String> {
+    pub fn encode(self, id: i32, schema: &Schema) -> Result<Vec<u8>, DataError> {
         crate::values::edition::enter(crate::PLAN_VERSION);
-        let encoded = match Reader(self.0).value() {
+        match Reader(self.0).value() {
             Some(row)
                 if schema.format() != Format::Json
                     && !matches!(row, Value::Text(_))
@@ -34,8 +34,7 @@ impl TypedRow<'_> {
             }
             // A text for `_value` is the JSON of the whole message.
             _ => schema.encode_framed(id, &[], &String::from_utf8_lossy(&self.json())),
-        };
-        encoded.map_err(|why| why.to_string())
+        }
     }
 
     /// What a sink without a schema would get.

@@ -110,7 +110,7 @@ fn row(version: u32, list: &str, (schema, json): &(Schema, &str), sink: Option<&
     };
     TypedRow(value)
         .encode(2, sink)
-        .map_or_else(|why| why, decode)
+        .map_or_else(|why| why.to_string(), decode)
 }
 
 #[test]
@@ -287,6 +287,7 @@ fn a_sink_that_can_never_take_a_column_is_refused() {
         let verdict = format!(
             "{:?}",
             plan.check_sink(&sink, &[("t".to_owned(), source.clone())])
+                .map_err(|error| error.to_string())
         );
         assert!(verdict.contains(wanted), "{list}: {verdict}");
     }
@@ -345,7 +346,12 @@ fn a_join_of_an_avro_time_with_a_number_names_the_cast() {
     ] {
         for left in ["a", "a ASOF JOIN c ON a.ms >= c.ms"] {
             let sql = format!("SELECT 1 FROM {left} ASOF JOIN {topic} b ON {on} AND a.ms >= b.ms");
-            let verdict = format!("{:?}", super::planned(&sql, 2).check_join_keys(&schemas));
+            let verdict = format!(
+                "{:?}",
+                super::planned(&sql, 2)
+                    .check_join_keys(&schemas)
+                    .map_err(|error| error.to_string())
+            );
             assert!(verdict.contains(wanted), "{sql}: {verdict}");
             assert_eq!(super::planned(&sql, 1).check_join_keys(&schemas), Ok(()));
         }

@@ -115,6 +115,7 @@ pub fn start(level: &str, format: Format) -> Result<Logs, LogError> {
 
 fn filter(level: &str) -> Result<EnvFilter, LogError> {
     check_level(level)
+        .map_err(|error| error.to_string())
         .and_then(|()| {
             let parsed = EnvFilter::builder().parse(without_aliases(level));
             parsed.map_err(|error| error.to_string())
@@ -159,12 +160,26 @@ const PARTS: [&str; 16] = [
     "streambus_tests",
 ];
 
+/// The unknown word in a filter of the log.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum LevelError {
+    /// It stands before `=`.
+    #[error("{0:?} is no part of the program")]
+    Part(String),
+    /// It stands after `=`.
+    #[error("{0:?} is no level")]
+    Level(String),
+    /// It stands alone.
+    #[error("{0:?} is no level and no part of the program")]
+    Word(String),
+}
+
 /// Checks a filter: a level, or a list of levels and `PART=LEVEL`. Without this check, a misspelt
 /// level would be taken for the name of a part, and nothing would be logged.
 ///
 /// # Errors
 /// Says which item is wrong and why, without a remedy.
-pub fn check_level(filter: &str) -> Result<(), String> {
+pub fn check_level(filter: &str) -> Result<(), LevelError> {
     let is_level = |word: &str| LEVELS.iter().any(|level| word.eq_ignore_ascii_case(level));
     let is_part = |word: &str| {
         let part = word.split("::").next().unwrap_or(word);
@@ -177,15 +192,13 @@ pub fn check_level(filter: &str) -> Result<(), String> {
             None => (Some(item), None),
         };
         if let Some(part) = part.filter(|part| !is_part(part)) {
-            let what = if level.is_some() {
-                "no part of the program"
-            } else {
-                "no level and no part of the program"
-            };
-            return Err(format!("{part:?} is {what}"));
+            return Err(match level {
+                Some(_) => LevelError::Part(part.to_owned()),
+                None => LevelError::Word(part.to_owned()),
+            });
         }
         if let Some(level) = level.filter(|level| !is_level(level)) {
-            return Err(format!("{level:?} is no level"));
+            return Err(LevelError::Level(level.to_owned()));
         }
     }
     Ok(())
@@ -434,7 +447,8 @@ mod tests {
         ];
         for (level, expected) in table {
             assert_eq!(filter(level).is_ok(), expected.is_none(), "{level}");
-            assert_eq!(check_level(level).err(), expected, "{level}");
+            let checked = check_level(level).map_err(|error| error.to_string());
+            assert_eq!(checked.err(), expected, "{level}");
         }
     }
 

@@ -71,7 +71,8 @@ impl SchemaCodec {
             None => self.context.clone(),
         };
         let finding = self.catalog.find(&context, id, false);
-        let found = tokio::runtime::Handle::current().block_on(finding)?;
+        let found = tokio::runtime::Handle::current().block_on(finding);
+        let found = found.map_err(|error| error.to_string())?;
         let found = found.ok_or_else(|| format!("the registry has no schema {id}"))?;
         let prefix = match &*self.context {
             "." => String::new(),

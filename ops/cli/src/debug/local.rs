@@ -51,6 +51,7 @@ impl Bundle {
         }
         let log = match &self.log_file {
             Some(path) => expand_home(path)
+                .map_err(|error| error.to_string())
                 .and_then(|path| end_of(&path).map_err(|error| format!("{path}: {error}"))),
             None => output_of(Command::new("journalctl").args(JOURNAL))
                 .map_err(|why| format!("journalctl: {why}; give --log-file")),

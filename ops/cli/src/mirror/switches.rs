@@ -373,7 +373,7 @@ impl FailBack {
             .save_to
             .clone()
             .unwrap_or_else(|| format!("{name}-tail"));
-        let folder = PathBuf::from(expand_home(&folder).map_err(CliError::Refused)?);
+        let folder = PathBuf::from(expand_home(&folder).map_err(CliError::refused)?);
         let notes = RefCell::new(Vec::new());
         let note = |note: &str| {
             eprintln!("note: {}", plain(note));

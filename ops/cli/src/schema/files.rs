@@ -53,7 +53,8 @@ pub(super) fn unreadable(file: Option<&str>, why: &dyn std::fmt::Display) -> Cli
 }
 
 fn schema_format(text: &str) -> Result<SchemaFormat, String> {
-    text.parse()
+    text.parse::<SchemaFormat>()
+        .map_err(|error| error.to_string())
 }
 
 /// Reads `NAME=SUBJECT:VERSION`. Without a version it is the latest.

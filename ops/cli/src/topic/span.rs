@@ -6,7 +6,7 @@ use streambus_client::blocking::{Client, Offsets};
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_operations::partitions;
-use streambus_operations::position::Position;
+use streambus_operations::position::{InvalidPosition, Position};
 use streambus_operations::seek::SeekPlan;
 use streambus_proto::ids::Offset;
 
@@ -27,11 +27,11 @@ impl Span {
 }
 
 impl FromStr for Span {
-    type Err = String;
+    type Err = InvalidPosition;
 
-    fn from_str(text: &str) -> Result<Span, String> {
+    fn from_str(text: &str) -> Result<Span, InvalidPosition> {
         let single = text.parse().map(|first| Span { first, until: None });
-        single.or_else(|why: String| {
+        single.or_else(|why: InvalidPosition| {
             // A time has colons of its own, so a mistyped one must not pass for a range.
             let side = |side: &str, open| match side {
                 "" => Some(open),

@@ -50,7 +50,9 @@ impl Collector {
             }
         }
         if let Some(path) = &settings.headers_file {
-            let read = files::read(Path::new(path)).and_then(|all| add_lines(&mut headers, &all));
+            let read = files::read(Path::new(path))
+                .map_err(|error| error.to_string())
+                .and_then(|all| add_lines(&mut headers, &all));
             read.map_err(|reason| {
                 WrongSetting(
                     "tracing.headers_file",
@@ -153,7 +155,8 @@ impl HttpSender {
     pub(super) fn new(collector: Collector) -> Result<HttpSender, String> {
         let roots = match &collector.ca_file {
             Some(path) => files::read(path)
-                .and_then(|all| tls::certificates(&all))
+                .map_err(|error| error.to_string())
+                .and_then(|all| tls::certificates(&all).map_err(|error| error.to_string()))
                 .map_err(|reason| format!("tracing.ca_file: {reason}"))?,
             None if collector.url.scheme_str() == Some("https") => tls::system_certificates(),
             None => Vec::new(),

@@ -3,7 +3,7 @@
 use streambus_auth::files::read_secret;
 use streambus_client::security::Mechanism;
 
-use super::{ProfileError, ProfileFile, path_of};
+use super::{ProfileError, ProfileFault, ProfileFile, path_of};
 
 /// What a profile and its files say. It has no `Debug`, because it holds secrets.
 #[derive(Default)]
@@ -37,12 +37,12 @@ impl ProfileContents {
         loaded.map_err(|reason| ProfileError(format!("profile {}: {reason}", path.display())))
     }
 
-    fn of(file: &ProfileFile) -> Result<ProfileContents, String> {
+    fn of(file: &ProfileFile) -> Result<ProfileContents, ProfileFault> {
         let bootstrap = file.profile()?.bootstrap;
         let tls = file.has_tls();
         let pem = |part| {
             let found = if tls { file.pem(part)? } else { None };
-            Ok::<_, String>(found.map(|pem| String::from_utf8_lossy(&pem.bytes).into_owned()))
+            Ok::<_, ProfileFault>(found.map(|pem| String::from_utf8_lossy(&pem.bytes).into_owned()))
         };
         let mechanism = file.mechanism()?;
         let (user, password) = match mechanism {

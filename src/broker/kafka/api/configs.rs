@@ -143,7 +143,8 @@ fn describe(
                 .resolve(Operation::DescribeConfigs, name)
                 .map_err(|code| {
                     let missing = || format!("The topic '{}' does not exist.", shown(name));
-                    Refusal::new(code, topic_name::check(name).err().unwrap_or_else(missing))
+                    let invalid = topic_name::check(name).err();
+                    Refusal::new(code, invalid.map_or_else(missing, |why| why.to_string()))
                 })?;
             let settings = table::of_topic(&topic.configs);
             let mut entries = own_entries(cluster, settings, &topic.configs, asked, with);

@@ -100,17 +100,19 @@ impl<H: Host> Call<H> {
             let message = format!("a name cannot begin with {MARK:?}, which the broker reserves");
             let stored = self.stored_id(id).map(Cow::into_owned);
             *id = stored.ok_or_else(|| Refusal::new(ErrorCode::InvalidRequest, message))?;
-            Ok(())
+            Ok::<_, Refusal>(())
         };
         let mark_all =
             |acls: &mut [Acl]| acls.iter_mut().try_for_each(|it| mark(&mut it.principal));
         match &mut command {
             Command::CreateTopic { name, .. } if is_foreign(name) => {
-                let message = topic_name::check(name).err().unwrap_or_default();
+                let message =
+                    topic_name::check(name).map_or_else(|why| why.to_string(), |()| String::new());
                 return Err(Refusal::new(ErrorCode::InvalidTopicException, message));
             }
             Command::Derived(DerivedCommand::CreateMirror(it)) if is_foreign(&it.name) => {
-                let message = topic_name::check(&it.name).err().unwrap_or_default();
+                let message = topic_name::check(&it.name)
+                    .map_or_else(|why| why.to_string(), |()| String::new());
                 return Err(Refusal::new(ErrorCode::InvalidTopicException, message));
             }
             Command::CreatePartitions { topic, .. } | Command::AlterTopicConfig { topic, .. }

@@ -47,6 +47,7 @@ impl Call {
             }
             ProofType::Certificate => {
                 let user = self.broker.guard.security.user_of(proof);
+                let user = user.map_err(|error| error.to_string());
                 let checked = user.map(|user| CheckLoginResponse {
                     user: user.into(),
                     ..CheckLoginResponse::default()

@@ -114,6 +114,7 @@ fn by_certificate(
     certificate: &[u8],
 ) -> Result<Principal, ConnectionEnd> {
     let user = broker.guard.security.user_of(certificate);
+    let user = user.map_err(|error| error.to_string());
     let principal = user.clone().and_then(|user| call.principal_of(&user));
     if !call.may_answer_login(principal.as_ref().ok()) {
         return Err(CloseReason::AuditFull.into());

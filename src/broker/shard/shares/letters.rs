@@ -337,6 +337,7 @@ impl LedGroup {
         let find = || {
             self.shard
                 .image(|image| image.dead_letter_target(&self.id, name, &image.settings().groups))
+                .map_err(|error| error.to_string())
         };
         let mut refusal = None;
         if let DeadLetterTarget::Missing(name) = find()? {

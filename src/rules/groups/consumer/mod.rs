@@ -47,7 +47,7 @@ pub(super) use heartbeat::{MemberRefusal, no_room, too_long};
 use interests::{Interests, Subscription};
 use matching::PatternSearch;
 use member::{Deadlines, Member, Profile};
-pub use pattern::Pattern;
+pub use pattern::{Pattern, PatternError};
 use record::ReplayedGroup;
 use taken::TakenPartitions;
 use target::TargetComputation;

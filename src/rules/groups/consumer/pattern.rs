@@ -28,17 +28,28 @@ pub struct Pattern {
     states: usize,
 }
 
+/// Why an expression is refused.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum PatternError {
+    /// Its text is too long to be parsed.
+    #[error("it is longer than {TEXT_BYTES_MAX} bytes")]
+    TooLong,
+    /// It can't be compiled, for this reason of one line.
+    #[error("{0}")]
+    Invalid(String),
+}
+
 impl Pattern {
     /// Parses an expression.
     ///
     /// # Errors
     /// Why it is invalid, in a sentence for the client.
-    pub fn parse(expression: &str) -> Result<Pattern, String> {
+    pub fn parse(expression: &str) -> Result<Pattern, PatternError> {
         if expression.len() > TEXT_BYTES_MAX {
-            return Err(format!("it is longer than {TEXT_BYTES_MAX} bytes"));
+            return Err(PatternError::TooLong);
         }
-        let translated = translate(expression)?;
-        check_flags(&translated)?;
+        let translated = translate(expression).map_err(PatternError::Invalid)?;
+        check_flags(&translated).map_err(|why| PatternError::Invalid(why.to_owned()))?;
         let compiled = RegexBuilder::new(&translated)
             .unicode(false)
             .size_limit(BYTES_MAX)
@@ -52,7 +63,7 @@ impl Pattern {
                 // last line.
                 let text = error.to_string();
                 let reason = text.lines().last().unwrap_or_default();
-                reason.trim_start_matches("error: ").to_owned()
+                PatternError::Invalid(reason.trim_start_matches("error: ").to_owned())
             })
     }
 
@@ -337,7 +348,9 @@ mod tests {
     fn large_expressions_are_refused() {
         // Proves the bound on memory, and that the client reads a reason in one line.
         for expression in ["((a{100}){100}){100}", r"(\pL{100}){100}"] {
-            let error = Pattern::parse(expression).expect_err("too large");
+            let error = Pattern::parse(expression)
+                .expect_err("too large")
+                .to_string();
             assert!(error.contains("size limit"), "{error}");
             assert_eq!(error.lines().count(), 1, "{error}");
         }

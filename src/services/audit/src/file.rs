@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use streambus_settings::security::AuditConfig;
 
-use crate::Output;
+use crate::{AuditError, Output};
 
 /// How often old files are looked for, while lines are written.
 const PRUNE_EVERY: Duration = Duration::from_mins(1);
@@ -50,13 +50,8 @@ fn append_to(path: &Path, config: &AuditConfig) -> io::Result<File> {
 }
 
 impl RotatedFile {
-    pub(crate) fn open(path: &Path, config: &AuditConfig) -> Result<RotatedFile, String> {
-        let failed = |error| {
-            format!(
-                "the audit log {} can't be opened: {error}; set audit.file",
-                path.display()
-            )
-        };
+    pub(crate) fn open(path: &Path, config: &AuditConfig) -> Result<RotatedFile, AuditError> {
+        let failed = |error| AuditError::File(path.to_owned(), error);
         let opened = RotatedFile {
             file: append_to(path, config).map_err(failed)?,
             path: path.to_owned(),

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use streambus_proto::in_process::Entry;
-use streambus_runtime::{Service, ServiceThread, StopSignal};
+use streambus_runtime::{Service, ServiceThread, StopSignal, ThreadRefused};
 use streambus_settings::Config;
 use streambus_settings::security::{AuditConfig, AuditOutput};
 use streambus_telemetry::Registry;
@@ -28,6 +28,20 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// The most bytes that are written at once.
 const BATCH_BYTES_MAX: usize = 512 << 10;
+
+/// Why the audit log can't start.
+#[derive(Debug, thiserror::Error)]
+pub enum AuditError {
+    /// Its file can't be opened.
+    #[error("the audit log {0} can't be opened: {1}; set audit.file")]
+    File(PathBuf, std::io::Error),
+    /// The system refuses what the client of its topic needs.
+    #[error("the audit thread can't start: {0}")]
+    Runtime(std::io::Error),
+    /// The system refuses a thread.
+    #[error(transparent)]
+    Thread(#[from] ThreadRefused),
+}
 
 /// Where lines go.
 trait Output: Send {
@@ -70,7 +84,7 @@ pub fn start(
     lines: AuditLines,
     node: Arc<dyn Entry>,
     metrics: &Registry,
-) -> Result<AuditWriter, String> {
+) -> Result<AuditWriter, AuditError> {
     let mut backlog = Backlog {
         lines,
         batch: Vec::new(),
@@ -79,11 +93,10 @@ pub fn start(
     };
     let mut first = Some(backlog.open(&node)?);
     let thread = Service::new("audit", metrics).supervise("audit", move |stop| {
-        let output = first.take().map_or_else(|| backlog.open(&node), Ok)?;
-        backlog.keep_writing(output, stop);
+        let output = first.take().map_or_else(|| backlog.open(&node), Ok);
+        backlog.keep_writing(output.map_err(|error| error.to_string())?, stop);
         Ok(())
-    });
-    let thread = thread.map_err(|error| error.to_string())?;
+    })?;
     Ok(AuditWriter {
         _thread: thread.awaited_for(Duration::MAX),
     })
@@ -99,7 +112,7 @@ struct Backlog {
 }
 
 impl Backlog {
-    fn open(&self, node: &Arc<dyn Entry>) -> Result<Box<dyn Output>, String> {
+    fn open(&self, node: &Arc<dyn Entry>) -> Result<Box<dyn Output>, AuditError> {
         Ok(match self.audit.output {
             AuditOutput::File => Box::new(RotatedFile::open(&self.path, &self.audit)?),
             AuditOutput::Topic => Box::new(AuditTopic::new(Arc::clone(node), &self.audit)?),
@@ -150,6 +163,7 @@ impl Drop for Backlog {
         // The cores have stopped, so the topic takes nothing more.
         let file = RotatedFile::open(&self.path, &self.audit);
         let (events, path) = (self.batch.len(), self.path.display());
+        let file = file.map_err(|error| error.to_string());
         match file.and_then(|mut file| file.write(&self.batch)) {
             Ok(()) => tracing::warn!(events, %path, "the last audit events are in a file"),
             Err(error) => tracing::error!(events, error, "the last audit events are lost"),

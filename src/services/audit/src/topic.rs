@@ -11,7 +11,7 @@ use streambus_proto::in_process::{Caller, Entry};
 use streambus_settings::security::AuditConfig;
 use tokio::runtime::Runtime;
 
-use crate::Output;
+use crate::{AuditError, Output};
 
 /// How long one attempt may take. A stop waits for it.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -25,13 +25,16 @@ pub(crate) struct AuditTopic {
 }
 
 impl AuditTopic {
-    pub(crate) fn new(node: Arc<dyn Entry>, config: &AuditConfig) -> Result<AuditTopic, String> {
+    pub(crate) fn new(
+        node: Arc<dyn Entry>,
+        config: &AuditConfig,
+    ) -> Result<AuditTopic, AuditError> {
         let caller = Caller::service("audit", None);
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build();
         Ok(AuditTopic {
-            runtime: runtime.map_err(|error| format!("the audit thread can't start: {error}"))?,
+            runtime: runtime.map_err(AuditError::Runtime)?,
             transport: InProcess::new(node, caller),
             topic: NewTopic {
                 name: config.topic.clone(),

@@ -83,6 +83,10 @@ async fn a_tenant_with_slow_work_and_a_full_queue_holds_up_no_other() {
     let context = streambus_proto::tenant::joined("a", ".");
     let find = || registry.find(&context, SchemaId::Number(1), true);
     let _waiting: Vec<_> = (0..WAITING_MAX).map(|_| find()).collect();
-    assert!(find().await.is_err_and(|why| why.contains("Too many")));
+    assert!(
+        find()
+            .await
+            .is_err_and(|why| why.reason.contains("Too many"))
+    );
     assert!(serves(&registry, None).await && serves(&registry, Some("b")).await);
 }
