@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 mod calls;
 mod comments;
+mod errors;
 mod imports;
 mod layers;
 mod links;
