@@ -1,59 +1,48 @@
 """The brokers, each a process with a directory of its own, on ports of this run."""
 
+import collections
 import concurrent.futures
 import contextlib
 import os
+import pathlib
 import shutil
 import signal
 import socket
 import subprocess
+import sys
 import time
 import urllib.request
 
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "tests/harness"))
+from launcher import MeasuredNode, free_ports
+
 READY_S = 90
 STOP_S = 30
-# Below the system's range for outgoing connections; each broker takes a block.
-PORT_FIRST, PORT_LAST, PORT_STEP = 23_000, 28_000, 20
+# For clients, and for controllers.
+KAFKA_PORTS = 2
 KAFKA_CLUSTER = "4L6g3nShT-eMCtK--X86sw"
 
 OURS, SHIPPED = "streambus", "kafka"
-
-
-def free_block(after):
-    """The first port of a block of free ones."""
-    for first in range(after, PORT_LAST, PORT_STEP):
-        if all(_free(port) for port in range(first, first + PORT_STEP)):
-            return first
-    raise SystemExit(f"no {PORT_STEP} free ports in a row from {after} to {PORT_LAST}")
-
-
-def _free(port):
-    with socket.socket() as probe:
-        try:
-            probe.bind(("127.0.0.1", port))
-        except OSError:
-            return False
-        return True
+# What the rows need of our node.
+OurBroker = collections.namedtuple("OurBroker", "name bootstrap admin pid")
 
 
 class Broker:
-    """A running broker."""
+    """A running node of Kafka."""
 
-    def __init__(self, name, command, home, port, environment=None):
+    def __init__(self, name, command, home, port):
         self.name, self.bootstrap, self.log = name, f"127.0.0.1:{port}", home / "log"
-        # The last port of its block, if it has one.
-        self.admin = f"127.0.0.1:{port + PORT_STEP - 1}"
-        self._started_with = command, home, port, environment
+        self._started_with = command, home, port
         self.start()
 
     def start(self):
         """Starts it, also after a stop, and waits until it accepts connections."""
-        command, home, port, environment = self._started_with
+        command, home, port = self._started_with
         with open(self.log, "wb") as log:
             # A session of its own: Ctrl-C reaches it once, by us.
             self.process = subprocess.Popen([str(word) for word in command], cwd=home, stdin=subprocess.DEVNULL,
-                                            stdout=log, stderr=log, start_new_session=True,
-                                            env={**os.environ, **(environment or {})})
+                                            stdout=log, stderr=log, start_new_session=True)
+        self.pid = self.process.pid
         deadline = time.monotonic() + READY_S
         while not self._answers(port):
             if self.process.poll() is not None or time.monotonic() > deadline:
@@ -77,14 +66,6 @@ class Broker:
             except subprocess.TimeoutExpired:
                 self.process.kill()
                 self.process.wait()
-
-
-def ours(binary, home, port, more=()):
-    """Our broker with its defaults, and `more` settings."""
-    command = [binary, "start", "--data-dir", home / "data", "--port", port, "--admin-address", f"127.0.0.1:{port + PORT_STEP - 1}",
-               "--log-format", "text", "--set", f"listeners.main.core_port_first={port + 1}"]
-    command += [word for setting in more for word in ("--set", setting)]
-    return Broker(OURS, command, home, port)
 
 
 def metric(broker, name):
@@ -133,7 +114,7 @@ def kafka_cluster(jars, directory):
     """Three nodes of Kafka as shipped. They start at once, because none listens without a majority."""
     ports, starts = [], []
     for node in range(3):
-        ports.append(free_block(ports[-1] + PORT_STEP if ports else PORT_FIRST))
+        ports.append(free_ports(KAFKA_PORTS))
         (directory / f"kafka-{node}").mkdir()
     try:
         with concurrent.futures.ThreadPoolExecutor(len(ports)) as pool:
@@ -155,21 +136,17 @@ def side_by_side(wanted, directory):
             raise SystemExit(f"{program} is not there: cargo build --release")
     place = directory / f"compare-{os.getpid()}"
     running = []
-    try:
-        port = PORT_FIRST
+    with contextlib.ExitStack() as exits:
+        exits.callback(shutil.rmtree, place, ignore_errors=True)
         for name, program in wanted.items():
             home = place / name
             home.mkdir(parents=True)
-            port = free_block(port)
             if name == SHIPPED:
-                running.append(kafka(program, home, port))
+                running.append(kafka(program, home, free_ports(KAFKA_PORTS)))
+                # The data is deleted next, and Kafka would first sync each of its partitions.
+                exits.callback(running[-1].process.wait)
+                exits.callback(running[-1].process.kill)
             else:
-                running.append(ours(program.resolve(), home, port))
-            port += PORT_STEP
+                node = exits.enter_context(MeasuredNode(program, "log.format=text", directory=home))
+                running.append(OurBroker(OURS, node.bootstrap["core"], node.admin, node.pid))
         yield running
-    finally:
-        for broker in running:
-            # The data is deleted next, and Kafka would first sync each of its partitions.
-            broker.process.kill()
-            broker.process.wait()
-        shutil.rmtree(place, ignore_errors=True)

@@ -97,16 +97,16 @@ class Heartbeats:
 
 def cpu_seconds(broker):
     """User and system time of all its threads."""
-    fields = pathlib.Path(f"/proc/{broker.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
+    fields = pathlib.Path(f"/proc/{broker.pid}/stat").read_text().rsplit(")", 1)[1].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def memory_kib(broker):
     """Our resident memory, or the live objects of Kafka's heap."""
     if broker.name == brokers.OURS:
-        status = pathlib.Path(f"/proc/{broker.process.pid}/status").read_text()
+        status = pathlib.Path(f"/proc/{broker.pid}/status").read_text()
         return int(re.search(r"VmRSS:\s+(\d+)", status)[1])
-    return int(rows.call(["jcmd", broker.process.pid, "GC.class_histogram"]).split()[-1]) / 1024
+    return int(rows.call(["jcmd", broker.pid, "GC.class_histogram"]).split()[-1]) / 1024
 
 
 def until(deadline, what):

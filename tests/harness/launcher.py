@@ -1,4 +1,4 @@
-"""Starts nodes for the suites in Python: one alone, a cluster, or the hard test bed. Use each in a `with`.
+"""Starts nodes for the suites and the perf scripts: one alone, a cluster, or the hard test bed. Use each in a `with`.
 
     with Bed(binary) as bed:
         bed.tenant.run("topic", "create", "orders")
@@ -150,16 +150,16 @@ class Node:
     """
 
     def __init__(self, binary: Place, logs: Place | None = None, name: str = "node", settings: Settings | None = None,
-                 host: str = "127.0.0.1", prefix: Sequence[str] = ()) -> None:
+                 host: str = "127.0.0.1", prefix: Sequence[str] = (), directory: Place | None = None) -> None:
         first = free_ports(NODE_PORTS)
         self.binary, self._prefix = pathlib.Path(binary).resolve(), prefix
         self.address, self.admin = f"{host}:{first}", f"{host}:{first + 1}"
         self.bootstrap = {"core": f"{host}:{first + 3}", "node": f"{host}:{first + 2}"}
-        self.home = pathlib.Path(tempfile.mkdtemp(prefix="streambus-node-"))
+        self.home = pathlib.Path(tempfile.mkdtemp(prefix="streambus-node-", dir=directory)).resolve()
         self.log = pathlib.Path(logs or self.home) / f"broker-{name}.log"
         self.log.write_bytes(b"")
         self._process: subprocess.Popen[bytes] | None = None
-        self._environment = clean_environment(self.home)
+        self._environment, self._flags, self._log_start = clean_environment(self.home), list[str](), 0
         self.configure({
             "data.dir": self.home / "data", "admin.address": self.admin, "storage.min_free_bytes": 64 << 20,
             "listeners.node.host": host, "listeners.node.port": first + 2, "listeners.node.advertise": "node",
@@ -215,8 +215,9 @@ class Node:
     def spawn(self) -> None:
         """Starts it, and does not wait."""
         with self.log.open("ab") as log:
+            self._log_start = log.tell()
             # It stays in this process group, so that `timeout` ends it with the suite.
-            self._process = subprocess.Popen([*self._prefix, self.binary, "start"], cwd=self.home,
+            self._process = subprocess.Popen([*self._prefix, self.binary, "start", *self._flags], cwd=self.home,
                                              env=self._environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def start(self) -> None:
@@ -248,6 +249,16 @@ class Node:
         except OSError as error:
             return 0, str(error)
 
+    def output(self) -> str:
+        """What it has printed and logged since its last start."""
+        return self.log.read_bytes()[self._log_start:].decode(errors="replace")
+
+    def await_banner(self, within_s: float = READY_S) -> None:
+        """Waits for the lines that it prints once it serves."""
+        wait_until("the broker is ready", lambda: self.died() or "\n  kafka " in self.output(), within_s, 0.005)
+        if self.died():
+            raise RuntimeError(f"the broker ended: {self.last_words()}")
+
     def last_words(self) -> str:
         """The end of its log, on one line."""
         return " ".join(self.log.read_text(errors="replace").split())[-500:]
@@ -272,17 +283,45 @@ class Node:
         process.kill()
         process.wait()
 
-    def stop(self) -> int | None:
+    def stop(self, within_s: float = STOP_S) -> int | None:
         """As an operator does. Returns the exit code. A node that does not stop in time is killed, and is an error."""
         if self._process is None:
             return None
         self._process.terminate()
         try:
-            return self._process.wait(STOP_S)
+            return self._process.wait(within_s)
         except subprocess.TimeoutExpired:
-            raise RuntimeError(f"the broker did not stop within {STOP_S} s: {self.last_words()}") from None
+            raise RuntimeError(f"the broker did not stop within {within_s} s: {self.last_words()}") from None
         finally:
             self.kill()
+
+
+class MeasuredNode(Node):
+    """A node for the perf scripts. It has the product's defaults, and so one listener, at `bootstrap["core"]`.
+
+    Its settings are words for `--set`, and those of the environment apply too. Its data goes below `directory`.
+    """
+
+    def __init__(self, binary: Place, *settings: str, directory: Place | None = None, prefix: Sequence[str] = (),
+                 ready_s: float = 90) -> None:
+        super().__init__(binary, prefix=prefix, directory=directory)
+        del self.bootstrap["node"]
+        port = int(self.bootstrap["core"].split(":")[1])
+        own = [f"data.dir={self.home / 'data'}", f"admin.address={self.admin}", f"listeners.main.port={port}",
+               f"listeners.main.core_port_first={port + 1}"]
+        self._flags = [word for setting in (*own, *settings) for word in ("--set", setting)]
+        self._environment, self._ready_s = dict(os.environ), ready_s
+
+    def __exit__(self, failure: object, *_: object) -> None:
+        # The data is deleted next, so a clean stop would only take time.
+        if self.alive():
+            self.kill()
+        super().__exit__(failure)
+
+    def start(self) -> None:
+        """Sends no request, which would count in the node's memory and instructions."""
+        self.spawn()
+        self.await_banner(self._ready_s)
 
 
 class User:
