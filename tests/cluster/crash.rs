@@ -100,6 +100,14 @@ fn start(home: &Path) -> Broker {
     let broker = Broker::start(home, &[]);
     let took = cpu_time(broker.id());
     assert!(took < START_CPU_MAX, "ready after {took:?} of CPU time");
+    // A run for one backend proves nothing on another.
+    let wanted = match std::env::var("STREAMBUS_NODE__IO").as_deref() {
+        Ok("uring") => "io_uring",
+        Ok("glommio") => "io_uring, with glommio",
+        Ok("epoll") => "epoll",
+        _ => return broker,
+    };
+    assert_eq!(broker.io.as_deref(), Some(wanted));
     broker
 }
 

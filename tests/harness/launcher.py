@@ -44,6 +44,8 @@ NODE_PORTS = 4 + min(max(os.cpu_count() or 1, 4), 95)
 SHARED_CORES: Settings = {"node.cores": 2, "node.pin": False, "node.spin_us": 0}
 # Small files are written sooner.
 SMALL_FILES: Settings = {"storage.wal_file_bytes": "16MiB", "storage.memtable_bytes": "16MiB"}
+# How the banner names each value of `node.io`.
+BACKENDS = {"uring": "io_uring", "glommio": "io_uring, with glommio", "epoll": "epoll"}
 ADMIN, TENANT = "admin", "shop"
 
 
@@ -149,6 +151,9 @@ class Node:
     Without `logs`, its log goes with that directory, and a failure prints the log's end.
     """
 
+    # A suite sets one of BACKENDS here to run all its nodes on it.
+    backend: str | None = None
+
     def __init__(self, binary: Place, logs: Place | None = None, name: str = "node", settings: Settings | None = None,
                  host: str = "127.0.0.1", prefix: Sequence[str] = (), directory: Place | None = None) -> None:
         first = free_ports(NODE_PORTS)
@@ -165,6 +170,8 @@ class Node:
             "listeners.node.host": host, "listeners.node.port": first + 2, "listeners.node.advertise": "node",
             "listeners.core.host": host, "listeners.core.port": first + 3, "listeners.core.core_port_first": first + 4,
         })
+        if self.backend:
+            self.configure({"node.io": self.backend})
         self.configure(settings or {})
 
     def __enter__(self) -> Self:
@@ -230,6 +237,10 @@ class Node:
             if time.monotonic() > deadline:
                 raise RuntimeError(f"the broker is not ready after {READY_S} s: {self.last_words()}")
             time.sleep(0.05)
+        if self.backend:
+            self.await_banner()
+            if f"  io        {BACKENDS[self.backend]}\n" not in self.output():
+                raise RuntimeError(f"the broker does not run on {self.backend}: {self.output()}")
 
     def exchange(self, line: str, body: object = None, headers: Mapping[str, str] | None = None,
                  timeout_s: float = COMMAND_S) -> tuple[int, str]:

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use streambus::config::{self, Sources};
 use streambus::node::{self, NodeHandles, Ready, Services};
 use streambus_http::{Handles, OpsConfig};
-use streambus_shards::{ask_to_stop, catch_stop_signals, polls, sleep, spawn};
+use streambus_shards::{ask_to_stop, catch_stop_signals, chosen_backend, polls, sleep, spawn};
 use streambus_telemetry::logs;
 
 use crate::wire::PATIENCE;
@@ -57,9 +57,8 @@ pub fn be_the_broker_if_asked() {
         let (admin, polls) = (ready.admin.unwrap(), serve_polls());
         let (core, node) = (address("core"), address("node"));
         // As `streambus start` says it. The test runner has begun a line.
-        println!(
-            "\n  polls {polls}\n  kafka {core} (core,\n  kafka {node} (node,\n  admin {admin}"
-        );
+        println!("\n  io {}", chosen_backend());
+        println!("  polls {polls}\n  kafka {core} (core,\n  kafka {node} (node,\n  admin {admin}");
         if stuck {
             // On core 0, which calls this, once it has given signs of life.
             let stuck = async {
@@ -128,6 +127,8 @@ pub struct Broker {
     pub node: SocketAddr,
     /// The admin address.
     pub admin: SocketAddr,
+    /// Its backend, in the words of the banner. The first release names none.
+    pub io: Option<String>,
     /// Where the longest poll is asked for. Only the broker in this binary measures it.
     polls: Option<SocketAddr>,
 }
@@ -259,12 +260,14 @@ impl Broker {
         while output.read_line(&mut said).unwrap() > 0 {
             // The last of the addresses.
             if let Some(admin) = address(&said, "  admin", "") {
+                let io = said.lines().find_map(|line| line.strip_prefix("  io "));
                 return Some(Self {
                     process,
                     output: Some(output),
                     core: address(&said, "  kafka", "(core,").unwrap(),
                     node: address(&said, "  kafka", "(node,").unwrap(),
                     admin,
+                    io: io.map(|words| words.trim().to_owned()),
                     polls: address(&said, "  polls", ""),
                 });
             }
