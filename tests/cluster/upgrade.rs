@@ -1,7 +1,7 @@
 //! Rolling upgrades from released binaries, which `.ci/released` builds, to this build.
 
 mod first_release;
-mod last_release;
+mod with_services;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -20,7 +20,7 @@ use streambus_metadata::Versions;
 use streambus_proto::ids::Offset;
 
 use self::first_release::OpenCluster;
-use self::last_release::BedWithServices;
+use self::with_services::BedWithServices;
 use crate::PROGRAM;
 use crate::cli::{CommandOutput, run};
 use crate::process::{eventually, reported};
@@ -63,9 +63,6 @@ pub(crate) fn await_health(broker: SocketAddr) {
 
 /// Three nodes that a release has founded.
 trait Upgraded {
-    /// The cluster versions that the release knows, as a refusal names them.
-    const KNOWN: &str;
-
     fn node_command(&self, node: usize, program: &Path) -> Command;
     /// Returns once the cluster is healthy, and all its services work.
     fn start(&mut self, node: usize, program: &Path);
@@ -143,7 +140,7 @@ fn sum(offsets: &BTreeMap<TopicPartition, Offset>) -> usize {
 }
 
 /// Upgrades, goes back, upgrades again and finalizes, while a transaction is open.
-fn upgrade<U: Upgraded>(nodes: &mut U, released: &Path, load: &Load) {
+fn upgrade<U: Upgraded>(nodes: &mut U, released: &Path, known: Versions, load: &Load) {
     let own = Path::new(PROGRAM);
     let restart = |nodes: &mut U, node: usize, program: &Path| {
         nodes.stop(node);
@@ -174,10 +171,12 @@ fn upgrade<U: Upgraded>(nodes: &mut U, released: &Path, load: &Load) {
     restart(nodes, 0, own);
     restart(nodes, 1, own);
     let early = finalize(nodes);
-    assert!(
-        early.contains(&format!("node 2 knows {}", U::KNOWN)),
-        "{early}"
-    );
+    let answer = if known.has(Versions::OWN.newest) {
+        format!("the cluster has version {}", known.newest)
+    } else {
+        format!("node 2 knows {known}")
+    };
+    assert!(early.contains(&answer), "{early}");
     restart(nodes, 2, own);
     for program in [released, own] {
         (0..3).for_each(|node| restart(nodes, node, program));
@@ -199,21 +198,32 @@ fn upgrade<U: Upgraded>(nodes: &mut U, released: &Path, load: &Load) {
 }
 
 #[test]
-fn the_last_release_is_upgraded_under_load_with_its_services_and_refuses_afterwards() {
-    prove("STREAMBUS_RELEASED_BINARY", BedWithServices::found);
+fn the_last_release_is_upgraded_under_load_with_its_services() {
+    prove("STREAMBUS_RELEASED_BINARY", 3, BedWithServices::found);
+}
+
+#[test]
+fn the_second_release_is_upgraded_under_load_with_its_services_and_refuses_afterwards() {
+    prove(
+        "STREAMBUS_SECOND_RELEASED_BINARY",
+        2,
+        BedWithServices::found,
+    );
 }
 
 #[test]
 fn the_first_release_is_upgraded_under_load_and_refuses_afterwards() {
-    prove("STREAMBUS_FIRST_RELEASED_BINARY", OpenCluster::found);
+    prove("STREAMBUS_FIRST_RELEASED_BINARY", 1, OpenCluster::found);
 }
 
-/// Upgrades the cluster that `found` makes with the binary that a variable names.
-fn prove<U: Upgraded>(variable: &str, found: fn(&Path) -> U) {
+/// Upgrades the cluster that `found` makes with the binary that a variable names. That release
+/// knows the cluster versions up to `newest`.
+fn prove<U: Upgraded>(variable: &str, newest: u8, found: fn(&Path) -> U) {
     let Some(released) = std::env::var_os(variable) else {
         return skip(&format!("{variable} does not name the release's binary"));
     };
     let released = &std::fs::canonicalize(released).expect(variable);
+    let known = Versions { oldest: 1, newest };
     let nodes = &mut found(released);
     for topic in ["load", "payments"] {
         let line = format!("topic create {topic} -p 3 -r 3 --config min.insync.replicas=2");
@@ -226,7 +236,7 @@ fn prove<U: Upgraded>(variable: &str, found: fn(&Path) -> U) {
         let (writing, reading) = (nodes.client(), nodes.client());
         let writer = scope.spawn(|| load.write(writing));
         let reader = scope.spawn(|| load.read(reading));
-        upgrade(nodes, released, load);
+        upgrade(nodes, released, known, load);
         load.stops_writing.store(true, SeqCst);
         writer.join().unwrap();
         let written = load.written.load(SeqCst);
@@ -245,6 +255,10 @@ fn prove<U: Upgraded>(variable: &str, found: fn(&Path) -> U) {
     }
 
     nodes.stop(2);
+    if known.has(Versions::OWN.newest) {
+        // Without a new cluster version, the way back stays open.
+        return nodes.start(2, released);
+    }
     let (ended, said) = reported(&mut nodes.node_command(2, released));
     assert_eq!(ended.status.code(), Some(1), "{said}");
     let remedies = ["start a later release", "start the version that wrote it"];

@@ -50,11 +50,15 @@ class Soak:
     def _run(self) -> int:
         supervisor = self._supervisor
         with supervisor.disturbance("the loads of cluster version 2 start"):
-            self._workload.start_released(self._options.seed)
-        if self._options.released:
+            self._workload.start_version_2(self._options.seed)
+        # Each load that the release can carry goes through the upgrade.
+        lacks_loads = version(self._beds["east"]) < 3
+        if self._options.released and lacks_loads:
             self._upgrade()
         with supervisor.disturbance("the loads of cluster version 3 start"):
-            self._workload.start_new()
+            self._workload.start_version_3()
+        if self._options.released and not lacks_loads:
+            self._upgrade()
         levels = Levels(supervisor, self._beds, self._logs / "samples.csv")
         supervisor.start(Chore("samples", 5, levels.sample), Chore("metrics", 10, levels.scrape))
         faults = self._inject_faults()
@@ -113,13 +117,14 @@ class Soak:
                         require("panic" not in line, f"{node.log.name}: {line}")
 
 
-def finalize(bed: Bed) -> None:
-    def version() -> int:
-        return min(int(bed.operator.on(node).call("GET /cluster/upgrade")["version"]) for node in bed.nodes)
+def version(bed: Bed) -> int:
+    return min(int(bed.operator.on(node).call("GET /cluster/upgrade")["version"]) for node in bed.nodes)
 
-    before = version()
+
+def finalize(bed: Bed) -> None:
+    newest = max(node["newest"] or 0 for node in bed.operator.call("GET /cluster/upgrade")["nodes"])
     bed.operator.run("cluster", "upgrade", "finalize")
-    wait_until(f"the cluster's version is above {before}", lambda: version() > before)
+    wait_until(f"the cluster has version {newest}", lambda: version(bed) == newest)
 
 
 def main(options: argparse.Namespace) -> int:

@@ -34,7 +34,7 @@ class Workload:
         self._supervisor.start(Reader(f"reader of {stream.topic}", self._east.operator, stream),
                                Reader(f"mirror of {stream.topic}", west, stream))
 
-    def start_released(self, seed: int) -> None:
+    def start_version_2(self, seed: int) -> None:
         """What cluster version 2 has."""
         operator, tenant, start = self._east.operator, self._east.tenant, self._supervisor.start
         schema = json.loads(expect(operator, "POST /registry/subjects/payments-value/versions", {"schema": SCHEMA}))
@@ -69,7 +69,7 @@ class Workload:
               Chore("old records", 10, self._chores.reread), Chore("backups", 25, self._chores.back_up),
               Chore("REST", 5, self._chores.use_rest))
 
-    def start_new(self) -> None:
+    def start_version_3(self) -> None:
         """What needs cluster version 3."""
         operator, tenant = self._east.operator, self._east.tenant
         self._chores.may_prune = True

@@ -303,9 +303,9 @@ fn each_side_of_a_join_has_its_own_context_whatever_the_rights() {
 }
 
 #[test]
-fn before_finalize_a_recovery_warns_and_writes_no_skip() {
-    let Some(released) = std::env::var_os("STREAMBUS_RELEASED_BINARY") else {
-        return skip("STREAMBUS_RELEASED_BINARY is not set");
+fn in_a_cluster_of_the_second_release_a_recovery_warns_and_writes_no_skip() {
+    let Some(released) = std::env::var_os("STREAMBUS_SECOND_RELEASED_BINARY") else {
+        return skip("STREAMBUS_SECOND_RELEASED_BINARY is not set");
     };
     let (old, site) = (typed_source(""), Site::new(PROGRAM));
     // A node without seeds finalizes by itself.

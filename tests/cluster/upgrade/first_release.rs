@@ -24,8 +24,6 @@ impl OpenCluster {
 }
 
 impl Upgraded for OpenCluster {
-    const KNOWN: &str = "only version 1";
-
     fn node_command(&self, node: usize, program: &Path) -> Command {
         let settings = format!("{} {SETTINGS}", self.site.membership(node));
         self.site.node_command(Some(program), node, &settings)

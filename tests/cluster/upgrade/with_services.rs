@@ -1,4 +1,4 @@
-//! The hard test bed on the last release, with a link, schemas, and queries of two tenants.
+//! The hard test bed on a release, with a link, schemas, and queries of two tenants.
 //!
 //! The commands are those of that release too, as an operator's scripts would be.
 
@@ -87,8 +87,6 @@ fn totals(user: &User<'_>) -> Vec<Value> {
 }
 
 impl Upgraded for BedWithServices {
-    const KNOWN: &str = "versions 1 to 2";
-
     fn node_command(&self, node: usize, program: &Path) -> Command {
         self.bed.node_command(Some(program), node, "")
     }
