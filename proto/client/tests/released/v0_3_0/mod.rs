@@ -1,0 +1,10 @@
+mod auth;
+mod blocking;
+mod client;
+mod client_2;
+mod driver;
+#[cfg(feature = "tokio")] mod driver_tokio;
+mod exports;
+mod messages;
+mod messages_2;
+mod proto;
