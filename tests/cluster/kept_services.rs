@@ -1,6 +1,6 @@
-//! The state of the services of release 0.2.0. Every later build must open it, and go on with it.
+//! The state of the services of each release. Every later build must open it, and go on with it.
 //!
-//! `kept/pack` has made the archive: the three nodes of a bed, the source of its link, and backups.
+//! `kept/pack` makes an archive: the three nodes of a bed, the source of its link, and backups.
 
 use std::fs::File;
 use std::process::{Command, Stdio};
@@ -12,25 +12,44 @@ use crate::PROGRAM;
 use crate::bed::player::play;
 use crate::bed::row::source;
 use crate::cli::good;
+use crate::process::Broker;
 
 /// The link sends its stored password only to this address.
 const SOURCE: &str = "listeners.node.host=127.31.1.1 listeners.node.port=19540 \
     listeners.node.sasl=SCRAM-SHA-256 node.cores=1";
-/// Two runs of this test on one machine take turns by this address.
+/// These tests, also of two runs on one machine, take turns by this address.
 const TURN: &str = "127.31.1.2:19540";
 
 #[test]
-fn users_tenants_schemas_links_queries_and_backups_of_the_second_release_go_on() {
+fn users_tenants_schemas_links_queries_and_backups_of_release_0_2_go_on() {
+    go_on("0.2.0", "", |_| {});
+}
+
+#[test]
+fn services_share_groups_disks_and_backups_of_release_0_3_go_on() {
+    go_on("0.3.0", "data.dirs=@data-3,@disk-3", |far| {
+        // Each disk has one partition, partly in log files that have become tables.
+        for partition in ["--partition=0", "--partition=1"] {
+            let read = good(far.core, &["topic", "consume", "bulk", partition], b"");
+            let numbers = read.out.split_whitespace().flat_map(str::parse::<u32>);
+            assert_eq!(numbers.collect::<Vec<_>>(), (0..100).collect::<Vec<u32>>());
+        }
+    });
+}
+
+/// Starts the nodes in the archive of a release, and plays its rows.
+fn go_on(release: &str, source_settings: &str, check_source: fn(&Broker)) {
     let _turn = take_turn(TURN);
     let (bed, kept) = (Bed::stopped(PROGRAM, ""), source("tests/cluster/kept"));
     let mut tar = Command::new("tar");
     tar.arg("-xf-").current_dir(bed.site().path(""));
     let mut tar = tar.stdin(Stdio::piped()).spawn().unwrap();
-    let packed = File::open(kept.join("services-0.2.0.tar.zst")).unwrap();
+    let packed = File::open(kept.join(format!("services-{release}.tar.zst"))).unwrap();
     zstd::stream::copy_decode(packed, tar.stdin.take().unwrap()).unwrap();
     assert!(tar.wait().unwrap().success());
 
-    let far = bed.site().start(3, SOURCE);
+    let far = bed.site().start(3, &format!("{SOURCE} {source_settings}"));
+    check_source(&far);
     good(far.core, &["topic", "produce", "far"], b"copied after");
     bed.start_all();
     for login in ["ann", "shop/ann"] {
@@ -38,5 +57,5 @@ fn users_tenants_schemas_links_queries_and_backups_of_the_second_release_go_on()
         assert_eq!(http.get("/topics/sales")["records"], 2, "{login}");
         http.bare(403, "GET /topics/prices");
     }
-    play(&bed, &[kept.join("services-0.2.0.txt")]);
+    play(&bed, &[kept.join(format!("services-{release}.txt"))]);
 }
