@@ -11,6 +11,7 @@ use streambus_shards::{now, spawn, yield_if_needed};
 use streambus_storage::PartitionKey;
 
 use super::groups::GroupCoordinator;
+use crate::shard::remote_asks;
 
 const REMIND_EVERY: Duration = Duration::from_secs(10);
 
@@ -41,7 +42,7 @@ impl LetterReminder {
         let later = next.replace(Duration::MAX);
         spawn(async move {
             for (group, keys) in due {
-                shard.open_shares(&group, keys).await;
+                remote_asks::open_shares(&shard, &group, keys).await;
                 yield_if_needed().await;
             }
             next.set(later);

@@ -30,7 +30,7 @@ use super::runtime::{CoordinatorRuntime, Effects, Place, Rules};
 use super::settings::{group_settings, own_settings};
 use super::topics::{ImageTopics, OFFSETS_TOPIC, partition_of};
 use crate::shard::asks::{Coordinate, CoordinatorRequest};
-use crate::shard::{AnswerFuture, LeaderLog, LeadershipObserver, Shard};
+use crate::shard::{AnswerFuture, LeaderLog, LeadershipObserver, Shard, verify};
 
 /// The sender of a request, according to its connection.
 #[derive(Debug, Clone, Copy)]
@@ -107,7 +107,10 @@ impl GroupCoordinator {
             reminder: LetterReminder::default(),
         });
         let observer: Rc<dyn LeadershipObserver> = Rc::clone(&coordinator) as _;
-        shard.observe_leadership(OFFSETS_TOPIC, &observer);
+        shard
+            .coordinators
+            .observers
+            .observe_leadership(OFFSETS_TOPIC, &observer);
         coordinator
     }
 
@@ -269,7 +272,7 @@ impl GroupCoordinator {
         };
         let asker = Asker::TxnOffsetCommit(client.version);
         let id = &request.transactional_id;
-        let verified = self.shard.verify(log.key(), &batch, id, asker).await?;
+        let verified = verify::verify(&self.shard, log.key(), &batch, id, asker).await?;
         // Clients know no other code for a coordinator that has moved. Java's stop at any other.
         let admission = log.admit(&batch, verified);
         match admission.map_err(|_| ErrorCode::NotCoordinator)? {

@@ -13,7 +13,7 @@ use streambus_telemetry::GroupLags;
 
 use super::groups::GroupCoordinator;
 use super::topics::ImageTopics;
-use crate::shard::Shard;
+use crate::shard::{Shard, remote, remote_asks};
 
 /// The time between two updates.
 const EVERY: Duration = Duration::from_secs(10);
@@ -180,15 +180,13 @@ async fn measure<'a>(
     ranges: &mut KnownRanges,
 ) -> (Vec<(&'a GroupOffset, u64)>, u64) {
     let keys: Vec<PartitionKey> = committed.iter().map(|one| one.key).collect();
-    let ends = shard.high_watermarks(&keys).await;
+    let ends = remote::high_watermarks(shard, &keys).await;
     let unmeasured = ends.iter().filter(|end| end.is_none()).count() as u64;
     let ends = committed.iter().zip(ends);
     let behind = ends
         .clone()
         .filter(|(one, end)| asks_starts && end.is_some_and(|end| one.offset < end.0));
-    let starts = shard
-        .log_starts(behind.map(|(one, _)| one.key).collect())
-        .await;
+    let starts = remote_asks::log_starts(shard, behind.map(|(one, _)| one.key).collect()).await;
     let lags = ends.filter_map(|(one, end)| {
         let (start, end) =
             ranges.update(one.key, starts.get(&one.key).copied(), end.map(|end| end.0))?;

@@ -14,6 +14,7 @@ use streambus_shards::{sleep, yield_if_needed};
 
 use super::groups::GroupCoordinator;
 use super::requests::GroupRequest;
+use crate::shard::quotas;
 use crate::shard::quotas::messages::QuotaOwner;
 use crate::shard::quotas::{Account, TenantCensus};
 
@@ -33,9 +34,9 @@ impl GroupCoordinator {
     /// no timer.
     pub async fn keep_census(self: Rc<Self>, tenants_max: usize) {
         loop {
-            self.shard.quotas_in_use().await;
+            self.shard.quotas.in_use().await;
             sleep(CENSUS_EVERY).await;
-            let mut census = self.shard.stored_by_tenants().await;
+            let mut census = self.shard.quotas.stored_by_tenants().await;
             for runtime in self.runtimes_in_order() {
                 let mut first = Some(MARK.to_string());
                 while let Some(from) = first {
@@ -45,8 +46,8 @@ impl GroupCoordinator {
                     yield_if_needed().await;
                 }
             }
-            self.shard.take_census(census).await;
-            self.shard.tend_ledgers(tenants_max).await;
+            self.shard.quotas.take_census(census).await;
+            self.shard.quotas.tend_ledgers(tenants_max).await;
         }
     }
 
@@ -142,9 +143,9 @@ impl GroupCoordinator {
             let Some(limit) = quotas.and_then(|it| it.limit(quota)).filter(|_| adds) else {
                 continue;
             };
-            let account = self.shard.quotas().account(QuotaOwner::of_tenant(id));
+            let account = self.shard.quotas.account(QuotaOwner::of_tenant(id));
             self.recount(&account, &prefix);
-            match self.shard.claim(&account, (count, 0), Some(limit)).await {
+            match quotas::claim(&self.shard, &account, (count, 0), Some(limit)).await {
                 Ok(held) => claimed.push(held),
                 Err(used) => return Err((account, (quota, limit, used))),
             }

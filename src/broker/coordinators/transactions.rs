@@ -35,7 +35,7 @@ use crate::shard::asks::{
     TransactionService,
 };
 use crate::shard::remote::Markers;
-use crate::shard::{AnswerFuture, LeaderLog, LeadershipObserver, Shard, gauge};
+use crate::shard::{AnswerFuture, LeaderLog, LeadershipObserver, Shard, gauge, remote};
 
 /// The transaction coordinator of one core.
 pub struct TransactionCoordinator {
@@ -63,9 +63,12 @@ impl TransactionCoordinator {
             own: Weak::clone(own),
         });
         let service: Rc<dyn TransactionService> = Rc::clone(&coordinator) as _;
-        shard.serve_transactions(&service);
+        shard.coordinators.transactions.serve(&service);
         let observer: Rc<dyn LeadershipObserver> = Rc::clone(&coordinator) as _;
-        shard.observe_leadership(TRANSACTIONS_TOPIC, &observer);
+        shard
+            .coordinators
+            .observers
+            .observe_leadership(TRANSACTIONS_TOPIC, &observer);
         coordinator
     }
 
@@ -153,11 +156,11 @@ async fn deliver(
         let (shard, markers) = (Rc::clone(&shard), markers.clone());
         let copy = async move {
             sleep(Duration::from_millis(50)).await;
-            shard.write_markers(markers).await
+            remote::write_markers(&shard, markers).await
         };
         spawn(copy).detach();
     }
-    let written = shard.write_markers(markers);
+    let written = remote::write_markers(&shard, markers);
     let outcomes = written.await.into_iter().map(result);
     assert_eq!(outcomes.len(), waiting.len(), "each marker has one result");
     results.extend(waiting.into_iter().zip(outcomes));

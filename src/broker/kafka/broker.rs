@@ -137,7 +137,7 @@ impl Broker {
         let authorizes = self.config.security.authorize;
         let access = authorizes.then(|| {
             self.guard
-                .access(self.shard.rights(), &self.config, &conn.principal, peer)
+                .access(&self.shard.rights, &self.config, &conn.principal, peer)
         });
         if let Some(access) = access.flatten() {
             conn.restrict(access);
@@ -187,7 +187,7 @@ impl Broker {
         let tenant = visitor.tenant.clone().expect("its principal has a tenant");
         visitor.restrict(Box::new(TenantAccess {
             tenant,
-            rights: Rc::clone(self.shard.rights()),
+            rights: Rc::clone(&self.shard.rights),
             address: conn.peer.ip().into(),
             has_acls: false,
         }));
@@ -211,7 +211,7 @@ impl Broker {
         };
         conn.restrict(Box::new(TenantAccess {
             tenant: Rc::clone(&tenant),
-            rights: Rc::clone(self.shard.rights()),
+            rights: Rc::clone(&self.shard.rights),
             address: conn.peer.ip().into(),
             has_acls: self.config.security.authorize && !conn.principal.is_service(),
         }));
@@ -311,15 +311,15 @@ impl Host for Broker {
     }
 
     fn hides_metadata(&self) -> bool {
-        self.shard.hides_metadata()
+        self.shard.lease.hides_metadata()
     }
 
     fn is_cut_off(&self) -> bool {
-        self.shard.is_cut_off()
+        self.shard.lease.is_cut_off()
     }
 
     fn quorum(&self) -> Option<Arc<QuorumState>> {
-        self.shard.quorum()
+        self.shard.lease.quorum()
     }
 
     fn count_denial(&self) {

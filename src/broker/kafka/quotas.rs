@@ -92,18 +92,18 @@ impl ConnQuotas {
 
     /// Whether the quotas must be looked up.
     pub(super) fn is_outdated(&self, shard: &Shard) -> bool {
-        self.generation.get() != shard.quotas().generation()
+        self.generation.get() != shard.quotas.generation()
     }
 
     /// Finds the accounts that the connection spends from, and gives them their limits.
     pub(super) fn look_up(&self, shard: &Shard, principal: &Principal, client_id: &str) {
-        self.generation.set(shard.quotas().generation());
+        self.generation.set(shard.quotas.generation());
         if principal.is_service() {
             return;
         }
         let mut payers = Vec::new();
         let mut pay = |rate, owner, limit| {
-            let account = shard.quotas().account(owner);
+            let account = shard.quotas.account(owner);
             account.set_limit(rate, limit);
             payers.push((rate, account));
         };
@@ -121,7 +121,7 @@ impl ConnQuotas {
             for (rate, quota) in TENANT_RATES {
                 pay(rate, owner.clone(), quotas.limit(quota));
             }
-            Some((shard.quotas().account(owner), quotas))
+            Some((shard.quotas.account(owner), quotas))
         });
         let mut metering = self.metering.borrow_mut();
         if payers.is_empty() {

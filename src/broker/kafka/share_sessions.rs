@@ -17,7 +17,7 @@ use streambus_shards::{Instant, now, rng_u64, spawn};
 use streambus_storage::PartitionKey;
 
 use crate::shard::asks::{ConnectionKey, ShareItem, ShareTerms};
-use crate::shard::{Shard, gauge};
+use crate::shard::{Shard, asks, gauge};
 
 /// The epochs that open and close a session.
 pub(super) const OPEN: i32 = 0;
@@ -270,8 +270,10 @@ impl ShareSessions {
                 .map(|key| ShareItem::plain(key.unchecked(), false))
                 .collect();
             let shard = Rc::clone(&self.shard);
-            spawn(async move { drop(shard.exchange_shares(&session.terms(), items).await) })
-                .detach();
+            spawn(
+                async move { drop(asks::exchange_shares(&shard, &session.terms(), items).await) },
+            )
+            .detach();
         }
     }
 

@@ -43,7 +43,7 @@ impl Broker {
                 ("memtables", sum(|lane| lane.memtable_bytes)),
                 ("memtables_kept", sum(|lane| lane.memtables_kept_bytes)),
                 ("cache", sum(|lane| lane.cache_bytes)),
-                ("producers", self.shard.producer_bytes() as u64),
+                ("producers", self.shard.writers.producers.bytes() as u64),
             ],
             stalls: stalls.collect(),
         }

@@ -14,6 +14,7 @@ use super::broker::Broker;
 use super::close_reason::CloseReason;
 use super::conn::Conn;
 use super::quotas::{Metering, Pays};
+use crate::shard::quotas;
 use crate::shard::quotas::messages::QuotaOwner;
 use crate::shard::quotas::{Account, Held};
 
@@ -63,7 +64,7 @@ impl Broker {
             });
             for account in payers.unwrap_or_default() {
                 if !account.is_informed() {
-                    self.shard.inform(&account).await;
+                    quotas::inform(&self.shard, &account).await;
                 }
             }
         }
@@ -119,10 +120,10 @@ impl Broker {
         else {
             return true;
         };
-        let account = self.shard.quotas().account(QuotaOwner::of_address(address));
+        let account = self.shard.quotas.account(QuotaOwner::of_address(address));
         account.set_limit(Rate::Requests, Some(quota.connections_per_second.into()));
         if !account.is_informed() {
-            self.shard.inform(&account).await;
+            quotas::inform(&self.shard, &account).await;
         }
         let debt = account.delay(Rate::Requests, now());
         let is_served = debt <= ADDRESS_WAIT_MAX;
@@ -163,22 +164,22 @@ impl Broker {
     pub(super) async fn admit_connection(&self, id: &str) -> Result<Held, String> {
         let quotas = self.shard.image(|image| Some(image.tenant(id)?.quotas));
         let limit = quotas.and_then(|it| it.limit(Quota::Connections));
-        let account = self.shard.quotas().account(QuotaOwner::of_tenant(id));
+        let account = self.shard.quotas.account(QuotaOwner::of_tenant(id));
         let claimed = self.claim(&account, (Count::Connections, 0), limit).await;
         claimed.map_err(|used| account.refuse(Quota::Connections, limit.unwrap_or(0), used))
     }
 
-    /// As `Shard::claim`, with a second try. So a client may close one and open another at once.
+    /// As `quotas::claim`, with a second try. So a client may close one and open another at once.
     pub(super) async fn claim(
         &self,
         account: &Rc<Account>,
         what: (Count, u64),
         limit: Option<u64>,
     ) -> Result<Held, u64> {
-        if let Ok(held) = self.shard.claim(account, what, limit).await {
+        if let Ok(held) = quotas::claim(&self.shard, account, what, limit).await {
             return Ok(held);
         }
         sleep(SECOND_TRY_AFTER).await;
-        self.shard.claim(account, what, limit).await
+        quotas::claim(&self.shard, account, what, limit).await
     }
 }

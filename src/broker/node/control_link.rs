@@ -10,7 +10,7 @@ use streambus_shards::{CoreId, Mesh, MeshSeed, Traffic, mesh_seeds, spawn, timeo
 
 use crate::control::{Leaseholder, Publish, QuorumState, Submit, stops};
 use crate::peers::CoreConnection;
-use crate::shard::Shard;
+use crate::shard::{Shard, asks};
 
 /// What core 0 asks the control thread.
 pub(super) enum ControlAsk {
@@ -59,7 +59,7 @@ impl LinkSeed {
                 match asked {
                     CoresAsk::Renew(lease, quorum) => shard.renew(lease, quorum).await,
                     CoresAsk::Serve(connection) => {
-                        shard.pass_connection(connection).await;
+                        asks::pass_connection(&shard, connection).await;
                         Duration::ZERO
                     }
                     CoresAsk::Publish(deltas) => {

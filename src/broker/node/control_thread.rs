@@ -26,8 +26,8 @@ use crate::control::founding::foreign_seed;
 use crate::control::log::OpenedLog;
 use crate::control::quorum::{ClusterRules, Quorum, QuorumHandle};
 use crate::control::{Controller, Leaseholder, second_cluster};
-use crate::shard::Shard;
 use crate::shard::replicas::{Holes, LeftMarks};
+use crate::shard::{Shard, upkeep};
 
 /// How long each step may take when other nodes take over from one that stops.
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(1);
@@ -64,7 +64,7 @@ pub(super) fn begin(
     let tell = async move |index| to.ask(ControlAsk::HasDropped(index)).await;
     spawn_in(
         Queue::Background,
-        Rc::clone(shard).keep_reporting_dropped(tell),
+        upkeep::keep_reporting_dropped(Rc::clone(shard), tell),
     )
     .detach();
     Ok(link)

@@ -33,7 +33,10 @@ use crate::replication;
 use crate::shard::asks::{AnyAnswer, AnyAsk};
 use crate::shard::remote::OtherNodes;
 use crate::shard::replicas::Holes;
-use crate::shard::{DiskSpace, OpenedLane, Shard, Space, check_other_lane, gauge, saved_producers};
+use crate::shard::{
+    DiskSpace, OpenedLane, Shard, Space, check_other_lane, core_moves, gauge, quotas, replicas,
+    saved_producers, upkeep,
+};
 use streambus_metadata::{FIRST_VERSION, Image, NodeFile, NodeView};
 
 /// Opens the lanes of a core, serves until the node stops, and then completes open requests.
@@ -78,7 +81,7 @@ async fn open_and_serve(
         space,
     );
     if let Some(validators) = &start.around.validators {
-        shard.validate_with(&**validators);
+        shard.writers.validation.validate_with(&**validators);
     }
     start_upkeep(&start, &shard);
     let mut control = None;
@@ -103,12 +106,12 @@ async fn open_and_serve(
         spawn(stop_when_asked(Rc::clone(&shard), control.clone())).detach();
         spawn_in(
             Queue::Background,
-            Rc::clone(&shard).keep_logging_shortfalls(),
+            upkeep::keep_logging_shortfalls(Rc::clone(&shard)),
         )
         .detach();
     }
     let other_nodes = meet_other_nodes(&start, &shard, &broker).await;
-    spawn(Rc::clone(&shard).keep_moving()).detach();
+    spawn(core_moves::keep_moving(Rc::clone(&shard))).detach();
     serve_until_stop(&start, &shard, &broker).await;
     start.around.health.set(State::Draining);
     drain(&start, &shard, &broker).await;
@@ -137,10 +140,10 @@ fn offer_services(start: &Start, broker: &Broker) {
 
 /// Starts the tasks that a core runs before it has clients.
 fn start_upkeep(start: &Arc<Start>, shard: &Rc<Shard>) {
-    shard.space().look(shard.metrics());
+    shard.space.look(shard.metrics());
     spawn(Rc::clone(shard).serve_mesh()).detach();
     let ages_every = Duration::from_millis(start.config.topics.retention_check_interval_ms);
-    let retention = Rc::clone(shard).keep_retention(ages_every);
+    let retention = Rc::clone(&shard.upkeep.retention).run(ages_every);
     spawn_in(Queue::Background, retention).detach();
     spawn(stop_on_failure(Rc::clone(shard))).detach();
     spawn(report(Rc::clone(shard), Arc::clone(start))).detach();
@@ -156,12 +159,12 @@ fn start_counting(start: &Start, shard: &Rc<Shard>, broker: &Rc<Broker>) {
     spawn_in(Queue::Background, lag).detach();
     let census = Rc::clone(&broker.groups).keep_census(start.config.metrics.tenants_max);
     spawn_in(Queue::Background, census).detach();
-    spawn(Rc::clone(shard).keep_exchanging()).detach();
+    spawn(quotas::keep_exchanging(Rc::clone(shard))).detach();
 }
 
 /// Accepts clients until the node stops. A node that stops during its start never becomes ready.
 async fn serve_until_stop(start: &Start, shard: &Shard, broker: &Rc<Broker>) {
-    if shard.lifecycle().is_stopping() {
+    if shard.lifecycle.is_stopping() {
         return;
     }
     let core = usize::from(shard.core().0);
@@ -170,7 +173,7 @@ async fn serve_until_stop(start: &Start, shard: &Shard, broker: &Rc<Broker>) {
         start.around.health.set(State::Ready);
         (start.around.ready)(start.ready());
     }
-    shard.lifecycle().stop_began().await;
+    shard.lifecycle.stop_began().await;
 }
 
 /// Begins to decide changes of the metadata, alone or together with other nodes. A node that is
@@ -184,7 +187,7 @@ fn begin_control(
     let Some((image, log)) = log else {
         return control_thread::begin(start, shard, controller).map(Some);
     };
-    spawn_in(Queue::Background, Rc::clone(shard).keep_forgetting()).detach();
+    spawn_in(Queue::Background, upkeep::keep_forgetting(Rc::clone(shard))).detach();
     if is_rebalancing(&image) {
         spawn_in(Queue::Background, fill_new_lanes(Rc::clone(shard))).detach();
     }
@@ -208,7 +211,7 @@ fn is_rebalancing(image: &Image) -> bool {
 /// Runs the rebalancer of a node that is alone, until its cores are even.
 async fn fill_new_lanes(shard: Rc<Shard>) {
     let mut rebalancer = Rebalancer::default();
-    while shard.image(|image| is_rebalancing(image)) && !shard.lifecycle().is_stopping() {
+    while shard.image(|image| is_rebalancing(image)) && !shard.lifecycle.is_stopping() {
         for command in
             shard.image(|image| rebalancer.next(image, image.file(), now().since_start()))
         {
@@ -229,7 +232,9 @@ async fn meet_other_nodes(
 ) -> Option<Rc<dyn OtherNodes>> {
     let (member, core) = (start.cluster.as_ref()?, usize::from(shard.core().0));
     shard
-        .keep_checkpoints(Path::new(&start.config.data.dir))
+        .upkeep
+        .checkpoints
+        .begin(Path::new(&start.config.data.dir))
         .await;
     let read_holes = async || {
         let mut holes = Vec::new();
@@ -240,8 +245,8 @@ async fn meet_other_nodes(
     };
     let mut holes = read_holes().await;
     let accepted = shard.in_service(member.registration.incarnation);
-    either(accepted, shard.lifecycle().stop_began()).await;
-    if shard.lifecycle().is_stopping() {
+    either(accepted, shard.lifecycle.stop_began()).await;
+    if shard.lifecycle.is_stopping() {
         return None;
     }
     if member.is_suspect.load(Ordering::Acquire) {
@@ -249,13 +254,14 @@ async fn meet_other_nodes(
         holes = read_holes().await;
     }
     for of_lane in holes {
-        shard.cut_out(of_lane);
+        replicas::cut_out(shard, of_lane);
     }
-    shard.begin_log_checks(
+    shard.replicas.checks.begin(
+        Rc::clone(shard),
         member.is_suspect.load(Ordering::Acquire),
         Duration::from_millis(start.config.cluster.restart_wait_ms),
     );
-    shard.begin_caching(Path::new(&start.config.data.dir));
+    replicas::begin_caching(shard, Path::new(&start.config.data.dir));
     let network = start.around.network(&start.config, core);
     broker.reach_nodes_by(Rc::clone(&network));
     if shard.image(|image| image.version()) == FIRST_VERSION {
@@ -313,7 +319,7 @@ async fn report(shard: Rc<Shard>, start: Arc<Start>) {
     loop {
         health.beat(core);
         if let Some(metrics) = &of_node {
-            health.set_cut_off(shard.is_cut_off());
+            health.set_cut_off(shard.lease.is_cut_off());
             shard.image(|image| report_metadata(image, metrics));
             if let Some(queries) = &start.around.queries
                 && shard.image(|image| image.topic(CATALOGUE_TOPIC).is_some())
@@ -321,17 +327,17 @@ async fn report(shard: Rc<Shard>, start: Arc<Start>) {
                 queries.wake();
             }
         }
-        shard.space().look(shard.metrics());
-        shard.tend_lanes();
-        shard.report();
+        shard.space.look(shard.metrics());
+        upkeep::tend_lanes(&shard);
+        upkeep::report(&shard);
         shard.image(|image| (start.around.metadata)(image));
-        health.set_troubles(core, shard.troubles());
+        health.set_troubles(core, shard.upkeep.figures.troubles());
         upkeep_pause(REPORT_EVERY).await;
     }
 }
 
 async fn stop_on_failure(shard: Rc<Shard>) {
-    let reason = shard.lifecycle().failure().await;
+    let reason = shard.lifecycle.failure().await;
     halt::<()>(&format!(
         "storage failed, so no more records are acknowledged: {reason}; all acknowledged records are on disk and are verified at the next start"
     ))

@@ -238,7 +238,7 @@ mod tests {
             });
             let _serving = spawn(control.accept(listener, async |_| {}));
             let nodes: Rc<dyn OtherNodes> = Asks::new(Rc::clone(&shard), network());
-            shard.connect_nodes(&nodes);
+            shard.cluster.nodes.connect(&nodes);
             let ask = || shard.ask_core((node, 0), CountPartitions(TopicId([99; 16])));
             assert_eq!(ask().await, None);
             absorb(&shard, Change::VersionFinalized { version: 2 });

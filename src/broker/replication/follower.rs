@@ -22,7 +22,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(50);
 pub(super) async fn replicate_from(shard: Rc<Shard>, network: Rc<Network>, source: Source) {
     loop {
         let came = source.outbox.came();
-        if !shard.begin_again(&source).await {
+        if !shard.replicas.follower.begin_again(&source).await {
             came.await;
             continue;
         }
@@ -97,7 +97,7 @@ async fn replicate(shard: &Rc<Shard>, network: &Rc<Network>, source: &Source) ->
                 return;
             };
             let key = request.key;
-            if let Err(damaged) = shard.follow(source, request).await {
+            if let Err(damaged) = shard.replicas.follower.follow(source, request).await {
                 tracing::warn!(node = source.node.0, partition = %key, error = %damaged, "a leader sent a damaged batch; connecting again");
                 return;
             }
@@ -113,7 +113,7 @@ async fn replicate(shard: &Rc<Shard>, network: &Rc<Network>, source: &Source) ->
                 frames.push_alive();
             }
             for key in keys.unwrap_or_default() {
-                if let Some(report) = shard.next_ack(source, key) {
+                if let Some(report) = shard.replicas.follower.next_ack(source, key) {
                     put_ack(&mut frames, &report);
                 }
                 yield_if_needed().await;

@@ -14,10 +14,10 @@ use super::wire::{
     take_read, take_request,
 };
 use crate::peers::{ALIVE_EVERY, Frame, FrameReader, Frames, PeerStream};
-use crate::shard::Shard;
 use crate::shard::replicas::{
     Comparison, FollowingNode, NextRequest, Outbox, ReplicateAck, ReplicateRequest,
 };
+use crate::shard::{Shard, remote, replicas};
 
 /// The batches of one partition before it is another one's turn. So one that is far behind does not
 /// delay the others.
@@ -107,7 +107,7 @@ impl FollowerLink {
         let node = self.node.node.0;
         if let Some((number, request)) = take_request(frame) {
             return self.begin_answer(async move |own| {
-                let results = own.shard.answer_remote(request).await;
+                let results = remote::answer_remote(&own.shard, request).await;
                 put_answer(&mut own.frames.borrow_mut(), number, &results);
             });
         }
@@ -123,7 +123,10 @@ impl FollowerLink {
                 self.outbox.wake();
             }
             Some(ReplicateAck::Durable(key, leader_epoch, ends)) => {
-                self.shard.copied(&self.outbox, key, leader_epoch, ends);
+                self.shard
+                    .replicas
+                    .leader
+                    .copied(&self.outbox, key, leader_epoch, ends);
             }
             None => {
                 let kind = frame.kind;
@@ -158,7 +161,11 @@ impl FollowerLink {
 
     /// Sends batches to a node whose own are damaged.
     async fn send_stored(&self, key: PartitionKey, from: Offset) {
-        let batches = self.shard.stored(key, from, PARTITION_BYTES_MAX).await;
+        let batches = self
+            .shard
+            .fetcher
+            .stored_batches(key, from, PARTITION_BYTES_MAX)
+            .await;
         put_stored(&mut self.frames.borrow_mut(), &batches.unwrap_or_default());
         self.outbox.wake();
         self.room().await;
@@ -182,7 +189,7 @@ impl FollowerLink {
         loop {
             let came = outbox.came();
             for question in self.asked.take() {
-                if let Some(request) = shard.compare(outbox, self.node, &question) {
+                if let Some(request) = shard.replicas.leader.compare(outbox, self.node, &question) {
                     self.queue(&request);
                 }
                 yield_if_needed().await;
@@ -195,7 +202,11 @@ impl FollowerLink {
                 self.frames.borrow_mut().push_alive();
             }
             for key in keys {
-                match shard.next_request(outbox, key, PARTITION_BYTES_MAX) {
+                match shard
+                    .replicas
+                    .leader
+                    .next_request(outbox, key, PARTITION_BYTES_MAX)
+                {
                     Some(NextRequest::Now(request)) => {
                         self.queue(&request);
                     }
@@ -237,7 +248,8 @@ impl FollowerLink {
     async fn keep_catching_up(&self, queue: &Outbox) {
         loop {
             for key in queue.next().await {
-                let request = self.shard.catch_up(&self.outbox, key, PARTITION_BYTES_MAX);
+                let request =
+                    replicas::catch_up(&self.shard, &self.outbox, key, PARTITION_BYTES_MAX);
                 if let Some(request) = request.await {
                     self.queue(&request);
                     self.outbox.wake();

@@ -37,7 +37,7 @@ pub fn start(shard: &Rc<Shard>, network: Rc<Network>, session: Duration) -> Rc<d
     let (following, calling) = (Rc::clone(shard), Rc::clone(&network));
     spawn(async move {
         loop {
-            let source = following.next_source().await;
+            let source = following.replicas.sources.next_source().await;
             spawn(follower::replicate_from(
                 Rc::clone(&following),
                 Rc::clone(&calling),
@@ -47,14 +47,14 @@ pub fn start(shard: &Rc<Shard>, network: Rc<Network>, session: Duration) -> Rc<d
         }
     })
     .detach();
-    spawn(Rc::clone(shard).keep_in_sync(session)).detach();
+    spawn(Rc::clone(&shard.replicas.in_sync).run(Rc::clone(shard), session)).detach();
     for lane in shard.lanes() {
         let restoring =
             restore::keep_restoring(Rc::clone(shard), Rc::clone(&network), Rc::clone(lane));
         spawn_in(Queue::Background, restoring).detach();
     }
     let nodes: Rc<dyn OtherNodes> = asks::Asks::new(Rc::clone(shard), network);
-    shard.connect_nodes(&nodes);
+    shard.cluster.nodes.connect(&nodes);
     nodes
 }
 

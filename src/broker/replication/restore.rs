@@ -40,7 +40,7 @@ async fn restore(
     round: usize,
 ) -> bool {
     let replica = async |key, from| {
-        let cores = shard.other_replicas(key);
+        let cores = shard.image.other_replicas(key);
         let first = round.checked_rem(cores.len())?;
         for core in cores[first..].iter().chain(&cores[..first]) {
             let asked = read(shard, network, *core, key, from);

@@ -1,13 +1,14 @@
 //! Appending: from a produced batch to a committed one.
 //!
-//! There are two steps. [`Shard::append_here`] checks each batch and gives it to its lane.
-//! [`Shard::committed`] waits for the sync that covers it; many requests share one sync.
+//! There are two steps. [`append_here`] checks each batch and gives it to its lane.
+//! [`Appender::committed`] waits for the sync that covers it; many requests share one sync.
 //!
 //! Two things can delay the first step, and each has a queue that keeps batches in order. A batch
 //! whose records must be scanned waits in the line of its partition. A batch that finds its lane
-//! full waits in the line of the lane. Further queues are in `lanes.rs` and `scans.rs`.
+//! full waits in the line of the lane. Further queues are in `verify.rs` and `scans.rs`.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
@@ -17,15 +18,25 @@ use streambus_proto::validation::TopicValidation;
 use streambus_shards::sync::{Line, Place};
 use streambus_shards::{Instant, LastingTask, now, spawn, timeout, wall_ms};
 use streambus_storage::{AppendError, Lane, PartitionKey};
+use streambus_telemetry::CoreMetrics;
 
 use super::asks::{Acks, AppendItem, AppendOrigin, AppendOutcome, AppendReceipt, AppendRefusal};
-use super::hosted::HostedPartition;
+use super::commit_times::CommitTimes;
+use super::hosted::{HostedPartition, Partitions};
+use super::image::CoreImage;
 use super::inspect::{InspectionOutcome, SoundBatch, coordinated, inspect, too_large};
+use super::lease::NodeLease;
+use super::lifecycle::Lifecycle;
+use super::parts::BaseParts;
+use super::producers::KnownProducers;
+use super::refused::RefusedBatches;
 use super::replicas::Caching;
+use super::scans::Scans;
 use super::tenant_header::passes_at_once;
-use super::validation::RETRY;
+use super::upkeep::Space;
+use super::validation::{RETRY, SchemaChecks};
 use super::waiters::End;
-use super::{LongWork, Shard};
+use super::{CommitStages, LongWork, Shard, verify};
 use crate::error;
 use streambus_rules::lease::Certainty;
 use streambus_rules::partition::refusals::TopicRef;
@@ -44,7 +55,7 @@ const BATCH_BYTES: usize = 1 << 10;
 
 /// The state of a batch after it was handed in.
 #[derive(Debug)]
-pub enum AppendState {
+pub(super) enum AppendState {
     /// Refused; nothing of it was appended.
     Refused(AppendRefusal),
     /// In the log.
@@ -58,7 +69,7 @@ pub enum AppendState {
 
 /// What a partition must reach before something in its log is acknowledged.
 #[derive(Debug, Clone, Copy)]
-pub struct Goal {
+pub(super) struct Goal {
     pub(super) key: PartitionKey,
     /// The epoch under which this core leads the partition. Another leader may cut the log.
     pub(super) leader_epoch: LeaderEpoch,
@@ -104,22 +115,43 @@ impl AppendProgress {
     }
 }
 
-impl Shard {
-    /// Checks one batch and appends it, or puts it into a line. Batches of one partition are
-    /// appended in the order of these calls. While the disk has no space, batches in line are
-    /// refused when it is their turn.
-    pub(super) fn begin_append(
-        self: &Rc<Self>,
-        item: &AppendItem,
-        scans_left: &mut usize,
-    ) -> AppendProgress {
-        let judged = match self.judge(item, scans_left) {
-            Ok(judged) => judged,
-            Err(refusal) => return AppendProgress::Done(AppendState::Refused(refusal)),
-        };
-        match self.verify_first(item, judged) {
-            Ok(begun) => begun,
-            Err(judged) => self.begin_judged(item, judged),
+/// Appends the batches of producers and coordinators, and waits for their commits.
+pub(super) struct Appender {
+    /// The queue of appends that other cores have sent. A later one must not overtake a large one.
+    remote_appends: Rc<Line>,
+    /// For the stages of traced requests.
+    commit_times: CommitTimes,
+    image: Rc<CoreImage>,
+    partitions: Rc<Partitions>,
+    lease: Rc<NodeLease>,
+    lifecycle: Rc<Lifecycle>,
+    space: Rc<Space>,
+    metrics: Rc<CoreMetrics>,
+    refused: Rc<RefusedBatches>,
+    scans: Rc<Scans>,
+    producers: Rc<KnownProducers>,
+    validation: Rc<SchemaChecks>,
+}
+
+impl Appender {
+    pub(super) fn new(
+        base: &BaseParts,
+        producers: &Rc<KnownProducers>,
+        validation: &Rc<SchemaChecks>,
+    ) -> Appender {
+        Appender {
+            remote_appends: Rc::default(),
+            commit_times: CommitTimes::default(),
+            image: Rc::clone(&base.image),
+            partitions: Rc::clone(&base.partitions),
+            lease: Rc::clone(&base.lease),
+            lifecycle: Rc::clone(&base.lifecycle),
+            space: Rc::clone(&base.space),
+            metrics: Rc::clone(&base.metrics),
+            refused: Rc::clone(&base.refused),
+            scans: Rc::clone(&base.scans),
+            producers: Rc::clone(producers),
+            validation: Rc::clone(validation),
         }
     }
 
@@ -135,7 +167,7 @@ impl Shard {
             lane,
             line,
         } = judged;
-        let shard = Rc::clone(self);
+        let appender = Rc::clone(self);
         let (mut is_next, mut lane_is_free) = (line.is_empty(), lane.line().is_empty());
         if planted::on("overtake-the-line") {
             (is_next, lane_is_free) = (true, true);
@@ -146,7 +178,8 @@ impl Shard {
                     return AppendProgress::Done(pending);
                 }
                 let (place, item) = (lane.line().join(), item.clone());
-                let turn = spawn(async move { shard.append_from_line(&item, &batch, place).await });
+                let turn =
+                    spawn(async move { appender.append_from_line(&item, &batch, place).await });
                 AppendProgress::InLine(turn.lasting())
             }
             inspected => {
@@ -155,45 +188,16 @@ impl Shard {
                     place.first().await;
                     // Boxed, so that the batches of other topics do not carry its state.
                     if let Some(topic) = validation
-                        && let Err(refusal) = Box::pin(shard.validate(&item, topic, &lane)).await
+                        && let Err(refusal) =
+                            Box::pin(appender.validation.validate(&item, topic, &lane)).await
                     {
-                        return shard.not_validated(&item, &inspected, refusal);
+                        return appender.not_validated(&item, &inspected, refusal);
                     }
-                    shard.append_after_look(&item, inspected, &lane).await
+                    appender.append_after_look(&item, inspected, &lane).await
                 });
                 AppendProgress::InLine(turn.lasting())
             }
         }
-    }
-
-    /// Appends batches of this core's partitions, in order. Returns when each is in its log or
-    /// refused. A large request yields in between, so later ones must wait: a connection reads none
-    /// meanwhile, and those from other cores wait for `turn`.
-    pub(super) async fn append_here(
-        self: &Rc<Self>,
-        items: &[AppendItem],
-        turn: Option<Place>,
-    ) -> Vec<AppendState> {
-        // All take their place in a line before this waits for any of them. So a batch that waits
-        // delays no other partition, and the next request can't overtake it.
-        self.bound_producers();
-        let mut scans_left = SCANS_AT_ONCE_MAX;
-        let (mut work, mut bytes) = (LongWork::default(), 0);
-        let mut begun = Vec::with_capacity(items.len());
-        for item in items {
-            if bytes > STEP_BYTES {
-                work.yield_now().await;
-                bytes = 0;
-            }
-            bytes += item.records.len() + BATCH_BYTES;
-            begun.push(self.begin_append(item, &mut scans_left));
-        }
-        drop(turn);
-        let mut pending = Vec::with_capacity(begun.len());
-        for one in begun {
-            pending.push(one.done().await);
-        }
-        pending
     }
 
     /// Checks the batch by itself and against the topic's settings. Called once a batch, since it
@@ -210,21 +214,21 @@ impl Shard {
             return Err(refusal);
         }
         let inspected = match item.origin {
-            AppendOrigin::Client | AppendOrigin::ClientAt(_) if led.is_internal => {
+            AppendOrigin::Client | AppendOrigin::ClientAt(_) if led.is_internal() => {
                 return Err(ErrorCode::InvalidTopicException.into());
             }
             AppendOrigin::Client | AppendOrigin::ClientAt(_) | AppendOrigin::VerifiedClient(_) => {
-                let fits = led.lane.batch_bytes_max();
-                inspect(&item.records, &led.settings, fits, wall_ms(), scans_left)?
+                let fits = led.lane().batch_bytes_max();
+                inspect(&item.records, led.settings(), fits, wall_ms(), scans_left)?
             }
             AppendOrigin::Coordinator(_) => InspectionOutcome::Sound(coordinated(&item.records)?),
         };
         Ok(CheckedBatch {
             inspected,
-            validation: { led.validation.clone() }
-                .filter(|topic| !led.is_internal && !passes_at_once(topic, &item.records)),
-            lane: Rc::clone(&led.lane),
-            line: Rc::clone(&led.line),
+            validation: { led.validation().cloned() }
+                .filter(|topic| !led.is_internal() && !passes_at_once(topic, &item.records)),
+            lane: Rc::clone(led.lane()),
+            line: Rc::clone(led.line()),
         })
     }
 
@@ -245,8 +249,7 @@ impl Shard {
             self.producers
                 .keep_order(&mut led.partition, item.key, &facts);
             let topic = TopicRef::Id(item.key.topic);
-            self.refused()
-                .remember(topic, item.key.index, &item.records);
+            self.refused.remember(topic, item.key.index, &item.records);
         }
         AppendState::Refused(refusal)
     }
@@ -262,7 +265,7 @@ impl Shard {
         let (batch, _turn) = match inspected {
             InspectionOutcome::Sound(batch) => (batch, None),
             InspectionOutcome::Unseen(inspection) => {
-                let scan = self.lanes.scans.scan(item.connection, &inspection, lane);
+                let scan = self.scans.scan(item.connection, &inspection, lane);
                 match scan.await {
                     Ok(scanned) => scanned,
                     Err(refusal) => return AppendState::Refused(refusal),
@@ -300,7 +303,8 @@ impl Shard {
     fn try_append(&self, item: &AppendItem, batch: &SoundBatch) -> Result<AppendState, Rc<Lane>> {
         let facts = &batch.facts;
         let led = self.partitions.led_mut(item.key);
-        let Some(mut led) = led.filter(|led| self.may_append(led) && led.is_open_to(item.origin))
+        let Some(mut led) =
+            led.filter(|led| self.lease.may_append(led) && led.is_open_to(item.origin))
         else {
             return Ok(AppendState::Refused(self.not_led(item)));
         };
@@ -311,7 +315,7 @@ impl Shard {
         let bytes_max = match item.origin {
             AppendOrigin::Coordinator(_) => usize::MAX,
             AppendOrigin::Client | AppendOrigin::ClientAt(_) | AppendOrigin::VerifiedClient(_) => {
-                led.settings.message_max_bytes
+                led.settings().message_max_bytes
             }
         };
         let pending = match admission(&led.partition, item.origin, facts, bytes_max) {
@@ -321,8 +325,7 @@ impl Shard {
                     self.producers
                         .keep_order(&mut led.partition, item.key, facts);
                     let topic = TopicRef::Id(item.key.topic);
-                    self.refused()
-                        .remember(topic, item.key.index, &item.records);
+                    self.refused.remember(topic, item.key.index, &item.records);
                     return Ok(AppendState::Refused(refusal));
                 }
                 return self.write(&mut led, item, batch, base_offset);
@@ -376,10 +379,10 @@ impl Shard {
     fn passing_refusal(&self, led: &HostedPartition, item: &AppendItem) -> Option<AppendRefusal> {
         let no_space = match item.origin {
             AppendOrigin::Coordinator(_) => {
-                self.space.coordinator_refusal(&led.lane, self.metrics())
+                self.space.coordinator_refusal(led.lane(), &self.metrics)
             }
             AppendOrigin::Client | AppendOrigin::ClientAt(_) | AppendOrigin::VerifiedClient(_) => {
-                self.space.refusal(&led.lane, self.metrics())
+                self.space.refusal(led.lane(), &self.metrics)
             }
         };
         no_space.or_else(|| lacks_replicas(led, item.acks))
@@ -422,7 +425,7 @@ impl Shard {
             let message = format!("the log ends at offset {}", base_offset.0);
             return Ok(AppendState::refused(ErrorCode::OffsetOutOfRange, message));
         }
-        let stamps_time = led.settings.message_timestamp_type == TimestampSource::LogAppendTime;
+        let stamps_time = led.settings().message_timestamp_type == TimestampSource::LogAppendTime;
         let mut replica = Vec::new();
         let mut records: &[u8] = &batch.records;
         if stamps_time {
@@ -439,13 +442,13 @@ impl Shard {
             leader_epoch = led.tail_at(key, base_offset).epoch.unwrap_or(leader_epoch);
         }
         let stored = BatchView::whole(records).expect("it was looked at before");
-        match led.lane.append(key, leader_epoch, &stored) {
+        match led.lane().append(key, leader_epoch, &stored) {
             Ok(ends) => assert_eq!(
                 ends.end.0 - i64::from(facts.record_count),
                 base_offset.0,
                 "the rules and the lane of {key} disagree on its end"
             ),
-            Err(AppendError::Full) => return Err(Rc::clone(&led.lane)),
+            Err(AppendError::Full) => return Err(Rc::clone(led.lane())),
             Err(other) => {
                 self.producers.keep_order(&mut led.partition, key, facts);
                 return Ok(AppendState::refused(
@@ -458,14 +461,14 @@ impl Shard {
         if let Some(producer) = facts.producer.filter(|_| producer_is_new) {
             self.producers.entered(key, producer.producer_id, now_ms);
         }
-        if led.caching == Caching::On {
+        if led.caching() == Caching::On {
             led.partition
                 .cache(base_offset, &stored, now().since_start());
         }
         // Followers need not wait for the commit before this one.
         led.send_up_to(key, led.partition.log_end());
         let record_count = facts.record_count.unsigned_abs();
-        led.figures
+        led.figures()
             .appended(records.len() as u64, record_count.into());
         if planted::on("show-before-durable") {
             let log_end = led.partition.log_end();
@@ -483,11 +486,6 @@ impl Shard {
         })
     }
 
-    /// Whether this node is sure enough that it leads a partition to append to it.
-    pub(super) fn may_append(&self, led: &HostedPartition) -> bool {
-        self.certainty(led) > Certainty::CutOff
-    }
-
     /// Waits until this node is sure that it leads a partition, or that it does not. Records that
     /// no other replica has confirmed are acknowledged only then.
     async fn sure_to_lead(&self, goal: Goal) -> Result<(), AppendRefusal> {
@@ -496,7 +494,7 @@ impl Shard {
                 .partitions
                 .get(goal.key)
                 .filter(|led| led.is_led_since(goal.leader_epoch));
-            match led.map(|led| self.certainty(&led)) {
+            match led.map(|led| self.lease.certainty_of(&led)) {
                 Some(Certainty::Sure) => Some(Ok(())),
                 Some(Certainty::InDoubt) => None,
                 Some(Certainty::CutOff) | None => Some(Err(ErrorCode::NotLeaderOrFollower.into())),
@@ -508,8 +506,7 @@ impl Shard {
     /// The refusal of a batch whose partition this core does not lead.
     fn not_led(&self, item: &AppendItem) -> AppendRefusal {
         let topic = TopicRef::Id(item.key.topic);
-        self.refused()
-            .remember(topic, item.key.index, &item.records);
+        self.refused.remember(topic, item.key.index, &item.records);
         ErrorCode::NotLeaderOrFollower.into()
     }
 
@@ -526,7 +523,9 @@ impl Shard {
         if led.partition.producers().knows(producer.producer_id) {
             return None;
         }
-        let here = self.image(|image| self.refused().awaited(image, item.key, &item.records));
+        let here = self
+            .image
+            .with(|image| self.refused.awaited(image, item.key, &item.records));
         let first = item.awaited.into_iter().chain(here).min()?;
         let message = format!(
             "sequence {first} of this producer was refused before the partition was here and has to come before {base_sequence}; send both again"
@@ -536,13 +535,15 @@ impl Shard {
 
     /// The refusal of a batch whose producer has to send a refused one again first.
     fn follows_refused(&self, item: &AppendItem, expected: i32) -> Option<AppendRefusal> {
-        let first = self.image(|image| self.refused().awaited(image, item.key, &item.records))?;
+        let first = self
+            .image
+            .with(|image| self.refused.awaited(image, item.key, &item.records))?;
         let message = format!("sequence {first} of this producer was refused; send both again");
         (first == expected).then(|| AppendRefusal::new(ErrorCode::NotLeaderOrFollower, message))
     }
 
     /// Waits until each batch is committed, or can never be.
-    pub async fn committed(&self, pending: Vec<AppendState>) -> Vec<AppendOutcome> {
+    async fn committed(&self, pending: Vec<AppendState>) -> Vec<AppendOutcome> {
         let mut outcomes = Vec::with_capacity(pending.len());
         for one in pending {
             outcomes.push(match one {
@@ -567,7 +568,8 @@ impl Shard {
                 // The partition was deleted.
                 None => return Err(ErrorCode::UnknownTopicOrPartition.into()),
                 Some(hosted)
-                    if !hosted.is_led_since(goal.leader_epoch) || !self.may_append(&hosted) =>
+                    if !hosted.is_led_since(goal.leader_epoch)
+                        || !self.lease.may_append(&hosted) =>
                 {
                     return Err(ErrorCode::NotLeaderOrFollower.into());
                 }
@@ -577,8 +579,8 @@ impl Shard {
                 }
                 // The batch may still be committed later, so the client must not assume that it
                 // failed.
-                Some(led) if led.lane.is_starved() => return Err(starved()),
-                Some(led) => led.waiters.reach(goal.end, goal.offset),
+                Some(led) if led.lane().is_starved() => return Err(starved()),
+                Some(led) => led.waiters().reach(goal.end, goal.offset),
             };
             let Some(deadline) = goal.deadline else {
                 reached.await;
@@ -591,6 +593,86 @@ impl Shard {
             }
         }
     }
+
+    /// As [`Appender::committed`], with the stages since `appended` for a traced request.
+    pub(super) async fn committed_in_stages(
+        &self,
+        pending: Vec<AppendState>,
+        appended: Option<Instant>,
+    ) -> (Vec<AppendOutcome>, CommitStages) {
+        // Only a wait for other nodes has a deadline.
+        let is_replicated = pending.iter().any(
+            |one| matches!(one, AppendState::Committing { goal, .. } if goal.deadline.is_some()),
+        );
+        let outcomes = self.committed(pending).await;
+        let times = &self.commit_times;
+        let stages = appended.map(|appended| times.stages((appended, now()), is_replicated));
+        (outcomes, stages.unwrap_or_default())
+    }
+
+    /// Queues a request of another core behind the earlier ones.
+    pub(super) fn join_remote_line(&self) -> Place {
+        self.remote_appends.join()
+    }
+
+    /// Records a commit that has just ended, for the stages of traced requests.
+    pub(super) fn trace_commit(&self, sync: Duration) {
+        self.commit_times.record(now(), sync);
+    }
+
+    /// The number of connections with batches that wait for a scan.
+    #[cfg(test)]
+    pub(super) fn scanning_connections(&self) -> usize {
+        self.scans.connections()
+    }
+}
+
+/// Checks one batch and appends it, or puts it into a line. Batches of one partition are
+/// appended in the order of these calls. While the disk has no space, batches in line are
+/// refused when it is their turn.
+pub(super) fn begin_append(
+    shard: &Rc<Shard>,
+    item: &AppendItem,
+    scans_left: &mut usize,
+) -> AppendProgress {
+    let judged = match shard.writers.appender.judge(item, scans_left) {
+        Ok(judged) => judged,
+        Err(refusal) => return AppendProgress::Done(AppendState::Refused(refusal)),
+    };
+    match verify::verify_first(shard, item, judged) {
+        Ok(begun) => begun,
+        Err(judged) => shard.writers.appender.begin_judged(item, judged),
+    }
+}
+
+/// Appends batches of this core's partitions, in order. Returns when each is in its log or
+/// refused. A large request yields in between, so later ones must wait: a connection reads none
+/// meanwhile, and those from other cores wait for `turn`.
+pub(super) async fn append_here(
+    shard: &Rc<Shard>,
+    items: &[AppendItem],
+    turn: Option<Place>,
+) -> Vec<AppendState> {
+    // All take their place in a line before this waits for any of them. So a batch that waits
+    // delays no other partition, and the next request can't overtake it.
+    shard.writers.producers.bound();
+    let mut scans_left = SCANS_AT_ONCE_MAX;
+    let (mut work, mut bytes) = (LongWork::default(), 0);
+    let mut begun = Vec::with_capacity(items.len());
+    for item in items {
+        if bytes > STEP_BYTES {
+            work.yield_now().await;
+            bytes = 0;
+        }
+        bytes += item.records.len() + BATCH_BYTES;
+        begun.push(begin_append(shard, item, &mut scans_left));
+    }
+    drop(turn);
+    let mut pending = Vec::with_capacity(begun.len());
+    for one in begun {
+        pending.push(one.done().await);
+    }
+    pending
 }
 
 impl HostedPartition {

@@ -18,15 +18,17 @@ use streambus_proto::partition::PartitionKey;
 use streambus_shards::sync::Notify;
 use streambus_storage::Lane;
 
-use super::Shard;
+use super::image::CoreImage;
+use super::lanes::Lanes;
+use super::parts::BaseParts;
 use super::replicas::Outbox;
 use super::roles::Role;
-pub(super) use leftovers::Leftover;
 use leftovers::Strays;
 pub(crate) use leftovers::check_other_lane;
+pub(super) use leftovers::{Leftover, start_lane};
+pub(crate) use mover::keep_moving;
 
 /// What a core knows of the moves from and to its lanes.
-#[derive(Default)]
 pub(super) struct CoreMoves {
     /// Tells the copies of this core from the partitions that it follows.
     outbox: Rc<Outbox>,
@@ -36,10 +38,25 @@ pub(super) struct CoreMoves {
     changed: Notify,
     /// The copies that an earlier process has written.
     recovered: RefCell<BTreeSet<PartitionKey>>,
-    pub(super) strays: Strays,
+    strays: Strays,
+    image: Rc<CoreImage>,
+    lanes: Rc<Lanes>,
 }
 
 impl CoreMoves {
+    pub(super) fn new(base: &BaseParts) -> CoreMoves {
+        CoreMoves {
+            outbox: Rc::default(),
+            has_begun: Cell::default(),
+            have_changed: Cell::default(),
+            changed: Notify::default(),
+            recovered: RefCell::default(),
+            strays: Strays::default(),
+            image: Rc::clone(&base.image),
+            lanes: Rc::clone(&base.lanes),
+        }
+    }
+
     pub(super) fn has_begun(&self) -> bool {
         self.has_begun.get()
     }
@@ -56,16 +73,21 @@ impl CoreMoves {
     pub(super) fn recovered(&self, key: PartitionKey) {
         self.recovered.borrow_mut().insert(key);
     }
-}
 
-impl Shard {
+    /// A lane has records that it must drop when it starts.
+    pub(super) fn found_stray(&self, key: PartitionKey, lane: u16) {
+        self.strays.add(key, lane);
+    }
+
     /// The lane of this core that has a partition, and its role: as the replica, or as its copy.
     pub(super) fn held_here(
         &self,
         key: PartitionKey,
         place: &PartitionPlace,
     ) -> Option<(&Rc<Lane>, Role)> {
-        let (node, moving) = self.image(|image| (image.node(), image.core_move(key, image.node())));
+        let (node, moving) = self
+            .image
+            .with(|image| (image.node(), image.core_move(key, image.node())));
         let waits = Role::Follower(place.leader_epoch, place.leader);
         match (self.lanes.get(place.lane_on(node)?), moving) {
             (Some(lane), Some((_, record))) if record.stage == MoveStage::HandingOver => {
@@ -78,29 +100,20 @@ impl Shard {
 
     /// The outbox of a partition that must not follow another node, because it moves.
     pub(super) fn outbox_of_move(&self, key: PartitionKey) -> Option<Rc<Outbox>> {
-        let (_, record) = self.image(|image| image.core_move(key, image.node()))?;
+        let (_, record) = self
+            .image
+            .with(|image| image.core_move(key, image.node()))?;
         if self.is_incoming(key) {
-            return Some(Rc::clone(&self.moves.outbox));
+            return Some(Rc::clone(&self.outbox));
         }
         (record.stage == MoveStage::HandingOver).then(Rc::default)
     }
 
     /// Whether the replica of a partition moves from another core to this one.
     pub(super) fn is_incoming(&self, key: PartitionKey) -> bool {
-        let to = self.image(|image| image.core_move(key, image.node()));
+        let to = self.image.with(|image| image.core_move(key, image.node()));
         let is_here = |lane| self.lanes.get(lane).is_some();
-        to.is_some_and(|(lane, _)| is_here(lane)) && !self.replica_lane(key).is_some_and(is_here)
-    }
-
-    /// Whether the replica of a partition on this node moves.
-    pub(super) fn is_moving(&self, key: PartitionKey) -> bool {
-        self.image(|image| image.core_move(key, image.node()).is_some())
-    }
-
-    fn replica_lane(&self, key: PartitionKey) -> Option<u16> {
-        self.image(|image| {
-            let place = image.topic_by_id(key.topic)?.partition(key.index)?;
-            place.lane_on(image.node())
-        })
+        to.is_some_and(|(lane, _)| is_here(lane))
+            && !self.image.replica_lane(key).is_some_and(is_here)
     }
 }

@@ -2,12 +2,14 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_metadata::{Change, NodeId};
 use streambus_shards::{Instant, now};
 
-use super::Shard;
+use super::image::CoreImage;
+use super::parts::BaseParts;
 
 /// How long responses still list a node after it went out of service. Kafka's controller takes
 /// about as long to notice a failure. librdkafka gives up all work for a broker as soon as a
@@ -20,13 +22,22 @@ use super::Shard;
 const LISTED_FOR: Duration = Duration::from_secs(10);
 
 /// The nodes that went out of service while this core ran.
-#[derive(Default)]
-pub(super) struct Departures(RefCell<BTreeMap<NodeId, Instant>>);
+pub(crate) struct Departures {
+    left: RefCell<BTreeMap<NodeId, Instant>>,
+    image: Rc<CoreImage>,
+}
 
 impl Departures {
+    pub(super) fn new(base: &BaseParts) -> Departures {
+        Departures {
+            left: RefCell::default(),
+            image: Rc::clone(&base.image),
+        }
+    }
+
     /// Looks for nodes whose state has changed.
     pub(super) fn learn(&self, changes: &[Change]) {
-        let mut left = self.0.borrow_mut();
+        let mut left = self.left.borrow_mut();
         for change in changes {
             match change {
                 Change::NodeFenced {
@@ -42,16 +53,14 @@ impl Departures {
             }
         }
     }
-}
 
-impl Shard {
     /// Whether a node went out of service only a short time ago, and should still be listed.
-    pub fn left_lately(&self, node: NodeId) -> bool {
+    pub(crate) fn left_lately(&self, node: NodeId) -> bool {
         // Clients take a response without any broker for an error.
-        let is_gone = self.image(|image| {
+        let is_gone = self.image.with(|image| {
             image.has_stopped(node) && image.nodes().any(|(other, _)| image.serves(other))
         });
-        let left = self.cluster.departures.0.borrow();
+        let left = self.left.borrow();
         !is_gone && left.get(&node).is_some_and(|at| at.elapsed() < LISTED_FOR)
     }
 }
@@ -63,24 +72,28 @@ mod tests {
     use streambus_shards::sleep;
 
     use super::*;
+    use crate::shard::Shard;
     use crate::shard::tests::{absorb, on_a_core};
     use streambus_metadata::NodeView;
 
     async fn departure(shard: Rc<Shard>) {
         let node = shard.image(NodeView::node);
         let fence = |is_fenced| absorb(&shard, Change::NodeFenced { node, is_fenced });
-        assert!(!shard.left_lately(node));
+        assert!(!shard.cluster.departures.left_lately(node));
         fence(true);
         sleep(LISTED_FOR / 2).await;
-        assert!(shard.left_lately(node));
+        assert!(shard.cluster.departures.left_lately(node));
         fence(true);
         sleep(LISTED_FOR / 2).await;
-        assert!(!shard.left_lately(node), "it left when it was fenced first");
+        assert!(
+            !shard.cluster.departures.left_lately(node),
+            "it left when it was fenced first"
+        );
         fence(false);
         fence(true);
-        assert!(shard.left_lately(node));
+        assert!(shard.cluster.departures.left_lately(node));
         fence(false);
-        assert!(!shard.left_lately(node));
+        assert!(!shard.cluster.departures.left_lately(node));
     }
 
     #[test]

@@ -5,11 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use streambus_proto::ids::TopicId;
-use streambus_shards::sync::Line;
 use streambus_storage::{Lane, PartitionKey, RecoveredPartition};
-
-use super::commit_times::CommitTimes;
-use super::scans::Scans;
+use streambus_telemetry::DamageReport;
 
 /// An opened lane.
 pub struct OpenedLane {
@@ -27,12 +24,6 @@ pub(super) struct Lanes {
     by_number: BTreeMap<u16, Rc<Lane>>,
     /// Partitions that left this node, and that the lanes have not durably dropped yet.
     dropping: RefCell<BTreeSet<PartitionKey>>,
-    /// The batches that must be decompressed.
-    pub(super) scans: Scans,
-    /// The queue of appends that other cores have sent. A later one must not overtake a large one.
-    pub(super) remote_appends: Rc<Line>,
-    /// For the stages of traced requests.
-    pub(super) commit_times: CommitTimes,
 }
 
 impl Lanes {
@@ -86,5 +77,20 @@ impl Lanes {
                 tracing::error!(lane = number, error = %failed, "a lane did not close cleanly");
             }
         }
+    }
+
+    /// The damage that the lanes have found, for the health report.
+    pub(super) fn damage(&self) -> Option<DamageReport> {
+        let lanes = self.each().filter_map(|lane| lane.damage());
+        let mut report: Option<DamageReport> = None;
+        for (places, first) in lanes {
+            let report = report.get_or_insert_with(|| DamageReport {
+                places: 0,
+                file: first.file.display().to_string(),
+                position: first.position,
+            });
+            report.places += places;
+        }
+        report
     }
 }

@@ -10,13 +10,13 @@ use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_rules::lease::Certainty;
 use streambus_rules::partition::{Admission, BatchFacts, Verification};
 use streambus_shards::Buf;
-use streambus_storage::{Batches, PartitionKey, ReadPlan};
+use streambus_storage::{Batches, PartitionKey};
 
-use super::Shard;
 use super::append::AppendState;
 use super::asks::{Acks, AppendItem, AppendOrigin, AppendRefusal, ConnectionKey};
 use super::hosted::HostedPartition;
 use super::waiters::End;
+use super::{Shard, append};
 use crate::error;
 
 /// Reads, writes and awaits one partition's log, under one leader epoch.
@@ -49,7 +49,7 @@ impl LeaderLog {
     /// Whether no other node can have taken over, so that the state in this log is the latest.
     pub fn is_current(&self) -> bool {
         self.led()
-            .is_ok_and(|led| self.shard.certainty(&led) == Certainty::Sure)
+            .is_ok_and(|led| self.shard.lease.certainty_of(&led) == Certainty::Sure)
     }
 
     /// Waits until [`LeaderLog::is_current`], or until this core has resigned.
@@ -75,20 +75,16 @@ impl LeaderLog {
     /// When this core has resigned, or the log can't be read.
     pub async fn read(&self, from: Offset, bytes_max: usize) -> Result<Batches, ErrorCode> {
         loop {
-            let (lane, end, high_watermark) = {
+            let (reader, end, high_watermark) = {
                 let led = self.led()?;
                 let partition = &led.partition;
                 (
-                    Rc::clone(&led.lane),
+                    led.reader(self.key),
                     partition.log_end(),
                     partition.high_watermark(),
                 )
             };
-            let read = match lane.read(self.key, from, bytes_max, end) {
-                Ok(ReadPlan::Ready(batches)) => Ok(batches),
-                Ok(ReadPlan::Cold(cold)) => cold.read().await,
-                Err(failed) => Err(failed),
-            };
+            let read = reader.batches(from, bytes_max, end).finish().await;
             let batches = read.map_err(|failed| error::of_storage(&failed))?;
             if !batches.bufs.is_empty() || high_watermark >= end {
                 return Ok(batches);
@@ -118,7 +114,7 @@ impl LeaderLog {
 
     /// Whether a marker waits for the log, or batches behind one.
     pub fn has_queue(&self) -> bool {
-        self.led().is_ok_and(|led| !led.line.is_empty())
+        self.led().is_ok_and(|led| !led.line().is_empty())
     }
 
     /// Appends one batch of records, and returns the offset after it. Batches are in the log in the
@@ -140,7 +136,7 @@ impl LeaderLog {
             writer: None,
         };
         let led = self.led().map(drop);
-        let begun = led.map(|()| self.shard.begin_append(&item, &mut 0));
+        let begun = led.map(|()| append::begin_append(&self.shard, &item, &mut 0));
         async move {
             match begun?.done().await {
                 AppendState::Committing { goal, .. } => Ok(goal.offset),
@@ -160,13 +156,13 @@ impl LeaderLog {
                 if led.partition.high_watermark() >= end {
                     return Ok(());
                 }
-                if !self.shard.may_append(&led) {
+                if !self.shard.lease.may_append(&led) {
                     return Err(ErrorCode::NotLeaderOrFollower);
                 }
                 if self.shard.lifecycle.has_failed() {
                     return Err(ErrorCode::KafkaStorageError);
                 }
-                led.waiters.reach(End::HighWatermark, end)
+                led.waiters().reach(End::HighWatermark, end)
             };
             more.await;
         }

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use streambus_rules::lease::{Certainty, Lease};
 use streambus_shards::now;
 
+use super::hosted::HostedPartition;
 use crate::control::QuorumState;
 
 /// This core's copy of the node's lease.
 #[derive(Default)]
-pub(super) struct NodeLease {
+pub(crate) struct NodeLease {
     lease: Cell<Lease>,
     quorum: RefCell<Option<Arc<QuorumState>>>,
     /// Whether the node was cut off at the last renewal.
@@ -30,17 +31,46 @@ impl NodeLease {
         self.lease.get().certainty(now().since_start())
     }
 
-    pub(super) fn lease(&self) -> Lease {
-        self.lease.get()
-    }
-
-    pub(super) fn is_cut_off(&self) -> bool {
+    /// Whether this is a node of a cluster that no controller answers.
+    pub(crate) fn is_cut_off(&self) -> bool {
         self.is_cut_off.get()
     }
 
     /// What the controller last said of the voters, unless it no longer answers.
-    pub(super) fn quorum(&self) -> Option<Arc<QuorumState>> {
+    pub(crate) fn quorum(&self) -> Option<Arc<QuorumState>> {
         let last = self.quorum.borrow().clone();
         last.filter(|_| self.certainty() > Certainty::CutOff)
+    }
+
+    /// Whether this node is sure enough that it leads a partition to append to it.
+    pub(super) fn may_append(&self, led: &HostedPartition) -> bool {
+        self.certainty_of(led) > Certainty::CutOff
+    }
+
+    /// Whether this node must not tell clients where partitions are, so that they ask other nodes.
+    /// See [`Lease::survivor_shows_metadata`] for the exception.
+    pub(crate) fn hides_metadata(&self) -> bool {
+        let lease = self.lease.get();
+        self.is_cut_off() && !lease.survivor_shows_metadata(now().since_start())
+    }
+
+    /// Whether no other leader can have moved the log start of a partition.
+    pub(super) fn knows_the_start(&self, hosted: &HostedPartition) -> bool {
+        self.certainty_of(hosted) == Certainty::Sure
+            || self.lease.get().is_survivor(now().since_start())
+    }
+
+    /// How sure this node is of its role for a partition. Nobody can take over the only replica.
+    pub(super) fn certainty_of(&self, hosted: &HostedPartition) -> Certainty {
+        if hosted.is_replicated() {
+            self.certainty()
+        } else {
+            Certainty::Sure
+        }
+    }
+
+    /// Whether no consumer can have seen more of a partition than is known to be committed here.
+    pub(super) fn knows_the_end(&self, hosted: &HostedPartition) -> bool {
+        self.certainty_of(hosted) == Certainty::Sure && !hosted.may_lag_behind_consumers()
     }
 }

@@ -101,7 +101,7 @@ impl Shard {
             self.image(|image| {
                 let registration = image.registration(image.node());
                 let is_this = registration.is_some_and(|known| known.incarnation == incarnation);
-                let has_lease = self.node_certainty() == Certainty::Sure;
+                let has_lease = self.lease.certainty() == Certainty::Sure;
                 (is_this && has_lease && image.serves(image.node())).then_some(())
             })
         };
@@ -124,13 +124,17 @@ impl Shard {
 
     /// Writes everything that was appended, closes the lanes, and stops serving other cores.
     pub async fn close(&self) {
-        for last_checkpoint in self.cluster.checkpoints.take() {
-            last_checkpoint.await;
-        }
+        self.upkeep.checkpoints.finish().await;
         self.lanes.close().await;
-        self.end_caching().await;
+        self.replicas.marks.end_caching().await;
         // Let the responses to the last commit leave first.
         yield_now().await;
         self.mesh.stop();
+    }
+
+    /// Waits until the cluster has finalized this version.
+    pub async fn reaches_version(&self, version: u8) {
+        let has = || (self.image(|image| image.version()) >= version).then_some(());
+        self.lifecycle.watch_cluster(has).await;
     }
 }

@@ -3,37 +3,49 @@
 //! Everything here runs on that core. State is borrowed only between two `.await`s, never across
 //! one. After an `.await`, the partition is looked up again, because it may be gone.
 //!
-//! | To find out | Look in |
-//! |---|---|
-//! | what one core can ask another | `asks` |
-//! | how a batch gets into a log | `append`, `inspect`, `scans`, `validation`, `verify` |
-//! | which partitions are here, and who leads them | `hosted`, `roles`, `lease` |
-//! | how a partition gets to other nodes | [`replicas`] |
-//! | how a mirror is written, switched and cut | `asks/append_mirrored`, `asks/settle_mirror` |
-//! | how a replica gets to another core | `core_moves` |
-//! | what other nodes are asked | [`remote`] |
-//! | how records are lent to share groups | [`shares`] |
-//! | which ACLs there are | `rights` |
-//! | what tenants and clients may spend | `quotas` |
-//! | who waits for a commit or for records | `waiters` |
-//! | what a core does in the background | `upkeep` |
-//! | how long work lets other clients through | `long_work` |
+//! [`Shard`] is made of parts. Each is a type with private fields, and holds the other parts that
+//! it needs. Work that asks other cores or nodes is a function that takes the shard.
+//!
+//! | To find out | Look in | Parts |
+//! |---|---|---|
+//! | which part needs which | `parts` | |
+//! | what the metadata say | `image` | `CoreImage` |
+//! | what one core can ask another | `asks` | |
+//! | how a batch gets into a log | `append`, `inspect`, `scans`, `validation`, `verify` | `Appender`, `SchemaChecks`, `KnownProducers` |
+//! | how a transaction ends in a log | `asks/write_markers` | `MarkerWriter` |
+//! | how anyone reads records | `reader` | `PartitionReader` |
+//! | what a fetch may see | `asks/read` | `Fetcher` |
+//! | which partitions are here, and who leads them | `hosted`, `roles`, `lease` | `Partitions`, `Hosting`, `Observers`, `NodeLease` |
+//! | which disks there are | `lanes`, `upkeep/space` | `Lanes`, `Space` |
+//! | how a partition gets to other nodes | [`replicas`] | `LeaderSide`, `FollowerSide`, `LogChecks`, `LogCuts`, `CacheMarks` |
+//! | how a mirror is written, switched and cut | `asks/append_mirrored`, `asks/settle_mirror` | `MirrorWriter` |
+//! | how a replica gets to another core | `core_moves` | `CoreMoves` |
+//! | what other nodes are asked | [`remote`], [`remote_asks`] | `NodeConnections` |
+//! | how records are lent to share groups | [`shares`] | `CoreShares` |
+//! | which ACLs there are | `rights` | `Rights` |
+//! | what tenants and clients may spend | `quotas` | `CoreQuotas` |
+//! | who waits for a commit or for records | `waiters` | |
+//! | what a core does in the background | `upkeep` | `Retention`, `InSyncKeeper`, `Checkpoints` |
+//! | how long work lets other clients through | `long_work` | |
 
 mod append;
 pub mod asks;
 mod commit_times;
 mod contents;
-mod core_moves;
+pub(crate) mod core_moves;
 mod departures;
 mod hosted;
+mod image;
 mod inspect;
 mod lanes;
 mod leader_log;
 mod lease;
 mod lifecycle;
 mod long_work;
+mod parts;
 mod producers;
 pub(crate) mod quotas;
+mod reader;
 mod refused;
 pub mod remote;
 pub mod remote_asks;
@@ -43,106 +55,71 @@ mod roles;
 mod scans;
 pub mod shares;
 mod tenant_header;
-mod upkeep;
+pub(crate) mod upkeep;
 mod validation;
-mod verify;
+pub(crate) mod verify;
 mod waiters;
 
 #[cfg(test)]
 pub(crate) mod tests;
 
-use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_proto::records::BatchHeader;
-use streambus_proto::validation::CoreValidator;
-use streambus_shards::{CoreId, Mesh, Task, now};
+use streambus_shards::{CoreId, Mesh};
 use streambus_storage::{CommitMeasurement, Lane, LaneObserver, Snapshot, StorageError};
 use streambus_telemetry::{CoreMetrics, traces};
 
 use crate::control::Controller;
-use asks::{AnyAnswer, AnyAsk, TransactionLink};
+use asks::{AnyAnswer, AnyAsk, Fetcher};
 pub use commit_times::CommitStages;
 pub(crate) use core_moves::check_other_lane;
 use core_moves::{CoreMoves, Leftover};
-use departures::Departures;
 pub(crate) use hosted::saved_producers;
-use hosted::{Partitions, RecoveredPartitions};
+use hosted::{Hosting, Partitions, RecoveredPartitions};
+use image::CoreImage;
 use lanes::Lanes;
 pub use lanes::OpenedLane;
 pub use leader_log::LeaderLog;
 use lease::NodeLease;
 pub use lifecycle::Lifecycle;
 pub(crate) use long_work::LongWork;
-use producers::KnownProducers;
+use parts::{BaseParts, ClusterParts, CoordinatorParts, ReplicaParts, UpkeepParts, WriterParts};
+use quotas::CoreQuotas;
 pub(crate) use refused::RefusedBatches;
-use remote::NodeConnections;
-use replicas::{CacheMarks, LogChecks, Outbox, ReplicaSources};
 pub use rights::Rights;
-use roles::Observers;
 pub use roles::{AnswerFuture, LeadershipObserver};
-use streambus_metadata::{NodeView, Topic};
-use upkeep::ShardMetrics;
+use streambus_metadata::{Change, Delta, NodeView, Topic};
 pub use upkeep::{DiskSpace, Space};
 pub(crate) use upkeep::{gauge, nanos};
-use verify::Verifications;
 
-/// The state of one core.
+/// The parts of one core. The shard itself only starts and stops them, passes on the events of the
+/// metadata and the lanes, and routes asks. Each part keeps its state private.
 pub struct Shard {
     mesh: Mesh<AnyAsk, AnyAnswer>,
-    image: RefCell<NodeView>,
-    rights: Rc<Rights>,
-    quotas: quotas::CoreQuotas,
-    lanes: Lanes,
-    partitions: Partitions,
-    cluster: Cluster,
-    coordinators: Coordinators,
     /// The controller. Only on core 0.
     controller: Option<Rc<Controller>>,
-    producers: KnownProducers,
-    refused: RefusedBatches,
-    /// Checks records against their schemas.
-    validator: OnceCell<Rc<dyn CoreValidator>>,
-    /// Whether the disk has space for new batches.
-    space: Space,
-    moves: CoreMoves,
-    lifecycle: Lifecycle,
-    metrics: ShardMetrics,
-}
-
-/// What a core knows of the other nodes.
-#[derive(Default)]
-struct Cluster {
-    /// The cores of other nodes that this core copies from.
-    sources: ReplicaSources,
-    /// Partitions whose ISR may have to change.
-    in_sync_due: Outbox,
-    checks: LogChecks,
-    marks: CacheMarks,
-    /// Whether a task reports the logs that the controller waits for.
-    is_reporting_logs: Cell<bool>,
-    /// The tasks that write checkpoints. They end with the node.
-    checkpoints: RefCell<Vec<Task<()>>>,
-    nodes: NodeConnections,
-    departures: Departures,
-    lease: NodeLease,
-    /// Limits what the node sends to throttled replicas. Used only on [`asks::THROTTLE_CORE`].
-    throttle: asks::NodeThrottle,
-}
-
-/// How a core reaches its coordinators.
-#[derive(Default)]
-struct Coordinators {
-    /// They are informed when this core starts or stops leading a partition.
-    observers: Observers,
-    transactions: TransactionLink,
-    /// Batches that wait for the coordinator of their transaction.
-    verifications: Verifications,
-    /// The share groups that read partitions of this core.
-    shares: shares::CoreShares,
+    metrics: Rc<CoreMetrics>,
+    lanes: Rc<Lanes>,
+    partitions: Rc<Partitions>,
+    hosting: Rc<Hosting>,
+    moves: Rc<CoreMoves>,
+    pub(crate) image: Rc<CoreImage>,
+    pub(crate) lease: Rc<NodeLease>,
+    pub(crate) lifecycle: Rc<Lifecycle>,
+    pub(crate) space: Rc<Space>,
+    pub(crate) refused: Rc<RefusedBatches>,
+    pub(crate) rights: Rc<Rights>,
+    pub(crate) quotas: CoreQuotas,
+    pub(crate) fetcher: Fetcher,
+    pub(crate) writers: WriterParts,
+    pub(crate) replicas: ReplicaParts,
+    pub(crate) cluster: ClusterParts,
+    pub(crate) coordinators: CoordinatorParts,
+    pub(crate) upkeep: UpkeepParts,
 }
 
 impl Shard {
@@ -165,7 +142,7 @@ impl Shard {
         }
         let mut recovered = RecoveredPartitions::default();
         let mut lanes = Lanes::default();
-        let (mut dead, moves) = (Vec::new(), CoreMoves::default());
+        let (mut dead, mut handovers, mut strays) = (Vec::new(), Vec::new(), Vec::new());
         for OpenedLane {
             number,
             lane,
@@ -180,10 +157,10 @@ impl Shard {
                     place.is_some_and(|place| place.lane_on(image.node()) != Some(number));
                 let leftover = Leftover::of(&image, key, number, mesh.cores());
                 if leftover == Some(Leftover::Handover) {
-                    moves.recovered(key);
+                    handovers.push(key);
                     recovered.insert(key, found);
                 } else if leftover == Some(Leftover::Stray) {
-                    moves.strays.add(key, number);
+                    strays.push((key, number));
                 } else if image.deleted_topics().contains(&key.topic) || has_moved {
                     tracing::info!(partition = %key, has_moved, "a lane has a partition that was deleted or moved to other nodes; it is dropped");
                     lanes.begin_dropping(key);
@@ -194,41 +171,27 @@ impl Shard {
             }
             lanes.add(number, lane);
         }
-        let cluster = Cluster {
-            checks: LogChecks::at_start(&image),
-            ..Cluster::default()
-        };
-        let shard = Rc::new(Shard {
-            mesh,
-            rights: Rc::new(Rights::of(&image)),
-            quotas: quotas::CoreQuotas::default(),
-            image: RefCell::new(image),
-            lanes,
-            partitions: Partitions::default(),
-            cluster,
-            coordinators: Coordinators::default(),
-            controller,
-            producers: KnownProducers::default(),
-            refused: RefusedBatches::default(),
-            validator: OnceCell::new(),
-            space,
-            moves,
-            lifecycle: Lifecycle::default(),
-            metrics: ShardMetrics::new(metrics),
-        });
+        let base = BaseParts::new(&mesh, image, lanes, space, metrics);
+        let shard = Rc::new_cyclic(|shard| parts::assemble(shard, base, mesh, controller));
+        for key in handovers {
+            shard.moves.recovered(key);
+        }
+        for (key, lane) in strays {
+            shard.moves.found_stray(key, lane);
+        }
         let topics: Vec<Rc<Topic>> = shard.image(|image| image.topics().cloned().collect());
         for topic in &topics {
             // Nobody observes the topic yet. Later observers are informed when they register.
-            shard.host(topic, 0..i32::MAX, &mut recovered);
+            shard.hosting.host(topic, 0..i32::MAX, &mut recovered);
         }
         for key in recovered.keys() {
             tracing::warn!(partition = %key, "a lane has a partition of an unknown topic; it is kept, and not served");
         }
         for (number, lane) in shard.lanes.numbers().zip(shard.lanes.each()) {
-            shard.start_lane(number, lane);
+            core_moves::start_lane(&shard, number, lane);
         }
         for (lane, key) in dead {
-            shard.drop_partition(lane, key);
+            shard.hosting.drop_partition(lane, key);
         }
         shard
     }
@@ -243,29 +206,9 @@ impl Shard {
         self.lanes.each()
     }
 
-    /// Whether this core stops, or has failed.
-    pub fn lifecycle(&self) -> &Lifecycle {
-        &self.lifecycle
-    }
-
-    /// The free space of the data directories.
-    pub fn space(&self) -> &Space {
-        &self.space
-    }
-
-    /// The batches that were refused because their partition was not here.
-    pub(crate) fn refused(&self) -> &RefusedBatches {
-        &self.refused
-    }
-
     /// How many messages to other cores have waited for room.
     pub(crate) fn mesh_waits(&self) -> u64 {
         self.mesh.full()
-    }
-
-    /// The memory of the state of producers.
-    pub(crate) fn producer_bytes(&self) -> usize {
-        self.producers.bytes()
     }
 
     /// The number of cores of the node.
@@ -281,13 +224,13 @@ impl Shard {
 
     /// Reads this core's view of the metadata. Nothing of it may be held across an `.await`.
     pub fn image<T>(&self, look: impl FnOnce(&NodeView) -> T) -> T {
-        look(&self.image.borrow())
+        self.image.with(look)
     }
 
     /// Wakes all requests that wait for a commit on this core, because it may never happen.
     fn wake_writers(&self) {
         self.partitions
-            .each(|_, hosted| hosted.waiters.wake_writers());
+            .each(|_, hosted| hosted.waiters().wake_writers());
     }
 
     /// The number of requests that wait for partitions of this core.
@@ -295,8 +238,34 @@ impl Shard {
     pub(crate) fn waiting(&self) -> usize {
         let mut waiting = 0;
         self.partitions
-            .each(|_, hosted| waiting += hosted.waiters.len());
+            .each(|_, hosted| waiting += hosted.waiters().len());
         waiting
+    }
+
+    /// Absorbs a delta: creates, deletes and reconfigures partitions and changes their roles.
+    pub fn absorb(self: &Rc<Self>, delta: &Delta) {
+        let deleted: Vec<Rc<Topic>> = self.image(|image| {
+            let ids = delta.changes.iter().filter_map(|change| match change {
+                Change::TopicDeleted { id } => Some(*id),
+                _ => None,
+            });
+            ids.filter_map(|id| image.topic_by_id(id).cloned())
+                .collect()
+        });
+        self.image(|image| self.rights.absorb(image, delta));
+        self.image.absorb(delta);
+        self.cluster.departures.learn(&delta.changes);
+        self.moves.learn(delta);
+        self.quotas.absorb(delta);
+        self.hosting.absorbed(delta, &deleted);
+        self.replicas.log_reports.absorbed(delta, self);
+        self.coordinators.observers.absorbed(delta, &deleted);
+        self.lifecycle.cluster_changed();
+    }
+
+    /// The metrics of this core.
+    pub fn metrics(&self) -> &Rc<CoreMetrics> {
+        &self.metrics
     }
 }
 
@@ -315,7 +284,7 @@ impl LaneObserver for Shard {
     fn durable(&self, moved: &[(PartitionKey, LogEnds)]) {
         for (key, ends) in moved {
             let hosted = self.partitions.get_mut(*key);
-            if let Some(mut hosted) = hosted.filter(|hosted| !hosted.is_being_cut) {
+            if let Some(mut hosted) = hosted.filter(|hosted| !hosted.is_being_cut()) {
                 let is_reported = hosted.has_reported(ends.durable_end);
                 hosted.durable(*key, ends.durable_end);
                 if !is_reported {
@@ -350,7 +319,7 @@ impl LaneObserver for Shard {
     fn must_erase(&self, key: PartitionKey) -> bool {
         self.partitions
             .get(key)
-            .is_none_or(|hosted| !hosted.is_internal)
+            .is_none_or(|hosted| !hosted.is_internal())
     }
 
     fn failed(&self, error: &StorageError) {
@@ -363,9 +332,9 @@ impl LaneObserver for Shard {
     }
 
     fn measured(&self, commit: CommitMeasurement) {
-        self.metrics.committed(commit);
+        self.upkeep.figures.committed(commit);
         if traces::tracer().is_some() {
-            self.lanes.commit_times.record(now(), commit.sync);
+            self.writers.appender.trace_commit(commit.sync);
             self.worked("commit", commit.sync, commit.bytes as u64);
         }
     }

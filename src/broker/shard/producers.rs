@@ -1,6 +1,7 @@
 //! Limits how long this core remembers the producers of its partitions, and how many.
 
 use std::cell::RefCell;
+use std::rc::Rc;
 
 use streambus_proto::ids::ProducerId;
 use streambus_rules::partition::producer_ages::ProducerAges;
@@ -8,29 +9,36 @@ use streambus_rules::partition::producers::ForgetOutcome;
 use streambus_rules::partition::{BatchFacts, Partition};
 use streambus_shards::{wall_ms, yield_if_needed};
 use streambus_storage::PartitionKey;
+use streambus_telemetry::CoreMetrics;
 
-use super::Shard;
+use super::hosted::Partitions;
+use super::image::CoreImage;
+use super::parts::BaseParts;
 
 /// The most memory for the producers of all partitions of a core: about 250,000 producers.
 const PRODUCER_BYTES_MAX: usize = 64 << 20;
 
 /// What a core knows of producers, besides the state in each partition.
-pub(super) struct KnownProducers {
+pub(crate) struct KnownProducers {
     /// The producers of all partitions, ordered by age.
     ages: RefCell<ProducerAges<PartitionKey>>,
-}
-
-impl Default for KnownProducers {
-    fn default() -> KnownProducers {
-        KnownProducers {
-            ages: RefCell::new(ProducerAges::new(PRODUCER_BYTES_MAX)),
-        }
-    }
+    image: Rc<CoreImage>,
+    partitions: Rc<Partitions>,
+    metrics: Rc<CoreMetrics>,
 }
 
 impl KnownProducers {
+    pub(super) fn new(base: &BaseParts) -> KnownProducers {
+        KnownProducers {
+            ages: RefCell::new(ProducerAges::new(PRODUCER_BYTES_MAX)),
+            image: Rc::clone(&base.image),
+            partitions: Rc::clone(&base.partitions),
+            metrics: Rc::clone(&base.metrics),
+        }
+    }
+
     /// The memory for the producers of all partitions.
-    pub(super) fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.ages.borrow().bytes()
     }
 
@@ -61,28 +69,28 @@ impl KnownProducers {
             self.entered(key, producer.producer_id, now_ms);
         }
     }
-}
 
-impl Shard {
     /// Forgets the oldest producers if all of them take too much memory. One request adds fewer
     /// producers than one call removes.
-    pub(super) fn bound_producers(&self) {
-        let is_over = self.producers.ages.borrow().is_over();
+    pub(super) fn bound(&self) {
+        let is_over = self.ages.borrow().is_over();
         if is_over {
-            self.forget_producers(i64::MIN);
+            self.forget(i64::MIN);
         }
     }
 
     /// Forgets producers that were idle for `producer.id.expiration.ms`.
-    pub(super) async fn expire_producers(&self, now_ms: i64) {
-        let idle_ms = self.image(|image| image.settings().transactions.producer_id_expiration_ms);
-        while self.forget_producers(now_ms - i64::from(idle_ms)) {
+    pub(super) async fn expire(&self, now_ms: i64) {
+        let idle_ms = self
+            .image
+            .with(|image| image.settings().transactions.producer_id_expiration_ms);
+        while self.forget(now_ms - i64::from(idle_ms)) {
             yield_if_needed().await;
         }
     }
 
-    fn forget_producers(&self, expired_ms: i64) -> bool {
-        let mut ages = self.producers.ages.borrow_mut();
+    fn forget(&self, expired_ms: i64) -> bool {
+        let mut ages = self.ages.borrow_mut();
         let evicted = ages.evicted();
         let more = ages.forget_some(expired_ms, |key, id, idle_since_ms| {
             let hosted = self.partitions.get_mut(key);
@@ -92,7 +100,7 @@ impl Shard {
             })
         });
         let evicted = ages.evicted() - evicted;
-        self.metrics().produce.producers_evicted.increment(evicted);
+        self.metrics.produce.producers_evicted.increment(evicted);
         more
     }
 }

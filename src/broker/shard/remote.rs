@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::{Rc, Weak};
-use std::time::Duration;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
@@ -15,13 +14,12 @@ use streambus_rules::partition::Isolation;
 use streambus_rules::partition::producers::TransactionEnd;
 use streambus_rules::transactions::{Asker, ProducerIdAndEpoch, TopicPartition};
 use streambus_shards::{Buf, spawn};
-use streambus_storage::ReadPlan;
 
-use super::Shard;
 use super::asks::{FindOffset, LATEST, MarkerOutcome, MarkerPlace};
 use super::remote_asks::AnyRemoteAsk;
+use super::{Shard, asks, verify};
 use crate::peers::CoreConnection;
-use streambus_metadata::{NodeId, Replica};
+use streambus_metadata::NodeId;
 
 /// A core of another node.
 pub type RemoteCore = (NodeId, u16);
@@ -88,7 +86,7 @@ pub trait OtherNodes {
 
 /// The connections to other nodes, once they are registered.
 #[derive(Default)]
-pub(super) struct NodeConnections(RefCell<Option<Weak<dyn OtherNodes>>>);
+pub(crate) struct NodeConnections(RefCell<Option<Weak<dyn OtherNodes>>>);
 
 impl NodeConnections {
     /// Whether none were ever registered, as on a node without a cluster.
@@ -100,169 +98,108 @@ impl NodeConnections {
     pub(super) fn get(&self) -> Option<Rc<dyn OtherNodes>> {
         self.0.borrow().as_ref().and_then(Weak::upgrade)
     }
-}
 
-impl Shard {
     /// Registers the connections to other nodes, until they are dropped.
-    pub fn connect_nodes(&self, nodes: &Rc<dyn OtherNodes>) {
-        *self.cluster.nodes.0.borrow_mut() = Some(Rc::downgrade(nodes));
-    }
-
-    /// Waits until the cluster has finalized this version.
-    pub async fn reaches_version(&self, version: u8) {
-        let has = || (self.image(|image| image.version()) >= version).then_some(());
-        self.lifecycle.watch_cluster(has).await;
-    }
-
-    /// How long another node may take to answer a request.
-    pub(super) fn request_timeout(&self) -> Duration {
-        let ms = self.image(|image| image.settings().cluster.request_timeout_ms);
-        Duration::from_millis(ms.unsigned_abs().into())
-    }
-
-    /// The core that leads a partition, if it is on another node.
-    pub(super) fn remote_leader(&self, key: PartitionKey) -> Option<RemoteCore> {
-        self.image(|image| {
-            let place = image.topic_by_id(key.topic)?.partition(key.index)?;
-            let cores = image.registration(place.leader)?.cores.max(1);
-            let is_remote = place.leader != image.node();
-            is_remote.then(|| (place.leader, place.leader_lane() % cores))
-        })
-    }
-
-    /// The cores of other nodes in service that have a replica of a partition.
-    pub fn other_replicas(&self, key: PartitionKey) -> Vec<RemoteCore> {
-        self.image(|image| {
-            let place = image
-                .topic_by_id(key.topic)
-                .and_then(|topic| topic.partition(key.index));
-            let replicas = place.into_iter().flat_map(|place| &place.replicas);
-            let others = replicas
-                .filter(|replica| replica.node != image.node() && image.serves(replica.node));
-            let core = |replica: &Replica| {
-                Some((
-                    replica.node,
-                    replica.lane % image.registration(replica.node)?.cores.max(1),
-                ))
-            };
-            others.filter_map(core).collect()
-        })
-    }
-
-    /// About `bytes_max` bytes of this core's replica of a partition, committed or not. `None` if
-    /// they can't be read.
-    pub async fn stored(
-        &self,
-        key: PartitionKey,
-        from: Offset,
-        bytes_max: usize,
-    ) -> Option<Vec<Buf>> {
-        let lane = Rc::clone(&self.partitions.get(key)?.lane);
-        let ends = lane.ends(key)?;
-        // The log may start within the batch that is asked for.
-        let batches = match lane
-            .read(key, from.max(ends.start), bytes_max, ends.durable_end)
-            .ok()?
-        {
-            ReadPlan::Ready(batches) => batches,
-            ReadPlan::Cold(cold) => cold.read().await.ok()?,
-        };
-        Some(batches.bufs)
+    pub(crate) fn connect(&self, nodes: &Rc<dyn OtherNodes>) {
+        *self.0.borrow_mut() = Some(Rc::downgrade(nodes));
     }
 
     /// Asks a core of another node. The result is empty if it did not answer.
-    pub(super) async fn ask_remote(&self, core: RemoteCore, request: Request) -> PartitionResults {
-        match self.cluster.nodes.get() {
+    pub(super) async fn ask(&self, core: RemoteCore, request: Request) -> PartitionResults {
+        match self.get() {
             Some(nodes) => nodes.ask(core, request).await,
             None => PartitionResults::new(),
         }
     }
+}
 
-    /// Answers another node. Never asks a further one, so that two nodes that disagree on the
-    /// leader do not ask each other forever.
-    pub async fn answer_remote(self: &Rc<Self>, request: Request) -> PartitionResults {
-        let results = match request {
-            Request::ParticipationQuery(question) => vec![self.takes_part_here(question).await],
-            Request::WriteMarkers(markers) => self.write_markers_here(markers).await,
-            Request::HighWatermarks(keys) => return self.high_watermarks_here(keys).await,
-        };
-        results
-            .into_iter()
-            .map(|done| done.map(|()| None))
-            .collect()
-    }
-
-    async fn high_watermarks_here(self: &Rc<Self>, keys: Vec<PartitionKey>) -> PartitionResults {
-        let questions = keys.into_iter().map(|key| FindOffset {
-            key,
-            timestamp: LATEST,
-            isolation: Isolation::ReadUncommitted,
-            current_leader_epoch: -1,
-        });
-        let ends = self.ask_each(questions.collect()).await.into_iter();
-        ends.map(|end| Ok(Some(Offset(end?.offset)))).collect()
-    }
-
-    /// The high watermarks of partitions on any node. `None` for one whose leader does not answer.
-    pub async fn high_watermarks(self: &Rc<Self>, keys: &[PartitionKey]) -> Vec<Option<Offset>> {
-        let ends = self
-            .ask_leaders(keys, |key| *key, Request::HighWatermarks)
-            .await;
-        ends.into_iter().map(|end| end.ok().flatten()).collect()
-    }
-
-    /// Writes markers to partitions on any node. The results are in the order of the partitions.
-    pub async fn write_markers(self: &Rc<Self>, markers: Markers) -> Vec<MarkerOutcome> {
-        let mut places = markers.places.iter();
-        if places.all(|place| self.remote_leader(place.key).is_none()) {
-            return self.write_markers_here(markers).await;
+/// Answers another node. Never asks a further one, so that two nodes that disagree on the
+/// leader do not ask each other forever.
+pub(crate) async fn answer_remote(shard: &Rc<Shard>, request: Request) -> PartitionResults {
+    let results = match request {
+        Request::ParticipationQuery(question) => {
+            vec![verify::takes_part_here(shard, question).await]
         }
-        let Markers {
+        Request::WriteMarkers(markers) => asks::write_markers_here(shard, markers).await,
+        Request::HighWatermarks(keys) => return high_watermarks_here(shard, keys).await,
+    };
+    results
+        .into_iter()
+        .map(|done| done.map(|()| None))
+        .collect()
+}
+
+async fn high_watermarks_here(shard: &Rc<Shard>, keys: Vec<PartitionKey>) -> PartitionResults {
+    let questions = keys.into_iter().map(|key| FindOffset {
+        key,
+        timestamp: LATEST,
+        isolation: Isolation::ReadUncommitted,
+        current_leader_epoch: -1,
+    });
+    let ends = shard.ask_each(questions.collect()).await.into_iter();
+    ends.map(|end| Ok(Some(Offset(end?.offset)))).collect()
+}
+
+/// The high watermarks of partitions on any node. `None` for one whose leader does not answer.
+pub(crate) async fn high_watermarks(
+    shard: &Rc<Shard>,
+    keys: &[PartitionKey],
+) -> Vec<Option<Offset>> {
+    let ends = ask_leaders(shard, keys, |key| *key, Request::HighWatermarks).await;
+    ends.into_iter().map(|end| end.ok().flatten()).collect()
+}
+
+/// Writes markers to partitions on any node. The results are in the order of the partitions.
+pub(crate) async fn write_markers(shard: &Rc<Shard>, markers: Markers) -> Vec<MarkerOutcome> {
+    let mut places = markers.places.iter();
+    if places.all(|place| shard.image.remote_leader(place.key).is_none()) {
+        return asks::write_markers_here(shard, markers).await;
+    }
+    let Markers {
+        end,
+        epoch_is_new,
+        places,
+    } = markers;
+    let request = |places| {
+        Request::WriteMarkers(Markers {
             end,
             epoch_is_new,
             places,
-        } = markers;
-        let request = |places| {
-            Request::WriteMarkers(Markers {
-                end,
-                epoch_is_new,
-                places,
-            })
-        };
-        let written = self.ask_leaders(&places, |place| place.key, request).await;
-        written.into_iter().map(|one| one.map(drop)).collect()
-    }
+        })
+    };
+    let written = ask_leaders(shard, &places, |place| place.key, request).await;
+    written.into_iter().map(|one| one.map(drop)).collect()
+}
 
-    /// Sends each leader a request with its items. The results are in the order of the items.
-    async fn ask_leaders<T: Copy>(
-        self: &Rc<Self>,
-        items: &[T],
-        key: impl Fn(&T) -> PartitionKey,
-        request: impl Fn(Vec<T>) -> Request,
-    ) -> PartitionResults {
-        let mut outcomes = vec![Err(ErrorCode::NotLeaderOrFollower); items.len()];
-        let mut by_core: BTreeMap<Option<RemoteCore>, Vec<usize>> = BTreeMap::new();
-        for (nth, item) in items.iter().enumerate() {
-            let core = self.remote_leader(key(item));
-            by_core.entry(core).or_default().push(nth);
-        }
-        let mut asked = Vec::with_capacity(by_core.len());
-        for (core, numbers) in by_core {
-            let request = request(numbers.iter().map(|nth| items[*nth]).collect());
-            let shard = Rc::clone(self);
-            let answer = spawn(async move {
-                match core {
-                    Some(core) => shard.ask_remote(core, request).await,
-                    None => shard.answer_remote(request).await,
-                }
-            });
-            asked.push((numbers, answer));
-        }
-        for (numbers, answer) in asked {
-            for (nth, outcome) in numbers.into_iter().zip(answer.await) {
-                outcomes[nth] = outcome;
-            }
-        }
-        outcomes
+/// Sends each leader a request with its items. The results are in the order of the items.
+async fn ask_leaders<T: Copy>(
+    shard: &Rc<Shard>,
+    items: &[T],
+    key: impl Fn(&T) -> PartitionKey,
+    request: impl Fn(Vec<T>) -> Request,
+) -> PartitionResults {
+    let mut outcomes = vec![Err(ErrorCode::NotLeaderOrFollower); items.len()];
+    let mut by_core: BTreeMap<Option<RemoteCore>, Vec<usize>> = BTreeMap::new();
+    for (nth, item) in items.iter().enumerate() {
+        let core = shard.image.remote_leader(key(item));
+        by_core.entry(core).or_default().push(nth);
     }
+    let mut asked = Vec::with_capacity(by_core.len());
+    for (core, numbers) in by_core {
+        let request = request(numbers.iter().map(|nth| items[*nth]).collect());
+        let shard = Rc::clone(shard);
+        let answer = spawn(async move {
+            match core {
+                Some(core) => shard.cluster.nodes.ask(core, request).await,
+                None => answer_remote(&shard, request).await,
+            }
+        });
+        asked.push((numbers, answer));
+    }
+    for (numbers, answer) in asked {
+        for (nth, outcome) in numbers.into_iter().zip(answer.await) {
+            outcomes[nth] = outcome;
+        }
+    }
+    outcomes
 }

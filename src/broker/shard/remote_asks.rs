@@ -13,6 +13,10 @@ use streambus_metadata::derived::{Derived, Numbered};
 use super::Shard;
 use super::quotas::messages;
 use super::remote::RemoteCore;
+pub(crate) use log_starts::log_starts;
+pub(super) use shares::append_dead_letters;
+pub(crate) use shares::{open_shares, sync_share_progress};
+pub(crate) use tenant_connections::tenant_connections;
 
 /// A message to a core of another node, which answers it.
 pub trait RemoteAsk: Into<AnyRemoteAsk> {

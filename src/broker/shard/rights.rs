@@ -135,10 +135,3 @@ impl Rights {
         self.credential_left.notified()
     }
 }
-
-impl super::Shard {
-    /// The ACLs and users of this core's image.
-    pub fn rights(&self) -> &std::rc::Rc<Rights> {
-        &self.rights
-    }
-}

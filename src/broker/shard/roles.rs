@@ -18,7 +18,10 @@ use streambus_storage::PartitionKey;
 
 use super::Shard;
 use super::asks::CoordinatorRequest;
+use super::hosted::Partitions;
+use super::image::CoreImage;
 use super::leader_log::LeaderLog;
+use super::parts::BaseParts;
 use streambus_metadata::{Delta, NodeId, PartitionPlace, Topic};
 
 /// The role of a core for a partition that it hosts.
@@ -114,13 +117,27 @@ pub trait LeadershipObserver {
 }
 
 /// The observers of one core, with the names of their topics.
-#[derive(Default)]
-pub(super) struct Observers(RefCell<Vec<(&'static str, Weak<dyn LeadershipObserver>)>>);
+pub(crate) struct Observers {
+    all: RefCell<Vec<(&'static str, Weak<dyn LeadershipObserver>)>>,
+    /// Only for the logs that observers get.
+    shard: Weak<Shard>,
+    image: Rc<CoreImage>,
+    partitions: Rc<Partitions>,
+}
 
 impl Observers {
+    pub(super) fn new(base: &BaseParts, shard: &Weak<Shard>) -> Observers {
+        Observers {
+            all: RefCell::default(),
+            shard: Weak::clone(shard),
+            image: Rc::clone(&base.image),
+            partitions: Rc::clone(&base.partitions),
+        }
+    }
+
     /// Tells all observers what has changed.
     pub(super) fn absorbed(&self, delta: &Delta, deleted: &[Rc<Topic>]) {
-        let observers = self.0.borrow().clone();
+        let observers = self.all.borrow().clone();
         for observer in observers
             .iter()
             .filter_map(|(_, observer)| observer.upgrade())
@@ -131,7 +148,7 @@ impl Observers {
 
     /// Lets all observers update their metrics.
     pub(super) fn report(&self) {
-        let observers = self.0.borrow();
+        let observers = self.all.borrow();
         for observer in observers.iter().filter_map(|(_, one)| one.upgrade()) {
             observer.report();
         }
@@ -139,23 +156,30 @@ impl Observers {
 
     /// The observers of a topic that still exist.
     pub(super) fn of(&self, topic: &str) -> Vec<Rc<dyn LeadershipObserver>> {
-        let observers = self.0.borrow();
+        let observers = self.all.borrow();
         let own = observers.iter().filter(|(name, _)| *name == topic);
         own.filter_map(|(_, observer)| observer.upgrade()).collect()
     }
-}
 
-impl Shard {
+    fn give_log(&self, observer: &dyn LeadershipObserver, key: PartitionKey, epoch: LeaderEpoch) {
+        // Without the shard, the core is ending.
+        if let Some(shard) = self.shard.upgrade() {
+            observer.became_leader(LeaderLog::new(shard, key, epoch));
+        }
+    }
+
     /// Calls `observer` for each partition of a topic that this core leads now or later, until the
     /// observer is dropped.
-    pub fn observe_leadership(
-        self: &Rc<Self>,
+    pub(crate) fn observe_leadership(
+        &self,
         topic: &'static str,
         observer: &Rc<dyn LeadershipObserver>,
     ) {
         let entry = (topic, Rc::downgrade(observer));
-        self.coordinators.observers.0.borrow_mut().push(entry);
-        let topic = self.image(|image| image.topic(topic).map(|topic| topic.id));
+        self.all.borrow_mut().push(entry);
+        let topic = self
+            .image
+            .with(|image| image.topic(topic).map(|topic| topic.id));
         for key in self.partitions.led_keys() {
             let led = self
                 .partitions
@@ -163,27 +187,29 @@ impl Shard {
                 .filter(|_| Some(key.topic) == topic);
             let epoch = led.map(|led| led.partition.leader_epoch());
             if let Some(epoch) = epoch {
-                observer.became_leader(LeaderLog::new(Rc::clone(self), key, epoch));
+                self.give_log(observer.as_ref(), key, epoch);
             }
         }
     }
 
     /// Tells those who observe a partition's topic that a marker was appended.
     pub(super) fn tell_of_end(&self, key: PartitionKey, end: &TransactionEnd, log_end: Offset) {
-        let topic = self.image(|image| image.topic_by_id(key.topic).cloned());
-        let observers = topic.map(|topic| self.coordinators.observers.of(&topic.name));
+        let topic = self
+            .image
+            .with(|image| image.topic_by_id(key.topic).cloned());
+        let observers = topic.map(|topic| self.of(&topic.name));
         for observer in observers.into_iter().flatten() {
             observer.transaction_ended(key, end, log_end);
         }
     }
 
     /// Tells those who observe a topic what changed.
-    pub(super) fn tell_observers(self: &Rc<Self>, topic: &str, events: &[RoleEvent]) {
-        for observer in self.coordinators.observers.of(topic) {
+    pub(super) fn tell(&self, topic: &str, events: &[RoleEvent]) {
+        for observer in self.of(topic) {
             for event in events {
                 match *event {
                     RoleEvent::BecameLeader(key, epoch) => {
-                        observer.became_leader(LeaderLog::new(Rc::clone(self), key, epoch));
+                        self.give_log(observer.as_ref(), key, epoch);
                     }
                     RoleEvent::Resigned(key) => observer.resigned(key),
                     RoleEvent::BecameFollower(..) => {}

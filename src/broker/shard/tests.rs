@@ -1,5 +1,6 @@
 //! Tests one core with one lane, in a simulation.
 
+mod parts;
 mod producers;
 mod replicas;
 
@@ -32,7 +33,7 @@ use super::asks::{
 };
 use super::remote::Markers;
 use super::replicas::{Comparison, FollowingNode};
-use super::{AnswerFuture, LeaderLog, LeadershipObserver, OpenedLane, Shard, Space};
+use super::{AnswerFuture, LeaderLog, LeadershipObserver, OpenedLane, Shard, Space, asks};
 use streambus_metadata::{
     Change, ConfigScope, Delta, Identity, Image, Limits, NodeFile, NodeId, NodeView,
     PartitionPlace, Registration, Replica, Topic,
@@ -126,7 +127,7 @@ fn core_knowing(
     );
     // No controller renews it.
     let lease = Lease::until(Duration::from_hours(10_000));
-    shard.cluster.lease.renew(lease, None);
+    shard.lease.renew(lease, None);
     shard
 }
 
@@ -245,7 +246,10 @@ async fn leadership(shard: Rc<Shard>) {
     let heard = Rc::new(ObserverCalls::default());
     let observer: Rc<dyn LeadershipObserver> = Rc::clone(&heard) as Rc<dyn LeadershipObserver>;
     let id = create(&shard, INTERNAL, &[0, 1]);
-    shard.observe_leadership(INTERNAL, &observer);
+    shard
+        .coordinators
+        .observers
+        .observe_leadership(INTERNAL, &observer);
     assert_eq!(heard.led(), [(0, 3)], "of what it leads already");
     create(&shard, "other", &[0]);
     let place = PartitionPlace {
@@ -295,7 +299,10 @@ pub(super) fn log(shard: &Rc<Shard>) -> LeaderLog {
     let heard = Rc::new(ObserverCalls::default());
     let observer: Rc<dyn LeadershipObserver> = Rc::clone(&heard) as Rc<dyn LeadershipObserver>;
     create(shard, INTERNAL, &[0]);
-    shard.observe_leadership(INTERNAL, &observer);
+    shard
+        .coordinators
+        .observers
+        .observe_leadership(INTERNAL, &observer);
     heard.led.take().remove(0)
 }
 
@@ -392,7 +399,7 @@ async fn client(shard: Rc<Shard>) {
             origin,
             writer: None,
         };
-        let outcome = shard.append(vec![item]).await.committed().await;
+        let outcome = asks::append(&shard, vec![item]).await.committed().await;
         let code = outcome[0]
             .as_ref()
             .err()
@@ -446,7 +453,7 @@ async fn two_lanes(_: Rc<Shard>) {
             origin: AppendOrigin::Client,
             writer: None,
         };
-        shard.append(vec![item]).await.committed().await[0].is_ok()
+        asks::append(&shard, vec![item]).await.committed().await[0].is_ok()
     };
     let of_other_lane = shard.lanes.get(1).unwrap().decompressions().join();
     let second = Duration::from_secs(1);
@@ -459,7 +466,7 @@ async fn two_lanes(_: Rc<Shard>) {
     assert!(append(2, 3, 1).await, "and these delay nobody else");
     drop(of_other_lane);
     assert!(large.await && own.await);
-    assert_eq!(shard.lanes.scans.connections(), 0);
+    assert_eq!(shard.writers.appender.scanning_connections(), 0);
 }
 
 #[test]
@@ -507,7 +514,7 @@ async fn many_partitions(shard: Rc<Shard>) {
     let items = (0..).take(PARTITIONS).map(item).collect();
     let mut polls = 0;
     {
-        let mut wait = pin!(shard.await_records(items, 1));
+        let mut wait = pin!(asks::await_records(&shard, items, 1));
         while shard.waiting() < PARTITIONS {
             let polled = wait.as_mut().poll(&mut Context::from_waker(Waker::noop()));
             assert!(polled.is_pending());

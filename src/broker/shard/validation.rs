@@ -5,29 +5,49 @@
 //! gives up its turn to decompress, the registry is asked, and the pass begins again.
 
 use std::borrow::Cow;
+use std::cell::OnceCell;
 use std::rc::Rc;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::records::{BatchView, Codec, DecompressLimits, Progress};
-use streambus_proto::validation::{BatchValidator, RecordVerdict, TopicValidation, Validators};
+use streambus_proto::validation::{
+    BatchValidator, CoreValidator, RecordVerdict, TopicValidation, Validators,
+};
 use streambus_shards::{now, off_core};
 use streambus_storage::Lane;
+use streambus_telemetry::CoreMetrics;
 
+use super::LongWork;
 use super::asks::{AppendItem, AppendRefusal};
 use super::contents::{NAMED_RECORDS_MAX, unsound};
 use super::inspect::SHORT_BYTES_MAX;
-use super::scans::Scan;
+use super::parts::BaseParts;
+use super::scans::{Scan, Scans};
 use super::tenant_header::TenantHeaderCheck;
-use super::{LongWork, Shard};
 
 /// The work between two yields, in the validator's units: about 100 µs.
 const STEP_UNITS: usize = 5_000;
 /// What a record counts that is not valid yet. Its message or its look-up allocates.
 const FAULT_UNITS: usize = 500;
 
-impl Shard {
+/// Checks the produced batches of one core against their schemas and tenants.
+pub(crate) struct SchemaChecks {
+    validator: OnceCell<Rc<dyn CoreValidator>>,
+    metrics: Rc<CoreMetrics>,
+    scans: Rc<Scans>,
+}
+
+impl SchemaChecks {
+    pub(super) fn new(base: &BaseParts) -> SchemaChecks {
+        SchemaChecks {
+            validator: OnceCell::default(),
+            metrics: Rc::clone(&base.metrics),
+            scans: Rc::clone(&base.scans),
+        }
+    }
+
     /// Gives this core its validator. Call it before the core serves.
-    pub fn validate_with(&self, validators: &dyn Validators) {
+    pub(crate) fn validate_with(&self, validators: &dyn Validators) {
         self.validator.get_or_init(|| validators.for_core());
     }
 
@@ -44,7 +64,7 @@ impl Shard {
         let began = topic.has_schemas().then(now);
         let verdict = self.check_records(item, topic, lane).await;
         if let Some(began) = began {
-            let metrics = &self.metrics().produce.validation;
+            let metrics = &self.metrics.produce.validation;
             metrics.time.add(began.elapsed());
             let batches = match &verdict {
                 Ok(()) => &metrics.valid,
@@ -82,12 +102,12 @@ impl Shard {
             has_schemas: topic.has_schemas(),
         };
         loop {
-            let (outcome, turn) = self.lanes.scans.scan(item.connection, &pass, lane).await?;
+            let (outcome, turn) = self.scans.scan(item.connection, &pass, lane).await?;
             drop(turn);
             match outcome {
                 PassOutcome::Valid => return Ok(()),
                 PassOutcome::Incomplete => {
-                    self.metrics().produce.validation.lookups.increment(1);
+                    self.metrics.produce.validation.lookups.increment(1);
                     let look_up = Rc::clone(&pass.validator).look_up();
                     look_up.await.map_err(|why| later(&why.reason))?;
                 }

@@ -19,6 +19,7 @@ use super::*;
 use crate::coordinators::groups::{Client, GroupCoordinator};
 use crate::coordinators::requests::GroupRequest;
 use crate::coordinators::topics::OFFSETS_TOPIC;
+use crate::shard::asks;
 use crate::shard::asks::{
     Acks, AppendItem, AppendOrigin, AppendOutcome, AwaitItem, ConnectionKey, ReadFrom, ReadItem,
     ReadOutcome, TransactionalWriter,
@@ -63,7 +64,7 @@ impl Rig {
     /// Sends a request to the coordinator. Tries again while the coordinator reads its log.
     async fn ask(&mut self, request: TransactionRequest) -> TransactionAnswer {
         loop {
-            match self.shard.transact(ID, request.clone()).await {
+            match asks::transact(&self.shard, ID, request.clone()).await {
                 Err(ErrorCode::CoordinatorLoadInProgress) => sleep(RETRY_AFTER).await,
                 Ok(answer) => {
                     if let TransactionAnswer::Producer(producer) = answer {
@@ -156,7 +157,10 @@ impl Rig {
     /// duplicates.
     async fn append(&self, items: Vec<AppendItem>) -> Vec<AppendOutcome> {
         loop {
-            let appended = self.shard.append(items.clone()).await.committed().await;
+            let appended = asks::append(&self.shard, items.clone())
+                .await
+                .committed()
+                .await;
             let is_late = |outcome: &AppendOutcome| {
                 let refusal = outcome.as_ref().err();
                 refusal.is_some_and(|refusal| refusal.code.is_retriable())
@@ -178,7 +182,7 @@ impl Rig {
             isolation,
             current_leader_epoch: -1,
         };
-        self.shard.read(vec![item], 1 << 20).await.remove(0)
+        asks::read(&self.shard, vec![item], 1 << 20).await.remove(0)
     }
 
     /// Waits until readers of committed records see everything, and returns what they skip.
@@ -347,7 +351,7 @@ fn waits_for_partitions_that_commit_nothing_end() {
             3,
             &[0, 1],
         );
-        let appending = shard.append(vec![rig.batch(key, PRODUCE_V2)]);
+        let appending = asks::append(&shard, vec![rig.batch(key, PRODUCE_V2)]);
         let outcome = timeout(LONG, appending).await.unwrap().committed().await;
         let refusal = outcome[0].as_ref().unwrap_err();
         assert_eq!(refusal.code, ErrorCode::ConcurrentTransactions);
@@ -423,7 +427,7 @@ fn a_marker_wakes_a_reader_of_committed_records() {
             isolation: Isolation::ReadCommitted,
             bytes_max: 1 << 20,
         };
-        let mut waiting = std::pin::pin!(shard.await_records(vec![item], 1));
+        let mut waiting = std::pin::pin!(asks::await_records(&shard, vec![item], 1));
         let batch = rig.batch(key, PRODUCE_V2);
         assert!(rig.append(vec![batch]).await[0].is_ok());
         assert!(timeout(Duration::from_secs(1), &mut waiting).await.is_err());

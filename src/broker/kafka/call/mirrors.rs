@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use crate::shard::asks;
 use serde_json::{Value, json};
 use streambus_metadata::commands::DerivedCommand;
 use streambus_metadata::tables::mirror_steps::Fork;
@@ -66,7 +67,7 @@ impl Call {
 
     /// Appends batches of a source. The results are in the order of the items.
     pub(crate) async fn append_mirrored(&self, items: Vec<MirroredBatches>) -> Vec<MirrorOutcome> {
-        self.broker.shard.append_mirrored(items).await
+        asks::append_mirrored(&self.broker.shard, items).await
     }
 
     /// Completes the switch or the cut of a resolved topic, in the partitions that this node leads.

@@ -9,6 +9,7 @@ use streambus_storage::PartitionKey;
 
 use super::topics::TopicName;
 use super::{Call, racks};
+use crate::shard::asks;
 use crate::shard::asks::{
     AppendItem, Ask, AwaitItem, MarkerOutcome, MeshAsk, PartitionSize, PartitionSizes,
     PendingAppends, Question, ReadFrom, ReadItem, ReadOutcome,
@@ -18,14 +19,14 @@ use crate::shard::remote::Markers;
 impl Call {
     /// Appends batches in their order.
     pub(crate) fn append(&self, items: Vec<AppendItem>) -> impl Future<Output = PendingAppends> {
-        self.broker.shard.append(items)
+        asks::append(&self.broker.shard, items)
     }
 
     /// The sequence of an earlier batch of this producer that was refused and must come first.
     pub(crate) fn awaited(&self, key: PartitionKey, records: &[u8]) -> Option<i32> {
         self.broker
             .shard
-            .image(|image| self.broker.shard.refused().awaited(image, key, records))
+            .image(|image| self.broker.shard.refused.awaited(image, key, records))
     }
 
     /// Remembers a batch that was refused with `code`, so that no later batch of its producer is
@@ -47,7 +48,7 @@ impl Call {
             }
             TopicName::Name(_) => return,
         };
-        self.broker.shard.refused().remember(topic, index, records);
+        self.broker.shard.refused.remember(topic, index, records);
     }
 
     /// Reads about `bytes_max` in total. The results are in the order of the items.
@@ -56,7 +57,7 @@ impl Call {
         items: Vec<ReadItem>,
         bytes_max: usize,
     ) -> impl Future<Output = Vec<ReadOutcome>> {
-        self.broker.shard.read(items, bytes_max)
+        asks::read(&self.broker.shard, items, bytes_max)
     }
 
     /// Waits until about `missing` more bytes can be read.
@@ -65,7 +66,7 @@ impl Call {
         items: Vec<AwaitItem>,
         missing: usize,
     ) -> impl Future<Output = ()> {
-        self.broker.shard.await_records(items, missing)
+        asks::await_records(&self.broker.shard, items, missing)
     }
 
     /// The replica that serves a consumer in this rack.
@@ -88,7 +89,7 @@ impl Call {
 
     /// Ends a transaction in partitions that this node leads.
     pub(crate) async fn write_markers(&self, markers: Markers) -> Vec<MarkerOutcome> {
-        self.broker.shard.write_markers_here(markers).await
+        asks::write_markers_here(&self.broker.shard, markers).await
     }
 
     /// The sizes of a core's logs. To name their topics, the handler resolves the ids. A core that

@@ -3,6 +3,7 @@
 use std::ops::Bound;
 use std::time::Duration;
 
+use crate::shard::quotas;
 use serde_json::{Value, json};
 use streambus_metadata::commands::AlterClientQuota;
 use streambus_metadata::tables::client_quotas::{CLIENT_QUOTA_KEYS, ClientEntity, EntityName};
@@ -303,7 +304,7 @@ impl Call {
             let _ = self.catch_up().await;
             shard.image(|image| image.tenant(id).map(drop).ok_or_else(|| unknown_tenant(id)))?;
         }
-        let used = shard.cluster_use(id).await.ok_or_else(|| {
+        let used = quotas::cluster_use(shard, id).await.ok_or_else(|| {
             let message = "the node that counts for this tenant did not answer; try again";
             Refusal::new(ErrorCode::RequestTimedOut, message)
         })?;

@@ -231,7 +231,7 @@ impl Call {
     /// Waits until the connection may have lost a right, from this call on.
     pub(crate) fn rights_changed(&self) -> impl Future<Output = ()> {
         let has_acls = self.conn.access.is_some();
-        let changed = has_acls.then(|| self.broker.shard.rights().acls_changed());
+        let changed = has_acls.then(|| self.broker.shard.rights.acls_changed());
         async move {
             match changed {
                 Some(changed) => changed.await,

@@ -24,6 +24,7 @@ use crate::kafka::access::ResourceName::{Group, Topic};
 use crate::kafka::host::Host;
 use crate::kafka::share_sessions::{NamedPartition, ShareSession, ShareSessions};
 use crate::shard::asks::{ShareItem, ShareOutcome, ShareTerms};
+use crate::shard::{asks, remote, remote_asks};
 
 const DENIED: ErrorCode = ErrorCode::TopicAuthorizationFailed;
 
@@ -77,7 +78,7 @@ impl Call {
         terms: &ShareTerms,
         items: Vec<ShareItem>,
     ) -> Vec<ShareOutcome> {
-        self.broker.shard.exchange_shares(terms, items).await
+        asks::exchange_shares(&self.broker.shard, terms, items).await
     }
 
     /// Waits until a member may get about `bytes_min` bytes.
@@ -87,10 +88,7 @@ impl Call {
         keys: Vec<PartitionKey>,
         bytes_min: usize,
     ) {
-        self.broker
-            .shard
-            .await_shares(&session.key.0, keys, bytes_min)
-            .await;
+        asks::await_shares(&self.broker.shard, &session.key.0, keys, bytes_min).await;
     }
 
     /// Whether records wait for a member in partitions that it reads from other brokers.
@@ -100,7 +98,7 @@ impl Call {
             idle_member_id: (&*session.key.1).into(),
             ..SyncShareProgressRequest::default()
         };
-        let response = self.broker.shard.sync_share_progress(&request).await;
+        let response = remote_asks::sync_share_progress(&self.broker.shard, &request).await;
         response.backlogs.iter().any(|one| {
             let key = NamedPartition {
                 topic: one.topic_id,
@@ -129,17 +127,14 @@ impl Call {
         &self,
         keys: Vec<PartitionKey>,
     ) -> BTreeMap<PartitionKey, (i64, i64)> {
-        let ends = self.broker.shard.high_watermarks(&keys).await;
+        let ends = remote::high_watermarks(&self.broker.shard, &keys).await;
         let ends: BTreeMap<_, _> = keys
             .into_iter()
             .zip(ends)
             .filter_map(|(key, end)| Some((key, end?.0)))
             .collect();
-        let starts = self
-            .broker
-            .shard
-            .log_starts(ends.keys().copied().collect())
-            .await;
+        let starts =
+            remote_asks::log_starts(&self.broker.shard, ends.keys().copied().collect()).await;
         starts
             .into_iter()
             .map(|(key, start)| (key, (start, ends[&key])))

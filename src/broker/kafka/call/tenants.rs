@@ -10,6 +10,7 @@ use streambus_proto::tenant::split;
 
 use super::Call;
 use crate::kafka::host::Host;
+use crate::shard::remote_asks;
 
 impl<H: Host> Call<H> {
     fn assert_above_tenants(&self) {
@@ -88,6 +89,6 @@ impl Call {
     /// The connections of a tenant's clients to all nodes. `None` if one does not answer.
     pub(crate) async fn tenant_connections(&self, id: &str) -> Option<u64> {
         self.assert_above_tenants();
-        self.broker.shard.tenant_connections(id).await
+        remote_asks::tenant_connections(&self.broker.shard, id).await
     }
 }

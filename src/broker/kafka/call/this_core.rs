@@ -61,12 +61,12 @@ impl Call {
 
     /// Measurements of the last commit of this core.
     pub(crate) fn last_commit(&self) -> Option<CommitMeasurement> {
-        self.broker.shard.last_commit()
+        self.broker.shard.upkeep.figures.last_commit()
     }
 
     /// Whether a node went out of service a moment ago.
     pub(crate) fn left_lately(&self, node: NodeId) -> bool {
-        self.broker.shard.left_lately(node)
+        self.broker.shard.cluster.departures.left_lately(node)
     }
 
     /// The cores behind the broker that the client talks to. With a core listener, that is one.

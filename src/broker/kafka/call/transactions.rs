@@ -14,6 +14,7 @@ use crate::coordinators::topics::OFFSETS_TOPIC;
 use crate::kafka::access::Operation;
 use crate::kafka::access::ResourceName::{Topic, TransactionalId};
 use crate::kafka::request_memory::Steps;
+use crate::shard::asks;
 use crate::shard::asks::TransactionalWriter;
 
 /// The cost of a pattern that counts as one entry of a request.
@@ -42,7 +43,7 @@ impl Call {
                 }
             }
         }
-        self.broker.shard.transact(&id, request).await
+        asks::transact(&self.broker.shard, &id, request).await
     }
 
     /// Checks the right to a transactional id, and returns its stored name.
@@ -84,7 +85,7 @@ impl Call {
         id: &str,
     ) -> Result<Option<TransactionView>, ErrorCode> {
         let id = self.transactional_id(Operation::Describe, id)?;
-        let mut found = self.broker.shard.describe_transaction(&id).await?;
+        let mut found = asks::describe_transaction(&self.broker.shard, &id).await?;
         if let Some(view) = &mut found {
             view.partitions.retain_mut(|one| {
                 if self.conn.tenant.is_some() {
@@ -109,7 +110,7 @@ impl Call {
     ) -> Result<Vec<TransactionListing>, ErrorCode> {
         // A tenant's pattern is about its own names, which the coordinators do not have.
         let pattern = filter.pattern.take_if(|_| self.conn.tenant.is_some());
-        let listed = self.broker.shard.list_transactions(self.cores(), filter);
+        let listed = asks::list_transactions(&self.broker.shard, self.cores(), filter);
         let listed = listed.await?;
         let own = |one: TransactionListing, id: String| TransactionListing {
             transactional_id: id.into(),

@@ -218,14 +218,14 @@ pub(super) fn watch_tenant(
     let tenant = Rc::clone(conn.tenant.as_ref()?);
     // Services keep their connections for a while, and must not hold up a deletion.
     let is_client = !conn.is_in_process && !conn.principal.is_service();
-    let counted = is_client.then(|| (Rc::clone(broker.shard.rights()), Rc::clone(&tenant)));
+    let counted = is_client.then(|| (Rc::clone(&broker.shard.rights), Rc::clone(&tenant)));
     if let Some((rights, tenant)) = &counted {
         rights.count_connection(tenant.id(), 1);
     }
     let (broker, conn, socket) = (Rc::clone(broker), Rc::clone(conn), socket.clone());
     let closing = spawn(async move {
         let reason = loop {
-            let left = broker.shard.rights().tenant_left();
+            let left = broker.shard.rights.tenant_left();
             match broker.shard.image(|image| tenant.check(image)) {
                 Ok(()) => left.await,
                 Err(reason) => break reason,
@@ -252,7 +252,7 @@ pub(super) fn watch_user(
     let (broker, call, socket) = (Rc::clone(broker), call_of(broker, conn), socket.clone());
     Some(spawn(async move {
         loop {
-            let left = broker.shard.rights().credential_left();
+            let left = broker.shard.rights.credential_left();
             let login = session.login.borrow().clone();
             if login.is_some_and(|login| !call.still_exists(&login.user, login.source)) {
                 break;

@@ -135,7 +135,7 @@ impl InProcessEntry {
             }
             None::<()>
         };
-        broker.shard.lifecycle().watch_cluster(look).await;
+        broker.shard.lifecycle.watch_cluster(look).await;
     }
 }
 

@@ -30,7 +30,7 @@ impl Ask for Absorb {
             shard.absorb(delta);
             let are_defaults = |change: &Change| matches!(change, Change::BrokerConfigsSet { .. });
             if delta.changes.iter().any(are_defaults) {
-                shard.refresh_all().await;
+                shard.hosting.refresh_all().await;
             }
             yield_if_needed().await;
         }

@@ -17,7 +17,7 @@ use streambus_telemetry::traces::tracer;
 use super::owners::{AboutPartition, CORE_ENDED, PARTITIONS_PER_STEP};
 use super::{Ask, RemoteAnswer};
 use crate::shard::append::AppendState;
-use crate::shard::{CommitStages, Shard};
+use crate::shard::{CommitStages, Shard, append};
 
 /// Batches to append.
 #[derive(Debug)]
@@ -28,10 +28,16 @@ impl Ask for Append {
     type Answer = Box<(Vec<AppendOutcome>, CommitStages)>;
 
     async fn run(self, shard: Rc<Shard>) -> Self::Answer {
-        let turn = shard.lanes.remote_appends.join();
+        let turn = shard.writers.appender.join_remote_line();
         turn.first().await;
-        let pending = shard.append_counted(self.0, Some(turn)).await;
-        Box::new(shard.committed_in_stages(pending, traced_now()).await)
+        let pending = append_counted(&shard, self.0, Some(turn)).await;
+        Box::new(
+            shard
+                .writers
+                .appender
+                .committed_in_stages(pending, traced_now())
+                .await,
+        )
     }
 }
 
@@ -201,7 +207,12 @@ impl PendingAppends {
     /// The same, with the stages on the core that took longest.
     pub async fn committed_in_stages(self) -> (Vec<AppendOutcome>, CommitStages) {
         let (places, pending) = self.here.unwrap_or_default();
-        let (here, mut slowest) = self.shard.committed_in_stages(pending, self.appended).await;
+        let (here, mut slowest) = self
+            .shard
+            .writers
+            .appender
+            .committed_in_stages(pending, self.appended)
+            .await;
         if self.remote.is_empty() {
             return (here, slowest);
         }
@@ -221,85 +232,67 @@ impl PendingAppends {
     }
 }
 
-impl Shard {
-    /// Appends batches to their partitions on any core. When this returns, this core's batches are
-    /// in the logs in order, and the others are on their way in order.
-    pub async fn append(self: &Rc<Self>, items: Vec<AppendItem>) -> PendingAppends {
-        let mut appending = PendingAppends {
-            shard: Rc::clone(self),
-            count: items.len(),
-            appended: None,
-            here: None,
-            remote: Vec::new(),
-        };
-        let is_here = |item: &AppendItem| self.owner(item.key) == self.core();
-        let own = if items.len() < PARTITIONS_PER_STEP && items.iter().all(is_here) {
-            (!items.is_empty()).then(|| ((0..items.len()).collect(), items))
-        } else {
-            let mut by_owner = self.by_owner(items).await;
-            let own = by_owner.remove(&self.core());
-            for (core, (places, items)) in by_owner {
-                self.remember_if_moving(&items);
-                let asked = self.send(core, Append(items)).await;
-                appending.remote.push((places, asked));
-            }
-            own
-        };
-        if let Some((places, items)) = own {
-            appending.here = Some((places, self.append_counted(items, None).await));
-            appending.appended = traced_now();
+/// Appends batches to their partitions on any core. When this returns, this core's batches are
+/// in the logs in order, and the others are on their way in order.
+pub(crate) async fn append(shard: &Rc<Shard>, items: Vec<AppendItem>) -> PendingAppends {
+    let mut appending = PendingAppends {
+        shard: Rc::clone(shard),
+        count: items.len(),
+        appended: None,
+        here: None,
+        remote: Vec::new(),
+    };
+    let is_here = |item: &AppendItem| shard.owner(item.key) == shard.core();
+    let own = if items.len() < PARTITIONS_PER_STEP && items.iter().all(is_here) {
+        (!items.is_empty()).then(|| ((0..items.len()).collect(), items))
+    } else {
+        let mut by_owner = shard.by_owner(items).await;
+        let own = by_owner.remove(&shard.core());
+        for (core, (places, items)) in by_owner {
+            remember_if_moving(shard, &items);
+            let asked = shard.send(core, Append(items)).await;
+            appending.remote.push((places, asked));
         }
-        appending
+        own
+    };
+    if let Some((places, items)) = own {
+        appending.here = Some((places, append_counted(shard, items, None).await));
+        appending.appended = traced_now();
     }
+    appending
+}
 
-    /// Remembers batches for partitions that move between this node's cores. The old core may
-    /// refuse one while the producer's next batch goes to the new core, and only this core sees
-    /// both. If the old core appends it, the partition knows the producer and ignores the entry.
-    fn remember_if_moving(&self, items: &[AppendItem]) {
-        self.image(|image| {
-            for item in items {
-                if image.core_move(item.key, image.node()).is_some() {
-                    let topic = TopicRef::Id(item.key.topic);
-                    self.refused()
-                        .remember(topic, item.key.index, &item.records);
-                }
-            }
-        });
-    }
-
-    async fn committed_in_stages(
-        &self,
-        pending: Vec<AppendState>,
-        appended: Option<Instant>,
-    ) -> (Vec<AppendOutcome>, CommitStages) {
-        // Only a wait for other nodes has a deadline.
-        let is_replicated = pending.iter().any(
-            |one| matches!(one, AppendState::Committing { goal, .. } if goal.deadline.is_some()),
-        );
-        let outcomes = self.committed(pending).await;
-        let times = &self.lanes.commit_times;
-        let stages = appended.map(|appended| times.stages((appended, now()), is_replicated));
-        (outcomes, stages.unwrap_or_default())
-    }
-
-    /// Appends to this core's lanes and counts the appended batches, without refusals and
-    /// duplicates.
-    async fn append_counted(
-        self: &Rc<Self>,
-        items: Vec<AppendItem>,
-        turn: Option<Place>,
-    ) -> Vec<AppendState> {
-        let pending = self.append_here(&items, turn).await;
-        let figures = &self.metrics().produce;
-        for (item, pending) in items.iter().zip(&pending) {
-            if let AppendState::Committing { appended, .. } = pending
-                && appended.record_count > 0
-            {
-                figures.bytes.increment(item.records.len() as u64);
-                figures.records.increment(u64::from(appended.record_count));
-                figures.batches.increment(1);
+/// Remembers batches for partitions that move between this node's cores. The old core may
+/// refuse one while the producer's next batch goes to the new core, and only this core sees
+/// both. If the old core appends it, the partition knows the producer and ignores the entry.
+fn remember_if_moving(shard: &Shard, items: &[AppendItem]) {
+    shard.image(|image| {
+        for item in items {
+            if image.core_move(item.key, image.node()).is_some() {
+                let topic = TopicRef::Id(item.key.topic);
+                shard.refused.remember(topic, item.key.index, &item.records);
             }
         }
-        pending
+    });
+}
+
+/// Appends to this core's lanes and counts the appended batches, without refusals and
+/// duplicates.
+async fn append_counted(
+    shard: &Rc<Shard>,
+    items: Vec<AppendItem>,
+    turn: Option<Place>,
+) -> Vec<AppendState> {
+    let pending = append::append_here(shard, &items, turn).await;
+    let figures = &shard.metrics().produce;
+    for (item, pending) in items.iter().zip(&pending) {
+        if let AppendState::Committing { appended, .. } = pending
+            && appended.record_count > 0
+        {
+            figures.bytes.increment(item.records.len() as u64);
+            figures.records.increment(u64::from(appended.record_count));
+            figures.batches.increment(1);
+        }
     }
+    pending
 }

@@ -16,14 +16,20 @@ use streambus_proto::mirror::{MirrorState, RESET_PRODUCER};
 use streambus_proto::records::{BatchView, Batches, EndTransactionMarker, RecordsError};
 use streambus_shards::{Buf, Instant, wall_ms};
 use streambus_storage::{AppendError, Lane, PartitionKey};
+use streambus_telemetry::CoreMetrics;
 
 use super::owners::{AboutPartition, CORE_ENDED};
 use super::{AppendRefusal, Ask};
 use crate::control::Submit;
 use crate::error;
-use crate::shard::append::Goal;
-use crate::shard::hosted::HostedPartition;
-use crate::shard::replicas::OFFSET_MAX;
+use crate::shard::append::{Appender, Goal};
+use crate::shard::hosted::{HostedPartition, Partitions};
+use crate::shard::image::CoreImage;
+use crate::shard::lease::NodeLease;
+use crate::shard::parts::BaseParts;
+use crate::shard::producers::KnownProducers;
+use crate::shard::replicas::{LeaderSide, LogCuts, OFFSET_MAX};
+use crate::shard::upkeep::Space;
 use crate::shard::waiters::End;
 use crate::shard::{LongWork, Shard};
 
@@ -79,7 +85,13 @@ impl Ask for AppendMirrored {
         let mut needs = Preparations::default();
         let mut checked = Vec::with_capacity(items.len());
         for item in &items {
-            checked.push(shard.check_mirrored(item, &mut needs, &mut work).await);
+            checked.push(
+                shard
+                    .writers
+                    .mirrors
+                    .check(item, &mut needs, &mut work)
+                    .await,
+            );
         }
         for command in needs.commands() {
             // If this fails, the batches that needed it are refused below.
@@ -89,14 +101,14 @@ impl Ask for AppendMirrored {
         let mut goals = Vec::with_capacity(items.len());
         for (item, checked) in items.iter().zip(checked) {
             goals.push(match checked {
-                Ok(()) => shard.append_checked(item, &mut work).await,
+                Ok(()) => shard.writers.mirrors.append_checked(item, &mut work).await,
                 Err(refusal) => Err(refusal),
             });
         }
         let mut outcomes = Vec::with_capacity(items.len());
         for (item, goal) in items.iter().zip(goals) {
             let result = match goal {
-                Ok(goal) if item.deadline.is_some() => shard.mirror_committed(goal).await,
+                Ok(goal) if item.deadline.is_some() => shard.writers.mirrors.committed(goal).await,
                 other => other.map(drop),
             };
             let led = shard.partitions.led(item.key);
@@ -166,21 +178,47 @@ fn producer_of(batch: &BatchView<'_>) -> Option<i64> {
     producer.map(|id| id.0)
 }
 
-impl Shard {
-    /// Appends mirrored batches to partitions on any core of this node.
-    pub async fn append_mirrored(
-        self: &Rc<Self>,
-        items: Vec<MirroredBatches>,
-    ) -> Vec<MirrorOutcome> {
-        let by_owner = self.by_owner(items).await;
-        let ended = || (Err(CORE_ENDED.into()), None);
-        self.ask_owners(by_owner, AppendMirrored, ended).await
+/// Appends a source's batches to the mirrored partitions that this core leads.
+pub(in crate::shard) struct MirrorWriter {
+    image: Rc<CoreImage>,
+    partitions: Rc<Partitions>,
+    lease: Rc<NodeLease>,
+    space: Rc<Space>,
+    metrics: Rc<CoreMetrics>,
+    producers: Rc<KnownProducers>,
+    appender: Rc<Appender>,
+    cuts: Rc<LogCuts>,
+    leader: Rc<LeaderSide>,
+}
+
+impl MirrorWriter {
+    pub(in crate::shard) fn new(
+        base: &BaseParts,
+        producers: &Rc<KnownProducers>,
+        appender: &Rc<Appender>,
+        cuts: &Rc<LogCuts>,
+        leader: &Rc<LeaderSide>,
+    ) -> MirrorWriter {
+        MirrorWriter {
+            image: Rc::clone(&base.image),
+            partitions: Rc::clone(&base.partitions),
+            lease: Rc::clone(&base.lease),
+            space: Rc::clone(&base.space),
+            metrics: Rc::clone(&base.metrics),
+            producers: Rc::clone(producers),
+            appender: Rc::clone(appender),
+            cuts: Rc::clone(cuts),
+            leader: Rc::clone(leader),
+        }
     }
 
     /// Whether this core leads a partition that is mirroring and ends at `end`. Without an end,
     /// any partition will do that is not writable.
-    fn admit_mirrored(&self, key: PartitionKey, end: Option<Offset>) -> Result<(), AppendRefusal> {
-        let led = self.partitions.led(key).filter(|led| self.may_append(led));
+    fn admit(&self, key: PartitionKey, end: Option<Offset>) -> Result<(), AppendRefusal> {
+        let led = self
+            .partitions
+            .led(key)
+            .filter(|led| self.lease.may_append(led));
         let led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
         let state = led.mirror.state;
         if state == MirrorState::Writable || (end.is_some() && state != MirrorState::Mirroring) {
@@ -196,7 +234,7 @@ impl Shard {
     }
 
     /// Checks all batches of a partition, and notes what they need of the controller.
-    async fn check_mirrored(
+    async fn check(
         &self,
         item: &MirroredBatches,
         needs: &mut Preparations,
@@ -204,7 +242,7 @@ impl Shard {
     ) -> Result<(), AppendRefusal> {
         let key = item.key;
         work.yield_if_needed().await;
-        self.admit_mirrored(key, item.expected_end)?;
+        self.admit(key, item.expected_end)?;
         let Some(mut end) = item.expected_end else {
             return Ok(());
         };
@@ -234,11 +272,12 @@ impl Shard {
     }
 
     fn allows_producers(&self, key: PartitionKey, ids: (i64, i64)) -> bool {
-        self.image(|image| SkippedProducerIds::allows(image, key.topic, ids))
+        self.image
+            .with(|image| SkippedProducerIds::allows(image, key.topic, ids))
     }
 
     async fn append_checked(
-        self: &Rc<Self>,
+        &self,
         item: &MirroredBatches,
         work: &mut LongWork,
     ) -> Result<Goal, AppendRefusal> {
@@ -246,13 +285,13 @@ impl Shard {
         if let Some(expected) = item.expected_end {
             let mut end = self.start_empty_log(item, expected).await?;
             for batch in Batches::new(&item.records).flatten() {
-                while let Some(full) = self.try_append_mirrored(key, end, &batch)? {
+                while let Some(full) = self.try_append(key, end, &batch)? {
                     full.writable().await;
                 }
                 end = batch.next_offset();
                 work.yield_if_needed().await;
             }
-            self.admit_mirrored(key, Some(end))?;
+            self.admit(key, Some(end))?;
         }
         let led = self.partitions.led(key);
         let led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
@@ -267,14 +306,14 @@ impl Shard {
 
     /// Moves an empty log forward to the source's log start. Returns where the log ends then.
     async fn start_empty_log(
-        self: &Rc<Self>,
+        &self,
         item: &MirroredBatches,
         end: Offset,
     ) -> Result<Offset, AppendRefusal> {
         let first = Batches::new(&item.records).flatten().next();
         let first = first.map_or(Offset(OFFSET_MAX - 1), |batch| batch.base_offset());
         let start = item.log_start.map_or(end, |start| start.min(first));
-        self.admit_mirrored(item.key, Some(end))?;
+        self.admit(item.key, Some(end))?;
         let log_start = self
             .partitions
             .get(item.key)
@@ -282,22 +321,22 @@ impl Shard {
         if start <= end || log_start != Some(end) {
             return Ok(end);
         }
-        self.restart_led_log(item.key, start).await?;
+        self.cuts.restart_led_log(item.key, start).await?;
         // Without a batch, no commit shows that the followers have moved too.
         if let Some(deadline) = item.deadline.filter(|_| item.records.is_empty()) {
-            self.agreed(item.key, false, deadline).await?;
+            self.leader.agreed(item.key, false, deadline).await?;
         }
         Ok(start)
     }
 
     /// Tries to append a batch to a log that ends at `end`. Returns its lane if the lane is full.
-    fn try_append_mirrored(
+    fn try_append(
         &self,
         key: PartitionKey,
         end: Offset,
         batch: &BatchView<'_>,
     ) -> Result<Option<Rc<Lane>>, AppendRefusal> {
-        self.admit_mirrored(key, Some(end))?;
+        self.admit(key, Some(end))?;
         let led = self.partitions.led_mut(key);
         let mut led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
         let is_prepared = batch.partition_leader_epoch() <= led.partition.leader_epoch()
@@ -306,15 +345,15 @@ impl Shard {
             let message = "the controller has not answered; send the batches again".to_owned();
             return Err(AppendRefusal::new(ErrorCode::RequestTimedOut, message));
         }
-        if let Some(refusal) = self.space.refusal(&led.lane, self.metrics()) {
+        if let Some(refusal) = self.space.refusal(led.lane(), &self.metrics) {
             return Err(refusal);
         }
         if !led.has_enough_replicas() {
             return Err(ErrorCode::NotEnoughReplicas.into());
         }
-        match led.lane.append_replica(key, batch) {
+        match led.lane().append_replica(key, batch) {
             Ok(ends) => assert_eq!(ends.end, batch.next_offset(), "the lane of {key}"),
-            Err(AppendError::Full) => return Ok(Some(Rc::clone(&led.lane))),
+            Err(AppendError::Full) => return Ok(Some(Rc::clone(led.lane()))),
             Err(back @ AppendError::EpochGoesBack { .. }) => return Err(invalid(end, &back)),
             Err(other) => {
                 let code = error::of_append(&other);
@@ -325,20 +364,30 @@ impl Shard {
         let now_ms = wall_ms();
         let is_new = led.partition.copied(&batch.header(), marker, now_ms);
         let records = batch.record_count().unsigned_abs();
-        led.figures
+        led.figures()
             .appended(batch.as_bytes().len() as u64, records.into());
         drop(led);
         if let Some(producer) = batch.producer_id().filter(|_| is_new) {
             self.producers.entered(key, producer, now_ms);
-            self.bound_producers();
+            self.producers.bound();
         }
         Ok(None)
     }
 
-    async fn mirror_committed(&self, goal: Goal) -> Result<(), AppendRefusal> {
+    async fn committed(&self, goal: Goal) -> Result<(), AppendRefusal> {
         if planted::on("mirror-acknowledges-early") {
             return Ok(());
         }
-        self.reached(goal).await
+        self.appender.reached(goal).await
     }
+}
+
+/// Appends mirrored batches to partitions on any core of this node.
+pub(crate) async fn append_mirrored(
+    shard: &Rc<Shard>,
+    items: Vec<MirroredBatches>,
+) -> Vec<MirrorOutcome> {
+    let by_owner = shard.by_owner(items).await;
+    let ended = || (Err(CORE_ENDED.into()), None);
+    shard.ask_owners(by_owner, AppendMirrored, ended).await
 }

@@ -42,14 +42,14 @@ impl Ask for AwaitRecords {
             if now > item.seen {
                 // The end has moved since the caller read it. If the new batches are no longer in
                 // memory, they count as a few bytes.
-                let bytes = led.lane.bytes_between(item.key, item.seen, now);
+                let bytes = led.lane().bytes_between(item.key, item.seen, now);
                 let bytes = bytes.max(1).min(bytes_max);
                 if fetch.found(bytes) {
                     return;
                 }
                 bytes_max -= bytes;
             }
-            entries.push(led.waiters.add_fetch(&fetch, end, now, bytes_max));
+            entries.push(led.waiters().add_fetch(&fetch, end, now, bytes_max));
         }
         fetch.woken().await;
     }
@@ -76,25 +76,23 @@ impl AboutPartition for AwaitItem {
     }
 }
 
-impl Shard {
-    /// Waits until the partitions have gained `missing` bytes in total, on any core. May return
-    /// early. Dropping this ends the wait on all cores.
-    pub async fn await_records(self: &Rc<Self>, items: Vec<AwaitItem>, missing: usize) {
-        let mut by_owner = self.by_owner(items).await;
-        // No core knows how much the others have. If `missing` bytes arrive in total, at least one
-        // core gets its share. A fetch that is woken too early reads and waits again.
-        let missing = missing.div_ceil(by_owner.len().max(1));
-        let own = by_owner.remove(&self.core());
-        let mut asked = Vec::new();
-        for (core, (_, items)) in by_owner {
-            asked.push(self.send(core, AwaitRecords { items, missing }).await);
-        }
-        let here = async {
-            match own {
-                Some((_, items)) => AwaitRecords { items, missing }.run(Rc::clone(self)).await,
-                None => pending().await,
-            }
-        };
-        either(here, any(asked)).await;
+/// Waits until the partitions have gained `missing` bytes in total, on any core. May return
+/// early. Dropping this ends the wait on all cores.
+pub(crate) async fn await_records(shard: &Rc<Shard>, items: Vec<AwaitItem>, missing: usize) {
+    let mut by_owner = shard.by_owner(items).await;
+    // No core knows how much the others have. If `missing` bytes arrive in total, at least one
+    // core gets its share. A fetch that is woken too early reads and waits again.
+    let missing = missing.div_ceil(by_owner.len().max(1));
+    let own = by_owner.remove(&shard.core());
+    let mut asked = Vec::new();
+    for (core, (_, items)) in by_owner {
+        asked.push(shard.send(core, AwaitRecords { items, missing }).await);
     }
+    let here = async {
+        match own {
+            Some((_, items)) => AwaitRecords { items, missing }.run(Rc::clone(shard)).await,
+            None => pending().await,
+        }
+    };
+    either(here, any(asked)).await;
 }

@@ -13,6 +13,6 @@ impl Ask for CountConnections {
     type Answer = u64;
 
     async fn run(self, shard: Rc<Shard>) -> u64 {
-        shard.rights().connections_of(&self.0)
+        shard.rights.connections_of(&self.0)
     }
 }

@@ -61,7 +61,7 @@ impl DeleteRecords {
             let led = shard
                 .partitions
                 .led(key)
-                .filter(|led| shard.knows_the_end(led));
+                .filter(|led| shard.lease.knows_the_end(led));
             let led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
             let high_watermark = led.partition.high_watermark();
             let to = if before == HIGH_WATERMARK {
@@ -76,7 +76,7 @@ impl DeleteRecords {
             if to <= log_start {
                 return Ok(log_start);
             }
-            (Rc::clone(&led.lane), to, led.partition.leader_epoch())
+            (Rc::clone(led.lane()), to, led.partition.leader_epoch())
         };
         // A log starts within its synced records. With `write.caching`, later ones are committed.
         while lane.ends(key).is_some_and(|ends| ends.durable_end < to) {

@@ -32,9 +32,11 @@ impl Question for FindEpochEnd {
     type Answer = (LeaderEpoch, Offset);
 
     async fn answer(self, shard: &Rc<Shard>) -> Result<(LeaderEpoch, Offset), ErrorCode> {
-        let led = shard.led_in_epoch(self.key, self.current_leader_epoch)?;
+        let led = shard
+            .partitions
+            .led_in_epoch(self.key, self.current_leader_epoch)?;
         let (current, log_end) = (led.partition.leader_epoch(), led.partition.log_end());
-        let mut history = led.lane.leader_epochs(self.key);
+        let mut history = led.lane().leader_epochs(self.key);
         if history.last().is_none_or(|(newest, _)| *newest < current) {
             // The current epoch has no records yet.
             history.push((current, log_end));

@@ -7,10 +7,9 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::ProducerId;
 use streambus_proto::records::BatchView;
 use streambus_rules::partition::Isolation;
-use streambus_storage::{KeyHit, PartitionKey, StorageError};
+use streambus_storage::{KeyHit, PartitionKey};
 
 use super::owners::{AboutPartition, Question};
-use crate::error;
 use crate::shard::{LongWork, Shard};
 
 /// A partition, and the key of a record.
@@ -32,9 +31,9 @@ impl Question for FindKey {
     type Answer = Option<KeyHit>;
 
     async fn answer(self, shard: &Rc<Shard>) -> Result<Option<KeyHit>, ErrorCode> {
-        let (lane, mut until) = {
-            let led = shard.led_in_epoch(self.partition, -1)?;
-            if !shard.knows_the_end(&led) {
+        let (reader, mut until) = {
+            let led = shard.partitions.led_in_epoch(self.partition, -1)?;
+            if !shard.lease.knows_the_end(&led) {
                 return Err(ErrorCode::OffsetNotAvailable);
             }
             let log_start = led.partition.log_start();
@@ -42,25 +41,19 @@ impl Question for FindKey {
                 .partition
                 .readable_until(log_start, Isolation::ReadCommitted)
                 .map_err(|_| ErrorCode::OffsetNotAvailable)?;
-            (Rc::clone(&led.lane), until)
+            (led.reader(self.partition), until)
         };
         // Each round skips one more transaction and looks further back, so the log bounds the loop.
         let (mut aborted, mut work) = (Vec::new(), LongWork::default());
         loop {
-            let found = lane.latest_by_key_except(self.partition, &self.key, until, &aborted);
-            let hit = match found.await {
-                Ok(Some(hit)) => hit,
-                // The lane does not know a partition that was never written to.
-                Ok(None) | Err(StorageError::UnknownPartition(_)) => return Ok(None),
-                Err(failed) => return Err(error::of_storage(&failed)),
+            let Some(hit) = reader.find_key(&self.key, until, &aborted).await? else {
+                return Ok(None);
             };
             let Some(producer) = transactional_producer(&hit) else {
                 return Ok(Some(hit));
             };
             let (at, next) = (hit.offset, hit.offset.next());
-            aborted = shard
-                .aborted_between(self.partition, &lane, at, next)
-                .await?;
+            aborted = reader.aborted(&shard.partitions, at, next).await?;
             aborted.retain(|one| one.concerns(at, next));
             if aborted.iter().all(|one| one.producer_id != producer) {
                 return Ok(Some(hit));

@@ -5,10 +5,9 @@ use std::rc::Rc;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_rules::partition::Isolation;
-use streambus_storage::{PartitionKey, StorageError};
+use streambus_storage::PartitionKey;
 
 use super::owners::{AboutPartition, Question};
-use crate::error;
 use crate::shard::Shard;
 
 /// `ListOffsets`: the high watermark, or the last stable offset for `read_committed`.
@@ -60,12 +59,14 @@ impl Question for FindOffset {
     type Answer = FoundOffset;
 
     async fn answer(self, shard: &Rc<Shard>) -> Result<FoundOffset, ErrorCode> {
-        let (lane, log_start, until, epoch) = {
-            let led = shard.led_in_epoch(self.key, self.current_leader_epoch)?;
+        let (reader, log_start, until, epoch) = {
+            let led = shard
+                .partitions
+                .led_in_epoch(self.key, self.current_leader_epoch)?;
             // The log start does not depend on what is committed, but another leader may move it.
             let is_known = match self.timestamp {
-                EARLIEST | EARLIEST_LOCAL => shard.knows_the_start(&led),
-                _ => shard.knows_the_end(&led),
+                EARLIEST | EARLIEST_LOCAL => shard.lease.knows_the_start(&led),
+                _ => shard.lease.knows_the_end(&led),
             };
             if !is_known {
                 return Err(ErrorCode::OffsetNotAvailable);
@@ -76,7 +77,7 @@ impl Question for FindOffset {
                 .readable_until(log_start, self.isolation)
                 .map_err(|_| ErrorCode::OffsetNotAvailable)?;
             (
-                Rc::clone(&led.lane),
+                led.reader(self.key),
                 log_start,
                 until,
                 led.partition.leader_epoch(),
@@ -97,20 +98,15 @@ impl Question for FindOffset {
             EARLIEST | EARLIEST_LOCAL => return Ok(at(log_start)),
             LATEST_TIERED | EARLIEST_PENDING_UPLOAD => return Ok(none),
             // Records that are not committed yet do not count.
-            MAX_TIMESTAMP => lane.offset_of_max_timestamp(self.key, until).await,
-            time if time >= 0 => lane.offset_for_timestamp(self.key, time, until).await,
+            MAX_TIMESTAMP => reader.find_latest_time(until).await?,
+            time if time >= 0 => reader.find_time(time, until).await?,
             // A later version of the protocol may define this value.
             _ => return Err(ErrorCode::UnsupportedVersion),
         };
-        match hit {
-            Ok(Some(found)) => Ok(FoundOffset {
-                offset: found.offset.0,
-                timestamp: found.timestamp,
-                leader_epoch: found.leader_epoch.0,
-            }),
-            // The lane does not know a partition that was never written to.
-            Ok(None) | Err(StorageError::UnknownPartition(_)) => Ok(none),
-            Err(failed) => Err(error::of_storage(&failed)),
-        }
+        Ok(hit.map_or(none, |found| FoundOffset {
+            offset: found.offset.0,
+            timestamp: found.timestamp,
+            leader_epoch: found.leader_epoch.0,
+        }))
     }
 }

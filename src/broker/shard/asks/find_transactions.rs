@@ -17,7 +17,11 @@ impl Ask for DescribeTransaction {
     type Answer = Result<Option<Box<TransactionView>>, ErrorCode>;
 
     async fn run(self, shard: Rc<Shard>) -> Self::Answer {
-        let found = shard.transaction_service()?.describe(&self.0)?;
+        let found = shard
+            .coordinators
+            .transactions
+            .service()?
+            .describe(&self.0)?;
         Ok(found.map(Box::new))
     }
 }
@@ -30,41 +34,48 @@ impl Ask for ListTransactions {
     type Answer = Result<Vec<TransactionListing>, ErrorCode>;
 
     async fn run(self, shard: Rc<Shard>) -> Self::Answer {
-        shard.transaction_service()?.list(self.0).await
+        shard
+            .coordinators
+            .transactions
+            .service()?
+            .list(self.0)
+            .await
     }
 }
 
-impl Shard {
-    /// Describes a transactional id, on whichever core it is.
-    ///
-    /// # Errors
-    /// The code for the client if the coordinator cannot answer.
-    pub async fn describe_transaction(
-        self: &Rc<Self>,
-        transactional_id: &str,
-    ) -> Result<Option<TransactionView>, ErrorCode> {
-        let key = self.transaction_service()?.partition_of(transactional_id)?;
-        let ask = DescribeTransaction(transactional_id.into());
-        let answer = self.ask(self.owner(key), ask).await;
-        let found = answer.unwrap_or(Err(ErrorCode::NotCoordinator))?;
-        Ok(found.map(|view| *view))
-    }
+/// Describes a transactional id, on whichever core it is.
+///
+/// # Errors
+/// The code for the client if the coordinator cannot answer.
+pub(crate) async fn describe_transaction(
+    shard: &Rc<Shard>,
+    transactional_id: &str,
+) -> Result<Option<TransactionView>, ErrorCode> {
+    let key = shard
+        .coordinators
+        .transactions
+        .service()?
+        .partition_of(transactional_id)?;
+    let ask = DescribeTransaction(transactional_id.into());
+    let answer = shard.ask(shard.owner(key), ask).await;
+    let found = answer.unwrap_or(Err(ErrorCode::NotCoordinator))?;
+    Ok(found.map(|view| *view))
+}
 
-    /// The transactional ids of these cores that match a filter.
-    ///
-    /// # Errors
-    /// `COORDINATOR_LOAD_IN_PROGRESS` while a core still reads one of its logs.
-    pub async fn list_transactions(
-        self: &Rc<Self>,
-        cores: impl Iterator<Item = CoreId>,
-        filter: TransactionFilter,
-    ) -> Result<Vec<TransactionListing>, ErrorCode> {
-        let ask = ListTransactions(Box::new(filter));
-        let mut listings = Vec::new();
-        for core in cores {
-            let answer = self.ask(core, ask.clone()).await;
-            listings.extend(answer.unwrap_or(Err(ErrorCode::NotCoordinator))?);
-        }
-        Ok(listings)
+/// The transactional ids of these cores that match a filter.
+///
+/// # Errors
+/// `COORDINATOR_LOAD_IN_PROGRESS` while a core still reads one of its logs.
+pub(crate) async fn list_transactions(
+    shard: &Rc<Shard>,
+    cores: impl Iterator<Item = CoreId>,
+    filter: TransactionFilter,
+) -> Result<Vec<TransactionListing>, ErrorCode> {
+    let ask = ListTransactions(Box::new(filter));
+    let mut listings = Vec::new();
+    for core in cores {
+        let answer = shard.ask(core, ask.clone()).await;
+        listings.extend(answer.unwrap_or(Err(ErrorCode::NotCoordinator))?);
     }
+    Ok(listings)
 }

@@ -43,11 +43,15 @@ use streambus_shards::{CoreId, CoreStopped, Reply, Traffic, spawn};
 use super::Shard;
 use super::quotas::messages::ExchangeQuotas;
 pub use absorb::Absorb;
+pub(crate) use append::append;
 pub use append::{
     Acks, Append, AppendItem, AppendOrigin, AppendOutcome, AppendReceipt, AppendRefusal,
     ConnectionKey, PendingAppends, TransactionalWriter,
 };
+pub(super) use append_mirrored::MirrorWriter;
+pub(crate) use append_mirrored::append_mirrored;
 pub use append_mirrored::{AppendMirrored, MirrorOutcome, MirrorPosition, MirroredBatches};
+pub(crate) use await_records::await_records;
 pub use await_records::{AwaitItem, AwaitRecords};
 pub use coordinate::{Coordinate, CoordinatorRequest};
 pub use count_connections::CountConnections;
@@ -57,21 +61,29 @@ pub use find_epoch_end::FindEpochEnd;
 pub use find_key::FindKey;
 pub use find_offset::{EARLIEST, FindOffset, FoundOffset, LATEST};
 pub use find_transactions::{DescribeTransaction, ListTransactions};
+pub(crate) use find_transactions::{describe_transaction, list_transactions};
 pub use list_producers::ListProducers;
 pub use owners::Question;
 pub use partition_sizes::{PartitionSize, PartitionSizes};
 pub(super) use pass_throttle::NodeThrottle;
 pub use pass_throttle::{PassThrottle, THROTTLE_CORE};
+pub(super) use read::Fetcher;
+pub(crate) use read::read;
 pub use read::{Read, ReadEnd, ReadFrom, ReadItem, ReadOutcome};
 pub use read_for_move::{MoveObstacle, MovedBatches, ReadForMove};
 pub use renew_lease::RenewLease;
 pub use serve_peer::ServePeer;
+pub(crate) use serve_peer::pass_connection;
 pub use settle_mirror::SettleLeaders;
 pub use share::{AwaitShares, ShareExchange, ShareItem, ShareOutcome, ShareTerms};
+pub(crate) use share::{await_shares, exchange_shares};
 pub use stop::{AwaitStart, BeginStop, ConnectionsClosed};
 pub use submit::{CONTROLLER_CORE, SubmitCommand};
 pub(super) use transact::TransactionLink;
+pub(crate) use transact::transact;
 pub use transact::{PendingListings, Transact, TransactOutcome, TransactionService};
+pub(super) use write_markers::MarkerWriter;
+pub(crate) use write_markers::write_markers_here;
 pub use write_markers::{MarkerOutcome, MarkerPlace, WriteMarkers};
 
 /// Work that a core does for another core, or for itself.

@@ -34,11 +34,11 @@ impl Ask for PartitionSizes {
                 shard
                     .partitions
                     .get(key)
-                    .filter(|_| !shard.is_incoming(key))
+                    .filter(|_| !shard.moves.is_incoming(key))
                     .map(|hosted| PartitionSize {
                         key,
-                        size_bytes: hosted.lane.size_bytes(key).unwrap_or(0),
-                        directory: shard.space.position_of(&hosted.lane),
+                        size_bytes: hosted.lane().size_bytes(key).unwrap_or(0),
+                        directory: shard.space.position_of(hosted.lane()),
                     }),
             );
             work.yield_if_needed().await;

@@ -10,6 +10,8 @@ use streambus_rules::throttle::{Rates, Throttle};
 use streambus_shards::{CoreId, Instant, now};
 
 use super::Ask;
+use crate::shard::image::CoreImage;
+use crate::shard::parts::BaseParts;
 use crate::shard::{LongWork, Shard};
 
 /// The core that keeps the throttle.
@@ -18,11 +20,11 @@ pub const THROTTLE_CORE: CoreId = CoreId(0);
 const COUNT_EVERY: Duration = Duration::from_secs(1);
 
 /// What the throttle's core knows.
-#[derive(Default)]
 pub(in crate::shard) struct NodeThrottle {
     throttle: RefCell<Throttle<NodeId>>,
     /// For each follower: how many nodes lead its throttled replicas, and when they were counted.
     senders: RefCell<BTreeMap<NodeId, (u64, Instant)>>,
+    image: Rc<CoreImage>,
 }
 
 /// Bytes that wait to be sent to a throttled replica.
@@ -44,17 +46,25 @@ impl Ask for Box<PassThrottle> {
         let mut rates = self.rates;
         if let Some(rate) = &mut rates.to_follower {
             // Leaders push, so a follower can't keep its own rate. Each leader keeps a share of it.
-            *rate /= shard.senders_to(self.follower).await;
+            *rate /= shard.cluster.throttle.senders_to(self.follower).await;
         }
         let mut throttle = shard.cluster.throttle.throttle.borrow_mut();
         throttle.take(self.follower, self.bytes, rates, now().since_start())
     }
 }
 
-impl Shard {
+impl NodeThrottle {
+    pub(in crate::shard) fn new(base: &BaseParts) -> NodeThrottle {
+        NodeThrottle {
+            throttle: RefCell::default(),
+            senders: RefCell::default(),
+            image: Rc::clone(&base.image),
+        }
+    }
+
     /// The number of nodes that send to throttled replicas of a follower, with this one.
     async fn senders_to(&self, follower: NodeId) -> u64 {
-        let senders = &self.cluster.throttle.senders;
+        let senders = &self.senders;
         let known = senders.borrow().get(&follower).copied();
         if let Some((count, _)) = known.filter(|(_, at)| at.elapsed() < COUNT_EVERY) {
             return count;
@@ -62,10 +72,14 @@ impl Shard {
         // Other asks use the old count meanwhile.
         let old = known.map_or(1, |(count, _)| count);
         senders.borrow_mut().insert(follower, (old, now()));
-        let mut leaders = BTreeSet::from([self.image(NodeView::node)]);
+        let mut leaders = BTreeSet::from([self.image.with(NodeView::node)]);
         let (mut after, mut work) = (Rc::<str>::from(""), LongWork::default());
-        while let Some(topic) = self.image(|image| image.topics_behind(&after).next().cloned()) {
-            self.image(|image| add_leaders(image, &topic, follower, &mut leaders));
+        while let Some(topic) = self
+            .image
+            .with(|image| image.topics_behind(&after).next().cloned())
+        {
+            self.image
+                .with(|image| add_leaders(image, &topic, follower, &mut leaders));
             after = Rc::clone(&topic.name);
             drop(topic);
             work.yield_if_needed().await;

@@ -10,12 +10,15 @@ use streambus_proto::records::AbortedTransaction;
 use streambus_rules::lease::Certainty;
 use streambus_rules::partition::Isolation;
 use streambus_shards::Buf;
-use streambus_storage::{Batches, Lane, PartitionKey, ReadPlan};
+use streambus_storage::{Batches, PartitionKey};
 
 use super::Ask;
 use super::owners::{AboutPartition, CORE_ENDED};
 use crate::error;
-use crate::shard::hosted::in_epoch;
+use crate::shard::hosted::{Partitions, in_epoch};
+use crate::shard::lease::NodeLease;
+use crate::shard::parts::BaseParts;
+use crate::shard::reader::{BatchRead, PartitionReader};
 use crate::shard::waiters::End;
 use crate::shard::{LongWork, Shard};
 
@@ -35,7 +38,7 @@ impl Ask for Read {
     type Answer = Vec<ReadOutcome>;
 
     async fn run(self, shard: Rc<Shard>) -> Vec<ReadOutcome> {
-        shard.read_here(self.items, self.bytes_max).await
+        shard.fetcher.read(self.items, self.bytes_max).await
     }
 }
 
@@ -133,27 +136,21 @@ impl AboutPartition for ReadItem {
     }
 }
 
-impl Shard {
-    /// Reads partitions on any core, in order, until about `bytes_max` bytes are found.
-    pub async fn read(self: &Rc<Self>, items: Vec<ReadItem>, bytes_max: usize) -> Vec<ReadOutcome> {
-        let all_here = items.iter().all(|item| self.owner(item.key) == self.core());
-        if all_here {
-            return self.read_here(items, bytes_max).await;
+/// Decides what a fetch may see of this core's partitions, and reads it.
+pub(crate) struct Fetcher {
+    partitions: Rc<Partitions>,
+    lease: Rc<NodeLease>,
+}
+
+impl Fetcher {
+    pub(in crate::shard) fn new(base: &BaseParts) -> Fetcher {
+        Fetcher {
+            partitions: Rc::clone(&base.partitions),
+            lease: Rc::clone(&base.lease),
         }
-        let by_owner = self.by_owner(items).await;
-        // The cores read at the same time, so each gets an equal share of the limit.
-        let bytes_each = bytes_max / by_owner.len();
-        let ask = |items| Read {
-            items,
-            bytes_max: bytes_each,
-        };
-        let ended = || ReadOutcome::failed(CORE_ENDED);
-        let mut outcomes = self.ask_owners(by_owner, ask, ended).await;
-        limit_answer(&mut outcomes, bytes_max);
-        outcomes
     }
 
-    async fn read_here(&self, items: Vec<ReadItem>, bytes_max: usize) -> Vec<ReadOutcome> {
+    async fn read(&self, items: Vec<ReadItem>, bytes_max: usize) -> Vec<ReadOutcome> {
         let mut outcomes = Vec::with_capacity(items.len());
         let mut left = bytes_max;
         let mut work = LongWork::default();
@@ -183,9 +180,21 @@ impl Shard {
         outcomes
     }
 
+    /// About `bytes_max` bytes of this core's replica of a partition, committed or not. `None` if
+    /// they can't be read.
+    pub(crate) async fn stored_batches(
+        &self,
+        key: PartitionKey,
+        from: Offset,
+        bytes_max: usize,
+    ) -> Option<Vec<Buf>> {
+        let reader = self.partitions.get(key)?.reader(key);
+        Some(reader.durable(from, bytes_max).await?.bufs)
+    }
+
     /// The result of a read without its records. Also where they are and where they end, if the
     /// client may see any.
-    fn bounds(&self, item: &ReadItem) -> (ReadOutcome, Option<(Rc<Lane>, Offset)>) {
+    fn bounds(&self, item: &ReadItem) -> (ReadOutcome, Option<(PartitionReader, Offset)>) {
         let hosted = self.partitions.readable(item.key, item.replica);
         let hosted = match in_epoch(hosted, item.current_leader_epoch) {
             Ok(hosted) => hosted,
@@ -202,11 +211,16 @@ impl Shard {
         let is_at_end = from >= hosted.end(End::seen_by(item.isolation));
         let is_ahead = !hosted.is_led() && from > partition.high_watermark();
         // Nor may it reset its position because of a log start that may be outdated.
-        let is_before = from < partition.log_start() && self.certainty(&hosted) != Certainty::Sure;
+        let is_before =
+            from < partition.log_start() && self.lease.certainty_of(&hosted) != Certainty::Sure;
         // The answer would name an older high watermark. The ISR confirms the true one within a
         // round trip. Without enough replicas that may take days, so stored records are served.
         let is_confirming = hosted.may_lag_behind_consumers() && hosted.has_enough_replicas();
-        if is_ahead || is_before || is_confirming || (is_at_end && !self.knows_the_end(&hosted)) {
+        if is_ahead
+            || is_before
+            || is_confirming
+            || (is_at_end && !self.lease.knows_the_end(&hosted))
+        {
             outcome.error = ErrorCode::OffsetNotAvailable;
             return (outcome, None);
         }
@@ -214,7 +228,7 @@ impl Shard {
             (Err(_), _) => outcome.error = ErrorCode::OffsetOutOfRange,
             (Ok(_), ReadFrom::Follower(replica)) => outcome.closer = Some(replica),
             (Ok(until), _) if from < until => {
-                return (outcome, Some((Rc::clone(&hosted.lane), until)));
+                return (outcome, Some((hosted.reader(item.key), until)));
             }
             (Ok(_), _) => {}
         }
@@ -226,7 +240,7 @@ impl Shard {
     /// The last bytes of a response that `is_full` are not worth a read from the disk.
     async fn read_one(&self, item: &ReadItem, is_full: bool) -> ReadOutcome {
         let (mut outcome, records) = self.bounds(item);
-        let Some((lane, until)) = records else {
+        let Some((reader, until)) = records else {
             return outcome;
         };
         if item.bytes_max == 0 && !item.whole_first {
@@ -237,11 +251,10 @@ impl Shard {
         if planted::on("read-from-the-next") && from.next() < until {
             from = from.next();
         }
-        let read = match lane.read(item.key, from, item.bytes_max, until) {
-            Ok(ReadPlan::Ready(batches)) => Ok(batches),
-            Ok(ReadPlan::Cold(_)) if is_full => Ok(Batches::default()),
-            Ok(ReadPlan::Cold(cold)) => cold.whole_first(item.whole_first).read().await,
-            Err(failed) => Err(failed),
+        let read = match reader.batches(from, item.bytes_max, until) {
+            BatchRead::Done(read) => read,
+            BatchRead::Slow(_) if is_full => Ok(Batches::default()),
+            BatchRead::Slow(slow) => slow.finish(item.whole_first).await,
         };
         match read {
             Ok(batches) if item.whole_first || (1..=item.bytes_max).contains(&batches.bytes) => {
@@ -250,7 +263,7 @@ impl Shard {
                 }
                 outcome.next_offset = batches.next_offset.0;
                 if item.isolation == Isolation::ReadCommitted {
-                    let aborted = self.aborted_between(item.key, &lane, from, batches.next_offset);
+                    let aborted = reader.aborted(&self.partitions, from, batches.next_offset);
                     match aborted.await {
                         Ok(aborted) => outcome.aborted = aborted,
                         // Without the list of aborted transactions, the client would take their
@@ -268,40 +281,31 @@ impl Shard {
         }
         outcome
     }
+}
 
-    /// The aborted transactions with records from `from` up to, but not including, `until`, in the
-    /// order of their markers.
-    ///
-    /// Fails if the log start has passed `from`, as it may while the caller reads the records. The
-    /// transactions before it are forgotten, so their records would pass for committed ones.
-    pub(in crate::shard) async fn aborted_between(
-        &self,
-        key: PartitionKey,
-        lane: &Lane,
-        from: Offset,
-        until: Offset,
-    ) -> Result<Vec<AbortedTransaction>, ErrorCode> {
-        // The lane determines what it has saved before it first awaits. So no snapshot happens
-        // between the two answers, and each transaction is in exactly one of them.
-        let newest: Vec<AbortedTransaction> = {
-            let hosted = self.partitions.readable(key, ReadFrom::Here);
-            let hosted = hosted.ok_or(ErrorCode::NotLeaderOrFollower)?;
-            if from < hosted.partition.log_start()
-                || lane.ends(key).is_some_and(|ends| from < ends.start)
-            {
-                return Err(ErrorCode::OffsetNotAvailable);
-            }
-            let newest = hosted.partition.aborted_since_snapshot(from, until);
-            newest.copied().collect()
-        };
-        let stored = lane.aborted_between(key, from, until).await;
-        let mut aborted = stored.map_err(|failed| {
-            tracing::warn!(partition = %key, offset = from.0, error = %failed, "the aborted transactions can't be read");
-            error::of_storage(&failed)
-        })?;
-        aborted.extend(newest);
-        Ok(aborted)
+/// Reads partitions on any core, in order, until about `bytes_max` bytes are found.
+pub(crate) async fn read(
+    shard: &Rc<Shard>,
+    items: Vec<ReadItem>,
+    bytes_max: usize,
+) -> Vec<ReadOutcome> {
+    let all_here = items
+        .iter()
+        .all(|item| shard.owner(item.key) == shard.core());
+    if all_here {
+        return shard.fetcher.read(items, bytes_max).await;
     }
+    let by_owner = shard.by_owner(items).await;
+    // The cores read at the same time, so each gets an equal share of the limit.
+    let bytes_each = bytes_max / by_owner.len();
+    let ask = |items| Read {
+        items,
+        bytes_max: bytes_each,
+    };
+    let ended = || ReadOutcome::failed(CORE_ENDED);
+    let mut outcomes = shard.ask_owners(by_owner, ask, ended).await;
+    limit_answer(&mut outcomes, bytes_max);
+    outcomes
 }
 
 /// Keeps a response that several cores have read within `bytes_max`. Each core may return one batch

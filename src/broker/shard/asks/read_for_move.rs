@@ -7,10 +7,10 @@ use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
 use streambus_rules::partition::{LogTail, Overlap, compare};
 use streambus_shards::Buf;
-use streambus_storage::ReadPlan;
 
 use super::Ask;
 use crate::shard::Shard;
+use crate::shard::reader::BatchRead;
 use crate::shard::replicas::Positions;
 
 /// The bytes of one answer. Both cores serve their clients between two answers.
@@ -55,13 +55,11 @@ impl Ask for Box<ReadForMove> {
     type Answer = Result<Box<MovedBatches>, MoveObstacle>;
 
     async fn run(self, shard: Rc<Shard>) -> Self::Answer {
-        let (mut moved, plan) = shard.plan_move(&self)?;
-        let read = match plan {
-            None => return Ok(moved),
-            Some(ReadPlan::Ready(batches)) => Ok(batches),
-            Some(ReadPlan::Cold(cold)) => cold.read().await,
+        let (mut moved, read) = plan_move(&shard, &self)?;
+        let Some(read) = read else {
+            return Ok(moved);
         };
-        moved.batches = read.map_err(failed)?.bufs;
+        moved.batches = read.finish().await.map_err(failed)?.bufs;
         if moved.batches.is_empty() {
             return Err(failed("the last batches of the replica are missing"));
         }
@@ -73,47 +71,45 @@ fn failed(reason: impl std::fmt::Display) -> MoveObstacle {
     MoveObstacle::Failed(reason.to_string())
 }
 
-impl Shard {
-    /// The answer without its batches, and how to read them if there are any.
-    fn plan_move(
-        &self,
-        &ReadForMove { key, tail }: &ReadForMove,
-    ) -> Result<(Box<MovedBatches>, Option<ReadPlan>), MoveObstacle> {
-        let moving = self.image(|image| image.core_move(key, image.node()));
-        let hosted = self.partitions.get_mut(key);
-        let hosted = hosted.filter(|hosted| !hosted.is_being_cut && self.moves.has_begun());
-        let (Some((_, record)), Some(mut hosted)) = (moving, hosted) else {
-            return Err(MoveObstacle::NotReady);
-        };
-        // A comparison of the logs would not show that the copy has the holes.
-        if self.hole(&mut hosted, key).is_some() || self.is_incoming(key) {
-            return Err(MoveObstacle::NotReady);
-        }
-        // The new core would lead without the check that a restored disk needs.
-        if !hosted.is_proven && self.settled_replicas(key) > 1 {
-            return Err(MoveObstacle::NotReady);
-        }
-        let log = &hosted.partition;
-        let (log_start, log_end, end) = (log.log_start(), log.log_end(), log.durable_end());
-        let continues = || compare(tail, &hosted.epochs(key), (log_start, log_end)) == Overlap::All;
-        if tail.end > log_end || (tail.epoch.is_some() && !continues()) {
-            return Err(MoveObstacle::Differs);
-        }
-        let from = tail.end.max(log_start);
-        let plan = (from < end).then(|| hosted.lane.read(key, from, BYTES_MAX, end));
-        let is_final = record.stage == MoveStage::HandingOver && end == log_end;
-        let moved = MovedBatches {
-            from,
-            batches: Vec::new(),
-            positions: Positions {
-                log_start,
-                high_watermark: log.high_watermark(),
-                // So the copy keeps its tombstones.
-                all_are_in_sync: false,
-            },
-            end,
-            is_final_in: is_final.then_some(record.since),
-        };
-        Ok((Box::new(moved), plan.transpose().map_err(failed)?))
+/// The answer without its batches, and how to read them if there are any.
+fn plan_move(
+    shard: &Shard,
+    &ReadForMove { key, tail }: &ReadForMove,
+) -> Result<(Box<MovedBatches>, Option<BatchRead>), MoveObstacle> {
+    let moving = shard.image(|image| image.core_move(key, image.node()));
+    let hosted = shard.partitions.get_mut(key);
+    let hosted = hosted.filter(|hosted| !hosted.is_being_cut() && shard.moves.has_begun());
+    let (Some((_, record)), Some(mut hosted)) = (moving, hosted) else {
+        return Err(MoveObstacle::NotReady);
+    };
+    // A comparison of the logs would not show that the copy has the holes.
+    if hosted.first_hole(&shard.image, key).is_some() || shard.moves.is_incoming(key) {
+        return Err(MoveObstacle::NotReady);
     }
+    // The new core would lead without the check that a restored disk needs.
+    if !hosted.is_proven() && shard.image.settled_replicas(key) > 1 {
+        return Err(MoveObstacle::NotReady);
+    }
+    let log = &hosted.partition;
+    let (log_start, log_end, end) = (log.log_start(), log.log_end(), log.durable_end());
+    let continues = || compare(tail, &hosted.epochs(key), (log_start, log_end)) == Overlap::All;
+    if tail.end > log_end || (tail.epoch.is_some() && !continues()) {
+        return Err(MoveObstacle::Differs);
+    }
+    let from = tail.end.max(log_start);
+    let read = (from < end).then(|| hosted.reader(key).batches(from, BYTES_MAX, end));
+    let is_final = record.stage == MoveStage::HandingOver && end == log_end;
+    let moved = MovedBatches {
+        from,
+        batches: Vec::new(),
+        positions: Positions {
+            log_start,
+            high_watermark: log.high_watermark(),
+            // So the copy keeps its tombstones.
+            all_are_in_sync: false,
+        },
+        end,
+        is_final_in: is_final.then_some(record.since),
+    };
+    Ok((Box::new(moved), read))
 }

@@ -26,15 +26,13 @@ impl Ask for ServePeer {
     }
 }
 
-impl Shard {
-    /// Passes a connection to its core. Closes it if this node has no such core: the caller has old
-    /// metadata, and calls again.
-    pub async fn pass_connection(self: &Rc<Self>, connection: Box<CoreConnection>) {
-        let called = connection.called();
-        let is_here = called.node == self.image(streambus_metadata::NodeView::node);
-        if is_here && usize::from(called.core) < self.cores() {
-            // A core that has stopped closes it too.
-            let _ = self.ask(CoreId(called.core), ServePeer(connection)).await;
-        }
+/// Passes a connection to its core. Closes it if this node has no such core: the caller has old
+/// metadata, and calls again.
+pub(crate) async fn pass_connection(shard: &Rc<Shard>, connection: Box<CoreConnection>) {
+    let called = connection.called();
+    let is_here = called.node == shard.image(streambus_metadata::NodeView::node);
+    if is_here && usize::from(called.core) < shard.cores() {
+        // A core that has stopped closes it too.
+        let _ = shard.ask(CoreId(called.core), ServePeer(connection)).await;
     }
 }

@@ -47,13 +47,13 @@ impl Ask for SettleLeaders {
         // Begin all before waiting for any, so that they share a commit.
         let (mut begun, mut work) = (Vec::new(), LongWork::default());
         for (key, step) in &steps {
-            begun.push(shard.begin_step(*key, step).await);
+            begun.push(begin_step(&shard, *key, step).await);
             work.yield_if_needed().await;
         }
         let (mut partitions, mut refusal) = (Vec::new(), None);
         for ((key, step), begun) in steps.iter().zip(begun) {
             let ended = match begun {
-                Ok(epoch) => shard.end_step(*key, step, epoch, deadline).await,
+                Ok(epoch) => end_step(&shard, *key, step, epoch, deadline).await,
                 Err(refusal) => Err(refusal),
             };
             match ended {
@@ -72,155 +72,157 @@ impl Ask for SettleLeaders {
     }
 }
 
-impl Shard {
-    /// The leader epoch of a partition that this core leads, and that is still at this step.
-    fn epoch_at(&self, key: PartitionKey, step: &MirrorStep) -> Result<LeaderEpoch, ErrorCode> {
-        // The metadata of a node that starts may be old, and the log newer than the step.
-        let is_current = !self.cluster.checks.is_starting()
-            && self.image(|image| MirrorStep::of(image, key) == Some(step));
-        let led = self.partitions.led(key);
-        let led = led.filter(|led| is_current && self.may_append(led));
-        let epoch = led.map(|led| led.partition.leader_epoch());
-        epoch.ok_or(ErrorCode::NotLeaderOrFollower)
-    }
+/// The leader epoch of a partition that this core leads, and that is still at this step.
+fn epoch_at(shard: &Shard, key: PartitionKey, step: &MirrorStep) -> Result<LeaderEpoch, ErrorCode> {
+    // The metadata of a node that starts may be old, and the log newer than the step.
+    let is_current = !shard.replicas.checks.is_starting()
+        && shard.image(|image| MirrorStep::of(image, key) == Some(step));
+    let led = shard.partitions.led(key);
+    let led = led.filter(|led| is_current && shard.lease.may_append(led));
+    let epoch = led.map(|led| led.partition.leader_epoch());
+    epoch.ok_or(ErrorCode::NotLeaderOrFollower)
+}
 
-    /// Changes the leader's log. Returns the epoch in which it did.
-    async fn begin_step(
-        self: &Rc<Self>,
-        key: PartitionKey,
-        step: &MirrorStep,
-    ) -> Result<LeaderEpoch, AppendRefusal> {
-        let epoch = self.epoch_at(key, step)?;
-        if let MirrorStep::Cutting(offset) = step {
-            self.cut_led_log(key, *offset).await?;
-            return Ok(epoch);
-        }
-        let mut open = self.partitions.get(key).map_or(Vec::new(), |led| {
-            let views = led.partition.producers().views().into_iter();
-            let open = views.filter(|view| view.transaction_start.is_some());
-            open.map(|view| (view.producer_id, view.producer_epoch))
-                .collect()
-        });
-        if planted::on("switch-leaves-transactions-open") {
-            open.clear();
-        }
-        let mut resets = self.image(|image| {
-            let topic = image.table::<MirrorTopic>().get(&key.topic);
-            topic.is_some_and(|topic| topic.shares_producer_ids)
-        });
-        if planted::on("switch-keeps-producers") {
-            resets = false;
-        }
-        let reset = resets.then_some((RESET_PRODUCER, ProducerEpoch(0)));
-        let mut work = LongWork::default();
-        for producer in open.into_iter().chain(reset) {
-            self.abort_mirrored(key, epoch, producer).await?;
-            work.yield_if_needed().await;
-        }
-        Ok(epoch)
+/// Changes the leader's log. Returns the epoch in which it did.
+async fn begin_step(
+    shard: &Rc<Shard>,
+    key: PartitionKey,
+    step: &MirrorStep,
+) -> Result<LeaderEpoch, AppendRefusal> {
+    let epoch = epoch_at(shard, key, step)?;
+    if let MirrorStep::Cutting(offset) = step {
+        shard.replicas.cuts.cut_led_log(key, *offset).await?;
+        return Ok(epoch);
     }
+    let mut open = shard.partitions.get(key).map_or(Vec::new(), |led| {
+        let views = led.partition.producers().views().into_iter();
+        let open = views.filter(|view| view.transaction_start.is_some());
+        open.map(|view| (view.producer_id, view.producer_epoch))
+            .collect()
+    });
+    if planted::on("switch-leaves-transactions-open") {
+        open.clear();
+    }
+    let mut resets = shard.image(|image| {
+        let topic = image.table::<MirrorTopic>().get(&key.topic);
+        topic.is_some_and(|topic| topic.shares_producer_ids)
+    });
+    if planted::on("switch-keeps-producers") {
+        resets = false;
+    }
+    let reset = resets.then_some((RESET_PRODUCER, ProducerEpoch(0)));
+    let mut work = LongWork::default();
+    for producer in open.into_iter().chain(reset) {
+        abort_mirrored(shard, key, epoch, producer).await?;
+        work.yield_if_needed().await;
+    }
+    Ok(epoch)
+}
 
-    /// Appends an abort marker, unless another request has done so.
-    async fn abort_mirrored(
-        &self,
-        key: PartitionKey,
-        epoch: LeaderEpoch,
-        (producer_id, producer_epoch): (ProducerId, ProducerEpoch),
-    ) -> Result<(), AppendRefusal> {
-        let end = TransactionEnd {
-            producer_id,
-            producer_epoch,
-            marker: EndTransactionMarker {
-                kind: ControlKind::Abort,
-                coordinator_epoch: 0,
-                decision: None,
-            },
-            timestamp_ms: wall_ms(),
-        };
-        let batch = { end.marker }.to_batch(producer_id, producer_epoch, end.timestamp_ms);
-        let batch = BatchView::whole(&batch).expect("it was built here");
-        loop {
-            let full = {
-                let led = self.partitions.led_mut(key).filter(|led| {
-                    led.role().epoch() == epoch && led.mirror.state == MirrorState::Switching
-                });
-                let mut led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
-                let is_open = led.partition.producers().has_transaction(producer_id);
-                let resets = producer_id == RESET_PRODUCER && led.mirror.reset_in != Some(epoch);
-                if !is_open && !resets {
+/// Appends an abort marker, unless another request has done so.
+async fn abort_mirrored(
+    shard: &Shard,
+    key: PartitionKey,
+    epoch: LeaderEpoch,
+    (producer_id, producer_epoch): (ProducerId, ProducerEpoch),
+) -> Result<(), AppendRefusal> {
+    let end = TransactionEnd {
+        producer_id,
+        producer_epoch,
+        marker: EndTransactionMarker {
+            kind: ControlKind::Abort,
+            coordinator_epoch: 0,
+            decision: None,
+        },
+        timestamp_ms: wall_ms(),
+    };
+    let batch = { end.marker }.to_batch(producer_id, producer_epoch, end.timestamp_ms);
+    let batch = BatchView::whole(&batch).expect("it was built here");
+    loop {
+        let full = {
+            let led = shard.partitions.led_mut(key).filter(|led| {
+                led.role().epoch() == epoch && led.mirror.state == MirrorState::Switching
+            });
+            let mut led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
+            let is_open = led.partition.producers().has_transaction(producer_id);
+            let resets = producer_id == RESET_PRODUCER && led.mirror.reset_in != Some(epoch);
+            if !is_open && !resets {
+                return Ok(());
+            }
+            match led.lane().append(key, epoch, &batch) {
+                Ok(_) => {
+                    let offset = led.partition.log_end();
+                    led.partition
+                        .marker_appended(&end, offset, end.timestamp_ms);
+                    if resets && !is_open {
+                        led.mirror.reset_in = Some(epoch);
+                    }
                     return Ok(());
                 }
-                match led.lane.append(key, epoch, &batch) {
-                    Ok(_) => {
-                        let offset = led.partition.log_end();
-                        led.partition
-                            .marker_appended(&end, offset, end.timestamp_ms);
-                        if resets && !is_open {
-                            led.mirror.reset_in = Some(epoch);
-                        }
-                        return Ok(());
-                    }
-                    Err(AppendError::Full) => Rc::clone(&led.lane),
-                    Err(other) => {
-                        let code = error::of_append(&other);
-                        return Err(AppendRefusal::new(code, other.to_string()));
-                    }
+                Err(AppendError::Full) => Rc::clone(led.lane()),
+                Err(other) => {
+                    let code = error::of_append(&other);
+                    return Err(AppendRefusal::new(code, other.to_string()));
                 }
-            };
-            full.writable().await;
-        }
-    }
-
-    /// Waits until the other replicas have the leader's log, and no more.
-    async fn end_step(
-        &self,
-        key: PartitionKey,
-        step: &MirrorStep,
-        leader_epoch: LeaderEpoch,
-        deadline: Instant,
-    ) -> Result<SettledPartition, AppendRefusal> {
-        // The source may have used the leader epochs of the removed records too. A replica that
-        // kept them could not tell them from the source's, so a cut needs every replica.
-        let mut needs_all = matches!(step, MirrorStep::Cutting(_));
-        if planted::on("cut-without-all-replicas") {
-            needs_all = false;
-        }
-        self.agreed(key, needs_all, deadline).await?;
-        let fork = match step {
-            MirrorStep::Switching(first_own) => Some(self.fork(key, *first_own).await?),
-            MirrorStep::Cutting(_) | MirrorStep::Forked(_) => None,
+            }
         };
-        Ok(SettledPartition {
-            index: key.index,
-            leader_epoch,
-            fork,
-        })
+        full.writable().await;
     }
+}
 
-    /// Reads the fork from the log, because an earlier leader may have written the markers.
-    async fn fork(&self, key: PartitionKey, first_own: LeaderEpoch) -> Result<Fork, ErrorCode> {
-        let (lane, tail, from, log_end): (_, _, _, Offset) = {
-            let led = self.partitions.led(key);
-            let led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
-            let log_end = led.partition.log_end();
-            let mut epochs = led.epochs(key).into_iter();
-            let own = epochs.find(|(epoch, _)| *epoch >= first_own);
-            let tail = led.tail_at(key, own.map_or(log_end, |(_, start)| start));
-            let from = tail.end.max(led.partition.log_start());
-            (Rc::clone(&led.lane), tail, from, log_end)
-        };
-        let mut aborted = Vec::new();
-        if tail.end < log_end {
-            aborted = self.aborted_between(key, &lane, from, log_end).await?;
-        }
-        let listed = aborted.iter().take(FORK_ABORTS_MAX);
-        Ok(Fork {
-            offset: tail.end,
-            leader_epoch: tail.epoch,
-            aborted_count: u32::try_from(aborted.len()).unwrap_or(u32::MAX),
-            aborted: listed
-                .map(|one| (one.producer_id, one.first_offset))
-                .collect(),
-        })
+/// Waits until the other replicas have the leader's log, and no more.
+async fn end_step(
+    shard: &Shard,
+    key: PartitionKey,
+    step: &MirrorStep,
+    leader_epoch: LeaderEpoch,
+    deadline: Instant,
+) -> Result<SettledPartition, AppendRefusal> {
+    // The source may have used the leader epochs of the removed records too. A replica that
+    // kept them could not tell them from the source's, so a cut needs every replica.
+    let mut needs_all = matches!(step, MirrorStep::Cutting(_));
+    if planted::on("cut-without-all-replicas") {
+        needs_all = false;
     }
+    shard
+        .replicas
+        .leader
+        .agreed(key, needs_all, deadline)
+        .await?;
+    let fork = match step {
+        MirrorStep::Switching(first_own) => Some(fork(shard, key, *first_own).await?),
+        MirrorStep::Cutting(_) | MirrorStep::Forked(_) => None,
+    };
+    Ok(SettledPartition {
+        index: key.index,
+        leader_epoch,
+        fork,
+    })
+}
+
+/// Reads the fork from the log, because an earlier leader may have written the markers.
+async fn fork(shard: &Shard, key: PartitionKey, first_own: LeaderEpoch) -> Result<Fork, ErrorCode> {
+    let (reader, tail, from, log_end): (_, _, _, Offset) = {
+        let led = shard.partitions.led(key);
+        let led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
+        let log_end = led.partition.log_end();
+        let mut epochs = led.epochs(key).into_iter();
+        let own = epochs.find(|(epoch, _)| *epoch >= first_own);
+        let tail = led.tail_at(key, own.map_or(log_end, |(_, start)| start));
+        let from = tail.end.max(led.partition.log_start());
+        (led.reader(key), tail, from, log_end)
+    };
+    let mut aborted = Vec::new();
+    if tail.end < log_end {
+        aborted = reader.aborted(&shard.partitions, from, log_end).await?;
+    }
+    let listed = aborted.iter().take(FORK_ABORTS_MAX);
+    Ok(Fork {
+        offset: tail.end,
+        leader_epoch: tail.epoch,
+        aborted_count: u32::try_from(aborted.len()).unwrap_or(u32::MAX),
+        aborted: listed
+            .map(|one| (one.producer_id, one.first_offset))
+            .collect(),
+    })
 }

@@ -132,73 +132,71 @@ impl AboutPartition for PartitionKey {
     }
 }
 
-impl Shard {
-    /// Applies acknowledgements and acquires records, on any core. Earlier items get records first.
-    pub async fn exchange_shares(
-        self: &Rc<Self>,
-        terms: &ShareTerms,
-        items: Vec<ShareItem>,
-    ) -> Vec<ShareOutcome> {
-        let ask = |terms: &ShareTerms, items| Box::new(ShareExchange(terms.clone(), items));
-        let ended = || ShareOutcome {
-            error: CORE_ENDED,
-            acknowledge_error: CORE_ENDED,
-            ..ShareOutcome::default()
-        };
-        let by_owner = self.by_owner(items).await;
-        if by_owner.len() <= 1 || terms.allowance.records == 0 {
-            return self
-                .ask_owners(by_owner, |items| ask(terms, items), ended)
-                .await;
-        }
-        // All cores take their acknowledgements at once. Then they lend in turn, because records
-        // above the member's limit can't be taken back.
-        let mut turns = Vec::new();
-        for (core, (places, items)) in &by_owner {
-            let items = items
-                .iter()
-                .map(|item| ShareItem::plain(item.key, item.is_wanted));
-            turns.push((places.clone(), *core, items.collect()));
-        }
-        turns.sort_by_key(|(places, ..)| places[0]);
-        let mut without_records = terms.clone();
-        without_records.allowance.records = 0;
-        let mut outcomes = self
-            .ask_owners(by_owner, |items| ask(&without_records, items), ended)
+/// Applies acknowledgements and acquires records, on any core. Earlier items get records first.
+pub(crate) async fn exchange_shares(
+    shard: &Rc<Shard>,
+    terms: &ShareTerms,
+    items: Vec<ShareItem>,
+) -> Vec<ShareOutcome> {
+    let ask = |terms: &ShareTerms, items| Box::new(ShareExchange(terms.clone(), items));
+    let ended = || ShareOutcome {
+        error: CORE_ENDED,
+        acknowledge_error: CORE_ENDED,
+        ..ShareOutcome::default()
+    };
+    let by_owner = shard.by_owner(items).await;
+    if by_owner.len() <= 1 || terms.allowance.records == 0 {
+        return shard
+            .ask_owners(by_owner, |items| ask(terms, items), ended)
             .await;
-        for (places, core, items) in turns {
-            let lent = self.ask(core, ask(terms, items)).await.unwrap_or_default();
-            let has_records = lent.iter().any(|one| !one.acquired.is_empty());
-            for (place, outcome) in places.into_iter().zip(lent) {
-                outcomes[place].continue_with(outcome);
-            }
-            if has_records {
-                break;
-            }
+    }
+    // All cores take their acknowledgements at once. Then they lend in turn, because records
+    // above the member's limit can't be taken back.
+    let mut turns = Vec::new();
+    for (core, (places, items)) in &by_owner {
+        let items = items
+            .iter()
+            .map(|item| ShareItem::plain(item.key, item.is_wanted));
+        turns.push((places.clone(), *core, items.collect()));
+    }
+    turns.sort_by_key(|(places, ..)| places[0]);
+    let mut without_records = terms.clone();
+    without_records.allowance.records = 0;
+    let mut outcomes = shard
+        .ask_owners(by_owner, |items| ask(&without_records, items), ended)
+        .await;
+    for (places, core, items) in turns {
+        let lent = shard.ask(core, ask(terms, items)).await.unwrap_or_default();
+        let has_records = lent.iter().any(|one| !one.acquired.is_empty());
+        for (place, outcome) in places.into_iter().zip(lent) {
+            outcomes[place].continue_with(outcome);
         }
-        outcomes
+        if has_records {
+            break;
+        }
     }
+    outcomes
+}
 
-    /// Waits until a group may get about `bytes_min` bytes of these partitions. May return early.
-    pub async fn await_shares(
-        self: &Rc<Self>,
-        group: &Arc<str>,
-        keys: Vec<PartitionKey>,
-        bytes_min: usize,
-    ) {
-        let by_owner = self.by_owner(keys).await;
-        let bytes_min = bytes_min.div_ceil(by_owner.len().max(1));
-        let waits = by_owner.into_iter().map(|(core, (_, keys))| {
-            let group = Arc::clone(group);
-            Box::pin(self.ask(
-                core,
-                Box::new(AwaitShares {
-                    group,
-                    keys,
-                    bytes_min,
-                }),
-            ))
-        });
-        any(waits.collect()).await;
-    }
+/// Waits until a group may get about `bytes_min` bytes of these partitions. May return early.
+pub(crate) async fn await_shares(
+    shard: &Rc<Shard>,
+    group: &Arc<str>,
+    keys: Vec<PartitionKey>,
+    bytes_min: usize,
+) {
+    let by_owner = shard.by_owner(keys).await;
+    let bytes_min = bytes_min.div_ceil(by_owner.len().max(1));
+    let waits = by_owner.into_iter().map(|(core, (_, keys))| {
+        let group = Arc::clone(group);
+        Box::pin(shard.ask(
+            core,
+            Box::new(AwaitShares {
+                group,
+                keys,
+                bytes_min,
+            }),
+        ))
+    });
+    any(waits.collect()).await;
 }

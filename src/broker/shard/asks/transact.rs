@@ -62,7 +62,7 @@ impl Ask for Transact {
 
     async fn run(self, shard: Rc<Shard>) -> Box<TransactOutcome> {
         let (id, request) = *self.0;
-        Box::new(match shard.transaction_service() {
+        Box::new(match shard.coordinators.transactions.service() {
             Ok(service) => service.transact(id, request).await,
             Err(code) => Err(code),
         })
@@ -71,34 +71,36 @@ impl Ask for Transact {
 
 /// The transaction coordinators of this core, once they are registered.
 #[derive(Default)]
-pub(in crate::shard) struct TransactionLink(RefCell<Option<Weak<dyn TransactionService>>>);
+pub(crate) struct TransactionLink(RefCell<Option<Weak<dyn TransactionService>>>);
 
-impl Shard {
+impl TransactionLink {
     /// Registers the service that answers requests about transactional ids, until it is dropped.
-    pub fn serve_transactions(&self, service: &Rc<dyn TransactionService>) {
-        *self.coordinators.transactions.0.borrow_mut() = Some(Rc::downgrade(service));
+    pub(crate) fn serve(&self, service: &Rc<dyn TransactionService>) {
+        *self.0.borrow_mut() = Some(Rc::downgrade(service));
     }
 
-    pub(in crate::shard) fn transaction_service(
-        &self,
-    ) -> Result<Rc<dyn TransactionService>, ErrorCode> {
-        let service = self.coordinators.transactions.0.borrow();
+    pub(in crate::shard) fn service(&self) -> Result<Rc<dyn TransactionService>, ErrorCode> {
+        let service = self.0.borrow();
         let service = service.as_ref().and_then(Weak::upgrade);
         service.ok_or(ErrorCode::CoordinatorNotAvailable)
     }
+}
 
-    /// Asks the coordinator of a transactional id, on whichever core it is.
-    ///
-    /// # Errors
-    /// If the coordinator cannot answer. The client may retry after each of these codes.
-    pub async fn transact(
-        self: &Rc<Self>,
-        transactional_id: &str,
-        request: TransactionRequest,
-    ) -> TransactOutcome {
-        let key = self.transaction_service()?.partition_of(transactional_id)?;
-        let ask = Transact(Box::new((transactional_id.into(), request)));
-        let answer = self.ask(self.owner(key), ask).await;
-        answer.map_or(Err(ErrorCode::NotCoordinator), |answer| *answer)
-    }
+/// Asks the coordinator of a transactional id, on whichever core it is.
+///
+/// # Errors
+/// If the coordinator cannot answer. The client may retry after each of these codes.
+pub(crate) async fn transact(
+    shard: &Rc<Shard>,
+    transactional_id: &str,
+    request: TransactionRequest,
+) -> TransactOutcome {
+    let key = shard
+        .coordinators
+        .transactions
+        .service()?
+        .partition_of(transactional_id)?;
+    let ask = Transact(Box::new((transactional_id.into(), request)));
+    let answer = shard.ask(shard.owner(key), ask).await;
+    answer.map_or(Err(ErrorCode::NotCoordinator), |answer| *answer)
 }

@@ -15,8 +15,13 @@ use super::Ask;
 use super::owners::{AboutPartition, CORE_ENDED};
 use crate::error;
 use crate::shard::append::Goal;
-use crate::shard::hosted::HostedPartition;
+use crate::shard::hosted::{HostedPartition, Partitions};
+use crate::shard::image::CoreImage;
+use crate::shard::lease::NodeLease;
+use crate::shard::parts::BaseParts;
+use crate::shard::producers::KnownProducers;
 use crate::shard::remote::Markers;
+use crate::shard::roles::Observers;
 use crate::shard::waiters::End;
 use crate::shard::{LongWork, Shard};
 
@@ -57,14 +62,19 @@ impl Ask for WriteMarkers {
         // Append all markers before waiting for any, so that they share a commit.
         let mut written = Vec::with_capacity(places.len());
         for place in places {
-            written.push(shard.write_marker(place, &end, epoch_is_new).await);
+            written.push(shard.writers.markers.write(place, &end, epoch_is_new).await);
             work.yield_if_needed().await;
         }
         let mut outcomes = Vec::with_capacity(written.len());
         let mut work = LongWork::default();
         for goal in written {
             outcomes.push(match goal {
-                Ok(goal) => shard.reached(goal).await.map_err(|refusal| refusal.code),
+                Ok(goal) => shard
+                    .writers
+                    .appender
+                    .reached(goal)
+                    .await
+                    .map_err(|refusal| refusal.code),
                 Err(code) => Err(code),
             });
             work.yield_if_needed().await;
@@ -73,28 +83,33 @@ impl Ask for WriteMarkers {
     }
 }
 
-impl Shard {
-    /// Writes markers to partitions on any core of this node.
-    pub async fn write_markers_here(self: &Rc<Self>, markers: Markers) -> Vec<MarkerOutcome> {
-        let Markers {
-            end,
-            epoch_is_new,
-            places,
-        } = markers;
-        let ask = |places| {
-            WriteMarkers(Box::new(Markers {
-                end,
-                epoch_is_new,
-                places,
-            }))
-        };
-        let by_owner = self.by_owner(places).await;
-        self.ask_owners(by_owner, ask, || Err(CORE_ENDED)).await
+/// Appends markers to the partitions that this core leads.
+pub(in crate::shard) struct MarkerWriter {
+    image: Rc<CoreImage>,
+    partitions: Rc<Partitions>,
+    lease: Rc<NodeLease>,
+    producers: Rc<KnownProducers>,
+    observers: Rc<Observers>,
+}
+
+impl MarkerWriter {
+    pub(in crate::shard) fn new(
+        base: &BaseParts,
+        producers: &Rc<KnownProducers>,
+        observers: &Rc<Observers>,
+    ) -> MarkerWriter {
+        MarkerWriter {
+            image: Rc::clone(&base.image),
+            partitions: Rc::clone(&base.partitions),
+            lease: Rc::clone(&base.lease),
+            producers: Rc::clone(producers),
+            observers: Rc::clone(observers),
+        }
     }
 
     /// Appends a marker, unless it was appended before. Returns when it is committed.
-    async fn write_marker(
-        self: &Rc<Self>,
+    async fn write(
+        &self,
         place: MarkerPlace,
         end: &TransactionEnd,
         epoch_is_new: bool,
@@ -102,10 +117,10 @@ impl Shard {
         let lines = {
             let led = self.partitions.led(place.key);
             let led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
-            [Rc::clone(&led.line), Rc::clone(led.lane.line())]
+            [Rc::clone(led.line()), Rc::clone(led.lane().line())]
         };
         if lines.iter().all(|line| line.is_empty())
-            && let Ok(outcome) = self.try_write_marker(place, end, epoch_is_new)
+            && let Ok(outcome) = self.try_write(place, end, epoch_is_new)
         {
             return outcome;
         }
@@ -117,7 +132,7 @@ impl Shard {
             turns.push(turn);
         }
         loop {
-            match self.try_write_marker(place, end, epoch_is_new) {
+            match self.try_write(place, end, epoch_is_new) {
                 Ok(outcome) => return outcome,
                 Err(full) => full.writable().await,
             }
@@ -125,15 +140,15 @@ impl Shard {
     }
 
     /// Tries to append a marker. Returns its lane if the lane is full.
-    fn try_write_marker(
-        self: &Rc<Self>,
+    fn try_write(
+        &self,
         place: MarkerPlace,
         end: &TransactionEnd,
         epoch_is_new: bool,
     ) -> Result<Result<Goal, ErrorCode>, Rc<Lane>> {
         let key = place.key;
         let led = self.partitions.led_mut(key);
-        let Some(mut led) = led.filter(|led| self.may_append(led)) else {
+        let Some(mut led) = led.filter(|led| self.lease.may_append(led)) else {
             return Ok(Err(ErrorCode::NotLeaderOrFollower));
         };
         let leader_epoch = led.partition.leader_epoch();
@@ -141,7 +156,7 @@ impl Shard {
         // while too few replicas of the partition are in sync.
         let deadline = led
             .is_replicated()
-            .then(|| now() + self.request_timeout() / 2);
+            .then(|| now() + self.image.request_timeout() / 2);
         let goal = |offset| Goal {
             key,
             leader_epoch,
@@ -166,22 +181,40 @@ impl Shard {
         // Append it even if the disk is almost full: a marker is small, and without it consumers
         // cannot continue.
         let stored = BatchView::whole(&batch).expect("it was built here");
-        match led.lane.append(key, leader_epoch, &stored) {
+        match led.lane().append(key, leader_epoch, &stored) {
             Ok(ends) => assert_eq!(ends.end, offset.next(), "the rules and the lane of {key}"),
-            Err(AppendError::Full) => return Err(Rc::clone(&led.lane)),
+            Err(AppendError::Full) => return Err(Rc::clone(led.lane())),
             Err(other) => return Ok(Err(error::of_append(&other))),
         }
         let now_ms = wall_ms();
         if led.partition.marker_appended(end, offset, now_ms) {
             self.producers.entered(key, end.producer_id, now_ms);
         }
-        let is_observed = led.is_internal;
+        let is_observed = led.is_internal();
         drop(led);
         if is_observed {
-            self.tell_of_end(key, end, offset.next());
+            self.observers.tell_of_end(key, end, offset.next());
         }
         Ok(Ok(goal(offset.next())))
     }
+}
+
+/// Writes markers to partitions on any core of this node.
+pub(crate) async fn write_markers_here(shard: &Rc<Shard>, markers: Markers) -> Vec<MarkerOutcome> {
+    let Markers {
+        end,
+        epoch_is_new,
+        places,
+    } = markers;
+    let ask = |places| {
+        WriteMarkers(Box::new(Markers {
+            end,
+            epoch_is_new,
+            places,
+        }))
+    };
+    let by_owner = shard.by_owner(places).await;
+    shard.ask_owners(by_owner, ask, || Err(CORE_ENDED)).await
 }
 
 /// The result of a marker that a topic does not take because it is not writable: the offset that

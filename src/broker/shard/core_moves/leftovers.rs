@@ -90,30 +90,30 @@ impl Strays {
     }
 }
 
-impl Shard {
-    /// Starts a lane, and drops its strays.
-    pub(in crate::shard) fn start_lane(self: &Rc<Self>, number: u16, lane: &Rc<Lane>) {
-        let strays = &self.moves.strays;
-        let mut own = strays.left.borrow().clone();
-        own.retain(|(_, other)| *other == number);
-        if own.is_empty() {
-            return lane.start(Rc::clone(self) as Rc<dyn LaneObserver>);
-        }
-        let shard = Rc::downgrade(self);
-        let observer: Rc<dyn LaneObserver> = Rc::new(WithoutStrays { shard, number });
-        strays.observers.borrow_mut().push(Rc::clone(&observer));
-        lane.start(observer);
-        for (key, _) in own {
-            let (shard, lane) = (Rc::clone(self), Rc::clone(lane));
-            spawn(async move {
-                if let Err(failed) = lane.drop_partition(key).await {
-                    tracing::error!(partition = %key, error = %failed, "a partition was not dropped; the next start does it");
-                    return;
-                }
-                shard.moves.strays.left.borrow_mut().remove(&(key, number));
-            })
-            .detach();
-        }
+/// Starts a lane, and drops its strays.
+pub(in crate::shard) fn start_lane(shard: &Rc<Shard>, number: u16, lane: &Rc<Lane>) {
+    let strays = &shard.moves.strays;
+    let mut own = strays.left.borrow().clone();
+    own.retain(|(_, other)| *other == number);
+    if own.is_empty() {
+        return lane.start(Rc::clone(shard) as Rc<dyn LaneObserver>);
+    }
+    let observer: Rc<dyn LaneObserver> = Rc::new(WithoutStrays {
+        shard: Rc::downgrade(shard),
+        number,
+    });
+    strays.observers.borrow_mut().push(Rc::clone(&observer));
+    lane.start(observer);
+    for (key, _) in own {
+        let (shard, lane) = (Rc::clone(shard), Rc::clone(lane));
+        spawn(async move {
+            if let Err(failed) = lane.drop_partition(key).await {
+                tracing::error!(partition = %key, error = %failed, "a partition was not dropped; the next start does it");
+                return;
+            }
+            shard.moves.strays.left.borrow_mut().remove(&(key, number));
+        })
+        .detach();
     }
 }
 

@@ -55,41 +55,39 @@ struct Mover {
     warned: Cell<Option<Instant>>,
 }
 
-impl Shard {
-    /// Carries out moves until the node stops. Call this once the cluster has accepted this start.
-    pub async fn keep_moving(self: Rc<Self>) {
-        let mover = Mover {
-            shard: Rc::clone(&self),
-            warned: Cell::new(None),
-        };
-        self.moves.has_begun.set(true);
-        self.moves.have_changed.set(true);
-        let mut jobs = Vec::new();
-        let mut resting: BTreeMap<(PartitionKey, u16), Instant> = BTreeMap::new();
-        while !self.lifecycle().is_stopping() {
-            let changed = self.moves.changed.notified();
-            if self.moves.have_changed.take() {
-                jobs = mover.jobs();
-            }
-            resting.retain(|_, until| *until > now());
-            // A partition stands still during its handover, so that never rests.
-            let is_due = |job: &&MoveJob| {
-                job.record.stage == MoveStage::HandingOver
-                    || !resting.contains_key(&(job.key, job.lane))
-            };
-            let Some(job) = jobs.iter().find(is_due).copied() else {
-                match resting.values().min() {
-                    Some(until) => either(changed, sleep(until.since(now()))).await,
-                    None => changed.await,
-                }
-                continue;
-            };
-            drop(changed);
-            if let Some(rest) = mover.step(job).await {
-                resting.insert((job.key, job.lane), now() + rest);
-            }
-            yield_if_needed().await;
+/// Carries out moves until the node stops. Call this once the cluster has accepted this start.
+pub(crate) async fn keep_moving(shard: Rc<Shard>) {
+    let mover = Mover {
+        shard: Rc::clone(&shard),
+        warned: Cell::new(None),
+    };
+    shard.moves.has_begun.set(true);
+    shard.moves.have_changed.set(true);
+    let mut jobs = Vec::new();
+    let mut resting: BTreeMap<(PartitionKey, u16), Instant> = BTreeMap::new();
+    while !shard.lifecycle.is_stopping() {
+        let changed = shard.moves.changed.notified();
+        if shard.moves.have_changed.take() {
+            jobs = mover.jobs();
         }
+        resting.retain(|_, until| *until > now());
+        // A partition stands still during its handover, so that never rests.
+        let is_due = |job: &&MoveJob| {
+            job.record.stage == MoveStage::HandingOver
+                || !resting.contains_key(&(job.key, job.lane))
+        };
+        let Some(job) = jobs.iter().find(is_due).copied() else {
+            match resting.values().min() {
+                Some(until) => either(changed, sleep(until.since(now()))).await,
+                None => changed.await,
+            }
+            continue;
+        };
+        drop(changed);
+        if let Some(rest) = mover.step(job).await {
+            resting.insert((job.key, job.lane), now() + rest);
+        }
+        yield_if_needed().await;
     }
 }
 
@@ -121,7 +119,7 @@ impl Mover {
             _ if is_dropping => Some(LOOK_AGAIN_AFTER),
             MoveStage::Dropping => self.advance(job, MoveStep::Forward).await,
             // With another number of cores, this one may have the replica already.
-            MoveStage::Copying if !shard.is_incoming(key) => {
+            MoveStage::Copying if !shard.moves.is_incoming(key) => {
                 self.advance(job, MoveStep::Back).await
             }
             MoveStage::Copying if shard.moves.recovered.borrow_mut().remove(&key) => {
@@ -165,10 +163,13 @@ impl Mover {
     /// Appends the next batches of the replica to its copy.
     async fn copy(&self, key: PartitionKey) -> Result<CopyProgress, MoveObstacle> {
         let shard = &self.shard;
-        if shard.lacks_space_for(key) {
+        if shard.replicas.follower.lacks_space_for(key) {
             return Err(MoveObstacle::Failed("the disk is full".to_owned()));
         }
-        let from = shard.replica_lane(key).ok_or(MoveObstacle::NotReady)?;
+        let from = shard
+            .image
+            .replica_lane(key)
+            .ok_or(MoveObstacle::NotReady)?;
         let from = shard.core_of(from);
         let source = Source {
             node: shard.image(NodeView::node),
@@ -177,14 +178,14 @@ impl Mover {
         };
         // A follower takes batches only after it has asked. Here each request is that question.
         source.outbox.take();
-        shard.next_ack(&source, key);
+        shard.replicas.follower.next_ack(&source, key);
         let tail = self.tail(key).ok_or(MoveObstacle::NotReady)?;
         let answer = shard.ask(from, Box::new(ReadForMove { key, tail })).await;
         let mut moved = answer.unwrap_or(Err(MoveObstacle::NotReady))?;
         let hosted = shard.partitions.get(key);
         let leader_epoch = hosted.map(|hosted| hosted.partition.leader_epoch());
         // The epoch may have changed meanwhile, and then the copy asks again.
-        shard.next_ack(&source, key);
+        shard.replicas.follower.next_ack(&source, key);
         let request = ReplicateRequest {
             key,
             leader_epoch: leader_epoch.ok_or(MoveObstacle::NotReady)?,
@@ -194,14 +195,14 @@ impl Mover {
                 batches: std::mem::take(&mut moved.batches),
             },
         };
-        let followed = shard.follow(&source, request).await;
+        let followed = shard.replicas.follower.follow(&source, request).await;
         followed.map_err(|damaged| MoveObstacle::Failed(damaged.to_string()))?;
         Ok(self.progress(key, tail, &moved))
     }
 
     fn tail(&self, key: PartitionKey) -> Option<LogTail> {
         let hosted = self.shard.partitions.get(key);
-        let hosted = hosted.filter(|hosted| !hosted.is_being_cut)?;
+        let hosted = hosted.filter(|hosted| !hosted.is_being_cut())?;
         Some(hosted.tail_at(key, hosted.partition.log_end()))
     }
 
@@ -231,10 +232,10 @@ impl Mover {
     /// Drops a copy, so that it begins anew. Never during a handover: it may be the replica soon.
     fn discard(&self, job: MoveJob) -> Option<Duration> {
         assert_eq!(job.record.stage, MoveStage::Copying);
-        let is_copy = self.is_current(job) && self.shard.is_incoming(job.key);
+        let is_copy = self.is_current(job) && self.shard.moves.is_incoming(job.key);
         is_copy.then(|| {
             // A copy leads nothing, so no observer needs its events.
-            self.shard.give_up(job.key);
+            self.shard.hosting.give_up(job.key);
             LOOK_AGAIN_AFTER
         })
     }

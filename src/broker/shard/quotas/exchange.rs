@@ -8,6 +8,7 @@ use streambus_metadata::NodeId;
 use streambus_rules::quota::{Count, EXCHANGE_EVERY};
 use streambus_shards::{CoreId, now, sleep, spawn, timeout};
 
+use super::CoreQuotas;
 use super::account::{Account, Held};
 use super::messages::{AccountReport, ClusterUse, ExchangeQuotas, QuotaGrants, QuotaOwner};
 use crate::shard::remote::RemoteCore;
@@ -18,11 +19,11 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 /// The most reports in one message. The home books them in one step of about 200 µs.
 const REPORTS_MAX: usize = 128;
 
-impl Shard {
+impl CoreQuotas {
     pub(super) fn own_place(&self) -> RemoteCore {
         (
-            self.image(streambus_metadata::NodeView::node),
-            self.core().0,
+            self.image.with(streambus_metadata::NodeView::node),
+            self.core.0,
         )
     }
 
@@ -36,8 +37,8 @@ impl Shard {
         }
         let name = u64::from(hasher.finalize()) << 32;
         let draw = |node: NodeId| mixed(name | u64::from(node.0));
-        let own = (self.own_place().0, self.cores() as u64);
-        let (node, cores) = self.image(|image| {
+        let own = (self.own_place().0, self.cores as u64);
+        let (node, cores) = self.image.with(|image| {
             let serving = image.nodes().filter(|(node, _)| image.serves(*node));
             let others = serving.filter(|(node, _)| *node != own.0);
             let others = others.map(|(node, it)| (node, u64::from(it.cores.max(1))));
@@ -47,124 +48,11 @@ impl Shard {
         (node, u16::try_from(mixed(name) % cores).unwrap_or(0))
     }
 
-    async fn ask_home(
-        self: &Rc<Self>,
-        home: RemoteCore,
-        reports: Vec<AccountReport>,
-        describe: Option<String>,
-    ) -> Option<QuotaGrants> {
-        let (node, core) = self.own_place();
-        let exchange = ExchangeQuotas {
-            from: (node.0, core),
-            reports,
-            describe,
-        };
-        let asking = async {
-            if home.0 != node {
-                return self.ask_core(home, exchange).await;
-            }
-            let answer = self.ask(CoreId(home.1), Box::new(exchange)).await;
-            answer.ok().map(|grants| *grants)
-        };
-        timeout(ANSWER_WITHIN, asking).await.ok().flatten()
-    }
-
-    /// Reports accounts of one home, and follows its answer. Returns whether another core has the
-    /// new producer.
-    async fn exchange(
-        self: &Rc<Self>,
-        home: RemoteCore,
-        accounts: &[Rc<Account>],
-        new_producer: Option<u64>,
-    ) -> bool {
-        for account in accounts {
-            self.image(|image| account.follow_tenant(image));
-        }
-        let reports = accounts.iter().map(|it| it.report(new_producer)).collect();
-        let answer = self.ask_home(home, reports, None).await;
-        let grants = answer.map(|answer| answer.grants).unwrap_or_default();
-        let cores = self.image(|image| {
-            let serving = image.nodes().filter(|(node, _)| image.serves(*node));
-            serving.map(|(_, it)| usize::from(it.cores)).sum::<usize>()
-        });
-        for (nth, account) in accounts.iter().enumerate() {
-            let grant = grants.get(nth).and_then(Option::as_ref);
-            account.follow(grant, cores.max(self.cores()));
-        }
-        grants.iter().flatten().any(|grant| grant.knows_producer)
-    }
-
-    /// Learns now what the cluster has spent and holds for an account.
-    pub(crate) async fn inform(self: &Rc<Self>, account: &Rc<Account>) {
-        let home = self.home_of(account.owner());
-        self.exchange(home, std::slice::from_ref(account), None)
-            .await;
-    }
-
-    /// Takes one of a count. `key` identifies a producer. The core counts it before it asks the
-    /// home, so of two cores that claim the last one, the later sees the earlier.
-    ///
-    /// # Errors
-    /// The tenant's use, if that has reached `limit`.
-    pub(crate) async fn claim(
-        self: &Rc<Self>,
-        account: &Rc<Account>,
-        (count, key): (Count, u64),
-        limit: Option<u64>,
-    ) -> Result<Held, u64> {
-        let (held, before) = account.hold(count, key);
-        let (Some(limit), Some(before)) = (limit, before) else {
-            return Ok(held);
-        };
-        let (home, accounts) = (self.home_of(account.owner()), std::slice::from_ref(account));
-        let new_producer = (count == Count::Producers).then_some(key);
-        let is_known = self.exchange(home, accounts, new_producer).await;
-        let used = account.others(count).saturating_add(before);
-        if is_known || used < limit {
-            return Ok(held);
-        }
-        // Otherwise the home would count it until the next report, and might refuse others for it.
-        drop(held);
-        self.exchange(home, accounts, None).await;
-        Err(used)
-    }
-
-    /// What a tenant uses in the whole cluster. `None` if its home does not answer.
-    pub(crate) async fn cluster_use(self: &Rc<Self>, tenant: &str) -> Option<ClusterUse> {
-        let home = self.home_of(&QuotaOwner::of_tenant(tenant));
-        let answer = self.ask_home(home, Vec::new(), Some(tenant.to_owned()));
-        answer.await?.described
-    }
-
-    /// Reports the accounts of this core, as long as it runs. Without accounts it has no timer.
-    pub async fn keep_exchanging(self: Rc<Self>) {
-        loop {
-            let began = self.quotas.began.notified();
-            if self.quotas.accounts.borrow().is_empty() {
-                began.await;
-            }
-            sleep(EXCHANGE_EVERY).await;
-            for (home, accounts) in self.due_accounts().await {
-                for some in accounts.chunks(REPORTS_MAX) {
-                    // In a task, so that a slow home does not delay the others.
-                    let (shard, some) = (Rc::clone(&self), some.to_vec());
-                    let reporting = async move {
-                        shard.exchange(home, &some, None).await;
-                        for account in some {
-                            account.is_reporting.set(false);
-                        }
-                    };
-                    spawn(reporting).detach();
-                }
-            }
-        }
-    }
-
     /// The accounts that have something to report, by their homes. Removes those that have ended.
     async fn due_accounts(&self) -> BTreeMap<RemoteCore, Vec<Rc<Account>>> {
         let mut due: BTreeMap<RemoteCore, Vec<Rc<Account>>> = BTreeMap::new();
         let mut work = LongWork::default();
-        for account in self.quotas.all_accounts() {
+        for account in self.all_accounts() {
             if account.is_due(now()) {
                 if !account.is_reporting.replace(true) {
                     let home = self.home_of(account.owner());
@@ -172,11 +60,126 @@ impl Shard {
                 }
             } else if Rc::strong_count(&account) == 2 && account.is_empty() {
                 // Only the map and this loop refer to it.
-                self.quotas.accounts.borrow_mut().remove(account.owner());
+                self.accounts.borrow_mut().remove(account.owner());
             }
             work.yield_if_needed().await;
         }
         due
+    }
+}
+
+async fn ask_home(
+    shard: &Rc<Shard>,
+    home: RemoteCore,
+    reports: Vec<AccountReport>,
+    describe: Option<String>,
+) -> Option<QuotaGrants> {
+    let (node, core) = shard.quotas.own_place();
+    let exchange = ExchangeQuotas {
+        from: (node.0, core),
+        reports,
+        describe,
+    };
+    let asking = async {
+        if home.0 != node {
+            return shard.ask_core(home, exchange).await;
+        }
+        let answer = shard.ask(CoreId(home.1), Box::new(exchange)).await;
+        answer.ok().map(|grants| *grants)
+    };
+    timeout(ANSWER_WITHIN, asking).await.ok().flatten()
+}
+
+/// Reports accounts of one home, and follows its answer. Returns whether another core has the
+/// new producer.
+async fn exchange(
+    shard: &Rc<Shard>,
+    home: RemoteCore,
+    accounts: &[Rc<Account>],
+    new_producer: Option<u64>,
+) -> bool {
+    for account in accounts {
+        shard.image(|image| account.follow_tenant(image));
+    }
+    let reports = accounts.iter().map(|it| it.report(new_producer)).collect();
+    let answer = ask_home(shard, home, reports, None).await;
+    let grants = answer.map(|answer| answer.grants).unwrap_or_default();
+    let cores = shard.image(|image| {
+        let serving = image.nodes().filter(|(node, _)| image.serves(*node));
+        serving.map(|(_, it)| usize::from(it.cores)).sum::<usize>()
+    });
+    for (nth, account) in accounts.iter().enumerate() {
+        let grant = grants.get(nth).and_then(Option::as_ref);
+        account.follow(grant, cores.max(shard.cores()));
+    }
+    grants.iter().flatten().any(|grant| grant.knows_producer)
+}
+
+/// Learns now what the cluster has spent and holds for an account.
+pub(crate) async fn inform(shard: &Rc<Shard>, account: &Rc<Account>) {
+    let home = shard.quotas.home_of(account.owner());
+    exchange(shard, home, std::slice::from_ref(account), None).await;
+}
+
+/// Takes one of a count. `key` identifies a producer. The core counts it before it asks the
+/// home, so of two cores that claim the last one, the later sees the earlier.
+///
+/// # Errors
+/// The tenant's use, if that has reached `limit`.
+pub(crate) async fn claim(
+    shard: &Rc<Shard>,
+    account: &Rc<Account>,
+    (count, key): (Count, u64),
+    limit: Option<u64>,
+) -> Result<Held, u64> {
+    let (held, before) = account.hold(count, key);
+    let (Some(limit), Some(before)) = (limit, before) else {
+        return Ok(held);
+    };
+    let (home, accounts) = (
+        shard.quotas.home_of(account.owner()),
+        std::slice::from_ref(account),
+    );
+    let new_producer = (count == Count::Producers).then_some(key);
+    let is_known = exchange(shard, home, accounts, new_producer).await;
+    let used = account.others(count).saturating_add(before);
+    if is_known || used < limit {
+        return Ok(held);
+    }
+    // Otherwise the home would count it until the next report, and might refuse others for it.
+    drop(held);
+    exchange(shard, home, accounts, None).await;
+    Err(used)
+}
+
+/// What a tenant uses in the whole cluster. `None` if its home does not answer.
+pub(crate) async fn cluster_use(shard: &Rc<Shard>, tenant: &str) -> Option<ClusterUse> {
+    let home = shard.quotas.home_of(&QuotaOwner::of_tenant(tenant));
+    let answer = ask_home(shard, home, Vec::new(), Some(tenant.to_owned()));
+    answer.await?.described
+}
+
+/// Reports the accounts of this core, as long as it runs. Without accounts it has no timer.
+pub(crate) async fn keep_exchanging(shard: Rc<Shard>) {
+    loop {
+        let began = shard.quotas.began.notified();
+        if shard.quotas.accounts.borrow().is_empty() {
+            began.await;
+        }
+        sleep(EXCHANGE_EVERY).await;
+        for (home, accounts) in shard.quotas.due_accounts().await {
+            for some in accounts.chunks(REPORTS_MAX) {
+                // In a task, so that a slow home does not delay the others.
+                let (shard, some) = (Rc::clone(&shard), some.to_vec());
+                let reporting = async move {
+                    exchange(&shard, home, &some, None).await;
+                    for account in some {
+                        account.is_reporting.set(false);
+                    }
+                };
+                spawn(reporting).detach();
+            }
+        }
     }
 }
 

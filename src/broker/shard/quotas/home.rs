@@ -11,6 +11,7 @@ use streambus_rules::quota::{Count, Holdings, Ledger, Rate, Reporter, Spending};
 use streambus_shards::now;
 use streambus_telemetry::{QuotaFigure, TenantFigures};
 
+use super::CoreQuotas;
 use super::messages::{
     AccountGrant, AccountReport, ClusterUse, ExchangeQuotas, QuotaGrants, QuotaOwner, RateGrant,
 };
@@ -89,12 +90,12 @@ impl Ledgers {
     }
 }
 
-impl Shard {
+impl CoreQuotas {
     /// Never waits, so the reports of one core are booked in their order.
     fn book_reports(&self, exchange: ExchangeQuotas) -> QuotaGrants {
-        let (ledgers, now) = (&self.quotas.ledgers, now().since_start());
+        let (ledgers, now) = (&self.ledgers, now().since_start());
         if ledgers.is_empty() {
-            self.quotas.began.notify_all();
+            self.began.notify_all();
         }
         let reports = exchange.reports.into_iter();
         let grants = reports.map(|report| ledgers.book(exchange.from, report, now));
@@ -109,18 +110,18 @@ impl Shard {
 
     /// Forgets the ledgers that no core needs, and shows those of tenants in the metrics.
     pub(crate) async fn tend_ledgers(&self, tenants_max: usize) {
-        let ledgers = &self.quotas.ledgers.0;
+        let ledgers = &self.ledgers.0;
         let owners: Vec<QuotaOwner> = ledgers.borrow().keys().cloned().collect();
         let (mut shown, mut work) = (Vec::new(), LongWork::default());
         for owner in owners {
             shown.extend(self.tend_ledger(&owner, tenants_max > 0));
             work.yield_if_needed().await;
         }
-        self.metrics().tenants.show(shown, tenants_max);
+        self.metrics.tenants.show(shown, tenants_max);
     }
 
     fn tend_ledger(&self, owner: &QuotaOwner, is_shown: bool) -> Option<TenantFigures> {
-        let (mut all, now) = (self.quotas.ledgers.0.borrow_mut(), now().since_start());
+        let (mut all, now) = (self.ledgers.0.borrow_mut(), now().since_start());
         if !all.get_mut(owner)?.ledger.expire(now) {
             all.remove(owner);
             return None;
@@ -131,7 +132,9 @@ impl Shard {
         let entry = all.get(owner)?;
         Some(TenantFigures {
             id: id.to_owned(),
-            quotas: self.image(|image| figures_of(image, id, &entry.cluster_use(now)))?,
+            quotas: self
+                .image
+                .with(|image| figures_of(image, id, &entry.cluster_use(now)))?,
             bytes_in: entry.ledger.total(Rate::BytesIn),
             bytes_out: entry.ledger.total(Rate::BytesOut),
             throttled_ms: entry.throttled_ms,
@@ -174,7 +177,7 @@ impl Ask for Box<ExchangeQuotas> {
     type Answer = Box<QuotaGrants>;
 
     async fn run(self, shard: Rc<Shard>) -> Box<QuotaGrants> {
-        Box::new(shard.book_reports(*self))
+        Box::new(shard.quotas.book_reports(*self))
     }
 }
 
@@ -182,6 +185,6 @@ impl RemoteAsk for ExchangeQuotas {
     type Answer = QuotaGrants;
 
     async fn answer(self, shard: Rc<Shard>) -> QuotaGrants {
-        shard.book_reports(self)
+        shard.quotas.book_reports(self)
     }
 }

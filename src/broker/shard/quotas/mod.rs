@@ -19,10 +19,17 @@ use std::rc::Rc;
 use streambus_metadata::Delta;
 use streambus_metadata::tables::{ClientQuota, Tenant};
 use streambus_rules::quota::{Count, Counts};
+use streambus_shards::CoreId;
 use streambus_shards::sync::Notify;
+use streambus_telemetry::CoreMetrics;
 
-use super::{LongWork, Shard};
+use super::LongWork;
+use super::core_moves::CoreMoves;
+use super::hosted::Partitions;
+use super::image::CoreImage;
+use super::parts::BaseParts;
 pub(crate) use account::{Account, Held, TENANT_RATES};
+pub(crate) use exchange::{claim, cluster_use, inform, keep_exchanging};
 use home::Ledgers;
 pub(crate) use home::figures_of;
 use messages::QuotaOwner;
@@ -34,7 +41,6 @@ const ACCOUNTS_MAX: usize = 100_000;
 pub(crate) type TenantCensus = BTreeMap<String, Counts>;
 
 /// The accounts and ledgers of one core. Both are empty while no tenant or client quota is in use.
-#[derive(Default)]
 pub(crate) struct CoreQuotas {
     /// Counts the changes of tenants and client quotas, so that connections notice them.
     changes: Cell<u64>,
@@ -42,9 +48,30 @@ pub(crate) struct CoreQuotas {
     ledgers: Ledgers,
     /// Notified when there is a first account, ledger or tenant.
     began: Notify,
+    core: CoreId,
+    cores: usize,
+    image: Rc<CoreImage>,
+    partitions: Rc<Partitions>,
+    metrics: Rc<CoreMetrics>,
+    moves: Rc<CoreMoves>,
 }
 
 impl CoreQuotas {
+    pub(super) fn new(base: &BaseParts, moves: &Rc<CoreMoves>) -> CoreQuotas {
+        CoreQuotas {
+            changes: Cell::default(),
+            accounts: RefCell::default(),
+            ledgers: Ledgers::default(),
+            began: Notify::default(),
+            core: base.core,
+            cores: base.cores,
+            image: Rc::clone(&base.image),
+            partitions: Rc::clone(&base.partitions),
+            metrics: Rc::clone(&base.metrics),
+            moves: Rc::clone(moves),
+        }
+    }
+
     /// Differs after each change of a quota. Never zero.
     pub(crate) fn generation(&self) -> u64 {
         self.changes.get() + 1
@@ -77,21 +104,14 @@ impl CoreQuotas {
     fn all_accounts(&self) -> Vec<Rc<Account>> {
         self.accounts.borrow().values().cloned().collect()
     }
-}
-
-impl Shard {
-    /// The quotas of this core.
-    pub(crate) fn quotas(&self) -> &CoreQuotas {
-        &self.quotas
-    }
 
     /// Waits until there is something to count, or to forget.
-    pub(crate) async fn quotas_in_use(&self) {
+    pub(crate) async fn in_use(&self) {
         loop {
-            let began = self.quotas.began.notified();
-            let has_tenants = self.image(|image| !image.table::<Tenant>().is_empty());
-            let has_accounts = !self.quotas.accounts.borrow().is_empty();
-            if has_tenants || has_accounts || !self.quotas.ledgers.is_empty() {
+            let began = self.began.notified();
+            let has_tenants = self.image.with(|image| !image.table::<Tenant>().is_empty());
+            let has_accounts = !self.accounts.borrow().is_empty();
+            if has_tenants || has_accounts || !self.ledgers.is_empty() {
                 return;
             }
             began.await;
@@ -102,15 +122,20 @@ impl Shard {
     /// all cores does not jump when a leader changes.
     pub(crate) async fn stored_by_tenants(&self) -> TenantCensus {
         let (mut census, mut work) = (TenantCensus::new(), LongWork::default());
-        if self.image(|image| image.table::<Tenant>().is_empty()) {
+        if self.image.with(|image| image.table::<Tenant>().is_empty()) {
             return census;
         }
         for key in self.partitions.keys() {
-            self.image(|image| {
+            self.image.with(|image| {
                 let topic = image.topic_by_id(key.topic)?;
-                let tenant = topic.tenant().filter(|_| !self.is_incoming(key))?;
+                let tenant = topic.tenant().filter(|_| !self.moves.is_incoming(key))?;
                 let replicas = topic.partition(key.index)?.replicas.len().max(1);
-                let bytes = self.partitions.get(key)?.lane.size_bytes(key).unwrap_or(0);
+                let bytes = self
+                    .partitions
+                    .get(key)?
+                    .lane()
+                    .size_bytes(key)
+                    .unwrap_or(0);
                 let counts = census.entry(tenant.to_owned()).or_default();
                 counts[Count::StoredBytes as usize] += bytes / replicas as u64;
                 Some(())
@@ -123,14 +148,14 @@ impl Shard {
     /// Replaces what tenants are known to have on this core. The next exchange reports it.
     pub(crate) async fn take_census(&self, mut census: TenantCensus) {
         let mut work = LongWork::default();
-        for account in self.quotas.all_accounts() {
+        for account in self.all_accounts() {
             if let Some(tenant) = account.owner().as_tenant() {
                 account.set_counted(census.remove(tenant).unwrap_or_default());
             }
             work.yield_if_needed().await;
         }
         for (tenant, counts) in census {
-            let account = self.quotas.account(QuotaOwner::of_tenant(&tenant));
+            let account = self.account(QuotaOwner::of_tenant(&tenant));
             account.set_counted(counts);
             work.yield_if_needed().await;
         }

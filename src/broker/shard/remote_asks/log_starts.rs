@@ -42,29 +42,27 @@ impl RemoteAsk for FindLogStarts {
     }
 }
 
-impl Shard {
-    /// The first offsets of those partitions whose leaders answer.
-    pub async fn log_starts(
-        self: &Rc<Self>,
-        keys: Vec<PartitionKey>,
-    ) -> BTreeMap<PartitionKey, i64> {
-        let (mut by_core, mut starts) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::new());
-        for key in keys {
-            by_core
-                .entry(self.remote_leader(key))
-                .or_default()
-                .push(key);
-        }
-        for (core, keys) in by_core {
-            let ask = FindLogStarts(keys.iter().map(|key| (key.topic.0, key.index)).collect());
-            let answer = match core {
-                Some(core) => self.ask_core(core, ask).await,
-                None => Some(ask.answer(Rc::clone(self)).await),
-            };
-            starts.extend(keys.into_iter().zip(answer.into_iter().flat_map(|it| it.0)));
-        }
-        starts
+/// The first offsets of those partitions whose leaders answer.
+pub(crate) async fn log_starts(
+    shard: &Rc<Shard>,
+    keys: Vec<PartitionKey>,
+) -> BTreeMap<PartitionKey, i64> {
+    let (mut by_core, mut starts) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::new());
+    for key in keys {
+        by_core
+            .entry(shard.image.remote_leader(key))
+            .or_default()
+            .push(key);
     }
+    for (core, keys) in by_core {
+        let ask = FindLogStarts(keys.iter().map(|key| (key.topic.0, key.index)).collect());
+        let answer = match core {
+            Some(core) => shard.ask_core(core, ask).await,
+            None => Some(ask.answer(Rc::clone(shard)).await),
+        };
+        starts.extend(keys.into_iter().zip(answer.into_iter().flat_map(|it| it.0)));
+    }
+    starts
 }
 
 #[cfg(test)]

@@ -17,11 +17,11 @@ use streambus_rules::shares::{Allowance, Holder};
 use streambus_shards::now;
 
 use super::RemoteAsk;
-use crate::shard::Shard;
 use crate::shard::asks::{
     Acks, AppendItem, AppendOrigin, ConnectionKey, Coordinate, CoordinatorRequest, ShareItem,
     ShareTerms,
 };
+use crate::shard::{Shard, asks};
 
 /// A group, and its `SyncShareProgress` request in version 0.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
@@ -128,7 +128,7 @@ impl RemoteAsk for AppendDeadLetters {
             },
             records: self.2.into(),
             acks: Acks::All {
-                deadline: Some(now() + shard.request_timeout()),
+                deadline: Some(now() + shard.image.request_timeout()),
             },
             awaited: None,
             // The settings of the topic hold for letters too.
@@ -136,7 +136,7 @@ impl RemoteAsk for AppendDeadLetters {
             connection: ConnectionKey::default(),
             writer: None,
         };
-        let outcomes = shard.append(vec![item]).await.committed().await;
+        let outcomes = asks::append(&shard, vec![item]).await.committed().await;
         let refusal = outcomes.into_iter().find_map(Result::err);
         DeadLetterRefusal(refusal.map(|it| format!("{} {}", it.code.name(), it.message)))
     }
@@ -174,74 +174,72 @@ impl RemoteAsk for OpenShares {
                 true,
             )
         });
-        let outcomes = shard.exchange_shares(&terms, items.collect()).await;
+        let outcomes = asks::exchange_shares(&shard, &terms, items.collect()).await;
         OpenedShares(outcomes.iter().all(|one| one.error == ErrorCode::None))
     }
 }
 
-impl Shard {
-    /// Has the leaders of these partitions load a group's progress, and so write its dead letters.
-    /// Those of a mirror are left to its source.
-    pub async fn open_shares(self: &Rc<Self>, group: &str, keys: Vec<PartitionKey>) {
-        let mut by_core = BTreeMap::<_, Vec<_>>::new();
-        for key in keys {
-            if !self.image(|image| MirrorTopic::state_of(image, key.topic).is_mirror()) {
-                by_core
-                    .entry(self.remote_leader(key))
-                    .or_default()
-                    .push((key.topic.0, key.index));
-            }
-        }
-        for (core, partitions) in by_core {
-            let ask = OpenShares(group.to_owned(), partitions);
-            let answer = match core {
-                Some(core) => self.ask_core(core, ask).await,
-                None => Some(ask.answer(Rc::clone(self)).await),
-            };
-            if answer != Some(OpenedShares(true)) {
-                tracing::debug!(?group, "dead letters wait for the leader of their records");
-            }
+/// Has the leaders of these partitions load a group's progress, and so write its dead letters.
+/// Those of a mirror are left to its source.
+pub(crate) async fn open_shares(shard: &Rc<Shard>, group: &str, keys: Vec<PartitionKey>) {
+    let mut by_core = BTreeMap::<_, Vec<_>>::new();
+    for key in keys {
+        if !shard.image(|image| MirrorTopic::state_of(image, key.topic).is_mirror()) {
+            by_core
+                .entry(shard.image.remote_leader(key))
+                .or_default()
+                .push((key.topic.0, key.index));
         }
     }
-
-    /// Asks the coordinator of a share group, on any node.
-    pub async fn sync_share_progress(
-        self: &Rc<Self>,
-        request: &SyncShareProgressRequest<'_>,
-    ) -> SyncShareProgressResponse<'static> {
-        let ask = SyncShares(request.group_id.to_string(), encoded(request));
-        let response = match ask
-            .partition(self)
-            .ok()
-            .and_then(|key| self.remote_leader(key))
-        {
-            Some(core) => {
-                let answer = self.ask_core(core, ask).await;
-                answer
-                    .and_then(SyncedShares::decode)
-                    .ok_or(ErrorCode::CoordinatorNotAvailable)
-            }
-            None => ask.ask_here(self).await,
+    for (core, partitions) in by_core {
+        let ask = OpenShares(group.to_owned(), partitions);
+        let answer = match core {
+            Some(core) => shard.ask_core(core, ask).await,
+            None => Some(ask.answer(Rc::clone(shard)).await),
         };
-        response.unwrap_or_else(refused)
+        if answer != Some(OpenedShares(true)) {
+            tracing::debug!(?group, "dead letters wait for the leader of their records");
+        }
     }
+}
 
-    /// Appends a batch on any node, and waits for its commit.
-    pub(in crate::shard) async fn append_dead_letters(
-        self: &Rc<Self>,
-        key: PartitionKey,
-        batch: Vec<u8>,
-    ) -> Result<(), String> {
-        let ask = AppendDeadLetters(key.topic.0, key.index, batch);
-        let answer = match self.remote_leader(key) {
-            Some(core) => self
-                .ask_core(core, ask)
-                .await
-                .ok_or("its leader does not answer")?,
-            None => ask.answer(Rc::clone(self)).await,
-        };
-        answer.0.map_or(Ok(()), Err)
-    }
+/// Asks the coordinator of a share group, on any node.
+pub(crate) async fn sync_share_progress(
+    shard: &Rc<Shard>,
+    request: &SyncShareProgressRequest<'_>,
+) -> SyncShareProgressResponse<'static> {
+    let ask = SyncShares(request.group_id.to_string(), encoded(request));
+    let response = match ask
+        .partition(shard)
+        .ok()
+        .and_then(|key| shard.image.remote_leader(key))
+    {
+        Some(core) => {
+            let answer = shard.ask_core(core, ask).await;
+            answer
+                .and_then(SyncedShares::decode)
+                .ok_or(ErrorCode::CoordinatorNotAvailable)
+        }
+        None => ask.ask_here(shard).await,
+    };
+    response.unwrap_or_else(refused)
+}
+
+/// Appends a batch on any node, and waits for its commit.
+pub(in crate::shard) async fn append_dead_letters(
+    shard: &Rc<Shard>,
+    key: PartitionKey,
+    batch: Vec<u8>,
+) -> Result<(), String> {
+    let ask = AppendDeadLetters(key.topic.0, key.index, batch);
+    let answer = match shard.image.remote_leader(key) {
+        Some(core) => shard
+            .ask_core(core, ask)
+            .await
+            .ok_or("its leader does not answer")?,
+        None => ask.answer(Rc::clone(shard)).await,
+    };
+    answer.0.map_or(Ok(()), Err)
 }
 
 #[cfg(test)]

@@ -30,21 +30,19 @@ impl RemoteAsk for CountNodeConnections {
     }
 }
 
-impl Shard {
-    /// The connections of a tenant to all nodes in service. `None` if one does not answer.
-    pub async fn tenant_connections(self: &Rc<Self>, id: &str) -> Option<u64> {
-        let ask = CountNodeConnections(id.to_owned());
-        let others: Vec<_> = self.image(|image| {
-            let nodes = image.nodes().map(|(node, _)| node);
-            let others = nodes.filter(|node| *node != image.node() && image.serves(*node));
-            others.collect()
-        });
-        let mut count = ask.clone().answer(Rc::clone(self)).await.0;
-        for node in others {
-            count = count.saturating_add(self.ask_core((node, 0), ask.clone()).await?.0);
-        }
-        Some(count)
+/// The connections of a tenant to all nodes in service. `None` if one does not answer.
+pub(crate) async fn tenant_connections(shard: &Rc<Shard>, id: &str) -> Option<u64> {
+    let ask = CountNodeConnections(id.to_owned());
+    let others: Vec<_> = shard.image(|image| {
+        let nodes = image.nodes().map(|(node, _)| node);
+        let others = nodes.filter(|node| *node != image.node() && image.serves(*node));
+        others.collect()
+    });
+    let mut count = ask.clone().answer(Rc::clone(shard)).await.0;
+    for node in others {
+        count = count.saturating_add(shard.ask_core((node, 0), ask.clone()).await?.0);
     }
+    Some(count)
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Reports the logs that the controller waits for: see
 //! [`streambus_metadata::tables::awaited_logs`].
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
@@ -13,10 +14,14 @@ use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
 use streambus_rules::partition::{LogTail, extends};
 use streambus_shards::{sleep, spawn, yield_if_needed};
+use streambus_telemetry::CoreMetrics;
 
-use super::{Caching, Holes};
+use super::{Caching, LogChecks};
 use crate::control::Submit;
-use crate::shard::Shard;
+use crate::shard::core_moves::CoreMoves;
+use crate::shard::hosted::Partitions;
+use crate::shard::image::CoreImage;
+use crate::shard::parts::BaseParts;
 use crate::shard::roles::Role;
 
 /// How often a core looks at the partitions that wait.
@@ -24,10 +29,39 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// The most partitions in one request to the controller.
 const REPORTS_MAX: usize = 1_000;
 
-impl Shard {
+/// Reports the logs of one core, with at most one task.
+pub(in crate::shard) struct LogReporter {
+    has_task: Cell<bool>,
+    image: Rc<CoreImage>,
+    partitions: Rc<Partitions>,
+    metrics: Rc<CoreMetrics>,
+    moves: Rc<CoreMoves>,
+    checks: Rc<LogChecks>,
+}
+
+impl LogReporter {
+    pub(in crate::shard) fn new(
+        base: &BaseParts,
+        moves: &Rc<CoreMoves>,
+        checks: &Rc<LogChecks>,
+    ) -> LogReporter {
+        LogReporter {
+            has_task: Cell::default(),
+            image: Rc::clone(&base.image),
+            partitions: Rc::clone(&base.partitions),
+            metrics: Rc::clone(&base.metrics),
+            moves: Rc::clone(moves),
+            checks: Rc::clone(checks),
+        }
+    }
+
     /// Looks for waits that begin or end. Call this after the roles have changed.
-    pub(in crate::shard) fn follow_awaited_logs(self: &Rc<Self>, delta: &Delta) {
-        if self.cluster.checks.is_starting() {
+    pub(in crate::shard) fn absorbed(
+        self: &Rc<Self>,
+        delta: &Delta,
+        controller: &(impl Submit + Clone + 'static),
+    ) {
+        if self.checks.is_starting() {
             return;
         }
         let edited: BTreeSet<_> = delta.edits::<AwaitedLogs>().map(|edit| edit.key).collect();
@@ -35,11 +69,11 @@ impl Shard {
             let key = PartitionKey { topic, index };
             if let Some(hosted) = self.partitions.get(key)
                 && let Role::Leader(leader_epoch) = hosted.role()
-                && (hosted.caching != Caching::Off || edited.contains(&(topic, index)))
+                && (hosted.caching() != Caching::Off || edited.contains(&(topic, index)))
             {
-                self.metrics().cluster.cache_losses.increment(1);
+                self.metrics.cluster.cache_losses.increment(1);
                 tracing::error!(
-                    partition = self.name_of(key),
+                    partition = self.image.name_of(key),
                     offset = hosted.partition.log_end().0,
                     leader_epoch = leader_epoch.0,
                     "a partition with write.caching may have lost acknowledged records from this offset on; new records reuse their offsets"
@@ -47,23 +81,32 @@ impl Shard {
             }
         }
         if !edited.is_empty() {
-            self.report_awaited_logs();
+            self.report_awaited_logs(controller);
         }
     }
 
     /// Reports in the background, until no partition waits.
-    pub(super) fn report_awaited_logs(self: &Rc<Self>) {
-        let is_idle = self.image(|image| image.table::<AwaitedLogs>().is_empty());
-        if !is_idle && !self.cluster.is_reporting_logs.replace(true) {
-            spawn(Rc::clone(self).keep_reporting_logs()).detach();
+    pub(super) fn report_awaited_logs(
+        self: &Rc<Self>,
+        controller: &(impl Submit + Clone + 'static),
+    ) {
+        let is_idle = self
+            .image
+            .with(|image| image.table::<AwaitedLogs>().is_empty());
+        if !is_idle && !self.has_task.replace(true) {
+            spawn(Rc::clone(self).keep_reporting_logs(controller.clone())).detach();
         }
     }
 
-    async fn keep_reporting_logs(self: Rc<Self>) {
+    async fn keep_reporting_logs(self: Rc<Self>, controller: impl Submit) {
         loop {
-            let keys: Vec<_> = self.image(|image| AwaitedLogs::partitions(image).collect());
+            let keys: Vec<_> = self
+                .image
+                .with(|image| AwaitedLogs::partitions(image).collect());
             if keys.is_empty() {
-                return self.cluster.is_reporting_logs.set(false);
+                let had_task = self.has_task.replace(false);
+                assert!(had_task, "two tasks report logs");
+                return;
             }
             for some in keys.chunks(REPORTS_MAX) {
                 let reports: Vec<_> = some
@@ -72,7 +115,7 @@ impl Shard {
                     .collect();
                 if !reports.is_empty() {
                     // After a refusal, the next look reports again.
-                    let _ = self.submit(ReportLogs { reports }.into()).await;
+                    let _ = controller.submit(ReportLogs { reports }.into()).await;
                 }
                 yield_if_needed().await;
             }
@@ -84,12 +127,14 @@ impl Shard {
     fn log_report(&self, key: PartitionKey) -> Option<LogReport> {
         let mut hosted = self.partitions.get_mut(key)?;
         let (start, end) = (hosted.partition.log_start(), hosted.partition.log_end());
-        if hosted.is_being_cut || hosted.partition.durable_end() < end || self.is_incoming(key) {
+        if hosted.is_being_cut()
+            || hosted.partition.durable_end() < end
+            || self.moves.is_incoming(key)
+        {
             return None;
         }
-        let is_whole =
-            self.hole(&mut hosted, key).is_none() || hosted.hole == Some(Holes::AT_THE_END);
-        self.image(|image| {
+        let is_whole = hosted.is_whole(&self.image, key);
+        self.image.with(|image| {
             let (node, (awaited, place)) = (image.node(), AwaitedLogs::of(image, key)?);
             let first = awaited.log_of(image, place.leader);
             if awaited.log_of(image, node).is_some() || (first.is_none() && node != place.leader) {

@@ -14,11 +14,14 @@ use std::time::Duration;
 
 use streambus_planted as planted;
 use streambus_proto::ids::TopicId;
-use streambus_proto::partition::PartitionKey;
 use streambus_shards::sync::Line;
-use streambus_shards::{DiskError, File, OpenOptions, disk, sleep, spawn, yield_if_needed};
+use streambus_shards::{CoreId, DiskError, File, OpenOptions, disk, sleep, spawn, yield_if_needed};
 
 use crate::shard::Shard;
+use crate::shard::hosted::Partitions;
+use crate::shard::image::CoreImage;
+use crate::shard::lifecycle::Lifecycle;
+use crate::shard::parts::BaseParts;
 
 const DIRECTORY: &str = "caching";
 /// How long a mark waits for the last sync of its topic, or after a failure.
@@ -34,7 +37,6 @@ pub(in crate::shard) enum Caching {
 }
 
 /// The marks of one core.
-#[derive(Default)]
 pub(in crate::shard) struct CacheMarks {
     /// Set once the cluster knows of the marks of earlier starts.
     directory: OnceCell<PathBuf>,
@@ -44,6 +46,10 @@ pub(in crate::shard) struct CacheMarks {
     has_task: Cell<bool>,
     /// Keeps that task and the stop from changing a mark at the same time.
     line: Rc<Line>,
+    core: CoreId,
+    image: Rc<CoreImage>,
+    partitions: Rc<Partitions>,
+    lifecycle: Rc<Lifecycle>,
 }
 
 /// The marks that earlier starts have left in a data directory.
@@ -97,23 +103,31 @@ fn topic_of(name: &str) -> Option<TopicId> {
     Some(TopicId(bits.to_be_bytes()))
 }
 
-impl Shard {
-    /// Begins to write marks. Call this once the cluster has accepted this start.
-    pub fn begin_caching(self: &Rc<Self>, data_dir: &Path) {
-        self.cluster
-            .marks
-            .directory
-            .get_or_init(|| data_dir.join(DIRECTORY));
-        self.tend_marks();
-        self.report_awaited_logs();
+impl CacheMarks {
+    pub(in crate::shard) fn new(base: &BaseParts) -> CacheMarks {
+        CacheMarks {
+            directory: OnceCell::default(),
+            durable: RefCell::default(),
+            due: RefCell::default(),
+            has_task: Cell::default(),
+            line: Rc::default(),
+            core: base.core,
+            image: Rc::clone(&base.image),
+            partitions: Rc::clone(&base.partitions),
+            lifecycle: Rc::clone(&base.lifecycle),
+        }
     }
 
-    /// The state of a replica of this topic. Call [`Shard::tend_marks`] afterwards.
+    fn begin(self: &Rc<Self>, data_dir: &Path) {
+        self.directory.get_or_init(|| data_dir.join(DIRECTORY));
+        self.tend();
+    }
+
+    /// The state of a replica of this topic. Call [`CacheMarks::tend`] afterwards.
     pub(in crate::shard) fn caching(&self, topic: TopicId, is_wanted: bool) -> Caching {
-        let marks = &self.cluster.marks;
-        let is_marked = marks.durable.borrow().contains(&topic);
+        let is_marked = self.durable.borrow().contains(&topic);
         if is_marked != is_wanted {
-            marks.due.borrow_mut().insert(topic);
+            self.due.borrow_mut().insert(topic);
         }
         match (is_wanted, is_marked) {
             (false, _) => Caching::Off,
@@ -123,21 +137,19 @@ impl Shard {
     }
 
     /// Writes and removes the marks that are due, in the background.
-    pub(in crate::shard) fn tend_marks(self: &Rc<Self>) {
-        let marks = &self.cluster.marks;
-        if marks.directory.get().is_none()
-            || marks.due.borrow().is_empty()
-            || marks.has_task.replace(true)
+    pub(in crate::shard) fn tend(self: &Rc<Self>) {
+        if self.directory.get().is_none()
+            || self.due.borrow().is_empty()
+            || self.has_task.replace(true)
         {
             return;
         }
-        let shard = Rc::clone(self);
+        let marks = Rc::clone(self);
         spawn(async move {
-            let marks = &shard.cluster.marks;
-            while !marks.due.borrow().is_empty() && !shard.lifecycle.is_stopping() {
+            while !marks.due.borrow().is_empty() && !marks.lifecycle.is_stopping() {
                 let mut is_done = true;
                 for topic in marks.due.take() {
-                    if !shard.settle_mark(topic).await {
+                    if !marks.settle_mark(topic).await {
                         marks.due.borrow_mut().insert(topic);
                         is_done = false;
                     }
@@ -147,14 +159,15 @@ impl Shard {
                     sleep(RETRY_AFTER).await;
                 }
             }
-            marks.has_task.set(false);
+            let had_task = marks.has_task.replace(false);
+            assert!(had_task, "two tasks tend the marks");
         })
         .detach();
     }
 
     /// Removes the marks of synced topics. Call this after the lanes are closed.
     pub(in crate::shard) async fn end_caching(&self) {
-        let topics = self.cluster.marks.durable.borrow().clone();
+        let topics = self.durable.borrow().clone();
         for topic in topics {
             self.settle_mark(topic).await;
         }
@@ -162,21 +175,21 @@ impl Shard {
 
     /// Returns whether the mark of a topic is as it should be.
     async fn settle_mark(&self, topic: TopicId) -> bool {
-        let marks = &self.cluster.marks;
-        let turn = marks.line.join();
+        let turn = self.line.join();
         turn.first().await;
         let (mut is_wanted, mut has_cached) = (false, false);
         for hosted in self
+            .image
             .keys_of(topic)
             .filter_map(|key| self.partitions.get(key))
         {
-            is_wanted |= hosted.caching != Caching::Off && !self.lifecycle.is_stopping();
+            is_wanted |= hosted.caching() != Caching::Off && !self.lifecycle.is_stopping();
             has_cached |= hosted.partition.has_cached();
         }
         if planted::on("unmark-before-the-sync") {
             has_cached = false;
         }
-        if is_wanted == marks.durable.borrow().contains(&topic) {
+        if is_wanted == self.durable.borrow().contains(&topic) {
             return true;
         }
         if !is_wanted && has_cached {
@@ -190,15 +203,15 @@ impl Shard {
     }
 
     async fn change_mark(&self, topic: TopicId, is_wanted: bool) -> Result<(), DiskError> {
-        let marks = &self.cluster.marks;
-        let directory = marks
+        let directory = self
             .directory
             .get()
             .expect("no mark changes before it is set");
-        let path = directory.join(file_name(topic, self.core().0));
+        let path = directory.join(file_name(topic, self.core.0));
         if !is_wanted {
-            marks.durable.borrow_mut().remove(&topic);
-            self.switch_caching(topic, Caching::Unmarked);
+            let was_marked = self.durable.borrow_mut().remove(&topic);
+            assert!(was_marked, "the mark of {topic:?} is removed twice");
+            self.switch_caching(topic, false);
             disk::remove_file(&path).await?;
             return disk::sync_dir(directory).await;
         }
@@ -210,28 +223,29 @@ impl Shard {
         };
         File::open(&path, options).await?.datasync().await?;
         disk::sync_dir(directory).await?;
-        marks.durable.borrow_mut().insert(topic);
-        self.switch_caching(topic, Caching::On);
+        let is_new = self.durable.borrow_mut().insert(topic);
+        assert!(is_new, "the mark of {topic:?} is written twice");
+        self.switch_caching(topic, true);
         // The setting may have changed meanwhile.
-        marks.due.borrow_mut().insert(topic);
+        self.due.borrow_mut().insert(topic);
         Ok(())
     }
 
-    fn switch_caching(&self, topic: TopicId, to: Caching) {
+    fn switch_caching(&self, topic: TopicId, is_marked: bool) {
         for mut hosted in self
+            .image
             .keys_of(topic)
             .filter_map(|key| self.partitions.get_mut(key))
         {
-            if hosted.caching != Caching::Off {
-                hosted.caching = to;
-            }
+            hosted.set_marked(is_marked);
         }
     }
+}
 
-    fn keys_of(&self, topic: TopicId) -> impl Iterator<Item = PartitionKey> {
-        let count = self.image(|image| Some(image.topic_by_id(topic)?.partition_count()));
-        (0..count.unwrap_or(0)).map(move |index| PartitionKey { topic, index })
-    }
+/// Begins to write marks. Call this once the cluster has accepted this start.
+pub(crate) fn begin_caching(shard: &Rc<Shard>, data_dir: &Path) {
+    shard.replicas.marks.begin(data_dir);
+    shard.replicas.log_reports.report_awaited_logs(shard);
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use streambus_metadata::tables::UncleanElection;
 use streambus_metadata::{Command, Image, InSyncChange, NodeId, NodeView, PartitionPlace};
 use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::{LeaderEpoch, Offset};
+use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
 use streambus_rules::partition::log_check::{ComparedLog, OtherReplica, OwnLog, Successor};
 use streambus_rules::partition::{LogTail, first_missing};
@@ -23,9 +23,10 @@ use streambus_shards::{now, sleep, spawn, yield_if_needed};
 
 use super::{Comparison, FollowingNode, ReplicaRole};
 use crate::control::Submit;
-use crate::shard::Shard;
-use crate::shard::hosted::HostedPartition;
-use crate::shard::roles::RoleEvent;
+use crate::shard::hosted::{HostedPartition, Partitions};
+use crate::shard::image::CoreImage;
+use crate::shard::parts::BaseParts;
+use crate::shard::roles::{Observers, RoleEvent};
 
 /// How often a check that waits is looked at again.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -49,8 +50,7 @@ pub(super) fn would_hide_a_planted_bug() -> bool {
 }
 
 /// The checks of one core.
-#[derive(Default)]
-pub(in crate::shard) struct LogChecks {
+pub(crate) struct LogChecks {
     /// Whether the cluster has yet to accept this start. The metadata may be old until then.
     is_starting: Cell<bool>,
     /// Whether the data directory is known to be an older copy.
@@ -58,14 +58,21 @@ pub(in crate::shard) struct LogChecks {
     /// The partitions with news since the last look.
     due: RefCell<BTreeSet<PartitionKey>>,
     came: Notify,
+    image: Rc<CoreImage>,
+    partitions: Rc<Partitions>,
+    observers: Rc<Observers>,
 }
 
 impl LogChecks {
-    /// The checks of a core that starts with these metadata.
-    pub(in crate::shard) fn at_start(image: &Image) -> LogChecks {
+    pub(in crate::shard) fn new(base: &BaseParts, observers: &Rc<Observers>) -> LogChecks {
         LogChecks {
-            is_starting: Cell::new(!image.voters().is_empty()),
-            ..LogChecks::default()
+            is_starting: Cell::new(base.image.with(|image| !image.voters().is_empty())),
+            is_suspect: Cell::default(),
+            due: RefCell::default(),
+            came: Notify::default(),
+            image: Rc::clone(&base.image),
+            partitions: Rc::clone(&base.partitions),
+            observers: Rc::clone(observers),
         }
     }
 
@@ -78,48 +85,24 @@ impl LogChecks {
         self.due.borrow_mut().insert(key);
         self.came.notify_one();
     }
-}
 
-/// What follows from a look at a partition.
-enum CheckStep {
-    Done,
-    Wait,
-    /// The replica leads, though these others have not answered.
-    Lead(Vec<NodeId>),
-    Yield(InSyncChange),
-}
-
-fn place_of(image: &Image, key: PartitionKey) -> Option<&PartitionPlace> {
-    image.topic_by_id(key.topic)?.partition(key.index)
-}
-
-impl HostedPartition {
-    /// The records before `end`, by the leader epoch of the last one.
-    pub(in crate::shard) fn tail_at(&self, key: PartitionKey, end: Offset) -> LogTail {
-        let mut epochs = self.lane.leader_epochs(key).into_iter();
-        let last = epochs.rfind(|(_, start)| *start < end);
-        let last = last.filter(|_| self.partition.log_start() < end);
-        LogTail {
-            end,
-            epoch: last.map(|(epoch, _)| epoch),
-        }
-    }
-}
-
-impl Shard {
     /// Begins to check the replicas that should lead. Call this once the cluster has accepted this
     /// start. `wait` bounds the wait for other replicas.
-    pub fn begin_log_checks(self: &Rc<Self>, is_suspect: bool, wait: Duration) {
-        let checks = &self.cluster.checks;
-        checks.is_starting.set(false);
-        checks.is_suspect.set(is_suspect);
+    pub(crate) fn begin(
+        self: &Rc<Self>,
+        controller: impl Submit + 'static,
+        is_suspect: bool,
+        wait: Duration,
+    ) {
+        self.is_starting.set(false);
+        self.is_suspect.set(is_suspect);
         for key in self.partitions.keys() {
-            let place = self.image(|image| place_of(image, key).cloned());
+            let place = self.image.with(|image| place_of(image, key).cloned());
             if let (Some(mut hosted), Some(place)) = (self.partitions.get_mut(key), place) {
                 self.check_if_needed(&mut hosted, key, &place);
             }
         }
-        spawn(Rc::clone(self).keep_checking(wait)).detach();
+        spawn(Rc::clone(self).keep_checking(controller, wait)).detach();
     }
 
     /// Has a replica checked if it should lead and is not proven.
@@ -129,21 +112,17 @@ impl Shard {
         key: PartitionKey,
         place: &PartitionPlace,
     ) {
-        if hosted.is_proven || self.cluster.checks.is_starting() {
+        if hosted.is_proven() || self.is_starting() {
             return;
         }
         // A replica that does not count proves itself by getting into the ISR.
-        let counts = place.is_complete_on(self.image(NodeView::node));
-        hosted.is_proven = !counts || !hosted.is_replicated();
-        if matches!(hosted.replicas, ReplicaRole::Led(_)) {
-            self.cluster.checks.look_at(key);
+        let counts = place.is_complete_on(self.image.with(NodeView::node));
+        if !counts || !hosted.is_replicated() {
+            hosted.prove();
         }
-    }
-
-    /// Whether an unclean election may have dropped committed records up to one of this epoch.
-    pub(super) fn may_be_dropped(&self, key: PartitionKey, epoch: Option<LeaderEpoch>) -> bool {
-        let unclean = self.image(|image| UncleanElection::of(image, key));
-        unclean.is_some_and(|unclean| epoch < Some(unclean))
+        if matches!(hosted.replicas, ReplicaRole::Led(_)) {
+            self.look_at(key);
+        }
     }
 
     /// Notes what a follower says about its log. Returns whether it must wait for an answer,
@@ -156,17 +135,17 @@ impl Shard {
             committed,
         } = *question;
         let hosted = self.partitions.get_mut(key).filter(|hosted| {
-            hosted.partition.leader_epoch() == leader_epoch && !hosted.is_being_cut
+            hosted.partition.leader_epoch() == leader_epoch && !hosted.is_being_cut()
         });
         let Some(mut hosted) = hosted else {
             return true;
         };
         let (log_end, history) = (hosted.partition.log_end(), hosted.epochs(key));
-        let binding = committed.filter(|one| !self.may_be_dropped(key, one.tail.epoch));
+        let binding = committed.filter(|one| !self.image.may_be_dropped(key, one.tail.epoch));
         let missing_from = binding.and_then(|one| first_missing(one.tail, &history, log_end));
         let high_watermark = hosted.partition.high_watermark();
         let waits =
-            !hosted.is_proven || missing_from.is_some_and(|missing| high_watermark <= missing);
+            !hosted.is_proven() || missing_from.is_some_and(|missing| high_watermark <= missing);
         // Records of a later epoch are of another history of the metadata.
         let counts = waits && tail.epoch <= Some(leader_epoch);
         if let (true, ReplicaRole::Led(led)) = (counts, &mut hosted.replicas) {
@@ -177,23 +156,22 @@ impl Shard {
                 missing_from,
             };
             led.check.compared(follower.node, log);
-            self.cluster.checks.look_at(key);
+            self.look_at(key);
         }
-        counts || !hosted.is_proven
+        counts || !hosted.is_proven()
     }
 
-    async fn keep_checking(self: Rc<Self>, wait: Duration) {
-        let checks = &self.cluster.checks;
+    async fn keep_checking(self: Rc<Self>, controller: impl Submit, wait: Duration) {
         let (mut waiting, mut looked) = (BTreeSet::new(), now());
         loop {
-            let came = checks.came.notified();
-            let mut due = checks.due.take();
+            let came = self.came.notified();
+            let mut due = self.due.take();
             if looked.elapsed() >= LOOK_EVERY {
                 looked = now();
                 due.append(&mut waiting);
             }
             if !due.is_empty() {
-                waiting.extend(self.check_all(due, wait).await);
+                waiting.extend(self.check_all(&controller, due, wait).await);
             } else if waiting.is_empty() {
                 came.await;
             } else {
@@ -204,7 +182,8 @@ impl Shard {
 
     /// Looks at partitions. Returns those that need another look.
     async fn check_all(
-        self: &Rc<Self>,
+        &self,
+        controller: &impl Submit,
         keys: BTreeSet<PartitionKey>,
         wait: Duration,
     ) -> Vec<PartitionKey> {
@@ -230,7 +209,7 @@ impl Shard {
             tracing::warn!(partitions = unchecked, nodes = ?unheard, "leading after a restart without comparing logs with these nodes, because cluster.restart_wait_ms is over");
         }
         for changes in yielding.chunks(CHANGES_MAX) {
-            self.yield_to_others(changes).await;
+            self.yield_to_others(controller, changes).await;
         }
         waiting
     }
@@ -238,31 +217,31 @@ impl Shard {
     /// `None` if the metadata no longer let this core lead the partition.
     fn check(&self, key: PartitionKey, wait: Duration) -> Option<CheckStep> {
         let mut hosted = self.partitions.get_mut(key)?;
-        let is_proven = hosted.is_proven;
+        let is_proven = hosted.is_proven();
         let own = OwnLog {
             tail: hosted.tail_at(key, hosted.partition.log_end()),
             log_start: hosted.partition.log_start(),
             high_watermark: hosted.partition.high_watermark(),
-            is_suspect: !is_proven && self.cluster.checks.is_suspect.get(),
+            is_suspect: !is_proven && self.is_suspect.get(),
         };
-        let is_being_cut = hosted.is_being_cut;
+        let is_being_cut = hosted.is_being_cut();
         let ReplicaRole::Led(led) = &mut hosted.replicas else {
             return None;
         };
-        let place = self.image(|image| place_of(image, key).cloned())?;
+        let place = self.image.with(|image| place_of(image, key).cloned())?;
         if is_being_cut {
             return Some(CheckStep::Wait);
         }
         // An operator has chosen this replica, whatever it lacks.
         let is_chosen =
-            self.image(|image| UncleanElection::of(image, key)) == Some(place.leader_epoch);
+            self.image.with(|image| UncleanElection::of(image, key)) == Some(place.leader_epoch);
         if planted::on("lead-without-comparing") && !is_proven {
             return Some(CheckStep::Lead(Vec::new()));
         }
         if (is_chosen || would_hide_a_planted_bug()) && !is_proven {
             return Some(CheckStep::Lead(Vec::new()));
         }
-        let others = self.image(|image| other_replicas(image, &place));
+        let others = self.image.with(|image| other_replicas(image, &place));
         let unheard = led.check.unheard(own, &others);
         if !is_proven && !unheard.is_empty() && led.check.waited(now().since_start()) < wait {
             return Some(CheckStep::Wait);
@@ -286,9 +265,11 @@ impl Shard {
         Some(CheckStep::Yield(change))
     }
 
-    fn begin_leading(self: &Rc<Self>, key: PartitionKey) {
-        let topic = self.image(|image| image.topic_by_id(key.topic).cloned());
-        let hosted = self.partitions.get_mut(key).filter(|one| !one.is_proven);
+    fn begin_leading(&self, key: PartitionKey) {
+        let topic = self
+            .image
+            .with(|image| image.topic_by_id(key.topic).cloned());
+        let hosted = self.partitions.get_mut(key).filter(|one| !one.is_proven());
         let (Some(topic), Some(mut hosted)) = (topic, hosted) else {
             return;
         };
@@ -298,21 +279,21 @@ impl Shard {
         led.check.clear();
         // No follower was served so far, so none has lagged.
         led.replicas.begin_anew(now().since_start());
-        hosted.is_proven = true;
+        hosted.prove();
         assert!(hosted.is_led(), "{key} was checked while it was being cut");
         hosted.look_at_replicas(key);
         let began = RoleEvent::BecameLeader(key, hosted.role().epoch());
         drop(hosted);
-        self.tell_observers(&topic.name, &[began]);
+        self.observers.tell(&topic.name, &[began]);
     }
 
     /// Asks the controller to elect other replicas.
-    async fn yield_to_others(self: &Rc<Self>, changes: &[InSyncChange]) {
+    async fn yield_to_others(&self, controller: &impl Submit, changes: &[InSyncChange]) {
         let command = Command::ChangeInSync {
-            leader: self.image(NodeView::node),
+            leader: self.image.with(NodeView::node),
             changes: changes.to_vec(),
         };
-        let Err(refusal) = self.submit(command).await else {
+        let Err(refusal) = controller.submit(command).await else {
             return self.log_successions(changes);
         };
         if refusal.code != ErrorCode::InvalidUpdateVersion {
@@ -321,7 +302,9 @@ impl Shard {
         // A controller of an earlier release refuses even the current partition epoch.
         for change in changes {
             let key = change.key();
-            let epoch = self.image(|image| Some(place_of(image, key)?.partition_epoch));
+            let epoch = self
+                .image
+                .with(|image| Some(place_of(image, key)?.partition_epoch));
             if epoch == Some(change.partition_epoch) {
                 self.begin_leading(key);
             }
@@ -331,7 +314,9 @@ impl Shard {
     fn log_successions(&self, changes: &[InSyncChange]) {
         let lost: Vec<&InSyncChange> = changes.iter().filter(|one| one.hands_over).collect();
         let first = lost.first().copied().or(changes.first());
-        let first = first.map(|one| self.name_of(one.key())).unwrap_or_default();
+        let first = first
+            .map(|one| self.image.name_of(one.key()))
+            .unwrap_or_default();
         if lost.is_empty() {
             tracing::info!(
                 partitions = changes.len(),
@@ -346,13 +331,31 @@ impl Shard {
             );
         }
     }
+}
 
-    /// A partition as its users know it.
-    pub(super) fn name_of(&self, key: PartitionKey) -> String {
-        self.image(|image| match image.topic_by_id(key.topic) {
-            Some(topic) => format!("{}-{}", topic.name, key.index),
-            None => key.to_string(),
-        })
+/// What follows from a look at a partition.
+enum CheckStep {
+    Done,
+    Wait,
+    /// The replica leads, though these others have not answered.
+    Lead(Vec<NodeId>),
+    Yield(InSyncChange),
+}
+
+fn place_of(image: &Image, key: PartitionKey) -> Option<&PartitionPlace> {
+    image.topic_by_id(key.topic)?.partition(key.index)
+}
+
+impl HostedPartition {
+    /// The records before `end`, by the leader epoch of the last one.
+    pub(in crate::shard) fn tail_at(&self, key: PartitionKey, end: Offset) -> LogTail {
+        let mut epochs = self.lane().leader_epochs(key).into_iter();
+        let last = epochs.rfind(|(_, start)| *start < end);
+        let last = last.filter(|_| self.partition.log_start() < end);
+        LogTail {
+            end,
+            epoch: last.map(|(epoch, _)| epoch),
+        }
     }
 }
 

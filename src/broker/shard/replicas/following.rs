@@ -2,37 +2,33 @@
 
 mod committed;
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_planted as planted;
 use streambus_proto::ids::{LeaderEpoch, Offset};
-use streambus_proto::partition::{LogEnds, PartitionKey};
+use streambus_proto::partition::PartitionKey;
 use streambus_proto::records::{BatchView, EndTransactionMarker, RecordsError};
-use streambus_rules::partition::producers::Producers;
-use streambus_rules::partition::{Overlap, Partition, first_foreign};
-use streambus_shards::sync::Notify;
+use streambus_rules::partition::{Overlap, first_foreign};
 use streambus_shards::{now, sleep, spawn, wall_ms, yield_if_needed};
-use streambus_storage::{AppendError, Lane, ProducerReplay, StorageError};
+use streambus_storage::{AppendError, Lane};
+use streambus_telemetry::CoreMetrics;
 
+use super::cuts::Cut;
 use super::{
-    Caching, Comparison, Content, OFFSET_MAX, Outbox, Positions, ReplicaRole, ReplicateAck,
-    ReplicateRequest,
+    Caching, Comparison, Content, LogCuts, OFFSET_MAX, Outbox, Positions, ReplicaRole,
+    ReplicateAck, ReplicateRequest, Source,
 };
-use crate::shard::Shard;
-use crate::shard::hosted::HostedPartition;
-use crate::shard::roles::{Role, RoleEvent};
-use streambus_metadata::NodeId;
+use crate::shard::hosted::{HostedPartition, Partitions};
+use crate::shard::image::CoreImage;
+use crate::shard::parts::BaseParts;
+use crate::shard::producers::KnownProducers;
+use crate::shard::upkeep::Space;
 
 /// How long a follower waits after a failure before it asks the leader again.
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(50);
 /// The same while its disk is full, because each answer brings batches, or while it refuses a cut.
 const LONG_PAUSE: Duration = Duration::from_secs(1);
-
-/// How long to wait before a log is cut again, after the disk has refused it.
-pub(super) const CUT_AGAIN_AFTER: Duration = Duration::from_secs(2);
 
 /// How far a follower is on its present connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -91,49 +87,13 @@ impl FollowerReplica {
     }
 }
 
-/// A core of another node that this core copies partitions from.
-#[derive(Clone)]
-pub struct Source {
-    /// The node.
-    pub node: NodeId,
-    /// The number of the core there.
-    pub core: u16,
-    /// The partitions for which a message to the source is pending.
-    pub outbox: Rc<Outbox>,
-}
-
-/// The sources of one core.
-#[derive(Default)]
-pub(in crate::shard) struct ReplicaSources {
-    by_core: RefCell<BTreeMap<(NodeId, u16), Rc<Outbox>>>,
-    new: RefCell<Vec<Source>>,
-    came: Notify,
-}
-
-impl ReplicaSources {
-    pub(super) fn of(&self, node: NodeId, core: u16) -> Rc<Outbox> {
-        let mut by_core = self.by_core.borrow_mut();
-        let outbox = by_core.entry((node, core)).or_insert_with(|| {
-            let outbox = Rc::new(Outbox::default());
-            self.new.borrow_mut().push(Source {
-                node,
-                core,
-                outbox: Rc::clone(&outbox),
-            });
-            self.came.notify_one();
-            outbox
-        });
-        Rc::clone(outbox)
-    }
-}
-
 /// The partition, if it is copied from this source under this epoch.
 fn followed<'a>(
     hosted: &'a mut HostedPartition,
     source: &Rc<Outbox>,
     leader_epoch: LeaderEpoch,
 ) -> Option<&'a mut FollowerReplica> {
-    let is_current = hosted.partition.leader_epoch() == leader_epoch && !hosted.is_being_cut;
+    let is_current = hosted.partition.leader_epoch() == leader_epoch && !hosted.is_being_cut();
     match &mut hosted.replicas {
         ReplicaRole::Followed(followed) if is_current && Rc::ptr_eq(&followed.source, source) => {
             Some(followed)
@@ -168,22 +128,35 @@ enum ReplicateOutcome {
     Full(Rc<Lane>),
 }
 
-impl Shard {
-    /// Waits for a core of another node that this core begins to copy from.
-    pub async fn next_source(&self) -> Source {
-        loop {
-            let came = self.cluster.sources.came.notified();
-            let next = self.cluster.sources.new.borrow_mut().pop();
-            if let Some(source) = next {
-                return source;
-            }
-            came.await;
+/// Copies the partitions that this core follows.
+pub(crate) struct FollowerSide {
+    image: Rc<CoreImage>,
+    partitions: Rc<Partitions>,
+    space: Rc<Space>,
+    metrics: Rc<CoreMetrics>,
+    producers: Rc<KnownProducers>,
+    cuts: Rc<LogCuts>,
+}
+
+impl FollowerSide {
+    pub(in crate::shard) fn new(
+        base: &BaseParts,
+        producers: &Rc<KnownProducers>,
+        cuts: &Rc<LogCuts>,
+    ) -> FollowerSide {
+        FollowerSide {
+            image: Rc::clone(&base.image),
+            partitions: Rc::clone(&base.partitions),
+            space: Rc::clone(&base.space),
+            metrics: Rc::clone(&base.metrics),
+            producers: Rc::clone(producers),
+            cuts: Rc::clone(cuts),
         }
     }
 
     /// Begins anew with a source, over another connection. Returns whether this core copies any
     /// partition from there.
-    pub async fn begin_again(self: &Rc<Self>, source: &Source) -> bool {
+    pub(crate) async fn begin_again(self: &Rc<Self>, source: &Source) -> bool {
         source.outbox.take();
         let mut any = false;
         for key in self.partitions.keys() {
@@ -213,7 +186,11 @@ impl Shard {
     }
 
     /// What to tell the source about a partition in its outbox.
-    pub fn next_ack(self: &Rc<Self>, source: &Source, key: PartitionKey) -> Option<ReplicateAck> {
+    pub(crate) fn next_ack(
+        self: &Rc<Self>,
+        source: &Source,
+        key: PartitionKey,
+    ) -> Option<ReplicateAck> {
         let mut hosted = self.partitions.get_mut(key)?;
         self.follow_log_start(&mut hosted, key);
         let leader_epoch = hosted.partition.leader_epoch();
@@ -244,7 +221,7 @@ impl Shard {
     ///
     /// # Errors
     /// If a batch is damaged. The connection must be closed then.
-    pub async fn follow(
+    pub(crate) async fn follow(
         self: &Rc<Self>,
         source: &Source,
         request: ReplicateRequest,
@@ -300,9 +277,11 @@ impl Shard {
                     yield_if_needed().await;
                     next = next_batch(behind)?;
                 }
-                if is_current && let Some(mut hosted) = self.partitions.get_mut(key) {
-                    hosted.is_proven |=
-                        followed(&mut hosted, &source.outbox, leader_epoch).is_some();
+                if is_current
+                    && let Some(mut hosted) = self.partitions.get_mut(key)
+                    && followed(&mut hosted, &source.outbox, leader_epoch).is_some()
+                {
+                    hosted.prove();
                 }
             }
             Content::Differs(common) => self.remove_foreign(source, key, leader_epoch, common),
@@ -327,7 +306,7 @@ impl Shard {
         let continues = end == base;
         // The leader has none of this replica's records any more.
         let begins_anew = !continues && base.max(end) <= leaders_start;
-        let mut hole = self.hole(&mut hosted, key);
+        let mut hole = hosted.first_hole(&self.image, key);
         if planted::on("keep-the-holes") {
             hole = None;
         }
@@ -337,20 +316,20 @@ impl Shard {
         match followed.step {
             Step::Asked if begins_anew => {
                 tracing::info!(partition = %key, from = base.0, log_end = end.0, "the leader has deleted all records of a replica; it begins anew");
-                self.begin_cut(&mut hosted, key, Cut::All(base));
+                self.cuts.cut_as_follower(&mut hosted, key, Cut::All(base));
                 false
             }
             // A repair has emptied this replica at its log start, or has replaced several batches
             // of either log with one.
             Step::Asked if from == end && !continues => {
                 tracing::info!(partition = %key, from = base.0, log_end = end.0, "a replica ends within a batch of the leader; copying that batch again");
-                self.begin_cut(&mut hosted, key, Cut::From(base));
+                self.cuts.cut_as_follower(&mut hosted, key, Cut::From(base));
                 false
             }
             Step::Asked if continues => {
                 if let Some(hole) = hole {
                     tracing::info!(partition = %key, from = hole.0, "copying records again after a repair or a restore");
-                    self.begin_cut(&mut hosted, key, Cut::From(hole));
+                    self.cuts.cut_as_follower(&mut hosted, key, Cut::From(hole));
                     return false;
                 }
                 followed.step = Step::Copy;
@@ -371,7 +350,7 @@ impl Shard {
 
     /// Asks the leader again after a pause, and ignores what it sends until then.
     fn ask_later(self: &Rc<Self>, source: &Source, key: PartitionKey, leader_epoch: LeaderEpoch) {
-        let (shard, outbox) = (Rc::clone(self), Rc::clone(&source.outbox));
+        let (follower, outbox) = (Rc::clone(self), Rc::clone(&source.outbox));
         let mut is_lasting = self.lacks_space_for(key);
         if let Some(mut hosted) = self.partitions.get_mut(key)
             && let Some(followed) = followed(&mut hosted, &outbox, leader_epoch)
@@ -387,7 +366,7 @@ impl Shard {
             })
             .await;
             // A new connection may have ended the pause.
-            if let Some(mut hosted) = shard.partitions.get_mut(key)
+            if let Some(mut hosted) = follower.partitions.get_mut(key)
                 && let Some(followed) = followed(&mut hosted, &outbox, leader_epoch)
                 && followed.step == Step::Later
             {
@@ -417,15 +396,6 @@ impl Shard {
         }
     }
 
-    fn is_in_sync(&self, key: PartitionKey) -> bool {
-        self.image(|image| {
-            let place = image
-                .topic_by_id(key.topic)
-                .and_then(|topic| topic.partition(key.index));
-            place.is_some_and(|place| place.in_sync.contains(&image.node()))
-        })
-    }
-
     fn try_replicate(
         self: &Rc<Self>,
         source: &Source,
@@ -441,12 +411,12 @@ impl Shard {
         }
         assert!(!hosted.is_led(), "{key} has two writers");
         // Nobody waits for a replica that is not in sync, so it leaves the last free space alone.
-        let appended = if self.space.refusal(&hosted.lane, self.metrics()).is_some()
-            && !self.is_in_sync(key)
+        let appended = if self.space.refusal(hosted.lane(), &self.metrics).is_some()
+            && !self.image.is_in_sync(key)
         {
             Err(AppendError::NoSpace)
         } else {
-            hosted.lane.append_replica(key, batch)
+            hosted.lane().append_replica(key, batch)
         };
         let (start, end) = (hosted.partition.log_start(), hosted.partition.log_end());
         match appended {
@@ -454,10 +424,10 @@ impl Shard {
             // After an unclean election. An empty log names no epoch in a comparison, but it
             // remembers that of its last record.
             Err(AppendError::EpochGoesBack { .. }) if start == end => {
-                self.begin_cut(&mut hosted, key, Cut::All(start));
+                self.cuts.cut_as_follower(&mut hosted, key, Cut::All(start));
                 return ReplicateOutcome::NoMore;
             }
-            Err(AppendError::Full) => return ReplicateOutcome::Full(Rc::clone(&hosted.lane)),
+            Err(AppendError::Full) => return ReplicateOutcome::Full(Rc::clone(hosted.lane())),
             Err(refused) => {
                 // A full disk is logged where it is found.
                 if !matches!(refused, AppendError::NoSpace) {
@@ -470,7 +440,7 @@ impl Shard {
         }
         let now_ms = wall_ms();
         let is_new = hosted.partition.copied(&batch.header(), marker, now_ms);
-        if hosted.caching == Caching::On {
+        if hosted.caching() == Caching::On {
             hosted.partition.cache(end, batch, now().since_start());
             if hosted.partition.accepted_end() > end {
                 hosted.tell_replicas(key);
@@ -483,7 +453,7 @@ impl Shard {
         if let Some(producer) = batch.producer_id().filter(|_| is_new) {
             self.producers.entered(key, producer, now_ms);
             drop(hosted);
-            self.bound_producers();
+            self.producers.bound();
         }
         ReplicateOutcome::Appended
     }
@@ -511,7 +481,7 @@ impl Shard {
         let lane = self
             .partitions
             .get(key)
-            .map(|hosted| Rc::clone(&hosted.lane));
+            .map(|hosted| Rc::clone(hosted.lane()));
         let Some(lane) = lane else { return };
         if let Err(failed) = lane.set_log_start(key, to).await {
             tracing::warn!(partition = %key, error = %failed, "the log start did not move");
@@ -541,7 +511,7 @@ impl Shard {
         };
         let (log_end, history) = (hosted.partition.log_end(), hosted.epochs(key));
         let kept_until = self.kept_until(&mut hosted, key);
-        let is_compacted = hosted.settings.cleanup_policy.compact;
+        let is_compacted = hosted.settings().cleanup_policy.compact;
         let Some(followed) = followed(&mut hosted, &source.outbox, leader_epoch) else {
             return;
         };
@@ -568,113 +538,14 @@ impl Shard {
             return self.ask_later(source, key, leader_epoch);
         }
         tracing::info!(partition = %key, ?cut, log_end = log_end.0, "removing records that the leader does not have");
-        self.begin_cut(&mut hosted, key, cut);
+        self.cuts.cut_as_follower(&mut hosted, key, cut);
     }
 
-    fn begin_cut(self: &Rc<Self>, hosted: &mut HostedPartition, key: PartitionKey, cut: Cut) {
-        assert!(
-            matches!(hosted.role(), Role::Follower(..)) && !hosted.is_being_cut,
-            "{key} is cut while it is led, or twice"
-        );
-        hosted.is_being_cut = true;
-        let (shard, lane) = (Rc::clone(self), Rc::clone(&hosted.lane));
-        let high_watermark = hosted.partition.high_watermark();
-        // Identifies the partition, which may leave this node and come back meanwhile.
-        let waiters = Rc::clone(&hosted.waiters);
-        let is_here = move |shard: &Shard| {
-            let hosted = shard.partitions.get(key);
-            hosted.is_some_and(|hosted| Rc::ptr_eq(&hosted.waiters, &waiters))
-        };
-        spawn(async move {
-            while is_here(&shard) {
-                match cut_log(&lane, key, cut).await {
-                    _ if !is_here(&shard) => return,
-                    Ok((ends, producers)) => return shard.cut(key, ends, high_watermark, producers),
-                    Err(failed) => {
-                        tracing::error!(partition = %key, error = %failed, "a replica can't be made the same as the leader's, and is out of service; trying again");
-                        sleep(CUT_AGAIN_AFTER).await;
-                    }
-                }
-            }
-        })
-        .detach();
+    /// Whether the disk of a hosted partition refuses batches.
+    pub(in crate::shard) fn lacks_space_for(&self, key: PartitionKey) -> bool {
+        let hosted = self.partitions.get(key);
+        hosted.is_some_and(|hosted| self.space.refusal(hosted.lane(), &self.metrics).is_some())
     }
-
-    /// Continues with a log that was cut.
-    pub(super) fn cut(
-        self: &Rc<Self>,
-        key: PartitionKey,
-        ends: LogEnds,
-        high_watermark: Offset,
-        producers: Producers,
-    ) {
-        let topic = self.image(|image| image.topic_by_id(key.topic).cloned());
-        let Some(topic) = topic else { return };
-        let Some(place) = topic.partition(key.index) else {
-            return;
-        };
-        let Some(mut hosted) = self.partitions.get_mut(key) else {
-            return;
-        };
-        assert!(hosted.is_being_cut, "{key} was in use while it was cut");
-        let before = &hosted.partition;
-        for (id, at_ms) in producers.last_appends() {
-            if !before.producers().knows(id) {
-                self.producers.entered(key, id, at_ms);
-            }
-        }
-        let epoch = before.leader_epoch();
-        let logged = (ends.start, ends.end);
-        hosted.partition = Partition::copy(epoch, logged, high_watermark, producers);
-        let stored = hosted.lane.snapshots_end(key);
-        if !planted::on("cut-repeats-aborted") {
-            hosted.partition.aborted_are_stored(stored);
-        }
-        hosted.is_being_cut = false;
-        let role = hosted.role();
-        hosted.replicas = self.replicas(key, role, place, &hosted.partition);
-        hosted.look_at_replicas(key);
-        hosted.tell_replicas(key);
-        let is_led = hosted.is_led();
-        drop(hosted);
-        // The controller may have elected this replica meanwhile.
-        if is_led {
-            self.tell_observers(&topic.name, &[RoleEvent::BecameLeader(key, role.epoch())]);
-        }
-    }
-}
-
-/// What to remove from a log.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Cut {
-    /// Everything from this offset on.
-    From(Offset),
-    /// Everything. The log begins anew at this offset.
-    All(Offset),
-}
-
-/// Cuts a log, and reads the state of its producers.
-pub(super) async fn cut_log(
-    lane: &Lane,
-    key: PartitionKey,
-    cut: Cut,
-) -> Result<(LogEnds, Producers), StorageError> {
-    let ends = match cut {
-        Cut::From(offset) => lane.truncate_to(key, offset).await?,
-        Cut::All(offset) => lane.reset_to(key, offset).await?,
-    };
-    let mut producers = Producers::default();
-    let now_ms = wall_ms();
-    let replayed = lane.replay_producers(key, |one| match one {
-        ProducerReplay::State { bytes, .. } => {
-            producers = Producers::decode(bytes).expect("this process wrote or checked it");
-        }
-        ProducerReplay::Batch(batch) => {
-            producers.replay_header(&batch.header, batch.marker, now_ms);
-        }
-    });
-    replayed.await?;
-    Ok((ends, producers))
 }
 
 #[cfg(test)]

@@ -27,7 +27,6 @@ use streambus_shards::{Queue, disk, sleep, spawn_in};
 use streambus_storage::offline::note_hole;
 
 use crate::shard::Shard;
-use crate::shard::hosted::HostedPartition;
 
 /// How often a core looks whether a lane still has holes.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -76,62 +75,38 @@ impl Holes {
     }
 }
 
-impl Shard {
-    /// Has the holes of a lane cut out, and then removes their file. Call this before partitions
-    /// are copied, and after the cluster has accepted this start.
-    pub fn cut_out(self: &Rc<Self>, Holes { path, mut first }: Holes) {
-        for (key, start) in &first {
-            if let Some(mut hosted) = self.partitions.get_mut(*key) {
-                hosted.hole = Some(*start);
-            }
+/// Has the holes of a lane cut out, and then removes their file. Call this before partitions
+/// are copied, and after the cluster has accepted this start.
+pub(crate) fn cut_out(shard: &Rc<Shard>, Holes { path, mut first }: Holes) {
+    for (key, start) in &first {
+        if let Some(mut hosted) = shard.partitions.get_mut(*key) {
+            hosted.note_hole(*start);
         }
-        let shard = Rc::clone(self);
-        let removing = async move {
-            let mut written = first.len();
-            while written > 0 {
-                sleep(LOOK_EVERY).await;
-                first.retain(|key, _| {
-                    let hosted = shard.partitions.get_mut(*key);
-                    hosted.is_some_and(|mut hosted| shard.hole(&mut hosted, *key).is_some())
-                });
-                // If the old file stays, records may be copied once more after a restart.
-                let shortened = match first.len() {
-                    left if left == written => continue,
-                    0 => disk::remove_file(&path).await,
-                    _ => disk::replace_file(&path, encode(&first)).await,
-                };
-                match shortened {
-                    Ok(()) => written = first.len(),
-                    Err(error) => {
-                        tracing::warn!(%error, "a list of holes was not updated; trying again");
-                    }
+    }
+    let shard = Rc::clone(shard);
+    let removing = async move {
+        let mut written = first.len();
+        while written > 0 {
+            sleep(LOOK_EVERY).await;
+            first.retain(|key, _| {
+                let hosted = shard.partitions.get_mut(*key);
+                hosted.is_some_and(|mut hosted| hosted.first_hole(&shard.image, *key).is_some())
+            });
+            // If the old file stays, records may be copied once more after a restart.
+            let shortened = match first.len() {
+                left if left == written => continue,
+                0 => disk::remove_file(&path).await,
+                _ => disk::replace_file(&path, encode(&first)).await,
+            };
+            match shortened {
+                Ok(()) => written = first.len(),
+                Err(error) => {
+                    tracing::warn!(%error, "a list of holes was not updated; trying again");
                 }
             }
-        };
-        spawn_in(Queue::Background, removing).detach();
-    }
-
-    /// Where a log must be cut before it may get into the ISR. Forgets a hole that is gone,
-    /// or that stays.
-    pub(in crate::shard) fn hole(
-        &self,
-        hosted: &mut HostedPartition,
-        key: PartitionKey,
-    ) -> Option<Offset> {
-        let (hole, log_start) = (hosted.hole?, hosted.partition.log_start());
-        let is_compacted = hosted.settings.cleanup_policy.compact;
-        let cut = if is_compacted { log_start } else { hole };
-        let is_complete = self.image(|image| {
-            let place = image
-                .topic_by_id(key.topic)
-                .and_then(|topic| topic.partition(key.index));
-            place.is_some_and(|place| place.is_complete_on(image.node()))
-        });
-        if is_complete || cut.max(log_start) >= hosted.partition.log_end() {
-            hosted.hole = None;
         }
-        hosted.hole.map(|_| cut)
-    }
+    };
+    spawn_in(Queue::Background, removing).detach();
 }
 
 fn encode(first: &BTreeMap<PartitionKey, Offset>) -> Vec<u8> {
@@ -204,8 +179,8 @@ mod tests {
                 let configs = [("cleanup.policy".into(), policy.into())].into();
                 absorb(&shard, Change::TopicConfigsSet { id, configs });
                 let mut hosted = shard.partitions.get_mut(key).unwrap();
-                hosted.hole = Some(Offset(hole));
-                assert_eq!(shard.hole(&mut hosted, key), cut.map(Offset));
+                hosted.note_hole(Offset(hole));
+                assert_eq!(hosted.first_hole(&shard.image, key), cut.map(Offset));
             }
         });
     }

@@ -3,20 +3,32 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_metadata::tables::MirrorStep;
+use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset};
+use streambus_proto::mirror::MirrorState;
 use streambus_proto::partition::PartitionKey;
 use streambus_rules::partition::log_check::LogCheck;
 use streambus_rules::partition::replicas::Replicas;
 use streambus_rules::partition::{Overlap, Partition, compare};
 use streambus_rules::throttle::Rates;
-use streambus_shards::{now, sleep};
-use streambus_storage::{Batches, Lane, ReadPlan, StorageError};
+use streambus_shards::{Instant, now, sleep};
+use streambus_storage::{Batches, StorageError};
 
-use super::{Comparison, Content, Outbox, Positions, ReplicaRole, ReplicateRequest};
+use super::{Comparison, Content, LogChecks, Outbox, Positions, ReplicaRole, ReplicateRequest};
 use crate::shard::Shard;
-use crate::shard::asks::{PassThrottle, THROTTLE_CORE};
-use crate::shard::hosted::HostedPartition;
+use crate::shard::asks::{AppendRefusal, PassThrottle, THROTTLE_CORE};
+use crate::shard::hosted::{HostedPartition, Partitions};
+use crate::shard::image::CoreImage;
+use crate::shard::lease::NodeLease;
+use crate::shard::lifecycle::Lifecycle;
+use crate::shard::parts::BaseParts;
+use crate::shard::reader::{BatchRead, PartitionReader};
+use crate::shard::upkeep::InSyncKeeper;
 use streambus_metadata::{NodeId, PartitionPlace};
+
+/// How often a leader looks whether its followers agree. That happens once for each switch.
+const LOOK_EVERY: Duration = Duration::from_millis(5);
 
 /// The replicas of a partition that this core leads.
 pub(in crate::shard) struct LeaderReplicas {
@@ -58,7 +70,7 @@ impl Reader {
 pub enum NextRequest {
     /// This, from memory.
     Now(ReplicateRequest),
-    /// What [`Shard::catch_up`] returns. That takes time, so other partitions go first.
+    /// What [`catch_up`] returns. That takes time, so other partitions go first.
     CatchUp,
     /// The same for a replica that is throttled. Replicas that producers wait for go first.
     Throttled,
@@ -77,15 +89,15 @@ struct Stretch {
 }
 
 impl Stretch {
-    fn read(self, lane: &Rc<Lane>, bytes_max: usize) -> Result<ReadPlan, StorageError> {
+    fn read(self, log: &PartitionReader, bytes_max: usize) -> BatchRead {
         // A lane does not know a partition that was never written.
         if self.from >= self.until {
-            return Ok(ReadPlan::Ready(Batches {
+            return BatchRead::Done(Ok(Batches {
                 next_offset: self.from,
                 ..Batches::default()
             }));
         }
-        lane.read(self.key, self.from, bytes_max, self.until)
+        log.batches(self.from, bytes_max, self.until)
     }
 }
 
@@ -185,10 +197,35 @@ fn led(hosted: &mut HostedPartition, leader_epoch: LeaderEpoch) -> Option<&mut L
     }
 }
 
-impl Shard {
+/// Serves the followers of the partitions that this core leads.
+pub(crate) struct LeaderSide {
+    image: Rc<CoreImage>,
+    partitions: Rc<Partitions>,
+    lease: Rc<NodeLease>,
+    lifecycle: Rc<Lifecycle>,
+    in_sync: Rc<InSyncKeeper>,
+    checks: Rc<LogChecks>,
+}
+
+impl LeaderSide {
+    pub(in crate::shard) fn new(
+        base: &BaseParts,
+        in_sync: &Rc<InSyncKeeper>,
+        checks: &Rc<LogChecks>,
+    ) -> LeaderSide {
+        LeaderSide {
+            image: Rc::clone(&base.image),
+            partitions: Rc::clone(&base.partitions),
+            lease: Rc::clone(&base.lease),
+            lifecycle: Rc::clone(&base.lifecycle),
+            in_sync: Rc::clone(in_sync),
+            checks: Rc::clone(checks),
+        }
+    }
+
     /// Compares a follower's log with this core's. If the follower may copy, the partition gets
     /// into the outbox. Otherwise returns what to tell it.
-    pub fn compare(
+    pub(crate) fn compare(
         &self,
         outbox: &Rc<Outbox>,
         follower: FollowingNode,
@@ -207,13 +244,13 @@ impl Shard {
                 content,
             })
         };
-        let has_replica = self.image(|image| {
+        let has_replica = self.image.with(|image| {
             let place = image.topic_by_id(key.topic)?.partition(key.index)?;
             place
                 .lane_on(follower.node)
                 .filter(|_| follower.node != image.node())
         });
-        if has_replica.is_none() || self.holds_back(follower, question) {
+        if has_replica.is_none() || self.checks.holds_back(follower, question) {
             return answer(Content::NotLed);
         }
         let hosted = self.partitions.led_mut(key);
@@ -232,7 +269,7 @@ impl Shard {
         assert!(tail.end <= log_end, "{key}: {tail:?} is within {log_end}");
         let FollowingNode { node, broker_epoch } = follower;
         let now = now().since_start();
-        led.followers_serve |= self.image(|image| image.rack(node).is_some());
+        led.followers_serve |= self.image.with(|image| image.rack(node).is_some());
         led.replicas.joined(node, broker_epoch, log_end, now);
         led.readers.retain(|reader| reader.node != node);
         led.readers.push(Reader {
@@ -243,12 +280,12 @@ impl Shard {
             last_sent: None,
         });
         outbox.push(key);
-        self.continue_reassignment(key);
+        self.in_sync.continue_reassignment(key);
         None
     }
 
     /// A follower reports that its log is durable from `start` to `end`.
-    pub fn copied(
+    pub(crate) fn copied(
         &self,
         outbox: &Rc<Outbox>,
         key: PartitionKey,
@@ -277,57 +314,27 @@ impl Shard {
         let may_join = led.replicas.reported(node, end, ends, now().since_start());
         hosted.look_at_replicas(key);
         if may_join {
-            self.cluster.in_sync_due.push(key);
+            self.in_sync.look_at(key);
         }
     }
 
     /// The next batches of a partition in the outbox, about `bytes_max` bytes. If there are more,
     /// the partition gets into the outbox again. `None` if there is nothing to tell any more.
-    pub fn next_request(
+    pub(crate) fn next_request(
         &self,
         outbox: &Rc<Outbox>,
         key: PartitionKey,
         bytes_max: usize,
     ) -> Option<NextRequest> {
-        let (stretch, lane) = self.next_stretch(outbox, key)?;
+        let (stretch, log) = self.next_stretch(outbox, key)?;
         if self.throttle(stretch).is_some() {
             return Some(NextRequest::Throttled);
         }
-        let read = match stretch.read(&lane, bytes_max) {
-            Ok(ReadPlan::Cold(_)) => return Some(NextRequest::CatchUp),
-            Ok(ReadPlan::Ready(batches)) => Ok(batches),
-            Err(failed) => Err(failed),
+        let BatchRead::Done(read) = stretch.read(&log, bytes_max) else {
+            return Some(NextRequest::CatchUp);
         };
         self.request_for(outbox, stretch, read)
             .map(NextRequest::Now)
-    }
-
-    /// As [`Shard::next_request`], but waits for the disk and for the throttle.
-    pub async fn catch_up(
-        self: &Rc<Self>,
-        outbox: &Rc<Outbox>,
-        key: PartitionKey,
-        bytes_max: usize,
-    ) -> Option<ReplicateRequest> {
-        let (stretch, lane) = self.next_stretch(outbox, key)?;
-        let read = match stretch.read(&lane, bytes_max) {
-            Ok(ReadPlan::Ready(batches)) => Ok(batches),
-            Ok(ReadPlan::Cold(cold)) => cold.for_replica().read().await,
-            Err(failed) => Err(failed),
-        };
-        let bytes = read.as_ref().map_or(0, |batches| batches.bytes);
-        while let Some(rates) = self.throttle(self.next_stretch(outbox, key)?.0) {
-            let waiting = Box::new(PassThrottle {
-                follower: stretch.follower,
-                bytes,
-                rates,
-            });
-            // The core ends only when the node stops.
-            let passed = self.ask(THROTTLE_CORE, waiting).await.ok()?;
-            let Err(pause) = passed else { break };
-            sleep(pause).await;
-        }
-        self.request_for(outbox, stretch, read)
     }
 
     /// The rates that limit a read, if any does.
@@ -335,7 +342,7 @@ impl Shard {
         if stretch.is_awaited || stretch.from >= stretch.until {
             return None;
         }
-        self.image(|image| {
+        self.image.with(|image| {
             let (topic, index) = (image.topic_by_id(stretch.key.topic)?, stretch.key.index);
             let rates = Rates {
                 in_all: image.sending_rate(topic, index),
@@ -345,7 +352,11 @@ impl Shard {
         })
     }
 
-    fn next_stretch(&self, outbox: &Rc<Outbox>, key: PartitionKey) -> Option<(Stretch, Rc<Lane>)> {
+    fn next_stretch(
+        &self,
+        outbox: &Rc<Outbox>,
+        key: PartitionKey,
+    ) -> Option<(Stretch, PartitionReader)> {
         let mut hosted = self.partitions.led_mut(key)?;
         let leader_epoch = hosted.partition.leader_epoch();
         let led = led(&mut hosted, leader_epoch)?;
@@ -360,7 +371,7 @@ impl Shard {
             follower: node,
             is_awaited: led.replicas.counts(node),
         };
-        Some((stretch, Rc::clone(&hosted.lane)))
+        Some((stretch, hosted.reader(key)))
     }
 
     /// Moves a follower behind what was read for it. The result must be sent before any later one.
@@ -422,4 +433,91 @@ impl Shard {
             content,
         })
     }
+
+    /// Whether a leader has yet to cut its log. No follower may copy from it until then.
+    fn awaits_cut(&self, led: &HostedPartition, key: PartitionKey) -> bool {
+        led.mirror.state == MirrorState::Cutting
+            && self.image.with(|image| match MirrorStep::of(image, key) {
+                Some(MirrorStep::Cutting(offset)) => *offset < led.partition.log_end(),
+                _ => false,
+            })
+    }
+
+    /// Waits until the whole ISR has exactly the log of this leader. With `needs_all`, no other
+    /// replica may have a record that the leader lacks either.
+    pub(in crate::shard) async fn agreed(
+        &self,
+        key: PartitionKey,
+        needs_all: bool,
+        deadline: Instant,
+    ) -> Result<(), AppendRefusal> {
+        loop {
+            let message = {
+                let led = self
+                    .partitions
+                    .led(key)
+                    .filter(|led| self.lease.may_append(led));
+                let led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
+                let unheard = self.uncompared(&led, key).filter(|_| needs_all);
+                let name = || self.image.name_of(key);
+                match unheard {
+                    None if led.is_agreed() => return Ok(()),
+                    _ if now() < deadline => None,
+                    None => Some(format!("{} waits for enough replicas in sync", name())),
+                    Some(node) => Some(format!(
+                        "{} waits for its replica on node {}; start that node, or move the replica to another",
+                        name(),
+                        node.0
+                    )),
+                }
+            };
+            if let Some(message) = message {
+                return Err(AppendRefusal::new(ErrorCode::RequestTimedOut, message));
+            }
+            sleep(LOOK_EVERY).await;
+        }
+    }
+
+    /// A node whose replica has not compared its log with this leader's.
+    fn uncompared(&self, hosted: &HostedPartition, key: PartitionKey) -> Option<NodeId> {
+        let ReplicaRole::Led(led) = &hosted.replicas else {
+            return None;
+        };
+        self.image.with(|image| {
+            let place = image.topic_by_id(key.topic)?.partition(key.index)?;
+            let mut nodes = place.replicas.iter().map(|replica| replica.node);
+            nodes.find(|node| *node != image.node() && !led.is_read_by(*node))
+        })
+    }
+}
+
+/// As [`LeaderSide::next_request`], but waits for the disk and for the throttle.
+pub(crate) async fn catch_up(
+    shard: &Rc<Shard>,
+    outbox: &Rc<Outbox>,
+    key: PartitionKey,
+    bytes_max: usize,
+) -> Option<ReplicateRequest> {
+    let (stretch, log) = shard.replicas.leader.next_stretch(outbox, key)?;
+    let read = match stretch.read(&log, bytes_max) {
+        BatchRead::Done(read) => read,
+        BatchRead::Slow(slow) => slow.finish_for_replica().await,
+    };
+    let bytes = read.as_ref().map_or(0, |batches| batches.bytes);
+    while let Some(rates) = shard
+        .replicas
+        .leader
+        .throttle(shard.replicas.leader.next_stretch(outbox, key)?.0)
+    {
+        let waiting = Box::new(PassThrottle {
+            follower: stretch.follower,
+            bytes,
+            rates,
+        });
+        // The core ends only when the node stops.
+        let passed = shard.ask(THROTTLE_CORE, waiting).await.ok()?;
+        let Err(pause) = passed else { break };
+        sleep(pause).await;
+    }
+    shard.replicas.leader.request_for(outbox, stretch, read)
 }

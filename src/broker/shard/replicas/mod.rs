@@ -12,34 +12,39 @@
 mod awaited_logs;
 mod cache_marks;
 mod checks;
+mod cuts;
 mod following;
 mod holes;
 mod leading;
 mod mirrors;
+mod sources;
 
 use std::cell::RefCell;
 
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
-use streambus_rules::partition::{LogTail, Overlap, Partition};
+use streambus_rules::partition::{LogTail, Overlap};
+use streambus_shards::Buf;
 use streambus_shards::sync::{Notified, Notify};
-use streambus_shards::{Buf, now};
 
-use super::Shard;
 use super::asks::Acks;
 use super::hosted::HostedPartition;
-use super::roles::Role;
 use super::waiters::End;
+pub(super) use awaited_logs::LogReporter;
 pub use cache_marks::LeftMarks;
+pub(crate) use cache_marks::begin_caching;
 pub(super) use cache_marks::{CacheMarks, Caching};
 pub(super) use checks::LogChecks;
-pub use following::Source;
-pub(super) use following::{FollowerReplica, ReplicaSources};
+pub(super) use cuts::LogCuts;
+pub(super) use following::{FollowerReplica, FollowerSide};
 pub use holes::Holes;
-pub(super) use leading::LeaderReplicas;
+pub(crate) use holes::cut_out;
+pub(crate) use leading::catch_up;
 pub use leading::{FollowingNode, NextRequest};
+pub(super) use leading::{LeaderReplicas, LeaderSide};
 pub(super) use mirrors::HostedMirror;
-use streambus_metadata::PartitionPlace;
+pub(super) use sources::ReplicaSources;
+pub use sources::Source;
 
 /// Offsets of other nodes are below this, so that no sum overflows. At a billion records a second,
 /// a log reaches it after 146 years.
@@ -168,51 +173,12 @@ pub enum Content {
     NotLed,
 }
 
-impl Shard {
-    /// What is known of the replicas when a role begins: nothing that was known before.
-    pub(super) fn replicas(
-        &self,
-        key: PartitionKey,
-        role: Role,
-        place: &PartitionPlace,
-        partition: &Partition,
-    ) -> ReplicaRole {
-        if let Some(outbox) = self.outbox_of_move(key) {
-            return ReplicaRole::Followed(FollowerReplica::new(outbox));
-        }
-        if place.replicas.len() < 2 {
-            return ReplicaRole::None;
-        }
-        match role {
-            Role::Leader(_) => {
-                let count = self.settled_replicas(key);
-                ReplicaRole::Led(LeaderReplicas::new(
-                    place,
-                    count,
-                    partition,
-                    now().since_start(),
-                ))
-            }
-            Role::Follower(_, leader) => {
-                let cores = self.image(|image| image.registration(leader).map(|one| one.cores));
-                let core = place.leader_lane() % cores.unwrap_or(1).max(1);
-                ReplicaRole::Followed(FollowerReplica::new(self.cluster.sources.of(leader, core)))
-            }
-        }
-    }
-
-    /// The number of replicas of a partition, without those that a reassignment adds.
-    pub(super) fn settled_replicas(&self, key: PartitionKey) -> usize {
-        self.image(|image| image.settled_replicas(key.topic, key.index))
-    }
-}
-
 impl HostedPartition {
     /// The leader epochs of the log, each with its first offset. The last one is the present one,
     /// even if it has no records.
     pub(super) fn epochs(&self, key: PartitionKey) -> Vec<(LeaderEpoch, Offset)> {
         let current = self.partition.leader_epoch();
-        let mut epochs = self.lane.leader_epochs(key);
+        let mut epochs = self.lane().leader_epochs(key);
         if epochs.last().is_none_or(|(newest, _)| *newest < current) {
             epochs.push((current, self.partition.log_end()));
         }
@@ -238,13 +204,13 @@ impl HostedPartition {
     }
 
     fn in_sync_min(&self, led: &LeaderReplicas) -> usize {
-        self.settings.min_insync_replicas.min(led.count)
+        self.settings().min_insync_replicas.min(led.count)
     }
 
     /// Whether this is a follower whose log continues its leader's.
     pub(super) fn is_replicating(&self) -> bool {
         matches!(&self.replicas, ReplicaRole::Followed(followed) if followed.is_replicating())
-            && !self.is_being_cut
+            && !self.is_being_cut()
     }
 
     /// Whether other nodes have replicas.
@@ -274,14 +240,14 @@ impl HostedPartition {
     pub(super) fn durable(&mut self, key: PartitionKey, end: Offset) {
         let before = self.ends();
         self.partition.durable(end);
-        let end = match self.caching {
+        let end = match self.caching() {
             Caching::On => self.partition.accepted_end(),
             Caching::Off | Caching::Unmarked => self.partition.durable_end(),
         };
         let committed = match &self.replicas {
             ReplicaRole::None => Some(end),
             // The metadata may be old, and the records of this log not those that count.
-            ReplicaRole::Led(_) if !self.is_proven => None,
+            ReplicaRole::Led(_) if !self.is_proven() => None,
             ReplicaRole::Led(led) => led.replicas.committed(end, self.in_sync_min(led)),
             ReplicaRole::Followed(followed) => Some(followed.leader.high_watermark.min(end)),
         };
@@ -297,7 +263,7 @@ impl HostedPartition {
     /// Whether a sync up to `end` is no news to the leader, because the batches have counted
     /// before. A new log start may have waited for that sync.
     pub(super) fn has_reported(&self, end: Offset) -> bool {
-        self.caching == Caching::On
+        self.caching() == Caching::On
             && self.partition.accepted_end() >= end
             && matches!(&self.replicas, ReplicaRole::Followed(followed) if followed.leader.log_start <= self.partition.log_start())
     }

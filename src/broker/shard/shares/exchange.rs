@@ -79,7 +79,7 @@ impl LedGroup {
             return Ok(None);
         }
         let Some(share) = self.find(item.key) else {
-            self.shard.led_in_epoch(item.key, -1)?;
+            self.shard.partitions.led_in_epoch(item.key, -1)?;
             return Err(ErrorCode::InvalidRecordState);
         };
         let applied = self.change(&share, |state| {
@@ -108,7 +108,7 @@ impl LedGroup {
             return Ok((share, is_new));
         }
         let (led, memory) = (
-            self.shard.led_in_epoch(key, -1)?,
+            self.shard.partitions.led_in_epoch(key, -1)?,
             &self.shard.coordinators.shares.state_bytes,
         );
         if memory.get() >= STATE_BYTES_MAX {
@@ -117,7 +117,7 @@ impl LedGroup {
             );
             return Err(ErrorCode::OffsetNotAvailable);
         }
-        if !self.shard.knows_the_end(&led) || led.mirror.state == MirrorState::Cutting {
+        if !self.shard.lease.knows_the_end(&led) || led.mirror.state == MirrorState::Cutting {
             return Err(ErrorCode::OffsetNotAvailable);
         }
         let share = Rc::new(LedShare::new(key, led.partition.leader_epoch(), memory));
@@ -172,16 +172,16 @@ impl LedGroup {
                     .borrow()
                     .as_ref()
                     .is_some_and(|state| next.0 < state.end())
-                    || led.lane.bytes_between(*key, next, next.next()) == 0
+                    || led.lane().bytes_between(*key, next, next.next()) == 0
             };
             // Each record has more than a byte, so the count need not go further.
             let far = Offset(next.0.saturating_add_unsigned(bytes_min as u64));
             if next < seen
-                && (is_old() || fetch.found(led.lane.bytes_between(*key, next, seen.min(far))))
+                && (is_old() || fetch.found(led.lane().bytes_between(*key, next, seen.min(far))))
             {
                 return;
             }
-            entries.push(led.waiters.add_fetch(&fetch, end, seen, usize::MAX));
+            entries.push(led.waiters().add_fetch(&fetch, end, seen, usize::MAX));
         }
         fetch.woken().await;
     }

@@ -133,7 +133,7 @@ impl LedGroup {
             let log = {
                 let led = self.led(share)?;
                 // Another leader may lend the same records.
-                if self.shard.certainty(&led) != Certainty::Sure {
+                if self.shard.lease.certainty_of(&led) != Certainty::Sure {
                     return Err(ErrorCode::OffsetNotAvailable);
                 }
                 led.partition.log_start().0..led.end(End::seen_by(isolation)).0

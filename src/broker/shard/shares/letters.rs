@@ -26,6 +26,7 @@ use super::partition::LedShare;
 use super::window::BatchWindow;
 use crate::control::Submit;
 use crate::shard::quotas::messages::QuotaOwner;
+use crate::shard::remote_asks;
 
 /// A batch ends at this many letters or bytes.
 const LETTERS_MAX: usize = 256;
@@ -253,7 +254,7 @@ impl LedGroup {
             if letters.copies
                 || self
                     .led(share)
-                    .is_ok_and(|led| led.settings.cleanup_policy.compact)
+                    .is_ok_and(|led| led.settings().cleanup_policy.compact)
             {
                 let copied = self.copy_records(share, &mut letters).await;
                 copied.map_err(|code| format!("{} can't be read: {}", source.name, code.name()))?;
@@ -280,7 +281,7 @@ impl LedGroup {
                 topic: target.id,
                 index: source_index % target.partition_count(),
             };
-            let written = self.shard.append_dead_letters(key, batch.build()).await;
+            let written = remote_asks::append_dead_letters(&self.shard, key, batch.build()).await;
             written.map_err(|why| format!("{} refuses them: {why}", target.name))?;
             self.shard
                 .metrics()
@@ -308,7 +309,7 @@ impl LedGroup {
     ) -> Result<(), ErrorCode> {
         let (log_start, lane) = self
             .led(share)
-            .map(|led| (led.partition.log_start(), Rc::clone(&led.lane)))?;
+            .map(|led| (led.partition.log_start(), Rc::clone(led.lane())))?;
         letters.add_until(log_start.0, NoCopy::Deleted);
         let mut last: Option<BatchWindow> = None;
         while let Some(next) = letters.next_offset() {
@@ -372,7 +373,7 @@ impl LedGroup {
                 .shard
                 .image(|image| image.tenant(id)?.quotas.limit(Quota::StoredBytes))
         {
-            let account = self.shard.quotas().account(QuotaOwner::of_tenant(id));
+            let account = self.shard.quotas.account(QuotaOwner::of_tenant(id));
             let used = account.used(Count::StoredBytes);
             if used >= limit {
                 return Err(account.refuse(Quota::StoredBytes, limit, used));

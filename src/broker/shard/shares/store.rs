@@ -19,6 +19,7 @@ use streambus_shards::{now, sleep, wall_ms};
 use super::LedGroup;
 use super::partition::LedShare;
 use crate::shard::asks::{EARLIEST, FindOffset, LATEST, Question};
+use crate::shard::remote_asks;
 use crate::shard::waiters::End;
 
 /// A request ends at this many partitions or bytes. The coordinator handles it in one step.
@@ -56,7 +57,7 @@ impl LedGroup {
                 partitions: partitions.into(),
                 ..SyncShareProgressRequest::default()
             };
-            let response = self.shard.sync_share_progress(&request).await;
+            let response = remote_asks::sync_share_progress(&self.shard, &request).await;
             let (mut results, mut must_retry) = (response.partitions.iter(), false);
             for (share, sequence) in sent {
                 let result = results
@@ -114,7 +115,7 @@ impl LedGroup {
         );
         let progress = share.state.borrow().as_ref().map(|state| {
             let mut progress = state.progress();
-            progress.identify(&led.lane.leader_epochs(share.key), leader_epoch);
+            progress.identify(&led.lane().leader_epochs(share.key), leader_epoch);
             progress.encode()
         });
         Ok(SyncedPartition {
@@ -157,8 +158,10 @@ impl LedGroup {
             ShareProgress::decode(&opened.progress).ok_or(ErrorCode::CorruptMessage)?
         };
         let led = self.led(share)?;
-        let mut end =
-            progress.shared_end(&led.lane.leader_epochs(share.key), led.partition.log_end());
+        let mut end = progress.shared_end(
+            &led.lane().leader_epochs(share.key),
+            led.partition.log_end(),
+        );
         if planted::on("share-ignores-a-cut-log") {
             end = progress.end;
         }

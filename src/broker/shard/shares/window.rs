@@ -2,18 +2,17 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::rc::Rc;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::{AbortedTransaction, BatchView};
 use streambus_rules::partition::Isolation;
 use streambus_shards::Buf;
-use streambus_storage::ReadPlan;
 
 use super::LedGroup;
 use super::partition::{CountedBytes, LedShare};
 use crate::error;
+use crate::shard::reader::BatchRead;
 use crate::shard::waiters::End;
 
 /// All batches of a range of offsets. It only moves forward.
@@ -85,18 +84,17 @@ impl LedGroup {
         bytes_max: usize,
         isolation: Isolation,
     ) -> Result<BatchWindow, ErrorCode> {
-        let (lane, until, durable_end) = {
+        let (reader, until, durable_end) = {
             let led = self.led(share)?;
             (
-                Rc::clone(&led.lane),
+                led.reader(share.key),
                 led.end(End::seen_by(isolation)),
                 led.partition.durable_end(),
             )
         };
-        let read = match lane.read(share.key, Offset(from), bytes_max, until) {
-            Ok(ReadPlan::Ready(batches)) => Ok(batches),
-            Ok(ReadPlan::Cold(cold)) => Box::pin(cold.read()).await,
-            Err(failed) => Err(failed),
+        let read = match reader.batches(Offset(from), bytes_max, until) {
+            BatchRead::Done(read) => read,
+            BatchRead::Slow(slow) => Box::pin(slow.finish(true)).await,
         };
         let batches = read.map_err(|failed| match error::of_storage(&failed) {
             // Retention was faster. The next attempt begins at the new log start.
@@ -117,11 +115,7 @@ impl LedGroup {
         }
         let mut aborted = Vec::new();
         if isolation == Isolation::ReadCommitted {
-            aborted = Box::pin(
-                self.shard
-                    .aborted_between(share.key, &lane, Offset(from), end),
-            )
-            .await?;
+            aborted = Box::pin(reader.aborted(&self.shard.partitions, Offset(from), end)).await?;
             aborted.sort_unstable_by_key(|one| (one.producer_id, one.last_offset));
         }
         Ok(BatchWindow {

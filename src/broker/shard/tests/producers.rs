@@ -5,6 +5,7 @@ use streambus_rules::partition::Overlap;
 
 use super::*;
 use crate::shard::replicas::{Content, Positions, ReplicateRequest};
+use crate::shard::{asks, remote};
 
 /// Appends records to a partition until another memtable is flushed.
 async fn flush(shard: &Rc<Shard>, key: PartitionKey) {
@@ -21,7 +22,7 @@ async fn flush(shard: &Rc<Shard>, key: PartitionKey) {
             origin: AppendOrigin::Client,
             writer: None,
         };
-        let outcome = shard.append(vec![item]).await.committed().await;
+        let outcome = asks::append(shard, vec![item]).await.committed().await;
         assert!(outcome[0].is_ok(), "{outcome:?}");
     }
 }
@@ -47,7 +48,7 @@ async fn abort(shard: &Rc<Shard>, key: PartitionKey, producer_id: ProducerId) ->
         origin: AppendOrigin::Coordinator(leader_epoch),
         writer: None,
     };
-    let outcome = shard.append(vec![item]).await.committed().await;
+    let outcome = asks::append(shard, vec![item]).await.committed().await;
     write_abort(shard, key, producer_id).await;
     outcome[0].as_ref().unwrap().base_offset
 }
@@ -72,7 +73,7 @@ async fn write_abort(shard: &Rc<Shard>, key: PartitionKey, producer_id: Producer
         epoch_is_new: false,
         places: vec![place],
     };
-    let ended = shard.write_markers(markers).await;
+    let ended = remote::write_markers(shard, markers).await;
     assert_eq!(ended, [Ok(())]);
 }
 
@@ -89,7 +90,7 @@ async fn aborted(shard: &Rc<Shard>, key: PartitionKey) -> Vec<(i64, i64)> {
             isolation: Isolation::ReadCommitted,
             current_leader_epoch: -1,
         };
-        let read = shard.read(vec![item], 20_000).await.remove(0);
+        let read = asks::read(shard, vec![item], 20_000).await.remove(0);
         assert_eq!(read.error, ErrorCode::None);
         if read.records.is_empty() {
             return found.into_iter().collect();
@@ -138,10 +139,10 @@ async fn idle_producer(shard: Rc<Shard>) {
     abort(&shard, key, ProducerId(1)).await;
     for is_known in [true, false] {
         sleep(Duration::from_secs(3)).await;
-        shard.expire_producers(wall_ms()).await;
+        shard.writers.producers.expire(wall_ms()).await;
         let led = shard.partitions.led(key).unwrap();
         assert_eq!(led.partition.producers().knows(ProducerId(1)), is_known);
-        assert_eq!(shard.producers.bytes() > 0, is_known);
+        assert_eq!(shard.writers.producers.bytes() > 0, is_known);
     }
 }
 
@@ -153,11 +154,11 @@ fn a_core_forgets_producers_after_the_set_time() {
 async fn too_many_producers(shard: Rc<Shard>) {
     let key = log(&shard).key();
     // Even the lowest bound leaves room for one.
-    shard.producers.limit_to(1);
+    shard.writers.producers.limit_to(1);
     for id in 1..=3 {
         abort(&shard, key, ProducerId(id)).await;
     }
-    shard.bound_producers();
+    shard.writers.producers.bound();
     let led = shard.partitions.led(key).unwrap();
     let known = [1, 2, 3].map(|id| led.partition.producers().knows(ProducerId(id)));
     assert_eq!(known, [false, false, true]);
@@ -175,10 +176,13 @@ fn a_core_evicts_its_oldest_producers_and_counts_them() {
 async fn too_many_copied_producers(shard: Rc<Shard>) {
     let (topic, change) = created("followed", &[1]);
     absorb(&shard, change);
-    shard.producers.limit_to(1);
+    shard.writers.producers.limit_to(1);
     let (key, leader_epoch) = (PartitionKey { topic, index: 0 }, LeaderEpoch(3));
-    let source = shard.next_source().await;
-    assert!(shard.next_ack(&source, key).is_some(), "it compares");
+    let source = shard.replicas.sources.next_source().await;
+    assert!(
+        shard.replicas.follower.next_ack(&source, key).is_some(),
+        "it compares"
+    );
     let batches = (0..3).map(|number| {
         let mut builder = BatchBuilder::new(Codec::None);
         builder.set_producer(ProducerId(number), ProducerEpoch(0), 0);
@@ -202,7 +206,12 @@ async fn too_many_copied_producers(shard: Rc<Shard>) {
         leader_epoch,
         content,
     };
-    shard.follow(&source, request).await.unwrap();
+    shard
+        .replicas
+        .follower
+        .follow(&source, request)
+        .await
+        .unwrap();
     let replica = shard.partitions.get(key).unwrap();
     let known = [0, 1, 2].map(|id| replica.partition.producers().knows(ProducerId(id)));
     assert_eq!(known, [false, false, true]);
@@ -271,8 +280,11 @@ async fn cut_within_a_table(_: Rc<Shard>) {
     flush(&shard, key).await;
     let leader_epoch = LeaderEpoch(4);
     move_to(&shard, key.topic, 0, &[1, 0], leader_epoch);
-    let source = shard.next_source().await;
-    assert!(shard.next_ack(&source, key).is_some(), "it compares");
+    let source = shard.replicas.sources.next_source().await;
+    assert!(
+        shard.replicas.follower.next_ack(&source, key).is_some(),
+        "it compares"
+    );
     // The record, its marker and one more record stay.
     let (epoch, end) = (LeaderEpoch(3), Offset(3));
     let request = ReplicateRequest {
@@ -280,7 +292,12 @@ async fn cut_within_a_table(_: Rc<Shard>) {
         leader_epoch,
         content: Content::Differs(Overlap::Until { epoch, end }),
     };
-    shard.follow(&source, request).await.unwrap();
+    shard
+        .replicas
+        .follower
+        .follow(&source, request)
+        .await
+        .unwrap();
     sleep(Duration::from_secs(1)).await;
     assert_eq!(shard.partitions.get(key).unwrap().partition.log_end(), end);
     move_to(&shard, key.topic, 0, &[0, 1], LeaderEpoch(5));

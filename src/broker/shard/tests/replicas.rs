@@ -1,5 +1,7 @@
 //! Tests what a leader acknowledges while its followers and its leader epoch change.
 
+use crate::shard::asks;
+
 use super::*;
 
 async fn too_few_replicas(shard: Rc<Shard>) {
@@ -27,7 +29,7 @@ async fn too_few_replicas(shard: Rc<Shard>) {
             origin: AppendOrigin::Client,
             writer: None,
         };
-        let outcome = shard.append(vec![item]).await.committed().await;
+        let outcome = asks::append(&shard, vec![item]).await.committed().await;
         let refusal = outcome[0].as_ref().err();
         assert_eq!(refusal.map(|refusal| refusal.code), refused, "{acks:?}");
     }
@@ -57,7 +59,7 @@ async fn silent_followers(shard: Rc<Shard>) {
             origin: AppendOrigin::Client,
             writer: None,
         };
-        let appended = shard.append(vec![item]).await;
+        let appended = asks::append(&shard, vec![item]).await;
         lead(&shard, key, 3, in_sync);
         assert_eq!(
             appended.committed().await[0].as_ref().unwrap_err().code,
@@ -97,7 +99,7 @@ async fn refused_in_order(shard: Rc<Shard>) {
             origin: AppendOrigin::Client,
             writer: None,
         };
-        let outcome = shard.append(vec![item]).await.committed().await;
+        let outcome = asks::append(&shard, vec![item]).await.committed().await;
         outcome[0].as_ref().err().map(|refusal| refusal.code)
     };
     assert_eq!(send(0).await, None);
@@ -140,7 +142,7 @@ async fn older_positions(shard: Rc<Shard>) {
             end: Offset(1),
             epoch: Some(LeaderEpoch(3)),
         };
-        shard.compare(
+        shard.replicas.leader.compare(
             &outbox,
             follower,
             &Comparison {
@@ -150,7 +152,10 @@ async fn older_positions(shard: Rc<Shard>) {
                 committed: None,
             },
         );
-        shard.copied(&outbox, key, leader_epoch, (Offset(0), Offset(1)));
+        shard
+            .replicas
+            .leader
+            .copied(&outbox, key, leader_epoch, (Offset(0), Offset(1)));
         shard
             .partitions
             .get(key)
@@ -188,7 +193,7 @@ fn a_batch_is_acknowledged_in_a_later_epoch_only_if_no_other_node_led_meanwhile(
                 origin: AppendOrigin::Client,
                 writer: None,
             };
-            let appended = shard.append(vec![item]).await;
+            let appended = asks::append(&shard, vec![item]).await;
             let nodes = [leader_between, 1 - leader_between];
             move_to(&shard, topic, index, &nodes, LeaderEpoch(4));
             move_to(&shard, topic, index, &[0], LeaderEpoch(5));

@@ -8,6 +8,7 @@
 //! count u32, each: topic id, index i32, high watermark i64, leader epoch i32; CRC-32 of all this
 //! ```
 
+use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
@@ -15,10 +16,14 @@ use std::time::Duration;
 use streambus_metadata::codec::{Bytes, put_key, put_many};
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_shards::sync::either;
-use streambus_shards::{DiskError, File, OpenOptions, Queue, disk, sleep, spawn_in};
+use streambus_shards::{DiskError, File, OpenOptions, Queue, Task, disk, sleep, spawn_in};
 use streambus_storage::{Lane, PartitionKey};
 
-use crate::shard::{LongWork, Shard};
+use crate::shard::LongWork;
+use crate::shard::hosted::Partitions;
+use crate::shard::lanes::Lanes;
+use crate::shard::lifecycle::Lifecycle;
+use crate::shard::parts::BaseParts;
 
 /// As Kafka's `replica.high.watermark.checkpoint.interval.ms`.
 const EVERY: Duration = Duration::from_secs(5);
@@ -46,9 +51,27 @@ impl Checkpoint {
     }
 }
 
-impl Shard {
+/// Reads and writes the checkpoints of one core.
+pub(crate) struct Checkpoints {
+    /// One for each lane. They end with the node.
+    tasks: RefCell<Vec<Task<()>>>,
+    partitions: Rc<Partitions>,
+    lanes: Rc<Lanes>,
+    lifecycle: Rc<Lifecycle>,
+}
+
+impl Checkpoints {
+    pub(in crate::shard) fn new(base: &BaseParts) -> Checkpoints {
+        Checkpoints {
+            tasks: RefCell::default(),
+            partitions: Rc::clone(&base.partitions),
+            lanes: Rc::clone(&base.lanes),
+            lifecycle: Rc::clone(&base.lifecycle),
+        }
+    }
+
     /// Reads the checkpoints in the data directory, and writes new ones from then on.
-    pub async fn keep_checkpoints(self: &Rc<Self>, directory: &Path) {
+    pub(crate) async fn begin(self: &Rc<Self>, directory: &Path) {
         for lane in self.lanes.numbers() {
             let path = directory.join(format!("HIGH-WATERMARKS-OF-LANE-{lane}"));
             let bytes = disk::read_file(&path).await.unwrap_or_default();
@@ -56,7 +79,7 @@ impl Shard {
                 self.restore(&checkpoint);
             }
             let writing = spawn_in(Queue::Background, Rc::clone(self).keep_writing(lane, path));
-            self.cluster.checkpoints.borrow_mut().push(writing);
+            self.tasks.borrow_mut().push(writing);
         }
     }
 
@@ -64,7 +87,7 @@ impl Shard {
         let (key, to) = (checkpoint.key, checkpoint.high_watermark);
         if let Some(mut hosted) = self.partitions.get_mut(key)
             && to <= hosted.partition.durable_end()
-            && Checkpoint::of(&hosted.lane, key, to).as_ref() == Some(checkpoint)
+            && Checkpoint::of(hosted.lane(), key, to).as_ref() == Some(checkpoint)
         {
             hosted.advance(key, |partition| {
                 partition.advance_high_watermark(to);
@@ -77,14 +100,14 @@ impl Shard {
         let mut written = Vec::new();
         let mut is_last = false;
         while !is_last {
-            either(sleep(EVERY), self.lifecycle().stop_began()).await;
-            is_last = self.lifecycle().is_stopping();
+            either(sleep(EVERY), self.lifecycle.stop_began()).await;
+            is_last = self.lifecycle.is_stopping();
             let (mut present, mut work) = (Vec::new(), LongWork::default());
             for key in lane.partitions() {
                 if let Some(hosted) = self
                     .partitions
                     .get(key)
-                    .filter(|one| one.is_replicated() && !one.is_being_cut)
+                    .filter(|one| one.is_replicated() && !one.is_being_cut())
                 {
                     let log = &hosted.partition;
                     let synced = log.high_watermark().min(log.durable_end());
@@ -101,6 +124,13 @@ impl Shard {
                     tracing::warn!(%error, "the high watermarks were not written; trying again");
                 }
             }
+        }
+    }
+
+    /// Waits for the last checkpoints of a node that stops.
+    pub(in crate::shard) async fn finish(&self) {
+        for last_checkpoint in self.tasks.take() {
+            last_checkpoint.await;
         }
     }
 }
@@ -151,6 +181,7 @@ fn decode(file: &[u8]) -> Option<Vec<Checkpoint>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shard::Shard;
     use crate::shard::tests::{on_a_core, uncommitted};
 
     async fn restarts(shard: Rc<Shard>) {
@@ -175,7 +206,7 @@ mod tests {
             (encode(&checkpoint(1, 3)), 1),
         ] {
             write(path, bytes).await.unwrap();
-            shard.keep_checkpoints(directory).await;
+            shard.upkeep.checkpoints.begin(directory).await;
             let hosted = shard.partitions.get(key).unwrap();
             assert_eq!(hosted.partition.high_watermark(), Offset(expected));
         }

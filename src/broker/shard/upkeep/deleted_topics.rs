@@ -20,62 +20,60 @@ use streambus_metadata::{Command, MetadataIndex};
 /// How often the metadata forgets deleted topics that every lane has dropped.
 const EVERY: Duration = Duration::from_secs(10);
 
-impl Shard {
-    /// Removes deleted topics from the metadata once no lane has data of them. Runs on the
-    /// controller's core until the node stops.
-    pub async fn keep_forgetting(self: Rc<Self>) {
-        loop {
-            sleep(EVERY).await;
-            self.forget_deleted().await;
-        }
+/// Removes deleted topics from the metadata once no lane has data of them. Runs on the
+/// controller's core until the node stops.
+pub(crate) async fn keep_forgetting(shard: Rc<Shard>) {
+    loop {
+        sleep(EVERY).await;
+        forget_deleted(&shard).await;
     }
+}
 
-    /// Tells again and again up to which index of the metadata no lane of this node has data of
-    /// deleted topics. Runs on one core of a node in a cluster, until the node stops.
-    pub async fn keep_reporting_dropped(self: Rc<Self>, tell: impl AsyncFn(MetadataIndex)) {
-        loop {
-            sleep(EVERY).await;
-            let answers = self.ask_all(&DroppingTopics).await;
-            let dropped_before = answers.into_iter().map(|answer| match answer {
-                Ok((seen, topics)) if topics.is_empty() => Some(seen),
-                _ => None,
-            });
-            let dropped_before: Option<Vec<MetadataIndex>> = dropped_before.collect();
-            if let Some(index) =
-                dropped_before.and_then(|dropped_before| dropped_before.into_iter().min())
-            {
-                tell(index).await;
-            }
-        }
-    }
-
-    async fn forget_deleted(self: &Rc<Self>) {
-        let (index, mut ids) = self.image(|image| {
-            let ids: BTreeSet<TopicId> = image.deleted_topics().iter().copied().collect();
-            (image.index(), ids)
+/// Tells again and again up to which index of the metadata no lane of this node has data of
+/// deleted topics. Runs on one core of a node in a cluster, until the node stops.
+pub(crate) async fn keep_reporting_dropped(shard: Rc<Shard>, tell: impl AsyncFn(MetadataIndex)) {
+    loop {
+        sleep(EVERY).await;
+        let answers = shard.ask_all(&DroppingTopics).await;
+        let dropped_before = answers.into_iter().map(|answer| match answer {
+            Ok((seen, topics)) if topics.is_empty() => Some(seen),
+            _ => None,
         });
-        if ids.is_empty() {
-            return;
+        let dropped_before: Option<Vec<MetadataIndex>> = dropped_before.collect();
+        if let Some(index) =
+            dropped_before.and_then(|dropped_before| dropped_before.into_iter().min())
+        {
+            tell(index).await;
         }
-        for answer in self.ask_all(&DroppingTopics).await {
-            match answer {
-                Ok((seen, topics)) if seen >= index => {
-                    for topic in topics {
-                        ids.remove(&topic);
-                    }
+    }
+}
+
+async fn forget_deleted(shard: &Rc<Shard>) {
+    let (index, mut ids) = shard.image(|image| {
+        let ids: BTreeSet<TopicId> = image.deleted_topics().iter().copied().collect();
+        (image.index(), ids)
+    });
+    if ids.is_empty() {
+        return;
+    }
+    for answer in shard.ask_all(&DroppingTopics).await {
+        match answer {
+            Ok((seen, topics)) if seen >= index => {
+                for topic in topics {
+                    ids.remove(&topic);
                 }
-                // The core has not absorbed some of these deletions yet. Try again next time.
-                _ => return,
             }
+            // The core has not absorbed some of these deletions yet. Try again next time.
+            _ => return,
         }
-        if ids.is_empty() {
-            return;
-        }
-        let command = Command::ForgetTopics {
-            ids: ids.into_iter().collect(),
-        };
-        if let Err(refusal) = self.submit(command).await {
-            tracing::warn!(%refusal, "could not remove deleted topics from the metadata; trying again later");
-        }
+    }
+    if ids.is_empty() {
+        return;
+    }
+    let command = Command::ForgetTopics {
+        ids: ids.into_iter().collect(),
+    };
+    if let Err(refusal) = shard.submit(command).await {
+        tracing::warn!(%refusal, "could not remove deleted topics from the metadata; trying again later");
     }
 }

@@ -9,10 +9,14 @@ use streambus_proto::partition::PartitionKey;
 use streambus_rules::partition::replicas::Waits;
 use streambus_shards::sync::either;
 use streambus_shards::{Instant, now, sleep, yield_if_needed};
+use streambus_telemetry::CoreMetrics;
 
 use crate::control::Submit;
-use crate::shard::replicas::ReplicaRole;
-use crate::shard::{Shard, gauge};
+use crate::shard::gauge;
+use crate::shard::hosted::Partitions;
+use crate::shard::image::CoreImage;
+use crate::shard::parts::BaseParts;
+use crate::shard::replicas::{Outbox, ReplicaRole};
 use streambus_metadata::{Command, InSyncChange, NodeAvailability, NodeId, NodeView};
 
 /// How often each partition is looked at. Replicas that may get into a set are not waited for.
@@ -35,15 +39,33 @@ fn unneeded(image: &NodeView, key: PartitionKey) -> Vec<NodeId> {
     unneeded.unwrap_or_default()
 }
 
-impl Shard {
+/// Keeps the ISRs of the partitions that this core leads.
+pub(crate) struct InSyncKeeper {
+    /// Partitions whose ISR may have to change.
+    due: Outbox,
+    image: Rc<CoreImage>,
+    partitions: Rc<Partitions>,
+    metrics: Rc<CoreMetrics>,
+}
+
+impl InSyncKeeper {
+    pub(in crate::shard) fn new(base: &BaseParts) -> InSyncKeeper {
+        InSyncKeeper {
+            due: Outbox::default(),
+            image: Rc::clone(&base.image),
+            partitions: Rc::clone(&base.partitions),
+            metrics: Rc::clone(&base.metrics),
+        }
+    }
+
     /// Keeps the ISRs of the partitions that this core leads, for as long as it runs.
     /// `session` is how long a lease lasts.
-    pub async fn keep_in_sync(self: Rc<Self>, session: Duration) {
+    pub(crate) async fn run(self: Rc<Self>, controller: impl Submit, session: Duration) {
         let mut looked = now();
         loop {
             let left = EVERY.saturating_sub(looked.elapsed());
-            either(self.cluster.in_sync_due.came(), sleep(left)).await;
-            let mut due = self.cluster.in_sync_due.take();
+            either(self.due.came(), sleep(left)).await;
+            let mut due = self.due.take();
             if looked.elapsed() >= EVERY {
                 looked = now();
                 due = self.partitions.led_keys();
@@ -51,15 +73,15 @@ impl Shard {
             }
             let changes = self.changes_wanted(due, session).await;
             for some in changes.chunks(CHANGES_MAX) {
-                self.change_in_sync(some).await;
+                self.change_in_sync(&controller, some).await;
             }
         }
     }
 
     /// Has a partition looked at soon if its reassignment waits for the leader.
     pub(in crate::shard) fn continue_reassignment(&self, key: PartitionKey) {
-        if self.image(|image| !unneeded(image, key).is_empty()) {
-            self.cluster.in_sync_due.push(key);
+        if self.image.with(|image| !unneeded(image, key).is_empty()) {
+            self.due.push(key);
         }
     }
 
@@ -74,11 +96,11 @@ impl Shard {
             }
             yield_if_needed().await;
         }
-        let figures = &self.metrics().cluster;
+        let figures = &self.metrics.cluster;
         figures.under_replicated.set(gauge(incomplete));
         figures.under_minimum.set(gauge(refusing));
         figures.replica_lag.set(gauge(lag));
-        self.metrics().load.leaders.set(gauge(keys.len() as u64));
+        self.metrics.load.leaders.set(gauge(keys.len() as u64));
     }
 
     async fn changes_wanted(
@@ -87,10 +109,12 @@ impl Shard {
         session: Duration,
     ) -> Vec<InSyncChange> {
         let at = now();
-        let lag_max_ms = self.image(|image| image.settings().cluster.replica_lag_max_ms);
+        let lag_max_ms = self
+            .image
+            .with(|image| image.settings().cluster.replica_lag_max_ms);
         let lag_max = Duration::from_millis(lag_max_ms.unsigned_abs());
         // The controller may grant longer leases than this node's settings say.
-        let longest = self.image(|image| image.longest_lease());
+        let longest = self.image.with(|image| image.longest_lease());
         let session = session.max(longest.unwrap_or_default());
         let mut changes = Vec::new();
         for key in keys {
@@ -106,11 +130,11 @@ impl Shard {
         let ends = (led.partition.log_end(), led.partition.high_watermark());
         let leader_epoch = led.partition.leader_epoch();
         let can_spare = led.has_enough_replicas();
-        let in_sync_min = led.settings.min_insync_replicas;
+        let in_sync_min = led.settings().min_insync_replicas;
         let ReplicaRole::Led(replicas) = &mut led.replicas else {
             return None;
         };
-        self.image(|image| {
+        self.image.with(|image| {
             let is_running = |node, broker_epoch| {
                 let registration = image.registration(node);
                 let is_same = registration.is_some_and(|now| now.broker_epoch == broker_epoch);
@@ -149,12 +173,12 @@ impl Shard {
         })
     }
 
-    async fn change_in_sync(self: &Rc<Self>, changes: &[InSyncChange]) {
+    async fn change_in_sync(&self, controller: &impl Submit, changes: &[InSyncChange]) {
         let command = Command::ChangeInSync {
-            leader: self.image(NodeView::node),
+            leader: self.image.with(NodeView::node),
             changes: changes.to_vec(),
         };
-        let decision = self.submit(command).await;
+        let decision = controller.submit(command).await;
         let is_unknown = decision.is_err_and(|refusal| {
             matches!(
                 refusal.code,
@@ -176,5 +200,10 @@ impl Shard {
         if is_unknown {
             sleep(RETRY_AFTER).await;
         }
+    }
+
+    /// Has a partition looked at soon, because its ISR may have to change.
+    pub(in crate::shard) fn look_at(&self, key: PartitionKey) {
+        self.due.push(key);
     }
 }

@@ -6,13 +6,19 @@ use std::time::Duration;
 
 use streambus_shards::ThreadUsage;
 use streambus_storage::{CommitMeasurement, LaneStats};
-use streambus_telemetry::{CoreMetrics, DamageReport, Troubles};
+use streambus_telemetry::{CoreMetrics, Troubles};
 
+use super::Space;
 use crate::shard::Shard;
+use crate::shard::hosted::Partitions;
+use crate::shard::image::CoreImage;
+use crate::shard::lanes::Lanes;
+use crate::shard::parts::BaseParts;
+use crate::shard::producers::KnownProducers;
+use crate::shard::roles::Observers;
 
 /// The metrics of one core, and what was already counted.
-pub(in crate::shard) struct ShardMetrics {
-    metrics: Rc<CoreMetrics>,
+pub(crate) struct ShardMetrics {
     last_commit: Cell<Option<CommitMeasurement>>,
     /// The number of requests to other cores that the metrics already include.
     hops_counted: Cell<u64>,
@@ -20,16 +26,33 @@ pub(in crate::shard) struct ShardMetrics {
     full_counted: Cell<u64>,
     /// What the thread had used at the last report.
     usage_counted: Cell<ThreadUsage>,
+    image: Rc<CoreImage>,
+    partitions: Rc<Partitions>,
+    lanes: Rc<Lanes>,
+    space: Rc<Space>,
+    metrics: Rc<CoreMetrics>,
+    producers: Rc<KnownProducers>,
+    observers: Rc<Observers>,
 }
 
 impl ShardMetrics {
-    pub(in crate::shard) fn new(metrics: Rc<CoreMetrics>) -> ShardMetrics {
+    pub(in crate::shard) fn new(
+        base: &BaseParts,
+        producers: &Rc<KnownProducers>,
+        observers: &Rc<Observers>,
+    ) -> ShardMetrics {
         ShardMetrics {
-            metrics,
-            last_commit: Cell::new(None),
-            hops_counted: Cell::new(0),
-            full_counted: Cell::new(0),
+            last_commit: Cell::default(),
+            hops_counted: Cell::default(),
+            full_counted: Cell::default(),
             usage_counted: Cell::default(),
+            image: Rc::clone(&base.image),
+            partitions: Rc::clone(&base.partitions),
+            lanes: Rc::clone(&base.lanes),
+            space: Rc::clone(&base.space),
+            metrics: Rc::clone(&base.metrics),
+            producers: Rc::clone(producers),
+            observers: Rc::clone(observers),
         }
     }
 
@@ -40,36 +63,23 @@ impl ShardMetrics {
         wal.commit_bytes.record(commit.bytes as u64);
         self.last_commit.set(Some(commit));
     }
-}
-
-impl Shard {
-    /// The metrics of this core.
-    pub fn metrics(&self) -> &Rc<CoreMetrics> {
-        &self.metrics.metrics
-    }
 
     /// Measurements of the last commit.
-    pub fn last_commit(&self) -> Option<CommitMeasurement> {
-        self.metrics.last_commit.get()
+    pub(crate) fn last_commit(&self) -> Option<CommitMeasurement> {
+        self.last_commit.get()
     }
 
-    /// Updates the metrics that are read and not counted.
-    pub fn report(&self) {
+    fn show(&self, hops: u64, full: u64) {
         self.report_load();
-        self.coordinators.observers.report();
-        let hops = self.mesh.hops();
-        let figures = &self.metrics;
-        let mesh = &figures.metrics.mesh;
-        mesh.hops
-            .increment(hops - figures.hops_counted.replace(hops));
-        let full = self.mesh.full();
-        mesh.full
-            .increment(full - figures.full_counted.replace(full));
+        self.observers.report();
+        let mesh = &self.metrics.mesh;
+        mesh.hops.increment(hops - self.hops_counted.replace(hops));
+        mesh.full.increment(full - self.full_counted.replace(full));
         let producer_bytes = gauge(self.producers.bytes() as u64);
-        figures.metrics.produce.producer_bytes.set(producer_bytes);
+        self.metrics.produce.producer_bytes.set(producer_bytes);
         let lanes: Vec<LaneStats> = self.lanes.each().map(|lane| lane.stats()).collect();
         let sum = |of: fn(&LaneStats) -> u64| lanes.iter().map(of).sum::<u64>();
-        let storage = &figures.metrics.storage;
+        let storage = &self.metrics.storage;
         storage
             .memtable_bytes
             .set(gauge(sum(|lane| lane.memtable_bytes)));
@@ -109,40 +119,34 @@ impl Shard {
     }
 
     fn report_load(&self) {
-        let (load, usage) = (&self.metrics().load, ThreadUsage::now());
-        let before = self.metrics.usage_counted.replace(usage);
+        let (load, usage) = (&self.metrics.load, ThreadUsage::now());
+        let before = self.usage_counted.replace(usage);
         load.busy.add(usage.busy_since(&before));
         load.received_bytes.absolute(usage.received_bytes);
         load.sent_bytes.absolute(usage.sent_bytes);
         let replicas = gauge(self.partitions.count() as u64);
         load.replicas.set(replicas);
         // In a cluster, `keep_in_sync` counts the leaders, because it visits them anyway.
-        if self.image(|image| image.voters().is_empty()) {
+        if self.image.with(|image| image.voters().is_empty()) {
             load.leaders.set(replicas);
         }
     }
 
     /// Problems of this core for the health report.
-    pub fn troubles(&self) -> Troubles {
+    pub(crate) fn troubles(&self) -> Troubles {
         Troubles {
-            damage: self.damage(),
+            damage: self.lanes.damage(),
             low_space: self.space.low(),
         }
     }
+}
 
-    fn damage(&self) -> Option<DamageReport> {
-        let lanes = self.lanes.each().filter_map(|lane| lane.damage());
-        let mut report: Option<DamageReport> = None;
-        for (places, first) in lanes {
-            let report = report.get_or_insert_with(|| DamageReport {
-                places: 0,
-                file: first.file.display().to_string(),
-                position: first.position,
-            });
-            report.places += places;
-        }
-        report
-    }
+/// Updates the metrics that are read and not counted.
+pub(crate) fn report(shard: &Shard) {
+    shard
+        .upkeep
+        .figures
+        .show(shard.mesh.hops(), shard.mesh.full());
 }
 
 /// A duration in nanoseconds, for histograms.

@@ -9,6 +9,12 @@ mod retention;
 mod shortfalls;
 mod space;
 
+pub(super) use checkpoints::Checkpoints;
+pub(crate) use deleted_topics::{keep_forgetting, keep_reporting_dropped};
+pub(super) use in_sync::InSyncKeeper;
 pub(super) use metrics::ShardMetrics;
-pub(crate) use metrics::{gauge, nanos};
+pub(crate) use metrics::{gauge, nanos, report};
+pub(super) use retention::Retention;
+pub(crate) use shortfalls::keep_logging_shortfalls;
+pub(crate) use space::tend_lanes;
 pub use space::{DiskSpace, Space};

@@ -4,11 +4,15 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_proto::ids::Offset;
-use streambus_shards::{Instant, now, sleep, wall_ms, yield_if_needed};
+use streambus_shards::{CoreId, Instant, now, sleep, wall_ms, yield_if_needed};
 use streambus_storage::{CleanPolicy, PartitionKey};
+use streambus_telemetry::CoreMetrics;
 
-use crate::shard::Shard;
-use crate::shard::hosted::HostedPartition;
+use crate::shard::hosted::{HostedPartition, Partitions};
+use crate::shard::image::CoreImage;
+use crate::shard::parts::BaseParts;
+use crate::shard::producers::KnownProducers;
+use crate::shard::refused::RefusedBatches;
 
 /// How often retention by size and by key is applied. A fast producer can fill a disk within
 /// minutes, and looking at a partition costs about a microsecond.
@@ -58,11 +62,32 @@ impl RetentionClock {
     }
 }
 
-impl Shard {
+/// Applies retention to the partitions of one core.
+pub(crate) struct Retention {
+    core: CoreId,
+    image: Rc<CoreImage>,
+    partitions: Rc<Partitions>,
+    metrics: Rc<CoreMetrics>,
+    refused: Rc<RefusedBatches>,
+    producers: Rc<KnownProducers>,
+}
+
+impl Retention {
+    pub(in crate::shard) fn new(base: &BaseParts, producers: &Rc<KnownProducers>) -> Retention {
+        Retention {
+            core: base.core,
+            image: Rc::clone(&base.image),
+            partitions: Rc::clone(&base.partitions),
+            metrics: Rc::clone(&base.metrics),
+            refused: Rc::clone(&base.refused),
+            producers: Rc::clone(producers),
+        }
+    }
+
     /// Applies retention for as long as the core runs. Retention by age is applied every
     /// `ages_every` only, since records may be old when they come, and clients must be able to read
     /// them first (Kafka's `log.retention.check.interval.ms`).
-    pub async fn keep_retention(self: Rc<Self>, ages_every: Duration) {
+    pub(crate) async fn run(self: Rc<Self>, ages_every: Duration) {
         let mut clock = RetentionClock::new(now(), wall_ms());
         let mut aged = now();
         loop {
@@ -71,7 +96,7 @@ impl Shard {
             let now_ms = clock.look(now(), wall_ms());
             if clock.is_behind() && !was_behind {
                 tracing::warn!(
-                    core = self.core().0,
+                    core = self.core.0,
                     ahead_ms = clock.behind_ms,
                     "the wall clock jumped ahead; retention catches up at twice the speed of time. Correct the clock, or restart if it is right"
                 );
@@ -81,7 +106,7 @@ impl Shard {
                 aged = now();
             }
             self.refused.expire();
-            self.expire_producers(now_ms).await;
+            self.producers.expire(now_ms).await;
             for key in self.partitions.keys() {
                 self.retain(key, now_ms, by_age);
                 if by_age {
@@ -89,7 +114,7 @@ impl Shard {
                 }
                 yield_if_needed().await;
             }
-            self.metrics().topics.show_log_bytes();
+            self.metrics.topics.show_log_bytes();
         }
     }
 
@@ -98,28 +123,28 @@ impl Shard {
         let Some(mut hosted) = self.partitions.get_mut(key) else {
             return;
         };
-        if hosted.is_being_cut {
+        if hosted.is_being_cut() {
             return;
         }
-        clean(&hosted, key, now_ms, self.is_moving(key));
+        clean(&hosted, key, now_ms, self.image.is_moving(key));
         if hosted.is_led() {
             remove_old(&mut hosted, key, now_ms, by_age);
             hosted.tell_positions(key);
         }
-        let figures = &hosted.figures;
-        figures.sized(hosted.lane.size_bytes(key).unwrap_or(0));
+        let figures = hosted.figures();
+        figures.sized(hosted.lane().size_bytes(key).unwrap_or(0));
     }
 
     /// Removes expired records that share their range with young ones. `None` if there are none.
     async fn remove_overdue(&self, key: PartitionKey, now_ms: i64) -> Option<()> {
         let (lane, limit_ms) = {
             let hosted = self.partitions.get(key)?;
-            (Rc::clone(&hosted.lane), age_limit_ms(&hosted)?)
+            (Rc::clone(hosted.lane()), age_limit_ms(&hosted)?)
         };
         let end = lane.overdue_end(key, limit_ms, now_ms).await?;
         let mut led = self.partitions.get_mut(key)?;
         // The leader, the settings and the lane may have changed during the read.
-        if age_limit_ms(&led) != Some(limit_ms) || !Rc::ptr_eq(&led.lane, &lane) {
+        if age_limit_ms(&led) != Some(limit_ms) || !Rc::ptr_eq(led.lane(), &lane) {
             return None;
         }
         let start = lane.retain_from(key, end.min(led.partition.high_watermark()))?;
@@ -131,18 +156,19 @@ impl Shard {
 
 /// The partition's `retention.ms`, if this replica deletes by age now.
 fn age_limit_ms(hosted: &HostedPartition) -> Option<u64> {
-    let deletes = hosted.is_led() && !hosted.is_being_cut && hosted.settings.cleanup_policy.delete;
+    let deletes =
+        hosted.is_led() && !hosted.is_being_cut() && hosted.settings().cleanup_policy.delete;
     // Negative means no limit.
-    let limit_ms = u64::try_from(hosted.settings.retention_ms).ok();
+    let limit_ms = u64::try_from(hosted.settings().retention_ms).ok();
     limit_ms.filter(|_| deletes)
 }
 
 /// Removes records whose key has a newer one, if the topic wants that. Each replica does this by
 /// itself. A replica that `is_moving` keeps its tombstones, because its copy may lack them.
 fn clean(hosted: &HostedPartition, key: PartitionKey, now_ms: i64, is_moving: bool) {
-    let settings = &hosted.settings;
+    let settings = hosted.settings();
     if !settings.cleanup_policy.compact {
-        return hosted.lane.clean_no_more(key);
+        return hosted.lane().clean_no_more(key);
     }
     let policy = CleanPolicy {
         min_compaction_lag_ms: settings.min_compaction_lag_ms,
@@ -152,20 +178,20 @@ fn clean(hosted: &HostedPartition, key: PartitionKey, now_ms: i64, is_moving: bo
         keeps_tombstones: is_moving || !hosted.all_replicas_are_in_sync(),
     };
     let decided = hosted.partition.last_stable_offset();
-    hosted.lane.clean(key, policy, decided, now_ms);
+    hosted.lane().clean(key, policy, decided, now_ms);
 }
 
 /// Moves the log start behind records that are too old or too much.
 fn remove_old(led: &mut HostedPartition, key: PartitionKey, now_ms: i64, by_age: bool) {
     // Without the delete policy, only compaction limits the log.
-    if !led.settings.cleanup_policy.delete {
+    if !led.settings().cleanup_policy.delete {
         return;
     }
     let limit_ms = age_limit_ms(led).filter(|_| by_age);
-    let limit_bytes = u64::try_from(led.settings.retention_bytes).ok();
+    let limit_bytes = u64::try_from(led.settings().retention_bytes).ok();
     let committed = led.partition.high_watermark();
     let start = led
-        .lane
+        .lane()
         .enforce_retention(key, limit_ms, limit_bytes, committed, now_ms);
     if let Some(start) = start {
         advance_log_start(led, key, start);

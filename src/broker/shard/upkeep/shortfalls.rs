@@ -14,17 +14,15 @@ const LOG_EVERY: Duration = Duration::from_secs(1);
 /// The most topics that a line names.
 const NAMED_MAX: usize = 5;
 
-impl Shard {
-    /// Warns at the start, and when topics or nodes come or go. Runs on one core of each node.
-    pub async fn keep_logging_shortfalls(self: Rc<Self>) {
-        let counts = |image: &Image| (image.table::<WantedReplicas>().len(), image.nodes().len());
-        let mut logged = (0, 0);
-        loop {
-            let changed = || Some(self.image(|image| counts(image))).filter(|now| *now != logged);
-            logged = self.lifecycle.watch_cluster(changed).await;
-            self.image(|image| log(image));
-            sleep(LOG_EVERY).await;
-        }
+/// Warns at the start, and when topics or nodes come or go. Runs on one core of each node.
+pub(crate) async fn keep_logging_shortfalls(shard: Rc<Shard>) {
+    let counts = |image: &Image| (image.table::<WantedReplicas>().len(), image.nodes().len());
+    let mut logged = (0, 0);
+    loop {
+        let changed = || Some(shard.image(|image| counts(image))).filter(|now| *now != logged);
+        logged = shard.lifecycle.watch_cluster(changed).await;
+        shard.image(|image| log(image));
+        sleep(LOG_EVERY).await;
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use streambus_metadata::THIRD_VERSION;
 use streambus_proto::error_code::ErrorCode;
 use streambus_shards::{CoreId, Instant, disk, now};
-use streambus_storage::{Lane, LaneConditions, PartitionKey};
+use streambus_storage::{Lane, LaneConditions};
 use streambus_telemetry::{CoreMetrics, LowSpace};
 
 use super::gauge;
@@ -94,22 +94,14 @@ impl Watermark {
     }
 }
 
-impl Shard {
-    /// Tells the lanes of the cluster's version and of the free space. Call it about once a second.
-    pub fn tend_lanes(&self) {
-        let may_write_once = self.image(|image| image.version()) >= THIRD_VERSION;
-        for lane in self.lanes.each() {
-            lane.tend(LaneConditions {
-                may_write_once,
-                is_short_of_space: self.space.disk(lane).watermark.get().is_low,
-            });
-        }
-    }
-
-    /// Whether the disk of a hosted partition refuses batches.
-    pub(in crate::shard) fn lacks_space_for(&self, key: PartitionKey) -> bool {
-        let hosted = self.partitions.get(key);
-        hosted.is_some_and(|hosted| self.space.refusal(&hosted.lane, self.metrics()).is_some())
+/// Tells the lanes of the cluster's version and of the free space. Call it about once a second.
+pub(crate) fn tend_lanes(shard: &Shard) {
+    let may_write_once = shard.image(|image| image.version()) >= THIRD_VERSION;
+    for lane in shard.lanes.each() {
+        lane.tend(LaneConditions {
+            may_write_once,
+            is_short_of_space: shard.space.disk(lane).watermark.get().is_low,
+        });
     }
 }
 

@@ -20,6 +20,7 @@ use crate::shard::asks::{
 };
 use crate::shard::remote::Markers;
 use crate::shard::tests::{create, on_a_core};
+use crate::shard::{asks, remote};
 
 const PRODUCER: ProducerId = ProducerId(7);
 
@@ -63,7 +64,7 @@ impl TransactionService for Coordinator {
                         leader_epoch: None,
                     }],
                 };
-                assert_eq!(self.shard.write_markers(markers).await, [Ok(())]);
+                assert_eq!(remote::write_markers(&self.shard, markers).await, [Ok(())]);
             }
             Ok(TransactionAnswer::Added)
         })
@@ -107,14 +108,14 @@ async fn next_transaction(shard: Rc<Shard>) {
         asked: Cell::new(0),
     });
     let service: Rc<dyn TransactionService> = Rc::clone(&coordinator) as _;
-    shard.serve_transactions(&service);
+    shard.coordinators.transactions.serve(&service);
     let offsets = [
         (0, AppendOrigin::Coordinator(LeaderEpoch(3))),
         (1, AppendOrigin::Client),
     ];
     for ((epoch, origin), offset) in offsets.into_iter().zip([0, 2]) {
         let item = first_batch(key, epoch, origin);
-        let outcome = shard.append(vec![item]).await.committed().await;
+        let outcome = asks::append(&shard, vec![item]).await.committed().await;
         let appended = outcome[0].as_ref().unwrap();
         assert_eq!(appended.base_offset, Offset(offset), "epoch {epoch}");
     }

@@ -13,12 +13,11 @@ use streambus_proto::ids::Offset;
 use streambus_proto::mirror::MirrorState;
 use streambus_proto::partition::PartitionKey;
 
-use crate::shard::Shard;
 use crate::shard::hosted::HostedPartition;
 use crate::shard::replicas::checks::would_hide_a_planted_bug;
-use crate::shard::replicas::{CommittedLog, Holes};
+use crate::shard::replicas::{CommittedLog, FollowerSide};
 
-impl Shard {
+impl FollowerSide {
     /// What a replica vouches for. `None` if a repair has left holes in it.
     pub(super) fn committed_log(
         &self,
@@ -35,8 +34,8 @@ impl Shard {
         if hosted.mirror.state == MirrorState::Cutting {
             return None;
         }
-        let is_known = self.image(|image| image.version()) >= SECOND_VERSION;
-        let is_whole = self.hole(hosted, key).is_none() || hosted.hole == Some(Holes::AT_THE_END);
+        let is_known = self.image.with(|image| image.version()) >= SECOND_VERSION;
+        let is_whole = hosted.is_whole(&self.image, key);
         (is_known && is_whole).then(|| CommittedLog {
             log_start: hosted.partition.log_start(),
             tail: hosted.tail_at(key, hosted.partition.high_watermark()),
@@ -45,16 +44,16 @@ impl Shard {
 
     /// The offset before which a replica removes no record because its leader's log differs.
     pub(super) fn kept_until(&self, hosted: &mut HostedPartition, key: PartitionKey) -> Offset {
-        let prefers_leader = hosted.settings.unclean_leader_election_enable;
+        let prefers_leader = hosted.settings().unclean_leader_election_enable;
         let committed = self.committed_log(hosted, key);
-        let kept =
-            committed.filter(|one| !prefers_leader && !self.may_be_dropped(key, one.tail.epoch));
+        let kept = committed
+            .filter(|one| !prefers_leader && !self.image.may_be_dropped(key, one.tail.epoch));
         kept.map_or(Offset(0), |one| one.tail.end)
     }
 
     pub(super) fn log_refused_cut(&self, key: PartitionKey, from: Offset, kept_until: Offset) {
         tracing::error!(
-            partition = self.name_of(key),
+            partition = self.image.name_of(key),
             from = from.0,
             high_watermark = kept_until.0,
             "the leader lacks committed records of this replica and has others in their place, as after a restore from a backup; this replica keeps its records and stays out of the ISR; to drop them, set unclean.leader.election.enable=true for the topic until it is in sync; to keep them and drop the leader's, set min.insync.replicas=1 for the topic, move the partition to the leader's node and this one, stop the leader's node, and run an unclean election; see ops/manual/restore.md"

@@ -6,6 +6,7 @@ use streambus_proto::records::{set_base_offset, set_partition_leader_epoch};
 use streambus_shards::timeout;
 
 use super::*;
+use crate::shard::Shard;
 use crate::shard::tests::{absorb, batch, log, move_to, on_a_core};
 
 const EPOCH: LeaderEpoch = LeaderEpoch(4);
@@ -21,7 +22,7 @@ impl Follower {
     async fn new(shard: Rc<Shard>) -> Follower {
         let key = log(&shard).key();
         move_to(&shard, key.topic, 0, &[1, 0], EPOCH);
-        let source = shard.next_source().await;
+        let source = shard.replicas.sources.next_source().await;
         let follower = Follower { shard, source, key };
         assert_eq!(follower.next_comparison().await, Some(0));
         follower
@@ -32,7 +33,11 @@ impl Follower {
         let asked = async {
             loop {
                 self.source.outbox.next().await;
-                let report = self.shard.next_ack(&self.source, self.key);
+                let report = self
+                    .shard
+                    .replicas
+                    .follower
+                    .next_ack(&self.source, self.key);
                 if let Some(ReplicateAck::Compare(comparison)) = report {
                     return comparison.tail.end.0;
                 }
@@ -42,7 +47,7 @@ impl Follower {
     }
 
     async fn reconnect(&self) -> Option<i64> {
-        self.shard.begin_again(&self.source).await;
+        self.shard.replicas.follower.begin_again(&self.source).await;
         self.next_comparison().await
     }
 
@@ -52,7 +57,12 @@ impl Follower {
             leader_epoch: EPOCH,
             content,
         };
-        self.shard.follow(&self.source, request).await.unwrap();
+        self.shard
+            .replicas
+            .follower
+            .follow(&self.source, request)
+            .await
+            .unwrap();
     }
 }
 
@@ -151,7 +161,12 @@ fn a_batch_with_an_impossible_offset_or_epoch_changes_nothing() {
                 leader_epoch: EPOCH,
                 content,
             };
-            let taken = follower.shard.follow(&follower.source, request).await;
+            let taken = follower
+                .shard
+                .replicas
+                .follower
+                .follow(&follower.source, request)
+                .await;
             assert!(matches!(taken, Err(RecordsError::Invalid(_))));
         }
     });

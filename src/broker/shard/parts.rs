@@ -1,0 +1,208 @@
+//! Builds the parts of a shard, and connects them.
+//!
+//! A part has private fields, and refers only to parts that are built before it. Only `Observers`
+//! refers to the shard, weakly: a coordinator's log needs it.
+
+use std::rc::{Rc, Weak};
+
+use streambus_metadata::NodeView;
+use streambus_shards::{CoreId, Mesh};
+use streambus_telemetry::CoreMetrics;
+
+use super::Shard;
+use super::append::Appender;
+use super::asks::{
+    AnyAnswer, AnyAsk, Fetcher, MarkerWriter, MirrorWriter, NodeThrottle, TransactionLink,
+};
+use super::core_moves::CoreMoves;
+use super::departures::Departures;
+use super::hosted::{Hosting, Partitions};
+use super::image::CoreImage;
+use super::lanes::Lanes;
+use super::lease::NodeLease;
+use super::lifecycle::Lifecycle;
+use super::producers::KnownProducers;
+use super::quotas::CoreQuotas;
+use super::refused::RefusedBatches;
+use super::remote::NodeConnections;
+use super::replicas::{
+    CacheMarks, FollowerSide, LeaderSide, LogChecks, LogCuts, LogReporter, ReplicaSources,
+};
+use super::rights::Rights;
+use super::roles::Observers;
+use super::scans::Scans;
+use super::shares::CoreShares;
+use super::upkeep::{Checkpoints, InSyncKeeper, Retention, ShardMetrics, Space};
+use super::validation::SchemaChecks;
+use super::verify::Verifications;
+use crate::control::Controller;
+
+/// The parts that need no other. Each further part keeps only those that it uses.
+pub(super) struct BaseParts {
+    pub(super) core: CoreId,
+    pub(super) cores: usize,
+    pub(super) image: Rc<CoreImage>,
+    pub(super) partitions: Rc<Partitions>,
+    pub(super) lanes: Rc<Lanes>,
+    pub(super) lease: Rc<NodeLease>,
+    pub(super) lifecycle: Rc<Lifecycle>,
+    pub(super) space: Rc<Space>,
+    pub(super) metrics: Rc<CoreMetrics>,
+    pub(super) refused: Rc<RefusedBatches>,
+    pub(super) scans: Rc<Scans>,
+}
+
+/// The parts that write to the logs that this core leads.
+pub(crate) struct WriterParts {
+    pub(crate) producers: Rc<KnownProducers>,
+    pub(crate) validation: Rc<SchemaChecks>,
+    pub(super) appender: Rc<Appender>,
+    pub(super) markers: MarkerWriter,
+    pub(super) mirrors: MirrorWriter,
+}
+
+/// The parts that keep the replicas of a partition the same.
+pub(crate) struct ReplicaParts {
+    pub(crate) sources: Rc<ReplicaSources>,
+    pub(crate) in_sync: Rc<InSyncKeeper>,
+    pub(crate) checks: Rc<LogChecks>,
+    pub(super) marks: Rc<CacheMarks>,
+    pub(super) log_reports: Rc<LogReporter>,
+    pub(super) cuts: Rc<LogCuts>,
+    pub(crate) leader: Rc<LeaderSide>,
+    pub(crate) follower: Rc<FollowerSide>,
+}
+
+/// What a core knows of the other nodes.
+pub(crate) struct ClusterParts {
+    pub(crate) nodes: NodeConnections,
+    pub(crate) departures: Departures,
+    pub(super) throttle: NodeThrottle,
+}
+
+/// How a core reaches its coordinators.
+pub(crate) struct CoordinatorParts {
+    pub(crate) observers: Rc<Observers>,
+    pub(crate) transactions: TransactionLink,
+    pub(super) verifications: Verifications,
+    pub(super) shares: CoreShares,
+}
+
+/// The parts that work in the background.
+pub(crate) struct UpkeepParts {
+    pub(crate) retention: Rc<Retention>,
+    pub(crate) checkpoints: Rc<Checkpoints>,
+    pub(crate) figures: ShardMetrics,
+}
+
+impl BaseParts {
+    pub(super) fn new(
+        mesh: &Mesh<AnyAsk, AnyAnswer>,
+        image: NodeView,
+        lanes: Lanes,
+        space: Space,
+        metrics: Rc<CoreMetrics>,
+    ) -> BaseParts {
+        BaseParts {
+            core: mesh.core(),
+            cores: mesh.cores(),
+            image: Rc::new(CoreImage::new(image)),
+            partitions: Rc::default(),
+            lanes: Rc::new(lanes),
+            lease: Rc::default(),
+            lifecycle: Rc::default(),
+            space: Rc::new(space),
+            metrics,
+            refused: Rc::default(),
+            scans: Rc::default(),
+        }
+    }
+}
+
+impl ReplicaParts {
+    fn new(
+        base: &BaseParts,
+        producers: &Rc<KnownProducers>,
+        observers: &Rc<Observers>,
+        moves: &Rc<CoreMoves>,
+    ) -> ReplicaParts {
+        let sources = Rc::new(ReplicaSources::new(base, moves));
+        let in_sync = Rc::new(InSyncKeeper::new(base));
+        let checks = Rc::new(LogChecks::new(base, observers));
+        let cuts = Rc::new(LogCuts::new(base, producers, observers, &sources));
+        ReplicaParts {
+            marks: Rc::new(CacheMarks::new(base)),
+            log_reports: Rc::new(LogReporter::new(base, moves, &checks)),
+            leader: Rc::new(LeaderSide::new(base, &in_sync, &checks)),
+            follower: Rc::new(FollowerSide::new(base, producers, &cuts)),
+            sources,
+            in_sync,
+            checks,
+            cuts,
+        }
+    }
+}
+
+/// Builds a shard that hosts nothing yet. `shard` will refer to it.
+pub(super) fn assemble(
+    shard: &Weak<Shard>,
+    base: BaseParts,
+    mesh: Mesh<AnyAsk, AnyAnswer>,
+    controller: Option<Rc<Controller>>,
+) -> Shard {
+    let observers = Rc::new(Observers::new(&base, shard));
+    let producers = Rc::new(KnownProducers::new(&base));
+    let moves = Rc::new(CoreMoves::new(&base));
+    let validation = Rc::new(SchemaChecks::new(&base));
+    let appender = Rc::new(Appender::new(&base, &producers, &validation));
+    let replicas = ReplicaParts::new(&base, &producers, &observers, &moves);
+    Shard {
+        mesh,
+        controller,
+        hosting: Rc::new(Hosting::new(
+            &base, &producers, &observers, &moves, &replicas,
+        )),
+        rights: Rc::new(base.image.with(|image| Rights::of(image))),
+        quotas: CoreQuotas::new(&base, &moves),
+        fetcher: Fetcher::new(&base),
+        upkeep: UpkeepParts {
+            retention: Rc::new(Retention::new(&base, &producers)),
+            checkpoints: Rc::new(Checkpoints::new(&base)),
+            figures: ShardMetrics::new(&base, &producers, &observers),
+        },
+        writers: WriterParts {
+            markers: MarkerWriter::new(&base, &producers, &observers),
+            mirrors: MirrorWriter::new(
+                &base,
+                &producers,
+                &appender,
+                &replicas.cuts,
+                &replicas.leader,
+            ),
+            producers,
+            validation,
+            appender,
+        },
+        cluster: ClusterParts {
+            nodes: NodeConnections::default(),
+            departures: Departures::new(&base),
+            throttle: NodeThrottle::new(&base),
+        },
+        coordinators: CoordinatorParts {
+            observers,
+            transactions: TransactionLink::default(),
+            verifications: Verifications::default(),
+            shares: CoreShares::default(),
+        },
+        replicas,
+        moves,
+        image: base.image,
+        partitions: base.partitions,
+        lanes: base.lanes,
+        lease: base.lease,
+        lifecycle: base.lifecycle,
+        space: base.space,
+        metrics: base.metrics,
+        refused: base.refused,
+    }
+}

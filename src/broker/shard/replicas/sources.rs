@@ -1,0 +1,110 @@
+//! The cores of other nodes that this core copies from.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use streambus_metadata::{NodeId, PartitionPlace};
+use streambus_proto::partition::PartitionKey;
+use streambus_rules::partition::Partition;
+use streambus_shards::now;
+use streambus_shards::sync::Notify;
+
+use super::{FollowerReplica, LeaderReplicas, Outbox, ReplicaRole};
+use crate::shard::core_moves::CoreMoves;
+use crate::shard::image::CoreImage;
+use crate::shard::parts::BaseParts;
+use crate::shard::roles::Role;
+
+/// A core of another node that this core copies partitions from.
+#[derive(Clone)]
+pub struct Source {
+    /// The node.
+    pub node: NodeId,
+    /// The number of the core there.
+    pub core: u16,
+    /// The partitions for which a message to the source is pending.
+    pub outbox: Rc<Outbox>,
+}
+
+/// The sources of one core.
+pub(crate) struct ReplicaSources {
+    by_core: RefCell<BTreeMap<(NodeId, u16), Rc<Outbox>>>,
+    new: RefCell<Vec<Source>>,
+    came: Notify,
+    image: Rc<CoreImage>,
+    moves: Rc<CoreMoves>,
+}
+
+impl ReplicaSources {
+    pub(in crate::shard) fn new(base: &BaseParts, moves: &Rc<CoreMoves>) -> ReplicaSources {
+        ReplicaSources {
+            by_core: RefCell::default(),
+            new: RefCell::default(),
+            came: Notify::default(),
+            image: Rc::clone(&base.image),
+            moves: Rc::clone(moves),
+        }
+    }
+
+    fn of(&self, node: NodeId, core: u16) -> Rc<Outbox> {
+        let mut by_core = self.by_core.borrow_mut();
+        let outbox = by_core.entry((node, core)).or_insert_with(|| {
+            let outbox = Rc::new(Outbox::default());
+            self.new.borrow_mut().push(Source {
+                node,
+                core,
+                outbox: Rc::clone(&outbox),
+            });
+            self.came.notify_one();
+            outbox
+        });
+        Rc::clone(outbox)
+    }
+
+    /// Waits for a core of another node that this core begins to copy from.
+    pub(crate) async fn next_source(&self) -> Source {
+        loop {
+            let came = self.came.notified();
+            let next = self.new.borrow_mut().pop();
+            if let Some(source) = next {
+                return source;
+            }
+            came.await;
+        }
+    }
+
+    /// What is known of the replicas when a role begins: nothing that was known before.
+    pub(in crate::shard) fn replica_role(
+        &self,
+        key: PartitionKey,
+        role: Role,
+        place: &PartitionPlace,
+        partition: &Partition,
+    ) -> ReplicaRole {
+        if let Some(outbox) = self.moves.outbox_of_move(key) {
+            return ReplicaRole::Followed(FollowerReplica::new(outbox));
+        }
+        if place.replicas.len() < 2 {
+            return ReplicaRole::None;
+        }
+        match role {
+            Role::Leader(_) => {
+                let count = self.image.settled_replicas(key);
+                ReplicaRole::Led(LeaderReplicas::new(
+                    place,
+                    count,
+                    partition,
+                    now().since_start(),
+                ))
+            }
+            Role::Follower(_, leader) => {
+                let cores = self
+                    .image
+                    .with(|image| image.registration(leader).map(|one| one.cores));
+                let core = place.leader_lane() % cores.unwrap_or(1).max(1);
+                ReplicaRole::Followed(FollowerReplica::new(self.of(leader, core)))
+            }
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! The rules of a hosted partition and of its reader.
+
+use super::*;
+use crate::shard::replicas::{Caching, Holes};
+
+/// A partition that this core leads.
+fn led_partition(shard: &Rc<Shard>) -> PartitionKey {
+    PartitionKey {
+        topic: create(shard, "rows", &[0]),
+        index: 0,
+    }
+}
+
+/// The same with three durable batches of one record each.
+async fn written_partition(shard: &Rc<Shard>) -> PartitionKey {
+    let key = led_partition(shard);
+    let log = LeaderLog::new(Rc::clone(shard), key, LeaderEpoch(3));
+    for value in ["a", "b", "c"] {
+        log.append(batch(&[value])).await.unwrap();
+    }
+    log.committed(Offset(3)).await.unwrap();
+    key
+}
+
+#[test]
+fn a_partition_is_not_served_during_its_cut() {
+    on_a_core(|shard| async move {
+        let key = led_partition(&shard);
+        shard.partitions.get_mut(key).unwrap().begin_cut(key);
+        assert!(shard.partitions.led(key).is_none());
+        assert!(shard.partitions.readable(key, ReadFrom::Here).is_none());
+        shard.partitions.get_mut(key).unwrap().end_cut(key);
+        assert!(shard.partitions.led(key).is_some());
+    });
+}
+
+#[test]
+#[should_panic(expected = "is cut twice")]
+fn a_partition_has_one_cut_at_a_time() {
+    on_a_core(|shard| async move {
+        let key = led_partition(&shard);
+        let mut hosted = shard.partitions.get_mut(key).unwrap();
+        hosted.begin_cut(key);
+        hosted.begin_cut(key);
+    });
+}
+
+#[test]
+fn a_mark_alone_does_not_turn_caching_on() {
+    on_a_core(|shard| async move {
+        let key = led_partition(&shard);
+        let mut hosted = shard.partitions.get_mut(key).unwrap();
+        for is_marked in [true, false] {
+            hosted.set_marked(is_marked);
+            assert_eq!(hosted.caching(), Caching::Off);
+        }
+    });
+}
+
+#[test]
+fn a_hole_counts_only_in_a_replica_that_is_not_complete() {
+    on_a_core(|shard| async move {
+        let key = written_partition(&shard).await;
+        let with_hole = |start| {
+            let mut hosted = shard.partitions.get_mut(key).unwrap();
+            hosted.note_hole(start);
+            let first = hosted.first_hole(&shard.image, key);
+            (first, hosted.is_whole(&shard.image, key))
+        };
+        assert_eq!(with_hole(Offset(1)), (None, true));
+        move_to(&shard, key.topic, 0, &[1, 0], LeaderEpoch(4));
+        assert_eq!(with_hole(Offset(1)), (Some(Offset(1)), false));
+        assert_eq!(with_hole(Holes::AT_THE_END), (None, true));
+    });
+}
+
+#[test]
+fn a_reader_keeps_to_its_bounds() {
+    on_a_core(|shard| async move {
+        let key = written_partition(&shard).await;
+        let reader = shard.partitions.get(key).unwrap().reader(key);
+        // The first batch may exceed the size.
+        for (bytes_max, until, next) in [(1 << 20, 3, 3), (1 << 20, 2, 2), (1, 3, 1)] {
+            let read = reader.batches(Offset(0), bytes_max, Offset(until));
+            assert_eq!(read.finish().await.unwrap().next_offset, Offset(next));
+        }
+        let beyond = reader.batches(Offset(4), 1, Offset(5));
+        assert!(beyond.finish().await.is_err());
+    });
+}
+
+#[test]
+fn a_search_in_an_unwritten_partition_finds_nothing() {
+    on_a_core(|shard| async move {
+        let key = led_partition(&shard);
+        let reader = shard.partitions.get(key).unwrap().reader(key);
+        let end = Offset(0);
+        assert!(matches!(reader.find_key(b"k", end, &[]).await, Ok(None)));
+        assert!(matches!(reader.find_time(0, end).await, Ok(None)));
+        assert!(matches!(reader.find_latest_time(end).await, Ok(None)));
+    });
+}
+
+#[test]
+fn a_reader_refuses_aborted_transactions_before_the_log_start() {
+    on_a_core(|shard| async move {
+        let key = written_partition(&shard).await;
+        let reader = shard.partitions.get(key).unwrap().reader(key);
+        let lane = shard.lanes.get(0).unwrap();
+        lane.set_log_start(key, Offset(1)).await.unwrap();
+        let aborted = |from| reader.aborted(&shard.partitions, Offset(from), Offset(3));
+        assert_eq!(aborted(0).await, Err(ErrorCode::OffsetNotAvailable));
+        assert_eq!(aborted(1).await, Ok(Vec::new()));
+    });
+}
