@@ -16,6 +16,7 @@ mod messages;
 mod names;
 mod ranks;
 mod shape;
+mod shard;
 
 /// The folders that hold all source files.
 const FOLDERS: [&str; 8] = [
