@@ -42,13 +42,18 @@ pub fn wanted_backend(config: &Config) -> Option<Backend> {
     }
 }
 
+/// `node.io` demands `io_uring`, which is not available.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}; or set node.io=auto, which falls back to epoll")]
+pub struct IoRefused(String);
+
 /// Sets the backend of this process by `node.io`, for this many executors. Logs a fallback.
 ///
 /// # Errors
-/// A line with the remedy, if `io_uring` is demanded and not available.
-pub fn choose_io(config: &Config, executors: usize) -> Result<(), String> {
+/// If `io_uring` is demanded and not available.
+pub fn choose_io(config: &Config, executors: usize) -> Result<(), IoRefused> {
     let choice = choose_backend(wanted_backend(config), executors)
-        .map_err(|refused| format!("{refused}; or set node.io=auto, which falls back to epoll"))?;
+        .map_err(|why| IoRefused(why.to_string()))?;
     if let Some(refused) = &choice.refusal {
         tracing::warn!(
             "the node falls back to epoll, which is slower but equally durable; {refused}; or set node.io=epoll to accept that"

@@ -37,12 +37,12 @@ mod starts;
 mod task_dumps;
 
 pub use self::core::run_core;
-pub use self::disks::Disks;
+pub use self::disks::{Disks, DisksError};
 pub use self::late_writes::{LateWrite, await_late_writes};
 pub use self::listeners::{TakenAddresses, take_listeners};
 use self::prepare::refuse_in_use;
 pub use self::prepare::{LANE_PREFIX, METADATA_DIR, PreparedNode, Start, Surroundings, prepare};
-pub use self::repair::{mark_repaired, repair_lane};
+pub use self::repair::{RepairError, mark_repaired, repair_lane};
 use crate::config::{CONTROL_CPU_FILE, CorePlan, Topology, choose_io, executor_count};
 use crate::kafka::Guard;
 use streambus_metadata::{Image, Versions};
@@ -181,7 +181,8 @@ pub fn run(
     let CorePlan {
         cores, pin, roles, ..
     } = take_cpus(&config)?;
-    choose_io(&config, executor_count(&config)).map_err(NodeError::Machine)?;
+    choose_io(&config, executor_count(&config))
+        .map_err(|refused| NodeError::Machine(refused.to_string()))?;
     // If the same broker is started twice, its ports are in use too. The error should name the
     // directory, so check it first.
     refuse_in_use(&PathBuf::from(&config.data.dir))?;

@@ -172,7 +172,7 @@ fn repair(verb: &Repair) -> Result<u8, CommandFailure> {
     said(&report.shown(verb.format, Some(note)))?;
     let code = report.exit_code();
     let marked = run_alone(mark_repaired(&directory.path)).map_err(|error| machine(&error))?;
-    marked.map_err(|error| CommandFailure(error, code))?;
+    marked.map_err(|error| CommandFailure(error.to_string(), code))?;
     for (lane, _) in std::mem::take(&mut report.missing) {
         let begun = run_alone(offline::begin(&lane)).map_err(|error| machine(&error))?;
         begun.map_err(|error| {
@@ -219,9 +219,9 @@ impl Directory {
         let usage = |line: String| CommandFailure(line, EXIT_USAGE);
         let flags = SettingFlags::of("--data-dir", "data.dir", data_dir);
         let config = flags.load(config).map_err(usage)?.config;
-        choose_io(&config, 1).map_err(|line| CommandFailure(line, EXIT_UNREAD))?;
+        choose_io(&config, 1).map_err(|error| CommandFailure(error.to_string(), EXIT_UNREAD))?;
         let path = PathBuf::from(&config.data.dir);
-        let mut disks = Disks::find(&config.data).map_err(usage)?;
+        let mut disks = Disks::find(&config.data).map_err(|error| usage(error.to_string()))?;
         if config.data.dirs.0.is_empty() && !disks.missing().is_empty() {
             return Err(usage(format!(
                 "{} is one of several data directories; name all in data.dirs, with --config or STREAMBUS_DATA__DIRS",
@@ -257,7 +257,7 @@ impl Directory {
         if let Ok(Some((identity, image))) = &metadata {
             run_alone(disks.check_owners(identity))
                 .map_err(|error| machine(&error))?
-                .map_err(usage)?;
+                .map_err(|error| usage(error.to_string()))?;
             missing = missing_lanes(&mut disks, image.lane_partitions(identity.node));
         }
         Ok(Self {

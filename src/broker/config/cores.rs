@@ -111,7 +111,7 @@ impl CorePlan {
     ///
     /// # Errors
     /// A line with the remedy.
-    pub fn check(&self, topology: &Topology) -> Result<(), String> {
+    pub(crate) fn check(&self, topology: &Topology) -> Result<(), String> {
         let CpuRoles { data, control, .. } = &self.roles;
         for (setting, named) in [
             ("node.cpus", data.as_slice()),

@@ -154,7 +154,7 @@ fn judge(own: u64, answers: &[(String, Option<SeedAnswer>)]) -> Conclusion {
 ///
 /// # Errors
 /// Why this node can't be part of a cluster, also if seeds are still missing after `patience`.
-pub async fn find(
+pub(crate) async fn find(
     network: &Rc<Network>,
     own: JoinRequest,
     (seeds, patience): (&[String], Duration),

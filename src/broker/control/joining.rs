@@ -38,7 +38,7 @@ pub struct JoinSnapshot {
 ///
 /// # Errors
 /// Why the cluster does not accept the node, also if no controller answers for `seeds_timeout_ms`.
-pub async fn join(
+pub(crate) async fn join(
     network: &Rc<Network>,
     known: &KnownCluster,
     joining: &JoinRequest,

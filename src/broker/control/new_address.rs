@@ -17,7 +17,11 @@ use crate::peers::Network;
 ///
 /// # Errors
 /// The reason, and what to do.
-pub async fn check(network: &Rc<Network>, own: &OwnNode, image: &Image) -> Result<(), String> {
+pub(crate) async fn check(
+    network: &Rc<Network>,
+    own: &OwnNode,
+    image: &Image,
+) -> Result<(), String> {
     let mut members = image.members();
     let old = members.find(|one| one.raft_id == own.raft_id && one.address != own.address);
     let Some(old) = old.map(|member| &*member.address) else {

@@ -27,6 +27,30 @@ pub struct SurveyedMember {
     pub index: Option<MetadataIndex>,
 }
 
+/// Why a node must not become the only voter.
+#[derive(Debug, thiserror::Error)]
+pub enum RecoveryRefusal {
+    /// Its certificates or passwords can't be loaded.
+    #[error("{0}")]
+    Security(streambus_security::SecurityError),
+    /// It is in no cluster.
+    #[error("this node is not a member of a cluster, so it has no voters to lose")]
+    NoMember,
+    /// The cluster needs no recovery.
+    #[error("{left} of the {voters} voters are there, which is enough; start this node")]
+    HasQuorum {
+        /// The voters that are not lost.
+        left: usize,
+        /// All voters.
+        voters: usize,
+    },
+    /// The node with this number is the better one.
+    #[error(
+        "node {0} has newer metadata; stop it and recover there, unless that is done; then start this node"
+    )]
+    NewerNode(u16),
+}
+
 /// Asks the other members how far their metadata go.
 ///
 /// # Errors
@@ -35,11 +59,11 @@ pub async fn survey(
     own: &Identity,
     image: &Image,
     config: &Config,
-) -> Result<Vec<SurveyedMember>, String> {
+) -> Result<Vec<SurveyedMember>, RecoveryRefusal> {
     let metrics = BreakerMetrics::new(&Registry::new(), 0);
     // Without TLS, running members would refuse this node and look lost.
     let tls = streambus_security::NodeSecurity::load(config)
-        .map_err(|error| error.to_string())?
+        .map_err(RecoveryRefusal::Security)?
         .cluster;
     let network = Network::new(Versions::OWN, &config.cluster, tls, metrics);
     let others = image.members().filter(|member| member.node != own.node);
@@ -62,32 +86,29 @@ pub async fn survey(
         });
     }
     if image.members().all(|member| member.node != own.node) {
-        return Err(
-            "this node is not a member of a cluster, so it has no voters to lose".to_owned(),
-        );
+        return Err(RecoveryRefusal::NoMember);
     }
     judge(image.index(), image.voters().len(), &found)?;
     Ok(found)
 }
 
 /// Checks that the cluster needs a recovery, and that no running node is a better one for it.
-fn judge(own: MetadataIndex, voters: usize, others: &[SurveyedMember]) -> Result<(), String> {
+fn judge(
+    own: MetadataIndex,
+    voters: usize,
+    others: &[SurveyedMember],
+) -> Result<(), RecoveryRefusal> {
     let lost = others
         .iter()
         .filter(|one| one.is_voter && one.index.is_none());
     let left = voters - lost.count();
     if left > voters / 2 {
-        return Err(format!(
-            "{left} of the {voters} voters are there, which is enough; start this node"
-        ));
+        return Err(RecoveryRefusal::HasQuorum { left, voters });
     }
     let newest = others.iter().max_by_key(|one| one.index);
     match newest.filter(|one| one.index > Some(own)) {
         None => Ok(()),
-        Some(newer) => Err(format!(
-            "node {} has newer metadata; stop it and recover there, unless that is done; then start this node",
-            newer.member.node.0
-        )),
+        Some(newer) => Err(RecoveryRefusal::NewerNode(newer.member.node.0)),
     }
 }
 
@@ -175,7 +196,8 @@ mod tests {
                     index: index.map(MetadataIndex),
                 };
             let found: Vec<_> = (1..).zip(others).map(surveyed).collect();
-            match (judge(MetadataIndex(5), voters, &found), expected) {
+            let judged = judge(MetadataIndex(5), voters, &found);
+            match (judged.map_err(|error| error.to_string()), expected) {
                 (Ok(()), None) => {}
                 (Err(reason), Some(start)) => assert!(reason.starts_with(start), "{reason}"),
                 (verdict, _) => panic!("{others:?}: {verdict:?}"),

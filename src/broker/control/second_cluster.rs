@@ -50,7 +50,7 @@ pub async fn mark(directory: &Path, own: &OwnNode, other: &OtherCluster) -> Stri
 ///
 /// # Errors
 /// Why the node may not start.
-pub async fn check(directory: &Path, own: &OwnNode) -> Result<(), String> {
+pub(crate) async fn check(directory: &Path, own: &OwnNode) -> Result<(), String> {
     let path = directory.join(MARK);
     if !disk::exists(&path) {
         return Ok(());

@@ -24,6 +24,20 @@ const SEVERAL: &str = "SEVERAL-DISKS";
 const OWNER: &str = "OWNER";
 const ID_PREFIX: &str = "ID-OF-LANE-";
 
+/// Why the data directories can't be used.
+#[derive(Debug, thiserror::Error)]
+pub enum DisksError {
+    /// A directory can't be listed.
+    #[error(transparent)]
+    Unlisted(DiskError),
+    /// The file that names a directory's node can't be read.
+    #[error("{}", failed(.0))]
+    Unread(DiskError),
+    /// They are not those of one node, or in the wrong order. The text has the remedy.
+    #[error("{0}")]
+    Mismatch(String),
+}
+
 /// See the module.
 pub struct Disks {
     all: Vec<DataDisk>,
@@ -44,8 +58,8 @@ impl Disks {
     /// Looks for the lanes. Writes nothing.
     ///
     /// # Errors
-    /// A line with the remedy, if the directories are not those of one node.
-    pub fn find(data: &DataConfig) -> Result<Disks, String> {
+    /// If the directories are not those of one node.
+    pub fn find(data: &DataConfig) -> Result<Disks, DisksError> {
         let (home, directories) = (Path::new(&data.dir), data.directories());
         let mut disks = Disks {
             all: Vec::new(),
@@ -54,32 +68,32 @@ impl Disks {
             is_several: directories.len() > 1 || disk::exists(&home.join(SEVERAL)),
         };
         if disk::exists(&home.join(OWNER)) && !disk::exists(&home.join(METADATA_DIR)) {
-            return Err(format!(
+            return Err(DisksError::Mismatch(format!(
                 "{} is a further disk of a node; put the directory with {METADATA_DIR}/ first in data.dirs",
                 data.dir
-            ));
+            )));
         }
         for (nth, name) in directories.into_iter().enumerate() {
             let path = PathBuf::from(name);
             let mut lanes = numbered(&path, LANE_PREFIX)?;
             lanes.retain(|lane| !disks.is_several || !offline::is_empty(&lane_in(&path, *lane)));
             if nth > 0 && disk::exists(&path.join(METADATA_DIR)) {
-                return Err(format!(
+                return Err(DisksError::Mismatch(format!(
                     "{name} has the metadata of a node; if that is this node, put it first in data.dirs, and unset data.dir"
-                ));
+                )));
             }
             if nth > 0 && !lanes.is_empty() && !disk::exists(&home.join(METADATA_DIR)) {
-                return Err(format!(
+                return Err(DisksError::Mismatch(format!(
                     "{name} has lanes, but {} has no metadata: mount that disk; if it is lost, empty all directories of data.dirs, and the node begins anew",
                     data.dir
-                ));
+                )));
             }
             for lane in lanes {
                 if let Some(other) = disks.lanes.insert(lane, nth) {
-                    return Err(format!(
+                    return Err(DisksError::Mismatch(format!(
                         "both {} and {name} have {LANE_PREFIX}{lane}; move the older or foreign one away",
                         disks.all[other].path.display()
-                    ));
+                    )));
                 }
             }
             disks.all.push(DataDisk {
@@ -119,20 +133,18 @@ impl Disks {
     /// Checks that the further directories belong to no other node.
     ///
     /// # Errors
-    /// A line with the remedy.
-    pub async fn check_owners(&self, identity: &Identity) -> Result<(), String> {
+    /// If one does, or can't be read.
+    pub async fn check_owners(&self, identity: &Identity) -> Result<(), DisksError> {
         let files = self.directories().skip(1).map(|path| path.join(OWNER));
         for file in files.filter(|file| disk::exists(file)) {
-            let found = disk::read_file(&file)
-                .await
-                .map_err(|error| failed(&error))?;
+            let found = disk::read_file(&file).await.map_err(DisksError::Unread)?;
             let (found, own) = (String::from_utf8_lossy(&found), owner(identity));
             if found.trim() != own {
-                return Err(format!(
+                return Err(DisksError::Mismatch(format!(
                     "{} names {:.200}, but this is {own}: mount the right disk, or empty this one",
                     file.display(),
                     found.trim().escape_debug().to_string()
-                ));
+                )));
             }
         }
         Ok(())
@@ -152,7 +164,9 @@ impl Disks {
 
     /// Makes the further directories this node's, and places its new lanes.
     pub(super) async fn claim(&mut self, identity: &Identity, lanes: u16) -> Result<(), String> {
-        self.check_owners(identity).await?;
+        self.check_owners(identity)
+            .await
+            .map_err(|error| error.to_string())?;
         if self.is_several && !disk::exists(&self.home().join(SEVERAL)) {
             mark(self.home(), SEVERAL).await?;
         }
@@ -278,10 +292,10 @@ fn failed(error: &DiskError) -> String {
 }
 
 /// The numbers behind `prefix` in the names of a directory, in order.
-fn numbered(directory: &Path, prefix: &str) -> Result<Vec<u16>, String> {
+fn numbered(directory: &Path, prefix: &str) -> Result<Vec<u16>, DisksError> {
     let names = match disk::list(directory) {
         Err(DiskError::NotFound { .. }) => Vec::new(),
-        listed => listed.map_err(|error| error.to_string())?,
+        listed => listed.map_err(DisksError::Unlisted)?,
     };
     let number = |name: &String| name.strip_prefix(prefix)?.parse().ok();
     let mut numbers: Vec<u16> = names.iter().filter_map(number).collect();

@@ -265,7 +265,7 @@ fn lock_disks(config: &Config) -> Result<(Disks, Vec<DirLock>), NodeError> {
         reason,
     };
     let mut locks = vec![lock(Path::new(&config.data.dir))?];
-    let disks = Disks::find(&config.data).map_err(failed)?;
+    let disks = Disks::find(&config.data).map_err(|error| failed(error.to_string()))?;
     disks.refuse_missing().map_err(failed)?;
     for further in disks.directories().skip(1) {
         locks.push(lock(further)?);

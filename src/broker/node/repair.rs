@@ -3,17 +3,29 @@
 use std::path::Path;
 
 use streambus_shards::{File, OpenOptions, disk};
+use streambus_storage::StorageError;
 use streambus_storage::offline::{self, Examination, Finding, Remedy};
 
 use super::prepare::{REPAIRED, REPAIRED_AT_START};
 use crate::shard::replicas::Holes;
 
+/// Why a repair has stopped.
+#[derive(Debug, thiserror::Error)]
+pub enum RepairError {
+    /// A note about the repair can't be read or written. The call has not changed a lane.
+    #[error("{0}")]
+    Note(String),
+    /// The lane may be repaired in part.
+    #[error(transparent)]
+    Lane(StorageError),
+}
+
 /// Notes in a data directory that a repair may drop records. Call this before any repair.
 ///
 /// # Errors
 /// If the disk fails.
-pub async fn mark_repaired(directory: &Path) -> Result<(), String> {
-    mark(directory, REPAIRED).await
+pub async fn mark_repaired(directory: &Path) -> Result<(), RepairError> {
+    mark(directory, REPAIRED).await.map_err(RepairError::Note)
 }
 
 /// Creates an empty file, durably.
@@ -42,15 +54,20 @@ pub(super) async fn mark(directory: &Path, name: &str) -> Result<(), String> {
 ///
 /// # Errors
 /// If the disk fails. A part of the repair may be done then.
-pub async fn repair_lane(data_dir: &Path, examined: Examination) -> Result<Vec<Finding>, String> {
+pub async fn repair_lane(
+    data_dir: &Path,
+    examined: Examination,
+) -> Result<Vec<Finding>, RepairError> {
     if !examined.holes.is_empty() {
         // The notes about a lane are in the first directory, whichever disk has the lane.
         let notes = data_dir.join(examined.dir.file_name().unwrap_or_default());
-        Holes::of(&notes).await?.add(&examined.holes).await?;
+        let holes = Holes::of(&notes).await.map_err(RepairError::Note)?;
+        holes
+            .add(&examined.holes)
+            .await
+            .map_err(RepairError::Note)?;
     }
-    offline::repair(examined)
-        .await
-        .map_err(|error| error.to_string())
+    offline::repair(examined).await.map_err(RepairError::Lane)
 }
 
 /// Repairs a damaged lane without an operator. Leaves it alone if a repair would drop all of it, or
@@ -75,5 +92,8 @@ pub(super) async fn repair_at_start(directory: &Path, examined: Examination) -> 
         tracing::error!(file = %file.display(), position, what, "a file is damaged and moves to quarantine/; its records are copied from other nodes; check the disk");
     }
     mark(directory, REPAIRED_AT_START).await?;
-    repair_lane(directory, examined).await.map(drop)
+    repair_lane(directory, examined)
+        .await
+        .map(drop)
+        .map_err(|error| error.to_string())
 }

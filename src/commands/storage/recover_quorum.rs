@@ -50,7 +50,7 @@ impl RecoverQuorum {
             Err(fault) => return Err(failed(&fault.reason)),
         };
         let others = run_alone(survey(own, image, &config)).map_err(|error| machine(&error))?;
-        let others = others.map_err(|reason| failed(&reason))?;
+        let others = others.map_err(|reason| failed(&reason.to_string()))?;
         if self.yes {
             let metadata = directory.path.join(METADATA_DIR);
             let done =

@@ -193,7 +193,9 @@ impl Rig {
                 .await
                 .unwrap()
                 .unwrap();
-            survey(&own, &image, &config).await?;
+            survey(&own, &image, &config)
+                .await
+                .map_err(|error| error.to_string())?;
             Box::pin(recover(&directory, &own, &config))
                 .await
                 .map_err(|error| error.to_string())

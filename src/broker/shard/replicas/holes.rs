@@ -45,7 +45,7 @@ impl Holes {
     ///
     /// # Errors
     /// If the file exists, but is damaged or can't be read.
-    pub async fn of(lane: &Path) -> Result<Holes, String> {
+    pub(crate) async fn of(lane: &Path) -> Result<Holes, String> {
         let name = lane.file_name().unwrap_or_default().to_string_lossy();
         let path = lane.with_file_name(format!("HOLES-OF-{}", name.to_uppercase()));
         let mut first = BTreeMap::new();
@@ -63,7 +63,7 @@ impl Holes {
     ///
     /// # Errors
     /// If the file can't be written.
-    pub async fn add(mut self, more: &BTreeMap<PartitionKey, Offset>) -> Result<(), String> {
+    pub(crate) async fn add(mut self, more: &BTreeMap<PartitionKey, Offset>) -> Result<(), String> {
         for (key, start) in more {
             note_hole(&mut self.first, *key, *start);
         }
