@@ -1,8 +1,8 @@
 //! Names the functions at an address.
 //!
-//! A release has only line tables. They know what was inlined, but give each function only the last
-//! part of its name, such as `poll` or `{async_fn#0}`. So a function with code of its own is named
-//! by the program's symbol table, and an inlined one gets the module of its file in front.
+//! A function with code of its own is named by the program's symbol table. A build may also have
+//! line tables. They know what was inlined, but give each function only the last part of its name,
+//! such as `poll` or `{async_fn#0}`. So an inlined one gets the module of its file in front.
 
 use std::ffi::c_void;
 use std::fs::File;
