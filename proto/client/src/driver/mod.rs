@@ -282,10 +282,10 @@ impl AsyncClient {
                 let (id, outgoing) = begun?;
                 link.write(outgoing, &[]).await.map(|()| id)
             })?;
-            match broker.filter(|_| fencing::is_question(key)) {
-                Some(broker) => Box::pin(self.answer_unless_fenced(broker, id)).await,
-                None => on_link!(self, broker, |link| link.answer(id).await),
+            if let Some(broker) = broker.filter(|_| fencing::is_question(key)) {
+                return Box::pin(self.answer_unless_fenced(broker, id)).await;
             }
+            on_link!(self, broker, |link| link.answer(id).await)
         })
     }
 
