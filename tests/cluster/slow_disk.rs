@@ -184,6 +184,9 @@ fn a_commit_that_outlives_its_process_overwrites_nothing() {
     client.create_topic("slow", 1, 1).unwrap();
     client.wait_for_topic("slow").unwrap();
     client.produce_batch(&to, &batch(), Acks::All).unwrap();
+    // Otherwise the killed process writes this file at its end, and the next one waits for that.
+    let lock = fs::File::open(volume.path().join("lock")).unwrap();
+    lock.sync_all().unwrap();
     // A log that is still being filled with zeros would keep a thread, and so the process.
     let mut last = (String::new(), Instant::now());
     let counters = format!("/sys/dev/block/{}/stat", volume.device_numbers());

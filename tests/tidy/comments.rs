@@ -50,7 +50,8 @@ fn comments_and_messages_have_no_idioms() {
     let mut breaches = Vec::new();
     for source in checked() {
         for (index, line) in source.text.lines().enumerate() {
-            let line = line.to_lowercase();
+            // POSIX names that field.
+            let line = line.to_lowercase().replace("l_whence", "");
             for (idiom, plain) in IDIOMS {
                 if has_words(&line, idiom) {
                     let place = format!("{}:{}", source.path, index + 1);

@@ -7,6 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use streambus_planted as planted;
 use streambus_shards::{disk, now, sleep};
 
 use super::disks::Disks;
@@ -34,7 +35,7 @@ pub struct LateWrite {
 /// # Errors
 /// [`LateWrite`] if that takes too long. Nothing was changed.
 pub async fn await_late_writes(disks: &Disks) -> Result<(), LateWrite> {
-    if streambus_planted::on("ignore-late-writes") {
+    if planted::on("ignore-late-writes") {
         return Ok(());
     }
     let (mut began, mut has_warned) = (None, false);
