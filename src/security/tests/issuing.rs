@@ -76,7 +76,7 @@ impl Folder {
     }
 
     fn new_key(&self, name: &str) -> KeyPair {
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         self.write(&format!("{name}.key"), &key.serialize_pem());
         key
     }
