@@ -9,6 +9,8 @@ from confluent_kafka import admin
 SETTINGS = ("cleanup.", "retention.", "delete.", "message.", "max.", "min.c", "key.", "value.")
 # Access is also asked for topics that a cluster lacks.
 PROBED = ["events", "keys", "strict", "own", "extra-future", "secret-future"]
+# The groups that the work may use.
+GROUPS = {"job", *(f"group-{number}" for number in range(12))}
 PATIENCE_S = 90
 
 
@@ -76,9 +78,13 @@ def groups_of(client):
     listed = client.list_consumer_groups(request_timeout=15).result()
     if listed.errors:
         raise RuntimeError(listed.errors)
-    for group in (one.group_id for one in listed.valid if not one.group_id.startswith("_query.")):
+    names = {one.group_id for one in listed.valid if not one.group_id.startswith("_query.")}
+    for group in sorted(names | GROUPS):
         asked = client.list_consumer_group_offsets([kafka.ConsumerGroupTopicPartitions(group)], require_stable=True)
         for one in asked[group].result().topic_partitions:
+            # A stock client asks each broker once, and misses a group whose coordinator moves meanwhile.
+            if group not in names:
+                raise RuntimeError(f"group {group} has offsets, but is not listed")
             yield ("offset", group, one.topic, one.partition), (one.offset, one.metadata)
 
 
