@@ -326,7 +326,12 @@ impl File {
             Err(error) if again(&error) => 0,
             Err(error) => return Err(failure(&self.path, "write", error)),
         };
-        // The write was incomplete, so the kernel skipped the sync.
+        // The write was incomplete. If a sync has run and failed, the next one would hide that.
+        if let Err(error) = synced
+            && error.raw_os_error() != Some(libc::ECANCELED)
+        {
+            return Err(failure(&self.path, "fdatasync", error));
+        }
         let rest = bytes.slice(written..bytes.len());
         self.write_at(position + written as u64, &rest).await?;
         self.datasync().await

@@ -11,13 +11,14 @@ use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::future::{Future, pending};
 use std::io;
-use std::os::fd::{AsRawFd, RawFd};
+use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 use glommio::io::PollableFd;
-use io_uring::{IoUring, squeue};
+use io_uring::{IoUring, opcode, squeue};
 
 use crate::ring_memory::patiently;
 use crate::scheduler;
@@ -25,12 +26,19 @@ use crate::sockets::Sockets;
 use crate::spin;
 use crate::sync::{Line, Notify};
 use crate::task::{Queue, Task, spawn_in};
+use crate::time::sleep;
 
 /// The most operations of a core at a time. Further ones wait.
 const OPERATIONS_MAX: usize = 256;
 
 /// The most attempts to submit operations that the kernel refuses: some milliseconds.
 const SUBMITS_MAX: usize = 10_000;
+
+/// We cancel nothing. The kernel cancels an operation, before it has begun, if it cannot start a
+/// worker thread, for example at a limit of processes. These attempts wait ten seconds for one.
+const ATTEMPTS_MAX: usize = 1_000;
+const ATTEMPT_PAUSE: Duration = Duration::from_millis(10);
+const CANCELLED: i32 = -libc::ECANCELED;
 
 /// An operation: the memory that it keeps alive, and its result.
 struct RingOperation {
@@ -39,6 +47,18 @@ struct RingOperation {
     waker: Option<Waker>,
     /// Whether the waiting future was dropped. If so, the completion frees this entry.
     orphaned: bool,
+    /// Whether its result is a new descriptor.
+    opens: bool,
+}
+
+impl RingOperation {
+    /// Releases the result, which nobody takes.
+    fn discard(&mut self) {
+        if let Some(descriptor) = self.result.take().filter(|it| self.opens && *it >= 0) {
+            // SAFETY: the kernel gave this descriptor to this operation, and nobody has seen it.
+            drop(unsafe { OwnedFd::from_raw_fd(descriptor) });
+        }
+    }
 }
 
 struct RingState {
@@ -66,6 +86,8 @@ pub(crate) struct Uring {
     freed: Notify,
     /// Whether operations are only queued, to be submitted together.
     is_plugged: Cell<bool>,
+    /// How often the kernel took only a part of the queue. That may separate a linked pair.
+    partial_submits: Cell<u64>,
 }
 
 thread_local! {
@@ -108,6 +130,7 @@ impl Uring {
             line: Rc::default(),
             freed: Notify::new(),
             is_plugged: Cell::new(false),
+            partial_submits: Cell::new(0),
         });
         if scheduler::is_running() {
             Sockets::wake_for(fd)?;
@@ -199,6 +222,7 @@ impl Uring {
                 operation.result = Some(completion.result());
                 wakers.extend(operation.waker.take());
                 if operation.orphaned {
+                    operation.discard();
                     operations[place] = None;
                     free.push(place);
                     self.freed.notify_one();
@@ -222,36 +246,65 @@ impl Uring {
         entry: squeue::Entry,
         keep: K,
     ) -> (io::Result<usize>, K) {
-        self.room_for(1).await;
         // SAFETY: the caller's promise.
-        let waiting = unsafe { self.push(entry, Box::new(keep)) };
-        self.submit();
-        let (result, keep) = waiting.await;
+        let (result, keep) = unsafe { self.complete(&entry, Box::new(keep)).await };
         (in_words(result), unbox(keep))
     }
 
-    /// Runs two operations with one call. The second runs only if the first was completed in full.
-    /// Returns both results, and the memory of the first. An operation that did not run returns
-    /// `ECANCELED`.
+    /// Submits an operation until the kernel runs it.
     ///
     /// # Safety
-    /// As [`Uring::run`] for the first operation. The second points to nothing.
-    pub(crate) async unsafe fn run_linked<K: 'static>(
+    /// As [`Uring::run`].
+    async unsafe fn complete(
         self: &Rc<Self>,
-        first: squeue::Entry,
-        second: squeue::Entry,
-        keep: K,
-    ) -> (io::Result<usize>, io::Result<usize>, K) {
+        entry: &squeue::Entry,
+        mut keep: Box<dyn Any>,
+    ) -> (i32, Box<dyn Any>) {
+        for _ in 0..ATTEMPTS_MAX {
+            self.room_for(1).await;
+            // SAFETY: the caller's promise.
+            let waiting = unsafe { self.push(entry.clone(), keep) };
+            self.submit();
+            match waiting.await {
+                (CANCELLED, back) => keep = back,
+                ended => return ended,
+            }
+            Box::pin(sleep(ATTEMPT_PAUSE)).await;
+        }
+        (CANCELLED, keep)
+    }
+
+    /// Runs a write and then a sync, normally with one call. Returns both results; a sync that did
+    /// not run has `ECANCELED`. `file` keeps the descriptor of both open.
+    ///
+    /// # Safety
+    /// As [`Uring::run`] for the write. The sync points to nothing.
+    pub(crate) async unsafe fn run_linked(
+        self: &Rc<Self>,
+        (write, keep): (squeue::Entry, Box<dyn Any>),
+        (sync, file): (squeue::Entry, Box<dyn Any>),
+    ) -> (io::Result<usize>, io::Result<usize>) {
         self.room_for(2).await;
-        let first = first.flags(squeue::Flags::IO_LINK);
+        let partial_submits = self.partial_submits.get();
         // SAFETY: the caller's promise.
-        let first = unsafe { self.push(first, Box::new(keep)) };
+        let first = unsafe { self.push(write.clone().flags(squeue::Flags::IO_LINK), keep) };
         // SAFETY: it points to nothing.
-        let second = unsafe { self.push(second, Box::new(())) };
+        let second = unsafe { self.push(sync.clone(), file) };
         self.submit();
-        let (first, keep) = first.await;
-        let (second, _) = second.await;
-        (in_words(first), in_words(second), unbox(keep))
+        let (mut written, keep) = first.await;
+        let (mut synced, file) = second.await;
+        // A sync that was separated from its write may have run first.
+        let may_be_early = self.partial_submits.get() != partial_submits;
+        if written == CANCELLED {
+            // SAFETY: the caller's promise.
+            (written, _) = unsafe { Box::pin(self.complete(&write, keep)).await };
+        }
+        // A sync that has run and failed is never repeated.
+        if written >= 0 && (synced == CANCELLED || (synced >= 0 && may_be_early)) {
+            // SAFETY: it points to nothing.
+            (synced, _) = unsafe { Box::pin(self.complete(&sync, file)).await };
+        }
+        (in_words(written), in_words(synced))
     }
 
     /// Waits until this many entries are free, after operations that waited before.
@@ -282,6 +335,7 @@ impl Uring {
             result: None,
             waker: None,
             orphaned: false,
+            opens: entry.get_opcode() == u32::from(opcode::OpenAt::CODE),
         });
         let entry = entry.user_data(place as u64);
         // SAFETY: the caller's promise, and `keep` is now owned by the operation's place. There are
@@ -295,7 +349,7 @@ impl Uring {
         }
     }
 
-    /// Submits all queued operations. The kernel must not take only half of a linked pair.
+    /// Submits all queued operations.
     fn submit(&self) {
         let mut refused = 0;
         loop {
@@ -305,9 +359,12 @@ impl Uring {
                 return;
             }
             match inner.ring.submit() {
+                Ok(taken) if taken == queued => break,
+                // The kernel stops after an entry that it rejects, or when it is short of memory.
                 Ok(taken) => {
-                    assert!(taken == queued, "io_uring took {taken} of {queued} entries");
-                    break;
+                    refused += usize::from(taken == 0);
+                    assert!(refused < SUBMITS_MAX, "io_uring takes no entry");
+                    self.partial_submits.set(self.partial_submits.get() + 1);
                 }
                 Err(failed) if failed.kind() == io::ErrorKind::Interrupted => {}
                 // The kernel is short of memory. Nobody else would submit these operations, so try
@@ -384,6 +441,7 @@ impl Drop for Completion {
             operation.orphaned = true;
             return;
         }
+        operation.discard();
         inner.operations[self.place] = None;
         let place = self.place;
         inner.free.push(place);
@@ -394,12 +452,12 @@ impl Drop for Completion {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
+    use std::pin::pin;
 
-    use io_uring::opcode;
-    use io_uring::types::Timespec;
+    use io_uring::types::{Fd, Timespec};
 
     use super::*;
+    use crate::disk::{File, OpenOptions};
     use crate::{run_alone, spawn, timeout, yield_now};
 
     /// An operation that the kernel completes after a millisecond.
@@ -411,6 +469,95 @@ mod tests {
         let (ended, _) = unsafe { uring.run(entry, time).await };
         let error = ended.expect_err("the kernel reports that the time is up");
         assert_eq!(error.raw_os_error(), Some(libc::ETIME));
+    }
+
+    /// Starts an operation. Returns its result if it has ended at once.
+    fn begin<F: Future>(operation: Pin<&mut F>) -> Poll<F::Output> {
+        operation.poll(&mut Context::from_waker(Waker::noop()))
+    }
+
+    async fn run(uring: &Rc<Uring>, entry: squeue::Entry) -> io::Result<usize> {
+        // SAFETY: the entries of these tests point to nothing.
+        unsafe { uring.run(entry, ()).await.0 }
+    }
+
+    #[test]
+    fn an_operation_that_the_kernel_cancels_runs_again() {
+        for is_linked in [false, true] {
+            let ended = run_alone(async move {
+                let uring = Uring::current().await.expect("a ring");
+                let (reader, writer) = io::pipe().expect("a pipe");
+                let readable = libc::POLLIN.unsigned_abs().into();
+                let wait = opcode::PollAdd::new(Fd(reader.as_raw_fd()), readable).build();
+                let place = *uring.inner.borrow().free.last().expect("room");
+                let mut waiting = pin!(async {
+                    if !is_linked {
+                        return run(&uring, wait).await;
+                    }
+                    let next = opcode::Nop::new().build();
+                    // SAFETY: they point to nothing.
+                    let both =
+                        unsafe { uring.run_linked((wait, Box::new(())), (next, Box::new(()))) };
+                    let (first, second) = both.await;
+                    first.and(second)
+                });
+                assert!(begin(waiting.as_mut()).is_pending());
+                let cancel = opcode::AsyncCancel::new(place as u64).build();
+                run(&uring, cancel).await.expect("it is found");
+                drop(writer);
+                waiting.await.expect("the second attempt");
+            });
+            ended.expect("an executor");
+        }
+    }
+
+    #[test]
+    fn operations_behind_a_rejected_one_are_submitted() {
+        let ended = run_alone(async {
+            let uring = Uring::current().await.expect("a ring");
+            let unknown = opcode::Nop::new().build().personality(77);
+            let mut rejected = pin!(run(&uring, unknown));
+            let mut behind = pin!(run(&uring, opcode::Nop::new().build()));
+            Uring::together(|| {
+                assert!(begin(rejected.as_mut()).is_pending());
+                assert!(begin(behind.as_mut()).is_pending());
+            });
+            assert_eq!(uring.partial_submits.get(), 1);
+            rejected.await.expect_err("an unknown personality");
+            behind.await.expect("a sound operation");
+        });
+        ended.expect("an executor");
+    }
+
+    #[test]
+    fn an_open_that_nobody_awaits_leaves_no_descriptor() {
+        for has_completed in [false, true] {
+            let ended = run_alone(async move {
+                let home = tempfile::tempdir().expect("a folder");
+                let path = home.path().join("abandoned");
+                let uring = Uring::current().await.expect("a ring");
+                let options = OpenOptions {
+                    write: true,
+                    create: true,
+                    ..OpenOptions::default()
+                };
+                let mut opening = Box::pin(File::open(&path, options));
+                let kept = Uring::together(|| {
+                    assert!(begin(opening.as_mut()).is_pending());
+                    has_completed.then_some(opening)
+                });
+                let runs = |operation: &RingOperation| operation.result.is_none();
+                while uring.inner.borrow().operations.iter().flatten().any(runs) {
+                    slow_operation().await;
+                }
+                drop(kept);
+                let path = path.canonicalize().expect("it was created");
+                let open = std::fs::read_dir("/proc/self/fd").expect("our descriptors");
+                let mut open = open.flatten().flat_map(|one| one.path().read_link());
+                assert!(!open.any(|one| one == path), "{has_completed}");
+            });
+            ended.expect("an executor");
+        }
     }
 
     #[test]

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use io_uring::{opcode, types};
+use io_uring::{opcode, squeue, types};
 
 use super::{OpenOptions, threaded};
 use crate::buffer::{Buf, BufMut};
@@ -32,6 +32,17 @@ fn c_path(path: &Path) -> io::Result<CString> {
 async fn uring() -> io::Result<Rc<Uring>> {
     let no_ring = |error| io::Error::other(format!("io_uring_setup: {error}"));
     Uring::current().await.map_err(no_ring)
+}
+
+/// Runs an operation that points to no memory. A worker of the kernel may look its descriptor up
+/// later, so the file stays open: after a cancelled task, the number could name another file.
+///
+/// # Safety
+/// `entry` points to nothing.
+async unsafe fn run_on(file: &RealFile, entry: squeue::Entry) -> io::Result<()> {
+    // SAFETY: the caller's promise.
+    let (result, _) = unsafe { uring().await?.run(entry, Arc::clone(file)).await };
+    result.map(drop)
 }
 
 fn fd(file: &RealFile) -> types::Fd {
@@ -143,9 +154,10 @@ pub(super) async fn write_and_sync(
         Ok(ring) => ring,
         Err(error) => return (Err(error), Ok(())),
     };
+    let (bytes, file) = (Box::new(bytes), Box::new(Arc::clone(file)));
     // SAFETY: the write points into the shared memory, which the ring keeps alive with the `Buf`.
     // The sync points to no memory.
-    let (written, synced, _) = unsafe { ring.run_linked(write, sync, bytes).await };
+    let (written, synced) = unsafe { ring.run_linked((write, bytes), (sync, file)).await };
     (written, synced.map(drop))
 }
 
@@ -157,8 +169,7 @@ pub(super) async fn datasync(file: &RealFile) -> io::Result<()> {
         .flags(types::FsyncFlags::DATASYNC)
         .build();
     // SAFETY: the entry points to nothing.
-    let (result, ()) = unsafe { uring().await?.run(entry, ()).await };
-    result.map(drop)
+    unsafe { run_on(file, entry).await }
 }
 
 pub(super) async fn sync_dir(path: &Path) -> io::Result<()> {
@@ -168,8 +179,7 @@ pub(super) async fn sync_dir(path: &Path) -> io::Result<()> {
     }
     let entry = opcode::Fsync::new(fd(&directory)).build();
     // SAFETY: the entry points to nothing.
-    let (result, ()) = unsafe { uring().await?.run(entry, ()).await };
-    result.map(drop)
+    unsafe { run_on(&directory, entry).await }
 }
 
 pub(super) async fn allocate(file: &RealFile, len: u64) -> io::Result<()> {
@@ -178,8 +188,7 @@ pub(super) async fn allocate(file: &RealFile, len: u64) -> io::Result<()> {
     }
     let entry = opcode::Fallocate::new(fd(file), len).build();
     // SAFETY: the entry points to nothing.
-    let (result, ()) = unsafe { uring().await?.run(entry, ()).await };
-    result.map(drop)
+    unsafe { run_on(file, entry).await }
 }
 
 pub(super) fn len(file: &RealFile) -> io::Result<u64> {
@@ -200,15 +209,14 @@ pub(super) async fn resize(file: &RealFile, len: u64) -> io::Result<()> {
     }
     let entry = opcode::Ftruncate::new(fd(file), len).build();
     // SAFETY: the entry points to nothing.
-    let (result, ()) = unsafe { uring().await?.run(entry, ()).await };
-    match result {
+    match unsafe { run_on(file, entry).await } {
         // Rings know this operation from Linux 6.9 on.
         Err(error) if error.raw_os_error() == Some(libc::EINVAL) => {
             let shared = Arc::clone(file);
             let moved_off = crate::off_core::off_core(move || set_len(&shared, len)).await;
             moved_off.unwrap_or_else(|_| set_len(file, len))
         }
-        result => result.map(drop),
+        result => result,
     }
 }
 
