@@ -30,9 +30,12 @@ def python_with_client() -> pathlib.Path:
 def run_apart(command: Sequence[Place]) -> int:
     """The exit code of a test. A client library may abort it, and its nodes and their files must not stay behind."""
     with tempfile.TemporaryDirectory(prefix="streambus-", ignore_cleanup_errors=True) as home:
-        test = subprocess.Popen(command, stdin=subprocess.DEVNULL, env=os.environ | {"TMPDIR": home}, process_group=0)
+        environment = os.environ | {"TMPDIR": home, "PYTHONFAULTHANDLER": "1"}
+        test = subprocess.Popen(command, stdin=subprocess.DEVNULL, env=environment, process_group=0)
         try:
-            return test.wait()
+            if test.wait() < 0:
+                print(f"the test was ended by a signal: {signal.strsignal(-test.returncode)}", flush=True)
+            return test.returncode
         finally:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(test.pid, signal.SIGKILL)

@@ -1,5 +1,6 @@
 """What a stock client sees of a bed: a flat map, whose keys begin with a kind and a name."""
 
+import contextlib
 import json
 import time
 
@@ -74,14 +75,24 @@ def topics_of(user, client):
                (one.offset(), one.key(), one.value(), one.timestamp(), one.headers()))
 
 
-def groups_of(client):
+def offsets_of(user, group, partitions):
+    """A consumer asks: librdkafka's admin client crashes if the broker answers that it is not the coordinator."""
+    with contextlib.closing(kafka.Consumer(config(user, group_id=group, enable_auto_commit=False))) as consumer:
+        found = consumer.committed([kafka.TopicPartition(*one) for one in partitions], 15)
+    if failed := [one for one in found if one.error]:
+        raise RuntimeError(f"group {group}: {failed}")
+    return [one for one in found if one.offset != kafka.OFFSET_INVALID]
+
+
+def groups_of(user, client):
+    partitions = [(name, index) for name, topic in client.list_topics(timeout=15).topics.items()
+                  if not name.startswith("_") for index in topic.partitions]
     listed = client.list_consumer_groups(request_timeout=15).result()
     if listed.errors:
         raise RuntimeError(listed.errors)
     names = {one.group_id for one in listed.valid if not one.group_id.startswith("_query.")}
     for group in sorted(names | GROUPS):
-        asked = client.list_consumer_group_offsets([kafka.ConsumerGroupTopicPartitions(group)], require_stable=True)
-        for one in asked[group].result().topic_partitions:
+        for one in offsets_of(user, group, partitions):
             # A stock client asks each broker once, and misses a group whose coordinator moves meanwhile.
             if group not in names:
                 raise RuntimeError(f"group {group} has offsets, but is not listed")
@@ -114,7 +125,7 @@ def state_of(bed):
         found = {}
         for user in (bed.operator, bed.tenant):
             client, prefix = admin.AdminClient(config(user)), prefix_of(user)
-            facts = [*topics_of(user, client), *groups_of(client), *schemas_of(user),
+            facts = [*topics_of(user, client), *groups_of(user, client), *schemas_of(user),
                      *access_of(bed.user(f"{prefix}ann"))]
             found |= {(kind, prefix + name, *rest): value for (kind, name, *rest), value in facts}
         return found
