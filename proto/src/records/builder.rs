@@ -349,6 +349,7 @@ fn bytes_size(bytes: Option<&[u8]>) -> usize {
     varlong_len(bytes.map_or(-1, |bytes| size_as_varint(bytes.len()))) + length
 }
 
+#[inline]
 fn put_bytes(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
     put_varlong(out, bytes.map_or(-1, |bytes| size_as_varint(bytes.len())));
     out.extend_from_slice(bytes.unwrap_or_default());

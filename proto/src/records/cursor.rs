@@ -92,8 +92,12 @@ pub(super) fn put_varlong(out: &mut Vec<u8>, value: i64) {
 /// The size of the value as [`put_varlong`] writes it.
 pub(super) fn varlong_len(value: i64) -> usize {
     let zigzag = ((value << 1) ^ (value >> 63)).cast_unsigned();
-    // Seven bits per byte. Zero takes one byte.
-    (64 - (zigzag | 1).leading_zeros()).div_ceil(7) as usize
+    // Seven bits per byte. A record has several small numbers, and counting their bits is slow.
+    match zigzag {
+        0..0x80 => 1,
+        0x80..0x4000 => 2,
+        _ => (64 - zigzag.leading_zeros()).div_ceil(7) as usize,
+    }
 }
 
 #[cfg(test)]
