@@ -16,10 +16,12 @@ mod old_log;
 pub mod quorum;
 pub mod recovery;
 pub mod repair_check;
+mod scrub;
 pub mod second_cluster;
 
 pub use controller::{Controller, Publish, Submit, stops};
 pub use quorum::{Leaseholder, QuorumState};
+pub use scrub::MetadataScrub;
 
 /// The limits on the metadata, from a node's settings.
 pub fn limits(config: &Config) -> Limits {

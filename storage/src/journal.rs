@@ -292,6 +292,18 @@ impl Journal {
         snapshot::remove_if_there(&old).await
     }
 
+    /// Whether the files still have all that was committed. If not, call [`Journal::install`].
+    pub async fn is_intact(&self) -> bool {
+        assert!(self.staged.is_empty(), "only what is durable is verified");
+        match crate::salvage::twice(|| Journal::read(&self.dir)).await {
+            Ok(found) => {
+                let last = found.entries.last().map_or(found.at, |entry| entry.id);
+                found.cut_bytes == 0 && (last, found.hard_state) == (self.last(), self.hard_state())
+            }
+            Err(error) => error.is_out_of_descriptors(),
+        }
+    }
+
     fn files(&self) -> WalFiles {
         files_of(&self.dir, self.nonce, self.config)
     }

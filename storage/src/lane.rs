@@ -22,6 +22,7 @@ mod gather;
 mod keep;
 mod lookup;
 mod memtables;
+mod mend;
 mod merge;
 mod notes;
 mod open;
@@ -29,6 +30,7 @@ mod partitions;
 mod prepare;
 mod producers;
 mod read;
+mod reclaim;
 mod replace;
 mod restore;
 mod retention;
@@ -326,6 +328,7 @@ impl Lane {
             memtables_kept_bytes: state.memtables.kept_bytes() as u64,
             tables: state.tables.len() as u64,
             table_bytes: state.tables.file_bytes(),
+            dead_bytes: state.tables.waste_bytes(),
             wal_files,
             wal_bytes: wal_files * state.config.wal_file_bytes,
             partitions: state.partitions.len() as u64,

@@ -15,7 +15,7 @@
 //! |---|---|
 //! | what a caller can do | [`Lane`] |
 //! | how a batch passes through a lane | `lane/state.rs`, and its parts: `lane/wal.rs`, `lane/memtables.rs`, `lane/tables.rs`, `lane/partitions.rs`, `lane/space.rs` |
-//! | reading and writing files | `lane/commit.rs` and `lane/prepare.rs` (WAL), `lane/keep.rs` (`flush.rs`, `adopt.rs`, `catalog.rs`, `erase.rs`, `collect.rs`, `clean.rs`, `merge.rs`, `gather.rs`), `lane/cut.rs`, `lane/scrub.rs`, `lane/read.rs` |
+//! | reading and writing files | `lane/commit.rs` and `lane/prepare.rs` (WAL), `lane/keep.rs` (`flush.rs`, `adopt.rs`, `catalog.rs`, `erase.rs`, `collect.rs`, `reclaim.rs`, `mend.rs`, `clean.rs`, `merge.rs`, `gather.rs`), `lane/cut.rs`, `lane/scrub.rs`, `lane/read.rs` |
 //! | other decisions without I/O | `wal/buffer.rs`, `wal/replay.rs`, `wal/ring.rs`, `wal/placement.rs`, `retention.rs`, `merge.rs`, `scrub.rs` |
 //! | recovery after a restart | `lane/open.rs`, `wal/replay.rs` |
 //! | the commands for a lane that no broker uses | [`offline`] |

@@ -83,7 +83,20 @@ impl TableRange {
     pub(crate) fn all_bytes(&self) -> PartBytes {
         PartBytes {
             table: self.table.id(),
+            part: self.part,
             bytes: self.batch_bytes() + self.part().notes.bytes(),
+        }
+    }
+
+    /// The bytes of the whole strides before a log start within the part.
+    pub(crate) fn trimmed(&self, log_start: Offset) -> PartBytes {
+        let part = self.part();
+        let is_within = self.start < log_start && log_start < self.end && !part.index.is_empty();
+        let first = is_within.then(|| part.index_before(log_start).1.position);
+        PartBytes {
+            table: self.table.id(),
+            part: self.part,
+            bytes: first.map_or(0, |position| position - part.position),
         }
     }
 
@@ -91,6 +104,7 @@ impl TableRange {
     pub(crate) fn note_bytes(&self) -> PartBytes {
         PartBytes {
             table: self.table.id(),
+            part: self.part,
             bytes: self.part().notes.bytes(),
         }
     }
@@ -121,6 +135,7 @@ pub(crate) struct Clip {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct PartBytes {
     pub(crate) table: u64,
+    pub(crate) part: usize,
     pub(crate) bytes: u64,
 }
 
@@ -248,6 +263,12 @@ impl Partition {
     /// Remembers the time of an append. Ignores a clock that goes back.
     pub(crate) fn note_time(&mut self, now_ms: i64) {
         self.appended_ms = self.appended_ms.max(now_ms);
+    }
+
+    /// The deleted bytes at the front of its first range.
+    pub(crate) fn trimmed(&self) -> Option<PartBytes> {
+        let trimmed = self.ranges.first()?.trimmed(self.log_start);
+        (trimmed.bytes > 0).then_some(trimmed)
     }
 
     /// The offset from which the next survey begins.

@@ -51,6 +51,8 @@ pub(crate) fn place(batch: &mut [u8], base_offset: Offset, leader_epoch: LeaderE
 pub(crate) const WRITE_ONCE: LaneConditions = LaneConditions {
     may_write_once: true,
     is_short_of_space: false,
+    dead_percent_max: None,
+    free_bytes_min: 0,
 };
 
 /// The same settings, with which nearly every WAL file becomes a table, and catalogs are frequent.

@@ -72,6 +72,8 @@ pub struct LaneStats {
     pub tables: u64,
     /// The current size of their files.
     pub table_bytes: u64,
+    /// Of those, the bytes that rewrites would free.
+    pub dead_bytes: u64,
     /// The current number of WAL files, including those kept for reuse.
     pub wal_files: u64,
     /// The current size of the WAL files.

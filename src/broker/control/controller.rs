@@ -18,6 +18,10 @@ use streambus_storage::StorageError;
 
 use streambus_metadata::{Command, Decision, Delta, Image, NodeFile, Refusal, apply};
 
+use streambus_shards::sleep;
+use streambus_shards::sync::either;
+
+use super::MetadataScrub;
 use super::log::{LogError, MetadataLog, Room};
 
 /// How many commands can wait. Each belongs to a waiting client, and all of them wait for one disk.
@@ -155,15 +159,22 @@ impl Controller {
         &self,
         mut image: Image,
         mut log: MetadataLog,
+        mut scrub: MetadataScrub,
         publisher: &impl Publish,
     ) -> Result<(), LogError> {
         loop {
             let came = self.came.notified();
-            if self.waiting.borrow().is_empty() {
-                came.await;
-                continue;
-            }
-            if let Err(failure) = self.round(&mut image, &mut log, publisher).await {
+            let done = match scrub.left() {
+                Some(Duration::ZERO) => log.scrub(&mut scrub, &image).await,
+                _ if !self.waiting.borrow().is_empty() => {
+                    self.round(&mut image, &mut log, publisher).await
+                }
+                left => {
+                    either(came, sleep(left.unwrap_or(Duration::from_hours(24)))).await;
+                    continue;
+                }
+            };
+            if let Err(failure) = done {
                 self.stop(&failure);
                 return Err(failure);
             }

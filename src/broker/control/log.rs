@@ -14,6 +14,7 @@ use streambus_metadata::{
     snapshot,
 };
 
+use super::MetadataScrub;
 use super::joining::JoinSnapshot;
 use super::old_log::OldLog;
 
@@ -229,6 +230,22 @@ impl MetadataLog {
         self.commit().await?;
         image.absorb(&delta);
         Ok(())
+    }
+
+    /// Replaces the files if the scrub is due and finds damage. `image` is the content of the log.
+    pub(super) async fn scrub(
+        &mut self,
+        scrub: &mut MetadataScrub,
+        image: &Image,
+    ) -> Result<(), LogError> {
+        if !scrub.finds_damage(&self.journal).await {
+            return Ok(());
+        }
+        match self.roll(image).await {
+            // The next verification tries again.
+            Err(LogError::Journal(full)) if full.is_no_space() => Ok(()),
+            rolled => rolled,
+        }
     }
 
     /// The journal, for the controller of a cluster.

@@ -142,7 +142,7 @@ impl Quorum {
 
     /// Takes part until the disk fails, a core is stuck for good, or another version wrote
     /// something that this one cannot read. Returns the reason. The process must end then.
-    pub async fn run(mut self) -> String {
+    pub async fn run(mut self, mut scrub: super::MetadataScrub) -> String {
         if let [only] = self.image.borrow().voters()
             && only.raft_id == self.id()
         {
@@ -163,6 +163,9 @@ impl Quorum {
                     return failed;
                 }
                 continue;
+            }
+            if let Err(error) = self.raft.mut_store().scrub(&mut scrub).await {
+                return failed(error);
             }
             let left = self.next_tick.since(now());
             either(came, sleep(left)).await;

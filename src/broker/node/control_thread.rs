@@ -25,7 +25,7 @@ use super::starts::Starts;
 use crate::control::founding::foreign_seed;
 use crate::control::log::OpenedLog;
 use crate::control::quorum::{ClusterRules, Quorum, QuorumHandle};
-use crate::control::{Controller, Leaseholder, second_cluster};
+use crate::control::{Controller, Leaseholder, MetadataScrub, second_cluster};
 use crate::shard::replicas::{Holes, LeftMarks};
 use crate::shard::{Shard, upkeep};
 
@@ -119,8 +119,9 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
         log.into_journal(),
         &start.around.registry,
     );
+    let scrub = MetadataScrub::of(config);
     let quorum = Cell::new(Some(spawn(async move {
-        halt::<()>(&Box::pin(quorum.run()).await).await;
+        halt::<()>(&Box::pin(quorum.run(scrub)).await).await;
     })));
     let thread = Rc::new(ControlThread {
         start,

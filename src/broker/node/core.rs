@@ -27,7 +27,7 @@ use crate::config::lane_config;
 use crate::control::log::{MetadataLog, OpenedLog};
 use crate::control::quorum::Rebalancer;
 use crate::control::repair_check::can_spare;
-use crate::control::{Controller, Submit, limits};
+use crate::control::{Controller, MetadataScrub, Submit, limits};
 use crate::kafka::Broker;
 use crate::replication;
 use crate::shard::asks::{AnyAnswer, AnyAsk};
@@ -191,9 +191,9 @@ fn begin_control(
     if is_rebalancing(&image) {
         spawn_in(Queue::Background, fill_new_lanes(Rc::clone(shard))).detach();
     }
-    let publisher = Rc::clone(shard);
+    let (publisher, scrub) = (Rc::clone(shard), MetadataScrub::of(&start.config));
     spawn(async move {
-        let Err(failed) = controller.run(image, log, &publisher).await else {
+        let Err(failed) = controller.run(image, log, scrub, &publisher).await else {
             return;
         };
         halt::<()>(&failed.to_string()).await;

@@ -252,6 +252,8 @@ pub struct StorageMetrics {
     pub memtable_bytes: Gauge,
     /// Size of tables and write-ahead log.
     pub disk_bytes: Gauge,
+    /// Of those, the bytes that rewrites would free.
+    pub dead_bytes: Gauge,
     /// Free bytes on the file system.
     pub disk_free_bytes: Gauge,
     /// The size of the file system.
@@ -317,6 +319,7 @@ impl StorageMetrics {
         Self {
             memtable_bytes: gauge(families::MEMTABLE_BYTES),
             disk_bytes: gauge(families::DISK_BYTES),
+            dead_bytes: gauge(families::DEAD_BYTES),
             disk_free_bytes: gauge(families::DISK_FREE_BYTES),
             disk_capacity_bytes: gauge(families::DISK_CAPACITY_BYTES),
             low_space: gauge(families::LOW_SPACE),

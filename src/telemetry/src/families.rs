@@ -200,6 +200,8 @@ families! {
         "Bytes of batches in memory that are not in a table yet.";
     DISK_BYTES = "streambus_disk_bytes", Kind::Gauge,
         "Bytes of tables and write-ahead log on disk.";
+    DEAD_BYTES = "streambus_disk_dead_bytes", Kind::Gauge,
+        "Bytes of tables that no partition needs, and that rewrites would free.";
     TABLES = "streambus_tables", Kind::Gauge,
         "Sorted tables on disk.";
     MERGES = "streambus_merges_total", Kind::Counter,

@@ -112,7 +112,7 @@ impl Lane {
         }
         self.remove_spare_files().await?;
         self.take_formats().await?;
-        if self.renew_catalog().await? {
+        if self.renew_catalog().await? || self.mend().await? {
             return Ok(true);
         }
         if let Some(turn) = keeper.turn.filter(|turn| *turn > now()) {
@@ -126,7 +126,7 @@ impl Lane {
             // A sweep may take hours, so its rewrites take turns with the other work.
             let is_sweeping = self.state.borrow().sweeps.is_under_way();
             if std::mem::take(&mut keeper.swept_last) || !is_sweeping {
-                keeper.work = self.begin_work(keeper.cleaned_last);
+                keeper.work = self.begin_work(keeper.cleaned_last).await;
             }
             if is_sweeping && keeper.work.is_none() {
                 let Some(rewrite) = Box::pin(self.sweep_step()).await else {
@@ -156,7 +156,7 @@ impl Lane {
         let bytes = self.table_files.scanned_bytes.take();
         let state = self.state.borrow();
         let is_urgent =
-            flush_waits || state.is_short_of_space() || state.tables.merges_are_behind();
+            flush_waits || state.rewrites_are_behind() || state.tables.merges_are_behind();
         let work = if is_urgent {
             DiskWork::Urgent
         } else {
@@ -178,9 +178,9 @@ impl Lane {
 
     /// Chooses the next work. Rewrites that free space come first. Cleanings and merges take turns,
     /// because there may always be another partition to clean.
-    fn begin_work(&self, cleaned_last: bool) -> Option<Work> {
+    async fn begin_work(&self, cleaned_last: bool) -> Option<Work> {
         let merge = |merging| Work::Merge(Box::new(merging));
-        let rewrite = self.begin_rewrite().map(merge);
+        let rewrite = self.begin_rewrite().await.map(merge);
         let gathering = || Some(Work::Gather(Box::new(self.begin_gathering()?)));
         let merging = || self.begin_merge().map(merge).or_else(gathering);
         let cleaning = || Some(Work::Clean(Box::new(self.begin_cleaning()?)));
@@ -273,7 +273,7 @@ impl Lane {
             return Ok(());
         }
         if keeper.work.is_none() {
-            let rewrite = self.begin_rewrite_that_fits();
+            let rewrite = self.begin_rewrite().await;
             keeper.work = rewrite.map(|merging| Work::Merge(Box::new(merging)));
         }
         keeper.flush_waits = keeper.work.is_some();

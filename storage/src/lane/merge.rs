@@ -106,30 +106,6 @@ impl MergeJob {
 }
 
 impl Lane {
-    /// Begins to rewrite a table without its unneeded parts.
-    pub(super) fn begin_rewrite(&self) -> Option<MergeJob> {
-        let state = self.state.borrow();
-        let at = (!state.is_short_of_space()).then(now);
-        let is_due = |live: &&LiveTable| live.grace_end.zip(at).is_none_or(|(end, at)| end <= at);
-        let live = state.tables.to_rewrite().find(is_due)?;
-        Some(state.rewriting(live))
-    }
-
-    /// Begins the rewrite that frees the most space, among those that fit into the free space.
-    pub(super) fn begin_rewrite_that_fits(&self) -> Option<MergeJob> {
-        let state = self.state.borrow();
-        let mut tables = state.tables.to_rewrite().peekable();
-        tables.peek()?;
-        let free = disk::free_bytes(&self.dir).ok()?;
-        let fits = |live: &&LiveTable| {
-            // The filters and the footer are not larger in the new table.
-            let around = live.table.file_bytes - live.table.footer.part_bytes();
-            live.live_bytes + around + state.space.manifest_bytes() <= free
-        };
-        let live = tables.filter(fits).max_by_key(|live| live.dead_bytes())?;
-        Some(state.rewriting(live))
-    }
-
     /// Begins the next merge, if one is due.
     pub(super) fn begin_merge(&self) -> Option<MergeJob> {
         let state = self.state.borrow();
@@ -278,6 +254,13 @@ impl Lane {
             state.replace_ranges(&inputs, live);
         }
         for id in &inputs {
+            if state
+                .tables
+                .get(*id)
+                .is_some_and(|live| live.has_lost_index)
+            {
+                state.stats.damage_restored += 1;
+            }
             let Some(table) = state.tables.retire(*id) else {
                 continue;
             };
@@ -463,7 +446,11 @@ impl State {
                     nth,
                     input,
                     part,
-                    bytes: if emptied { 0 } else { range.batch_bytes() },
+                    bytes: if emptied {
+                        0
+                    } else {
+                        range.batch_bytes() - range.trimmed(partition.log_start).bytes
+                    },
                     end: range.end,
                     emptied,
                     log_start: partition.log_start,

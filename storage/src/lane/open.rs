@@ -185,6 +185,9 @@ impl LaneOpener {
             partition.producers_unseen = false;
             let (start, end) = (partition.log_start, partition.log_end);
             partition.mem.take_below(start);
+            if let Some(trimmed) = partition.trimmed() {
+                self.state.tables.trim(trimmed);
+            }
             // An epoch whose batches were not durable has no records.
             partition.epochs.retain(|(_, begun)| *begun < end);
             self.recovery.partitions.push(RecoveredPartition {

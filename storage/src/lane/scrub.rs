@@ -23,6 +23,8 @@ pub(super) async fn scrub(lane: Rc<Lane>, pace: ScrubPace) {
         let (passes, step) = (scrub.passes(), lane.next_step(&mut scrub));
         if scrub.passes() > passes {
             Box::pin(lane.verify_catalog()).await;
+            Box::pin(lane.verify_manifest()).await;
+            Box::pin(lane.verify_wal()).await;
         }
         match step {
             // The wake-up of a closing lane may have come meanwhile.
@@ -184,11 +186,12 @@ impl Lane {
         }
         state.stats.damage_found += 1;
         drop(state);
+        self.keeper_wake.notify_one();
         tracing::error!(
             file = %table.path().display(),
             position,
             what,
-            "a table is damaged, so reads of these bytes fail; unless another node restores them, stop the node and run `streambus storage verify`"
+            "a table is damaged, so reads of these bytes fail; unless the node restores them, stop it and run `streambus storage verify`"
         );
     }
 }

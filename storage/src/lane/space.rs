@@ -1,7 +1,8 @@
-//! Disk space: what a lane does when the disk is full, and the reserve for a manifest.
+//! Disk space: what a lane does when the disk is full, and its reserve.
 //!
-//! Unneeded tables can only be deleted after a manifest without them is written. So a lane on a
-//! full disk could not free any space without the reserve.
+//! Unneeded tables can only be deleted after a manifest without them is written. A table with some
+//! needed records must be copied first. So a lane on a full disk could not free any space without
+//! the reserve.
 
 use streambus_planted as planted;
 use streambus_shards::{DiskError, File, Instant, OpenOptions, disk, sleep};
@@ -13,6 +14,8 @@ use crate::names;
 
 /// The least size of the reserve. It is enough for the manifest of several thousand partitions.
 const RESERVE_BYTES_MIN: u64 = 1 << 20;
+/// A lane reserves room for a rewrite only if its tables are this many times as large.
+const TABLES_TO_RESERVE: u64 = 8;
 
 /// What a lane knows of its disk space.
 #[derive(Debug, Default)]
@@ -51,12 +54,16 @@ impl Space {
         self.manifest_bytes
     }
 
-    /// Returns the new size of the reserve, if it is too small.
-    fn reserve_wanted(&self) -> Option<u64> {
+    pub(super) fn reserve_bytes(&self) -> u64 {
+        self.reserve_bytes
+    }
+
+    /// Returns the new size of the reserve, if it lacks room for a manifest and this rewrite.
+    fn reserve_wanted(&self, rewrite_bytes: u64) -> Option<u64> {
         let manifest = self.manifest_bytes;
         // The next manifest may be larger, so there must be room for half as much again.
-        let enough = manifest + manifest / 2;
-        let wanted = (manifest * 2).max(RESERVE_BYTES_MIN);
+        let enough = manifest + manifest / 2 + rewrite_bytes;
+        let wanted = (manifest * 2 + rewrite_bytes).max(RESERVE_BYTES_MIN);
         (self.reserve_bytes < enough.max(RESERVE_BYTES_MIN)).then_some(wanted)
     }
 }
@@ -113,11 +120,11 @@ impl Lane {
 
     /// Creates or enlarges the reserve, if necessary and possible.
     pub(super) async fn keep_reserve(&self) {
-        let Some(bytes) = self.state.borrow().space.reserve_wanted() else {
+        let Some(bytes) = self.reserve_wanted() else {
             return;
         };
         match self.make_reserve(bytes).await {
-            Ok(()) => self.state.borrow_mut().space.reserve_bytes = bytes,
+            Ok(bytes) => self.state.borrow_mut().space.reserve_bytes = bytes,
             Err(error) => {
                 tracing::warn!(dir = %self.dir.display(), bytes, %error, "could not reserve disk space for the next manifest");
                 // An incomplete reserve would be useless and take space.
@@ -126,18 +133,37 @@ impl Lane {
         }
     }
 
-    async fn make_reserve(&self, bytes: u64) -> Result<(), DiskError> {
+    /// On a disk that fills up, the reserve also gets room to rewrite one adopted table.
+    fn reserve_wanted(&self) -> Option<u64> {
+        let state = self.state.borrow();
+        let rewrite_bytes = state.config.wal_file_bytes;
+        let is_worth_it =
+            state.is_disk_tight() && state.tables.file_bytes() >= TABLES_TO_RESERVE * rewrite_bytes;
+        let needed = state
+            .conditions
+            .free_bytes_min
+            .saturating_add(2 * rewrite_bytes);
+        let larger = state
+            .space
+            .reserve_wanted(rewrite_bytes)
+            .filter(|_| is_worth_it && disk::free_bytes(&self.dir).is_ok_and(|free| free > needed));
+        larger.or_else(|| state.space.reserve_wanted(0))
+    }
+
+    /// Returns the size of the file, which an earlier process may have made larger.
+    async fn make_reserve(&self, bytes: u64) -> Result<u64, DiskError> {
         let options = OpenOptions {
             write: true,
             create: true,
             ..OpenOptions::default()
         };
         let file = File::open(&self.dir.join(names::RESERVE), options).await?;
-        file.allocate(bytes).await
+        file.allocate(bytes).await?;
+        file.len()
     }
 
     /// Deletes the reserve. Returns whether there was one.
-    async fn give_reserve(&self) -> bool {
+    pub(super) async fn give_reserve(&self) -> bool {
         self.state.borrow_mut().space.reserve_bytes = 0;
         let removed = disk::remove_file(&self.dir.join(names::RESERVE)).await;
         if let Err(error) = &removed
@@ -174,18 +200,19 @@ mod tests {
         // Proves when the reserve is created, when it is large enough, and when it is enlarged.
         let mut space = Space::default();
         let least = RESERVE_BYTES_MIN;
-        assert_eq!(space.reserve_wanted(), Some(least), "none yet");
+        assert_eq!(space.reserve_wanted(0), Some(least), "none yet");
         space.reserve_bytes = least;
         let cases = [(0, None), (least / 2, None), (least, Some(2 * least))];
         for (manifest, wanted) in cases {
             space.note_manifest(manifest);
             assert_eq!(
-                space.reserve_wanted(),
+                space.reserve_wanted(0),
                 wanted,
                 "a manifest of {manifest} bytes"
             );
         }
         space.reserve_bytes = 2 * least;
-        assert_eq!(space.reserve_wanted(), None);
+        assert_eq!(space.reserve_wanted(0), None);
+        assert_eq!(space.reserve_wanted(least), Some(3 * least));
     }
 }

@@ -14,6 +14,7 @@ use streambus_shards::{Instant, now};
 use super::clean::CleanRequest;
 use super::erase::Sweeps;
 use super::memtables::Memtables;
+use super::mend::Mending;
 use super::partitions::Partitions;
 use super::space::Space;
 use super::tables::Tables;
@@ -60,6 +61,7 @@ pub(super) struct State {
     /// Whether the lane has the formats of cluster version 3.
     pub(super) writes_once: bool,
     pub(super) conditions: LaneConditions,
+    pub(super) mending: Mending,
     pub(super) sweeps: Sweeps,
     meter: CommitMeter,
     /// The partitions in the open commit: slot, key and log end.
@@ -80,6 +82,7 @@ impl State {
             stats: LaneStats::default(),
             writes_once: manifest.version >= WRITE_ONCE_VERSION,
             conditions: LaneConditions::default(),
+            mending: Mending::default(),
             sweeps: Sweeps::default(),
             meter: CommitMeter::default(),
             open_ends: Vec::new(),
@@ -115,6 +118,9 @@ impl State {
     pub(super) fn apply_log_start(&mut self, key: PartitionKey, offset: Offset, sequence: u64) {
         let (_, partition) = self.partitions.get_or_create(key, sequence);
         let released = partition.move_log_start(offset);
+        if let Some(trimmed) = partition.trimmed() {
+            self.tables.trim(trimmed);
+        }
         for part in &released.parts {
             self.tables.note_expiry(part.table, now());
         }

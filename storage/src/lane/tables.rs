@@ -7,7 +7,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::{Rc, Weak};
-use std::time::Duration;
 
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
@@ -20,9 +19,8 @@ use crate::merge::{Merge, MergeQueue, MergeRules, TableFacts};
 use crate::partition::{Clip, PartBytes};
 use crate::table::reader::Table;
 
-/// The parts of an adopted table have the same age, and usually expire in one or two rounds of
-/// retention, which are five minutes apart. A rewrite in between would write them a second time.
-const EXPIRY_GRACE: Duration = Duration::from_mins(6);
+/// A rewrite that frees fewer thousandths of a table is not worth it, even on a full disk.
+const WASTE_PERMILLE_MIN: u64 = 10;
 
 /// A table of the lane, and how much of it is still needed.
 #[derive(Debug)]
@@ -41,8 +39,12 @@ pub(crate) struct LiveTable {
     pub(crate) clips: BTreeMap<u32, Offset>,
     /// Whether background work could not read it. Then it is not merged, rewritten or cleaned.
     pub(crate) unreadable: bool,
-    /// Until when a rewrite waits for the rest of it to expire.
-    pub(crate) grace_end: Option<Instant>,
+    /// When a log start first passed one of its parts, if it is adopted.
+    pub(crate) expiring_since: Option<Instant>,
+    /// Whether its index is damaged on disk, so that only this process can read it.
+    pub(crate) has_lost_index: bool,
+    /// The bytes before the log start in parts that are still needed, by part.
+    trimmed: BTreeMap<usize, u64>,
 }
 
 impl LiveTable {
@@ -57,13 +59,33 @@ impl LiveTable {
             replaced_parts: BTreeSet::new(),
             clips: BTreeMap::new(),
             unreadable: false,
-            grace_end: None,
+            expiring_since: None,
+            has_lost_index: false,
+            trimmed: BTreeMap::new(),
         }
     }
 
     /// The bytes of the unneeded parts.
     pub(crate) fn dead_bytes(&self) -> u64 {
         self.table.footer.part_bytes() - self.live_bytes
+    }
+
+    /// The bytes that a rewrite copies.
+    pub(crate) fn copied_bytes(&self) -> u64 {
+        self.live_bytes.saturating_sub(self.trimmed.values().sum())
+    }
+
+    /// The bytes that a rewrite frees. An adopted table also has the WAL's headers and padding, and
+    /// batches that were sorted into other tables.
+    pub(crate) fn waste_bytes(&self) -> u64 {
+        let footer = &self.table.footer;
+        let stored = footer.run_list.map(|list| list.position);
+        let stored = stored.unwrap_or_else(|| footer.part_bytes());
+        stored.saturating_sub(self.copied_bytes())
+    }
+
+    fn waste_permille(&self) -> u64 {
+        self.waste_bytes() * 1_000 / self.table.file_bytes.max(1)
     }
 
     /// Called when a partition begins to use a part with this many bytes.
@@ -126,7 +148,8 @@ pub(super) struct ObsoleteTable {
 ///
 /// Invariants: all ids are below `next_id`. `file_bytes` is the sum of all files. `dead` has the
 /// tables without needed bytes. `to_rewrite` has the readable tables whose unneeded share is too
-/// large. `merges` has all readable tables.
+/// large, or whose index is lost. `wasteful` has those that a rewrite makes smaller. `merges` has
+/// all readable tables.
 #[derive(Debug)]
 pub(crate) struct Tables {
     live: BTreeMap<u64, LiveTable>,
@@ -134,6 +157,9 @@ pub(crate) struct Tables {
     file_bytes: u64,
     dead: BTreeSet<u64>,
     to_rewrite: BTreeSet<u64>,
+    /// By the thousandths that a rewrite frees, and by id.
+    wasteful: BTreeSet<(u64, u64)>,
+    waste_bytes: u64,
     merges: MergeQueue,
     next_id: u64,
     /// The generation of the last manifest. It names these tables.
@@ -157,6 +183,8 @@ impl Tables {
             file_bytes: 0,
             dead: BTreeSet::new(),
             to_rewrite: BTreeSet::new(),
+            wasteful: BTreeSet::new(),
+            waste_bytes: 0,
             merges: MergeQueue::new(MergeRules {
                 fan_in: config.merge_fan_in,
                 flush_bytes: config.memtable_bytes as u64,
@@ -265,7 +293,7 @@ impl Tables {
             .get_mut(&id)
             .filter(|live| live.table.is_adopted())
         {
-            live.grace_end.get_or_insert(now + EXPIRY_GRACE);
+            live.expiring_since.get_or_insert(now);
         }
     }
 
@@ -309,6 +337,17 @@ impl Tables {
     /// The tables to rewrite, because too much of them is unneeded.
     pub(crate) fn to_rewrite(&self) -> impl Iterator<Item = &LiveTable> {
         self.to_rewrite.iter().filter_map(|id| self.live.get(id))
+    }
+
+    /// The tables that a rewrite makes smaller, those that gain most for each copied byte first.
+    pub(crate) fn wasteful(&self) -> impl Iterator<Item = &LiveTable> {
+        let ids = self.wasteful.iter().rev();
+        ids.filter_map(|(_, id)| self.live.get(id))
+    }
+
+    /// The bytes that rewrites of all tables would free.
+    pub(crate) fn waste_bytes(&self) -> u64 {
+        self.waste_bytes
     }
 
     /// The next merge, if one is due and writes at most `budget` bytes.
@@ -392,7 +431,26 @@ impl Tables {
     /// # Panics
     /// If there is no such table.
     pub(crate) fn count_out(&mut self, part: PartBytes) {
-        self.change(part.table, |live| live.count_out(part.bytes));
+        self.change(part.table, |live| {
+            live.count_out(part.bytes);
+            live.trimmed.remove(&part.part);
+        });
+    }
+
+    /// Called when a log start has passed these first bytes of a part.
+    pub(crate) fn trim(&mut self, part: PartBytes) {
+        self.change(part.table, |live| {
+            live.trimmed.insert(part.part, part.bytes);
+        });
+    }
+
+    /// Has the table rewritten from the index in memory, if it exists.
+    pub(crate) fn set_index_lost(&mut self, id: u64) {
+        if self.contains(id) {
+            self.change(id, |live| {
+                (live.has_lost_index, live.unreadable) = (true, false);
+            });
+        }
     }
 
     /// Excludes the table from merges and rewrites, if it exists.
@@ -441,7 +499,7 @@ impl Tables {
     fn is_to_be_rewritten(&self, live: &LiveTable) -> bool {
         let data = live.table.footer.part_bytes();
         let dead = live.dead_bytes() * 100 >= data * self.rewrite_dead_percent;
-        !live.unreadable && live.live_bytes > 0 && dead
+        !live.unreadable && live.live_bytes > 0 && (dead || live.has_lost_index)
     }
 
     fn take_place(&mut self, live: &LiveTable) {
@@ -452,6 +510,10 @@ impl Tables {
         if self.is_to_be_rewritten(live) {
             self.to_rewrite.insert(id);
         }
+        self.waste_bytes += live.waste_bytes();
+        if !live.unreadable && live.live_bytes > 0 && live.waste_permille() >= WASTE_PERMILLE_MIN {
+            self.wasteful.insert((live.waste_permille(), id));
+        }
         if !live.unreadable {
             self.merges.insert(&live.facts());
         }
@@ -461,6 +523,8 @@ impl Tables {
         let id = live.table.id();
         self.dead.remove(&id);
         self.to_rewrite.remove(&id);
+        self.waste_bytes -= live.waste_bytes();
+        self.wasteful.remove(&(live.waste_permille(), id));
         if !live.unreadable {
             self.merges.remove(&live.facts());
         }
@@ -563,6 +627,9 @@ mod tests {
 
     fn recount(tables: &Tables) {
         assert_eq!(kept(tables), over_all(tables));
+        let waste: u64 = tables.iter().map(LiveTable::waste_bytes).sum();
+        assert_eq!(tables.waste_bytes(), waste);
+        assert_eq!(tables.wasteful().count(), tables.wasteful.len());
     }
 
     /// Compares both after each change of a small lane, in all tests.
@@ -591,10 +658,12 @@ mod tests {
                 match chance.below(4) {
                     0 if live.live_parts > 0 => tables.count_out(PartBytes {
                         table: at,
+                        part: 0,
                         bytes: 100,
                     }),
                     1 if live.live_parts < parts => tables.count_in(PartBytes {
                         table: at,
+                        part: 0,
                         bytes: 100,
                     }),
                     2 if chance.below(10) == 0 => tables.set_unreadable(at),

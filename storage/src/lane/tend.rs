@@ -14,6 +14,10 @@ pub struct LaneConditions {
     pub may_write_once: bool,
     /// Whether the disk is nearly full. The lane then frees all that it can, at once.
     pub is_short_of_space: bool,
+    /// The share of the tables' bytes that may be dead. The lane rewrites tables to stay below it.
+    pub dead_percent_max: Option<u64>,
+    /// The free space below which the owner refuses batches. A reserve must not take from it.
+    pub free_bytes_min: u64,
 }
 
 impl Lane {
@@ -26,7 +30,8 @@ impl Lane {
             state.wal.ring.note_rest();
         }
         let holds_files = state.wal.floor().epoch < state.wal.place().epoch;
-        if conditions.is_short_of_space && holds_files && state.memtables.force_flush() {
+        let is_due = (conditions.is_short_of_space && holds_files) || state.has_damaged_wal();
+        if is_due && state.memtables.force_flush() {
             self.wal_wake.notify_one();
         }
         state.sweep_if_due();

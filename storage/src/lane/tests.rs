@@ -27,10 +27,12 @@ mod erasing;
 mod histories;
 mod keeping;
 mod lookup;
+mod mending;
 mod merging;
 mod model;
 mod notes;
 mod power;
+mod reclaiming;
 mod scrubbing;
 mod space;
 mod times;
@@ -146,12 +148,15 @@ pub(super) fn drawn(world: &World, config: LaneConfig) -> LaneConfig {
 pub(super) fn keep_tending(lane: &Rc<Lane>) {
     let lane = Rc::clone(lane);
     let may_write_once = lane.state.borrow().config.adoption.is_some();
+    // The id is random, so each history has one of these.
+    let dead_percent_max = [None, Some(50), Some(4)][(lane.id() % 3) as usize];
     let tending = async move {
         loop {
             streambus_shards::sleep(std::time::Duration::from_millis(5)).await;
             lane.tend(LaneConditions {
                 may_write_once,
-                is_short_of_space: false,
+                dead_percent_max,
+                ..LaneConditions::default()
             });
         }
     };

@@ -92,7 +92,7 @@ pub(super) async fn examine(
             }
         }
         examined.totals.tables += 1;
-        if depth == Depth::Everything
+        if (depth == Depth::Everything || table.has_rebuilt_run_list())
             && let Err(error) = examine_data(examined, &table, entry, see).await
         {
             let finding = reading::finding(table.path(), error, Remedy::Unread);
@@ -114,7 +114,19 @@ async fn examine_data(
     let bad = bad_blocks(table, see).await?;
     let bad_bytes: u64 = bad.iter().map(|bad| bad.at.end - bad.at.start).sum();
     examined.totals.table_bytes += table.footer.data_bytes - bad_bytes;
-    if bad.is_empty() {
+    if let Some(place) = table
+        .footer
+        .run_list
+        .filter(|_| table.has_rebuilt_run_list())
+    {
+        examined.findings.push(Finding {
+            file: table.path().to_owned(),
+            position: place.position,
+            what: "the run list is damaged, and can be rebuilt".to_owned(),
+            remedy: Remedy::RewriteTable { id: entry.id },
+            lost: Vec::new(),
+        });
+    } else if bad.is_empty() {
         return Ok(());
     }
     for (part, end) in examined.logs.parts(table, entry) {

@@ -18,8 +18,10 @@ use crate::codec::{Decoder, Encoder, MalformedBytes};
 use crate::wal::record::{Nonce, batch_head, batch_is_intact, record_bytes};
 
 mod index;
+mod rebuild;
 
 pub(crate) use self::index::{AdoptedIndex, AdoptedPart};
+pub(crate) use self::rebuild::rebuild;
 
 const RUN_BYTES: usize = 28;
 const SHADOW_BYTES: usize = 28;

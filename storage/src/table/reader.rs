@@ -13,12 +13,13 @@ use streambus_proto::records::BatchHeader;
 use streambus_shards::disk::READ_PIECE_BYTES;
 use streambus_shards::{Buf, DiskError, File, yield_if_needed};
 
-use super::adopted::{RunList, plan_reads};
+use super::adopted::{RunList, plan_reads, rebuild};
 use super::files::{TableFile, TableFiles};
 use super::footer::{ADOPTED_VERSION, Footer, TablePart, Trailer, TrailerRead, checksum};
 use crate::error::StorageError;
 use crate::manifest::TableEntry;
 use crate::names;
+use crate::salvage::twice;
 use crate::wal::record::{BLOCK_BYTES, Nonce};
 
 /// A table. Its file is opened for reads, and may be closed when other tables need the file
@@ -36,6 +37,8 @@ pub(crate) struct Table {
     held: OnceCell<TableFile>,
     /// Its run list, while the lane keeps that.
     run_list: RefCell<Weak<RunList>>,
+    /// That list, if the one on disk is damaged.
+    rebuilt: OnceCell<Rc<RunList>>,
 }
 
 /// Whole batches of a partition from a table.
@@ -90,6 +93,7 @@ impl Table {
     ) -> Result<Table, StorageError> {
         let files = Rc::new(TableFiles::new(1, Rc::default()));
         let mut table = Table::open_in(&files, path, id, nonce, file_bytes).await?;
+        table.save_run_list().await?;
         if let Some(list) = table.run_list().await? {
             list.refine(&mut table.footer);
         }
@@ -126,6 +130,7 @@ impl Table {
             files: Rc::clone(files),
             held: OnceCell::new(),
             run_list: RefCell::default(),
+            rebuilt: OnceCell::new(),
         })
     }
 
@@ -159,6 +164,7 @@ impl Table {
             files: Rc::new(TableFiles::new(1, Rc::default())),
             held: OnceCell::new(),
             run_list: RefCell::default(),
+            rebuilt: OnceCell::new(),
         }
     }
 
@@ -297,9 +303,15 @@ impl Table {
         };
         let end = place.position + u64::from(place.bytes);
         let pages = place.position..end.next_multiple_of(BLOCK_BYTES as u64);
-        let read = self.read_file(&[pages], READ_PIECE_BYTES).await?;
-        let encoded = read.slice(0..place.bytes as usize);
         let damaged = |what| StorageError::corrupt(&self.path, place.position, what);
+        let pages = [pages];
+        let read = match twice(|| self.read_file(&pages, READ_PIECE_BYTES)).await {
+            Err(StorageError::Disk { source, .. }) if source.is_of_medium() => {
+                return Err(damaged("the run list can't be read"));
+            }
+            read => read?,
+        };
+        let encoded = read.slice(0..place.bytes as usize);
         if checksum(self.nonce, self.id(), place.position, &encoded) != place.crc {
             return Err(damaged("the run list does not match its checksum"));
         }
@@ -308,6 +320,34 @@ impl Table {
         self.run_list.replace(Rc::downgrade(&list));
         self.files.keep_run_list(Rc::clone(&list));
         Ok(Some(list))
+    }
+
+    /// Keeps the run list of an adopted table in memory if it is damaged on disk. That may read the
+    /// whole file.
+    ///
+    /// # Errors
+    /// The damage, if the list can't be rebuilt.
+    pub(crate) async fn save_run_list(&self) -> Result<(), StorageError> {
+        let damage = match self.run_list().await {
+            Err(damage @ StorageError::Corrupt { .. }) => damage,
+            other => return other.map(drop),
+        };
+        let file = self.files.get(self.id(), &self.path).await;
+        let file = file.map_err(|source| not_opened(&self.path, source))?;
+        let list = match Box::pin(rebuild(&file, &self.footer, self.nonce)).await {
+            Err(source) if !source.is_of_medium() => {
+                return Err(StorageError::disk(&self.path, source));
+            }
+            rebuilt => rebuilt.ok().flatten().ok_or(damage)?,
+        };
+        let list = self.rebuilt.get_or_init(|| Rc::new(list));
+        self.run_list.replace(Rc::downgrade(list));
+        Ok(())
+    }
+
+    /// Whether [`Table::save_run_list`] had to rebuild the list.
+    pub(crate) fn has_rebuilt_run_list(&self) -> bool {
+        self.rebuilt.get().is_some()
     }
 
     /// Selects the wanted batches from pieces with whole batches, which begin at `position`.

@@ -170,6 +170,11 @@ impl CommitHeader {
         sound.then_some(header)
     }
 
+    /// The epoch in a header that is not checked yet, for a file whose name does not have it.
+    pub(crate) fn claimed_epoch(block: &[u8]) -> u64 {
+        CommitHeader::fields(block).map_or(0, |header| header.file_epoch)
+    }
+
     fn fields(bytes: &[u8]) -> Result<CommitHeader, MalformedBytes> {
         let mut decoder = Decoder::new(bytes);
         decoder.u32()?;

@@ -138,7 +138,11 @@ fn the_controller_decides_in_order_and_answers_when_every_core_knows() {
         let cores = Rc::new(Cores::default());
         let loops = {
             let (controller, cores) = (Rc::clone(&controller), Rc::clone(&cores));
-            spawn(async move { controller.run(image, log, &cores).await })
+            spawn(async move {
+                controller
+                    .run(image, log, MetadataScrub::default(), &cores)
+                    .await
+            })
         };
         let asks: Vec<_> = (0..200_u16)
             .map(|number| {
@@ -223,7 +227,8 @@ fn a_change_without_space_is_refused_and_a_later_one_is_made() {
             let controller = Rc::new(Controller::default());
             let runs = Rc::clone(&controller);
             let cores = Rc::new(Cores::default());
-            spawn(async move { runs.run(image, log, &cores).await }).detach();
+            spawn(async move { runs.run(image, log, MetadataScrub::default(), &cores).await })
+                .detach();
             let mut number = 0;
             let refused = loop {
                 number += 1;
@@ -255,7 +260,11 @@ fn a_raised_size_is_that_of_the_next_file() {
         let loops = {
             let controller = Rc::clone(&controller);
             let cores = Rc::new(Cores::default());
-            spawn(async move { controller.run(image, log, &cores).await })
+            spawn(async move {
+                controller
+                    .run(image, log, MetadataScrub::default(), &cores)
+                    .await
+            })
         };
         let made = controller.submit(create(1, 8_000), file()).await;
         made.expect("88 KB in 256 KiB");

@@ -10,6 +10,8 @@ use streambus_planted as planted;
 use streambus_storage::StorageError;
 use streambus_storage::journal::{self, EntryId, Journal, Room};
 
+use crate::control::MetadataScrub;
+
 /// The journal, with the image as of the last applied entry.
 pub(super) struct Store {
     journal: Journal,
@@ -87,6 +89,18 @@ impl Store {
     /// Makes everything durable that was added.
     pub(super) async fn commit(&mut self) -> Result<(), StorageError> {
         self.journal.commit().await
+    }
+
+    /// Replaces the files if the scrub is due and finds damage.
+    pub(super) async fn scrub(&mut self, scrub: &mut MetadataScrub) -> Result<(), StorageError> {
+        if !scrub.finds_damage(&self.journal).await {
+            return Ok(());
+        }
+        match self.roll().await {
+            // The next verification tries again.
+            Err(full) if full.is_no_space() => Ok(()),
+            rolled => rolled,
+        }
     }
 
     /// Replaces the log up to the index of the image by a snapshot of the image.

@@ -86,6 +86,7 @@ impl ShardMetrics {
         storage
             .disk_bytes
             .set(gauge(sum(|lane| lane.table_bytes + lane.wal_bytes)));
+        storage.dead_bytes.set(gauge(sum(|lane| lane.dead_bytes)));
         storage.cache_hits.absolute(sum(|lane| lane.cache_hits));
         storage.cache_misses.absolute(sum(|lane| lane.cache_misses));
         storage

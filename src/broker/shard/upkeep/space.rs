@@ -23,6 +23,9 @@ const LOOK_AGE_MAX: Duration = Duration::from_millis(100);
 /// Batches are accepted again once this fraction of the limit is free above the limit. Otherwise a
 /// disk at the limit would switch between the two states with each batch.
 const RESUME_ABOVE_PART: u64 = 8;
+/// From a fill of so many percent on, so many percent of a lane's tables may be dead. Each step
+/// about doubles what a rewrite copies for a byte that it frees.
+const DEAD_PERCENT_BY_FILL: [(u64, u64); 4] = [(0, 50), (60, 15), (80, 8), (92, 4)];
 
 /// What has changed since the last look at the free space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,6 +41,7 @@ enum Turn {
 struct Watermark {
     min_free_bytes: u64,
     free_bytes: u64,
+    capacity_bytes: u64,
     is_low: bool,
 }
 
@@ -47,6 +51,7 @@ impl Watermark {
         Watermark {
             min_free_bytes,
             free_bytes: u64::MAX,
+            capacity_bytes: u64::MAX,
             is_low: false,
         }
     }
@@ -63,6 +68,24 @@ impl Watermark {
             return Some(Turn::Recovered);
         }
         None
+    }
+
+    /// How full the disk is. At 100, batches are refused.
+    fn fill_percent(&self) -> u64 {
+        let usable = self.capacity_bytes.saturating_sub(self.min_free_bytes);
+        let used = self.capacity_bytes.saturating_sub(self.free_bytes);
+        (used / (usable / 100).max(1)).min(100)
+    }
+
+    fn conditions(&self, may_write_once: bool) -> LaneConditions {
+        let mut steps = DEAD_PERCENT_BY_FILL.into_iter();
+        let step = steps.rfind(|(from, _)| *from <= self.fill_percent());
+        LaneConditions {
+            may_write_once,
+            is_short_of_space: self.is_low,
+            dead_percent_max: step.map(|(_, percent)| percent),
+            free_bytes_min: self.resume_bytes(),
+        }
     }
 
     /// The free space at which batches are accepted again.
@@ -98,10 +121,8 @@ impl Watermark {
 pub(crate) fn tend_lanes(shard: &Shard) {
     let may_write_once = shard.image(|image| image.version()) >= THIRD_VERSION;
     for lane in shard.lanes.each() {
-        lane.tend(LaneConditions {
-            may_write_once,
-            is_short_of_space: shard.space.disk(lane).watermark.get().is_low,
-        });
+        let watermark = shard.space.disk(lane).watermark.get();
+        lane.tend(watermark.conditions(may_write_once));
     }
 }
 
@@ -205,7 +226,7 @@ impl Space {
         let sizes = self.disks.iter().filter_map(|one| {
             // A file system that can't be asked fails writes too, and those failures are handled.
             let (capacity_bytes, free_bytes) = disk::space(&one.directory).ok()?;
-            one.note(self.core.0, free_bytes);
+            one.note(self.core.0, capacity_bytes, free_bytes);
             Some((gauge(free_bytes), gauge(capacity_bytes)))
         });
         let fullest = sizes.min_by(|one, other| (one.0 / one.1).total_cmp(&(other.0 / other.1)));
@@ -233,8 +254,9 @@ impl DiskSpace {
         }
     }
 
-    fn note(&self, core: u16, free_bytes: u64) {
+    fn note(&self, core: u16, capacity_bytes: u64, free_bytes: u64) {
         let mut space = self.watermark.get();
+        space.capacity_bytes = capacity_bytes;
         let turn = space.look(free_bytes);
         self.watermark.set(space);
         let (directory, min_free_bytes) = (self.directory.to_str(), space.min_free_bytes);
@@ -282,6 +304,16 @@ mod tests {
         for (step, (free_bytes, turn, refused)) in looks.into_iter().enumerate() {
             assert_eq!(space.look(free_bytes), turn, "step {step}");
             assert_eq!(space.refusal().is_some(), refused, "step {step}");
+        }
+    }
+
+    #[test]
+    fn fewer_dead_bytes_are_allowed_as_the_refusal_comes_closer() {
+        let mut space = Watermark::new(1_000);
+        space.capacity_bytes = 11_000;
+        for (free_bytes, percent) in [(11_000, 50), (5_001, 50), (5_000, 15), (3_000, 8), (0, 4)] {
+            space.look(free_bytes);
+            assert_eq!(space.conditions(true).dead_percent_max, Some(percent));
         }
     }
 

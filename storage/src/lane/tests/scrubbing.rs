@@ -87,9 +87,10 @@ fn damage_is_found_reported_and_forgotten_when_it_verifies_again() {
         assert_eq!((places, first.file, first.position), expected);
         let footer = {
             let state = lane.state.borrow();
-            let last = state.tables.iter().next_back().unwrap();
-            let footer = last.table.footer.data_bytes.next_multiple_of(4096);
-            (last.table.path().to_owned(), footer)
+            // A table with sound blocks would be rewritten.
+            let same = state.tables.iter().find(|live| live.table.path() == path);
+            let footer = same.unwrap().table.footer.data_bytes.next_multiple_of(4096);
+            (path.clone(), footer)
         };
         flip(&footer.0, footer.1).await;
         scrubbed_twice(&lane).await;
