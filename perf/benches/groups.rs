@@ -58,6 +58,7 @@ fn context(now: Duration) -> Context<'static> {
     Context {
         now,
         now_ms: 0,
+        expiry_ms: 0,
         topics: &OneTopic,
         core_members: 0,
     }

@@ -121,6 +121,7 @@ impl Group {
         let context = Context {
             now: self.now,
             now_ms: 0,
+            expiry_ms: 0,
             topics: &self.topics,
             core_members: self.groups.consumer_members(),
         };

@@ -1,7 +1,7 @@
 //! Ensures that only one process uses a data directory.
 
 use std::fs::{File, OpenOptions};
-use std::io::{self, Read, Seek, Write};
+use std::io::{self, Read, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -77,9 +77,14 @@ impl DirLock {
             .open(directory.join(DirLock::FILE_NAME))
             .map_err(failed)?;
         flock(&mut file, libc::LOCK_EX, directory)?;
-        file.set_len(0).map_err(failed)?;
-        file.rewind().map_err(failed)?;
-        write!(file, "{}", std::process::id()).map_err(failed)?;
+        // The id only improves an error message, and a full XFS refuses even this write.
+        let named = file
+            .set_len(0)
+            .and_then(|()| write!(file, "{}", std::process::id()));
+        match named {
+            Err(error) if !is_full(&error) => return Err(failed(error)),
+            _ => {}
+        }
         Ok(DirLock {
             _held: LockHandle::Real { _file: file },
         })
@@ -97,6 +102,11 @@ impl DirLock {
             locked => locked.map(Some),
         }
     }
+}
+
+fn is_full(error: &io::Error) -> bool {
+    use io::ErrorKind::{QuotaExceeded, StorageFull};
+    matches!(error.kind(), StorageFull | QuotaExceeded)
 }
 
 /// Locks a lock file that can't be written; `refused` is the error of the attempt. The lock is

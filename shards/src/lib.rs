@@ -97,7 +97,9 @@ pub use ring_memory::try_ring_memory;
 pub use rng::rng_u64;
 pub use scheduler::{TaskWaits, dump_tasks};
 pub use spin::look_for_work;
-pub use stop::{ask_to_stop, catch_stop_signals, stop_requested, wait_for_stop_signal, watch_stop};
+pub use stop::{
+    ask_to_stop, catch_stop_signals, on_hangup, stop_requested, wait_for_stop_signal, watch_stop,
+};
 pub use task::{
     LastingTask, Queue, Task, spawn, spawn_begun, spawn_in, yield_if_needed, yield_now,
 };

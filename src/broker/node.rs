@@ -18,7 +18,7 @@ use streambus_security::{NodeSecurity, ServerTls, advice};
 use streambus_settings::security::{AuditOutput, WhenFull};
 use streambus_shards::{
     NodePlan, abort_on_panic, assign_cpus, catch_stop_signals, disk, keep_large_allocations, now,
-    probe, run_alone, run_node, watch_stop,
+    on_hangup, probe, run_alone, run_node, watch_stop,
 };
 use streambus_telemetry::audit::{AuditLines, audit_queue};
 use streambus_telemetry::{Doorbell, Health, Registry};
@@ -32,6 +32,7 @@ mod late_writes;
 mod listeners;
 mod metrics;
 mod prepare;
+mod rejoin;
 mod repair;
 mod starts;
 mod task_dumps;
@@ -42,6 +43,7 @@ pub use self::late_writes::{LateWrite, await_late_writes};
 pub use self::listeners::{TakenAddresses, take_listeners};
 use self::prepare::refuse_in_use;
 pub use self::prepare::{LANE_PREFIX, METADATA_DIR, PreparedNode, Start, Surroundings, prepare};
+pub use self::rejoin::prepare_rejoin;
 pub use self::repair::{RepairError, mark_repaired, repair_lane};
 use crate::config::{CONTROL_CPU_FILE, CorePlan, Topology, choose_io, executor_count};
 use crate::kafka::Guard;
@@ -100,6 +102,8 @@ pub struct Ready {
     pub memtables_kept_bytes: usize,
     /// The data directories.
     pub data_dirs: Vec<PathBuf>,
+    /// Those of them that had no data of this node before this start.
+    pub new_dirs: Vec<PathBuf>,
     /// The listeners that accept connections.
     pub listeners: Vec<ReadyListener>,
     /// The admin HTTP address, if it is on.
@@ -186,11 +190,15 @@ pub fn run(
     // If the same broker is started twice, its ports are in use too. The error should name the
     // directory, so check it first.
     refuse_in_use(&PathBuf::from(&config.data.dir))?;
+    // Services and notes would create it.
+    prepare::refuse_absent(&config.data, Path::new(&config.data.dir))?;
     let health = Arc::new(Health::new(cores));
     let drain_timeout = Duration::from_millis(config.shutdown.drain_timeout_ms);
     end_without_cores(Arc::clone(&health), drain_timeout)?;
     let registry = metrics::registry(&config);
     let (guard, audit) = secure(&config, &registry)?;
+    let (security, counts) = (Arc::clone(&guard.security), registry.clone());
+    on_hangup(move || counts.count_reload_failures(security.reload()));
     let mut listeners = take_listeners(&config, cores)?;
     let in_process = listeners.open_in_process(&config, cores);
     let services = start_services(NodeHandles {

@@ -11,6 +11,7 @@ pub(crate) mod dev;
 mod hold;
 pub(crate) mod queries;
 mod registry;
+mod reload;
 pub(crate) mod security;
 mod settings;
 pub(crate) mod start;

@@ -10,7 +10,7 @@ const SETTINGS_FILE: &str = "streambus.toml";
 const SETTINGS_FILE_VARIABLE: &str = "STREAMBUS_CONFIG";
 
 /// Settings given as flags.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct SettingFlags(Vec<FlagSetting>);
 
 impl SettingFlags {

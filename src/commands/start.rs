@@ -89,6 +89,8 @@ impl StartCommand {
         catch_stop_signals().map_err(|error| format!("signals can't be caught: {error}"))?;
         let log = logs::start(&config.log.level, format).map_err(|error| error.to_string())?;
         loaded.log_warnings();
+        let (flags, file) = (self.flags()?, self.config.clone());
+        super::reload::on_hangup(&loaded, move || flags.clone().read(file.as_deref()));
         let plan = CorePlan::here(&config);
         let has_console = config.admin.console != ConsoleMode::Off;
         let ready = Box::new(move |ready| {
@@ -216,7 +218,12 @@ fn banner(ready: &Ready, plan: &CorePlan, io: &str, program: &str, has_console: 
     let _ = writeln!(out, "  ram       {}", plan.memory_in_words());
     let _ = writeln!(out, "  io        {io}");
     for directory in &ready.data_dirs {
-        let _ = writeln!(out, "  data      {}", directory.display());
+        let note = if ready.new_dirs.contains(directory) {
+            " (new: if it should have data, stop the node and mount its disk)"
+        } else {
+            ""
+        };
+        let _ = writeln!(out, "  data      {}{note}", directory.display());
     }
     let _ = writeln!(
         out,
@@ -314,6 +321,7 @@ mod tests {
             memory_bytes: 7 << 29,
             memtables_kept_bytes: 100 << 20,
             data_dirs: vec!["./streambus-data".into()],
+            new_dirs: Vec::new(),
             listeners: vec![
                 ReadyListener {
                     name: "main".to_owned(),

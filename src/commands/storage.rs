@@ -1,6 +1,7 @@
 //! `streambus storage`: lists, verifies and repairs a data directory that no broker uses.
 
 mod recover_quorum;
+mod rejoin;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -47,6 +48,7 @@ enum Verb {
     Verify(Verify),
     Repair(Repair),
     RecoverQuorum(recover_quorum::RecoverQuorum),
+    Rejoin(rejoin::Rejoin),
 }
 
 /// List the manifest, the tables and the write-ahead log of each lane.
@@ -114,6 +116,7 @@ impl StorageCommand {
             Verb::Verify(verb) => verify(verb),
             Verb::Repair(verb) => repair(verb),
             Verb::RecoverQuorum(verb) => verb.run(),
+            Verb::Rejoin(verb) => verb.run(),
         };
         ExitCode::from(code.unwrap_or_else(|CommandFailure(line, code)| {
             eprintln!("streambus: {line}");

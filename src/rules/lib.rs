@@ -16,6 +16,7 @@
 //! | which nodes the controller still hears from | [`sessions`] |
 //! | whether a node can be sure that it still leads its partitions | [`lease`] |
 //! | whose disk slows the cluster down | [`slow_disks`] |
+//! | which time counts after the wall clock has jumped | [`clock`] |
 //! | when deleted topics can be forgotten | [`deletions`] |
 //! | how fast replicas may catch up | [`throttle`] |
 //! | what a mirror asks its source, and when it stops | [`mirror_pull`] |
@@ -26,6 +27,7 @@
 
 pub mod access;
 pub mod breaker;
+pub mod clock;
 pub mod deletions;
 pub mod groups;
 pub mod lease;

@@ -187,7 +187,7 @@ impl NodeSecurity {
     }
 
     /// Reads all files again. Returns how many have changed and cannot be used.
-    fn reload(&self) -> u64 {
+    pub fn reload(&self) -> u64 {
         let mut all: Vec<bool> = self.servers().map(|one| one.loaded.reload()).collect();
         all.extend(self.cluster.iter().map(|one| one.loaded.reload()));
         all.extend(self.admin.iter().map(|one| one.password.reload()));

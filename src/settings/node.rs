@@ -90,6 +90,10 @@ section! {
         /// data.dir is set. A second directory needs cluster version 3.
         dirs: TextList = TextList(Vec::new()), Any, File,
             Tested("disks_are_added_missed_and_replaced");
+        /// Whether the data directories must exist. The node then creates none, so that it does not
+        /// take a missing mount for a new disk.
+        must_exist: bool = false, Any, File,
+            Tested("no_directory_is_created_if_they_must_exist");
         /// The number of lanes (one log with its tables each). 0 creates one per core in a new
         /// directory, and adds lanes for new disks and for the cores that node.cores or node.cpus
         /// names. Lanes can be added, never removed.

@@ -18,7 +18,7 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 pub(crate) const CHANGING: &str = "start dev completion create alter delete produce abort move \
     restore prune transfer-leader decommission maintenance recommission remove add-voter remove-voter finalize \
     update pause resume promote failover failback unfreeze \
-    set unset recover-quorum init certificate use import suspend activate transfer replace";
+    set unset recover-quorum rejoin init certificate use import suspend activate transfer replace";
 
 /// Commands that run for long without arguments. `perf.rs` tests those that measure.
 const LONG: &str = "query worker, start, dev, perf run, perf suite, perf compare, perf probe, perf agent, debug bundle";

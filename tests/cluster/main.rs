@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panic")]
 
+mod accidents;
 mod addresses;
 mod admin;
 mod api;

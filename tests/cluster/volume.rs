@@ -101,7 +101,10 @@ impl Volume {
     pub(crate) fn fill(&self) -> Ballast {
         let names = (0..).map(|nth| self.path().join(format!("ballast-{nth}")));
         let path = names.into_iter().find(|path| !path.exists()).unwrap();
-        let mut file = File::create(&path).unwrap();
+        // A full XFS refuses even an empty file.
+        let Ok(mut file) = File::create(&path) else {
+            return Ballast { path };
+        };
         let zeros = vec![0; 1 << 20];
         for piece in [zeros.len(), 4_096] {
             while file.write_all(&zeros[..piece]).is_ok() {}
@@ -129,7 +132,9 @@ pub(crate) struct Ballast {
 
 impl Drop for Ballast {
     fn drop(&mut self) {
-        fs::remove_file(&self.path).unwrap();
+        if self.path.exists() {
+            fs::remove_file(&self.path).unwrap();
+        }
     }
 }
 

@@ -41,6 +41,7 @@ pub struct Node {
     /// The latest life's process, and how far it came.
     life: RefCell<Option<Life>>,
     versions: Cell<Versions>,
+    starts: Cell<u32>,
     images: Images,
 }
 
@@ -111,6 +112,7 @@ impl Node {
             config: RefCell::new(config(address, u32::from(id))),
             life: RefCell::default(),
             versions: Cell::new(Versions::OWN),
+            starts: Cell::default(),
             images: Images::default(),
         }
     }
@@ -192,6 +194,7 @@ impl Node {
     /// # Panics
     /// If it runs.
     pub fn start(&self) {
+        self.starts.update(|starts| starts + 1);
         let config = self.config.borrow().clone();
         let (cores, versions) = (config.node.cores, self.versions.get());
         let health = Arc::new(Health::new(cores));
@@ -248,6 +251,11 @@ impl Node {
             .borrow()
             .as_ref()
             .map(|life| Arc::clone(&life.health))
+    }
+
+    /// How often it was started.
+    pub fn starts(&self) -> u32 {
+        self.starts.get()
     }
 
     /// Whether its process is there.

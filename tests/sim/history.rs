@@ -250,6 +250,8 @@ pub struct Topic {
     pub retention: bool,
     /// Whether it keeps only the newest record of each key: its records have [keys](key_of).
     pub compacted: bool,
+    /// Its `delete.retention.ms`, if it has one.
+    pub delete_retention: Option<Duration>,
     /// When somebody first asked for it to be deleted.
     pub delete_invoked: Option<Duration>,
 }
@@ -290,6 +292,8 @@ pub struct History {
     pub is_of_cluster: bool,
     /// When the last fault was over and everything ran again.
     pub healed: Option<Duration>,
+    /// When a copy of a node's last run was taken and put back. That looks like a crash.
+    pub copy_of_last_run: Option<std::ops::Range<Duration>>,
 }
 
 /// Which of a history's sends.

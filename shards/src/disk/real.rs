@@ -269,5 +269,8 @@ pub(super) fn space(path: &Path) -> io::Result<(u64, u64)> {
     }
     // SAFETY: statvfs succeeded, so it is filled.
     let stat = unsafe { stat.assume_init() };
-    Ok((stat.f_blocks * stat.f_frsize, stat.f_bavail * stat.f_frsize))
+    // A full XFS counts its free blocks below zero.
+    let free = Some(stat.f_bavail).filter(|free| *free <= stat.f_blocks);
+    let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
+    Ok((bytes(stat.f_blocks), free.map_or(0, bytes)))
 }

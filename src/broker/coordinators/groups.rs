@@ -19,7 +19,7 @@ use streambus_rules::groups::{
 use streambus_rules::partition::producers::{ProducerBatch, TransactionEnd};
 use streambus_rules::partition::{Admission, BatchFacts};
 use streambus_rules::transactions::{Asker, Refusal};
-use streambus_shards::{CoreId, Task, now, rng_u64, spawn, wall_ms, yield_if_needed};
+use streambus_shards::{CoreId, Task, now, rng_u64, spawn, yield_if_needed};
 use streambus_storage::PartitionKey;
 
 use super::LISTED_BYTES_MAX;
@@ -458,7 +458,8 @@ impl GroupRules {
         let outcome = self.shard.image(|image| {
             let context = Context {
                 now: now().since_start(),
-                now_ms: wall_ms(),
+                now_ms: self.shard.clock.late_ms(),
+                expiry_ms: self.shard.clock.early_ms(),
                 topics: &ImageTopics::new(image, group),
                 core_members: self.core_members.get(),
             };

@@ -30,6 +30,7 @@ use super::runtime::{CoordinatorRuntime, Effects, Place, Rules};
 use super::settings::transaction_settings;
 use super::topics::{TRANSACTIONS_TOPIC, partition_of};
 use crate::control::Submit;
+use crate::shard::CoreClock;
 use crate::shard::asks::{
     CoordinatorRequest, MarkerOutcome, MarkerPlace, PendingListings, TransactOutcome,
     TransactionService,
@@ -291,6 +292,7 @@ impl LeadershipObserver for TransactionCoordinator {
                 transactions: Transactions::new(settings, epoch).sharing(&memory),
                 producer_ids: Rc::clone(&producer_ids),
                 coordinator: Weak::clone(&coordinator),
+                clock: Rc::clone(&shard.clock),
                 metrics: Rc::clone(shard.metrics()),
                 key,
             }
@@ -351,6 +353,7 @@ pub(super) struct TransactionRules {
     transactions: Transactions,
     producer_ids: Rc<ProducerIds>,
     coordinator: Weak<TransactionCoordinator>,
+    clock: Rc<CoreClock>,
     metrics: Rc<CoreMetrics>,
     /// The partition that stores them.
     key: PartitionKey,
@@ -365,7 +368,8 @@ impl TransactionRules {
     ) -> Effects<TransactionAnswers> {
         let moment = Moment {
             now: now().since_start(),
-            now_ms: wall_ms(),
+            now_ms: self.clock.late_ms(),
+            expiry_ms: self.clock.early_ms(),
             producer_ids: &*self.producer_ids,
         };
         let outcome = event(&mut self.transactions, &moment);

@@ -38,7 +38,7 @@ const COLLISIONS_MAX: u32 = 8;
 /// The most topics in one request to the controller.
 const TOPICS_MAX: usize = 1_000;
 /// Why a node ends that the cluster no longer has.
-const REMOVED: &str = "this node was removed from the cluster, or another data directory has taken its place; to join again, choose an empty directory";
+const REMOVED: &str = "this node was removed from the cluster, or another data directory has taken its place; to join again, choose an empty directory, or keep its records with `streambus storage rejoin`";
 
 /// Starts the thread, which lasts as long as the process. Call this on core 0, once no core reads
 /// the files of the metadata any more.

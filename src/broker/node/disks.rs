@@ -16,6 +16,7 @@ use streambus_shards::{DiskError, disk};
 use streambus_storage::offline;
 
 use super::prepare::{LANE_PREFIX, METADATA_DIR, REPAIRED};
+use super::rejoin::REJOIN;
 use super::repair::mark;
 
 /// An empty file in the first directory: the node has, or had, further ones.
@@ -51,6 +52,8 @@ pub struct Disks {
 struct DataDisk {
     path: PathBuf,
     takes_lanes: bool,
+    /// Whether it had nothing of a node before this start.
+    is_new: bool,
     scheduler: Arc<DiskScheduler>,
 }
 
@@ -67,7 +70,10 @@ impl Disks {
             noted: numbered(home, ID_PREFIX)?,
             is_several: directories.len() > 1 || disk::exists(&home.join(SEVERAL)),
         };
-        if disk::exists(&home.join(OWNER)) && !disk::exists(&home.join(METADATA_DIR)) {
+        let has_node = [METADATA_DIR, REJOIN]
+            .iter()
+            .any(|name| disk::exists(&home.join(name)));
+        if disk::exists(&home.join(OWNER)) && !has_node {
             return Err(DisksError::Mismatch(format!(
                 "{} is a further disk of a node; put the directory with {METADATA_DIR}/ first in data.dirs",
                 data.dir
@@ -82,12 +88,18 @@ impl Disks {
                     "{name} has the metadata of a node; if that is this node, put it first in data.dirs, and unset data.dir"
                 )));
             }
-            if nth > 0 && !lanes.is_empty() && !disk::exists(&home.join(METADATA_DIR)) {
+            if nth > 0 && !lanes.is_empty() && !has_node {
                 return Err(DisksError::Mismatch(format!(
                     "{name} has lanes, but {} has no metadata: mount that disk; if it is lost, empty all directories of data.dirs, and the node begins anew",
                     data.dir
                 )));
             }
+            let is_known = if nth == 0 {
+                has_node
+            } else {
+                disk::exists(&path.join(OWNER))
+            };
+            let is_new = !is_known && lanes.is_empty();
             for lane in lanes {
                 if let Some(other) = disks.lanes.insert(lane, nth) {
                     return Err(DisksError::Mismatch(format!(
@@ -98,6 +110,7 @@ impl Disks {
             }
             disks.all.push(DataDisk {
                 takes_lanes: data.takes_lanes(&path),
+                is_new,
                 path,
                 scheduler: Arc::default(),
             });
@@ -108,6 +121,14 @@ impl Disks {
     /// The directories. The first one has the metadata.
     pub fn directories(&self) -> impl ExactSizeIterator<Item = &Path> {
         self.all.iter().map(|one| one.path.as_path())
+    }
+
+    /// The directories that had nothing of a node before this start.
+    pub(super) fn new_directories(&self) -> impl Iterator<Item = &Path> {
+        self.all
+            .iter()
+            .filter(|one| one.is_new)
+            .map(|one| one.path.as_path())
     }
 
     /// The directories of the lanes, by their numbers.
@@ -275,7 +296,7 @@ impl Disks {
     }
 }
 
-fn lane_in(directory: &Path, lane: u16) -> PathBuf {
+pub(super) fn lane_in(directory: &Path, lane: u16) -> PathBuf {
     directory.join(format!("{LANE_PREFIX}{lane}"))
 }
 

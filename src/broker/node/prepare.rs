@@ -9,8 +9,11 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use streambus_settings::Config;
+use streambus_settings::node::DataConfig;
 
-use streambus_shards::{DirLock, Instant, LockError, disk, memory_bytes, probe, rng_u64};
+use streambus_shards::{
+    DirLock, DiskError, Instant, LockError, disk, memory_bytes, probe, rng_u64,
+};
 use streambus_storage::Lane;
 use streambus_telemetry::{BreakerMetrics, Health, Registry, State};
 
@@ -18,6 +21,7 @@ use super::disks::Disks;
 use super::lane_count;
 use super::late_writes::await_late_writes;
 use super::listeners::{TakenAddresses, TakenCluster, TakenListener};
+use super::rejoin::{REJOIN, check_cluster, former_identity};
 use super::{NodeError, Ready, ReadyListener};
 use crate::control::founding;
 use crate::control::joining;
@@ -117,7 +121,7 @@ pub(super) struct Membership {
 /// Files to remove once the cluster has accepted this start. If there are any, the replicas on this
 /// node have to catch up before they count.
 pub(super) fn marks(directory: &Path) -> Vec<PathBuf> {
-    let marks = [REPAIRED, REPAIRED_AT_START, JOINED].map(|name| directory.join(name));
+    let marks = [REPAIRED, REPAIRED_AT_START, JOINED, REJOIN].map(|name| directory.join(name));
     marks
         .into_iter()
         .filter(|mark| disk::exists(mark))
@@ -201,8 +205,9 @@ async fn lock_and_check(
         let moved =
             new_address::check(&around.network(&config, 0), &member.own, &opened.image).await;
         moved.map_err(failed)?;
-        member.is_new = disk::exists(&directory.join(JOINED));
-        member.may_have_new_lanes = member.is_new || disk::exists(&directory.join(REPAIRED));
+        let has = |mark| disk::exists(&directory.join(mark));
+        member.is_new = has(JOINED) || has(REJOIN);
+        member.may_have_new_lanes = has(JOINED) || has(REPAIRED);
         Some(member)
     } else {
         let registered = register(opened, registration).await;
@@ -264,13 +269,26 @@ fn lock_disks(config: &Config) -> Result<(Disks, Vec<DirLock>), NodeError> {
         path: config.data.dir.clone(),
         reason,
     };
+    refuse_absent(&config.data, Path::new(&config.data.dir))?;
     let mut locks = vec![lock(Path::new(&config.data.dir))?];
     let disks = Disks::find(&config.data).map_err(|error| failed(error.to_string()))?;
     disks.refuse_missing().map_err(failed)?;
     for further in disks.directories().skip(1) {
+        refuse_absent(&config.data, further)?;
         locks.push(lock(further)?);
     }
     Ok((disks, locks))
+}
+
+/// Refuses a directory that does not exist, if `data.must_exist` says so.
+pub(super) fn refuse_absent(data: &DataConfig, directory: &Path) -> Result<(), NodeError> {
+    if !data.must_exist || !matches!(disk::list(directory), Err(DiskError::NotFound { .. })) {
+        return Ok(());
+    }
+    Err(NodeError::Directory {
+        path: directory.display().to_string(),
+        reason: "it does not exist, and data.must_exist is true; mount its disk, or create the directory if the disk is new".to_owned(),
+    })
 }
 
 fn lock(directory: &Path) -> Result<DirLock, NodeError> {
@@ -285,7 +303,9 @@ fn lock(directory: &Path) -> Result<DirLock, NodeError> {
     })?;
     DirLock::acquire(directory).map_err(|error| match error {
         LockError::Held { holder, .. } => in_use(directory, &holder),
-        LockError::Io { error, .. } => failed(format!("{error}; make it writable for this user")),
+        LockError::Io { error, .. } => failed(format!(
+            "{error}; check the disk and its free space, and make it writable for this user"
+        )),
     })
 }
 
@@ -344,8 +364,11 @@ async fn join(
     if MetadataLog::is_in(&metadata).map_err(|error| text_of(&error))? {
         return Ok(());
     }
-    refuse_lanes_alone(directory)?;
-    let node = node_id(config);
+    let former = former_identity(directory).await?;
+    if former.is_none() {
+        refuse_lanes_alone(directory)?;
+    }
+    let node = former.as_ref().map(|own| own.node).or(node_id(config));
     let raft_id = founding::raft_id(&metadata).await;
     let raft_id = raft_id.map_err(|error| text_of(&error))?;
     let listener = cluster.shared.listen().map_err(|error| text_of(&error))?;
@@ -372,6 +395,7 @@ async fn join(
             known.cluster_id
         ));
     }
+    check_cluster(former.as_ref(), &known.cluster_id)?;
     let bytes = config.data.metadata_log_bytes;
     let own = known.voters.iter().find(|voter| voter.raft_id == raft_id);
     let Some(own) = own else {
@@ -381,8 +405,10 @@ async fn join(
             node = joined.node.0,
             "joined a cluster"
         );
-        let mark = disk::replace_file(&directory.join(JOINED), Vec::new()).await;
-        mark.map_err(|error| text_of(&error))?;
+        if former.is_none() {
+            let mark = disk::replace_file(&directory.join(JOINED), Vec::new()).await;
+            mark.map_err(|error| text_of(&error))?;
+        }
         let logged = MetadataLog::join(&metadata, known.cluster_id, &joined, bytes).await;
         return logged.map_err(|error| text_of(&error));
     };
@@ -570,6 +596,7 @@ impl Start {
             cores: self.cores,
             lanes: self.lanes,
             data_dirs: self.disks.directories().map(PathBuf::from).collect(),
+            new_dirs: self.disks.new_directories().map(PathBuf::from).collect(),
             listeners: self
                 .listeners
                 .iter()

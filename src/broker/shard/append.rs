@@ -420,7 +420,7 @@ impl Appender {
         if let Some(refusal) = led.mirror.refusal() {
             return Ok(AppendState::Refused(refusal));
         }
-        let (key, facts, now_ms) = (item.key, &batch.facts, wall_ms());
+        let (key, facts, now_ms) = (item.key, &batch.facts, self.producers.now_ms());
         if matches!(item.origin, AppendOrigin::ClientAt(offset) if offset != base_offset) {
             let message = format!("the log ends at offset {}", base_offset.0);
             return Ok(AppendState::refused(ErrorCode::OffsetOutOfRange, message));

@@ -16,6 +16,7 @@
 //! | how anyone reads records | `reader` | `PartitionReader` |
 //! | what a fetch may see | `asks/read` | `Fetcher` |
 //! | which partitions are here, and who leads them | `hosted`, `roles`, `lease` | `Partitions`, `Hosting`, `Observers`, `NodeLease` |
+//! | by which time data and tokens expire | `clock` | `CoreClock` |
 //! | which disks there are | `lanes`, `upkeep/space` | `Lanes`, `Space` |
 //! | how a partition gets to other nodes | [`replicas`] | `LeaderSide`, `FollowerSide`, `LogChecks`, `LogCuts`, `CacheMarks` |
 //! | how a mirror is written, switched and cut | `asks/append_mirrored`, `asks/settle_mirror` | `MirrorWriter` |
@@ -30,6 +31,7 @@
 
 mod append;
 pub mod asks;
+mod clock;
 mod commit_times;
 mod contents;
 pub(crate) mod core_moves;
@@ -75,6 +77,7 @@ use streambus_telemetry::{CoreMetrics, traces};
 
 use crate::control::Controller;
 use asks::{AnyAnswer, AnyAsk, Fetcher};
+pub(crate) use clock::CoreClock;
 pub use commit_times::CommitStages;
 pub(crate) use core_moves::check_other_lane;
 use core_moves::{CoreMoves, Leftover};
@@ -108,6 +111,7 @@ pub struct Shard {
     hosting: Rc<Hosting>,
     moves: Rc<CoreMoves>,
     pub(crate) image: Rc<CoreImage>,
+    pub(crate) clock: Rc<CoreClock>,
     pub(crate) lease: Rc<NodeLease>,
     pub(crate) lifecycle: Rc<Lifecycle>,
     pub(crate) space: Rc<Space>,

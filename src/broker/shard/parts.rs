@@ -14,6 +14,7 @@ use super::append::Appender;
 use super::asks::{
     AnyAnswer, AnyAsk, Fetcher, MarkerWriter, MirrorWriter, NodeThrottle, TransactionLink,
 };
+use super::clock::CoreClock;
 use super::core_moves::CoreMoves;
 use super::departures::Departures;
 use super::hosted::{Hosting, Partitions};
@@ -44,6 +45,7 @@ pub(super) struct BaseParts {
     pub(super) image: Rc<CoreImage>,
     pub(super) partitions: Rc<Partitions>,
     pub(super) lanes: Rc<Lanes>,
+    pub(super) clock: Rc<CoreClock>,
     pub(super) lease: Rc<NodeLease>,
     pub(super) lifecycle: Rc<Lifecycle>,
     pub(super) space: Rc<Space>,
@@ -109,6 +111,7 @@ impl BaseParts {
             image: Rc::new(CoreImage::new(image)),
             partitions: Rc::default(),
             lanes: Rc::new(lanes),
+            clock: Rc::default(),
             lease: Rc::default(),
             lifecycle: Rc::default(),
             space: Rc::new(space),
@@ -199,6 +202,7 @@ pub(super) fn assemble(
         image: base.image,
         partitions: base.partitions,
         lanes: base.lanes,
+        clock: base.clock,
         lease: base.lease,
         lifecycle: base.lifecycle,
         space: base.space,

@@ -7,10 +7,11 @@ use streambus_proto::ids::ProducerId;
 use streambus_rules::partition::producer_ages::ProducerAges;
 use streambus_rules::partition::producers::ForgetOutcome;
 use streambus_rules::partition::{BatchFacts, Partition};
-use streambus_shards::{wall_ms, yield_if_needed};
+use streambus_shards::yield_if_needed;
 use streambus_storage::PartitionKey;
 use streambus_telemetry::CoreMetrics;
 
+use super::clock::CoreClock;
 use super::hosted::Partitions;
 use super::image::CoreImage;
 use super::parts::BaseParts;
@@ -22,6 +23,7 @@ const PRODUCER_BYTES_MAX: usize = 64 << 20;
 pub(crate) struct KnownProducers {
     /// The producers of all partitions, ordered by age.
     ages: RefCell<ProducerAges<PartitionKey>>,
+    clock: Rc<CoreClock>,
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
     metrics: Rc<CoreMetrics>,
@@ -31,6 +33,7 @@ impl KnownProducers {
     pub(super) fn new(base: &BaseParts) -> KnownProducers {
         KnownProducers {
             ages: RefCell::new(ProducerAges::new(PRODUCER_BYTES_MAX)),
+            clock: Rc::clone(&base.clock),
             image: Rc::clone(&base.image),
             partitions: Rc::clone(&base.partitions),
             metrics: Rc::clone(&base.metrics),
@@ -48,6 +51,11 @@ impl KnownProducers {
         self.ages.replace(ProducerAges::new(bytes_max));
     }
 
+    /// The time of a producer's append.
+    pub(super) fn now_ms(&self) -> i64 {
+        self.clock.late_ms()
+    }
+
     /// Records that a partition has a new producer.
     pub(super) fn entered(&self, key: PartitionKey, id: ProducerId, at_ms: i64) {
         self.ages.borrow_mut().entered(key, id, at_ms);
@@ -61,7 +69,7 @@ impl KnownProducers {
         key: PartitionKey,
         batch: &BatchFacts,
     ) {
-        let now_ms = wall_ms();
+        let now_ms = self.now_ms();
         if let Some(producer) = batch.producer
             && self.ages.borrow().has_room()
             && partition.refused(batch, now_ms)
@@ -96,7 +104,7 @@ impl KnownProducers {
             let hosted = self.partitions.get_mut(key);
             hosted.map_or(ForgetOutcome::Before, |mut hosted| {
                 let partition = &mut hosted.partition;
-                partition.forget_producer(id, idle_since_ms, wall_ms())
+                partition.forget_producer(id, idle_since_ms, self.now_ms())
             })
         });
         let evicted = ages.evicted() - evicted;

@@ -72,7 +72,7 @@ pub(super) fn node(config: &Config, space: Option<(u64, u64)>) -> Vec<Finding> {
     lines.concat()
 }
 
-fn data(config: &Config, space: Option<(u64, u64)>) -> [Rule; 4] {
+fn data(config: &Config, space: Option<(u64, u64)>) -> [Rule; 5] {
     let (capacity, free) = space.unwrap_or((0, u64::MAX));
     let relative = config
         .data
@@ -86,6 +86,12 @@ fn data(config: &Config, space: Option<(u64, u64)>) -> [Rule; 4] {
             Fail,
             format!("{dir} depends on the directory that the node starts in"),
             "set data.dir to an absolute path",
+        ),
+        rule(
+            !config.data.must_exist,
+            Warn,
+            "without its mounts, the node starts as a new one",
+            "create the data directories inside their mounts, and set data.must_exist = true",
         ),
         rule(
             free < reserve,

@@ -31,6 +31,8 @@ pub struct Context<'a> {
     pub now: Duration,
     /// The wall clock, in milliseconds since 1970.
     pub now_ms: i64,
+    /// The time by which offsets expire. After a jump of the clock, it is earlier.
+    pub expiry_ms: i64,
     /// The topics as they are now.
     pub topics: &'a dyn Topics,
     /// The number of members of consumer groups on this core.

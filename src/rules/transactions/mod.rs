@@ -77,6 +77,8 @@ pub struct Moment<'a> {
     pub now: Duration,
     /// The wall clock, in milliseconds since 1970.
     pub now_ms: i64,
+    /// The time by which idle ids expire. After a jump of the clock, it is earlier.
+    pub expiry_ms: i64,
     /// New producer ids.
     pub producer_ids: &'a dyn ProducerIds,
 }
@@ -353,7 +355,9 @@ impl Transactions {
             self.expiry.next_at = moment.now + self.settings.id_expiration_check_interval;
         }
         let expiration = i64::try_from(self.settings.id_expiration.as_millis());
-        let expired_ms = moment.now_ms.saturating_sub(expiration.unwrap_or(i64::MAX));
+        let expired_ms = moment
+            .expiry_ms
+            .saturating_sub(expiration.unwrap_or(i64::MAX));
         let expired: Vec<Arc<str>> = looked_at
             .into_iter()
             .filter(|entry| {

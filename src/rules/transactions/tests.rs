@@ -62,6 +62,7 @@ impl Rig {
         let moment = Moment {
             now: self.now,
             now_ms,
+            expiry_ms: now_ms,
             producer_ids: &self.ids,
         };
         let outcome = act(&mut self.coordinator, &moment);

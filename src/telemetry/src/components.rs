@@ -156,6 +156,15 @@ impl NodeFacts<'_> {
                 damage.places, damage.file
             ));
         }
+        if let Some(ms) = self.troubles.clock_jump_ms {
+            let (seconds, way) = (
+                ms.unsigned_abs() / 1_000,
+                if ms < 0 { "back" } else { "ahead" },
+            );
+            return degraded(format!(
+                "the wall clock has jumped {seconds} s {way}, so data expires late; correct the clock, or restart the node if it is right"
+            ));
+        }
         if (self.total)(families::SLOW_DISK) > 0 {
             return degraded("the disk is slow, so other nodes lead the partitions of this one");
         }
@@ -349,7 +358,7 @@ mod tests {
                 file: "a.tbl".to_owned(),
                 position: 7,
             }),
-            low_space: None,
+            ..Troubles::default()
         };
         health.set_troubles(0, troubles.clone());
         assert_eq!(judged(&health, &[]).0, "dhhh");

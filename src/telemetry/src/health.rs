@@ -103,11 +103,14 @@ pub struct Troubles {
     pub damage: Option<DamageReport>,
     /// Why produce is refused.
     pub low_space: Option<LowSpace>,
+    /// How far the wall clock has jumped ahead, or back if this is negative.
+    pub clock_jump_ms: Option<i64>,
 }
 
 impl Troubles {
-    fn any(&self) -> bool {
-        self.damage.is_some() || self.low_space.is_some()
+    /// Whether there is any.
+    pub fn any(&self) -> bool {
+        *self != Troubles::default()
     }
 }
 
@@ -240,6 +243,7 @@ impl Health {
                 (Some(all), Some(more)) => all.places += more.places,
                 (first, own) => *first = first.take().or_else(|| own.clone()),
             }
+            all.clock_jump_ms = all.clock_jump_ms.or(own.clock_jump_ms);
             let spaces = [all.low_space.take(), own.low_space.clone()];
             let low = spaces.into_iter().flatten();
             all.low_space = low.min_by_key(|low| low.free_bytes);
@@ -434,7 +438,14 @@ mod tests {
         for (step, ((core, damage, low_space), (all_damage, all_low))) in
             steps.into_iter().enumerate()
         {
-            health.set_troubles(core, Troubles { damage, low_space });
+            health.set_troubles(
+                core,
+                Troubles {
+                    damage,
+                    low_space,
+                    ..Troubles::default()
+                },
+            );
             let all = health.troubles();
             assert_eq!(
                 (all.damage, all.low_space),

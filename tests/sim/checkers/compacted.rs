@@ -19,6 +19,9 @@ pub(super) struct CompactedLog {
     deleted: BTreeMap<Key, Offset>,
     /// Keys with a tombstone of which nobody knows whether, or where, it was stored.
     perhaps_deleted: BTreeSet<Key>,
+    /// Records that may come back, as the manual's page on restores says: a node got them from a
+    /// copy of its last run that is older than `delete.retention.ms`.
+    in_old_copy: BTreeSet<Value>,
 }
 
 impl CompactedLog {
@@ -43,7 +46,15 @@ impl CompactedLog {
             let refused = matches!(send.end, Some((_, End::Refused(_))));
             send.log == log && is_tombstone(send.value) && !refused && !placed.contains(&send.value)
         });
+        let retention = history.topics[&log.topic].delete_retention;
+        let copy = history.copy_of_last_run.as_ref();
+        let copy = copy.filter(|copy| retention.is_some_and(|time| copy.start + time < copy.end));
+        let copied = history
+            .sends
+            .iter()
+            .filter(|send| send.log == log && copy.is_some_and(|copy| send.invoked <= copy.start));
         CompactedLog {
+            in_old_copy: copied.map(|send| send.value).collect(),
             perhaps_deleted: unplaced.map(|send| key_of(send.value)).collect(),
             known,
             newest_found,
@@ -71,7 +82,8 @@ impl CompactedLog {
         let mut gone = self.deleted.iter().filter(|(_, at)| **at >= log_start);
         gone.find_map(|(key, tombstone)| {
             let newest = *self.newest_found.get(key)?;
-            (newest < *tombstone).then_some((newest, *tombstone))
+            let is_excused = self.in_old_copy.contains(&self.known[&newest]);
+            (newest < *tombstone && !is_excused).then_some((newest, *tombstone))
         })
     }
 }

@@ -47,7 +47,13 @@ impl Client {
                 let all = names.into_iter().all(|name| self.leader(&name).is_some());
                 let log = self.log_of(&TopicPartition::new(name, 0)).filter(|_| all);
                 if let Some(log) = log {
+                    let tombstones = configs
+                        .iter()
+                        .find(|(name, _)| *name == "delete.retention.ms");
                     let topic = Topic {
+                        delete_retention: tombstones
+                            .and_then(|(_, ms)| ms.parse().ok())
+                            .map(Duration::from_millis),
                         name: name.to_owned(),
                         partitions,
                         retention: configs.iter().any(|(key, _)| key.starts_with("retention")),

@@ -86,6 +86,7 @@ fn cut(history: &mut History, invoked: u64, before: i64) {
 /// Ten records sent, acknowledged and read, by one reader and by the last pass.
 fn sound() -> History {
     let topic = Topic {
+        delete_retention: None,
         name: "t".to_owned(),
         partitions: 1,
         retention: false,

@@ -4,12 +4,14 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_client::partition::TopicPartition;
+use streambus_proto::ids::Offset;
 use streambus_shards::sim::Kill;
 use streambus_shards::{sleep, spawn};
 use streambus_tests::checkers::Rule;
 use streambus_tests::cluster::DATA_DIR;
 
-use crate::rig::{Rig, rigged, rigged_with};
+use crate::rig::{Rig, TOPIC, rigged, rigged_with};
 
 const LANE: &str = "/data/lane-0";
 const DELIVERY_MS: u64 = 20_000;
@@ -281,6 +283,59 @@ fn a_clock_that_jumps_deletes_nothing_early() {
             assert_eq!(rig.held().await, 0, "they have had their time");
         });
     }
+}
+
+#[test]
+fn offsets_and_retention_outlast_jumps_in_both_directions() {
+    const DAY_MS: i64 = 86_400_000;
+    let configs = vec![("retention.ms", "1800000".to_owned())];
+    rigged_with(0, configs, |rig| async move {
+        let skew = |ms| rig.world.skew_wall_clock(rig.node.host(), ms);
+        let jump_ms = || rig.node.health().unwrap().troubles().clock_jump_ms;
+        let partition = TopicPartition::new(TOPIC, 0);
+        let commit = |group| {
+            let (client, recorder) = (Rc::clone(&rig.client), rig.recorder.clone());
+            let offsets = [(partition.clone(), Offset(7))].into();
+            rig.on_client(async move {
+                while client
+                    .commit(group, None, &offsets, false, &recorder)
+                    .await
+                    .is_err()
+                {
+                    let _ = client.find_coordinator(group).await;
+                    sleep(Duration::from_millis(100)).await;
+                }
+            })
+        };
+        rig.write(300).await;
+        commit(0).await;
+        skew(-365 * DAY_MS);
+        sleep(Duration::from_secs(12)).await;
+        commit(1).await;
+        assert!(jump_ms().is_some_and(|ms| ms < 0));
+        skew(0);
+        sleep(Duration::from_secs(2)).await;
+        assert_eq!(jump_ms(), None);
+        skew(8 * DAY_MS);
+        sleep(Duration::from_mins(11)).await;
+        assert!(jump_ms().is_some_and(|ms| ms > 7 * DAY_MS));
+        assert_eq!(rig.held().await, 300);
+        skew(0);
+        sleep(Duration::from_mins(21)).await;
+        assert_eq!(rig.held().await, 0, "retention goes on");
+        for group in [0, 1] {
+            let (client, recorder) = (Rc::clone(&rig.client), rig.recorder.clone());
+            let partitions = [partition.clone()];
+            let asking = async move {
+                // The broker has closed the idle connections.
+                let _ = client.committed(group, &partitions, false, &recorder).await;
+                let _ = client.find_coordinator(group).await;
+                client.committed(group, &partitions, false, &recorder).await
+            };
+            let found = rig.on_client(asking).await.unwrap();
+            assert_eq!(found.get(&partition), Some(&Offset(7)), "group {group}");
+        }
+    });
 }
 
 #[test]

@@ -9,6 +9,7 @@ use streambus_proto::ids::BrokerId;
 use streambus_proto::messages::ElectLeadersRequest;
 use streambus_shards::sim::{Backup, Kill};
 use streambus_shards::{now, sleep, timeout};
+use streambus_tests::checkers::Rule;
 use streambus_tests::client::{Client, ClientConfig};
 use streambus_tests::cluster::{CORE_PORT, DATA_DIR, Node};
 use streambus_tests::history::ReadValue;
@@ -431,6 +432,49 @@ fn backups_of_different_ages_that_start_together_keep_the_newest_records() {
         clustered_with(seed, 3, needing("2"), |rig| async move {
             restore_all(&rig).await;
             rig.all_is_well(3).await;
+        });
+    }
+}
+
+#[test]
+fn only_an_old_copy_of_the_last_run_revives_deleted_keys() {
+    // The others clean tombstones away while the node is in sync. Its copy then has the deleted
+    // records, and no replica has what deleted them. A suspect node copies the log from its start.
+    for (taken, retention_ms, revives) in [
+        (Taken::Running, "300", true),
+        (Taken::Running, "3600000", false),
+        (Taken::Stopped, "300", false),
+    ] {
+        let configs = [
+            ("cleanup.policy", "compact"),
+            ("delete.retention.ms", retention_ms),
+            ("max.compaction.lag.ms", "100"),
+            ("min.cleanable.dirty.ratio", "0.01"),
+        ];
+        let configs = configs.map(|(name, value)| (name, value.to_owned()));
+        clustered_with(0, 3, configs.into(), move |rig| async move {
+            rig.write(300).await;
+            sleep(SETTLED).await;
+            let (began, backup) = (rig.recorder.now(), rig.back_up(0, taken).await);
+            rig.write(90).await;
+            sleep(Duration::from_mins(1)).await;
+            rig.node.kill(Kill::Power);
+            sleep(SETTLED).await;
+            rig.restore(0, &backup);
+            rig.all_serve().await;
+            rig.move_to(&[0]).await;
+            let mut passes = rig.read_all(900).await.unwrap();
+            for pass in &mut passes {
+                // Compaction has removed the first records.
+                pass.log_start = streambus_proto::ids::Offset(0);
+            }
+            rig.recorder.with(|history| history.passes.extend(passes));
+            let rules: Vec<Rule> = rig.breaches().iter().map(|breach| breach.rule).collect();
+            assert_eq!(rules.contains(&Rule::Resurrected), revives, "{rules:?}");
+            let times = began..rig.recorder.now();
+            rig.recorder
+                .with(|history| history.copy_of_last_run = Some(times));
+            assert_eq!(rig.breaches(), []);
         });
     }
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
-use streambus_shards::sim::{Backup, DiskFaults, HostId, Kill, OTHER_THREADS};
+use streambus_shards::sim::{DiskFaults, HostId, Kill, OTHER_THREADS};
 use streambus_shards::{Task, now, sleep, spawn, timeout};
 
 use super::{Scene, decay, restore};
@@ -23,7 +23,7 @@ const FAULTS_MAX: u32 = 200;
 
 /// Has faults happen for the length of the seed's work. Returns the copy of a disk that goes back
 /// in time afterwards.
-pub(super) async fn run(scene: &Rc<Scene>) -> Option<Backup> {
+pub(super) async fn run(scene: &Rc<Scene>) -> Option<restore::Snapshot> {
     let mut backup = None;
     let end = now() + scene.mix.length;
     let passing = TransientFaults::default();

@@ -7,7 +7,7 @@ use std::time::Duration;
 use streambus_client::consumer::{Isolation, Start};
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
-use streambus_shards::sim::{Backup, Kill};
+use streambus_shards::sim::Kill;
 use streambus_shards::{Task, now, sleep, timeout};
 
 use super::{Scene, commits, crowd, faults, members, replicas, restore, transactions};
@@ -40,13 +40,10 @@ const WAL_FILES_MAX: usize = 6 + 2;
 pub(super) async fn read_everything(
     scene: &Rc<Scene>,
     tasks: Vec<Task<()>>,
-    backup: Option<Backup>,
+    backup: Option<restore::Snapshot>,
 ) -> Result<(), Breach> {
     faults::heal(scene);
     revive(scene).await?;
-    if backup.is_some() && restore::end_the_copied_run(scene).await {
-        revive(scene).await?;
-    }
     sleep(SETTLE).await;
     revive(scene).await?;
     scene.settled.set(true);

@@ -12,10 +12,17 @@ use streambus_shards::sleep;
 
 use super::Scene;
 use crate::cluster::{DATA_DIR, Node};
-use crate::swarm::compacts;
 
 /// How long it takes to put a copy back. The others have elected a controller by then.
 const RESTORE_TAKES: Duration = Duration::from_secs(2);
+
+/// The copy of a node's directory.
+pub(super) struct Snapshot {
+    files: Backup,
+    taken: Duration,
+    /// How often the node had started then.
+    starts: u32,
+}
 
 /// One of `count` choices. Each `nth` is independent of the others.
 fn choice(scene: &Scene, nth: u32, count: usize) -> usize {
@@ -28,25 +35,19 @@ fn node(scene: &Scene) -> &Node {
 }
 
 /// Copies the directory once, when no more than some of the time for faults is `left`.
-pub(super) fn back_up_if_due(scene: &Scene, left: Duration, backup: &mut Option<Backup>) {
+pub(super) fn back_up_if_due(scene: &Scene, left: Duration, backup: &mut Option<Snapshot>) {
     let quarters = [1, 2, 3, 4][choice(scene, 1, 4)];
     if scene.mix.restores && backup.is_none() && left <= scene.mix.length * quarters / 4 {
-        *backup = Some(scene.world.disk(node(scene).host()).back_up(DATA_DIR));
+        *backup = Some(Snapshot {
+            files: scene.world.disk(node(scene).host()).back_up(DATA_DIR),
+            taken: scene.recorder.now(),
+            starts: node(scene).starts(),
+        });
     }
-}
-
-/// Stops the node if topics are compacted, and returns whether it did. A copy of a node's last run
-/// looks like a crash, so the manual allows it only within `delete.retention.ms`.
-pub(super) async fn end_the_copied_run(scene: &Scene) -> bool {
-    let must_end = compacts(scene.world.seed());
-    if must_end {
-        node(scene).stop().await;
-    }
-    must_end
 }
 
 /// Ends the node, alone or with all others, and puts the copy back.
-pub(super) async fn put_back(scene: &Rc<Scene>, backup: &Backup) {
+pub(super) async fn put_back(scene: &Rc<Scene>, backup: &Snapshot) {
     let restored = node(scene);
     let others = || {
         scene
@@ -66,5 +67,11 @@ pub(super) async fn put_back(scene: &Rc<Scene>, backup: &Backup) {
     }
     restored.kill(Kill::Power);
     sleep(RESTORE_TAKES).await;
-    scene.world.disk(restored.host()).restore(backup);
+    scene.world.disk(restored.host()).restore(&backup.files);
+    if restored.starts() == backup.starts {
+        let times = backup.taken..scene.recorder.now();
+        scene
+            .recorder
+            .with(|history| history.copy_of_last_run = Some(times));
+    }
 }

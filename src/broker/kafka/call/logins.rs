@@ -200,7 +200,10 @@ impl Call {
         exchange: Exchange,
         message: &[u8],
     ) -> Result<(Exchange, Vec<u8>), Result<Success, Failure>> {
-        let (security, now_ms) = (&self.broker.guard.security, self.broker.now_ms());
+        let (security, now_ms) = (
+            &self.broker.guard.security,
+            self.broker.shard.clock.late_ms(),
+        );
         let mut step = self.broker.image(|image| {
             let users = KnownUsers(image, self.bound_tenant());
             exchange.step(message, security, &users, now_ms)
@@ -273,7 +276,7 @@ impl Call {
         let of_token = match source {
             Source::Token(expires_ms) => Some(
                 expires_ms
-                    .saturating_sub(self.broker.now_ms())
+                    .saturating_sub(self.broker.shard.clock.late_ms())
                     .max(0)
                     .unsigned_abs(),
             ),

@@ -150,7 +150,9 @@ impl Call {
                 response.salt = salt.unwrap_or_default().into();
             }
             Source::Token(expires_ms) => {
-                response.lifetime_ms = expires_ms.saturating_sub(self.broker.now_ms()).max(0);
+                response.lifetime_ms = expires_ms
+                    .saturating_sub(self.broker.shard.clock.late_ms())
+                    .max(0);
             }
         }
         Ok(response)

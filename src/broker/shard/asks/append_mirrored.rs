@@ -14,7 +14,7 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset, TopicId};
 use streambus_proto::mirror::{MirrorState, RESET_PRODUCER};
 use streambus_proto::records::{BatchView, Batches, EndTransactionMarker, RecordsError};
-use streambus_shards::{Buf, Instant, wall_ms};
+use streambus_shards::{Buf, Instant};
 use streambus_storage::{AppendError, Lane, PartitionKey};
 use streambus_telemetry::CoreMetrics;
 
@@ -361,7 +361,7 @@ impl MirrorWriter {
             }
         }
         let marker = EndTransactionMarker::of_batch(batch).ok().flatten();
-        let now_ms = wall_ms();
+        let now_ms = self.producers.now_ms();
         let is_new = led.partition.copied(&batch.header(), marker, now_ms);
         let records = batch.record_count().unsigned_abs();
         led.figures()

@@ -8,7 +8,7 @@ use streambus_proto::mirror::MirrorState;
 use streambus_proto::records::BatchView;
 use streambus_rules::partition::producers::TransactionEnd;
 use streambus_rules::partition::{MarkerAdmission, MarkerRefusal};
-use streambus_shards::{now, wall_ms};
+use streambus_shards::now;
 use streambus_storage::{AppendError, Lane, PartitionKey};
 
 use super::Ask;
@@ -186,7 +186,7 @@ impl MarkerWriter {
             Err(AppendError::Full) => return Err(Rc::clone(led.lane())),
             Err(other) => return Ok(Err(error::of_append(&other))),
         }
-        let now_ms = wall_ms();
+        let now_ms = self.producers.now_ms();
         if led.partition.marker_appended(end, offset, now_ms) {
             self.producers.entered(key, end.producer_id, now_ms);
         }

@@ -10,7 +10,7 @@ use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
 use streambus_proto::records::{BatchView, EndTransactionMarker, RecordsError};
 use streambus_rules::partition::{Overlap, first_foreign};
-use streambus_shards::{now, sleep, spawn, wall_ms, yield_if_needed};
+use streambus_shards::{now, sleep, spawn, yield_if_needed};
 use streambus_storage::{AppendError, Lane};
 use streambus_telemetry::CoreMetrics;
 
@@ -438,7 +438,7 @@ impl FollowerSide {
                 return ReplicateOutcome::NoMore;
             }
         }
-        let now_ms = wall_ms();
+        let now_ms = self.producers.now_ms();
         let is_new = hosted.partition.copied(&batch.header(), marker, now_ms);
         if hosted.caching() == Caching::On {
             hosted.partition.cache(end, batch, now().since_start());

@@ -10,6 +10,7 @@ use streambus_telemetry::{CoreMetrics, Troubles};
 
 use super::Space;
 use crate::shard::Shard;
+use crate::shard::clock::CoreClock;
 use crate::shard::hosted::Partitions;
 use crate::shard::image::CoreImage;
 use crate::shard::lanes::Lanes;
@@ -26,6 +27,7 @@ pub(crate) struct ShardMetrics {
     full_counted: Cell<u64>,
     /// What the thread had used at the last report.
     usage_counted: Cell<ThreadUsage>,
+    clock: Rc<CoreClock>,
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
     lanes: Rc<Lanes>,
@@ -46,6 +48,7 @@ impl ShardMetrics {
             hops_counted: Cell::default(),
             full_counted: Cell::default(),
             usage_counted: Cell::default(),
+            clock: Rc::clone(&base.clock),
             image: Rc::clone(&base.image),
             partitions: Rc::clone(&base.partitions),
             lanes: Rc::clone(&base.lanes),
@@ -138,6 +141,7 @@ impl ShardMetrics {
         Troubles {
             damage: self.lanes.damage(),
             low_space: self.space.low(),
+            clock_jump_ms: self.clock.jump_ms(),
         }
     }
 }

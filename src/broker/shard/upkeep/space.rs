@@ -23,7 +23,7 @@ const LOOK_AGE_MAX: Duration = Duration::from_millis(100);
 /// Batches are accepted again once this fraction of the limit is free above the limit. Otherwise a
 /// disk at the limit would switch between the two states with each batch.
 const RESUME_ABOVE_PART: u64 = 8;
-/// From a fill of so many percent on, so many percent of a lane's tables may be dead. Each step
+/// Fills in percent, each with the percentage of tables that may be dead from there on. Each step
 /// about doubles what a rewrite copies for a byte that it frees.
 const DEAD_PERCENT_BY_FILL: [(u64, u64); 4] = [(0, 50), (60, 15), (80, 8), (92, 4)];
 

@@ -3,7 +3,7 @@ use streambus::config::{self, FlagSetting, Sources};
 use super::*;
 
 /// Settings that pass without a warning.
-const SOUND: &str = "data.dir=/data cluster.address=a.example.com:9093 node.rack=a \
+const SOUND: &str = "data.dir=/data data.must_exist=true cluster.address=a.example.com:9093 node.rack=a \
     topics.auto_create_topics_enable=false security.authorize=true audit.output=file \
     listeners.main.host=0.0.0.0 listeners.main.sasl=SCRAM-SHA-256 admin.address=0.0.0.0:9644 \
     listeners.main.tls_cert_file=/a.pem listeners.main.tls_key_file=/a.key";
@@ -39,6 +39,7 @@ fn each_unsafe_setting_has_its_line() {
     for (change, expected) in [
         ("", ""),
         ("data.dir=data", "fail data"),
+        ("data.must_exist=false", "warn data"),
         ("storage.scrub_bytes_per_second=0", "warn data"),
         ("storage.min_free_bytes=60GiB", "fail data"),
         ("cluster.address=localhost:9093", "fail quorum"),

@@ -190,7 +190,7 @@ impl GroupOffsets {
         }
         let retention_ms = turn.settings.offsets_retention.as_millis();
         let retention_ms = i64::try_from(retention_ms).unwrap_or(i64::MAX);
-        let now_ms = turn.context.now_ms;
+        let now_ms = turn.context.expiry_ms;
         let GroupOffsets {
             committed, pending, ..
         } = self;

@@ -99,6 +99,7 @@ fn a_heartbeat_allocates_nothing() {
     let context = Context {
         now: stage.now,
         now_ms: 0,
+        expiry_ms: 0,
         topics: &stage.topics,
         core_members: 0,
     };
@@ -137,6 +138,7 @@ fn an_idle_group_takes_little_memory() {
         let context = Context {
             now: stage.now,
             now_ms: 0,
+            expiry_ms: 0,
             topics: &stage.topics,
             core_members: 0,
         };

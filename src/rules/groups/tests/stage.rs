@@ -139,6 +139,7 @@ impl Stage {
         let context = Context {
             now: self.now,
             now_ms: START_MS + i64::try_from(self.now.as_millis()).unwrap(),
+            expiry_ms: START_MS + i64::try_from(self.now.as_millis()).unwrap(),
             topics: &self.topics,
             core_members: self.groups.consumer_members() + self.other_members,
         };

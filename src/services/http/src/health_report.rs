@@ -4,7 +4,13 @@ use serde_json::{Map, Value, json};
 use streambus_telemetry::{Health, LowSpace, Registry, State, Troubles, components};
 
 pub(crate) fn report(health: &Health, registry: &Registry) -> Value {
-    let Troubles { damage, low_space } = health.troubles();
+    let troubles = health.troubles();
+    let has_troubles = troubles.any();
+    let Troubles {
+        damage,
+        low_space,
+        clock_jump_ms,
+    } = troubles;
     let other_cluster = health.other_cluster();
     let components = components(health, registry).map(|one| {
         let judged = json!({"status": one.status.as_str(), "reason": one.reason});
@@ -18,7 +24,7 @@ pub(crate) fn report(health: &Health, registry: &Registry) -> Value {
             .or_else(|| other_cluster.as_ref().map(ToString::to_string)),
         "cores": health.cores(),
         "cores_stalled": health.stalled(),
-        "degraded": damage.is_some() || low_space.is_some() || other_cluster.is_some(),
+        "degraded": has_troubles || other_cluster.is_some(),
         "other_cluster": other_cluster.map(|other| json!({
             "cluster_id": other.cluster_id,
             "address": other.address,
@@ -34,6 +40,7 @@ pub(crate) fn report(health: &Health, registry: &Registry) -> Value {
             "min_free_bytes": low.min_free_bytes,
             "resume_bytes": low.resume_bytes,
         })),
+        "clock_jump_ms": clock_jump_ms,
         "components": Map::from_iter(components),
         "version": env!("CARGO_PKG_VERSION"),
     })

@@ -37,7 +37,7 @@ fn simulated<F: Future<Output = ()> + 'static>(
     sim::run(Simulation::new(1), body).result.unwrap();
 }
 
-/// Appends to partitions in turn, so many times 15 kB to each.
+/// Appends to partitions in turn, this many times 15 kB to each.
 async fn fill(lane: &Lane, shares: &[usize], rounds: usize) {
     for _ in 0..rounds {
         for (index, count) in (0..).zip(shares) {

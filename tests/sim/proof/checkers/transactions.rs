@@ -54,6 +54,7 @@ fn sound() -> History {
         end,
     };
     let topic = Topic {
+        delete_retention: None,
         name: "t".to_owned(),
         partitions: 2,
         retention: false,

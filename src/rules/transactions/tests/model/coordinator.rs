@@ -66,6 +66,7 @@ impl Coordinator {
         let moment = Moment {
             now,
             now_ms: i64::try_from(now.as_millis()).unwrap(),
+            expiry_ms: i64::try_from(now.as_millis()).unwrap(),
             producer_ids: &self.ids,
         };
         let outcome = act(&mut self.transactions, &moment);

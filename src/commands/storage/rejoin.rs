@@ -1,0 +1,84 @@
+//! `streambus storage rejoin`: brings back the disks that a node's cluster has replaced.
+
+use argh::{ArgsInfo, FromArgs};
+use serde_json::json;
+use streambus::node::prepare_rejoin;
+use streambus_shards::run_alone;
+use streambus_terminal::Format;
+
+use super::{CommandFailure, Directory, machine, said};
+
+/// The exit code if nothing was changed.
+const EXIT_UNCHANGED: u8 = 1;
+
+/// After this node has run without its disks, and its cluster refuses them: show what they have;
+/// with --yes, let them join again, without their vote and their places in ISRs.
+#[derive(FromArgs, ArgsInfo)]
+#[argh(subcommand, name = "rejoin")]
+pub(super) struct Rejoin {
+    /// the data directory (default: the one that start would use)
+    #[argh(option)]
+    data_dir: Option<String>,
+    /// the settings file
+    #[argh(option)]
+    config: Option<String>,
+    /// let the next start join again
+    #[argh(switch)]
+    yes: bool,
+    /// text or json
+    #[argh(option, default = "Format::Text")]
+    format: Format,
+}
+
+impl Rejoin {
+    pub(super) fn run(&self) -> Result<u8, CommandFailure> {
+        let directory =
+            Directory::open(self.data_dir.as_deref(), self.config.as_deref(), self.yes)?;
+        let failed = |reason: &str| {
+            let line = format!("{} can't join again: {reason}", directory.path.display());
+            CommandFailure(line, EXIT_UNCHANGED)
+        };
+        let (own, image) = match &directory.metadata {
+            Ok(Some(found)) => found,
+            Ok(None) => return Err(failed("it has no metadata; just start the node")),
+            Err(fault) => {
+                let reason = &fault.reason;
+                return Err(failed(&format!(
+                    "metadata: {reason}; if this command has run before, start the node"
+                )));
+            }
+        };
+        if image.members().all(|member| member.node == own.node) {
+            return Err(failed(
+                "it is the only node of its cluster, so it starts as it is; records that the node took without this disk are in another cluster, and a mirror or a backup can copy them",
+            ));
+        }
+        let mut aside = None;
+        if self.yes {
+            let done = run_alone(prepare_rejoin(&directory.path, own, image));
+            let done = done.map_err(|error| machine(&error))?;
+            aside = Some(done.map_err(|error| failed(&error.to_string()))?);
+        }
+        let replicas: usize = image.lane_partitions(own.node).iter().sum();
+        let (node, cluster) = (own.node.0, &own.cluster_id);
+        let next = aside.as_ref().map_or_else(
+            || "nothing was changed; after `streambus storage rejoin --yes`, the node joins as a new member, and its replicas count once they have caught up".to_owned(),
+            |aside| format!("the metadata are in {} now; start the node, and it joins again", aside.display()),
+        );
+        said(&match self.format {
+            Format::Text => {
+                format!("node {node} of cluster {cluster} has {replicas} replicas here\n{next}\n")
+            }
+            Format::Json => format!(
+                "{}\n",
+                json!({
+                    "node": node,
+                    "cluster_id": cluster,
+                    "replicas": replicas,
+                    "former_metadata": aside,
+                })
+            ),
+        })?;
+        Ok(if self.yes { 0 } else { EXIT_UNCHANGED })
+    }
+}
