@@ -15,6 +15,7 @@ use streambus_cli::backup::BackupCommand;
 use streambus_cli::cluster::ClusterCommand;
 use streambus_cli::completion::CompletionCommand;
 use streambus_cli::debug::DebugCommand;
+use streambus_cli::disk::DiskCommand;
 use streambus_cli::group::GroupCommand;
 use streambus_cli::health::HealthCommand;
 use streambus_cli::mirror::MirrorCommand;
@@ -77,6 +78,7 @@ enum Command {
     Query(QueryCommand),
     Cluster(ClusterCommand),
     Node(NodeCommand),
+    Disk(DiskCommand),
     Partition(PartitionCommand),
     User(UserCommand),
     Acl(AclCommand),
@@ -150,6 +152,7 @@ fn run(command: Command) -> ExitCode {
         },
         Command::Sql(sql) => outcome(sql.run().map_err(|error| error.to_string())),
         Command::Query(query) => outcome(query.run().map_err(|error| error.to_string())),
+        Command::Disk(disk) => outcome(disk.run().map_err(|error| error.to_string())),
         Command::Node(node) => match node.run() {
             Ok(is_safe) => ExitCode::from(u8::from(!is_safe)),
             Err(error) => outcome(Err(error.to_string())),

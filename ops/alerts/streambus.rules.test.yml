@@ -205,6 +205,20 @@ tests:
               summary: a has 2 damaged places that it could not restore.
               runbook_url: ops/manual/runbooks/damage.md
 
+  - interval: 1m
+    input_series:
+      - series: 'streambus_disks_failed{job="streambus", instance="a"}'
+        values: 0 0 1
+    alert_rule_test:
+      - {alertname: StreamBusDiskFailed, eval_time: 1m, exp_alerts: []}
+      - alertname: StreamBusDiskFailed
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: streambus, instance: a}
+            exp_annotations:
+              summary: a runs without 1 of its disks.
+              runbook_url: ops/manual/runbooks/failed-disk.md
+
   # A full disk fires without a wait, once for all cores.
   - interval: 1m
     input_series:

@@ -102,6 +102,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} damaged places that it could not restore."
           runbook_url: ops/manual/runbooks/damage.md
+      - alert: StreamBusDiskFailed
+        expr: streambus_disks_failed > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} runs without {{ $value }} of its disks."
+          runbook_url: ops/manual/runbooks/failed-disk.md
       - alert: StreamBusDiskFull
         expr: max without (core) (streambus_low_space) > 0
         labels:
@@ -119,7 +126,7 @@ groups:
           runbook_url: ops/manual/runbooks/full-disk.md
       # A full disk puts a node into the same state, and has its own alert.
       - alert: StreamBusSlowDisk
-        expr: streambus_cluster_slow_disk > 0 unless max without (core) (streambus_low_space) > 0
+        expr: (streambus_cluster_slow_disk > 0 unless max without (core) (streambus_low_space) > 0) or streambus_disks_slow > 0
         for: 5m
         labels:
           severity: warning

@@ -76,6 +76,11 @@ impl DiskError {
             Some(libc::EIO | libc::ENODATA | libc::EILSEQ | libc::EUCLEAN | libc::EBADMSG)
         )
     }
+
+    /// See [`is_of_device`].
+    pub fn is_of_device(&self) -> bool {
+        self.is_of_medium() || matches!(self, DiskError::Io { error, .. } if is_of_device(error))
+    }
 }
 
 impl DiskError {
@@ -563,6 +568,14 @@ pub async fn replace_file(path: &Path, bytes: Vec<u8>) -> Result<(), DiskError> 
 /// [`DiskError`].
 pub fn free_bytes(path: &Path) -> Result<u64, DiskError> {
     space(path).map(|(_, free)| free)
+}
+
+/// Whether a disk is gone or fails. After errors, a file system may also turn read-only.
+pub fn is_of_device(error: &io::Error) -> bool {
+    matches!(
+        error.raw_os_error(),
+        Some(libc::EIO | libc::EUCLEAN | libc::EROFS | libc::ENXIO | libc::ENODEV)
+    )
 }
 
 /// The size of the file system of `path`, and the bytes that an ordinary user can still write to

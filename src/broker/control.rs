@@ -18,6 +18,7 @@ pub mod recovery;
 pub mod repair_check;
 mod scrub;
 pub mod second_cluster;
+pub mod usage;
 
 pub use controller::{Controller, Publish, Submit, stops};
 pub use quorum::{Leaseholder, QuorumState};

@@ -26,11 +26,14 @@ use streambus_telemetry::{Doorbell, Health, Registry};
 mod control_link;
 mod control_thread;
 mod core;
+mod disk_watch;
 mod disks;
 mod lane_count;
 mod late_writes;
 mod listeners;
+mod locks;
 mod metrics;
+mod open_lanes;
 mod prepare;
 mod rejoin;
 mod repair;
@@ -41,7 +44,7 @@ pub use self::core::run_core;
 pub use self::disks::{Disks, DisksError};
 pub use self::late_writes::{LateWrite, await_late_writes};
 pub use self::listeners::{TakenAddresses, take_listeners};
-use self::prepare::refuse_in_use;
+use self::locks::refuse_in_use;
 pub use self::prepare::{LANE_PREFIX, METADATA_DIR, PreparedNode, Start, Surroundings, prepare};
 pub use self::rejoin::prepare_rejoin;
 pub use self::repair::{RepairError, mark_repaired, repair_lane};
@@ -191,7 +194,7 @@ pub fn run(
     // directory, so check it first.
     refuse_in_use(&PathBuf::from(&config.data.dir))?;
     // Services and notes would create it.
-    prepare::refuse_absent(&config.data, Path::new(&config.data.dir))?;
+    locks::refuse_absent(&config.data, Path::new(&config.data.dir))?;
     let health = Arc::new(Health::new(cores));
     let drain_timeout = Duration::from_millis(config.shutdown.drain_timeout_ms);
     end_without_cores(Arc::clone(&health), drain_timeout)?;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
 use streambus_proto::tenant;
-use streambus_settings::cluster::{MAINTENANCE, NO_VOTE, SLOW_DISK};
+use streambus_settings::cluster::{CORDONED, MAINTENANCE, NO_VOTE, SLOW_DISK};
 use streambus_settings::layers::{ConfigMap, Layers};
 use streambus_settings::topics::TopicsConfig;
 use streambus_settings::{NodeSettings, groups, table, topics, validation};
@@ -16,9 +16,11 @@ use super::command::{Command, Layout, ManualPartition, Refusal};
 use super::dead_letters;
 use super::delta::{Change, Delta};
 use super::image::{ConfigScope, Image, PartitionPlace, Replica, Topic};
-use super::node::NodeId;
-use super::placement::Placement;
-use super::tables::{GroupConfigs, UncleanElection, clean_stops, core_moves, wanted_replicas};
+use super::placement::{self, Placement};
+use super::tables::{
+    GroupConfigs, UncleanElection, clean_stops, core_moves, damaged_replicas, node_disks,
+    wanted_replicas,
+};
 use super::view::NodeFile;
 use super::{
     availability, eligible, members, plans, reassignments, replication, successors, topic_name,
@@ -49,6 +51,7 @@ pub fn apply(image: &Image, command: &Command, file: &NodeFile) -> Result<Delta,
     let mut changes = decide(image, command, file)?;
     super::tenant_limits::enforce(image, &mut changes, file)?;
     core_moves::end_with_replicas(image, &mut changes);
+    damaged_replicas::end_with_replicas(image, &mut changes);
     changes.extend(image.tables().orphans(&changes));
     let changes = UncleanElection::noted(image, command, changes);
     Ok(Delta {
@@ -338,12 +341,13 @@ fn auto_places(
 /// The place of a new partition. Only replicas on nodes in service are in sync, so the partition
 /// can be used before the others return. `None` if there are no such replicas.
 fn new_place(image: &Image, replicas: Vec<Replica>) -> Option<PartitionPlace> {
-    let nodes = replicas.iter().map(|replica| replica.node);
-    let in_sync: Vec<NodeId> = nodes.filter(|node| image.serves(*node)).collect();
+    let place = PartitionPlace::new(replicas);
+    let mut in_sync = place.in_sync.clone();
+    in_sync.retain(|node| image.replica_serves(&place, *node));
     Some(PartitionPlace {
         leader: *in_sync.first()?,
         in_sync,
-        ..PartitionPlace::new(replicas)
+        ..place
     })
 }
 
@@ -371,11 +375,15 @@ fn manual_places(
             _ => factor = Some(replicas.len()),
         }
         let replicas = plans::on_distinct_nodes(image, &mut placement, &replicas, &[]);
-        let replicas = replicas.iter().enumerate().map(|(rank, one)| Replica {
-            node: one.node,
-            lane: { one.lanes.first().copied() }.unwrap_or_else(|| placement.lane(one.node, rank)),
+        let replicas = replicas.iter().enumerate().map(|(rank, one)| {
+            let (node, named) = (one.node, one.lanes.first());
+            let named = named.map(|lane| placement::lane_of_core(image, node, *lane));
+            let lane = named.unwrap_or_else(|| placement.lane(node, rank));
+            image
+                .check_lane(node, lane)
+                .map(|()| Replica { node, lane })
         });
-        let replicas: Vec<Replica> = replicas.collect();
+        let replicas = replicas.collect::<Result<Vec<Replica>, _>>()?;
         let place = new_place(image, replicas).ok_or_else(|| {
             wrong(format!(
                 "All brokers specified in the manual partition assignment for partition {} are fenced \
@@ -399,10 +407,8 @@ pub(super) fn delete_topic(image: &Image, id: TopicId, file: &NodeFile) -> Resul
     // If all replicas of a partition are lost, only a new topic gives its groups a coordinator
     // again.
     let has_a_copy = |place: &PartitionPlace| {
-        place
-            .replicas
-            .iter()
-            .any(|replica| image.serves(replica.node))
+        let mut replicas = place.replicas.iter();
+        replicas.any(|replica| image.replica_serves(place, replica.node))
     };
     match image.topic_by_id(id) {
         Some(topic) if topic.is_internal() && topic.partitions.iter().all(has_a_copy) => {
@@ -594,7 +600,7 @@ fn alter_broker_config(
     }
     let of_one_node = alteration
         .names_with_values()
-        .find(|name| [MAINTENANCE, NO_VOTE, SLOW_DISK].contains(name));
+        .find(|name| [CORDONED, MAINTENANCE, NO_VOTE, SLOW_DISK].contains(name));
     if let (ConfigScope::Cluster, Some(name)) = (scope, of_one_node) {
         let message = format!("{name} can't hold for all nodes; set it for one broker");
         return Err(Refusal::new(ErrorCode::InvalidRequest, message));
@@ -624,6 +630,12 @@ fn alter_broker_config(
     };
     let configs = alteration::altered(before, alteration, &rules)?;
     dead_letters::check_version(image, &configs)?;
+    let cordoned = configs
+        .get(CORDONED)
+        .filter(|now| before.get(CORDONED) != Some(now));
+    if let (ConfigScope::Node(node), Some(list)) = (scope, cordoned) {
+        node_disks::check_cordoned(image, node, list)?;
+    }
     Ok(Change::BrokerConfigsSet { scope, configs })
 }
 

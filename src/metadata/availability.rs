@@ -1,6 +1,7 @@
 //! How much work a node should get, and which replicas lead because of that.
 
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::partition::PartitionKey;
 use streambus_settings::cluster::{MAINTENANCE, SLOW_DISK};
 use streambus_settings::topics::TopicSettings;
 
@@ -9,7 +10,7 @@ use super::delta::Change;
 use super::image::{ConfigScope, Image, PartitionPlace};
 use super::node::NodeId;
 use super::view::NodeFile;
-use super::{places, reassignments};
+use super::{DiskState, places, tables::log_polls};
 
 /// How much work a node should get. Of two replicas in sync, that with the lower availability
 /// leads.
@@ -46,12 +47,72 @@ impl Image {
         }
     }
 
-    /// A follower with a slow disk that the ISR can spare. The leader asks to remove it.
-    pub fn slow_replica(&self, place: &PartitionPlace, in_sync_min: usize) -> Option<NodeId> {
-        let is_slow = |node: &NodeId| self.availability(*node) == NodeAvailability::SlowDisk;
-        let replicas = place.in_sync.iter().copied();
-        let slow = replicas.filter(|node| *node != place.leader).find(is_slow);
+    /// Whether an operator has taken the work of a node. It may be out of service too.
+    pub fn is_in_maintenance(&self, node: NodeId) -> bool {
+        self.is_set(node, MAINTENANCE)
+    }
+
+    /// How fit a node is for the work of the controller, which uses only its first disk.
+    pub fn voter_availability(&self, node: NodeId) -> NodeAvailability {
+        let first = self.disks(node).and_then(|disks| disks.disks.first());
+        let of_disk = first.map_or(DiskState::Sound, |disk| disk.state);
+        self.availability(node).max(of_disk.availability())
+    }
+
+    /// Whether the node of a replica is in service, and its disk has not failed.
+    pub fn replica_serves(&self, place: &PartitionPlace, node: NodeId) -> bool {
+        self.serves(node) && self.replica_disk(place, node) != DiskState::Failed
+    }
+
+    /// How much work a replica should get, by its node and its disk.
+    pub fn replica_availability(&self, place: &PartitionPlace, node: NodeId) -> NodeAvailability {
+        let of_disk = self.replica_disk(place, node).availability();
+        self.availability(node).max(of_disk)
+    }
+
+    fn replica_disk(&self, place: &PartitionPlace, node: NodeId) -> DiskState {
+        let disks = self.disks(node);
+        let disk = disks.and_then(|disks| disks.of_lane(place.lane_on(node)?));
+        disk.map_or(DiskState::Sound, |disk| disk.state)
+    }
+
+    /// The same, and by its own damage.
+    fn replica_fitness(
+        &self,
+        key: PartitionKey,
+        place: &PartitionPlace,
+        node: NodeId,
+    ) -> NodeAvailability {
+        let of_damage = self.damage(key, node).map(|_| NodeAvailability::SlowDisk);
+        let of_damage = of_damage.unwrap_or(NodeAvailability::Full);
+        self.replica_availability(place, node).max(of_damage)
+    }
+
+    /// Whether producers should not wait for a follower. They would gain nothing if the leader is
+    /// as bad.
+    pub fn is_burden(&self, key: PartitionKey, place: &PartitionPlace, node: NodeId) -> bool {
+        let [own, leader] = [node, place.leader].map(|it| self.replica_fitness(key, place, it));
+        own == NodeAvailability::SlowDisk && leader < own
+    }
+
+    /// A slow or damaged follower that the ISR can spare. The leader asks to remove it.
+    pub fn slow_replica(
+        &self,
+        key: PartitionKey,
+        place: &PartitionPlace,
+        in_sync_min: usize,
+    ) -> Option<NodeId> {
+        let mut replicas = place.in_sync.iter().copied();
+        let slow = replicas.find(|node| self.is_burden(key, place, *node));
         slow.filter(|_| place.in_sync.len() > in_sync_min)
+    }
+
+    /// How fit a node is for a new replica, with the best of its lanes.
+    pub fn node_fitness(&self, node: NodeId) -> NodeAvailability {
+        let lanes = (0_u16..).take(self.disks(node).map_or(0, |disks| disks.lanes.len()));
+        let best = lanes.map(|lane| self.lane_fitness(node, lane)).min();
+        self.availability(node)
+            .max(best.unwrap_or(NodeAvailability::Full))
     }
 }
 
@@ -65,13 +126,18 @@ pub(super) fn balance(image: &Image, file: &NodeFile) -> Result<Vec<Change>, Ref
             let unneeded = reassignment.map_or_else(Vec::new, |reassignment| {
                 reassignment.unneeded(image, topic, place)
             });
-            let better = better_leader(image, place, &unneeded).or_else(|| {
-                let is_wanted = !image.is_led(place) && settings().unclean_leader_election_enable;
-                let leader = is_wanted.then(|| reassignments::any_leader(image, place))??;
-                Some(place.led_by(leader))
-            });
-            let id = topic.id;
-            changes.extend(better.map(|place| Change::PartitionChanged { id, index, place }));
+            let (id, key) = (
+                topic.id,
+                PartitionKey {
+                    topic: topic.id,
+                    index,
+                },
+            );
+            if let Some(place) = better_leader(image, (key, place), &unneeded) {
+                changes.push(Change::PartitionChanged { id, index, place });
+            } else if !image.is_led(place) && settings().unclean_leader_election_enable {
+                changes.extend(log_polls::elect(image, key, place).into_iter().flatten());
+            }
         }
     }
     if changes.is_empty() {
@@ -85,9 +151,13 @@ pub(super) fn balance(image: &Image, file: &NodeFile) -> Result<Vec<Change>, Ref
 /// Replicas that are `unneeded` after a reassignment do not lead again.
 fn better_leader(
     image: &Image,
-    place: &PartitionPlace,
+    (key, place): (PartitionKey, &PartitionPlace),
     unneeded: &[NodeId],
 ) -> Option<PartitionPlace> {
+    // A late request of the leader may have added a replica after its disk failed.
+    if image.replica_disk(place, place.leader) == DiskState::Failed {
+        return place.without_lost(place.leader, image);
+    }
     // A leader that has just restarted keeps its partitions. A silent one loses them by its fence.
     // A leader that is unneeded hands over by itself.
     if !image.is_led(place) || unneeded.contains(&place.leader) {
@@ -100,7 +170,7 @@ fn better_leader(
     let rank = |node: &NodeId| {
         (
             unneeded.contains(node),
-            image.availability(*node),
+            image.replica_fitness(key, place, *node),
             !is_preferred(*node),
             *node != place.leader,
         )

@@ -96,8 +96,8 @@ impl PartitionPlace {
                 return Some(self.led_by(any));
             }
         }
-        let Some(leader) = best_of(&in_sync, image) else {
-            let leader = best_of(&self.eligible_leaders, image)?;
+        let Some(leader) = self.best_of(&in_sync, image) else {
+            let leader = self.best_of(&self.eligible_leaders, image)?;
             return image.serves(leader).then(|| self.led_by(leader));
         };
         Some(PartitionPlace {
@@ -113,7 +113,7 @@ impl PartitionPlace {
         if !self.is_complete_on(node) {
             return None;
         }
-        let mut place = self.with_in_sync(self.in_sync.clone());
+        let mut place = self.touched();
         place.in_sync.sort_by_key(|other| *other == node);
         place.eligible_leaders.sort_by_key(|other| *other == node);
         if self.leader == node {
@@ -142,7 +142,7 @@ impl PartitionPlace {
     /// The place with another leader. One that was not in the ISR is alone in it then.
     pub(super) fn led_by(&self, leader: NodeId) -> PartitionPlace {
         let mut place = if self.in_sync.contains(&leader) {
-            self.with_in_sync(self.in_sync.clone())
+            self.touched()
         } else {
             self.with_in_sync(vec![leader])
         };
@@ -162,10 +162,10 @@ impl PartitionPlace {
     pub(super) fn without_lost(&self, node: NodeId, image: &Image) -> Option<PartitionPlace> {
         let is_eligible = self.eligible_leaders.contains(&node);
         let place = self.without(node, image).or_else(|| {
-            let next = best_of(&self.eligible_leaders, image)?;
+            let next = self.best_of(&self.eligible_leaders, image)?;
             (self.leader == node).then(|| self.led_by(next))
         });
-        let place = place.or_else(|| is_eligible.then(|| self.with_in_sync(self.in_sync.clone())));
+        let place = place.or_else(|| is_eligible.then(|| self.touched()));
         place.map(|mut place| {
             place.eligible_leaders.retain(|other| *other != node);
             place
@@ -181,6 +181,24 @@ impl PartitionPlace {
         }
     }
 
+    /// The same for a replica that has lost records. An unclean election without a poll prefers
+    /// the last leader, so that becomes another replica.
+    pub(super) fn offline_without(&self, lost: NodeId) -> PartitionPlace {
+        let mut nodes = self.replicas.iter().map(|replica| replica.node);
+        self.offline(nodes.find(|node| *node != lost).unwrap_or(lost))
+    }
+
+    /// The same place in the next partition epoch.
+    pub(super) fn touched(&self) -> PartitionPlace {
+        self.with_in_sync(self.in_sync.clone())
+    }
+
+    /// The first of these replicas with the best availability.
+    fn best_of(&self, nodes: &[NodeId], image: &Image) -> Option<NodeId> {
+        let nodes = nodes.iter().copied();
+        nodes.min_by_key(|node| image.replica_availability(self, *node))
+    }
+
     /// The place with another ISR. Replicas that leave the set are eligible, unless records
     /// can be committed without them: see [`super::eligible`].
     fn with_in_sync(&self, in_sync: Vec<NodeId>) -> PartitionPlace {
@@ -192,12 +210,6 @@ impl PartitionPlace {
             ..self.clone()
         }
     }
-}
-
-/// The first of these nodes with the best availability.
-fn best_of(nodes: &[NodeId], image: &Image) -> Option<NodeId> {
-    let nodes = nodes.iter().copied();
-    nodes.min_by_key(|node| image.availability(*node))
 }
 
 fn next_epoch(epoch: LeaderEpoch) -> LeaderEpoch {
@@ -277,7 +289,8 @@ pub(super) fn register(
                 && AwaitedLogs::of(image, PartitionKey { topic: id, index }).is_some()
         };
         let offline = || {
-            ((is_leader && place.replicas.len() > 1) || is_awaited()).then(|| place.offline(node))
+            ((is_leader && place.replicas.len() > 1) || is_awaited())
+                .then(|| place.offline_without(node))
         };
         let without = || place.without_lost(node, image).or_else(offline);
         let place = (!is_whole).then(without).flatten().or_else(led_anew)?;
@@ -366,7 +379,10 @@ pub(super) fn change_in_sync(
             let may_join = |(node, broker_epoch): (NodeId, u64)| {
                 let registration = image.registration(node);
                 let is_same = registration.is_some_and(|now| now.broker_epoch == broker_epoch);
-                is_same && image.serves(node) && place.lane_on(node).is_some()
+                is_same
+                    && image.replica_serves(place, node)
+                    && place.lane_on(node).is_some()
+                    && image.damage(wanted.key(), node).is_none()
             };
             if let [successor] = *wanted.in_sync
                 && successor.0 != leader
@@ -375,7 +391,7 @@ pub(super) fn change_in_sync(
                 let place = if may_join(successor) {
                     place.succeeded_by(successor.0, wanted.hands_over)
                 } else {
-                    place.with_in_sync(place.in_sync.clone())
+                    place.touched()
                 };
                 let (id, index) = (wanted.topic, wanted.index);
                 return may_ask.then(|| vec![Change::PartitionChanged { id, index, place }]);

@@ -3,6 +3,8 @@
 //! A line has the command's number between nodes, and the first cluster version that sends it. A
 //! number is never used again.
 
+mod drop_vote;
+mod move_to_disk;
 mod suspect_node;
 
 use crate::tables::acls;
@@ -11,10 +13,13 @@ use crate::tables::auto_rebalance;
 use crate::tables::awaited_logs;
 use crate::tables::client_quotas;
 use crate::tables::core_moves;
+use crate::tables::damaged_replicas;
+use crate::tables::log_polls;
 use crate::tables::longest_lease;
 use crate::tables::mirror_links;
 use crate::tables::mirror_steps;
 use crate::tables::mirror_topics;
+use crate::tables::node_disks;
 use crate::tables::registry_topics;
 use crate::tables::tenants::{self, deletion};
 #[cfg(test)]
@@ -41,6 +46,12 @@ crate::command::commands! {
     80 => registry_topics::ClaimRegistryTopic since 3;
     90 => awaited_logs::LoseCache since 3;
     91 => awaited_logs::ReportLogs since 3;
+    92 => log_polls::AnswerPolls since 4;
+    93 => log_polls::ClosePolls since 4;
+    100 => node_disks::ReportDisks since 4;
+    101 => move_to_disk::MoveToDisk since 4;
+    102 => damaged_replicas::ReportDamage since 4;
+    103 => drop_vote::DropVote since 4;
     #[cfg(test)]
     65_535 => tests::WriteNote since 2;
 }

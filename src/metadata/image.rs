@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use streambus_proto::ids::{LeaderEpoch, TopicId};
+use streambus_proto::partition::PartitionKey;
 use streambus_proto::tenant;
 use streambus_settings::layers::ConfigMap;
 
@@ -203,7 +204,12 @@ impl Image {
 
     /// Whether a partition has a leader that serves it.
     pub fn is_led(&self, place: &PartitionPlace) -> bool {
-        self.serves(place.leader) && !place.in_sync.is_empty()
+        self.replica_serves(place, place.leader) && !place.in_sync.is_empty()
+    }
+
+    /// The place of a partition.
+    pub fn place(&self, key: PartitionKey) -> Option<&PartitionPlace> {
+        self.topic_by_id(key.topic)?.partition(key.index)
     }
 
     /// A topic by name.

@@ -129,9 +129,7 @@ fn free_number(image: &Image) -> Result<NodeId, Refusal> {
 fn forget_replicas(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal> {
     let without = |place: &PartitionPlace| {
         if place.in_sync.is_empty() && place.leader == node {
-            // An unclean election prefers the last leader. It must not be the empty one.
-            let other = place.replicas.iter().find(|replica| replica.node != node)?;
-            return Some(place.offline(other.node));
+            return (place.replicas.len() > 1).then(|| place.offline_without(node));
         }
         place.without_lost(node, image)
     };
@@ -270,6 +268,22 @@ pub(super) fn remove(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal
         changes.push(Change::NodeRemoved { node });
     }
     Ok(changes)
+}
+
+/// The next step that gives the vote of a dead node to an observer. The observer gets its vote
+/// first. An even number of voters survives no more failures than one voter less.
+pub fn replace_voter(image: &Image, node: NodeId) -> Option<crate::Command> {
+    image.voters().iter().find(|voter| voter.node == node)?;
+    if image.voters().len().is_multiple_of(2) {
+        return Some(crate::commands::DropVote { node }.into());
+    }
+    let ready = image.observers().iter().find(|member| {
+        !image.is_set(member.node, NO_VOTE)
+            && image.voter_availability(member.node) == crate::NodeAvailability::Full
+    });
+    ready.map(|member| crate::Command::Promote {
+        raft_id: member.raft_id,
+    })
 }
 
 /// The Raft number of the observer that should get a vote next. `is_current` tells whether a node

@@ -10,12 +10,22 @@
 
 use std::collections::BTreeMap;
 
+use super::NodeAvailability;
 use super::image::{Image, Replica};
 use super::node::NodeId;
 
 /// From this many lanes on, followers get the lane number of their leader. A core then copies from
 /// one core of each other node. Otherwise the connections grow with the square of the cores.
 const ALIGNED_LANES_MIN: usize = 8;
+
+/// The lane that a client has named by its core, or one of that core with a better disk.
+pub(super) fn lane_of_core(image: &Image, node: NodeId, named: u16) -> u16 {
+    let cores = image.registration(node).map_or(1, |it| it.cores.max(1));
+    let lanes = (0_u16..).take(image.lane_partitions(node).len());
+    let own = lanes.filter(|lane| lane % cores == named % cores);
+    let best = own.min_by_key(|lane| (image.lane_fitness(node, *lane), *lane != named));
+    best.unwrap_or(named)
+}
 
 /// Chooses places for the partitions of one command.
 pub(super) struct Placement<'a> {
@@ -36,6 +46,8 @@ struct Turn<'a> {
     /// The replicas that each lane had before, and the first replicas among them.
     replicas: &'a [usize],
     first_replicas: &'a [usize],
+    /// How fit each lane's disk is.
+    fitness: Vec<NodeAvailability>,
     /// The replicas that each lane got from this command.
     given: Vec<usize>,
     /// The same for each rank.
@@ -47,6 +59,7 @@ impl<'a> Turn<'a> {
         Turn {
             replicas,
             first_replicas,
+            fitness: vec![NodeAvailability::Full; replicas.len()],
             given: vec![0; replicas.len()],
             given_by_rank: Vec::new(),
         }
@@ -63,6 +76,7 @@ impl<'a> Turn<'a> {
         let lane = (0..lanes).min_by_key(|&lane| {
             let leader_count = (rank == 0).then(|| self.first_replicas[lane]);
             (
+                self.fitness[lane],
                 of_rank[lane],
                 leader_count,
                 self.given[lane],
@@ -83,19 +97,23 @@ impl Placement<'_> {
         let (mut lanes, mut absent) = (BTreeMap::new(), Vec::new());
         let best = image
             .nodes()
-            .map(|(node, _)| image.availability(node))
+            .map(|(node, _)| image.node_fitness(node))
             .min();
         for (node, registration) in image.nodes() {
-            let turn = Turn::of(image.lane_partitions(node), image.lane_first_replicas(node));
+            let mut turn = Turn::of(image.lane_partitions(node), image.lane_first_replicas(node));
+            for (lane, fitness) in (0..).zip(&mut turn.fitness) {
+                *fitness = image.lane_fitness(node, lane);
+            }
             lanes.insert(node, turn);
-            if image.serves(node) && Some(image.availability(node)) == best {
+            let fitness = image.node_fitness(node);
+            if fitness != NodeAvailability::OutOfService && Some(fitness) == best {
                 let rack = registration.rack.as_deref();
                 racks.entry(rack).or_default().push(node);
             } else {
                 absent.push(node);
             }
         }
-        absent.sort_by_key(|node| image.availability(*node));
+        absent.sort_by_key(|node| image.node_fitness(*node));
         // The first node of each rack, then the second of each, and so on.
         let mut ring: Vec<(usize, Option<&str>, NodeId)> = Vec::new();
         for (rack, nodes) in racks {
@@ -198,7 +216,8 @@ impl Placement<'_> {
     fn aligned_lane(&mut self, node: NodeId, first: Replica) -> Option<u16> {
         let lanes = self.image.lane_partitions(first.node).len();
         let turn = self.lanes.get_mut(&node)?;
-        (lanes >= ALIGNED_LANES_MIN && turn.given.len() == lanes).then(|| {
+        let is_fit = turn.fitness.get(usize::from(first.lane)) == Some(&NodeAvailability::Full);
+        (lanes >= ALIGNED_LANES_MIN && turn.given.len() == lanes && is_fit).then(|| {
             turn.given[usize::from(first.lane)] += 1;
             first.lane
         })

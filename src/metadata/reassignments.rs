@@ -27,7 +27,7 @@ use super::eligible::{IN_SYNC_MIN, minimum};
 use super::image::{Image, PartitionPlace, Replica, Topic};
 use super::node::NodeId;
 use super::placement::Placement;
-use super::tables::{core_moves, wanted_replicas};
+use super::tables::{core_moves, log_polls, wanted_replicas};
 use super::versions::FIRST_VERSION;
 use super::{places, plans};
 
@@ -160,17 +160,20 @@ pub(super) fn start(
             None => place.replicas.iter().map(|replica| replica.node).collect(),
         },
     };
-    let lane_of = |destination: &Destination| Replica {
-        node: destination.node,
-        lane: place
-            .lane_on(destination.node)
-            .unwrap_or_else(|| free_lane(image, destination)),
+    let lane_of = |destination: &Destination| {
+        let (node, present) = (destination.node, place.lane_on(destination.node));
+        let lane = present.map_or_else(|| free_lane(image, destination), Ok)?;
+        Ok(Replica { node, lane })
     };
-    let target = destinations.iter().map(lane_of).collect();
+    let target = destinations
+        .iter()
+        .map(lane_of)
+        .collect::<Result<_, Refusal>>()?;
     let mut changes = with_replicas(image, (id, index), place, (target, reassignment))?;
     let key = PartitionKey { topic: id, index };
-    let choose = |destination: &Destination| free_lane(image, destination);
-    core_moves::redirect(image, (key, place), destinations, choose, &mut changes);
+    let of_node = |node| destinations.iter().find(|one| one.node == node);
+    let wanted = place.replicas.iter().map(|it| (it.node, of_node(it.node)));
+    core_moves::redirect(image, (key, place), wanted, &mut changes)?;
     if asked.len() < planned_replicas(image, id, index) {
         // Otherwise the controller would add the replicas again.
         changes.extend(wanted_replicas::forget(image, id));
@@ -191,13 +194,16 @@ pub(super) fn planned_replicas(image: &Image, id: TopicId, index: i32) -> usize 
     planned.unwrap_or_else(|| image.settled_replicas(id, index))
 }
 
-/// The least loaded of the allowed lanes.
-fn free_lane(image: &Image, destination: &Destination) -> u16 {
+/// The least loaded of the allowed lanes with the best disks.
+pub(super) fn free_lane(image: &Image, destination: &Destination) -> Result<u16, Refusal> {
     let load = image.lane_partitions(destination.node);
     let lanes = (0_u16..).zip(load);
     let allowed = lanes.filter(|(lane, _)| destination.allows(*lane));
-    let least = allowed.min_by_key(|(lane, count)| (**count, *lane));
-    least.map_or(0, |(lane, _)| lane)
+    let fitness = |lane| image.lane_fitness(destination.node, lane);
+    let is_refused = |lane| image.check_lane(destination.node, lane).is_err();
+    let least = allowed.min_by_key(|(lane, count)| (is_refused(*lane), fitness(*lane), **count));
+    let lane = least.map_or(0, |(lane, _)| lane);
+    image.check_lane(destination.node, lane).map(|()| lane)
 }
 
 /// Cancels a reassignment: the partition stays where it was before.
@@ -209,8 +215,8 @@ pub(super) fn cancel(image: &Image, id: TopicId, index: i32) -> Result<Vec<Chang
         // Kafka sends no message.
         None => return Err(Refusal::new(ErrorCode::NoReassignmentInProgress, "")),
     };
-    let choose = |destination: &Destination| free_lane(image, destination);
-    core_moves::redirect(image, (key, place), &[], choose, &mut changes);
+    let wanted = place.replicas.iter().map(|replica| (replica.node, None));
+    core_moves::redirect(image, (key, place), wanted, &mut changes)?;
     Ok(changes)
 }
 
@@ -337,7 +343,7 @@ pub(super) fn spread(
 ) -> Result<Vec<Change>, Refusal> {
     let serving = image
         .nodes()
-        .filter(|(node, _)| image.availability(*node) == NodeAvailability::Full);
+        .filter(|(node, _)| image.node_fitness(*node) == NodeAvailability::Full);
     let nodes = serving.count();
     let mut placement = Placement::new(image);
     let mut changes = Vec::new();
@@ -398,22 +404,29 @@ pub(super) fn elect(
     election: Election,
 ) -> Result<Vec<Change>, Refusal> {
     let place = find(image, id, index)?;
-    let serves = |node: &NodeId| image.serves(*node);
+    let serves = |node: &NodeId| image.replica_serves(place, *node);
     let replicas = || place.replicas.iter().map(|replica| replica.node);
     let refused = |code, message| Err(Refusal::new(code, message));
-    let (is_needed, leader) = match election {
+    let (is_needed, changes) = match election {
         Election::Preferred => {
             let preferred = replicas().next().filter(|node| *node != place.leader);
             let may_lead = |node: &NodeId| serves(node) && place.in_sync.contains(node);
-            (preferred.is_some(), preferred.filter(may_lead))
+            let changes = preferred.filter(may_lead).map(|leader| {
+                let place = place.led_by(leader);
+                vec![Change::PartitionChanged { id, index, place }]
+            });
+            (preferred.is_some(), changes)
         }
-        Election::Unclean => (!image.is_led(place), any_leader(image, place)),
+        Election::Unclean => {
+            let key = PartitionKey { topic: id, index };
+            (!image.is_led(place), log_polls::elect(image, key, place))
+        }
     };
     if !is_needed {
         let message = "Leader election not needed for topic partition.";
         return refused(ErrorCode::ElectionNotNeeded, message);
     }
-    let Some(leader) = leader else {
+    let Some(changes) = changes else {
         return match election {
             Election::Preferred => refused(
                 ErrorCode::PreferredLeaderNotAvailable,
@@ -425,15 +438,14 @@ pub(super) fn elect(
             ),
         };
     };
-    let place = place.led_by(leader);
-    Ok(vec![Change::PartitionChanged { id, index, place }])
+    Ok(changes)
 }
 
-/// A replica in service, preferably one with all committed records. The controller does not know
-/// which of the others has the most. An operator who does puts the rest into maintenance.
+/// A replica in service, preferably one with all committed records. Only a poll shows which of
+/// the others has the most: see [`log_polls`].
 pub(super) fn any_leader(image: &Image, place: &PartitionPlace) -> Option<NodeId> {
     let replicas = place.replicas.iter().map(|replica| replica.node);
-    let serving = replicas.filter(|node| image.serves(*node));
+    let serving = replicas.filter(|node| image.replica_serves(place, *node));
     serving.min_by_key(|node| {
         let mut complete = place.in_sync.iter().chain(&place.eligible_leaders);
         (

@@ -605,6 +605,7 @@ pub(super) mod tests {
             Change::NodeRemoved { node: NodeId(1) },
             Change::VersionFinalized { version: 2 },
             Change::VersionFinalized { version: 3 },
+            Change::VersionFinalized { version: 4 },
         ];
         changes.extend(AnyEdit::samples().into_iter().map(Change::Record));
         changes.push(Change::remove::<GroupConfigs>("readers".to_owned()));

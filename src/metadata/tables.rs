@@ -13,11 +13,14 @@ pub mod awaited_logs;
 pub mod clean_stops;
 pub mod client_quotas;
 pub mod core_moves;
+pub mod damaged_replicas;
 pub mod group_configs;
+pub mod log_polls;
 pub mod longest_lease;
 pub mod mirror_links;
 pub mod mirror_steps;
 pub mod mirror_topics;
+pub mod node_disks;
 pub mod registry_topics;
 pub mod tenants;
 #[cfg(test)]
@@ -47,6 +50,9 @@ crate::table::tables! {
     173 => mirror_steps::SkippedProducerIds since 2 as Producers;
     180 => registry_topics::RegistryTopic since 3 as Nodes;
     190 => awaited_logs::AwaitedLogs since 3 as Nodes;
+    191 => log_polls::LogPoll since 4 as Nodes;
+    200 => node_disks::NodeDisks since 4 as Nodes;
+    201 => damaged_replicas::DamagedReplica since 4 as Nodes;
     #[cfg(test)]
     65_535 => tests::Note since 2 as Nodes;
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use streambus_proto::ids::TopicId;
+use streambus_proto::partition::PartitionKey;
 use streambus_settings::layers::ConfigMap;
 
 use crate::{
@@ -13,6 +14,11 @@ use crate::{
 
 /// The id of the topic "t".
 pub(crate) const ID: TopicId = TopicId([1; 16]);
+/// Its first partition.
+pub(crate) const KEY: PartitionKey = PartitionKey {
+    topic: ID,
+    index: 0,
+};
 
 /// The view of node 0. Each node has two cores with one lane each, and shows them as brokers.
 pub(crate) struct TestCluster(pub(crate) NodeView);

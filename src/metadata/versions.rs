@@ -19,6 +19,9 @@ pub const SECOND_VERSION: u8 = 2;
 /// The version with the formats of release 0.3. The manual's page on upgrades lists them.
 pub const THIRD_VERSION: u8 = 3;
 
+/// The version with the formats of release 0.4.
+pub const FOURTH_VERSION: u8 = 4;
+
 /// The versions of a cluster that a release can take part in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Versions {
@@ -42,7 +45,7 @@ impl Versions {
     /// Those of this release. A release with a new format raises `newest`.
     pub const OWN: Versions = Versions {
         oldest: FIRST_VERSION,
-        newest: THIRD_VERSION,
+        newest: FOURTH_VERSION,
     };
 
     /// Whether `version` is one of them.

@@ -25,19 +25,34 @@ struct Disk {
 
 /// What nodes have reported of their disks. `N` identifies a node.
 #[derive(Debug)]
-pub struct SlowDisks<N>(BTreeMap<N, Disk>);
+pub struct SlowDisks<N> {
+    disks: BTreeMap<N, Disk>,
+    /// Whether a disk is compared with the fastest other one, and not with their median.
+    takes_fastest: bool,
+}
 
 impl<N> Default for SlowDisks<N> {
     fn default() -> SlowDisks<N> {
-        SlowDisks(BTreeMap::new())
+        SlowDisks {
+            disks: BTreeMap::new(),
+            takes_fastest: false,
+        }
     }
 }
 
 impl<N: Copy + Ord> SlowDisks<N> {
+    /// For the disks of one node. Most of them may be full, and the rest should still get work.
+    pub fn of_one_node() -> SlowDisks<N> {
+        SlowDisks {
+            takes_fastest: true,
+            ..SlowDisks::default()
+        }
+    }
+
     /// A node reports how long its syncs take. Returns whether its disk is slow, once that has been
     /// the same for long enough.
     pub fn reported(&mut self, node: N, sync: Duration, now: Duration) -> Option<bool> {
-        self.0
+        self.disks
             .retain(|_, disk| now.saturating_sub(disk.reported) < SLOW_FOR);
         let is_slow = sync > SYNC_MAX
             && self
@@ -45,12 +60,12 @@ impl<N: Copy + Ord> SlowDisks<N> {
                 .is_some_and(|median| sync / TIMES_THE_MEDIAN > median);
         let was_just_slow =
             |disk: &Disk| disk.is_slow && now.saturating_sub(disk.reported) < DIP_MAX;
-        if !is_slow && self.0.get(&node).is_some_and(was_just_slow) {
+        if !is_slow && self.disks.get(&node).is_some_and(was_just_slow) {
             return None;
         }
-        let same = self.0.get(&node).filter(|disk| disk.is_slow == is_slow);
+        let same = self.disks.get(&node).filter(|disk| disk.is_slow == is_slow);
         let since = same.map_or(now, |disk| disk.since);
-        self.0.insert(
+        self.disks.insert(
             node,
             Disk {
                 sync,
@@ -66,10 +81,15 @@ impl<N: Copy + Ord> SlowDisks<N> {
     }
 
     fn median_without(&self, node: N) -> Option<Duration> {
-        let others = self.0.iter().filter(|(other, _)| **other != node);
+        let others = self.disks.iter().filter(|(other, _)| **other != node);
         let mut syncs: Vec<Duration> = others.map(|(_, disk)| disk.sync).collect();
         syncs.sort_unstable();
-        syncs.get(syncs.len() / 2).copied()
+        let at = if self.takes_fastest {
+            0
+        } else {
+            syncs.len() / 2
+        };
+        syncs.get(at).copied()
     }
 }
 

@@ -18,6 +18,8 @@ pub const MAINTENANCE: &str = "node.maintenance";
 pub const SLOW_DISK: &str = "node.slow.disk";
 /// The broker setting that keeps the controller from giving a node a vote.
 pub const NO_VOTE: &str = "node.no.vote";
+/// The broker setting with the data directories that get no new replicas.
+pub const CORDONED: &str = "cordoned.log.dirs";
 
 /// The topic setting that lists the leaders whose followers are throttled.
 pub const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
@@ -74,6 +76,15 @@ pub(crate) const STATES: &[Setting] = &[
         ..state(
             &[NO_VOTE],
             "Whether this node gets no vote by itself. Set when an operator removes it from the voters.",
+        )
+    },
+    Setting {
+        kind: Kind::List,
+        preset: Preset::Text(""),
+        effect: Tested("new_replicas_avoid_bad_and_cordoned_disks"),
+        ..state(
+            &[CORDONED],
+            "The data directories of this node that get no new replicas, or * for all. It needs several directories, and cluster version 4.",
         )
     },
 ];
@@ -158,7 +169,15 @@ section! {
         /// have equally many. If unset: yes, unless the cluster began with cluster version 1.
         auto_rebalance: Option<bool> = None, Any, Cluster(&["cluster.auto.rebalance.enable"]),
             Tested("only_new_clusters_rebalance_unless_a_setting_says_otherwise");
-        /// How many bytes a second a node receives for the replicas that such a rebalance adds.
+        /// The pause between two automatic rebalances that no join has caused. They follow bytes
+        /// and traffic as those change. 0 is off. It needs cluster version 4.
+        rebalance_interval_ms: i64 = 0, AtLeast(0), Cluster(&["cluster.rebalance.interval.ms"]),
+            Tested("a_disk_that_fills_gives_replicas_away_at_an_interval");
+        /// How long a node or a disk may be dead before its replicas and its vote move elsewhere.
+        /// 0 is off. It needs cluster version 4.
+        heal_after_ms: i64 = 0, AtLeast(0), Cluster(&["cluster.heal.after.ms"]),
+            Tested("a_dead_node_is_replaced_if_asked");
+        /// How many bytes a second a node receives for the replicas that the controller adds.
         rebalance_bytes_per_second: i64 = 64 << 20, AtLeast(1), Cluster(&["cluster.rebalance.bytes.per.second"]),
             Tested("a_new_node_gets_its_share_at_the_set_rate");
         /// How long it may take to open a connection to another node, and again to greet it.

@@ -16,7 +16,8 @@ const REPLICATION: &str =
     "leaders send records as they come, and the settings of [cluster] do the rest";
 const SECURITY: &str =
     "TLS, SASL and ACLs are set in streambus.toml, for each listener and in its section security";
-const DIRECTORIES: &str = "one data directory has logs and sorted tables, no segments";
+const DIRECTORIES: &str =
+    "a data directory has logs and sorted tables, no segments, and a scheduler of its own";
 const SHARE: &str =
     "share groups have one assignor, and keep their state with the offsets of groups";
 const STREAMS: &str = "there are no streams groups";
@@ -113,7 +114,6 @@ pub(crate) const ABSENT: &[Setting] = &[
     absent(&["controller.quota.window.num"], Kind::Int, Preset::Text("11"), QUOTAS),
     absent(&["controller.quota.window.size.seconds"], Kind::Int, Preset::Text("1"), QUOTAS),
     absent(&["controller.socket.timeout.ms"], Kind::Int, Preset::Text("30000"), QUORUM),
-    absent(&["cordoned.log.dirs"], Kind::List, Preset::Text(""), DIRECTORIES),
     absent(&["create.topic.policy.class.name"], Kind::Class, Preset::Unset, PLUGINS),
     absent(&["delegation.token.expiry.check.interval.ms"], Kind::Long, Preset::Text("3600000"), SECURITY),
     absent(&["delegation.token.expiry.time.ms"], Kind::Long, Preset::Text("86400000"), SECURITY),

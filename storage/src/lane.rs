@@ -265,6 +265,14 @@ impl Lane {
         Some(self.state.borrow().partition(key)?.bytes())
     }
 
+    /// The bytes that were appended to the partition since the lane was opened.
+    pub fn appended_bytes(&self, key: PartitionKey) -> u64 {
+        let state = self.state.borrow();
+        state
+            .partition(key)
+            .map_or(0, |partition| partition.appended_bytes)
+    }
+
     /// The leader epochs of the partition's records, in order, each with its first offset.
     pub fn leader_epochs(&self, key: PartitionKey) -> Vec<(LeaderEpoch, Offset)> {
         let state = self.state.borrow();
@@ -444,6 +452,14 @@ impl Lane {
         self.wake_all();
     }
 
+    /// Writes nothing more, because the disk has failed in another lane. The owner is not informed.
+    pub fn stop_writing(&self) {
+        if !self.has_stopped() {
+            self.state.borrow_mut().status = Status::Stopped("its disk has failed".to_owned());
+            self.wake_all();
+        }
+    }
+
     fn observer(&self) -> Option<Rc<dyn LaneObserver>> {
         self.observer.borrow().as_ref()?.upgrade()
     }
@@ -469,7 +485,8 @@ impl Lane {
         self.state.borrow().status != Status::Running
     }
 
-    fn is_stopped(&self) -> bool {
+    /// Whether the lane has failed, or was closed.
+    pub fn has_stopped(&self) -> bool {
         matches!(self.state.borrow().status, Status::Stopped(_))
     }
 }

@@ -179,6 +179,8 @@ pub(crate) struct Partition {
     pub(crate) cuts: Vec<Cut>,
     /// The number of truncations since the lane was opened.
     pub(crate) truncations: u32,
+    /// The bytes of the batches that were appended since then.
+    pub(crate) appended_bytes: u64,
     /// Whether the owner's state of the producers may be too new, because the log was truncated and
     /// the owner has not read the producers since.
     pub(crate) producers_unseen: bool,
@@ -226,6 +228,7 @@ impl Partition {
             inherited: None,
             cuts: Vec::new(),
             truncations: 0,
+            appended_bytes: 0,
             producers_unseen: false,
             is_being_cut: false,
             manifest_epochs_end: Offset(0),

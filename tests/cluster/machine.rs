@@ -119,7 +119,12 @@ fn disks_are_added_missed_and_replaced() {
     refuses("a", "lanes [1] are in none");
     refuses("unmounted,b", "mount that disk");
     rename("b", "c");
-    refuses("a,b", "mount their disk");
+    let without = site.launch(0, command("a,b"));
+    let listed = || site.good(&format!("disk list --format=json -b {}", without.core));
+    crate::process::eventually("the disk has failed", || {
+        format!("{:?}", listed()).contains("failed")
+    });
+    without.stop();
     assert!(!site.path("b").exists());
     // Disks may be mounted elsewhere, and lanes may change their disks.
     rename("a/lane-0", "c/lane-0");

@@ -54,6 +54,7 @@ mod scrub;
 mod security;
 mod services;
 mod settings;
+mod several_disks;
 mod share_commands;
 mod slow_clients;
 mod slow_disk;

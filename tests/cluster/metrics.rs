@@ -41,7 +41,7 @@ const SECURED: &str = "needs a secured node: tested in `security`";
 
 /// How the names of series begin that `nodes`, `monitoring`, `bed`, `operators` and the services'
 /// runtime test.
-const ELSEWHERE: [&str; 11] = [
+const ELSEWHERE: [&str; 12] = [
     "streambus_connections_refused_total{reason=\"creation_rate\"}",
     "streambus_service_",
     "streambus_cluster_",
@@ -51,6 +51,7 @@ const ELSEWHERE: [&str; 11] = [
     "streambus_group_unmeasured_",
     // The simulator counts these exactly.
     "streambus_share_",
+    "streambus_disks_",
     "streambus_group_rebalances_",
     "streambus_transactions_",
     "streambus_validation_",

@@ -273,7 +273,7 @@ fn an_operator_chooses_the_voters() {
     let [one, _two, dead] = start_all(&site);
     let run = |line: &str| crate::cli::run(one.core, &line.split(' ').collect::<Vec<_>>(), b"");
     let says = |line: &str, part: &str| eventually(line, || run(line).errors.contains(part));
-    says("cluster upgrade finalize", "the cluster has version 3");
+    says("cluster upgrade finalize", "the cluster has version 4");
     says("cluster maintenance 1", "leads no partitions");
     eventually("another node is the controller", || {
         let roles = listed(&one, 1);
@@ -295,7 +295,7 @@ fn an_operator_chooses_the_voters() {
     says("cluster remove-voter 2", "is an observer");
     says("cluster add-voter 2", "start it first");
     let status = run("cluster upgrade status").out;
-    assert_row(&status, &["0", "3", "1", "3"]);
+    assert_row(&status, &["0", "4", "1", "4"]);
     assert_row(&status, &["2", "-", "-", "-"]);
 }
 
@@ -474,7 +474,10 @@ fn an_unclean_election_is_logged_as_an_error() {
     good(other.core, &["topic", "produce", "lines"], b"a");
     leader.kill();
     let _behind = start(&site, 1);
-    crate::outages::is_logged(&site, &["ERROR", "unclean election: the new"]);
+    crate::outages::is_logged(
+        &site,
+        &["ERROR", "unclean election: node", "did not answer"],
+    );
 }
 
 #[test]

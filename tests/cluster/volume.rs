@@ -43,10 +43,21 @@ impl Volume {
 
     /// Drops all that was not synced, lets `end_users` close its files, and mounts it again.
     pub(crate) fn lose_power(&self, end_users: impl FnOnce()) -> Result<(), String> {
+        self.fail()?;
+        self.mount_again(end_users)
+    }
+
+    /// Drops all that was not synced, and fails each access from now on.
+    pub(crate) fn fail(&self) -> Result<(), String> {
         // This works on ext4 too.
         run(Command::new("xfs_io")
             .args(["-x", "-c", "shutdown"])
-            .arg(self.path()))?;
+            .arg(self.path()))
+        .map(drop)
+    }
+
+    /// Lets `end_users` close its files, and mounts it again.
+    pub(crate) fn mount_again(&self, end_users: impl FnOnce()) -> Result<(), String> {
         end_users();
         // The kernel closes the files of a ring a little after its process.
         let unmount = || run(Command::new("umount").arg(self.path())).is_ok();

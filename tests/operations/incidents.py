@@ -122,6 +122,26 @@ def damage(lab, book):
 
 
 @incident
+def failed_disk(lab, book):
+    [node] = lab.configured(1)
+    second, away = node.data.with_name("second"), node.data.with_name("away")
+    node.configure({"data.dirs": [str(node.data), str(second)]})
+    serving(lab)
+    for heading in ["Bring the disk back", "Replace the disk"]:
+        node.must("systemctl stop streambus")
+        second.rename(away)
+        node.start()
+        book.fires("StreamBusDiskFailed")
+        book.shows(node, "second +failed", "a disk has failed")
+        book.is_not_recovered(node)
+        if heading == "Bring the disk back":
+            away.rename(second)
+        book.do(node, heading)
+        book.is_recovered(node)
+        assert records(node) == 10 or heading == "Replace the disk"
+
+
+@incident
 def full_disk(lab, book):
     [node] = lab.configured(1, {"storage.min_free_bytes": "24MiB"})
     call("mount", "-t", "tmpfs", "-o", "size=192m", "tmpfs", node.data.parent)

@@ -22,6 +22,8 @@ use crate::checkers::disk::FileOnDisk;
 
 /// Where every node keeps its data.
 pub const DATA_DIR: &str = "/data";
+/// Where a second disk is mounted. So what strikes the whole data directory strikes both disks.
+pub const SECOND_DIR: &str = "/data/second";
 /// The bootstrap port of the listener that shows cores.
 pub const CORE_PORT: u16 = 9_092;
 /// The bootstrap port of the listener that shows the node.
@@ -305,7 +307,10 @@ impl Node {
     pub fn files(&self) -> Vec<FileOnDisk> {
         let files = self.world.disk(self.host).files();
         let below = files.into_iter().filter_map(|(path, bytes)| {
-            let path = path.strip_prefix(DATA_DIR).ok()?;
+            let path = path
+                .strip_prefix(SECOND_DIR)
+                .or(path.strip_prefix(DATA_DIR))
+                .ok()?;
             Some(FileOnDisk {
                 path: path.to_string_lossy().into_owned(),
                 bytes,
@@ -314,9 +319,17 @@ impl Node {
         below.collect()
     }
 
-    /// The directory of one of its lanes.
-    pub fn lane_dir(lane: usize) -> PathBuf {
-        Path::new(DATA_DIR).join(format!("lane-{lane}"))
+    /// The directory of one of its lanes. Its disks have got them in turn.
+    pub fn lane_dir(&self, lane: usize) -> PathBuf {
+        let config = self.config.borrow();
+        let directories = config.data.directories();
+        Path::new(directories[lane % directories.len()]).join(format!("lane-{lane}"))
+    }
+
+    /// Whether it runs without one of its disks.
+    pub fn has_failed_disk(&self) -> bool {
+        let health = self.health().filter(|_| self.is_alive());
+        health.is_some_and(|health| !health.troubles().failed_disks.is_empty())
     }
 
     /// Ends the process or the power at once.

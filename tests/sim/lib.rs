@@ -26,4 +26,4 @@ pub mod speed;
 mod swarm;
 mod workload;
 
-pub use swarm::{FIRST_CACHING_SEED, FIRST_CLUSTER_SEED, FIRST_SHARE_SEED};
+pub use swarm::{FIRST_CACHING_SEED, FIRST_CLUSTER_SEED, FIRST_DISKS_SEED, FIRST_SHARE_SEED};

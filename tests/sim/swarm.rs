@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use streambus_settings::Config;
 
+use crate::cluster::{DATA_DIR, SECOND_DIR};
 use crate::dice::Dice;
 use crate::history::Acks;
 
@@ -18,7 +19,8 @@ pub const FIRST_CACHING_SEED: u64 = 7_000_000;
 
 fn caches(seed: u64) -> bool {
     let is_in_range = (FIRST_CACHING_SEED..FIRST_CACHING_SEED + 1_000_000).contains(&seed);
-    (is_in_range && !upgrades(seed)) || (has_share_group(seed) && seed % 7 == 3)
+    (is_in_range && !upgrades(seed))
+        || ((has_share_group(seed) || has_two_disks(seed)) && seed % 7 == 3)
 }
 
 /// The million seeds from this one on have a share group, unless they upgrade.
@@ -27,6 +29,13 @@ pub const FIRST_SHARE_SEED: u64 = 8_000_000;
 /// Whether a seed has a share group.
 pub(crate) fn has_share_group(seed: u64) -> bool {
     (FIRST_SHARE_SEED..FIRST_SHARE_SEED + 1_000_000).contains(&seed) && !upgrades(seed)
+}
+
+/// The million seeds from this one on have two disks in each node, unless they upgrade.
+pub const FIRST_DISKS_SEED: u64 = 9_000_000;
+
+fn has_two_disks(seed: u64) -> bool {
+    (FIRST_DISKS_SEED..FIRST_DISKS_SEED + 1_000_000).contains(&seed) && !upgrades(seed)
 }
 
 /// What a cluster is made with.
@@ -70,7 +79,10 @@ impl ClusterMix {
 
 /// What each node is made with.
 #[derive(Debug, Clone, Copy)]
+#[expect(clippy::struct_excessive_bools, reason = "each trait is there or not")]
 pub(crate) struct NodeMix {
+    /// Whether every other lane is on a second disk.
+    pub(crate) has_two_disks: bool,
     /// Cores at the first start.
     pub(crate) cores: usize,
     /// Lanes, for good.
@@ -103,6 +115,11 @@ impl NodeMix {
     pub(crate) fn configure(&self, config: &mut Config) {
         config.node.cores = self.cores;
         config.data.lanes = self.lanes;
+        if self.has_two_disks {
+            // The controller then moves replicas too, between faults.
+            config.cluster.heal_after_ms = self.adopts.into();
+            config.data.dirs.0 = vec![DATA_DIR.to_owned(), SECOND_DIR.to_owned()];
+        }
         config.storage.wal_file_bytes = self.wal_file_bytes;
         config.storage.memtable_bytes = self.memtable_bytes;
         config.storage.memtables_kept_bytes = Some(self.memtables_kept_bytes);
@@ -452,6 +469,10 @@ impl Mix {
         if seed >= FIRST_CLUSTER_SEED {
             let cluster = ClusterMix::draw(work);
             mix.make_cluster(cluster, faults);
+            if has_two_disks(seed) {
+                // A disk that has failed is suspect, so it can't stand in for one that is lost.
+                mix.faults.kinds.retain(|kind| *kind != FaultKind::Wipe);
+            }
             // Only one disk may lose records, and only if another one has each committed record.
             let is_wiped = mix.faults.kinds.contains(&FaultKind::Wipe);
             mix.restores = may_restore(seed) && cluster.in_sync_min > 1 && !is_wiped;
@@ -513,9 +534,10 @@ fn node(seed: u64, work: &Dice, cores: usize) -> NodeMix {
     };
     let wal_file_bytes = *work.one_of(&[128 << 10, 256 << 10, 512 << 10]);
     let memtable_bytes = *work.one_of(&[64 << 10, 128 << 10, 384 << 10]);
-    let lanes = work.count(1, 3);
+    let lanes = work.count(1, 3) + usize::from(has_two_disks(seed));
     let crowded = has_crowd(seed);
     NodeMix {
+        has_two_disks: has_two_disks(seed),
         cores: if crowded { 2 } else { cores },
         lanes: if crowded { lanes.max(2) } else { lanes },
         shows_cores: work.percent(60),
@@ -579,6 +601,9 @@ fn fault_mix(seed: u64, faults: &Dice) -> FaultMix {
     }
     if refuses(seed) {
         kinds.extend(REFUSAL);
+    }
+    if has_two_disks(seed) {
+        kinds.extend([FaultKind::FailSync, FaultKind::FailWrites]);
     }
     FaultMix {
         kinds,

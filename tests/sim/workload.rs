@@ -249,6 +249,10 @@ async fn act(scene: &Rc<Scene>) -> Result<(), Breach> {
         let moving = replicas::keep_reassigning(Rc::clone(scene), pause);
         tasks.push(scene.world.spawn_on(scene.client().0, moving));
     }
+    if scene.mix.node.has_two_disks {
+        let moving = replicas::keep_changing_disks(Rc::clone(scene));
+        tasks.push(scene.world.spawn_on(scene.client().0, moving));
+    }
     let upgrading = is_upgraded.then(|| upgrade::begin(scene));
     let backup = faults::run(scene).await;
     drop(upgrading);

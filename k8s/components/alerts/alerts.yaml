@@ -107,6 +107,13 @@ spec:
       for: 2m
       labels:
         severity: critical
+    - alert: StreamBusDiskFailed
+      annotations:
+        runbook_url: ops/manual/runbooks/failed-disk.md
+        summary: '{{ $labels.instance }} runs without {{ $value }} of its disks.'
+      expr: streambus_disks_failed > 0
+      labels:
+        severity: critical
     - alert: StreamBusDiskFull
       annotations:
         runbook_url: ops/manual/runbooks/full-disk.md
@@ -126,7 +133,8 @@ spec:
       annotations:
         runbook_url: ops/manual/runbooks/high-latency.md
         summary: The disk of {{ $labels.instance }} is slow, so other nodes lead its partitions.
-      expr: streambus_cluster_slow_disk > 0 unless max without (core) (streambus_low_space) > 0
+      expr: (streambus_cluster_slow_disk > 0 unless max without (core) (streambus_low_space) > 0) or streambus_disks_slow
+        > 0
       for: 5m
       labels:
         severity: warning

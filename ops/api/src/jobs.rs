@@ -22,6 +22,8 @@ const REMEMBERED_MAX: usize = 64;
 pub(crate) enum JobName {
     Rebalance,
     Decommission(i32),
+    /// Of this node and directory.
+    Drain(i32, String),
     /// A change of this topic's replication factor.
     Resize(String),
 }

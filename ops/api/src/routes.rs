@@ -3,6 +3,7 @@
 mod acls;
 mod cluster;
 mod decommission;
+mod disks;
 mod events;
 mod groups;
 mod load;
@@ -29,6 +30,7 @@ pub(crate) fn all() -> Routes {
         acls::routes(),
         cluster::routes(),
         decommission::routes(),
+        disks::routes(),
         events::routes(),
         groups::routes(),
         load::routes(),

@@ -25,7 +25,7 @@ pub struct Checkup {
     pub disks: Vec<LogDir>,
 }
 
-fn briefly<T>(client: &mut Client, ask: impl FnOnce(&mut Client) -> T) -> T {
+pub(crate) fn briefly<T>(client: &mut Client, ask: impl FnOnce(&mut Client) -> T) -> T {
     client.with_timeout(ANSWER_WITHIN, |client| client.with_patience(PATIENCE, ask))
 }
 

@@ -11,7 +11,7 @@ use streambus_settings::units::count;
 use crate::membership::set_maintenance;
 use crate::mover::carry_out;
 use crate::nodes::Node;
-use crate::survey::{Move, Survey};
+use crate::survey::{Plan, Survey};
 use crate::{ErrorKind, Hint, PlannedReassignment, Result, Watcher};
 
 /// How long to wait for a silent node to answer, or to count as down.
@@ -85,7 +85,7 @@ impl DecommissionProgress {
 }
 
 /// Where the partitions of a node go. One that is on its way to a dead node gets another.
-fn left(survey: &Survey, from: &Node) -> Result<Vec<Move>> {
+fn left(survey: &Survey, from: &Node) -> Result<Plan> {
     let leaves = |partition: usize, node: usize| {
         let (partition, node) = (&survey.partitions[partition], &survey.nodes[node]);
         let never_arrives = node.brokers.is_empty() && node.is_among(&partition.awaited);
@@ -97,6 +97,10 @@ fn left(survey: &Survey, from: &Node) -> Result<Vec<Move>> {
     }
     let planned = layout.replaced(leaves).map_err(|short| {
         let partition = &survey.partitions[short.partition];
+        if short.lacks_room {
+            let name = &partition.name;
+            return ErrorKind::Conflict.because(format!("no other node has room for {name}; add a node or a disk, or delete records"));
+        }
         ErrorKind::Conflict.because(format!(
             "{0} has {1} and there is no further node to take the one of node {2}; add a node first, or start one",
             partition.name,
@@ -136,7 +140,7 @@ mod tests {
             (4, ids(&[0, 2_000])),
             (3, ids(&[2_000])),
         ];
-        assert_eq!(left(&survey, &survey.nodes[1]).unwrap(), expected);
+        assert_eq!(left(&survey, &survey.nodes[1]).unwrap().moves, expected);
     }
 
     #[test]

@@ -18,6 +18,7 @@
 pub mod acls;
 pub mod checkup;
 pub mod decommission;
+pub mod disks;
 mod error;
 pub mod groups;
 pub mod health;

@@ -11,7 +11,7 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_settings::units::count;
 
 use crate::nodes::ids;
-use crate::survey::{Move, Survey};
+use crate::survey::{Move, Plan, Survey};
 use crate::{ErrorKind, Hint, Result};
 
 /// How often to look whether partitions have moved.
@@ -29,16 +29,16 @@ pub type Watcher<'a> = dyn FnMut(&str) -> bool + 'a;
 pub(crate) fn carry_out(
     client: &mut Client,
     watcher: &mut Watcher<'_>,
-    mut left: impl FnMut(&Survey) -> Result<Vec<Move>>,
+    mut left: impl FnMut(&Survey) -> Result<Plan>,
 ) -> Result<()> {
     let mut tries: BTreeMap<TopicPartition, usize> = BTreeMap::new();
     loop {
         let survey = Survey::take(client)?;
         let left = left(&survey)?;
-        if left.is_empty() || !watcher(&progress(&survey, &left)) {
+        if left.moves.is_empty() || !watcher(&progress(&survey, &left.moves)) {
             return Ok(());
         }
-        let mut moves = Vec::new();
+        let (mut moves, mut directories) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
         for (at, to) in next(&survey, &left) {
             let name = &survey.partitions[*at].name;
             let asked = tries.entry(name.clone()).or_default();
@@ -48,13 +48,24 @@ pub(crate) fn carry_out(
                     .because(format!("{name} does not move to {}; try again", ids(to)))
                     .hinting(Hint::Health));
             }
-            moves.push((name.clone(), Some(to.clone())));
+            if survey.partitions[*at].target != *to {
+                moves.push((name.clone(), Some(to.clone())));
+            }
+            for directory in left.directories_of(*at) {
+                directories.entry(directory).or_default().push(name.clone());
+            }
         }
+        let mut outcomes = Vec::new();
         if !moves.is_empty() {
-            for (what, outcome) in client.move_partitions(moves)? {
-                if let Some(refusal) = outcome.err().filter(|it| !may_pass(it.code)) {
-                    return Err(ClientError::Refused { what, refusal }.into());
-                }
+            outcomes = client.move_partitions(moves)?;
+        }
+        // A replica that was just added begins again in its directory, so nothing is copied twice.
+        for ((broker, path), partitions) in directories {
+            outcomes.extend(client.move_to_disk(*broker, path, partitions)?);
+        }
+        for (what, outcome) in outcomes {
+            if let Some(refusal) = outcome.err().filter(|it| !may_pass(it.code)) {
+                return Err(ClientError::Refused { what, refusal }.into());
             }
         }
         sleep(LOOK_EVERY);
@@ -68,17 +79,21 @@ fn may_pass(code: ErrorCode) -> bool {
         ErrorCode::UnknownTopicOrPartition
             | ErrorCode::EligibleLeadersNotAvailable
             | ErrorCode::NotController
+            | ErrorCode::ReplicaNotAvailable
+            | ErrorCode::KafkaStorageError
             | ErrorCode::RequestTimedOut
     )
 }
 
 /// The reassignments to ask for now. One that waits for a node copies nothing, so it holds up no
 /// other.
-fn next<'a>(survey: &Survey, left: &'a [Move]) -> Vec<&'a Move> {
-    let has_begun = |(at, to): &&Move| survey.partitions[*at].target == *to;
+fn next<'a>(survey: &Survey, plan: &'a Plan) -> Vec<&'a Move> {
+    let left = &plan.moves;
+    let has_begun = |(at, to): &&Move| survey.heads_for(*at, to, plan.directories_of(*at));
     let is_copying = |(at, _): &&Move| {
         let partition = &survey.partitions[*at];
-        partition.has_leader && partition.awaited.iter().any(|id| !survey.is_down(*id))
+        let has_running_target = partition.awaited.iter().any(|id| !survey.is_down(*id));
+        partition.changes_lane || (partition.has_leader && has_running_target)
     };
     let copying = left.iter().filter(has_begun).filter(is_copying).count();
     let waiting = left.iter().filter(|one| !has_begun(one));
@@ -129,9 +144,11 @@ mod tests {
             partitions.extend([[&[0][..], &[], &[]]; 2]);
             let survey = survey(&[1, 1, 0], &partitions);
             let new = [49, 50].map(|at| (at, ids(&[1_000])));
-            let left = survey.with_waiting(new.to_vec(), |_| true);
+            let mut plan = Plan::default();
+            plan.moves = new.to_vec();
+            let left = survey.with_waiting(plan, |_| true);
             assert_eq!(next(&survey, &left).len(), begun, "{moving:?}");
-            assert_eq!(progress(&survey, &left), line);
+            assert_eq!(progress(&survey, &left.moves), line);
         }
     }
 }

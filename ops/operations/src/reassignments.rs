@@ -44,7 +44,7 @@ fn cores_of(numbers: Vec<i32>, survey: &Survey, replicas: &[BrokerId]) -> Result
             .find(|id| survey.nodes[node].ids.contains(id));
         let core = (0..loads[node].len()).min_by_key(|core| loads[node][*core].replicas);
         let core = core.unwrap_or(0);
-        Ok(own.map_or_else(|| survey.broker(Site { node, core }), |own| *own))
+        Ok(own.map_or_else(|| survey.broker(Site::on(node, core)), |own| *own))
     };
     numbers.into_iter().map(broker).collect()
 }
@@ -89,6 +89,8 @@ pub fn begin(
         let to = holders.brokers(client, &from)?;
         check_brokers(&to, &nodes)?;
         planned.push(PlannedReassignment {
+            directories: Vec::new(),
+            bytes_to_copy: None,
             partition,
             from,
             to,

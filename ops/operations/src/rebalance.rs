@@ -1,4 +1,4 @@
-//! Evens out replicas and leaders over the nodes and their cores.
+//! Evens out bytes, traffic, replicas and leaders over the nodes, their disks and their cores.
 
 use std::collections::BTreeMap;
 
@@ -10,14 +10,14 @@ use streambus_rules::rebalance::{ClusterLayout, Load};
 use streambus_settings::units::count;
 
 use crate::mover::carry_out;
-use crate::survey::{Move, Survey};
+use crate::survey::{Plan, Survey};
 use crate::{ErrorKind, PlannedReassignment, Result, Watcher};
 
 /// Waits for the partitions that move already.
 pub fn await_moving(client: &mut Client, watcher: &mut Watcher<'_>) -> Result<()> {
     // A plan can't use partitions that move. Those that need a dead node may never arrive.
     carry_out(client, watcher, |survey| {
-        Ok(survey.with_waiting(Vec::new(), |partition| {
+        Ok(survey.with_waiting(Plan::default(), |partition| {
             partition.has_leader && !partition.replicas.iter().any(|id| survey.is_down(*id))
         }))
     })
@@ -36,7 +36,7 @@ fn may_change_cores(client: &mut Client, survey: &Survey) -> Result<bool> {
 /// The moves that make a cluster even.
 pub struct RebalancePlan {
     survey: Survey,
-    moves: Vec<Move>,
+    moves: Plan,
     after: ClusterLayout,
 }
 
@@ -94,6 +94,24 @@ impl RebalancePlan {
                 )
             })
             .collect();
+        for ((node, planned), known) in nodes.iter().zip(&layout.nodes).zip(&self.survey.disks) {
+            let closed = planned
+                .disks
+                .iter()
+                .zip(known)
+                .filter(|(it, _)| planned.is_open && !it.is_open);
+            lines.extend(closed.map(|(_, disk)| {
+                let state = if disk.is_cordoned {
+                    "cordoned"
+                } else {
+                    &disk.state
+                };
+                format!(
+                    "{} of node {} gets no replicas: it is {state}",
+                    disk.path, node.number
+                )
+            }));
+        }
         let pinned = layout.partitions.iter().filter(|it| it.is_pinned).count();
         if pinned > 0 {
             let pinned = count(pinned as u64, "partition");
@@ -106,26 +124,33 @@ impl RebalancePlan {
 
     /// Moves the partitions, and waits for that.
     pub fn apply(&self, client: &mut Client, watcher: &mut Watcher<'_>) -> Result<()> {
-        let wanted = self.moves.iter().map(|(at, to)| {
+        let wanted = self.moves.moves.iter().map(|(at, to)| {
             let partition = &self.survey.partitions[*at];
-            (&partition.name, (&partition.target, to))
+            (
+                &partition.name,
+                (&partition.target, to, self.moves.directories_of(*at)),
+            )
         });
         let wanted: BTreeMap<_, _> = wanted.collect();
         carry_out(client, watcher, |now| {
-            let mut left = Vec::new();
+            let mut left = Plan::default();
             for (at, partition) in now.partitions.iter().enumerate() {
-                let Some((from, to)) = wanted.get(&partition.name).copied() else {
+                let Some((from, to, directories)) = wanted.get(&partition.name).copied() else {
                     continue;
                 };
-                // Otherwise it has arrived, or somebody else has moved it.
-                if partition.target == *if partition.is_moving { to } else { from } {
+                let has_arrived = !partition.is_moving && now.heads_for(at, to, directories);
+                // Otherwise somebody else has moved it.
+                let is_ours =
+                    partition.target == *to || (partition.target == *from && !partition.is_moving);
+                if is_ours && !has_arrived {
                     check_running(now, to)?;
-                    left.push((at, to.clone()));
+                    left.moves.push((at, to.clone()));
+                    left.directories.insert(at, directories.to_vec());
                 }
             }
             Ok(left)
         })?;
-        let reordered = wanted.iter().filter(|(_, (from, to))| from[0] != to[0]);
+        let reordered = wanted.iter().filter(|(_, (from, to, _))| from[0] != to[0]);
         let reordered: Vec<TopicPartition> = reordered.map(|(name, _)| (*name).clone()).collect();
         // The controller elects each preferred leader within seconds anyway, so refusals are fine.
         for some in reordered.chunks(1_000) {
@@ -167,6 +192,8 @@ mod tests {
             partition: TopicPartition::new("t", 0),
             from: vec![BrokerId(0)],
             to: vec![BrokerId(1_000)],
+            directories: Vec::new(),
+            bytes_to_copy: None,
         };
         assert_eq!(plan.summary().moves, [moved]);
         assert_eq!(plan.summary().nodes, nodes.collect::<Vec<_>>());

@@ -6,7 +6,7 @@ use streambus_settings::topics::WANTED_REPLICAS;
 use streambus_settings::units::count;
 
 use crate::mover::carry_out;
-use crate::survey::{Move, Survey};
+use crate::survey::{Plan, Survey};
 use crate::{ErrorKind, Field, Result, Watcher, topics};
 
 /// Whether a topic has this replication factor, or gets it as nodes join.
@@ -46,7 +46,7 @@ pub fn change(
     carry_out(client, watcher, |survey| left(survey, topic, factor))
 }
 
-fn left(survey: &Survey, topic: &str, factor: i16) -> Result<Vec<Move>> {
+fn left(survey: &Survey, topic: &str, factor: i16) -> Result<Plan> {
     let refused = |why| {
         ErrorKind::Conflict
             .because(format!("{factor} is refused: {why}"))
@@ -58,7 +58,11 @@ fn left(survey: &Survey, topic: &str, factor: i16) -> Result<Vec<Move>> {
     let Some((_, first)) = partitions.find(|(one, _)| *one.name.topic == *topic) else {
         return Err(refused(format!("topic {topic} was deleted")));
     };
-    let planned = survey.layout.resized(first.topic, replicas).map_err(|_| {
+    let planned = survey.layout.resized(first.topic, replicas).map_err(|short| {
+        if short.lacks_room {
+            let name = &survey.partitions[short.partition].name;
+            return refused(format!("no further node has room for {name}; add a node or a disk, or delete records"));
+        }
         let open = survey.layout.nodes.iter().filter(|node| node.is_open);
         refused(format!(
             "each replica needs a node of its own, and the cluster has {} in full service; add or start nodes, or ask for fewer; only a new topic may wait for nodes, because some tools that create topics take each core for a broker",
@@ -77,8 +81,11 @@ mod tests {
     fn a_factor_needs_as_many_running_nodes() {
         // Node 2 is down, and its replica is the one to go.
         let survey = survey(&[2, 2, 0], &[[&[1], &[], &[]], [&[2_000, 1_000], &[], &[]]]);
-        assert_eq!(left(&survey, "t", 1).unwrap(), [(1, ids(&[1_000]))]);
-        assert_eq!(left(&survey, "t", 2).unwrap(), [(0, ids(&[1, 1_001]))]);
+        assert_eq!(left(&survey, "t", 1).unwrap().moves, [(1, ids(&[1_000]))]);
+        assert_eq!(
+            left(&survey, "t", 2).unwrap().moves,
+            [(0, ids(&[1, 1_001]))]
+        );
         for (factor, part) in [(0, "at least 1"), (-1, "at least 1"), (3, "has 2 nodes")] {
             let error = left(&survey, "t", factor).unwrap_err().to_string();
             assert!(error.contains(part), "{error}");

@@ -1,8 +1,10 @@
 //! Where all replicas are, in the form that plans take.
 
+mod weights;
+
 use std::collections::BTreeMap;
 
-use streambus_client::blocking::{Client, MovingPartition};
+use streambus_client::blocking::{Client, MovingPartition, NodeDisk};
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_proto::ids::BrokerId;
@@ -16,6 +18,8 @@ pub(crate) struct Survey {
     pub(crate) nodes: Vec<Node>,
     pub(crate) partitions: Vec<Surveyed>,
     pub(crate) layout: ClusterLayout,
+    /// The disks of each node, as far as plans can use them.
+    pub(crate) disks: Vec<Vec<NodeDisk>>,
 }
 
 /// One partition.
@@ -29,10 +33,30 @@ pub(crate) struct Surveyed {
     pub(crate) awaited: Vec<BrokerId>,
     pub(crate) is_moving: bool,
     pub(crate) has_leader: bool,
+    /// The node and the disk of each replica now, as far as they are known.
+    pub(crate) disks: Vec<(usize, usize)>,
+    /// Whether a replica is being copied to another lane of its node.
+    pub(crate) changes_lane: bool,
 }
 
 /// A partition, as an index into [`Survey::partitions`], and the brokers that it should be on.
 pub(crate) type Move = (usize, Vec<BrokerId>);
+
+/// What is to move.
+#[derive(Debug, Default)]
+pub(crate) struct Plan {
+    pub(crate) moves: Vec<Move>,
+    /// By partition: the brokers with several directories that get a replica, and its directory.
+    pub(crate) directories: BTreeMap<usize, Vec<(BrokerId, String)>>,
+    /// By partition: what is copied, if that is known.
+    bytes: BTreeMap<usize, u64>,
+}
+
+impl Plan {
+    pub(crate) fn directories_of(&self, partition: usize) -> &[(BrokerId, String)] {
+        self.directories.get(&partition).map_or(&[], Vec::as_slice)
+    }
+}
 
 /// A partition that a plan moves.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,15 +67,29 @@ pub struct PlannedReassignment {
     pub from: Vec<BrokerId>,
     /// Its brokers after the plan.
     pub to: Vec<BrokerId>,
+    /// The brokers with several data directories that get a replica, and its directory.
+    pub directories: Vec<(BrokerId, String)>,
+    /// `None` if no node says how large it is, or if it moves already.
+    pub bytes_to_copy: Option<u64>,
+}
+
+impl PlannedReassignment {
+    /// What all these copy, if that is known.
+    pub fn total_bytes(moves: &[PlannedReassignment]) -> Option<u64> {
+        let mut sizes = moves.iter().map(|one| one.bytes_to_copy);
+        sizes.try_fold(0_u64, |sum, bytes| Some(sum.saturating_add(bytes?)))
+    }
 }
 
 impl Survey {
     /// Moves with the names of their partitions.
-    pub(crate) fn named(&self, moves: &[Move]) -> Vec<PlannedReassignment> {
-        let named = moves.iter().map(|(at, to)| PlannedReassignment {
+    pub(crate) fn named(&self, plan: &Plan) -> Vec<PlannedReassignment> {
+        let named = plan.moves.iter().map(|(at, to)| PlannedReassignment {
             partition: self.partitions[*at].name.clone(),
             from: self.partitions[*at].target.clone(),
             to: to.clone(),
+            directories: plan.directories_of(*at).to_vec(),
+            bytes_to_copy: plan.bytes.get(at).copied(),
         });
         named.collect()
     }
@@ -69,7 +107,9 @@ impl Survey {
             node.brokers.truncate(holders);
             nodes.push((node, state == NodeState::Running));
         }
-        Survey::of(nodes, &topics, &moving)
+        let mut survey = Survey::of(nodes, &topics, &moving)?;
+        survey.weigh(client)?;
+        Ok(survey)
     }
 
     /// Each node comes with whether it takes work.
@@ -82,12 +122,14 @@ impl Survey {
             rack: node.brokers.first().and_then(|broker| broker.rack.clone()),
             cores: node.brokers.len().max(1),
             is_open: *is_open,
+            disks: Vec::new(),
         });
         let mut survey = Survey {
             layout: ClusterLayout {
                 nodes: planned.collect(),
                 ..ClusterLayout::default()
             },
+            disks: vec![Vec::new(); nodes.len()],
             nodes: nodes.into_iter().map(|(node, _)| node).collect(),
             partitions: Vec::new(),
         };
@@ -107,6 +149,8 @@ impl Survey {
                     is_moving: moves.is_some(),
                     has_leader: partition.leader.is_some(),
                     name,
+                    disks: Vec::new(),
+                    changes_lane: false,
                 };
                 survey.add(number, surveyed, is_behind)?;
             }
@@ -141,7 +185,7 @@ impl Survey {
             // A node that is down lists no cores.
             let cores = &mut self.layout.nodes[node].cores;
             *cores = (*cores).max(core + 1);
-            replicas.push(Site { node, core });
+            replicas.push(Site::on(node, core));
             behind.extend(is_behind(broker).then_some(node));
         }
         if !replicas.is_empty() {
@@ -150,6 +194,7 @@ impl Survey {
                 replicas,
                 is_pinned: partition.is_moving || !partition.has_leader || !behind.is_empty(),
                 behind,
+                ..LayoutPartition::default()
             });
             self.partitions.push(partition);
         }
@@ -175,28 +220,58 @@ impl Survey {
     }
 
     /// The brokers of a plan. A replica that was about to leave its node stays on its core.
-    pub(crate) fn moves(&self, plan: Vec<PlannedMove>) -> Vec<Move> {
-        let with_brokers = |PlannedMove { partition, to }| {
+    pub(crate) fn moves(&self, planned: Vec<PlannedMove>) -> Plan {
+        let mut plan = Plan::default();
+        for one in planned {
+            let (at, bytes) = (one.partition, self.layout.bytes_to_copy(&one));
             let Surveyed {
-                replicas, target, ..
-            }: &Surveyed = &self.partitions[partition];
-            let brokers = to.into_iter().map(|site: Site| {
+                replicas,
+                target,
+                disks,
+                ..
+            } = &self.partitions[at];
+            let mut brokers = Vec::new();
+            for site in one.to {
                 let node = &self.nodes[site.node];
                 let own = replicas.iter().find(|id| node.ids.contains(id)).copied();
                 let kept = own.filter(|_| !node.is_among(target));
-                kept.unwrap_or_else(|| self.broker(site))
-            });
-            (partition, brokers.collect())
+                let (broker, known) = (
+                    kept.unwrap_or_else(|| self.broker(site)),
+                    &self.disks[site.node],
+                );
+                let is_new = kept.is_none() && !self.layout.partitions[at].replicas.contains(&site);
+                if is_new && known.len() > 1 {
+                    let directory = (broker, known[site.disk].path.clone());
+                    plan.directories.entry(at).or_default().push(directory);
+                }
+                brokers.push(broker);
+            }
+            plan.bytes
+                .extend((!disks.is_empty()).then_some((at, bytes)));
+            plan.moves.push((at, brokers));
+        }
+        plan
+    }
+
+    /// Whether a partition has these brokers and directories, or is on its way to them.
+    pub(crate) fn heads_for(
+        &self,
+        at: usize,
+        to: &[BrokerId],
+        directories: &[(BrokerId, String)],
+    ) -> bool {
+        let is_there = |(broker, path): &(BrokerId, String)| {
+            let mut sites = self.layout.partitions[at].replicas.iter();
+            let site = sites.find(|site| Some(site.node) == self.node_of(*broker));
+            site.and_then(|it| self.disks[it.node].get(it.disk))
+                .is_some_and(|it| it.path == *path)
         };
-        plan.into_iter().map(with_brokers).collect()
+        self.partitions[at].target == to && directories.iter().all(is_there)
     }
 
     /// Adds the partitions to a plan that it leaves alone and that one must wait for.
-    pub(crate) fn with_waiting(
-        &self,
-        mut moves: Vec<Move>,
-        waits: impl Fn(&Surveyed) -> bool,
-    ) -> Vec<Move> {
+    pub(crate) fn with_waiting(&self, mut plan: Plan, waits: impl Fn(&Surveyed) -> bool) -> Plan {
+        let moves = &mut plan.moves;
         let planned = moves.len();
         for (at, partition) in self.partitions.iter().enumerate() {
             let found = moves[..planned].binary_search_by_key(&at, |(planned, _)| *planned);
@@ -204,7 +279,7 @@ impl Survey {
                 moves.push((at, partition.target.clone()));
             }
         }
-        moves
+        plan
     }
 }
 

@@ -16,6 +16,7 @@ mod inbox;
 mod leading;
 mod message;
 mod metrics;
+mod polls;
 mod publisher;
 mod reach;
 mod rebalancer;
@@ -344,6 +345,7 @@ impl Quorum {
         let index = self.image.borrow().index().0;
         if is_controller && self.raft.store().term(index) == Ok(term) {
             tracing::info!(term, "this node is the controller now");
+            self.handle.usage.take();
             let image = self.image.borrow().clone();
             let timeout = self.handle.rules().session_timeout;
             self.leading = Some(ControllerState::new(term, image, timeout));
@@ -361,6 +363,7 @@ impl Quorum {
         let disks = heard.iter().filter_map(|one| leading.judge_disk(one));
         let mut commands: Vec<Command> = disks.collect();
         commands.extend(leading.record_lease());
+        commands.extend(leading.polls.due(&leading.image));
         let file = self.handle.file().clone();
         let mut fences = leading.fences(self.handle.own().node, heard, is_due);
         let handle = &self.handle;
@@ -386,9 +389,12 @@ impl Quorum {
         if let Some(leading) = self.leading.as_mut().filter(|_| is_due) {
             leading.next_balance = now() + BALANCE_EVERY;
             let forgotten = leading.forgotten();
-            let rebalance = leading
-                .rebalancer
-                .next(&leading.image, &file, now().since_start());
+            let rebalancer = &mut leading.rebalancer;
+            rebalancer.usage = self.handle.usage.take();
+            let rebalance = rebalancer.next(&leading.image, &file, now().since_start());
+            if rebalancer.wants_usage {
+                self.handle.usage_wanted.notify_one();
+            }
             for command in rebalance {
                 if self.decide(&command, &file).is_err() {
                     // The next plan has what is dropped here.
@@ -417,14 +423,14 @@ impl Quorum {
         }
         let image = self.image.borrow();
         let others = image.voters().iter();
-        let own = match image.availability(self.handle.own().node) {
+        let own = match image.voter_availability(self.handle.own().node) {
             _ if self.handle.resigns() => NodeAvailability::OutOfService,
             // It has just started.
             NodeAvailability::OutOfService => return,
             availability => availability,
         };
-        let others =
-            others.filter(|voter| voter.raft_id != raft.id && image.availability(voter.node) < own);
+        let others = others
+            .filter(|voter| voter.raft_id != raft.id && image.voter_availability(voter.node) < own);
         let has = |id| raft.prs().get(id).map_or(0, |progress| progress.matched);
         let next = others.max_by_key(|voter| has(voter.raft_id));
         let next = next.map(|voter| voter.raft_id);

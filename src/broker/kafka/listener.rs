@@ -298,7 +298,7 @@ impl Routing for ClusterView<'_> {
 
     fn offline_of(&self, place: &PartitionPlace) -> Vec<BrokerId> {
         let replicas = place.replicas.iter();
-        let offline = replicas.filter(|copy| !self.image.serves(copy.node));
+        let offline = replicas.filter(|copy| !self.image.replica_serves(place, copy.node));
         let brokers = offline.map(|copy| self.broker_of(copy.node, copy.lane));
         brokers.collect()
     }

@@ -21,7 +21,7 @@ impl Broker {
     }
 
     fn stats(&self) -> CoreStats {
-        let lanes: Vec<LaneStats> = self.shard.lanes().map(|lane| lane.stats()).collect();
+        let lanes: Vec<LaneStats> = self.shard.lanes().map(|(_, lane)| lane.stats()).collect();
         let sum = |of: fn(&LaneStats) -> u64| lanes.iter().map(of).sum::<u64>();
         let stalls = longest_stalls().into_iter().map(|stall| StallStats {
             task: stall.task,

@@ -8,8 +8,10 @@ use streambus_metadata::{Command, Decision, Delta, MetadataIndex};
 use streambus_rules::lease::Lease;
 use streambus_shards::{CoreId, Mesh, MeshSeed, Traffic, mesh_seeds, spawn, timeout};
 
+use crate::control::usage::ClusterUsage;
 use crate::control::{Leaseholder, Publish, QuorumState, Submit, stops};
 use crate::peers::CoreConnection;
+use crate::shard::remote_asks::cluster_usage;
 use crate::shard::{Shard, asks};
 
 /// What core 0 asks the control thread.
@@ -29,6 +31,15 @@ enum CoresAsk {
     Renew(Lease, Option<Arc<QuorumState>>),
     /// Only the core that another node has called.
     Serve(Box<CoreConnection>),
+    /// Core 0 asks all nodes.
+    Weigh,
+}
+
+/// What the cores answer. Each ask fills only its own part.
+#[derive(Default)]
+struct CoresAnswer {
+    commit_time: Duration,
+    usage: ClusterUsage,
 }
 
 /// How long a stop waits for the control thread. Longer than all steps of a hand-over.
@@ -41,7 +52,7 @@ const THREAD: CoreId = CoreId(1);
 /// Creates one end of the link, on its own thread.
 pub(super) struct LinkSeed(
     MeshSeed<ControlAsk, Option<Decision>>,
-    MeshSeed<CoresAsk, Duration>,
+    MeshSeed<CoresAsk, CoresAnswer>,
 );
 
 /// The seeds for core 0 and for the control thread.
@@ -56,17 +67,16 @@ impl LinkSeed {
         serve(self.1, move |asked| {
             let shard = Rc::clone(&shard);
             async move {
+                let mut answer = CoresAnswer::default();
                 match asked {
-                    CoresAsk::Renew(lease, quorum) => shard.renew(lease, quorum).await,
-                    CoresAsk::Serve(connection) => {
-                        asks::pass_connection(&shard, connection).await;
-                        Duration::ZERO
+                    CoresAsk::Renew(lease, quorum) => {
+                        answer.commit_time = shard.renew(lease, quorum).await;
                     }
-                    CoresAsk::Publish(deltas) => {
-                        shard.publish(&deltas).await;
-                        Duration::ZERO
-                    }
+                    CoresAsk::Serve(connection) => asks::pass_connection(&shard, connection).await,
+                    CoresAsk::Publish(deltas) => shard.publish(&deltas).await,
+                    CoresAsk::Weigh => answer.usage = Box::pin(cluster_usage(&shard)).await,
                 }
+                answer
             }
         });
         ControlLink(serve(self.0, async |_| unreachable!("only core 0 asks")))
@@ -126,7 +136,7 @@ impl Submit for ControlLink {
 
 /// The cores, as the control thread sees them.
 #[derive(Clone)]
-pub(super) struct CoresLink(Mesh<CoresAsk, Duration>);
+pub(super) struct CoresLink(Mesh<CoresAsk, CoresAnswer>);
 
 impl CoresLink {
     /// Passes a connection to its core. Many connections must not take the tickets of the lease.
@@ -136,7 +146,13 @@ impl CoresLink {
         let _ = self.0.call(CORE, Traffic::Work, asked).await;
     }
 
-    async fn ask(&self, asked: CoresAsk) -> Duration {
+    /// The usage of the nodes that answer.
+    pub(super) async fn usage(&self) -> ClusterUsage {
+        let answer = self.0.call(CORE, Traffic::Work, CoresAsk::Weigh).await;
+        answer.unwrap_or_default().usage
+    }
+
+    async fn ask(&self, asked: CoresAsk) -> CoresAnswer {
         // Cores that have stopped need nothing.
         self.0
             .call(CORE, Traffic::Control, asked)
@@ -153,7 +169,7 @@ impl Publish for CoresLink {
 
 impl Leaseholder for CoresLink {
     async fn renew(&self, lease: Lease, quorum: Option<Arc<QuorumState>>) -> Duration {
-        self.ask(CoresAsk::Renew(lease, quorum)).await
+        self.ask(CoresAsk::Renew(lease, quorum)).await.commit_time
     }
 }
 

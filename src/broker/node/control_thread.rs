@@ -10,8 +10,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use streambus_metadata::commands::{LoseCache, SuspectNode};
-use streambus_metadata::{Command, DataDirectory, Decision, NodeFile, SECOND_VERSION};
+use streambus_metadata::commands::{LoseCache, ReportDisks, SuspectNode};
+use streambus_metadata::{
+    Command, DataDirectory, Decision, FOURTH_VERSION, NodeFile, SECOND_VERSION,
+};
 use streambus_planted as planted;
 use streambus_rules::lease::Lease;
 use streambus_shards::{
@@ -134,6 +136,8 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
     let pass = move |connection| to.clone().pass(connection);
     thread.handle.network().pass_to_cores(pass);
     spawn(Rc::clone(&thread.handle).keep_publishing(cores.clone())).detach();
+    let asked = cores.clone();
+    spawn(Rc::clone(&thread.handle).keep_weighing(async move || asked.usage().await)).detach();
     thread.check_age(starts).await?;
     thread
         .handle
@@ -162,17 +166,19 @@ impl ControlThread {
         if planted::on("suspect-nobody") {
             is_suspect = false;
         }
-        member.is_suspect.store(is_suspect, Ordering::Release);
+        let is_back = |lane| self.handle.had_failed(lane) && !self.start.disks.is_offline(lane);
+        let lanes = (0..self.start.lanes).filter(|lane| is_suspect || is_back(*lane));
+        let lanes = member.suspect_lanes.get_or_init(|| lanes.collect());
         if version < SECOND_VERSION {
             // The node may only have crashed. Its replicas stay in sync, and lead last.
             member.has_torn_tail.fetch_or(is_suspect, Ordering::Release);
             return Ok(());
         }
+        self.note_lost_ends(lanes).await?;
         if is_suspect {
             tracing::warn!(
                 "this data directory is an older copy: the node has run from a later one; its replicas copy what they lack before they count again"
             );
-            self.note_lost_ends().await?;
             let node = member.own.node;
             let raft_id = member.own.raft_id;
             self.submit_at_start(SuspectNode { node, raft_id }.into())
@@ -185,8 +191,8 @@ impl ControlThread {
     }
 
     /// Has compacted replicas copied again, also if the node crashes before that is done.
-    async fn note_lost_ends(&self) -> Result<(), String> {
-        for lane in 0..self.start.lanes {
+    async fn note_lost_ends(&self, lanes: &[u16]) -> Result<(), String> {
+        for lane in lanes.iter().copied() {
             let keys = self.handle.own_replicas(lane).into_iter();
             let lost = keys.map(|key| (key, Holes::AT_THE_END)).collect();
             let holes = Holes::of(&self.start.disks.notes_of(lane)).await?;
@@ -202,6 +208,7 @@ impl ControlThread {
         // A late request of an earlier start may replace the registration. Then it is made again.
         while !self.handle.has_left() {
             self.register(marks.is_empty()).await?;
+            self.report_disks().await?;
             if std::mem::take(&mut is_first) {
                 self.report_lost_cache().await?;
             }
@@ -213,6 +220,21 @@ impl ControlThread {
                 .await;
         }
         Ok(())
+    }
+
+    /// No replica may be elected whose disk has failed before the first heartbeat.
+    async fn report_disks(&self) -> Result<(), String> {
+        let (start, (version, _)) = (&self.start, self.handle.registered_start());
+        let broker_epoch = self
+            .handle
+            .broker_epoch(member(start).registration.incarnation);
+        let is_due = version >= FOURTH_VERSION && start.disks.is_several();
+        let Some(broker_epoch) = broker_epoch.filter(|_| is_due) else {
+            return Ok(());
+        };
+        let (node, disks) = (start.identity.node, start.disks.report(broker_epoch, &[]));
+        self.submit_at_start(ReportDisks { node, disks }.into())
+            .await
     }
 
     /// Tells the cluster which topics may have lost cached records here. The node serves only after

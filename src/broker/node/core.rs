@@ -3,40 +3,32 @@
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use streambus_proto::queries::CATALOGUE_TOPIC;
 use streambus_shards::sync::either;
 use streambus_shards::{
-    CoreContext, Queue, disk, halt, now, spawn, spawn_in, stop_requested, timeout, upkeep_pause,
+    CoreContext, Queue, halt, now, spawn, spawn_in, stop_requested, timeout, upkeep_pause,
 };
-use streambus_storage::LaneConfig;
-use streambus_storage::offline::{self, Depth};
-use streambus_storage::{Lane, RecoveredPartition, Recovery, StorageError};
-use streambus_telemetry::{CoreMetrics, State, WalMetrics, core_stats};
+use streambus_telemetry::{CoreMetrics, State, core_stats};
 
 use super::NodeError;
 use super::control_link::{ControlAsk, ControlLink};
-use super::control_thread;
 use super::listeners::listen;
 use super::metrics::{metadata_metrics, report_metadata};
+use super::open_lanes::{disks_of, lanes_of, open_lanes};
 use super::prepare::{METADATA_DIR, Start, open_metadata};
-use super::repair::repair_at_start;
-use crate::config::lane_config;
+use super::{control_thread, disk_watch};
 use crate::control::log::{MetadataLog, OpenedLog};
 use crate::control::quorum::Rebalancer;
-use crate::control::repair_check::can_spare;
 use crate::control::{Controller, MetadataScrub, Submit, limits};
 use crate::kafka::Broker;
 use crate::replication;
 use crate::shard::asks::{AnyAnswer, AnyAsk};
 use crate::shard::remote::OtherNodes;
+use crate::shard::remote_asks::cluster_usage;
 use crate::shard::replicas::Holes;
-use crate::shard::{
-    DiskSpace, OpenedLane, Shard, Space, check_other_lane, core_moves, gauge, quotas, replicas,
-    saved_producers, upkeep,
-};
+use crate::shard::{Shard, Space, core_moves, gauge, quotas, replicas, upkeep};
 use streambus_metadata::{FIRST_VERSION, Image, NodeFile, NodeView};
 
 /// Opens the lanes of a core, serves until the node stops, and then completes open requests.
@@ -184,13 +176,18 @@ fn begin_control(
     controller: Rc<Controller>,
     log: Option<(Image, MetadataLog)>,
 ) -> Result<Option<ControlLink>, String> {
+    if start.disks.is_several() {
+        spawn(disk_watch::keep_watching(
+            Arc::clone(start),
+            Rc::clone(shard),
+        ))
+        .detach();
+    }
     let Some((image, log)) = log else {
         return control_thread::begin(start, shard, controller).map(Some);
     };
     spawn_in(Queue::Background, upkeep::keep_forgetting(Rc::clone(shard))).detach();
-    if is_rebalancing(&image) {
-        spawn_in(Queue::Background, fill_new_lanes(Rc::clone(shard))).detach();
-    }
+    spawn_in(Queue::Background, keep_rebalancing(Rc::clone(shard))).detach();
     let (publisher, scrub) = (Rc::clone(shard), MetadataScrub::of(&start.config));
     spawn(async move {
         let Err(failed) = controller.run(image, log, scrub, &publisher).await else {
@@ -202,16 +199,21 @@ fn begin_control(
     Ok(None)
 }
 
-fn is_rebalancing(image: &Image) -> bool {
-    image
-        .auto_rebalance()
-        .is_some_and(|state| state.is_due || !state.moving.is_empty())
+fn is_rebalancing(image: &NodeView) -> bool {
+    let state = image.auto_rebalance();
+    state.is_some_and(|state| state.is_due || !state.moving.is_empty())
+        || image.settings().cluster.rebalance_interval_ms > 0
 }
 
-/// Runs the rebalancer of a node that is alone, until its cores are even.
-async fn fill_new_lanes(shard: Rc<Shard>) {
+/// Runs the rebalancer of a node that is alone, whenever it may have work.
+async fn keep_rebalancing(shard: Rc<Shard>) {
     let mut rebalancer = Rebalancer::default();
-    while shard.image(|image| is_rebalancing(image)) && !shard.lifecycle.is_stopping() {
+    while !shard.lifecycle.is_stopping() {
+        let has_work = || shard.image(is_rebalancing).then_some(());
+        shard.lifecycle.watch_cluster(has_work).await;
+        if rebalancer.wants_usage {
+            rebalancer.usage = Some(cluster_usage(&shard).await);
+        }
         for command in
             shard.image(|image| rebalancer.next(image, image.file(), now().since_start()))
         {
@@ -249,7 +251,8 @@ async fn meet_other_nodes(
     if shard.lifecycle.is_stopping() {
         return None;
     }
-    if member.is_suspect.load(Ordering::Acquire) {
+    let suspect_lanes = member.suspect_lanes.get().cloned().unwrap_or_default();
+    if !suspect_lanes.is_empty() {
         // The control thread has added some.
         holes = read_holes().await;
     }
@@ -258,7 +261,7 @@ async fn meet_other_nodes(
     }
     shard.replicas.checks.begin(
         Rc::clone(shard),
-        member.is_suspect.load(Ordering::Acquire),
+        suspect_lanes,
         Duration::from_millis(start.config.cluster.restart_wait_ms),
     );
     replicas::begin_caching(shard, Path::new(&start.config.data.dir));
@@ -331,7 +334,15 @@ async fn report(shard: Rc<Shard>, start: Arc<Start>) {
         upkeep::tend_lanes(&shard);
         upkeep::report(&shard);
         shard.image(|image| (start.around.metadata)(image));
-        health.set_troubles(core, shard.upkeep.figures.troubles());
+        let mut troubles = shard.upkeep.figures.troubles();
+        if let Some(metrics) = &of_node {
+            let failed = start.disks.failed_directories();
+            troubles.failed_disks = failed.map(|it| it.display().to_string()).collect();
+            metrics
+                .disks_failed
+                .set(gauge(troubles.failed_disks.len() as u64));
+        }
+        health.set_troubles(core, troubles);
         upkeep_pause(REPORT_EVERY).await;
     }
 }
@@ -372,210 +383,4 @@ async fn metadata(
         format!("the metadata in {path} was removed during the start; restore it from a copy")
     })?;
     Ok((image, None))
-}
-
-/// Opens the lanes of this core. If the metadata has partitions in a lane, the lane must exist. A
-/// new, empty lane would assign their offsets a second time.
-async fn open_lanes(
-    start: &Start,
-    core: usize,
-    image: &Image,
-    figures: &WalMetrics,
-) -> Result<Vec<OpenedLane>, String> {
-    let mut opened = Vec::new();
-    for number in lanes_of(start, core) {
-        let directory = start.disks.lane(number);
-        let known = image.lane_partitions(start.identity.node);
-        let known = known.get(usize::from(number));
-        let known = known.copied().unwrap_or(0);
-        let is_new = start.cluster.as_ref().is_some_and(|member| member.is_new);
-        if known > 0 && !is_new && !Lane::is_in(&directory) {
-            return Err(format!(
-                "lane {number} has {known} partitions, but {} contains no lane: mount or restore it; if it is lost, `streambus storage repair` creates an empty one",
-                directory.display()
-            ));
-        }
-        let began = now();
-        let (lane, recovery) = open_lane(start, image, number)
-            .await
-            .map_err(|error| format!("lane {number} can't be opened: {error}"))?;
-        let Recovery {
-            partitions,
-            tables,
-            replayed_commits,
-            replayed_bytes,
-            scanned_bytes,
-            replayed_in,
-            cut_bytes,
-            quarantined,
-        } = recovery;
-        for found in &partitions {
-            check_partition(found, number, image, start).map_err(|reason| {
-                format!(
-                    "partition {} in {} {reason}",
-                    found.key,
-                    directory.display()
-                )
-            })?;
-        }
-        tracing::info!(
-            lane = number,
-            partitions = partitions.len(),
-            tables,
-            replayed_commits,
-            replayed_bytes,
-            scanned_bytes,
-            replayed_ms = millis(replayed_in),
-            cut_bytes,
-            elapsed_ms = millis(began.elapsed()),
-            "opened a lane"
-        );
-        figures.replayed_bytes.increment(gauge(replayed_bytes));
-        figures.cut_bytes.increment(gauge(cut_bytes));
-        for file in &quarantined {
-            tracing::warn!(
-                lane = number,
-                file,
-                "moved a file that does not belong to the lane to quarantine/"
-            );
-        }
-        opened.push(OpenedLane {
-            number,
-            lane,
-            partitions,
-        });
-    }
-    Ok(opened)
-}
-
-fn lanes_of(start: &Start, core: usize) -> impl Iterator<Item = u16> {
-    (0..start.lanes).filter(move |lane| usize::from(*lane) % start.cores == core)
-}
-
-/// The disks that have these lanes. A core without lanes watches the first.
-fn disks_of(start: &Start, lanes: &[OpenedLane]) -> Vec<DiskSpace> {
-    let disks = start
-        .disks
-        .directories()
-        .enumerate()
-        .filter_map(|(nth, path)| {
-            let own = lanes
-                .iter()
-                .filter(|one| start.disks.disk_of(one.number) == nth);
-            let own: Vec<_> = own.map(|one| Rc::clone(&one.lane)).collect();
-            let is_watched = !own.is_empty() || (nth == 0 && lanes.is_empty());
-            is_watched.then(|| {
-                DiskSpace::new(
-                    (nth, path.to_owned()),
-                    own,
-                    start.config.storage.min_free_bytes,
-                )
-            })
-        });
-    disks.collect()
-}
-
-/// Opens a lane. Repairs it first if it is damaged and other nodes have its records.
-async fn open_lane(
-    start: &Start,
-    image: &Image,
-    number: u16,
-) -> Result<(Rc<Lane>, Recovery), String> {
-    let (config, directory) = (&start.config, start.disks.lane(number));
-    let settings = LaneConfig {
-        device: start.disks.scheduler(number),
-        ..lane_config(&config.storage)
-    };
-    let open = || Lane::open(&directory, settings.clone());
-    let mut opened = open().await;
-    // The first repair leaves damaged blocks alone, because the running node can restore them.
-    for depth in [Depth::Listing, Depth::Everything] {
-        let repairs = start.cluster.is_some() && config.cluster.repair_at_start;
-        let damage = opened.as_ref().err().filter(|error| is_damage(error));
-        let Some(error) = damage.filter(|_| repairs) else {
-            break;
-        };
-        tracing::warn!(lane = number, %error, "a lane is damaged; it is repaired if other nodes lead all partitions of this one");
-        let examined = Box::pin(offline::examine(&directory, depth, &mut |_| {})).await;
-        let Some(id) = examined.id() else { break };
-        check_identity(start, number, id).await?;
-        let network = start
-            .around
-            .network(config, usize::from(number) % start.cores);
-        if !can_spare(&network, image, &start.identity, number).await {
-            break;
-        }
-        Box::pin(repair_at_start(Path::new(&config.data.dir), examined)).await?;
-        opened = open().await;
-    }
-    let (lane, recovery) = opened.map_err(|error| error.to_string())?;
-    if start.cluster.is_some() || start.disks.is_several() {
-        check_identity(start, number, lane.id()).await?;
-    }
-    if let Some(member) = &start.cluster {
-        member
-            .has_torn_tail
-            .fetch_or(recovery.cut_bytes > 0, Ordering::Release);
-    }
-    Ok((lane, recovery))
-}
-
-/// Whether the bytes of a file are wrong, or the disk can't read them.
-fn is_damage(error: &StorageError) -> bool {
-    match error {
-        StorageError::Corrupt { .. } => true,
-        StorageError::Disk { source, .. } => source.is_of_medium(),
-        _ => false,
-    }
-}
-
-/// Checks that a lane is the one that this node had at its last start. With another one, the node
-/// would lead its partitions without their records, and the other replicas would remove theirs.
-async fn check_identity(start: &Start, number: u16, id: u64) -> Result<(), String> {
-    let (directory, path) = (start.disks.lane(number), start.disks.id_file(number));
-    let may_be_new = start
-        .cluster
-        .as_ref()
-        .is_some_and(|member| member.may_have_new_lanes);
-    let id = format!("{id:016x}\n").into_bytes();
-    let failed = |error| format!("{}: {error}", path.display());
-    if !disk::exists(&path) || may_be_new {
-        return disk::replace_file(&path, id).await.map_err(failed);
-    }
-    if disk::read_file(&path).await.map_err(failed)? == id {
-        return Ok(());
-    }
-    Err(format!(
-        "{} is not the lane that this node had before: mount the right disk; if it is lost, move this directory away, and `streambus storage repair` creates an empty one",
-        directory.display()
-    ))
-}
-
-/// Checks that a recovered partition belongs to the lane, and that this build can serve it.
-fn check_partition(
-    found: &RecoveredPartition,
-    lane: u16,
-    image: &Image,
-    start: &Start,
-) -> Result<(), String> {
-    let node = start.identity.node;
-    let has_moved = check_other_lane(image, (found.key, node, lane), start.cores)?;
-    let topic = image.topic_by_id(found.key.topic);
-    let place = topic.and_then(|topic| topic.partition(found.key.index));
-    // A replica that does not count may have left the node and come back to another lane.
-    let counts = place.filter(|place| place.is_complete_on(node));
-    let belongs = counts.and_then(|place| place.lane_on(node));
-    if let Some(other) = belongs.filter(|other| *other != lane && !has_moved) {
-        return Err(format!(
-            "belongs to lane {other}; rename the lane directories to their original names"
-        ));
-    }
-    if saved_producers(found).is_none() {
-        return Err("has the state of its producers in a format that this build does not know; start the version that wrote it, or a later one".to_owned());
-    }
-    Ok(())
-}
-
-fn millis(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }

@@ -3,11 +3,14 @@
 //! A lane is where it is found, so an operator may move it while the node is stopped. The first
 //! directory has the metadata and the notes about all lanes, such as their ids. A lane with an id
 //! that no directory has is missing. Only a repair replaces it, because a disk that is not mounted
-//! looks like a new one.
+//! looks like a new one. Until then, its disk counts as failed.
+
+mod failures;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use streambus_metadata::Identity;
 use streambus_settings::node::DataConfig;
@@ -54,6 +57,9 @@ struct DataDisk {
     takes_lanes: bool,
     /// Whether it had nothing of a node before this start.
     is_new: bool,
+    is_locked: bool,
+    /// Once the node serves, this is set only after all cores have stopped using the disk.
+    has_failed: AtomicBool,
     scheduler: Arc<DiskScheduler>,
 }
 
@@ -63,6 +69,15 @@ impl Disks {
     /// # Errors
     /// If the directories are not those of one node.
     pub fn find(data: &DataConfig) -> Result<Disks, DisksError> {
+        Disks::survey(data, false)
+    }
+
+    /// The same, but a further disk that can't be read counts as failed.
+    pub(super) fn find_working(data: &DataConfig) -> Result<Disks, DisksError> {
+        Disks::survey(data, true)
+    }
+
+    fn survey(data: &DataConfig, may_fail: bool) -> Result<Disks, DisksError> {
         let (home, directories) = (Path::new(&data.dir), data.directories());
         let mut disks = Disks {
             all: Vec::new(),
@@ -81,7 +96,12 @@ impl Disks {
         }
         for (nth, name) in directories.into_iter().enumerate() {
             let path = PathBuf::from(name);
-            let mut lanes = numbered(&path, LANE_PREFIX)?;
+            let (mut lanes, failure) = match numbered(&path, LANE_PREFIX) {
+                Err(DisksError::Unlisted(error)) if may_fail && nth > 0 && error.is_of_device() => {
+                    (Vec::new(), Some(error.to_string()))
+                }
+                listed => (listed?, None),
+            };
             lanes.retain(|lane| !disks.is_several || !offline::is_empty(&lane_in(&path, *lane)));
             if nth > 0 && disk::exists(&path.join(METADATA_DIR)) {
                 return Err(DisksError::Mismatch(format!(
@@ -111,9 +131,14 @@ impl Disks {
             disks.all.push(DataDisk {
                 takes_lanes: data.takes_lanes(&path),
                 is_new,
+                is_locked: nth == 0,
+                has_failed: AtomicBool::new(false),
                 path,
                 scheduler: Arc::default(),
             });
+            if let Some(reason) = failure {
+                disks.fail(nth, &reason);
+            }
         }
         Ok(disks)
     }
@@ -127,7 +152,7 @@ impl Disks {
     pub(super) fn new_directories(&self) -> impl Iterator<Item = &Path> {
         self.all
             .iter()
-            .filter(|one| one.is_new)
+            .filter(|one| one.is_new && !one.has_failed())
             .map(|one| one.path.as_path())
     }
 
@@ -156,9 +181,14 @@ impl Disks {
     /// # Errors
     /// If one does, or can't be read.
     pub async fn check_owners(&self, identity: &Identity) -> Result<(), DisksError> {
-        let files = self.directories().skip(1).map(|path| path.join(OWNER));
-        for file in files.filter(|file| disk::exists(file)) {
-            let found = disk::read_file(&file).await.map_err(DisksError::Unread)?;
+        for (nth, file) in self.owner_files().filter(|(_, file)| disk::exists(file)) {
+            let found = match disk::read_file(&file).await {
+                Err(error) if self.all[nth].is_locked && error.is_of_device() => {
+                    self.fail(nth, &error.to_string());
+                    continue;
+                }
+                read => read.map_err(DisksError::Unread)?,
+            };
             let (found, own) = (String::from_utf8_lossy(&found), owner(identity));
             if found.trim() != own {
                 return Err(DisksError::Mismatch(format!(
@@ -171,16 +201,16 @@ impl Disks {
         Ok(())
     }
 
-    pub(super) fn refuse_missing(&self) -> Result<(), String> {
-        let missing = self.missing();
-        if missing.is_empty() {
-            return Ok(());
-        }
-        let all: Vec<_> = self.directories().map(Path::to_string_lossy).collect();
-        Err(format!(
-            "lanes {missing:?} are in none of {}: mount their disk, and list it in data.dirs; if it is lost, `streambus storage repair` creates empty lanes, which other replicas refill",
-            all.join(", ")
-        ))
+    /// The working directories that are to be locked now, with their positions.
+    pub(super) fn take_unlocked(&mut self, also_new: bool) -> Vec<(usize, PathBuf)> {
+        let all = self.all.iter_mut().enumerate();
+        let due =
+            all.filter(|(_, it)| !it.is_locked && !it.has_failed() && (also_new || !it.is_new));
+        let take = |(nth, one): (usize, &mut DataDisk)| {
+            one.is_locked = true;
+            (nth, one.path.clone())
+        };
+        due.map(take).collect()
     }
 
     /// Makes the further directories this node's, and places its new lanes.
@@ -191,7 +221,7 @@ impl Disks {
         if self.is_several && !disk::exists(&self.home().join(SEVERAL)) {
             mark(self.home(), SEVERAL).await?;
         }
-        for file in self.directories().skip(1).map(|path| path.join(OWNER)) {
+        for (_, file) in self.owner_files() {
             if !disk::exists(&file) {
                 let written = disk::replace_file(&file, (owner(identity) + "\n").into_bytes());
                 written.await.map_err(|error| failed(&error))?;
@@ -283,12 +313,18 @@ impl Disks {
         self.home().join(format!("{ID_PREFIX}{lane}"))
     }
 
+    fn owner_files(&self) -> impl Iterator<Item = (usize, PathBuf)> {
+        let further = self.all.iter().enumerate().skip(1);
+        let working = further.filter(|(_, one)| !one.has_failed());
+        working.map(|(nth, one)| (nth, one.path.join(OWNER)))
+    }
+
     fn home(&self) -> &Path {
         &self.all[0].path
     }
 
     fn open(&self) -> impl Iterator<Item = usize> {
-        (0..self.all.len()).filter(|nth| self.all[*nth].takes_lanes)
+        (0..self.all.len()).filter(|nth| self.all[*nth].takes_lanes && !self.all[*nth].has_failed())
     }
 
     fn lanes_on(&self, disk: usize) -> usize {

@@ -51,4 +51,10 @@ pub(super) fn report_metadata(image: &NodeView, metrics: &MetadataMetrics) {
     }
     let is_slow = image.availability(image.node()) == NodeAvailability::SlowDisk;
     metrics.slow_disk.set(u8::from(is_slow));
+    let disks = image
+        .disks(image.node())
+        .into_iter()
+        .flat_map(|it| &it.disks);
+    let slow = disks.filter(|disk| disk.state == streambus_metadata::DiskState::Slow);
+    metrics.disks_slow.set(count(slow.count()));
 }

@@ -4,16 +4,13 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use streambus_settings::Config;
-use streambus_settings::node::DataConfig;
 
-use streambus_shards::{
-    DirLock, DiskError, Instant, LockError, disk, memory_bytes, probe, rng_u64,
-};
+use streambus_shards::{DirLock, Instant, disk, memory_bytes, probe, rng_u64};
 use streambus_storage::Lane;
 use streambus_telemetry::{BreakerMetrics, Health, Registry, State};
 
@@ -21,6 +18,7 @@ use super::disks::Disks;
 use super::lane_count;
 use super::late_writes::await_late_writes;
 use super::listeners::{TakenAddresses, TakenCluster, TakenListener};
+use super::locks::{lock_disks, lock_new_disks};
 use super::rejoin::{REJOIN, check_cluster, former_identity};
 use super::{NodeError, Ready, ReadyListener};
 use crate::control::founding;
@@ -114,8 +112,9 @@ pub(super) struct Membership {
     pub(super) is_new: bool,
     /// Whether a core found an incomplete commit at the end of a lane.
     pub(super) has_torn_tail: AtomicBool,
-    /// Whether the data directory is an older copy. Known once the node has registered.
-    pub(super) is_suspect: AtomicBool,
+    /// The lanes that are older copies, or whose disk had failed. Known once the node has
+    /// registered.
+    pub(super) suspect_lanes: OnceLock<Vec<u16>>,
 }
 
 /// Files to remove once the cluster has accepted this start. If there are any, the replicas on this
@@ -169,7 +168,7 @@ async fn lock_and_check(
     around: Surroundings,
 ) -> Result<PreparedNode, NodeError> {
     let directory = PathBuf::from(&config.data.dir);
-    let (mut disks, locks) = lock_disks(&config)?;
+    let (mut disks, mut locks) = lock_disks(&config)?;
     let TakenAddresses {
         clients: listeners,
         cluster,
@@ -188,6 +187,7 @@ async fn lock_and_check(
     }
     let mut opened = identify(&directory, &config).await?;
     let identity = opened.identity.clone();
+    locks.extend(lock_new_disks(&config, &mut disks, &opened)?);
     let registration = registration(
         &opened,
         (&config, &disks),
@@ -234,78 +234,6 @@ async fn lock_and_check(
     Ok(PreparedNode {
         start: Arc::new(start),
         locks,
-    })
-}
-
-/// Refuses a directory that another process uses. Writes nothing.
-pub(super) fn refuse_in_use(directory: &Path) -> Result<(), NodeError> {
-    // A directory that does not exist or was never locked is not in use.
-    let names = disk::list(directory).unwrap_or_default();
-    if !names.iter().any(|name| name == DirLock::FILE_NAME) {
-        return Ok(());
-    }
-    match DirLock::acquire_to_look(directory) {
-        Err(LockError::Held { holder, .. }) => Err(in_use(directory, &holder)),
-        // `prepare` locks the directory and reports other errors.
-        Ok(_) | Err(LockError::Io { .. }) => Ok(()),
-    }
-}
-
-fn in_use(directory: &Path, holder: &str) -> NodeError {
-    let holder = if holder.parse::<u32>().is_ok() {
-        format!("another broker (process {holder}) uses it")
-    } else {
-        "another broker uses it".to_owned()
-    };
-    NodeError::Directory {
-        path: directory.display().to_string(),
-        reason: format!("{holder}; stop that broker or choose another directory"),
-    }
-}
-
-/// Locks all data directories, unless a disk is missing.
-fn lock_disks(config: &Config) -> Result<(Disks, Vec<DirLock>), NodeError> {
-    let failed = |reason| NodeError::Directory {
-        path: config.data.dir.clone(),
-        reason,
-    };
-    refuse_absent(&config.data, Path::new(&config.data.dir))?;
-    let mut locks = vec![lock(Path::new(&config.data.dir))?];
-    let disks = Disks::find(&config.data).map_err(|error| failed(error.to_string()))?;
-    disks.refuse_missing().map_err(failed)?;
-    for further in disks.directories().skip(1) {
-        refuse_absent(&config.data, further)?;
-        locks.push(lock(further)?);
-    }
-    Ok((disks, locks))
-}
-
-/// Refuses a directory that does not exist, if `data.must_exist` says so.
-pub(super) fn refuse_absent(data: &DataConfig, directory: &Path) -> Result<(), NodeError> {
-    if !data.must_exist || !matches!(disk::list(directory), Err(DiskError::NotFound { .. })) {
-        return Ok(());
-    }
-    Err(NodeError::Directory {
-        path: directory.display().to_string(),
-        reason: "it does not exist, and data.must_exist is true; mount its disk, or create the directory if the disk is new".to_owned(),
-    })
-}
-
-fn lock(directory: &Path) -> Result<DirLock, NodeError> {
-    let failed = |reason: String| NodeError::Directory {
-        path: directory.display().to_string(),
-        reason,
-    };
-    disk::create_dir_all(directory).map_err(|error| {
-        failed(format!(
-            "{error}; choose another with --data-dir or make it writable"
-        ))
-    })?;
-    DirLock::acquire(directory).map_err(|error| match error {
-        LockError::Held { holder, .. } => in_use(directory, &holder),
-        LockError::Io { error, .. } => failed(format!(
-            "{error}; check the disk and its free space, and make it writable for this user"
-        )),
     })
 }
 
@@ -486,7 +414,7 @@ fn membership(
         may_have_new_lanes: false,
         is_new: false,
         has_torn_tail: AtomicBool::new(false),
-        is_suspect: AtomicBool::new(false),
+        suspect_lanes: OnceLock::new(),
     })
 }
 

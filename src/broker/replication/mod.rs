@@ -48,9 +48,9 @@ pub fn start(shard: &Rc<Shard>, network: Rc<Network>, session: Duration) -> Rc<d
     })
     .detach();
     spawn(Rc::clone(&shard.replicas.in_sync).run(Rc::clone(shard), session)).detach();
-    for lane in shard.lanes() {
-        let restoring =
-            restore::keep_restoring(Rc::clone(shard), Rc::clone(&network), Rc::clone(lane));
+    for (number, lane) in shard.lanes() {
+        let lane = (number, Rc::clone(lane));
+        let restoring = restore::keep_restoring(Rc::clone(shard), Rc::clone(&network), lane);
         spawn_in(Queue::Background, restoring).detach();
     }
     let nodes: Rc<dyn OtherNodes> = asks::Asks::new(Rc::clone(shard), network);

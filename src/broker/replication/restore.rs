@@ -1,10 +1,12 @@
 //! Restores damaged blocks of tables with batches of other nodes: see [`Lane::restore`].
 
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
+use streambus_proto::records::Batches;
 use streambus_shards::{Buf, sleep, timeout};
 use streambus_storage::{DamagedBlock, Lane};
 
@@ -13,22 +15,70 @@ use super::wire::{put_read, take_stored};
 use crate::peers::{FrameReader, Frames, Network};
 use crate::shard::Shard;
 use crate::shard::remote::RemoteCore;
+use crate::shard::replicas::DamageReports;
 
 /// How often a core looks for damage.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The pause after a block that could not be restored. It bounds what lasting damage costs.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(5);
 
-/// Restores the damaged blocks of a lane, for as long as the core runs.
-pub(super) async fn keep_restoring(shard: Rc<Shard>, network: Rc<Network>, lane: Rc<Lane>) {
-    for round in 0.. {
+/// Restores the damaged blocks of a lane until it stops. What can't be restored is copied again.
+pub(super) async fn keep_restoring(
+    shard: Rc<Shard>,
+    network: Rc<Network>,
+    (number, lane): (u16, Rc<Lane>),
+) {
+    let (mut reports, mut failed) = (DamageReports::new(number), Vec::new());
+    let can_read = async |core, key, range| can_read(&shard, &network, core, key, range).await;
+    for round in (0..).take_while(|_| !lane.has_stopped()) {
         sleep(LOOK_EVERY).await;
-        for block in lane.damaged_blocks() {
-            if !restore(&shard, &network, &lane, block, round).await {
-                sleep(PAUSE_AFTER_FAILURE).await;
+        let blocks = lane.damaged_blocks();
+        failed.retain(|block| blocks.contains(block));
+        reports
+            .tend(&shard, &lane.lost_from(&failed), &can_read)
+            .await;
+        for block in blocks {
+            failed.retain(|other| *other != block);
+            if lane.has_stopped() || restore(&shard, &network, &lane, block, round).await {
+                continue;
             }
+            failed.push(block);
+            reports
+                .tend(&shard, &lane.lost_from(&failed), &can_read)
+                .await;
+            sleep(PAUSE_AFTER_FAILURE).await;
         }
     }
+}
+
+/// Whether another replica can read all of these records. If not, ours must keep what it has.
+async fn can_read(
+    shard: &Shard,
+    network: &Rc<Network>,
+    core: RemoteCore,
+    key: PartitionKey,
+    mut range: Range<Offset>,
+) -> bool {
+    while !range.is_empty() {
+        let asked = read(shard, network, core, key, range.start);
+        let batches = timeout(network.timeouts().request, asked)
+            .await
+            .ok()
+            .flatten();
+        let next = batches.and_then(|it| {
+            Some(
+                Batches::new(&it)
+                    .map_while(Result::ok)
+                    .last()?
+                    .next_offset(),
+            )
+        });
+        match next.filter(|next| *next > range.start) {
+            Some(next) => range.start = next,
+            None => return false,
+        }
+    }
+    true
 }
 
 /// Each round begins with another replica, because one may have other batches at the same offsets.

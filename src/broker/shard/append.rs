@@ -565,6 +565,10 @@ impl Appender {
     pub(super) async fn reached(&self, goal: Goal) -> Result<(), AppendRefusal> {
         loop {
             let reached = match self.partitions.get(goal.key) {
+                // The replica has moved, or its disk has failed.
+                None if self.image.replica_lane(goal.key).is_some() => {
+                    return Err(ErrorCode::NotLeaderOrFollower.into());
+                }
                 // The partition was deleted.
                 None => return Err(ErrorCode::UnknownTopicOrPartition.into()),
                 Some(hosted)

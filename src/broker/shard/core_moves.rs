@@ -1,4 +1,4 @@
-//! Moves replicas from other cores of this node to this one.
+//! Moves replicas from other lanes of this node to those of this core.
 //!
 //! [`streambus_metadata::tables::core_moves`] has the stages. This core hosts the copy like a
 //! follower whose leader is the old core: it gets batches over the mesh instead of a connection.
@@ -6,7 +6,7 @@
 //!
 //! A copy is trusted only in the process that wrote it, because a repair may have left holes in it.
 
-mod leftovers;
+mod copies;
 mod mover;
 
 use std::cell::{Cell, RefCell};
@@ -16,21 +16,18 @@ use std::rc::Rc;
 use streambus_metadata::{Delta, MoveStage, PartitionPlace, tables::CoreMove};
 use streambus_proto::partition::PartitionKey;
 use streambus_shards::sync::Notify;
-use streambus_storage::Lane;
 
 use super::image::CoreImage;
 use super::lanes::Lanes;
 use super::parts::BaseParts;
 use super::replicas::Outbox;
 use super::roles::Role;
-use leftovers::Strays;
-pub(crate) use leftovers::check_other_lane;
-pub(super) use leftovers::{Leftover, start_lane};
+pub(super) use copies::Copies;
 pub(crate) use mover::keep_moving;
 
 /// What a core knows of the moves from and to its lanes.
 pub(super) struct CoreMoves {
-    /// Tells the copies of this core from the partitions that it follows.
+    /// The source of all copies of this core.
     outbox: Rc<Outbox>,
     /// Whether the cluster has accepted this start, so that the holes of replicas are known.
     has_begun: Cell<bool>,
@@ -38,10 +35,12 @@ pub(super) struct CoreMoves {
     changed: Notify,
     /// The copies that an earlier process has written.
     recovered: RefCell<BTreeSet<PartitionKey>>,
-    strays: Strays,
     image: Rc<CoreImage>,
     lanes: Rc<Lanes>,
 }
+
+/// A lane of this core that has a partition, and its role there.
+pub(super) type Holding = Option<(u16, Role)>;
 
 impl CoreMoves {
     pub(super) fn new(base: &BaseParts) -> CoreMoves {
@@ -51,7 +50,6 @@ impl CoreMoves {
             have_changed: Cell::default(),
             changed: Notify::default(),
             recovered: RefCell::default(),
-            strays: Strays::default(),
             image: Rc::clone(&base.image),
             lanes: Rc::clone(&base.lanes),
         }
@@ -74,46 +72,18 @@ impl CoreMoves {
         self.recovered.borrow_mut().insert(key);
     }
 
-    /// A lane has records that it must drop when it starts.
-    pub(super) fn found_stray(&self, key: PartitionKey, lane: u16) {
-        self.strays.add(key, lane);
-    }
-
-    /// The lane of this core that has a partition, and its role: as the replica, or as its copy.
-    pub(super) fn held_here(
-        &self,
-        key: PartitionKey,
-        place: &PartitionPlace,
-    ) -> Option<(&Rc<Lane>, Role)> {
+    /// What this core should have of a partition: the replica, and the copy of a move.
+    pub(super) fn held_here(&self, key: PartitionKey, place: &PartitionPlace) -> [Holding; 2] {
         let (node, moving) = self
             .image
             .with(|image| (image.node(), image.core_move(key, image.node())));
         let waits = Role::Follower(place.leader_epoch, place.leader);
-        match (self.lanes.get(place.lane_on(node)?), moving) {
-            (Some(lane), Some((_, record))) if record.stage == MoveStage::HandingOver => {
-                Some((lane, waits))
-            }
-            (Some(lane), _) => Some((lane, Role::of(node, place)?)),
-            (None, moving) => Some((self.lanes.get(moving?.0)?, waits)),
-        }
-    }
-
-    /// The outbox of a partition that must not follow another node, because it moves.
-    pub(super) fn outbox_of_move(&self, key: PartitionKey) -> Option<Rc<Outbox>> {
-        let (_, record) = self
-            .image
-            .with(|image| image.core_move(key, image.node()))?;
-        if self.is_incoming(key) {
-            return Some(Rc::clone(&self.outbox));
-        }
-        (record.stage == MoveStage::HandingOver).then(Rc::default)
-    }
-
-    /// Whether the replica of a partition moves from another core to this one.
-    pub(super) fn is_incoming(&self, key: PartitionKey) -> bool {
-        let to = self.image.with(|image| image.core_move(key, image.node()));
-        let is_here = |lane| self.lanes.get(lane).is_some();
-        to.is_some_and(|(lane, _)| is_here(lane))
-            && !self.image.replica_lane(key).is_some_and(is_here)
+        let role = match moving {
+            Some((_, record)) if record.stage == MoveStage::HandingOver => Some(waits),
+            _ => Role::of(node, place),
+        };
+        let copy = moving.map(|(lane, _)| (lane, waits));
+        [place.lane_on(node).zip(role), copy]
+            .map(|held| held.filter(|(lane, _)| self.lanes.get(*lane).is_some()))
     }
 }

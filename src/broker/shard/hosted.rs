@@ -1,6 +1,7 @@
 //! The partitions that this core hosts: those whose logs are on its lanes.
 
 mod hosting;
+mod traffic;
 
 use std::cell::{Ref, RefCell, RefMut};
 use std::rc::Rc;
@@ -24,6 +25,7 @@ use super::roles::Role;
 use super::waiters::{End, Waiters};
 pub(super) use hosting::Hosting;
 use streambus_settings::topics::TopicSettings;
+use traffic::TrafficMarks;
 
 /// A partition on a lane of this core, with everything that belongs to it.
 pub(super) struct HostedPartition {
@@ -32,6 +34,7 @@ pub(super) struct HostedPartition {
     led_since: LeaderEpoch,
     pub(super) partition: Partition,
     lane: Rc<Lane>,
+    lane_number: u16,
     settings: Rc<TopicSettings>,
     /// What the topic requires of the schemas of its records, if anything.
     validation: Option<Rc<TopicValidation>>,
@@ -56,6 +59,8 @@ pub(super) struct HostedPartition {
     line: Rc<Line>,
     /// The topic's metrics, shared with its other partitions on this core.
     figures: Arc<TopicMetrics>,
+    /// They begin with the leadership, so that catching up does not count.
+    traffic: TrafficMarks,
 }
 
 impl HostedPartition {
@@ -115,6 +120,10 @@ impl HostedPartition {
         &self.lane
     }
 
+    pub(super) fn lane_number(&self) -> u16 {
+        self.lane_number
+    }
+
     pub(super) fn settings(&self) -> &Rc<TopicSettings> {
         &self.settings
     }
@@ -149,6 +158,17 @@ impl HostedPartition {
 
     pub(super) fn figures(&self) -> &TopicMetrics {
         &self.figures
+    }
+
+    /// Keeps [`HostedPartition::bytes_per_second`] recent. Call this regularly.
+    pub(super) fn note_traffic(&mut self, key: PartitionKey) {
+        self.traffic.note(self.lane.appended_bytes(key));
+    }
+
+    /// What producers have written in the last minutes. 0 unless this core leads.
+    pub(super) fn bytes_per_second(&self, key: PartitionKey) -> u64 {
+        let appended = self.is_led().then(|| self.lane.appended_bytes(key));
+        appended.map_or(0, |bytes| self.traffic.bytes_per_second(bytes))
     }
 
     /// Takes the partition out of service while records are removed.
@@ -197,6 +217,15 @@ impl HostedPartition {
             self.hole = None;
         }
         self.hole.map(|_| cut)
+    }
+
+    /// The end of the records before the first hole.
+    pub(super) fn intact_end(&mut self, image: &CoreImage, key: PartitionKey) -> Offset {
+        let (end, hole) = (
+            self.partition.log_end(),
+            self.first_hole(image, key).and(self.hole),
+        );
+        hole.map_or(end, |hole| hole.min(end))
     }
 
     /// Whether the log lacks no record before its end.
@@ -277,8 +306,8 @@ impl Partitions {
     }
 }
 
-/// Partitions that were found in the lanes and do not belong to a known topic yet.
-pub(super) type RecoveredPartitions = FxHashMap<PartitionKey, RecoveredPartition>;
+/// Partitions that were found in these lanes and do not belong to a known topic yet.
+pub(super) type RecoveredPartitions = FxHashMap<(PartitionKey, u16), RecoveredPartition>;
 
 /// The partition, unless the client knows another leader epoch. -1 means any.
 pub(super) fn in_epoch(

@@ -60,12 +60,12 @@ impl CoreImage {
     /// The cores of other nodes in service that have a replica of a partition.
     pub(crate) fn other_replicas(&self, key: PartitionKey) -> Vec<RemoteCore> {
         self.with(|image| {
-            let place = image
-                .topic_by_id(key.topic)
-                .and_then(|topic| topic.partition(key.index));
-            let replicas = place.into_iter().flat_map(|place| &place.replicas);
-            let others = replicas
-                .filter(|replica| replica.node != image.node() && image.serves(replica.node));
+            let Some(place) = image.place(key) else {
+                return Vec::new();
+            };
+            let others = place.replicas.iter().filter(|replica| {
+                replica.node != image.node() && image.replica_serves(place, replica.node)
+            });
             let core = |replica: &Replica| {
                 Some((
                     replica.node,

@@ -22,8 +22,10 @@ pub struct OpenedLane {
 #[derive(Default)]
 pub(super) struct Lanes {
     by_number: BTreeMap<u16, Rc<Lane>>,
-    /// Partitions that left this node, and that the lanes have not durably dropped yet.
-    dropping: RefCell<BTreeSet<PartitionKey>>,
+    /// The lanes whose disks have failed.
+    failed: RefCell<BTreeSet<u16>>,
+    /// Partitions that left a lane, which has not durably dropped them yet.
+    dropping: RefCell<BTreeSet<(PartitionKey, u16)>>,
 }
 
 impl Lanes {
@@ -35,44 +37,62 @@ impl Lanes {
         assert!(before.is_none(), "lane {number} is opened twice");
     }
 
-    /// A lane by its number, if it is this core's.
+    /// A lane by its number, if it is this core's and has not failed.
     pub(super) fn get(&self, number: u16) -> Option<&Rc<Lane>> {
-        self.by_number.get(&number)
+        self.by_number
+            .get(&number)
+            .filter(|_| !self.has_failed(number))
     }
 
+    /// Also those that have failed.
     pub(super) fn each(&self) -> impl Iterator<Item = &Rc<Lane>> {
         self.by_number.values()
     }
 
-    pub(super) fn numbers(&self) -> impl Iterator<Item = u16> {
-        self.by_number.keys().copied()
+    /// The lanes that have not failed, with their numbers.
+    pub(super) fn working(&self) -> impl Iterator<Item = (u16, &Rc<Lane>)> {
+        let all = self.by_number.iter().map(|(number, lane)| (*number, lane));
+        all.filter(|(number, _)| !self.has_failed(*number))
+    }
+
+    pub(super) fn note_failure(&self, number: u16) {
+        self.failed.borrow_mut().insert(number);
+    }
+
+    pub(super) fn has_failed(&self, number: u16) -> bool {
+        self.failed.borrow().contains(&number)
     }
 
     /// A lane begins to drop a partition.
-    pub(super) fn begin_dropping(&self, key: PartitionKey) {
-        self.dropping.borrow_mut().insert(key);
+    pub(super) fn begin_dropping(&self, key: PartitionKey, lane: u16) {
+        self.dropping.borrow_mut().insert((key, lane));
     }
 
     /// A partition was durably dropped.
-    pub(super) fn dropped(&self, key: PartitionKey) {
-        self.dropping.borrow_mut().remove(&key);
+    pub(super) fn dropped(&self, key: PartitionKey, lane: u16) {
+        self.dropping.borrow_mut().remove(&(key, lane));
     }
 
-    /// Whether a lane still has records of a partition that this node no longer holds.
-    pub(super) fn is_dropping(&self, key: PartitionKey) -> bool {
-        self.dropping.borrow().contains(&key)
+    /// Whether a lane still has records of a partition that has left it.
+    pub(super) fn is_dropping(&self, key: PartitionKey, lane: u16) -> bool {
+        self.dropping.borrow().contains(&(key, lane))
     }
 
     /// The topics of these partitions.
     pub(super) fn dropping_topics(&self) -> Vec<TopicId> {
-        let mut topics: Vec<TopicId> = self.dropping.borrow().iter().map(|key| key.topic).collect();
+        let mut topics: Vec<TopicId> = self
+            .dropping
+            .borrow()
+            .iter()
+            .map(|(key, _)| key.topic)
+            .collect();
         topics.dedup();
         topics
     }
 
     /// Writes everything that was appended, and closes all lanes.
     pub(super) async fn close(&self) {
-        for (number, lane) in &self.by_number {
+        for (number, lane) in self.working() {
             if let Err(failed) = lane.close().await {
                 tracing::error!(lane = number, error = %failed, "a lane did not close cleanly");
             }
@@ -81,7 +101,7 @@ impl Lanes {
 
     /// The damage that the lanes have found, for the health report.
     pub(super) fn damage(&self) -> Option<DamageReport> {
-        let lanes = self.each().filter_map(|lane| lane.damage());
+        let lanes = self.working().filter_map(|(_, lane)| lane.damage());
         let mut report: Option<DamageReport> = None;
         for (places, first) in lanes {
             let report = report.get_or_insert_with(|| DamageReport {

@@ -17,10 +17,10 @@
 //! | what a fetch may see | `asks/read` | `Fetcher` |
 //! | which partitions are here, and who leads them | `hosted`, `roles`, `lease` | `Partitions`, `Hosting`, `Observers`, `NodeLease` |
 //! | by which time data and tokens expire | `clock` | `CoreClock` |
-//! | which disks there are | `lanes`, `upkeep/space` | `Lanes`, `Space` |
+//! | which disks there are | `lanes`, `lane_owner`, `upkeep/space`, `disk_failures` | `Lanes`, `Space` |
 //! | how a partition gets to other nodes | [`replicas`] | `LeaderSide`, `FollowerSide`, `LogChecks`, `LogCuts`, `CacheMarks` |
 //! | how a mirror is written, switched and cut | `asks/append_mirrored`, `asks/settle_mirror` | `MirrorWriter` |
-//! | how a replica gets to another core | `core_moves` | `CoreMoves` |
+//! | how a replica gets to another core or disk | `core_moves` | `CoreMoves`, `Copies` |
 //! | what other nodes are asked | [`remote`], [`remote_asks`] | `NodeConnections` |
 //! | how records are lent to share groups | [`shares`] | `CoreShares` |
 //! | which ACLs there are | `rights` | `Rights` |
@@ -36,9 +36,11 @@ mod commit_times;
 mod contents;
 pub(crate) mod core_moves;
 mod departures;
+mod disk_failures;
 mod hosted;
 mod image;
 mod inspect;
+mod lane_owner;
 mod lanes;
 mod leader_log;
 mod lease;
@@ -66,24 +68,20 @@ mod waiters;
 pub(crate) mod tests;
 
 use std::rc::Rc;
-use std::time::Duration;
 
-use streambus_proto::ids::Offset;
-use streambus_proto::partition::{LogEnds, PartitionKey};
-use streambus_proto::records::BatchHeader;
 use streambus_shards::{CoreId, Mesh};
-use streambus_storage::{CommitMeasurement, Lane, LaneObserver, Snapshot, StorageError};
-use streambus_telemetry::{CoreMetrics, traces};
+use streambus_storage::Lane;
+use streambus_telemetry::CoreMetrics;
 
 use crate::control::Controller;
 use asks::{AnyAnswer, AnyAsk, Fetcher};
 pub(crate) use clock::CoreClock;
 pub use commit_times::CommitStages;
-pub(crate) use core_moves::check_other_lane;
-use core_moves::{CoreMoves, Leftover};
+use core_moves::{Copies, CoreMoves};
 pub(crate) use hosted::saved_producers;
 use hosted::{Hosting, Partitions, RecoveredPartitions};
 use image::CoreImage;
+use lane_owner::LaneOwner;
 use lanes::Lanes;
 pub use lanes::OpenedLane;
 pub use leader_log::LeaderLog;
@@ -95,7 +93,8 @@ use quotas::CoreQuotas;
 pub(crate) use refused::RefusedBatches;
 pub use rights::Rights;
 pub use roles::{AnswerFuture, LeadershipObserver};
-use streambus_metadata::{Change, Delta, NodeView, Topic};
+use streambus_metadata::tables::CoreMove;
+use streambus_metadata::{Change, Delta, MoveStage, NodeView, Topic};
 pub use upkeep::{DiskSpace, Space};
 pub(crate) use upkeep::{gauge, nanos};
 
@@ -110,6 +109,7 @@ pub struct Shard {
     partitions: Rc<Partitions>,
     hosting: Rc<Hosting>,
     moves: Rc<CoreMoves>,
+    copies: Rc<Copies>,
     pub(crate) image: Rc<CoreImage>,
     pub(crate) clock: Rc<CoreClock>,
     pub(crate) lease: Rc<NodeLease>,
@@ -146,7 +146,7 @@ impl Shard {
         }
         let mut recovered = RecoveredPartitions::default();
         let mut lanes = Lanes::default();
-        let (mut dead, mut handovers, mut strays) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut dead, mut handovers) = (Vec::new(), Vec::new());
         for OpenedLane {
             number,
             lane,
@@ -155,22 +155,18 @@ impl Shard {
         {
             for found in partitions {
                 let key = found.key;
-                let topic = image.topic_by_id(key.topic);
-                let place = topic.and_then(|topic| topic.partition(key.index));
-                let has_moved =
-                    place.is_some_and(|place| place.lane_on(image.node()) != Some(number));
-                let leftover = Leftover::of(&image, key, number, mesh.cores());
-                if leftover == Some(Leftover::Handover) {
-                    handovers.push(key);
-                    recovered.insert(key, found);
-                } else if leftover == Some(Leftover::Stray) {
-                    strays.push((key, number));
-                } else if image.deleted_topics().contains(&key.topic) || has_moved {
-                    tracing::info!(partition = %key, has_moved, "a lane has a partition that was deleted or moved to other nodes; it is dropped");
-                    lanes.begin_dropping(key);
-                    dead.push((Rc::clone(&lane), found.key));
+                let own = image.place(key).map(|place| place.lane_on(image.node()));
+                let has_moved = own.is_some_and(|own| own != Some(number));
+                let moving = image.table::<CoreMove>().get(&(key, image.node(), number));
+                // The controller may have made this copy the replica already.
+                let is_handover = moving.is_some_and(|it| it.stage == MoveStage::HandingOver);
+                if !is_handover && (has_moved || image.deleted_topics().contains(&key.topic)) {
+                    tracing::info!(partition = %key, has_moved, "a lane has a partition that was deleted or has moved; it is dropped");
+                    lanes.begin_dropping(key, number);
+                    dead.push((key, number));
                 } else {
-                    recovered.insert(found.key, found);
+                    handovers.extend(is_handover.then_some(key));
+                    recovered.insert((key, number), found);
                 }
             }
             lanes.add(number, lane);
@@ -180,22 +176,20 @@ impl Shard {
         for key in handovers {
             shard.moves.recovered(key);
         }
-        for (key, lane) in strays {
-            shard.moves.found_stray(key, lane);
-        }
         let topics: Vec<Rc<Topic>> = shard.image(|image| image.topics().cloned().collect());
         for topic in &topics {
             // Nobody observes the topic yet. Later observers are informed when they register.
             shard.hosting.host(topic, 0..i32::MAX, &mut recovered);
         }
-        for key in recovered.keys() {
+        for (key, _) in recovered.keys() {
             tracing::warn!(partition = %key, "a lane has a partition of an unknown topic; it is kept, and not served");
         }
-        for (number, lane) in shard.lanes.numbers().zip(shard.lanes.each()) {
-            core_moves::start_lane(&shard, number, lane);
+        for (lane, opened) in shard.lanes.working() {
+            let shard = Rc::clone(&shard);
+            opened.start(Rc::new(LaneOwner { shard, lane }));
         }
-        for (lane, key) in dead {
-            shard.hosting.drop_partition(lane, key);
+        for (key, lane) in dead {
+            shard.hosting.drop_partition(key, lane);
         }
         shard
     }
@@ -205,9 +199,9 @@ impl Shard {
         self.mesh.core()
     }
 
-    /// The lanes of this core.
-    pub fn lanes(&self) -> impl Iterator<Item = &Rc<Lane>> {
-        self.lanes.each()
+    /// The lanes of this core that have not failed, with their numbers.
+    pub fn lanes(&self) -> impl Iterator<Item = (u16, &Rc<Lane>)> {
+        self.lanes.working()
     }
 
     /// How many messages to other cores have waited for room.
@@ -270,84 +264,5 @@ impl Shard {
     /// The metrics of this core.
     pub fn metrics(&self) -> &Rc<CoreMetrics> {
         &self.metrics
-    }
-}
-
-impl LaneObserver for Shard {
-    fn writing(&self, ends: &mut dyn Iterator<Item = (PartitionKey, Offset)>) {
-        if self.cluster.nodes.is_alone() {
-            return;
-        }
-        for (key, end) in ends {
-            if let Some(mut led) = self.partitions.led_mut(key) {
-                led.send_up_to(key, end);
-            }
-        }
-    }
-
-    fn durable(&self, moved: &[(PartitionKey, LogEnds)]) {
-        for (key, ends) in moved {
-            let hosted = self.partitions.get_mut(*key);
-            if let Some(mut hosted) = hosted.filter(|hosted| !hosted.is_being_cut()) {
-                let is_reported = hosted.has_reported(ends.durable_end);
-                hosted.durable(*key, ends.durable_end);
-                if !is_reported {
-                    hosted.tell_replicas(*key);
-                }
-            }
-        }
-    }
-
-    fn snapshot(&self, key: PartitionKey) -> Snapshot {
-        let Some(mut hosted) = self.partitions.get_mut(key) else {
-            return Snapshot::default();
-        };
-        let partition = &mut hosted.partition;
-        let (start, end) = (partition.log_start(), partition.log_end());
-        let aborted = partition
-            .aborted_since_snapshot(start, end)
-            .copied()
-            .collect();
-        partition.aborted_are_stored(end);
-        Snapshot {
-            producers: partition.producers().encode(),
-            aborted,
-        }
-    }
-
-    fn is_recent_of_producer(&self, key: PartitionKey, batch: &BatchHeader) -> bool {
-        let hosted = self.partitions.get(key);
-        hosted.is_some_and(|hosted| hosted.partition.producers().is_recent(batch))
-    }
-
-    fn must_erase(&self, key: PartitionKey) -> bool {
-        self.partitions
-            .get(key)
-            .is_none_or(|hosted| !hosted.is_internal())
-    }
-
-    fn failed(&self, error: &StorageError) {
-        self.lifecycle.fail(error.to_string());
-        self.wake_writers();
-    }
-
-    fn starved(&self) {
-        self.wake_writers();
-    }
-
-    fn measured(&self, commit: CommitMeasurement) {
-        self.upkeep.figures.committed(commit);
-        if traces::tracer().is_some() {
-            self.writers.appender.trace_commit(commit.sync);
-            self.worked("commit", commit.sync, commit.bytes as u64);
-        }
-    }
-
-    fn worked(&self, name: &'static str, took: Duration, written_bytes: u64) {
-        traces::work(name, took, |span| {
-            span.name = format!("storage.{name}").into();
-            span.number("streambus.core", self.core().0);
-            span.number("streambus.written_bytes", written_bytes);
-        });
     }
 }

@@ -15,7 +15,7 @@ use super::asks::{
     AnyAnswer, AnyAsk, Fetcher, MarkerWriter, MirrorWriter, NodeThrottle, TransactionLink,
 };
 use super::clock::CoreClock;
-use super::core_moves::CoreMoves;
+use super::core_moves::{Copies, CoreMoves};
 use super::departures::Departures;
 use super::hosted::{Hosting, Partitions};
 use super::image::CoreImage;
@@ -39,6 +39,7 @@ use super::verify::Verifications;
 use crate::control::Controller;
 
 /// The parts that need no other. Each further part keeps only those that it uses.
+#[derive(Clone)]
 pub(super) struct BaseParts {
     pub(super) core: CoreId,
     pub(super) cores: usize,
@@ -127,15 +128,14 @@ impl ReplicaParts {
         base: &BaseParts,
         producers: &Rc<KnownProducers>,
         observers: &Rc<Observers>,
-        moves: &Rc<CoreMoves>,
     ) -> ReplicaParts {
-        let sources = Rc::new(ReplicaSources::new(base, moves));
+        let sources = Rc::new(ReplicaSources::new(base, None));
         let in_sync = Rc::new(InSyncKeeper::new(base));
         let checks = Rc::new(LogChecks::new(base, observers));
         let cuts = Rc::new(LogCuts::new(base, producers, observers, &sources));
         ReplicaParts {
             marks: Rc::new(CacheMarks::new(base)),
-            log_reports: Rc::new(LogReporter::new(base, moves, &checks)),
+            log_reports: Rc::new(LogReporter::new(base, &checks)),
             leader: Rc::new(LeaderSide::new(base, &in_sync, &checks)),
             follower: Rc::new(FollowerSide::new(base, producers, &cuts)),
             sources,
@@ -158,15 +158,20 @@ pub(super) fn assemble(
     let moves = Rc::new(CoreMoves::new(&base));
     let validation = Rc::new(SchemaChecks::new(&base));
     let appender = Rc::new(Appender::new(&base, &producers, &validation));
-    let replicas = ReplicaParts::new(&base, &producers, &observers, &moves);
+    let replicas = ReplicaParts::new(&base, &producers, &observers);
+    let copies = Rc::new(Copies::new(&base, &observers, &moves));
     Shard {
         mesh,
         controller,
         hosting: Rc::new(Hosting::new(
-            &base, &producers, &observers, &moves, &replicas,
+            &base,
+            &producers,
+            &observers,
+            (&moves, &copies),
+            &replicas,
         )),
         rights: Rc::new(base.image.with(|image| Rights::of(image))),
-        quotas: CoreQuotas::new(&base, &moves),
+        quotas: CoreQuotas::new(&base),
         fetcher: Fetcher::new(&base),
         upkeep: UpkeepParts {
             retention: Rc::new(Retention::new(&base, &producers)),
@@ -199,6 +204,7 @@ pub(super) fn assemble(
         },
         replicas,
         moves,
+        copies,
         image: base.image,
         partitions: base.partitions,
         lanes: base.lanes,

@@ -61,6 +61,18 @@ impl KnownProducers {
         self.ages.borrow_mut().entered(key, id, at_ms);
     }
 
+    /// Records the producers of a partition that is new here.
+    pub(super) fn all_entered(&self, key: PartitionKey, partition: &Partition) {
+        for (id, at_ms) in partition.producers().last_appends() {
+            self.entered(key, id, at_ms);
+        }
+    }
+
+    /// Call this when no partition is left.
+    pub(super) fn clear(&self) {
+        self.ages.replace(ProducerAges::new(PRODUCER_BYTES_MAX));
+    }
+
     /// Called for a batch that was in order but could not be appended. No later batch of its
     /// producer may take its place.
     pub(super) fn keep_order(

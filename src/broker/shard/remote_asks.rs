@@ -5,6 +5,7 @@ mod shares;
 mod tenant_connections;
 #[cfg(test)]
 pub mod tests;
+mod usage;
 
 use std::rc::Rc;
 
@@ -17,6 +18,7 @@ pub(crate) use log_starts::log_starts;
 pub(super) use shares::append_dead_letters;
 pub(crate) use shares::{open_shares, sync_share_progress};
 pub(crate) use tenant_connections::tenant_connections;
+pub(crate) use usage::cluster_usage;
 
 /// A message to a core of another node, which answers it.
 pub trait RemoteAsk: Into<AnyRemoteAsk> {
@@ -96,6 +98,7 @@ remote_asks! {
     210 => shares::SyncShares since 3;
     211 => shares::AppendDeadLetters since 3;
     212 => shares::OpenShares since 3;
+    220 => usage::WeighNode since 4;
     #[cfg(test)]
     65_535 => tests::CountPartitions since 2;
 }

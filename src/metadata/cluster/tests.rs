@@ -266,7 +266,7 @@ fn a_partition_whose_last_replica_was_repaired_waits_for_an_unclean_election() {
         assert!(!is_led(&image));
     }
     fence(&mut image, 0, false);
-    // The repaired replica is elected, unless its disk is replaced first.
+    // Without a poll, the repaired replica comes last. So does its replacement.
     let mut replaced = image.clone();
     fence(&mut replaced, 2, true);
     let joining = crate::JoinRequest {
@@ -278,12 +278,12 @@ fn a_partition_whose_last_replica_was_repaired_waits_for_an_unclean_election() {
     let joined = crate::members::join(&replaced, &joining).unwrap();
     absorb(&mut replaced, joined);
     fence(&mut replaced, 2, false);
-    for (mut image, leader) in [(image, 2), (replaced, 0)] {
+    for mut image in [image, replaced] {
         let elected =
             reassignments::elect(&image, (TOPIC, 0), reassignments::Election::Unclean).unwrap();
         absorb(&mut image, elected);
         assert!(is_led(&image));
-        assert_eq!(state(&image).3, [leader]);
+        assert_eq!(state(&image).3, [0]);
     }
 }
 
@@ -373,7 +373,11 @@ fn a_node_in_maintenance_or_with_a_slow_disk_leads_nothing() {
         balance_with(&mut image, IN_SYNC_MIN, &least.to_string());
         assert_eq!((state(&image).0, state(&image).3), (1, vec![0, 1, 2]));
         let place = &image.topic_by_id(TOPIC).unwrap().partitions[0];
-        assert_eq!(image.slow_replica(place, least), spared, "{name} {least}");
+        assert_eq!(
+            image.slow_replica(crate::test_cluster::KEY, place, least),
+            spared,
+            "{name} {least}"
+        );
         fence(&mut image, 1, true);
         assert_eq!(state(&image).0, 2, "{name}");
     }

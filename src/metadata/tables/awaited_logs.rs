@@ -203,12 +203,8 @@ mod tests {
     use crate::Edit;
     use crate::derived::Golden;
     use crate::tables::UncleanElection;
-    use crate::test_cluster::{ID, TestCluster, auto};
+    use crate::test_cluster::{ID, KEY, TestCluster, auto};
 
-    const KEY: PartitionKey = PartitionKey {
-        topic: ID,
-        index: 0,
-    };
     const LOG: ReportedLog = ReportedLog {
         node: NodeId(2),
         broker_epoch: 3,
@@ -300,6 +296,23 @@ mod tests {
             );
             assert!(cluster.0.table::<AwaitedLogs>().is_empty());
         }
+    }
+
+    #[test]
+    fn a_move_between_cores_does_not_end_the_wait() {
+        let mut cluster = TestCluster::new(3, 1, &[]);
+        cluster.create(auto(1), &[]).unwrap();
+        cluster.reassign(&[1]).unwrap();
+        cluster.fence(0, true);
+        let (node, topics) = (NodeId(0), vec![ID]);
+        cluster.decide(&LoseCache { node, topics }.into()).unwrap();
+        while let Some((lane, record)) = cluster.0.core_move(KEY, node) {
+            let (lane, since, step) = ((KEY, node, lane), record.since, crate::MoveStep::Forward);
+            let advance = crate::commands::AdvanceCoreMove { lane, since, step };
+            cluster.decide(&advance.into()).unwrap();
+        }
+        assert_eq!(cluster.brokers(), [1]);
+        assert!(AwaitedLogs::of(&cluster.0, KEY).is_some());
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Replicas that move to another core of their node.
+//! Replicas that move to another lane of their node: that of another core or disk.
 //!
 //! The node copies the log from one lane to the other. So a move needs no other node, and the
 //! partition never has fewer replicas. It has these stages:
@@ -18,9 +18,10 @@ use streambus_proto::ids::{LeaderEpoch, TopicId};
 use streambus_proto::partition::PartitionKey;
 
 use crate::derived::AsPlain;
+use crate::reassignments::free_lane;
 use crate::{
-    Change, Decide, Destination, Image, MetadataIndex, NodeFile, NodeId, PartitionPlace, Record,
-    Refusal, Replica,
+    Change, Decide, Destination, DiskState, Image, MetadataIndex, NodeFile, NodeId, PartitionPlace,
+    Record, Refusal, Replica,
 };
 
 /// A partition, a node with a replica of it, and another lane of that node.
@@ -74,6 +75,12 @@ impl Image {
         found.map(|(to, record)| (to.lane, record))
     }
 
+    /// Whether a reassignment adds the replica on a node.
+    pub fn is_being_added(&self, key: PartitionKey, node: NodeId) -> bool {
+        let reassignment = self.reassignment(key.topic, key.index);
+        reassignment.is_some_and(|it| it.adding().any(|new| new == node))
+    }
+
     /// The partitions with replicas that move to other cores, in order.
     pub fn moving_between_cores(&self) -> Vec<PartitionKey> {
         let records = self.table::<CoreMove>().iter();
@@ -113,7 +120,7 @@ impl Decide for AdvanceCoreMove {
         let (key, node, lane) = self.lane;
         let record = image.table::<CoreMove>().get(&self.lane);
         let record = record.filter(|record| record.since == self.since);
-        let Some((record, place)) = record.zip(place_of(image, key)) else {
+        let Some((record, place)) = record.zip(image.place(key)) else {
             let message = "the move to another core is in another stage now";
             return Err(Refusal::new(ErrorCode::InvalidUpdateVersion, message));
         };
@@ -146,64 +153,102 @@ impl Decide for AdvanceCoreMove {
     }
 }
 
-fn place_of(image: &Image, key: PartitionKey) -> Option<&PartitionPlace> {
-    image.topic_by_id(key.topic)?.partition(key.index)
-}
-
 fn begin(image: &Image, lane: OtherLane, stage: MoveStage) -> Change {
     let since = image.index().next();
     Change::put(lane, CoreMove { stage, since })
 }
 
+/// A partition without an ISR has no leader to stop, and its wait for logs ends with its epoch.
 fn next_leader_epoch(place: &mut PartitionPlace) {
-    place.leader_epoch = LeaderEpoch(place.leader_epoch.0 + 1);
+    if !place.in_sync.is_empty() {
+        place.leader_epoch = LeaderEpoch(place.leader_epoch.0 + 1);
+    }
 }
 
-/// Adds what brings the present replicas of a partition to the lanes of `destinations`, and gives
-/// up all other moves. `changes` are those of the same command so far. `choose` picks a lane.
-pub(crate) fn redirect(
+/// Ends the move of the replica on a node, if there is one. `place` is the changed place.
+pub(crate) fn give_up(
+    image: &Image,
+    key: PartitionKey,
+    node: NodeId,
+    place: &mut PartitionPlace,
+) -> Option<Change> {
+    let (to, record) = image.core_move(key, node)?;
+    if record.stage == MoveStage::HandingOver {
+        next_leader_epoch(place);
+    }
+    Some(begin(image, (key, node, to), MoveStage::Dropping))
+}
+
+/// Adds what brings present replicas to the lanes that are `wanted`. One without a destination
+/// gives up its move. `changes` are those of the same command so far.
+pub(crate) fn redirect<'a>(
     image: &Image,
     (key, place): (PartitionKey, &PartitionPlace),
-    destinations: &[Destination],
-    choose: impl Fn(&Destination) -> u16,
+    wanted: impl IntoIterator<Item = (NodeId, Option<&'a Destination>)>,
     changes: &mut Vec<Change>,
-) {
-    let (mut edits, mut ends_handover) = (Vec::new(), false);
-    for &Replica { node, lane } in &place.replicas {
-        let destination = destinations.iter().find(|one| one.node == node);
-        if let Some((to, record)) = image.core_move(key, node) {
-            if destination.is_some_and(|destination| destination.allows(to)) {
-                continue;
-            }
-            ends_handover |= record.stage == MoveStage::HandingOver;
-            edits.push(begin(image, (key, node, to), MoveStage::Dropping));
-        }
-        if let Some(destination) = destination.filter(|destination| !destination.allows(lane)) {
-            let to = choose(destination);
-            edits.push(begin(image, (key, node, to), MoveStage::Copying));
-        }
-    }
-    if edits.is_empty() {
-        return;
-    }
+) -> Result<(), Refusal> {
     // Cores look at the moves of a partition when its place changes.
-    let mut next = match changes.first() {
-        Some(Change::PartitionChanged { place, .. }) => {
-            let next = place.clone();
-            changes.remove(0);
-            next
-        }
-        _ => PartitionPlace {
-            partition_epoch: place.partition_epoch + 1,
-            ..place.clone()
-        },
+    let (mut next, replaced) = match changes.first() {
+        Some(Change::PartitionChanged { place, .. }) => (place.clone(), 0..1),
+        _ => (place.touched(), 0..0),
     };
-    if ends_handover {
-        next_leader_epoch(&mut next);
+    let (mut edits, mut has_switched) = (Vec::new(), false);
+    for (node, destination) in wanted {
+        let allows = |lane| destination.is_some_and(|destination| destination.allows(lane));
+        if image.core_move(key, node).is_some_and(|(to, _)| allows(to)) {
+            continue;
+        }
+        edits.extend(give_up(image, key, node, &mut next));
+        let lane = place.lane_on(node).filter(|lane| !allows(*lane));
+        let Some((lane, destination)) = lane.zip(destination) else {
+            continue;
+        };
+        let to = (key, node, free_lane(image, destination)?);
+        if begins_empty(image, place, lane, to)? {
+            for replica in next.replicas.iter_mut().filter(|one| one.node == node) {
+                replica.lane = to.2;
+            }
+            next_leader_epoch(&mut next);
+            has_switched = true;
+        } else {
+            edits.push(begin(image, to, MoveStage::Copying));
+        }
     }
-    let (id, index, place) = (key.topic, key.index, next);
-    changes.insert(0, Change::PartitionChanged { id, index, place });
-    changes.extend(edits);
+    if has_switched || !edits.is_empty() {
+        let (id, index, place) = (key.topic, key.index, next);
+        changes.splice(replaced, [Change::PartitionChanged { id, index, place }]);
+        changes.extend(edits);
+    }
+    Ok(())
+}
+
+/// Whether the replica in `lane` is given up, and its leader fills the other lane. That suits one
+/// whose disk has failed, and one that a reassignment has just added.
+fn begins_empty(
+    image: &Image,
+    place: &PartitionPlace,
+    lane: u16,
+    to: OtherLane,
+) -> Result<bool, Refusal> {
+    let (key, node, _) = to;
+    // Without an ISR, an unclean election may still need its records.
+    let is_needed = place.is_complete_on(node) || !image.is_led(place);
+    // A start would drop a replica in a lane that has such a record.
+    let is_free = !image.table::<CoreMove>().contains_key(&to);
+    if image.lane_state(node, lane) != DiskState::Failed {
+        let is_new = image.disks(node).is_some() && image.is_being_added(key, node);
+        return Ok(is_new && is_free && !is_needed);
+    }
+    let why = match (is_needed, is_free) {
+        (false, true) => return Ok(true),
+        (false, false) => "an earlier move is still ending; try again",
+        (true, _) => "the partition has no leader to copy from; bring the disk back, or elect one",
+    };
+    let message = format!(
+        "the disk of the replica on node {} has failed, and {why}",
+        node.0
+    );
+    Err(Refusal::new(ErrorCode::KafkaStorageError, message))
 }
 
 /// Ends the moves of the replicas that these changes remove from their nodes.

@@ -36,22 +36,32 @@ impl Draft<'_> {
 
     /// `held` has the partitions that each core may give, the cheapest first.
     fn even_cores_of(&mut self, node: usize, mut held: Vec<VecDeque<usize>>, are_leaders: bool) {
+        let mut takers: Vec<usize> = (0..held.len()).collect();
         while self.may_go_on() {
             let load = |core: &usize| {
-                let Load { replicas, leaders } = self.core_load(Site { node, core: *core });
+                let Load { replicas, leaders } = self.core_load(Site::on(node, *core));
                 (if are_leaders { leaders } else { replicas }, replicas)
             };
             let givers = (0..held.len()).filter(|core| !held[*core].is_empty());
             let pair = givers
                 .max_by_key(load)
-                .zip((0..held.len()).min_by_key(load));
+                .zip(takers.iter().copied().min_by_key(load));
             let helps = |(from, to): &(usize, usize)| surplus(load(from).0, load(to).0) > 1;
             let Some((from, to)) = pair.filter(helps) else {
                 return;
             };
-            let partition = held[from].pop_front().expect("a giver has one");
-            let rank = self.rank_on(partition, node).expect("the node has it");
-            self.change(partition, |replicas| replicas[rank].core = to);
+            let found = held[from].iter().enumerate().find_map(|(at, partition)| {
+                let sites = self.sites(*partition, node).filter(|site| site.core == to);
+                let even = sites.filter(|site| self.stays_even(*partition, *site));
+                Some((at, *partition, even.min_by_key(|site| self.fill(*site))?))
+            });
+            match found {
+                Some((at, partition, site)) => {
+                    held[from].remove(at);
+                    self.move_replica(partition, node, site);
+                }
+                None => takers.retain(|core| *core != to),
+            }
         }
     }
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use rustc_hash::FxHashMap;
 
+use super::weights::Weights;
 use super::{ClusterLayout, Load, PlannedMove, Site};
 
 /// A step takes the best of this many partitions. Comparing all would make a plan quadratic.
@@ -18,6 +19,7 @@ pub(super) struct Draft<'a> {
     racks: Vec<usize>,
     replicas: Vec<Vec<Site>>,
     loads: Tallies,
+    pub(super) weights: Weights,
     steps: usize,
     steps_max: usize,
 }
@@ -36,7 +38,7 @@ impl Tallies {
         let nodes = self.nodes.len();
         let of_factor = self.factors.entry(replicas.len());
         let of_factor = of_factor.or_insert_with(|| vec![0; nodes]);
-        for (rank, Site { node, core }) in replicas.iter().copied().enumerate() {
+        for (rank, Site { node, core, .. }) in replicas.iter().copied().enumerate() {
             of_factor[node] = change(of_factor[node]);
             let of_topic = self.topics.entry((topic, node)).or_default();
             for load in [&mut self.nodes[node], &mut self.cores[node][core], of_topic] {
@@ -77,6 +79,7 @@ impl<'a> Draft<'a> {
             racks: racks.collect(),
             replicas: partitions.iter().map(|it| it.replicas.clone()).collect(),
             loads,
+            weights: Weights::new(layout),
             steps: 0,
             steps_max,
         }
@@ -99,11 +102,13 @@ impl<'a> Draft<'a> {
 
     /// Changes the replicas of a partition, as one step.
     pub(super) fn change(&mut self, partition: usize, edit: impl FnOnce(&mut Vec<Site>)) {
-        let topic = self.layout.partitions[partition].topic;
+        let found = &self.layout.partitions[partition];
         let replicas = &mut self.replicas[partition];
-        self.loads.count(topic, replicas, |count| count - 1);
+        self.loads.count(found.topic, replicas, |count| count - 1);
+        self.weights.count(found, replicas, u64::saturating_sub);
         edit(replicas);
-        self.loads.count(topic, replicas, |count| count + 1);
+        self.loads.count(found.topic, replicas, |count| count + 1);
+        self.weights.count(found, replicas, u64::saturating_add);
         self.steps += 1;
     }
 

@@ -22,8 +22,8 @@ enum Level {
 impl Level {
     fn holder(self, site: Site) -> Site {
         match self {
-            Level::Nodes => Site { core: 0, ..site },
-            Level::Cores => site,
+            Level::Nodes => Site::on(site.node, 0),
+            Level::Cores => Site::on(site.node, site.core),
         }
     }
 
@@ -52,7 +52,7 @@ impl Draft<'_> {
         }
         let holders = self.open_nodes().flat_map(|node| {
             let cores = 0..self.layout.nodes[node].cores;
-            cores.map(move |core| level.holder(Site { node, core }))
+            cores.map(move |core| level.holder(Site::on(node, core)))
         });
         let mut holders: Vec<Site> = holders.collect();
         holders.dedup();

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::draft::{Draft, surplus, take_best};
+use super::weights::Weight;
 use super::{Site, TooFewNodes};
 
 impl Draft<'_> {
@@ -15,7 +16,7 @@ impl Draft<'_> {
             let from = sharing.max_by_key(|node| (crowding(*node), self.node_load(*node).replicas));
             if let Some(from) = from.filter(|_| self.may_go_on())
                 && let Ok(to) = self.taker(partition, Some(from))
-                && self.in_rack(partition, to, Some(from)) < crowding(from)
+                && self.in_rack(partition, to.node, Some(from)) < crowding(from)
             {
                 self.move_replica(partition, from, to);
             }
@@ -62,7 +63,7 @@ impl Draft<'_> {
                 let queue = queues.entry((from, to));
                 let queue = queue.or_insert_with(|| held[from].clone());
                 let partition = take_best(queue, |partition| self.gain(partition, from, to))?;
-                Some((partition, from, to))
+                Some((partition, from, self.site_on(partition, to)?))
             });
             let Some((partition, from, to)) = found else {
                 return;
@@ -71,14 +72,16 @@ impl Draft<'_> {
         }
     }
 
-    /// How good it is to move this partition's replica. `None` if it can't move, or if its racks
-    /// would be worse.
+    /// How good it is to move this partition's replica. `None` if it can't move, or if racks, disks
+    /// or traffic would be worse.
     fn gain(&self, partition: usize, from: usize, to: usize) -> Option<impl Ord + use<>> {
         let rank = self.rank_on(partition, from)?;
         let in_rack = |node| self.in_rack(partition, node, Some(from));
         if self.rank_on(partition, to).is_some() || in_rack(to) > in_rack(from) {
             return None;
         }
+        self.sites(partition, to)
+            .find(|site| self.stays_even(partition, *site))?;
         let of_topic = |node| self.topic_load(partition, node).replicas;
         let leads_more = surplus(self.node_load(from).leaders, self.node_load(to).leaders) > 1;
         let (held, factor) = (
@@ -97,33 +100,62 @@ impl Draft<'_> {
         ))
     }
 
-    /// The best node for a further replica, or for the one that is on `instead_of`.
-    fn taker(&self, partition: usize, instead_of: Option<usize>) -> Result<usize, TooFewNodes> {
-        let free = self.open_nodes();
-        let free = free.filter(|node| self.rank_on(partition, *node).is_none());
-        let best = free.min_by_key(|node| {
+    /// The best place for a further replica, or for the one that is on `instead_of`.
+    pub(super) fn taker(
+        &self,
+        partition: usize,
+        instead_of: Option<usize>,
+    ) -> Result<Site, TooFewNodes> {
+        let free = || {
+            self.open_nodes()
+                .filter(|node| self.rank_on(partition, *node).is_none())
+        };
+        let sites = free().filter_map(|node| self.site_on(partition, node));
+        let best = sites.min_by_key(|site| {
             (
-                self.in_rack(partition, *node, instead_of),
-                self.topic_load(partition, *node).replicas,
-                self.node_load(*node).replicas,
+                self.in_rack(partition, site.node, instead_of),
+                !self.stays_in_band(Weight::Fill, partition, *site),
+                self.topic_load(partition, site.node).replicas,
+                self.node_load(site.node).replicas,
             )
         });
-        best.ok_or(TooFewNodes { partition })
-    }
-
-    /// The core for a new replica on a node. One that comes back keeps its core.
-    fn site_on(&self, partition: usize, node: usize) -> Site {
-        self.site_before(partition, node).unwrap_or_else(|| {
-            let sites = (0..self.layout.nodes[node].cores).map(|core| Site { node, core });
-            let least = sites.min_by_key(|site| self.core_load(*site).replicas);
-            least.expect("a node has a core")
+        best.ok_or_else(|| TooFewNodes {
+            partition,
+            lacks_room: free().next().is_some(),
         })
     }
 
-    fn move_replica(&mut self, partition: usize, from: usize, to: usize) {
+    /// The place for a new replica on a node, if there is room. One that comes back keeps its own.
+    fn site_on(&self, partition: usize, node: usize) -> Option<Site> {
+        let before = self.site_before(partition, node);
+        self.sites(partition, node).min_by_key(|site| {
+            (
+                !self.stays_in_band(Weight::Fill, partition, *site),
+                !self.stays_even(partition, *site),
+                Some(*site) != before,
+                self.core_load(*site).replicas,
+                self.fill(*site),
+            )
+        })
+    }
+
+    /// The best place on the same node, for a replica whose disk is not open.
+    pub(super) fn other_disk(&self, partition: usize, node: usize) -> Option<Site> {
+        let core = self.replicas(partition)[self.rank_on(partition, node)?].core;
+        self.sites(partition, node).min_by_key(|site| {
+            let is_even = self.stays_in_band(Weight::Fill, partition, *site);
+            (
+                !is_even,
+                site.core != core,
+                self.fill(*site),
+                self.core_load(*site).replicas,
+            )
+        })
+    }
+
+    pub(super) fn move_replica(&mut self, partition: usize, from: usize, to: Site) {
         let rank = self.rank_on(partition, from).expect("the node has it");
-        let site = self.site_on(partition, to);
-        self.change(partition, |replicas| replicas[rank] = site);
+        self.change(partition, |replicas| replicas[rank] = to);
     }
 
     /// Moves the replica on a node to the best other one.
@@ -139,7 +171,7 @@ impl Draft<'_> {
 
     /// Adds a follower on the best node.
     pub(super) fn add_replica(&mut self, partition: usize) -> Result<(), TooFewNodes> {
-        let site = self.site_on(partition, self.taker(partition, None)?);
+        let site = self.taker(partition, None)?;
         self.change(partition, |replicas| replicas.push(site));
         Ok(())
     }

@@ -4,12 +4,15 @@ use std::collections::BTreeSet;
 
 use super::*;
 
+mod weights;
+
 /// Open nodes with these racks, `-` for none, and partitions of one topic on core 0 of these nodes.
 fn layout(racks: &str, cores: usize, partitions: &[&[usize]]) -> ClusterLayout {
     let node = |rack: char| LayoutNode {
         rack: (rack != '-').then(|| rack.to_string()),
         cores,
         is_open: true,
+        disks: Vec::new(),
     };
     ClusterLayout {
         nodes: racks.chars().map(node).collect(),
@@ -19,15 +22,11 @@ fn layout(racks: &str, cores: usize, partitions: &[&[usize]]) -> ClusterLayout {
 }
 
 fn on(topic: usize, nodes: &[usize]) -> LayoutPartition {
-    let site = |node: &usize| Site {
-        node: *node,
-        core: 0,
-    };
+    let site = |node: &usize| Site::on(*node, 0);
     LayoutPartition {
         topic,
         replicas: nodes.iter().map(site).collect(),
-        behind: Vec::new(),
-        is_pinned: false,
+        ..LayoutPartition::default()
     }
 }
 
@@ -127,7 +126,13 @@ fn a_factor_changes_with_racks_and_load_in_mind() {
     assert_eq!(nodes_after(&before, &grown), [[0, 3], [1, 2], [2, 0]]);
     assert_eq!(before.resized(0, 1), Ok(Vec::new()));
     assert_eq!(before.resized(1, 2), Ok(Vec::new()), "another topic");
-    assert_eq!(before.resized(0, 5), Err(TooFewNodes { partition: 0 }));
+    assert_eq!(
+        before.resized(0, 5),
+        Err(TooFewNodes {
+            partition: 0,
+            lacks_room: false
+        })
+    );
     // A replica that is behind leaves first, then one that shares its rack. The leader stays.
     let mut before = layout("aabb", 1, &[&[0, 1, 2], &[0, 1, 2], &[2, 3, 0]]);
     before.partitions[1].behind = vec![0];
@@ -146,7 +151,13 @@ fn a_leaving_node_is_replaced_by_open_ones() {
     assert_eq!(nodes_after(&before, &moves), expected);
     before.nodes[2].is_open = false;
     before.nodes[3].is_open = false;
-    assert_eq!(before.replaced(leaves), Err(TooFewNodes { partition: 0 }));
+    assert_eq!(
+        before.replaced(leaves),
+        Err(TooFewNodes {
+            partition: 0,
+            lacks_room: false
+        })
+    );
 }
 
 /// Numbers that a seed determines.

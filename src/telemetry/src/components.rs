@@ -73,7 +73,11 @@ pub fn own_problems(
     health: &Health,
     registry: &Registry,
 ) -> Vec<(&'static str, ComponentStatus, String)> {
-    let of_metadata = [families::SLOW_DISK.name, families::NODES_DOWN.name];
+    let of_metadata = [
+        families::SLOW_DISK.name,
+        families::DISKS_SLOW.name,
+        families::NODES_DOWN.name,
+    ];
     let facts = NodeFacts {
         state: health.state(),
         stalled: health.stalled(),
@@ -87,7 +91,7 @@ pub fn own_problems(
             }
         },
     };
-    let storage = if facts.troubles.low_space.is_some() {
+    let storage = if facts.troubles.low_space.is_some() && facts.troubles.failed_disks.is_empty() {
         "full_disk"
     } else {
         "storage"
@@ -144,6 +148,11 @@ impl NodeFacts<'_> {
         if self.state.is_opening() {
             return unhealthy("the node has not read its disk yet");
         }
+        if let Some(directory) = self.troubles.failed_disks.first() {
+            return unhealthy(format!(
+                "the disk of {directory} has failed, so its replicas are offline"
+            ));
+        }
         if let Some(low) = &self.troubles.low_space {
             return unhealthy(format!(
                 "produce is refused: {} has {} bytes free, and needs {}",
@@ -167,6 +176,11 @@ impl NodeFacts<'_> {
         }
         if (self.total)(families::SLOW_DISK) > 0 {
             return degraded("the disk is slow, so other nodes lead the partitions of this one");
+        }
+        if (self.total)(families::DISKS_SLOW) > 0 {
+            return degraded(
+                "a disk is slow, so other nodes lead its partitions; see `streambus disk list`",
+            );
         }
         None
     }

@@ -200,6 +200,10 @@ families! {
         "Bytes of batches in memory that are not in a table yet.";
     DISK_BYTES = "streambus_disk_bytes", Kind::Gauge,
         "Bytes of tables and write-ahead log on disk.";
+    DISKS_FAILED = "streambus_disks_failed", Kind::Gauge,
+        "Data directories of this node whose disks have failed.";
+    DISKS_SLOW = "streambus_disks_slow", Kind::Gauge,
+        "Data directories of this node whose disks are much slower than another one.";
     DEAD_BYTES = "streambus_disk_dead_bytes", Kind::Gauge,
         "Bytes of tables that no partition needs, and that rewrites would free.";
     TABLES = "streambus_tables", Kind::Gauge,

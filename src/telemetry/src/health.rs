@@ -105,6 +105,8 @@ pub struct Troubles {
     pub low_space: Option<LowSpace>,
     /// How far the wall clock has jumped ahead, or back if this is negative.
     pub clock_jump_ms: Option<i64>,
+    /// The data directories whose disks have failed.
+    pub failed_disks: Vec<String>,
 }
 
 impl Troubles {
@@ -244,6 +246,7 @@ impl Health {
                 (first, own) => *first = first.take().or_else(|| own.clone()),
             }
             all.clock_jump_ms = all.clock_jump_ms.or(own.clock_jump_ms);
+            all.failed_disks.extend(own.failed_disks.iter().cloned());
             let spaces = [all.low_space.take(), own.low_space.clone()];
             let low = spaces.into_iter().flatten();
             all.low_space = low.min_by_key(|low| low.free_bytes);

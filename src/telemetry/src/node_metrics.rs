@@ -48,6 +48,10 @@ pub struct MetadataMetrics {
     pub nodes_with_slow_disk: Gauge,
     /// 1 while this node is one of those.
     pub slow_disk: Gauge,
+    /// The disks of this node that have failed.
+    pub disks_failed: Gauge,
+    /// Those that are much slower than another one.
+    pub disks_slow: Gauge,
     /// Partitions that move to other nodes.
     pub reassignments: Gauge,
 }
@@ -65,6 +69,8 @@ impl MetadataMetrics {
             nodes_in_maintenance: gauge(families::NODES_IN_MAINTENANCE),
             nodes_with_slow_disk: gauge(families::NODES_WITH_SLOW_DISK),
             slow_disk: readable(families::SLOW_DISK),
+            disks_failed: gauge(families::DISKS_FAILED),
+            disks_slow: readable(families::DISKS_SLOW),
             reassignments: gauge(families::REASSIGNMENTS),
         }
     }

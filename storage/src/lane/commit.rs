@@ -36,7 +36,7 @@ pub(super) async fn write_commits(lane: Rc<Lane>, _owner: Rc<dyn LaneObserver>) 
             lane.fail(&error);
             return;
         }
-        if lane.is_stopped() {
+        if lane.has_stopped() {
             return;
         }
     }
@@ -82,7 +82,7 @@ impl Lane {
         let outcome = write_and_sync(&file, &commit, sync).await;
         self.commit_under_way.set(false);
         outcome.map_err(|source| StorageError::disk(&self.wal_files.path(epoch), source))?;
-        if self.is_stopped() {
+        if self.has_stopped() {
             // Another task has failed meanwhile. The owner knows, and expects nothing more.
             return Ok(());
         }
@@ -124,7 +124,7 @@ impl Lane {
     /// Waits for the file of `epoch`. Returns `None` if the lane stops.
     async fn wal_file(&self, epoch: u64) -> Option<Rc<File>> {
         loop {
-            if self.is_stopped() {
+            if self.has_stopped() {
                 return None;
             }
             let file = self.state.borrow_mut().wal.file_to_write(epoch);

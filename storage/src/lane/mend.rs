@@ -1,10 +1,12 @@
 //! Verifies and replaces what the lane also has in memory: the indexes of tables, the manifest and
 //! the WAL. Their damage costs no record while the process runs. The next start would meet it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_proto::ids::Offset;
+use streambus_proto::partition::PartitionKey;
 use streambus_shards::disk::{self, DiskWork};
 use streambus_shards::{File, Instant, now, timeout};
 
@@ -30,12 +32,59 @@ pub(super) struct Mending {
     wal_before: u64,
     /// When a run list last could not be rebuilt, and its table.
     failed: Option<(Instant, u64)>,
+    /// The damaged tables whose last rebuild has failed.
+    not_rebuilt: BTreeSet<u64>,
 }
 
 impl State {
     /// Whether a flush is due because the next start could not replay the WAL.
     pub(super) fn has_damaged_wal(&self) -> bool {
         self.wal.floor().sequence < self.mending.wal_before
+    }
+
+    /// The partitions that need the bytes at a damaged place, each with its first offset in that
+    /// table. All of them need the index.
+    pub(super) fn ranges_at(&self, (id, position): (u64, u64)) -> Vec<(PartitionKey, Offset)> {
+        let Some(table) = self.tables.get(id).map(|live| &live.table) else {
+            return Vec::new();
+        };
+        let is_data = position < table.footer.data_bytes;
+        let block = is_data.then(|| table.blocks_of(&(position..position + 1)));
+        let parts = table.footer.parts.iter().filter(|part| {
+            let end = part.position + part.stored_bytes();
+            block
+                .as_ref()
+                .is_none_or(|it| part.position < it.end && it.start < end)
+        });
+        let first = |key| {
+            let mut ranges = self.partition(key)?.ranges.iter();
+            Some((key, ranges.find(|range| range.table.id() == id)?.start))
+        };
+        parts.filter_map(|part| first(part.key)).collect()
+    }
+
+    /// The damaged places in indexes that could not be rebuilt.
+    pub(super) fn with_lost_index(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.damage.places().filter(|(id, position)| {
+            let live = self.tables.get(*id);
+            self.mending.not_rebuilt.contains(id)
+                && live.is_some_and(|live| *position >= live.table.footer.data_bytes)
+        })
+    }
+
+    /// A table whose damage is all in records that are gone. A rewrite leaves it behind.
+    fn with_dead_damage(&self) -> Option<u64> {
+        let mut tables = BTreeMap::new();
+        for place in self.damage.places() {
+            let live = self.tables.get(place.0);
+            let is_dead = tables
+                .entry(place.0)
+                .or_insert(live.is_some_and(|it| !it.has_lost_index));
+            *is_dead = *is_dead && self.ranges_at(place).is_empty();
+        }
+        tables
+            .into_iter()
+            .find_map(|(id, is_dead)| is_dead.then_some(id))
     }
 
     /// The next table with damage behind its data. After a failure, the others come first.
@@ -66,13 +115,23 @@ impl Lane {
             return Ok(true);
         }
         let Some(table) = table.and_then(|id| self.table(id)) else {
-            return Ok(false);
+            let mut state = self.state.borrow_mut();
+            let dead = state.with_dead_damage();
+            return Ok(dead.map(|id| state.tables.set_index_lost(id)).is_some());
         };
         let saved = Box::pin(table.save_run_list()).await;
         let mut state = self.state.borrow_mut();
-        match saved {
-            Ok(()) => state.tables.set_index_lost(table.id()),
-            Err(_) => state.mending.failed = Some((now(), table.id())),
+        let State {
+            mending, tables, ..
+        } = &mut *state;
+        mending
+            .not_rebuilt
+            .retain(|id| *id != table.id() && tables.contains(*id));
+        if saved.is_ok() {
+            tables.set_index_lost(table.id());
+        } else {
+            mending.failed = Some((now(), table.id()));
+            mending.not_rebuilt.insert(table.id());
         }
         Ok(true)
     }

@@ -30,7 +30,7 @@ pub(super) async fn keep_files_ready(lane: Rc<Lane>) {
         let missing = missing.filter(|epoch| !lane.is_ending() || lane.commits_wait_for(*epoch));
         let done = if let Some(epoch) = missing {
             lane.make_ready(epoch).await
-        } else if lane.is_stopped() || (lane.is_ending() && lane.state.borrow().wal.is_written()) {
+        } else if lane.has_stopped() || (lane.is_ending() && lane.state.borrow().wal.is_written()) {
             return;
         } else if is_unfit && !lane.is_ending() && replace_after.is_none_or(|at| at <= now()) {
             match lane.replace_file(next).await {
@@ -100,7 +100,7 @@ impl State {
 impl Lane {
     fn commits_wait_for(&self, epoch: u64) -> bool {
         let state = self.state.borrow();
-        !self.is_stopped() && !state.wal.is_written() && state.wal.place().epoch >= epoch
+        !self.has_stopped() && !state.wal.is_written() && state.wal.place().epoch >= epoch
     }
 
     /// Reuses or creates a file for `epoch`. Waits while the disk is full.

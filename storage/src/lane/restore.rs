@@ -6,6 +6,7 @@
 //! Only batches can be restored, and only while another replica has them unchanged. Other damage
 //! needs a repair of the stopped lane.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use streambus_proto::ids::Offset;
@@ -49,6 +50,19 @@ impl Lane {
             .filter(is_data)
             .map(|(table, position)| DamagedBlock { table, position })
             .collect()
+    }
+
+    /// The partitions with records in these blocks, or in a table whose index can't be rebuilt.
+    /// A cut at the offset removes them, and reads nothing that is damaged.
+    pub fn lost_from(&self, blocks: &[DamagedBlock]) -> BTreeMap<PartitionKey, Offset> {
+        let (state, mut lost) = (self.state.borrow(), BTreeMap::new());
+        let places = blocks.iter().map(|block| (block.table, block.position));
+        let places = places.chain(state.with_lost_index());
+        for (key, start) in places.flat_map(|place| state.ranges_at(place)) {
+            let first = lost.entry(key).or_insert(start);
+            *first = start.min(*first);
+        }
+        lost
     }
 
     /// Tries to restore a block. Returns whether it is sound now. `replica` returns some whole

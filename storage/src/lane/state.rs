@@ -167,6 +167,7 @@ impl State {
             "an append that moved nothing"
         );
         partition.note_epoch(leader_epoch, base_offset);
+        partition.appended_bytes += bytes as u64;
         self.stats.appended_bytes += bytes as u64;
         let (commit_id, end) = (self.wal.place().commit_id, partition.log_end);
         match partition.commit {

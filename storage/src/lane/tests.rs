@@ -196,7 +196,7 @@ pub(super) fn is_settled(lane: &Lane) -> bool {
 /// Waits until the lane [`is_settled`].
 pub(super) async fn settled(lane: &Lane) {
     while !is_settled(lane) {
-        assert!(!lane.is_stopped(), "the lane stopped");
+        assert!(!lane.has_stopped(), "the lane stopped");
         yield_now().await;
     }
 }

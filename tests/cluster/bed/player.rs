@@ -248,6 +248,12 @@ impl Player<'_> {
     /// Does what no route and no command does.
     fn step(&mut self, step: &str, user: &User<'_>) {
         match step.split_once(' ').unwrap_or((step, "")) {
+            ("start-with-two-disks", node) => {
+                let node = node.parse().unwrap();
+                let settings = format!("data.dirs=@data-{node},@second-{node}");
+                self.bed
+                    .launch(node, self.bed.node_command(None, node, &settings));
+            }
             ("start", node) => self.bed.start_node(node.parse().unwrap()),
             ("stop", node) => self.bed.stop(node.parse().unwrap()),
             ("kill", node) => self.bed.kill(node.parse().unwrap()),

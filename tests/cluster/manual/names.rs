@@ -215,7 +215,7 @@ fn is_of_a_span(name: &str) -> bool {
         include_str!("../../../src/broker/kafka/api/produce.rs"),
         include_str!("../../../src/broker/kafka/call/spans.rs"),
         include_str!("../../../src/broker/kafka/trace.rs"),
-        include_str!("../../../src/broker/shard/mod.rs"),
+        include_str!("../../../src/broker/shard/lane_owner.rs"),
         include_str!("../../../storage/src/lane/keep.rs"),
     ];
     // The shard puts this in front of the names of a lane's work.

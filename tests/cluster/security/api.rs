@@ -63,6 +63,7 @@ pub(super) fn body(line: &str) -> Value {
         "POST /acls" => json!({"acls": [allow("all", "t")]}),
         "PATCH /client-quotas" => json!({"quotas": {"producer_byte_rate": 1}}),
         "POST /unfreeze" => json!({"topics": "t"}),
+        "POST /nodes/0/disks/drain" | "POST /nodes/0/disks/uncordon" => json!({"directory": "d"}),
         "PUT /log-level" => json!({"level": "info"}),
         _ if line.ends_with("/settings") && line.starts_with("PATCH") => {
             json!({"settings": {"min.insync.replicas": 1}})

@@ -3,6 +3,9 @@
 use streambus_client::router::Topic;
 use streambus_proto::ids::{BrokerId, Offset};
 use streambus_proto::messages::FetchRequest;
+use streambus_proto::messages::alter_replica_log_dirs_request::{
+    AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
+};
 use streambus_proto::messages::fetch_request::{FetchPartition, FetchTopic};
 use streambus_proto::records::Batches;
 
@@ -19,6 +22,35 @@ impl Client {
     /// [`CallError`].
     pub async fn all_topics(&self) -> Result<Vec<Topic>, CallError> {
         Ok(self.look_up_topics(None).await?.topics)
+    }
+
+    /// Has a broker move its replicas of these partitions. Returns the code of each.
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub async fn move_to_disk(
+        &self,
+        broker: i32,
+        (topic, partitions): (&str, Vec<i32>),
+        path: &str,
+    ) -> Result<Vec<i16>, CallError> {
+        let topic = AlterReplicaLogDirTopic {
+            name: topic.to_owned().into(),
+            partitions: partitions.into(),
+        };
+        let dir = AlterReplicaLogDir {
+            path: path.to_owned().into(),
+            topics: vec![topic].into(),
+        };
+        let request = AlterReplicaLogDirsRequest {
+            dirs: vec![dir].into(),
+        };
+        let reply = self.call(Some(BrokerId(broker)), &request).await?;
+        let mut codes = Vec::new();
+        for topic in &reply.read()?.results {
+            codes.extend(topic.partitions.iter().map(|one| one.error_code));
+        }
+        Ok(codes)
     }
 
     /// The other broker that this one names to a consumer in a rack, if any.

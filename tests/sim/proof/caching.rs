@@ -11,7 +11,6 @@ use streambus_shards::sim::Kill;
 use streambus_shards::{sleep, timeout};
 use streambus_tests::checkers::replicas;
 use streambus_tests::client::{ToWrite, Transactional};
-use streambus_tests::cluster::Node;
 use streambus_tests::history::{Acks, Log, Value};
 
 use crate::rig::{PARTITIONS, Rig, TOPIC, clustered_with};
@@ -46,7 +45,7 @@ impl Rig {
         for nth in nodes {
             self.world
                 .disk(self.nth(*nth).host())
-                .slow(Node::lane_dir(0), 100_000);
+                .slow(self.node.lane_dir(0), 100_000);
         }
     }
 

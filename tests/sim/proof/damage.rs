@@ -9,7 +9,7 @@ use streambus_shards::sleep;
 use streambus_tests::cluster::Node;
 use streambus_tests::history::payload;
 
-use crate::rig::{Rig, clustered, clustered_with};
+use crate::rig::{Rig, clustered, clustered_with, rigged};
 
 const SEEDS: u64 = 4;
 
@@ -280,4 +280,58 @@ fn a_node_with_a_damaged_manifest_or_metadata_stays_down_and_the_others_go_on() 
             rig.verify().await;
         });
     }
+}
+
+/// A table of the leader can't be read at all, so it can't be restored.
+async fn lasting_damage(rig: Rc<Rig>) {
+    rig.move_to(&[0, 1, 2]).await;
+    let (path, _) = rig.first_record_in("tbl").await;
+    assert_eq!(rig.restart().await, Ok(()));
+    sleep(Duration::from_secs(20)).await;
+    assert_eq!(rig.leaders().await, [0; 3]);
+    rig.world.disk(rig.node.host()).fail_reads(&path, 1_000_000);
+    assert!(rig.read_all(700).await.is_some(), "consumers stall");
+    sleep(Duration::from_mins(2)).await;
+    assert_eq!(rig.sum_of("streambus_damaged_places"), 0);
+    assert_eq!(rig.leaders().await, [0; 3]);
+    rig.verify_alone().await;
+}
+
+#[test]
+fn a_leader_that_cannot_read_hands_over_and_copies_its_records_again() {
+    for seed in 0..2 {
+        clustered(seed, 3, lasting_damage);
+        clustered_with(seed, 3, compacted(), lasting_damage);
+    }
+}
+
+#[test]
+#[should_panic(expected = "consumers stall")]
+fn a_damaged_leader_that_stays_is_found() {
+    streambus_planted::plant(Some("lead-with-damage"));
+    clustered(0, 3, lasting_damage);
+}
+
+#[test]
+fn a_running_node_replaces_its_damaged_manifest_and_metadata() {
+    let damaged_while_it_runs = async |rig: Rc<Rig>| {
+        rig.first_record_in("tbl").await;
+        rig.node
+            .configure(|config| config.storage.scrub_interval_ms = 1_000);
+        assert_eq!(rig.restart().await, Ok(()));
+        sleep(Duration::from_secs(10)).await;
+        let disk = rig.world.disk(rig.node.host());
+        for (path, bytes) in disk.files() {
+            let name = path.to_string_lossy();
+            if bytes > 40 && (name.contains("MANIFEST") || name.contains("metadata/")) {
+                assert!(disk.rot(&path, 40));
+            }
+        }
+        sleep(Duration::from_secs(90)).await;
+        rig.node.kill(Kill::Power);
+        assert_eq!(rig.restart().await, Ok(()));
+        rig.verify_alone().await;
+    };
+    rigged(0, damaged_while_it_runs);
+    clustered(0, 3, damaged_while_it_runs);
 }

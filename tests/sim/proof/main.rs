@@ -11,6 +11,7 @@ mod disks;
 mod failover;
 mod faults;
 mod gathering;
+mod healing;
 mod isolation;
 mod large_topic;
 mod late_writes;

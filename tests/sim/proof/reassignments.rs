@@ -18,11 +18,16 @@ use crate::rig::{Rig, TOPIC, clustered, growing, with_observers};
 
 /// Kafka's numbers for the owners of settings.
 const OF_TOPIC: i8 = 2;
-const OF_BROKER: i8 = 4;
+pub(crate) const OF_BROKER: i8 = 4;
 
 impl Rig {
     /// Sets a setting of a topic or a broker.
-    async fn set(&self, (resource_type, owner): (i8, &'static str), name: &str, value: &str) {
+    pub(crate) async fn set(
+        &self,
+        (resource_type, owner): (i8, &'static str),
+        name: &str,
+        value: &str,
+    ) {
         let setting = AlterableConfig {
             name: name.to_owned().into(),
             config_operation: 0,

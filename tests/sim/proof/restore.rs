@@ -478,3 +478,38 @@ fn only_an_old_copy_of_the_last_run_revives_deleted_keys() {
         });
     }
 }
+
+/// Nodes 3 and 4 miss the last 60 and 30 records, and node 0 is lost with all of them.
+async fn the_last_replica_is_lost(rig: Rc<Rig>) {
+    rig.start_all();
+    rig.all_serve().await;
+    rig.set_in_sync_min("1").await;
+    rig.move_to(&[0, 3, 4]).await;
+    for nth in [3, 4] {
+        rig.write(30).await;
+        assert!(rig.nth(nth).stop().await);
+    }
+    rig.write(30).await;
+    rig.node.kill(Kill::Power);
+    rig.nth(3).start();
+    rig.nth(4).start();
+    sleep(SETTLED).await;
+    rig.elect_uncleanly_at(2).await;
+    assert_eq!(
+        rig.records(700).await,
+        [(1, 30), (2, 30)],
+        "records are given up"
+    );
+}
+
+#[test]
+fn an_unclean_election_takes_the_replica_with_most_records() {
+    with_observers(0, the_last_replica_is_lost);
+}
+
+#[test]
+#[should_panic(expected = "records are given up")]
+fn an_unclean_election_that_asks_nobody_is_found() {
+    streambus_planted::plant(Some("elect-uncleanly-without-a-poll"));
+    with_observers(0, the_last_replica_is_lost);
+}

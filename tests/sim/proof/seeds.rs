@@ -1,7 +1,7 @@
 //! A few hundred seeds of work and faults, each judged by every checker.
 
 use streambus_tests::run::{Soak, hide_planned_panics, run_seed, seeds_that_failed};
-use streambus_tests::{FIRST_CACHING_SEED, FIRST_CLUSTER_SEED, FIRST_SHARE_SEED};
+use streambus_tests::{FIRST_CACHING_SEED, FIRST_CLUSTER_SEED, FIRST_DISKS_SEED, FIRST_SHARE_SEED};
 
 /// Seeds beside those that once failed: about a tenth of a second each.
 const SEEDS: u64 = 250;
@@ -11,6 +11,8 @@ const CLUSTER_SEEDS: u64 = 60;
 const CACHING_SEEDS: u64 = 12;
 /// The same with a share group.
 const SHARE_SEEDS: u64 = 16;
+/// The same with two disks.
+const DISKS_SEEDS: u64 = 16;
 /// One in this many seeds runs twice.
 const TWICE_ONE_OF: u64 = 10;
 /// Names the first and last of other seeds to run, such as `5000-5999`.
@@ -28,6 +30,7 @@ pub(crate) fn seeds() -> Vec<u64> {
     seeds.extend(FIRST_CLUSTER_SEED..FIRST_CLUSTER_SEED + CLUSTER_SEEDS);
     seeds.extend(FIRST_CACHING_SEED..FIRST_CACHING_SEED + CACHING_SEEDS);
     seeds.extend(FIRST_SHARE_SEED..FIRST_SHARE_SEED + SHARE_SEEDS);
+    seeds.extend(FIRST_DISKS_SEED..FIRST_DISKS_SEED + DISKS_SEEDS);
     seeds
 }
 

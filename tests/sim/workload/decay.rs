@@ -45,7 +45,9 @@ pub(super) fn happen(scene: &Scene, node: &Node, kind: FaultKind) {
 /// What may decay: tables, manifests, and logs except their ends.
 fn places(scene: &Scene, node: &Node) -> Vec<(PathBuf, Range<u64>)> {
     let disk = scene.world.disk(node.host());
-    let lanes: Vec<PathBuf> = (0..scene.mix.node.lanes).map(Node::lane_dir).collect();
+    let lanes: Vec<PathBuf> = (0..scene.mix.node.lanes)
+        .map(|lane| node.lane_dir(lane))
+        .collect();
     let mut places = Vec::new();
     for (path, bytes) in disk.files() {
         if !lanes.iter().any(|lane| path.parent() == Some(lane)) {

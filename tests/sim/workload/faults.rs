@@ -9,7 +9,7 @@ use streambus_shards::sim::{DiskFaults, HostId, Kill, OTHER_THREADS};
 use streambus_shards::{Task, now, sleep, spawn, timeout};
 
 use super::{Scene, decay, restore};
-use crate::cluster::{DATA_DIR, Node};
+use crate::cluster::{DATA_DIR, Node, SECOND_DIR};
 use crate::swarm::{FaultKind, MIN_FREE_BYTES};
 
 /// What a panic of ours says.
@@ -87,6 +87,9 @@ async fn keep_restarting(scene: Rc<Scene>, number: usize) {
     let node = &scene.nodes[number];
     loop {
         sleep(Duration::from_millis(20)).await;
+        if node.has_failed_disk() && scene.trouble.percent(1) {
+            node.kill(Kill::Process);
+        }
         if !node.is_alive() {
             restart(&scene, node).await;
         }
@@ -135,21 +138,18 @@ async fn happen(scene: &Rc<Scene>, kind: FaultKind, passing: &TransientFaults) {
     let node = victim(scene, kind);
     let (world, host) = (&scene.world, node.host());
     let disk = world.disk(host);
-    let lane = Node::lane_dir(scene.trouble.count(0, scene.mix.node.lanes - 1));
+    let lane = node.lane_dir(scene.trouble.count(0, scene.mix.node.lanes - 1));
     let under = if scene.trouble.percent(50) {
         lane
+    } else if scene.mix.node.has_two_disks && scene.trouble.percent(70) {
+        SECOND_DIR.into()
     } else {
         DATA_DIR.into()
     };
     match kind {
         FaultKind::KillProcess => kill_process(scene, node, &disk).await,
         FaultKind::KillPower => node.kill(Kill::Power),
-        FaultKind::Stop => {
-            // One that can't stop for another fault is killed.
-            if timeout(STOP_LIMIT, node.stop()).await.is_err() {
-                node.kill(Kill::Process);
-            }
-        }
+        FaultKind::Stop => stop(node).await,
         FaultKind::Panic => {
             if node.is_alive() {
                 let panic = world.spawn_on(host, async { panic!("{PANIC}") });
@@ -195,6 +195,13 @@ async fn happen(scene: &Rc<Scene>, kind: FaultKind, passing: &TransientFaults) {
         FaultKind::Isolate => isolate(scene, host, passing),
         FaultKind::Blackout => blackout(scene, &disk).await,
         FaultKind::Wipe => wipe(scene, node, passing),
+    }
+}
+
+/// One that can't stop for another fault is killed.
+pub(super) async fn stop(node: &Node) {
+    if timeout(STOP_LIMIT, node.stop()).await.is_err() {
+        node.kill(Kill::Process);
     }
 }
 
@@ -334,15 +341,16 @@ pub(super) fn heal(scene: &Scene) {
     for client in scene.client_hosts() {
         network.tiny_chunks(client, false);
     }
-    for host in scene.nodes.iter().map(Node::host) {
-        let disk = scene.world.disk(host);
+    for node in &scene.nodes {
+        let (host, disk) = (node.host(), scene.world.disk(node.host()));
         disk.mend();
         disk.heal();
         disk.set_capacity("/", None);
         for lane in 0..scene.mix.node.lanes {
-            disk.slow(Node::lane_dir(lane), 1);
+            disk.slow(node.lane_dir(lane), 1);
         }
         disk.slow(DATA_DIR, 1);
+        disk.slow(SECOND_DIR, 1);
         scene.world.skew_wall_clock(host, 0);
         scene.world.end_stalls(host);
     }

@@ -114,6 +114,11 @@ pub(super) async fn delete_everything(scene: &Rc<Scene>) -> Vec<Breach> {
 
 /// Makes sure that all nodes serve.
 async fn revive(scene: &Rc<Scene>) -> Result<(), Breach> {
+    for node in scene.nodes.iter().filter(|_| !scene.settled.get()) {
+        if node.has_failed_disk() {
+            faults::stop(node).await;
+        }
+    }
     let dead = || scene.nodes.iter().filter(|node| !node.is_alive());
     dead().for_each(Node::start);
     let served = scene.serves().await;

@@ -8,7 +8,7 @@ use streambus_shards::{now, sleep};
 use super::Scene;
 use crate::checkers::{Breach, replicas};
 use crate::client::{CallError, Client};
-use crate::cluster::{CORE_PORT, NODE_PORT};
+use crate::cluster::{CORE_PORT, DATA_DIR, NODE_PORT, SECOND_DIR};
 use crate::history::Log;
 
 /// How long replicas may take to get into their ISRs. A node whose disk was slow waits for a
@@ -29,13 +29,11 @@ pub(super) async fn keep_reassigning(scene: Rc<Scene>, pause: Duration) {
         let mut nodes: Vec<i32> = (0..).take(scene.nodes.len()).collect();
         let draw = |_| nodes.remove(scene.work.count(0, nodes.len() - 1));
         let to: Vec<i32> = (0..scene.work.count(2, 3)).map(draw).collect();
-        // A node does not start with fewer cores in the middle of a handover between them.
-        let names_cores = scene.mix.node.shows_cores && !scene.mix.cores_change;
         let core = |node: &i32| {
             let core = scene.work.count(0, scene.mix.node.cores - 1);
             node * 1_000 + i32::try_from(core).expect("a few")
         };
-        let (client, to) = if names_cores {
+        let (client, to) = if scene.mix.node.shows_cores {
             (&of_cores, to.iter().map(core).collect())
         } else {
             (&client, to)
@@ -43,6 +41,31 @@ pub(super) async fn keep_reassigning(scene: Rc<Scene>, pause: Duration) {
         scene.world.note(format!("{} moves to {to:?}", topic.name));
         let partitions = i32::try_from(topic.partitions.len()).expect("a few");
         client.reassign_topic(&topic.name, partitions, &to, 1).await;
+    }
+}
+
+/// Moves the replicas of a node to one of its disks, until the faults end.
+pub(super) async fn keep_changing_disks(scene: Rc<Scene>) {
+    let (client, pause) = (scene.connections_to(NODE_PORT), scene.work.time(200, 4_000));
+    while !scene.healed.get() {
+        scene.pause(pause).await;
+        let topics = client.all_topics().await.unwrap_or_default();
+        if topics.is_empty() {
+            continue;
+        }
+        let (topic, path) = (
+            scene.work.one_of(&topics),
+            *scene.work.one_of(&[DATA_DIR, SECOND_DIR]),
+        );
+        let node = i32::try_from(scene.work.count(0, scene.nodes.len() - 1)).expect("a few");
+        scene
+            .world
+            .note(format!("{} moves to {path} of node {node}", topic.name));
+        let partitions = topic.partitions.keys().copied().collect();
+        // It may be refused, or get lost.
+        let _ = client
+            .move_to_disk(node, (&topic.name, partitions), path)
+            .await;
     }
 }
 

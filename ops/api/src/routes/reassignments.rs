@@ -32,11 +32,30 @@ pub(super) struct PlannedMove {
     partition: i32,
     from: Vec<i32>,
     to: Vec<i32>,
+    /// Null if no node says how large it is, or if it moves already.
+    bytes_to_copy: Option<u64>,
+    /// Where the new replicas go, on nodes with several data directories.
+    directories: Vec<PlannedDirectory>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct PlannedDirectory {
+    broker: i32,
+    directory: String,
 }
 
 impl PlannedMove {
     pub(super) fn of(planned: &PlannedReassignment) -> PlannedMove {
+        let directories = planned
+            .directories
+            .iter()
+            .map(|(id, path)| PlannedDirectory {
+                broker: id.0,
+                directory: path.clone(),
+            });
         PlannedMove {
+            bytes_to_copy: planned.bytes_to_copy,
+            directories: directories.collect(),
             topic: planned.partition.topic.to_string(),
             partition: planned.partition.index,
             from: numbers(&planned.from),

@@ -1,11 +1,8 @@
-//! Evens out replicas and leaders over the nodes and their cores.
+//! `streambus cluster rebalance`.
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
-use streambus_client::partition::TopicPartition;
-use streambus_operations::nodes::ids;
 use streambus_operations::rebalance::{PlanSummary, RebalancePlan, await_moving};
-use streambus_proto::ids::BrokerId;
 use streambus_rules::rebalance::Load;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
@@ -15,8 +12,9 @@ use streambus_terminal::progress::printing;
 use crate::CliError;
 use crate::connect::connect_to_all;
 use crate::gaps::note_hidden_topics;
+use crate::planned;
 
-/// Move partitions until all nodes, and the cores of each, have equally many replicas and leaders.
+/// Move partitions until disks are equally full, and nodes and cores have equal work.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "rebalance")]
 pub(super) struct Rebalance {
@@ -52,7 +50,10 @@ impl Rebalance {
         if plan.moves.is_empty() {
             eprintln!("nothing to move");
         } else if self.dry_run {
-            eprintln!("{moves} would move; run it without --dry-run");
+            eprintln!(
+                "{moves} would move{}; run it without --dry-run",
+                planned::copied(&plan.moves)
+            );
         } else {
             rebalance.apply(&mut client, &mut printing())?;
             eprintln!("{moves} moved");
@@ -74,29 +75,10 @@ fn to_text(plan: &PlanSummary) -> String {
     if plan.moves.is_empty() {
         return nodes;
     }
-    let moves = plan.moves.iter().map(|one| {
-        let TopicPartition { topic, index } = &one.partition;
-        vec![
-            topic.to_string(),
-            index.to_string(),
-            ids(&one.from),
-            ids(&one.to),
-        ]
-    });
-    let moves: Vec<Vec<String>> = moves.collect();
-    table(&["TOPIC", "PARTITION", "FROM", "TO"], &moves) + "\n" + &nodes
+    planned::to_text(&plan.moves) + "\n" + &nodes
 }
 
 fn to_json(plan: &PlanSummary, is_dry_run: bool) -> Value {
-    let numbers = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<_>>();
-    let moves = plan.moves.iter().map(|one| {
-        json!({
-            "topic": &*one.partition.topic,
-            "partition": one.partition.index,
-            "from": numbers(&one.from),
-            "to": numbers(&one.to),
-        })
-    });
     let counts = |load: &Load| json!({ "replicas": load.replicas, "leaders": load.leaders });
     let nodes = plan.nodes.iter().map(|(number, cores)| {
         let [before, after] = cores.each_ref().map(|cores| {
@@ -106,16 +88,16 @@ fn to_json(plan: &PlanSummary, is_dry_run: bool) -> Value {
         });
         json!({ "node": number, "before": before, "after": after })
     });
-    json!({
-        "dry_run": is_dry_run,
-        "moves": moves.collect::<Value>(),
-        "nodes": nodes.collect::<Value>(),
-    })
+    let mut all = planned::to_json(&plan.moves, is_dry_run);
+    all["nodes"] = nodes.collect();
+    all
 }
 
 #[cfg(test)]
 mod tests {
+    use streambus_client::partition::TopicPartition;
     use streambus_operations::PlannedReassignment;
+    use streambus_proto::ids::BrokerId;
 
     use super::*;
 
@@ -133,18 +115,20 @@ mod tests {
             partition: TopicPartition::new("t", 0),
             from: vec![BrokerId(0)],
             to: vec![BrokerId(1_000)],
+            directories: Vec::new(),
+            bytes_to_copy: Some(2_048),
         };
         let plan = PlanSummary {
             moves: vec![moved],
             nodes: nodes.collect(),
             notes: Vec::new(),
         };
-        let text = "TOPIC  PARTITION  FROM  TO\nt      0          0     1000\n\n\
+        let text = "TOPIC  PARTITION  FROM  TO    COPIES\nt      0          0     1000  2.0 KiB\n\n\
                     NODE  REPLICAS  LEADERS\n0     2 -> 1    2 -> 1\n1     0 -> 1    0 -> 1\n\
                     2     1 -> 1    1 -> 1\n";
         assert_eq!(to_text(&plan), text);
         let json = to_json(&plan, true);
-        let moved = json!({ "topic": "t", "partition": 0, "from": [0], "to": [1_000] });
+        let moved = json!({ "topic": "t", "partition": 0, "from": [0], "to": [1_000], "bytes_to_copy": 2_048, "directories": [] });
         assert_eq!(
             (&json["dry_run"], &json["moves"]),
             (&json!(true), &json!([moved]))

@@ -54,9 +54,9 @@ use streambus_proto::records::{BatchView, Record};
 pub use crate::driver::{
     Acks, ClientConfig, ClusterDescription, ConfigChange, ConfigEntry, ConfigOperation,
     ConfigResource, Election, Feature, FetchBounds, GroupDescription, GroupMember, ListedGroup,
-    ListedOffset, ListedTransaction, LogDir, MovingPartition, NewTopic, OffsetSpec,
+    ListedOffset, ListedTransaction, LogDir, MovingPartition, NewTopic, NodeDisk, OffsetSpec,
     OpenTransaction, Outcome, ProduceReceipt, QuorumDescription, RebalanceListener, ReplicaOnDisk,
-    TransactionDescription, TransactionFilter, TransportError, UserDescription,
+    ReplicaWeight, TransactionDescription, TransactionFilter, TransportError, UserDescription,
 };
 pub use crate::driver::{
     CommittedOffset, ConfigOwner, ConfigSet, CreatedTopic, EpochEnds, EpochQuery, FetchOutcome,
@@ -381,6 +381,8 @@ impl Client {
         wait fn cluster_version() -> Result<Option<i16>, ClientError>;
         wait fn mirror_bytes_max() -> Result<usize, ClientError>;
         wait fn describe_health(broker: BrokerId) -> Result<Vec<HealthProblem>, ClientError>;
+        wait fn node_disks(broker: BrokerId, with_replicas: bool) -> Result<Vec<NodeDisk>, ClientError>;
+        wait fn move_to_disk(broker: BrokerId, path: &str, partitions: Vec<TopicPartition>) -> Result<Vec<Outcome>, ClientError>;
         wait fn describe_disks(broker: BrokerId) -> Result<Vec<LogDir>, ClientError>;
         wait fn catch_up() -> Result<(), ClientError>;
         wait fn check_right(query: RightQuery<'_>) -> Result<RightDecision, ClientError>;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::BrokerId;
 use streambus_proto::messages::describe_log_dirs_request::{
     DescribableLogDirTopic, DescribeLogDirsRequest,
@@ -60,7 +61,7 @@ impl LeaderQuestion for SizeQuestion {
         let topics = (named.len() <= TOPICS_NAMED_MAX).then(|| named.collect());
         Box::pin(async move {
             let dirs = client
-                .log_dirs_at(leader, &DescribeLogDirsRequest { topics })
+                .log_dirs_at(leader, &DescribeLogDirsRequest { topics }, true)
                 .await?;
             let replicas = dirs.into_iter().flat_map(|dir| dir.replicas);
             Ok(replicas
@@ -96,24 +97,30 @@ impl AsyncClient {
         let request = DescribeLogDirsRequest {
             topics: Some(vec![topic].into()),
         };
-        patiently!(self, |client| client.log_dirs_at(broker, &request).await)
+        patiently!(self, |client| client
+            .log_dirs_at(broker, &request, false)
+            .await)
     }
 
-    /// The directories of a broker with their space, and without their replicas.
+    /// The directories of a broker with their space, and without their replicas. The space of one
+    /// that has failed is not known.
     ///
     /// # Errors
-    /// As [`AsyncClient::describe_log_dirs`].
+    /// [`ClientError`].
     pub async fn describe_disks(&mut self, broker: BrokerId) -> Result<Vec<LogDir>, ClientError> {
         let request = DescribeLogDirsRequest {
             topics: Some(Vec::new().into()),
         };
-        patiently!(self, |client| client.log_dirs_at(broker, &request).await)
+        patiently!(self, |client| client
+            .log_dirs_at(broker, &request, true)
+            .await)
     }
 
     async fn log_dirs_at(
         &mut self,
         broker: BrokerId,
         request: &DescribeLogDirsRequest<'_>,
+        may_be_failed: bool,
     ) -> Result<Vec<LogDir>, ClientError> {
         let reply = self.call(Some(broker), request).await?;
         let answer = reply.read()?;
@@ -121,10 +128,14 @@ impl AsyncClient {
         let mut dirs = Vec::new();
         for dir in &answer.results {
             let path = dir.log_dir.into_owned();
-            ClientError::check(path.as_str(), dir.error_code, None)?;
+            if !may_be_failed || dir.error_code != i16::from(ErrorCode::KafkaStorageError) {
+                ClientError::check(path.as_str(), dir.error_code, None)?;
+            }
             let mut replicas = Vec::new();
             for topic in &dir.topics {
-                replicas.extend(topic.partitions.iter().map(|partition| ReplicaOnDisk {
+                // The copy of a move is no replica yet.
+                let partitions = topic.partitions.iter().filter(|one| !one.is_future_key);
+                replicas.extend(partitions.map(|partition| ReplicaOnDisk {
                     partition: TopicPartition::new(&*topic.name, partition.partition_index),
                     size_bytes: partition.partition_size,
                     offset_lag: partition.offset_lag,

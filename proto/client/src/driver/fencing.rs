@@ -30,6 +30,7 @@ pub(super) fn is_question(key: ApiKey) -> bool {
             | ApiKey::DescribeShareGroupOffsets
             | ApiKey::ExportShareProgress
             | ApiKey::DescribeLogDirs
+            | ApiKey::DescribeDisks
             | ApiKey::DescribeProducers
             | ApiKey::ListTransactions
             | ApiKey::DescribeTransactions

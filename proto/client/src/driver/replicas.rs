@@ -37,7 +37,7 @@ pub enum Election {
 /// How long a broker may take over a request.
 const TIMEOUT_MS: i32 = 30_000;
 
-fn by_topic<T>(
+pub(super) fn by_topic<T>(
     items: impl Iterator<Item = (TopicPartition, T)>,
 ) -> BTreeMap<String, Vec<(i32, T)>> {
     let mut topics: BTreeMap<String, Vec<(i32, T)>> = BTreeMap::new();
@@ -49,7 +49,7 @@ fn by_topic<T>(
 }
 
 /// What an answer says of one partition.
-fn outcome(topic: &str, index: i32, refused: Option<Refusal>) -> Outcome {
+pub(super) fn outcome(topic: &str, index: i32, refused: Option<Refusal>) -> Outcome {
     (format!("{topic}-{index}"), refused.map_or(Ok(()), Err))
 }
 

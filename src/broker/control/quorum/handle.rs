@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use streambus_metadata::{Change, Command, Decision, Delta, Image, Member, NodeFile, NodeId};
 use streambus_proto::partition::PartitionKey;
-use streambus_shards::sync::{Notified, Slot};
+use streambus_shards::sync::{Notified, Notify, Slot};
 use streambus_shards::{Buf, sleep};
 
 use super::callers::Callers;
@@ -25,6 +25,7 @@ use super::session::NodeSession;
 use crate::control::controller::{Controller, Publish};
 use crate::control::founding;
 use crate::control::hello::MemberHello;
+use crate::control::usage::ClusterUsage;
 use crate::peers::{Network, Peers};
 
 /// How often to look whether there is another controller.
@@ -60,6 +61,9 @@ pub struct ClusterRules {
 
 /// See the module.
 pub struct QuorumHandle {
+    /// What the nodes have answered for the next plan.
+    pub(super) usage: Cell<Option<ClusterUsage>>,
+    pub(super) usage_wanted: Notify,
     pub(super) own: OwnNode,
     /// The address that the metadata had for this node at its start.
     address_at_start: Option<String>,
@@ -100,6 +104,8 @@ impl QuorumHandle {
         };
         let stored = image.members().find(|one| one.raft_id == own.raft_id);
         Rc::new(QuorumHandle {
+            usage: Cell::default(),
+            usage_wanted: Notify::default(),
             address_at_start: stored.map(|member| member.address.clone()),
             peers: Peers::new(network, hello.encode()),
             own,
@@ -144,6 +150,19 @@ impl QuorumHandle {
         let image = self.image.borrow();
         let registered = image.registration(self.own.node);
         (image.version(), registered.map(|one| one.incarnation))
+    }
+
+    /// Gathers the usage of the nodes each time that a plan needs it.
+    pub async fn keep_weighing(self: Rc<Self>, gather: impl AsyncFn() -> ClusterUsage) {
+        loop {
+            self.usage_wanted.notified().await;
+            self.usage.set(Some(gather().await));
+        }
+    }
+
+    /// Whether this node has last reported that the disk of a lane has failed.
+    pub fn had_failed(&self, lane: u16) -> bool {
+        self.image.borrow().lane_state(self.own.node, lane) == streambus_metadata::DiskState::Failed
     }
 
     /// The partitions with a replica in this lane of this node.

@@ -11,7 +11,7 @@ use streambus_rules::lease::Lease;
 /// The cores of a node.
 pub trait Leaseholder {
     /// Gives every core the lease. Once all have it, returns how long a commit takes on the slowest
-    /// lane.
+    /// lane. With several disks, that of the fastest disk counts.
     fn renew(
         &self,
         lease: Lease,

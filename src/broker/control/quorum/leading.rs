@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use streambus_metadata::tables::AwaitedLogs;
 use streambus_metadata::tables::longest_lease::LongestLease;
+use streambus_metadata::tables::{AwaitedLogs, DamagedReplica, LogPoll, NodeDisks};
 use streambus_metadata::{
     Alteration, Change, Command, ConfigEdit, ConfigOp, ConfigScope, Delta, Image, Member,
     NodeAvailability, NodeId,
@@ -18,6 +18,7 @@ use streambus_shards::{Instant, now};
 
 use super::events::ClusterEvents;
 use super::heartbeats::{Grant, Heartbeat};
+use super::polls::OpenPolls;
 use super::rebalancer::Rebalancer;
 
 /// How often leadership returns to the preferred replicas.
@@ -40,6 +41,7 @@ pub(super) struct ControllerState {
     last_round: u64,
     disks: SlowDisks<NodeId>,
     pub(super) rebalancer: Rebalancer,
+    pub(super) polls: OpenPolls,
     /// When the partitions next get their best leaders.
     pub(super) next_balance: Instant,
     pub(super) events: ClusterEvents,
@@ -53,6 +55,7 @@ impl ControllerState {
     pub(super) fn new(term: u64, image: Image, session_timeout: Duration) -> ControllerState {
         ControllerState {
             term,
+            polls: OpenPolls::of(&image),
             image,
             began: (now(), session_timeout),
             sessions: Sessions::new(session_timeout),
@@ -179,6 +182,10 @@ impl ControllerState {
     /// Absorbs a delta that Raft has accepted.
     pub(super) fn decided(&mut self, delta: &Delta) {
         let awaits_logs = delta.edits::<AwaitedLogs>().next().is_some();
+        let is_polled = delta.edits::<LogPoll>().next().is_some();
+        if delta.edits::<NodeDisks>().count() + delta.edits::<DamagedReplica>().count() > 0 {
+            self.next_balance = now();
+        }
         for change in &delta.changes {
             match change {
                 // Its first heartbeat follows.
@@ -191,16 +198,21 @@ impl ControllerState {
                     let Some(topic) = self.image.topic_by_id(*id) else {
                         continue;
                     };
+                    let epoch_before = topic.partition(*index).map(|it| it.leader_epoch);
+                    if place.in_sync.is_empty() && epoch_before == Some(place.leader_epoch) {
+                        continue;
+                    }
                     if place.in_sync.is_empty() && awaits_logs {
                         tracing::warn!(topic = %topic.name, index, "all complete replicas of a partition with write.caching have crashed; it has no leader until all its replicas run, or until an unclean election");
                     } else if place.in_sync.is_empty() {
-                        tracing::error!(topic = %topic.name, index, node = place.leader.0, "the last complete replica of a partition was repaired and may lack acknowledged records; the partition has no leader until an unclean election; that prefers this node, so stop it first if the other replicas have more");
+                        tracing::error!(topic = %topic.name, index, "the last complete replica of a partition was repaired and may lack acknowledged records; the partition has no leader until an unclean election");
                     } else if let Some(before) = topic.partition(*index)
                         && !place
                             .in_sync
                             .iter()
                             .any(|node| before.is_complete_on(*node))
                         && !self.image.is_led(before)
+                        && !is_polled
                     {
                         tracing::error!(topic = %topic.name, index, leader = place.leader.0, "unclean election: the new leader may lack acknowledged records");
                     }
@@ -209,6 +221,7 @@ impl ControllerState {
             }
         }
         self.image.absorb(delta);
+        self.polls.absorbed(&self.image, delta);
     }
 
     /// Prepares the answers to the heartbeats so far. Returns the number of the round, if there are

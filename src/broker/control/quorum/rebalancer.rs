@@ -1,18 +1,26 @@
-//! Rebalances the cluster after a node has joined or has got lanes. The controller asks for the
-//! next commands every few seconds. The metadata says whether a rebalance is due, so a new
-//! controller plans again.
+//! Moves replicas unasked: after a node has joined or has got lanes, at an interval, or to heal.
+//! The controller asks for the next commands every few seconds. The metadata says whether a join
+//! has made a rebalance due, so a new controller plans again.
+
+mod healing;
+mod layout;
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use streambus_metadata::commands::NoteRebalance;
 use streambus_metadata::{
-    Command, Destination, Image, NodeAvailability, NodeFile, NodeId, PartitionPlace, Replica,
+    Command, Destination, FOURTH_VERSION, Image, NodeAvailability, NodeFile, NodeId,
+    PartitionPlace, Replica,
 };
+use streambus_planted as planted;
 use streambus_proto::ids::TopicId;
 use streambus_proto::partition::PartitionKey;
-use streambus_rules::rebalance::{ClusterLayout, LayoutNode, LayoutPartition, Site};
 use streambus_settings::cluster::ClusterConfig;
+
+use crate::control::usage::ClusterUsage;
+use healing::Healer;
+use layout::ImageLayout;
 
 /// How long the nodes must stay the same. Nodes that are started together then get one plan.
 const SETTLES_WITHIN: Duration = Duration::from_secs(10);
@@ -31,42 +39,93 @@ pub(crate) struct Rebalancer {
     steady: Option<(Vec<NodeId>, Duration)>,
     /// What is left of the plan.
     waiting: VecDeque<PlannedReassignment>,
+    /// When the interval began.
+    rests_since: Option<Duration>,
+    healer: Healer,
+    /// Whether the next look may plan, and needs [`Rebalancer::usage`] for that.
+    pub(crate) wants_usage: bool,
+    /// What the nodes have answered since the last look.
+    pub(crate) usage: Option<ClusterUsage>,
 }
 
 struct PlannedReassignment {
-    partition: (TopicId, i32),
+    key: PartitionKey,
     from: Vec<Replica>,
     to: Vec<Destination>,
+}
+
+fn unless_zero(ms: i64) -> Option<Duration> {
+    (ms > 0).then(|| Duration::from_millis(ms.unsigned_abs()))
 }
 
 impl Rebalancer {
     /// The commands to decide now, in order. After one that is not decided, drop the others.
     pub(crate) fn next(&mut self, image: &Image, file: &NodeFile, now: Duration) -> Vec<Command> {
-        let Some(state) = image.auto_rebalance() else {
-            return Vec::new();
-        };
+        let state = image.auto_rebalance().cloned().unwrap_or_default();
         let settings: ClusterConfig = file.layers(image).resolve();
+        let (usage, weighs) = (self.usage.take(), image.version() >= FOURTH_VERSION);
         let mut note = NoteRebalance {
             is_due: state.is_due && settings.auto_rebalance.unwrap_or(state.is_default),
             moving: state.moving.clone(),
         };
-        note.moving.retain(|one| is_moving(image, *one));
-        let mut commands = Vec::new();
-        if !note.is_due {
-            *self = Rebalancer::default();
-        } else if self.is_steady(image, now) {
-            if self.waiting.is_empty()
+        note.moving
+            .retain(|&(topic, index)| is_moving(image, PartitionKey { topic, index }));
+        self.wants_usage = false;
+        let heal_after = unless_zero(settings.heal_after_ms).filter(|_| weighs);
+        let mut commands = self.heal(image, heal_after, usage.as_ref(), (&mut note.moving, now));
+        let interval = unless_zero(settings.rebalance_interval_ms).filter(|_| weighs);
+        self.rests_since = interval.and(self.rests_since.or(Some(now)));
+        let is_time = interval
+            .zip(self.rests_since)
+            .is_some_and(|(it, since)| now >= since + it);
+        if !note.is_due && !is_time {
+            (self.steady, self.waiting) = (None, VecDeque::new());
+        } else if self.is_steady(image, now) && commands.is_empty() {
+            let is_idle = self.waiting.is_empty()
                 && image.reassignments().len() == 0
-                && image.moving_between_cores().is_empty()
+                && image.moving_between_cores().is_empty();
+            let mut serving = image.nodes().filter(|(node, _)| image.serves(*node));
+            let usage = usage.filter(|it| serving.all(|(node, _)| it.contains_key(&node)));
+            if is_idle
+                && (usage.is_some() || !weighs)
+                && !self.plan(image, usage.as_ref(), note.is_due)
             {
-                note.is_due = self.plan(image);
+                (note.is_due, self.rests_since) = (false, None);
             }
-            commands = self.begin(image, &mut note.moving);
+            commands = begin(image, &mut self.waiting, &mut note.moving, |key, place| {
+                is_complete(place) && !is_moving(image, key)
+            });
         }
+        self.wants_usage |=
+            weighs && (note.is_due || is_time) && self.waiting.is_empty() && self.steady.is_some();
         if (note.is_due, &note.moving) != (state.is_due, &state.moving) {
             // First, so that no replica is copied without its throttle.
             commands.insert(0, note.into());
         }
+        commands
+    }
+
+    fn heal(
+        &mut self,
+        image: &Image,
+        after: Option<Duration>,
+        usage: Option<&ClusterUsage>,
+        (moving, now): (&mut Vec<(TopicId, i32)>, Duration),
+    ) -> Vec<Command> {
+        let Some(after) = after else {
+            self.healer = Healer::default();
+            return Vec::new();
+        };
+        if self.healer.look(image, after, now) {
+            self.wants_usage = true;
+            if let Some(usage) = usage {
+                self.healer.plan(image, usage, now);
+            }
+        }
+        let mut commands = begin(image, &mut self.healer.waiting, moving, |_, place| {
+            image.is_led(place)
+        });
+        commands.extend(self.healer.vote(image));
         commands
     }
 
@@ -90,114 +149,83 @@ impl Rebalancer {
     }
 
     /// Makes a plan. Returns whether the rebalance goes on.
-    fn plan(&mut self, image: &Image) -> bool {
-        let nodes: Vec<NodeId> = image.nodes().map(|(node, _)| node).collect();
-        let mut layout = ClusterLayout {
-            nodes: nodes.iter().map(|node| layout_node(image, *node)).collect(),
-            partitions: Vec::with_capacity(image.partition_count()),
-            may_change_cores: true,
-        };
-        let (mut places, mut is_catching_up) = (Vec::new(), false);
-        for (number, topic) in image.topics().enumerate() {
-            for (index, place) in (0..).zip(&topic.partitions) {
-                let replicas = place.replicas.iter().map(|replica| {
-                    let node = nodes.binary_search(&replica.node);
-                    let node = node.expect("replicas are on registered nodes");
-                    let core = usize::from(replica.lane) % layout.nodes[node].cores;
-                    Site { node, core }
-                });
-                let partition = LayoutPartition {
-                    topic: number,
-                    replicas: replicas.collect(),
-                    behind: Vec::new(),
-                    is_pinned: !is_complete(place),
-                };
-                is_catching_up |= partition.is_pinned && image.is_led(place);
-                layout.partitions.push(partition);
-                places.push(((topic.id, index), place));
-            }
+    fn plan(&mut self, image: &Image, usage: Option<&ClusterUsage>, is_after_join: bool) -> bool {
+        let mut found = ImageLayout::of(image, usage);
+        if planted::on("plan-without-bytes") {
+            found = ImageLayout::of(image, None);
         }
-        for planned in layout.rebalanced(STEPS_MAX) {
-            let (partition, place) = places[planned.partition];
-            let to = planned.to.iter().map(|site| {
-                let cores = layout.nodes[site.node].cores;
-                destination(image, nodes[site.node], |lane| lane % cores == site.core)
-            });
-            self.waiting.push_back(PlannedReassignment {
-                partition,
-                from: place.replicas.clone(),
-                to: to.collect(),
-            });
-        }
-        match self.waiting.len() {
-            0 if is_catching_up => {}
-            0 => tracing::info!("the cluster is rebalanced"),
-            partitions => tracing::info!(
+        let is_catching_up = found.places.iter().any(|(_, place)| {
+            let mut replicas = place.replicas.iter();
+            !is_complete(place)
+                && image.is_led(place)
+                && replicas.all(|it| image.replica_serves(place, it.node))
+        });
+        let planned = found.layout.rebalanced(STEPS_MAX);
+        self.waiting = planned.iter().map(|it| found.reassignment(it)).collect();
+        let bytes = planned.iter().map(|it| found.layout.bytes_to_copy(it));
+        let (partitions, bytes) = (planned.len(), bytes.fold(0, u64::saturating_add));
+        match (partitions, is_after_join) {
+            (0, true) if !is_catching_up => tracing::info!("the cluster is rebalanced"),
+            (0, _) => {}
+            (_, true) => tracing::info!(
                 partitions,
+                bytes,
                 "rebalancing, because a node has joined or has new lanes"
             ),
+            (_, false) => tracing::info!(
+                partitions,
+                bytes,
+                "rebalancing, because cluster.rebalance_interval_ms is over"
+            ),
         }
-        is_catching_up || !self.waiting.is_empty()
-    }
-
-    /// The next reassignments of the plan. Adds those that copy to `moving`.
-    fn begin(&mut self, image: &Image, moving: &mut Vec<(TopicId, i32)>) -> Vec<Command> {
-        let mut commands = Vec::new();
-        while moving.len() < MOVING_MAX
-            && commands.len() < BEGINNING_MAX
-            && let Some(planned) = self.waiting.pop_front()
-        {
-            let (id, index) = planned.partition;
-            let place = image.topic_by_id(id).and_then(|it| it.partition(index));
-            // The next plan looks at a partition that has changed meanwhile.
-            if place.is_none_or(|place| place.replicas != planned.from || !is_complete(place))
-                || is_moving(image, planned.partition)
-            {
-                continue;
-            }
-            let is_there = |to: &Destination| {
-                let mut from = planned.from.iter();
-                from.any(|replica| replica.node == to.node && to.lanes.contains(&replica.lane))
-            };
-            if !planned.to.iter().all(is_there) {
-                moving.push(planned.partition);
-            }
-            commands.push(Command::ReassignPartition {
-                id,
-                index,
-                destinations: Some(planned.to),
-            });
-        }
-        commands
+        (is_catching_up && is_after_join) || partitions > 0
     }
 }
 
-/// Whether replicas of a partition are on their way to other nodes or cores.
-fn is_moving(image: &Image, (topic, index): (TopicId, i32)) -> bool {
-    let mut between_cores = image.core_moves(PartitionKey { topic, index });
-    image.reassignment(topic, index).is_some() || between_cores.next().is_some()
+/// The next reassignments of a plan. Adds those that copy to `moving`. The next plan looks at a
+/// partition that has changed meanwhile, or that is not ready.
+fn begin(
+    image: &Image,
+    waiting: &mut VecDeque<PlannedReassignment>,
+    moving: &mut Vec<(TopicId, i32)>,
+    is_ready: impl Fn(PartitionKey, &PartitionPlace) -> bool,
+) -> Vec<Command> {
+    let mut commands = Vec::new();
+    while commands.len() < BEGINNING_MAX
+        && let Some(planned) = waiting.pop_front_if(|next| {
+            moving.len() < MOVING_MAX || moving.contains(&(next.key.topic, next.key.index))
+        })
+    {
+        let (key, id, index) = (planned.key, planned.key.topic, planned.key.index);
+        if !image
+            .place(key)
+            .is_some_and(|it| it.replicas == planned.from && is_ready(key, it))
+        {
+            continue;
+        }
+        let is_there = |to: &Destination| {
+            let mut from = planned.from.iter();
+            from.any(|replica| replica.node == to.node && to.lanes.contains(&replica.lane))
+        };
+        if !planned.to.iter().all(is_there) && !moving.contains(&(id, index)) {
+            moving.push((id, index));
+        }
+        commands.push(Command::ReassignPartition {
+            id,
+            index,
+            destinations: Some(planned.to),
+        });
+    }
+    commands
+}
+
+/// Whether replicas of a partition are on their way to other nodes or lanes.
+fn is_moving(image: &Image, key: PartitionKey) -> bool {
+    image.reassignment(key.topic, key.index).is_some() || image.core_moves(key).next().is_some()
 }
 
 fn is_complete(place: &PartitionPlace) -> bool {
     place.in_sync.len() == place.replicas.len()
-}
-
-fn layout_node(image: &Image, node: NodeId) -> LayoutNode {
-    let cores = image.registration(node).map(|it| it.cores.min(it.lanes));
-    LayoutNode {
-        rack: image.rack(node).map(str::to_owned),
-        cores: cores.unwrap_or(1).max(1).into(),
-        is_open: image.availability(node) == NodeAvailability::Full,
-    }
-}
-
-fn destination(image: &Image, node: NodeId, is_of_core: impl Fn(usize) -> bool) -> Destination {
-    let lanes = (0_u16..).take(image.lane_partitions(node).len());
-    let lanes = lanes.filter(|lane| is_of_core(usize::from(*lane)));
-    Destination {
-        node,
-        lanes: lanes.collect(),
-    }
 }
 
 #[cfg(test)]

@@ -381,7 +381,7 @@ fn offsets_are_refused_behind_a_marker_that_waits_for_its_lane() {
         };
         let mut ending = std::pin::pin!(rig.ask(ending));
         assert!(timeout(Duration::ZERO, &mut ending).await.is_err());
-        let full = shard.lanes().next().unwrap().line().join();
+        let full = shard.lanes().next().unwrap().1.line().join();
         ending.await;
         sleep(Duration::from_secs(1)).await;
         let late = timeout(LONG, commit()).await;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::Rc;
 
+use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
 use streambus_proto::messages::Message;
 use streambus_proto::messages::describe_log_dirs_request::DescribeLogDirsRequest;
@@ -20,10 +21,10 @@ use crate::kafka::close_reason::CloseReason;
 use crate::kafka::request_memory::Steps;
 
 /// The memory for a partition: its size, its struct in the response, and the encoded struct.
-const PARTITION_BYTES: usize = 80;
+pub(super) const PARTITION_BYTES: usize = 80;
 
 /// A data directory, with the partitions of the answering broker.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct LogDir {
     /// Where it is.
     path: String,
@@ -33,6 +34,10 @@ struct LogDir {
     usable_bytes: u64,
     /// The topic, partition and size of each log, in any order.
     sizes: Vec<(TopicId, i32, u64)>,
+    /// The same for the copies of moves, each with the records that it lacks.
+    copies: Vec<((TopicId, i32, u64), i64)>,
+    has_failed: bool,
+    is_cordoned: bool,
 }
 
 /// The requested partitions by topic, sorted. `None` means all.
@@ -78,7 +83,7 @@ async fn data_dirs(call: &Call, room: &ResponseRoom<'_>) -> Result<Vec<LogDir>, 
         path: path.to_owned(),
         total_bytes,
         usable_bytes,
-        sizes: Vec::new(),
+        ..LogDir::default()
     };
     // A tenant sees no real disks, because their use would show how much others store.
     let is_hidden = call.conn.tenant.is_some();
@@ -86,19 +91,51 @@ async fn data_dirs(call: &Call, room: &ResponseRoom<'_>) -> Result<Vec<LogDir>, 
         vec![dir("/", (0, 0))]
     } else {
         let paths = call.config().data.directories().into_iter();
-        paths
-            .map(|path| dir(path, disk::space(Path::new(path)).unwrap_or((0, 0))))
-            .collect()
+        let real = |path| {
+            let (state, is_cordoned) = call.cluster(|cluster| cluster.own_disk(path));
+            let has_failed = state == streambus_metadata::DiskState::Failed;
+            let space = (!has_failed).then(|| disk::space(Path::new(path)).ok());
+            LogDir {
+                has_failed,
+                is_cordoned,
+                ..dir(path, space.flatten().unwrap_or((0, 0)))
+            }
+        };
+        paths.map(real).collect()
     };
+    let mut copies = Vec::new();
     for core in call.cores() {
         let own = call.partition_sizes(core).await;
         room.take(own.len() * PARTITION_BYTES)?;
         for size in own {
+            if size.is_copy {
+                copies.extend((!is_hidden).then_some(size));
+                continue;
+            }
             let shown = &mut dirs[if is_hidden { 0 } else { size.directory }];
             shown
                 .sizes
                 .push((size.key.topic, size.key.index, size.size_bytes));
         }
+    }
+    // The replica of a copy may be on any core.
+    let mut ends: BTreeMap<_, _> = copies.iter().map(|copy| (copy.key, copy.end)).collect();
+    for core in call.all_cores().filter(|_| !copies.is_empty()) {
+        for size in call
+            .partition_sizes(core)
+            .await
+            .iter()
+            .filter(|it| !it.is_copy)
+        {
+            ends.entry(size.key)
+                .and_modify(|end| *end = size.end.max(*end));
+        }
+    }
+    for copy in copies {
+        let (key, lag) = (copy.key, ends[&copy.key].0 - copy.end.0);
+        dirs[copy.directory]
+            .copies
+            .push(((key.topic, key.index, copy.size_bytes), lag));
     }
     Ok(dirs)
 }
@@ -121,7 +158,8 @@ async fn describe(
     for dir in dirs {
         let is_known = dir.total_bytes > 0;
         let mut topics: BTreeMap<Rc<str>, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
-        for (id, index, size_bytes) in &dir.sizes {
+        let copies = dir.copies.iter().map(|(size, lag)| (size, Some(*lag)));
+        for ((id, index, size_bytes), lag) in dir.sizes.iter().map(|it| (it, None)).chain(copies) {
             steps.next().await;
             // The log of a topic that was just deleted may still exist, without a name.
             let Some(topic) = find(*id) else {
@@ -132,7 +170,8 @@ async fn describe(
                 partitions.push(DescribeLogDirsPartition {
                     partition_index: *index,
                     partition_size: signed(*size_bytes),
-                    ..DescribeLogDirsPartition::default()
+                    offset_lag: lag.unwrap_or(0),
+                    is_future_key: lag.is_some(),
                 });
             }
         }
@@ -158,7 +197,13 @@ async fn describe(
             } else {
                 -1
             },
-            ..DescribeLogDirsResult::default()
+            error_code: if dir.has_failed {
+                ErrorCode::KafkaStorageError
+            } else {
+                ErrorCode::None
+            }
+            .into(),
+            is_cordoned: dir.is_cordoned,
         });
     }
     Ok(DescribeLogDirsResponse {
@@ -167,7 +212,7 @@ async fn describe(
     })
 }
 
-fn signed(bytes: u64) -> i64 {
+pub(super) fn signed(bytes: u64) -> i64 {
     i64::try_from(bytes).unwrap_or(i64::MAX)
 }
 
@@ -192,6 +237,7 @@ mod tests {
                 (topic_id("a"), 0, 10),
                 (topic_id("gone"), 0, 99),
             ],
+            ..LogDir::default()
         };
         let answer = answered(async {
             let find = |id| Some(Rc::clone(&image.topic_by_id(id)?.name));

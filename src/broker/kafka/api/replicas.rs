@@ -2,6 +2,8 @@
 //! `ListPartitionReassignments`, `AlterReplicaLogDirs`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::Duration;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::alter_partition_reassignments_request::ReassignablePartition;
@@ -22,6 +24,7 @@ use streambus_proto::messages::{
     ListPartitionReassignmentsRequest, Message,
 };
 use streambus_proto::wire::{Array, ArrayBuilder};
+use streambus_shards::sleep;
 
 use super::admin::{self, RepeatedNodes, shown};
 use super::together::together;
@@ -33,8 +36,9 @@ use crate::kafka::close_reason::CloseReason;
 use crate::kafka::host::Host;
 use crate::kafka::listener::ClusterView;
 use crate::kafka::request_memory::Steps;
+use streambus_metadata::commands::MoveToDisk;
 use streambus_metadata::{
-    Command, Election, PartitionPlace, Reassignment, Refusal, Replica, Topic,
+    Change, Command, Election, PartitionPlace, Reassignment, Refusal, Replica, Topic,
 };
 
 /// Kafka's numbers for electing the preferred replica or any live one. Version 0 has only the
@@ -44,6 +48,9 @@ const UNCLEAN: i8 = 1;
 
 /// The most commands of one request that wait for the controller at the same time.
 const AT_ONCE: usize = 100;
+/// An unclean election waits for the poll of the replicas, which the controller ends after 3 s.
+const POLL_LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_LOOKS_MAX: usize = 500;
 
 /// `ElectLeaders`.
 pub(crate) async fn elect_leaders<'a>(
@@ -118,8 +125,13 @@ pub(crate) async fn elect_leaders<'a>(
     })
 }
 
-fn election_result(partition_id: i32, outcome: Result<(), Refusal>) -> PartitionResult<'static> {
-    let (error_code, error_message) = code_and_message(outcome);
+fn election_result(
+    partition_id: i32,
+    outcome: Result<Option<String>, Refusal>,
+) -> PartitionResult<'static> {
+    let account = outcome.as_ref().ok().cloned().flatten();
+    let (error_code, error_message) = code_and_message(outcome.map(drop));
+    let error_message = error_message.or(account);
     PartitionResult {
         partition_id,
         error_code,
@@ -140,12 +152,13 @@ fn in_need(cluster: ClusterFacts<'_>, topic: &Topic, election: Election) -> Vec<
     found.map(|(index, _)| index).collect()
 }
 
+/// Returns what an unclean election has given up.
 async fn elect(
     call: &Call<impl Host>,
     topic: &str,
     index: i32,
     election: Election,
-) -> Result<(), Refusal> {
+) -> Result<Option<String>, Refusal> {
     let found = call.resolve(Operation::Alter, topic).map_err(|code| {
         let message = format!("No such topic as {}", shown(topic));
         Refusal::new(code, message)
@@ -166,7 +179,28 @@ async fn elect(
             "a client asks for an unclean election; committed records may be lost"
         );
     }
-    call.submit(command).await.map(drop)
+    let decided = call.submit(command).await?;
+    let is_elected = |change: &Change| matches!(change, Change::PartitionChanged { .. });
+    if decided.changes.iter().any(is_elected) {
+        return Ok(None);
+    }
+    for _ in 0..POLL_LOOKS_MAX {
+        match call.cluster(|it| {
+            (
+                it.has_leader(&found, index),
+                it.election_account(&found, index),
+            )
+        }) {
+            (true, account) => return Ok(account.filter(|text| !text.is_empty())),
+            (false, Some(_)) => break,
+            (false, None) => sleep(POLL_LOOK_EVERY).await,
+        }
+    }
+    let message = "no replica has said in time what it has; try again";
+    Err(Refusal::new(
+        ErrorCode::EligibleLeadersNotAvailable,
+        message,
+    ))
 }
 
 /// `ListPartitionReassignments`.
@@ -342,42 +376,32 @@ async fn reassign(
     call.submit(command).await.map(drop)
 }
 
-/// `AlterReplicaLogDirs`: a replica is on the disk of its lane, so this moves none. It succeeds
-/// only on a node with one data directory.
+/// `AlterReplicaLogDirs`: begins to move replicas of this node to other disks. The response does
+/// not wait for the copies.
 pub(crate) async fn alter_replica_log_dirs(
     call: &Call<impl Host>,
     request: &AlterReplicaLogDirsRequest<'_>,
 ) -> Result<AlterReplicaLogDirsResponse<'static>, CloseReason> {
     let mut steps = Steps::default();
-    let mut results = ArrayBuilder::new(call.version, AlterReplicaLogDirsResponse::FLEXIBLE_FROM);
-    let directories = call.config().data.directories();
+    let encoding = (call.version, AlterReplicaLogDirsResponse::FLEXIBLE_FROM);
+    let mut results = ArrayBuilder::new(encoding.0, encoding.1);
     for dir in &request.dirs {
         steps.next().await;
-        let known_dir = directories.contains(&&*dir.path);
         for topic in &dir.topics {
             steps.next().await;
             let name = topic.name.into_owned();
-            let mut partitions = Vec::with_capacity(topic.partitions.len());
-            for partition_index in &topic.partitions {
-                steps.next().await;
-                let found = call
-                    .resolve(Operation::Alter, name.as_str())
-                    .and_then(|topic| partition(&topic, partition_index));
-                let code = match found {
-                    _ if !known_dir => ErrorCode::LogDirNotFound,
-                    Ok(_) if directories.len() > 1 => ErrorCode::PolicyViolation,
-                    Ok(_) => ErrorCode::None,
-                    Err(code) => code,
-                };
-                partitions.push(AlterReplicaLogDirPartitionResult {
+            let partitions = together(AT_ONCE, &topic.partitions, async |partition_index| {
+                let moved = move_to_disk(call, &name, partition_index, &dir.path).await;
+                AlterReplicaLogDirPartitionResult {
                     partition_index,
-                    error_code: code.into(),
-                });
-            }
+                    error_code: moved.err().unwrap_or(ErrorCode::None).into(),
+                }
+            });
+            let partitions = steps.array(encoding, partitions.await).await?;
             results.push_with(
                 partitions.len(),
                 AlterReplicaLogDirTopicResult {
-                    partitions: partitions.into(),
+                    partitions,
                     topic_name: name.into(),
                 },
             )?;
@@ -387,6 +411,30 @@ pub(crate) async fn alter_replica_log_dirs(
         results: results.finish(),
         ..AlterReplicaLogDirsResponse::default()
     })
+}
+
+async fn move_to_disk(
+    call: &Call<impl Host>,
+    topic: &str,
+    index: i32,
+    path: &str,
+) -> Result<(), ErrorCode> {
+    let directories = call.config().data.directories();
+    let known = directories
+        .iter()
+        .find(|known| Path::new(known) == Path::new(path));
+    let path = (*known.ok_or(ErrorCode::LogDirNotFound)?).to_owned();
+    let found = call.resolve(Operation::Alter, topic)?;
+    let key = partition(&found, index)?;
+    if directories.len() == 1 {
+        return Ok(());
+    }
+    let (node, version) = call.cluster(|cluster| (cluster.node(), cluster.version()));
+    if version < streambus_metadata::FOURTH_VERSION {
+        return Err(ErrorCode::PolicyViolation);
+    }
+    let moved = call.submit(MoveToDisk { key, node, path }.into()).await;
+    moved.map(drop).map_err(|refusal| refusal.code)
 }
 
 #[cfg(test)]

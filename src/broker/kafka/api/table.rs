@@ -12,7 +12,7 @@ use streambus_proto::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use streambus_proto::wire::Array;
 
 use super::{
-    acls, cluster, configs, coordinators, features, group_offsets, groups, keys, log_dirs,
+    acls, cluster, configs, coordinators, disks, features, group_offsets, groups, keys, log_dirs,
     metadata, offsets, queries, quorum, quotas, registry, replicas, sasl, services, share_groups,
     topic_partitions, topics, transactions, users,
 };
@@ -206,6 +206,7 @@ pub(crate) const TABLE: &[Row] = table! {
     PayCall                      0-0   STRUCTS  Free    [Login]                       InTurn services::pay_call;
     LogEvent                     0-0   STRUCTS  Free    [Login]                       InTurn services::log_event;
     DescribeHealth               0-0   STRUCTS  Request [Cluster(Describe)]           InTurn services::describe_health;
+    DescribeDisks                0-0   STRUCTS  Request [Cluster(Describe)]           InTurn disks::describe_disks;
     AppendAt                     0-0   STRUCTS  Writes  [Resources]                   InTurn registry::append_at;
     CatchUp                      0-0   STRUCTS  Request [Cluster(Describe)]           InTurn registry::catch_up;
     AuthorizeSubjects            0-0   NAMED    Request [Login]                       InTurn registry::authorize_subjects;

@@ -2,10 +2,12 @@
 
 use std::rc::Rc;
 
+use streambus_metadata::tables::LogPoll;
 use streambus_metadata::{
-    Member, MetadataIndex, NodeFile, NodeId, NodeView, PartitionPlace, Registration, Replica,
-    ShownSettings, Topic,
+    DiskState, Member, MetadataIndex, NodeFile, NodeId, NodeView, PartitionPlace, Registration,
+    Replica, ShownSettings, Topic,
 };
+use streambus_proto::ids::BrokerId;
 use streambus_proto::partition::PartitionKey;
 use streambus_settings::NodeSettings;
 
@@ -55,6 +57,72 @@ impl<'a> ClusterFacts<'a> {
         let topic = topic.id;
         let moves = self.image.core_moves(PartitionKey { topic, index });
         moves.map(|(to, _)| to).collect()
+    }
+
+    /// What the last unclean election of a partition has given up, or nothing if it asked no
+    /// replica. `None` while it waits for their answers.
+    pub(crate) fn election_account(self, topic: &Topic, index: i32) -> Option<String> {
+        let (topic, image) = (topic.id, self.image);
+        let key = PartitionKey { topic, index };
+        let polled = image.table::<LogPoll>().get(&key).zip(image.place(key));
+        let account = polled.and_then(|(poll, place)| poll.account(place));
+        LogPoll::of(image, key)
+            .is_none()
+            .then(|| account.unwrap_or_default())
+    }
+
+    /// Whether a partition has a leader now.
+    pub(crate) fn has_leader(self, topic: &Topic, index: i32) -> bool {
+        let place = self.image.place(PartitionKey {
+            topic: topic.id,
+            index,
+        });
+        place.is_some_and(|place| self.image.is_led(place))
+    }
+
+    /// The broker and the number of replicas of each lane on the disk at this position.
+    pub(crate) fn own_lanes(self, disk: usize) -> Vec<(BrokerId, usize)> {
+        let (node, routing) = (self.image.node(), self.routing());
+        let lanes = (0_u16..).zip(self.image.lane_partitions(node));
+        let own = lanes.filter(|(lane, _)| usize::from(self.disk_of(*lane)) == disk);
+        own.map(|(lane, count)| (routing.broker_of(node, lane), *count))
+            .collect()
+    }
+
+    /// The position of the disk with this node's replica, and of the one that it moves to, or -1.
+    pub(crate) fn own_replica(self, topic: &Topic, index: i32) -> Option<(i16, i16)> {
+        let (node, key) = (
+            self.image.node(),
+            PartitionKey {
+                topic: topic.id,
+                index,
+            },
+        );
+        let lane = self.image.place(key)?.lane_on(node)?;
+        let next = self.image.core_move(key, node);
+        Some((
+            self.disk_of(lane).into(),
+            next.map_or(-1, |(to, _)| self.disk_of(to).into()),
+        ))
+    }
+
+    fn disk_of(self, lane: u16) -> u8 {
+        let disks = self.image.disks(self.image.node());
+        disks
+            .and_then(|it| it.lanes.get(usize::from(lane)).copied())
+            .unwrap_or(0)
+    }
+
+    /// The state of a directory of this node, and whether it is cordoned.
+    pub(crate) fn own_disk(self, path: &str) -> (DiskState, bool) {
+        let (image, node) = (self.image, self.image.node());
+        let state = image
+            .disks(node)
+            .and_then(|it| Some(it.disks[it.position(path)?].state));
+        (
+            state.unwrap_or(DiskState::Sound),
+            image.is_cordoned(node, path),
+        )
     }
 
     /// The replication factor of a topic that waits for more nodes.

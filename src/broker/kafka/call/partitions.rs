@@ -92,6 +92,11 @@ impl Call {
         asks::write_markers_here(&self.broker.shard, markers).await
     }
 
+    /// The space of the node's disks, by their positions.
+    pub(crate) async fn disk_rooms(&self) -> std::collections::BTreeMap<usize, asks::DiskRoom> {
+        asks::disk_rooms(&self.broker.shard).await
+    }
+
     /// The sizes of a core's logs. To name their topics, the handler resolves the ids. A core that
     /// has stopped has no logs to report.
     pub(crate) async fn partition_sizes(&self, core: CoreId) -> Vec<PartitionSize> {

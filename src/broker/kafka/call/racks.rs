@@ -16,7 +16,7 @@ pub(super) fn closest(image: &NodeView, key: PartitionKey, rack: &str) -> ReadFr
     };
     let is_close = |replica: &&Replica| {
         image.rack(replica.node) == Some(rack)
-            && image.serves(replica.node)
+            && image.replica_serves(place, replica.node)
             && place.in_sync.contains(&replica.node)
     };
     let close = place.replicas.iter().filter(is_close);

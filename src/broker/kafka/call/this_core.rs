@@ -76,6 +76,11 @@ impl Call {
         all.filter(move |core| shown.is_none_or(|shown| core.0 == shown))
     }
 
+    /// All cores of the node.
+    pub(crate) fn all_cores(&self) -> impl Iterator<Item = CoreId> + use<> {
+        self.broker.shard.all_cores()
+    }
+
     /// Requests of this core that are read but not answered.
     pub(crate) fn in_flight(&self) -> &Rc<InFlight> {
         &self.broker.in_flight

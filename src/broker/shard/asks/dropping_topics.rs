@@ -20,9 +20,9 @@ impl Ask for DroppingTopics {
     const TRAFFIC: Traffic = Traffic::Control;
 
     async fn run(self, shard: Rc<Shard>) -> (MetadataIndex, Vec<TopicId>) {
-        (
-            shard.image(|image| image.index()),
-            shard.lanes.dropping_topics(),
-        )
+        // A failed disk may come back with any topic that is deleted meanwhile.
+        let seen = shard.image(|image| image.index());
+        let seen = Some(seen).filter(|_| shard.space.failed().is_empty());
+        (seen.unwrap_or_default(), shard.lanes.dropping_topics())
     }
 }

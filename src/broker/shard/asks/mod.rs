@@ -11,12 +11,14 @@ mod await_records;
 mod coordinate;
 mod count_connections;
 mod delete_records;
+mod disk_rooms;
 mod dropping_topics;
 mod find_epoch_end;
 mod find_key;
 mod find_offset;
 mod find_transactions;
 mod list_producers;
+mod look_at_disks;
 mod owners;
 mod partition_sizes;
 mod pass_throttle;
@@ -56,6 +58,8 @@ pub use await_records::{AwaitItem, AwaitRecords};
 pub use coordinate::{Coordinate, CoordinatorRequest};
 pub use count_connections::CountConnections;
 pub use delete_records::DeleteRecords;
+pub(crate) use disk_rooms::disk_rooms;
+pub use disk_rooms::{DiskRoom, DiskRooms};
 pub use dropping_topics::DroppingTopics;
 pub use find_epoch_end::FindEpochEnd;
 pub use find_key::FindKey;
@@ -63,6 +67,7 @@ pub use find_offset::{EARLIEST, FindOffset, FoundOffset, LATEST};
 pub use find_transactions::{DescribeTransaction, ListTransactions};
 pub(crate) use find_transactions::{describe_transaction, list_transactions};
 pub use list_producers::ListProducers;
+pub use look_at_disks::{DiskTimes, LookAtDisks};
 pub use owners::Question;
 pub use partition_sizes::{PartitionSize, PartitionSizes};
 pub(super) use pass_throttle::NodeThrottle;
@@ -158,6 +163,7 @@ asks! {
     CountConnections(CountConnections),
     DeleteRecords(Vec<DeleteRecords>),
     DescribeTransaction(DescribeTransaction),
+    DiskRooms(DiskRooms),
     DroppingTopics(DroppingTopics),
     ExchangeQuotas(Box<ExchangeQuotas>),
     FindEpochEnd(Vec<FindEpochEnd>),
@@ -166,6 +172,7 @@ asks! {
     AwaitStart(AwaitStart),
     ListProducers(Vec<ListProducers>),
     ListTransactions(ListTransactions),
+    LookAtDisks(LookAtDisks),
     PartitionSizes(PartitionSizes),
     PassThrottle(Box<PassThrottle>),
     Read(Read),

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use streambus_proto::ids::Offset;
 use streambus_storage::PartitionKey;
 
 use super::Ask;
@@ -20,28 +21,31 @@ pub struct PartitionSize {
     pub size_bytes: u64,
     /// The position of its data directory among the node's.
     pub directory: usize,
+    /// The end of its log.
+    pub end: Offset,
+    /// Whether it is the copy of a move.
+    pub is_copy: bool,
+    /// What producers write to it. Only a leader knows.
+    pub bytes_per_second: u64,
 }
 
 impl Ask for PartitionSizes {
     type Answer = Vec<PartitionSize>;
 
     async fn run(self, shard: Rc<Shard>) -> Vec<PartitionSize> {
-        let keys = shard.partitions.keys();
-        let mut sizes = Vec::with_capacity(keys.len());
-        let mut work = LongWork::default();
-        for key in keys {
-            sizes.extend(
-                shard
-                    .partitions
-                    .get(key)
-                    .filter(|_| !shard.moves.is_incoming(key))
-                    .map(|hosted| PartitionSize {
-                        key,
-                        size_bytes: hosted.lane().size_bytes(key).unwrap_or(0),
-                        directory: shard.space.position_of(hosted.lane()),
-                    }),
-            );
-            work.yield_if_needed().await;
+        let (mut sizes, mut work) = (Vec::new(), LongWork::default());
+        for (all, is_copy) in [(&shard.partitions, false), (&shard.copies.partitions, true)] {
+            for key in all.keys() {
+                sizes.extend(all.get(key).map(|hosted| PartitionSize {
+                    key,
+                    size_bytes: hosted.lane().size_bytes(key).unwrap_or(0),
+                    directory: shard.space.position_of(hosted.lane()),
+                    end: hosted.partition.log_end(),
+                    is_copy,
+                    bytes_per_second: hosted.bytes_per_second(key),
+                }));
+                work.yield_if_needed().await;
+            }
         }
         sizes
     }

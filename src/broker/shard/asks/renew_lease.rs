@@ -7,7 +7,7 @@ use std::time::Duration;
 use streambus_rules::lease::Lease;
 use streambus_shards::Traffic;
 
-use super::Ask;
+use super::{Ask, DiskTimes};
 use crate::control::{Leaseholder, QuorumState};
 use crate::shard::Shard;
 
@@ -16,12 +16,11 @@ use crate::shard::Shard;
 pub struct RenewLease(Lease, Option<Arc<QuorumState>>);
 
 impl Ask for RenewLease {
-    /// How long a commit takes on the core's slowest lane. On a full disk it takes forever.
-    type Answer = Duration;
+    type Answer = Box<DiskTimes>;
 
     const TRAFFIC: Traffic = Traffic::Control;
 
-    async fn run(self, shard: Rc<Shard>) -> Duration {
+    async fn run(self, shard: Rc<Shard>) -> Box<DiskTimes> {
         let became_cut_off = shard.lease.renew(self.0, self.1);
         shard.lifecycle.cluster_changed();
         if became_cut_off {
@@ -33,17 +32,23 @@ impl Ask for RenewLease {
             .cluster
             .cut_off
             .set(u8::from(shard.lease.is_cut_off()));
-        if shard.space.is_low(shard.metrics()) {
-            return Duration::MAX;
-        }
-        let times = shard.lanes.each().map(|lane| lane.commit_time());
-        times.max().unwrap_or_default()
+        Box::new(DiskTimes::of(&shard))
     }
 }
 
 impl Leaseholder for Rc<Shard> {
     async fn renew(&self, lease: Lease, quorum: Option<Arc<QuorumState>>) -> Duration {
         let times = self.ask_all(&RenewLease(lease, quorum)).await;
-        times.into_iter().flatten().max().unwrap_or_default()
+        let times = DiskTimes::of_all(times.into_iter().flatten())
+            .commits
+            .into_values();
+        // A node that reports each disk is slow as a whole only if all of them are.
+        let reports_each = self.image(|image| image.disks(image.node()).is_some());
+        if reports_each {
+            times.min()
+        } else {
+            times.max()
+        }
+        .unwrap_or_default()
     }
 }

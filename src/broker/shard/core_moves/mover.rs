@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use streambus_metadata::commands::AdvanceCoreMove;
 use streambus_metadata::tables::CoreMove;
-use streambus_metadata::{MetadataIndex, MoveStage, MoveStep, NodeView};
+use streambus_metadata::{FOURTH_VERSION, MetadataIndex, MoveStage, MoveStep, NodeView};
+use streambus_planted as planted;
 use streambus_proto::partition::PartitionKey;
 use streambus_rules::partition::LogTail;
 use streambus_shards::sync::either;
@@ -113,13 +114,17 @@ impl Mover {
     /// Does a part of a move. Returns how long the move should rest.
     async fn step(&self, job: MoveJob) -> Option<Duration> {
         let (shard, key) = (&self.shard, job.key);
-        let is_dropping = shard.lanes.is_dropping(key) || shard.moves.strays.has(key, job.lane);
+        let is_dropping = shard.lanes.is_dropping(key, job.lane);
         match job.record.stage {
+            // The controller ends the move once it knows.
+            _ if shard.lanes.has_failed(job.lane) => {
+                shard.moves.have_changed.set(true);
+                None
+            }
             MoveStage::HandingOver => self.hand_over(job).await,
             _ if is_dropping => Some(LOOK_AGAIN_AFTER),
             MoveStage::Dropping => self.advance(job, MoveStep::Forward).await,
-            // With another number of cores, this one may have the replica already.
-            MoveStage::Copying if !shard.moves.is_incoming(key) => {
+            MoveStage::Copying if self.needs_later_version(key) => {
                 self.advance(job, MoveStep::Back).await
             }
             MoveStage::Copying if shard.moves.recovered.borrow_mut().remove(&key) => {
@@ -133,6 +138,14 @@ impl Mover {
                 Err(MoveObstacle::Failed(reason)) => Some(self.failed(key, &reason)),
             },
         }
+    }
+
+    /// With another number of cores, this one may have the replica already. An earlier release
+    /// can't start during such a move.
+    fn needs_later_version(&self, key: PartitionKey) -> bool {
+        let (shard, from) = (&self.shard, self.shard.image.replica_lane(key));
+        shard.image(|image| image.version()) < FOURTH_VERSION
+            && from.is_some_and(|lane| shard.lanes.get(lane).is_some())
     }
 
     /// Makes the copy the replica, or lets the old one work again.
@@ -163,8 +176,13 @@ impl Mover {
     /// Appends the next batches of the replica to its copy.
     async fn copy(&self, key: PartitionKey) -> Result<CopyProgress, MoveObstacle> {
         let shard = &self.shard;
-        if shard.replicas.follower.lacks_space_for(key) {
-            return Err(MoveObstacle::Failed("the disk is full".to_owned()));
+        let copy = shard
+            .copies
+            .partitions
+            .get(key)
+            .map(|it| Rc::clone(it.lane()));
+        if copy.is_some_and(|lane| shard.space.is_nearly_full(&lane, &shard.metrics)) {
+            return Err(MoveObstacle::Failed("the disk is nearly full".to_owned()));
         }
         let from = shard
             .image
@@ -178,14 +196,14 @@ impl Mover {
         };
         // A follower takes batches only after it has asked. Here each request is that question.
         source.outbox.take();
-        shard.replicas.follower.next_ack(&source, key);
+        shard.copies.follower.next_ack(&source, key);
         let tail = self.tail(key).ok_or(MoveObstacle::NotReady)?;
         let answer = shard.ask(from, Box::new(ReadForMove { key, tail })).await;
         let mut moved = answer.unwrap_or(Err(MoveObstacle::NotReady))?;
-        let hosted = shard.partitions.get(key);
+        let hosted = shard.copies.partitions.get(key);
         let leader_epoch = hosted.map(|hosted| hosted.partition.leader_epoch());
         // The epoch may have changed meanwhile, and then the copy asks again.
-        shard.replicas.follower.next_ack(&source, key);
+        shard.copies.follower.next_ack(&source, key);
         let request = ReplicateRequest {
             key,
             leader_epoch: leader_epoch.ok_or(MoveObstacle::NotReady)?,
@@ -195,24 +213,28 @@ impl Mover {
                 batches: std::mem::take(&mut moved.batches),
             },
         };
-        let followed = shard.replicas.follower.follow(&source, request).await;
+        let followed = shard.copies.follower.follow(&source, request).await;
         followed.map_err(|damaged| MoveObstacle::Failed(damaged.to_string()))?;
         Ok(self.progress(key, tail, &moved))
     }
 
     fn tail(&self, key: PartitionKey) -> Option<LogTail> {
-        let hosted = self.shard.partitions.get(key);
+        let hosted = self.shard.copies.partitions.get(key);
         let hosted = hosted.filter(|hosted| !hosted.is_being_cut())?;
         Some(hosted.tail_at(key, hosted.partition.log_end()))
     }
 
     fn progress(&self, key: PartitionKey, before: LogTail, moved: &MovedBatches) -> CopyProgress {
-        let hosted = self.shard.partitions.get(key);
+        let hosted = self.shard.copies.partitions.get(key);
         let Some(hosted) = hosted.filter(|hosted| hosted.is_replicating()) else {
             return CopyProgress::Stalled;
         };
         let log = &hosted.partition;
-        let has_all = (log.log_end(), log.durable_end()) == (moved.end, moved.end)
+        let mut durable_end = log.durable_end();
+        if planted::on("hand-over-an-unsynced-copy") {
+            durable_end = log.log_end();
+        }
+        let has_all = (log.log_end(), durable_end) == (moved.end, moved.end)
             && log.log_start() >= moved.positions.log_start;
         match moved.is_final_in {
             Some(since) if has_all => CopyProgress::Complete(since),
@@ -232,10 +254,8 @@ impl Mover {
     /// Drops a copy, so that it begins anew. Never during a handover: it may be the replica soon.
     fn discard(&self, job: MoveJob) -> Option<Duration> {
         assert_eq!(job.record.stage, MoveStage::Copying);
-        let is_copy = self.is_current(job) && self.shard.moves.is_incoming(job.key);
-        is_copy.then(|| {
-            // A copy leads nothing, so no observer needs its events.
-            self.shard.hosting.give_up(job.key);
+        self.is_current(job).then(|| {
+            self.shard.hosting.give_up_copy(job.key);
             LOOK_AGAIN_AFTER
         })
     }
@@ -269,7 +289,7 @@ impl Mover {
                 topic = topic.as_ref().map(|topic| &*topic.name),
                 partition = key.index,
                 reason,
-                "a replica can't move to another core now, and stays where it is; trying again until the reassignment is cancelled"
+                "a replica can't move to another core or disk now, and stays where it is; trying again until the reassignment is cancelled"
             );
         }
         RETRY_AFTER

@@ -1,6 +1,6 @@
 //! Makes the hosted partitions follow the metadata. Only this module adds or removes one.
 
-use std::cell::Ref;
+use std::cell::RefMut;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -12,13 +12,14 @@ use streambus_proto::ids::{Offset, TopicId};
 use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_rules::partition::Partition;
 use streambus_rules::partition::producers::Producers;
+use streambus_settings::topics::TopicSettings;
 use streambus_settings::validation;
 use streambus_shards::{spawn, wall_ms, yield_if_needed};
-use streambus_storage::{Lane, RecoveredPartition};
-use streambus_telemetry::CoreMetrics;
+use streambus_storage::RecoveredPartition;
+use streambus_telemetry::{CoreMetrics, TopicMetrics};
 
-use super::{HostedPartition, Partitions, RecoveredPartitions, saved_producers};
-use crate::shard::core_moves::CoreMoves;
+use super::{HostedPartition, Partitions, RecoveredPartitions, TrafficMarks, saved_producers};
+use crate::shard::core_moves::{Copies, CoreMoves, Holding};
 use crate::shard::image::CoreImage;
 use crate::shard::lanes::Lanes;
 use crate::shard::parts::{BaseParts, ReplicaParts};
@@ -33,6 +34,13 @@ use crate::shard::upkeep::InSyncKeeper;
 /// The partitions that get new settings in one step, about 100 µs.
 const REFRESHED_AT_ONCE: i32 = 256;
 
+/// What the partitions of a topic share.
+struct TopicParts {
+    figures: Arc<TopicMetrics>,
+    settings: Rc<TopicSettings>,
+    is_internal: bool,
+}
+
 /// Adds and removes the partitions of one core, and gives them their roles and settings.
 pub(in crate::shard) struct Hosting {
     image: Rc<CoreImage>,
@@ -43,6 +51,7 @@ pub(in crate::shard) struct Hosting {
     producers: Rc<KnownProducers>,
     observers: Rc<Observers>,
     moves: Rc<CoreMoves>,
+    copies: Rc<Copies>,
     sources: Rc<ReplicaSources>,
     in_sync: Rc<InSyncKeeper>,
     checks: Rc<LogChecks>,
@@ -54,7 +63,7 @@ impl Hosting {
         base: &BaseParts,
         producers: &Rc<KnownProducers>,
         observers: &Rc<Observers>,
-        moves: &Rc<CoreMoves>,
+        (moves, copies): (&Rc<CoreMoves>, &Rc<Copies>),
         replicas: &ReplicaParts,
     ) -> Hosting {
         Hosting {
@@ -66,6 +75,7 @@ impl Hosting {
             producers: Rc::clone(producers),
             observers: Rc::clone(observers),
             moves: Rc::clone(moves),
+            copies: Rc::clone(copies),
             sources: Rc::clone(&replicas.sources),
             in_sync: Rc::clone(&replicas.in_sync),
             checks: Rc::clone(&replicas.checks),
@@ -149,8 +159,11 @@ impl Hosting {
     ) -> Vec<RoleEvent> {
         // Every core needs the metrics: a core that hosts no partition of the topic may still send
         // its records.
-        let figures = self.metrics.topics.begin(topic.id, &topic.name);
-        let settings = self.image.with(|image| image.topic_settings(topic));
+        let parts = TopicParts {
+            figures: self.metrics.topics.begin(topic.id, &topic.name),
+            settings: self.image.with(|image| image.topic_settings(topic)),
+            is_internal: topic.is_internal(),
+        };
         let validation = validation::of_topic(&topic.name, &topic.configs).map(Rc::new);
         let mirror = self.image.with(|it| MirrorTopic::state_of(it, topic.id));
         let mut events = Vec::new();
@@ -159,62 +172,39 @@ impl Hosting {
                 topic: topic.id,
                 index,
             };
-            let place = topic.partition(index);
-            let here = place.and_then(|place| {
-                let (lane, role) = self.moves.held_here(key, place)?;
-                Some((place, lane, role))
-            });
-            // After a move or a snapshot, the partition may be on another lane of this node.
-            let stays = |known: Ref<'_, HostedPartition>| {
-                here.is_some_and(|(_, lane, _)| Rc::ptr_eq(lane, &known.lane))
-            };
-            if !self.partitions.get(key).is_none_or(stays) {
-                events.extend(self.give_up(key));
-            }
-            let Some((place, lane, role)) = here else {
+            let Some(place) = topic.partition(index) else {
                 continue;
             };
-            if self.lanes.is_dropping(key) {
-                // The partition has left this node and comes back. It is hosted once its old
-                // records are gone.
-                continue;
+            let [own, copy] = self.moves.held_here(key, place);
+            events.extend(self.follow_lanes(key, own, copy));
+            let copies = (&*self.copies.partitions, &*self.copies.producers);
+            if let Some((mut hosted, role)) =
+                self.entry(copies, (key, place), copy, &parts, recovered)
+            {
+                assume_role(&mut hosted, (key, place), role, &self.copies.sources);
             }
-            let mut hosted = self.partitions.0.borrow_mut();
-            let before = hosted.get(&key).map(|hosted| hosted.role);
-            let hosted = hosted.entry(key).or_insert_with(|| {
-                Box::new(HostedPartition {
-                    role,
-                    led_since: role.epoch(),
-                    partition: partition(role, place, recovered.remove(&key)),
-                    replicas: ReplicaRole::None,
-                    is_being_cut: false,
-                    is_proven: !self.checks.is_starting(),
-                    hole: None,
-                    caching: Caching::Off,
-                    lane: Rc::clone(lane),
-                    settings: Rc::clone(&settings),
-                    validation: None,
-                    is_internal: topic.is_internal(),
-                    mirror: HostedMirror::NONE,
-                    waiters: Rc::default(),
-                    line: Rc::default(),
-                    figures: Arc::clone(&figures),
-                })
-            });
-            hosted.settings = Rc::clone(&settings);
+            let before = self.partitions.get(key).map(|hosted| hosted.role);
+            let replicas = (&*self.partitions, &*self.producers);
+            let Some((mut hosted, role)) =
+                self.entry(replicas, (key, place), own, &parts, recovered)
+            else {
+                continue;
+            };
             hosted.validation.clone_from(&validation);
             hosted.mirror.state = mirror;
             let may_cache = self.image.with(|image| image.may_cache(topic, index));
             hosted.caching = self
                 .marks
                 .caching(topic.id, may_cache && hosted.mirror.refusal().is_none());
-            hosted.figures = Arc::clone(&figures);
-            if before.is_none() {
-                for (id, at_ms) in hosted.partition.producers().last_appends() {
-                    self.producers.entered(key, id, at_ms);
-                }
+            assume_role(&mut hosted, (key, place), role, &self.sources);
+            self.checks.check_if_needed(&mut hosted, key, place);
+            if !hosted.is_being_cut {
+                hosted.look_at_replicas(key);
+                hosted.tell_replicas(key);
             }
-            self.assume_role(hosted, key, place, role);
+            if hosted.is_led() {
+                self.in_sync.continue_reassignment(key);
+            }
             let is_ready = |event: &RoleEvent| {
                 hosted.is_led() || !matches!(event, RoleEvent::BecameLeader(..))
             };
@@ -223,45 +213,84 @@ impl Hosting {
         events
     }
 
-    /// Gives a partition its current role and replicas.
-    fn assume_role(
-        &self,
-        hosted: &mut HostedPartition,
+    /// Removes the replica and the copy if they belong in other lanes now. A copy in the lane of
+    /// the replica becomes the replica.
+    fn follow_lanes(
+        self: &Rc<Self>,
         key: PartitionKey,
-        place: &PartitionPlace,
-        role: Role,
-    ) {
-        if !hosted.is_led() {
-            hosted.led_since = role.epoch();
-        }
-        let mut is_same = std::mem::replace(&mut hosted.role, role) == role;
-        if !is_same {
-            hosted.partition.begin_epoch(role.epoch());
-            hosted.waiters.wake_all();
-        }
-        if planted::on("count-positions-of-an-older-epoch") {
-            is_same |= hosted.is_led();
-        }
-        match &mut hosted.replicas {
-            ReplicaRole::Led(led) if is_same && place.replicas.len() > 1 => {
-                led.decided(place, self.image.settled_replicas(key));
+        own: Holding,
+        copy: Holding,
+    ) -> Vec<RoleEvent> {
+        let [own, copy] = [own, copy].map(|held| held.map(|(lane, _)| lane));
+        let has_left = self
+            .partitions
+            .get(key)
+            .is_some_and(|it| Some(it.lane_number) != own);
+        let events = if has_left {
+            self.give_up(key)
+        } else {
+            Vec::new()
+        };
+        let copied = self
+            .copies
+            .partitions
+            .get(key)
+            .map(|it| (it.lane_number, it.is_being_cut));
+        match copied {
+            Some((lane, _)) if Some(lane) == copy => {}
+            Some((lane, false)) if Some(lane) == own => {
+                let mut hosted = self.take_copy(key).expect("it was there");
+                hosted.replicas = ReplicaRole::None;
+                self.producers.all_entered(key, &hosted.partition);
+                self.partitions.0.borrow_mut().insert(key, hosted);
             }
-            ReplicaRole::Followed(_) if is_same => {}
-            // A partition may also have got its first replicas, or lost its last.
-            replicas => {
-                *replicas = self
-                    .sources
-                    .replica_role(key, role, place, &hosted.partition);
-            }
+            Some(_) => self.give_up_copy(key),
+            None => {}
         }
-        self.checks.check_if_needed(hosted, key, place);
-        if !hosted.is_being_cut {
-            hosted.look_at_replicas(key);
-            hosted.tell_replicas(key);
-        }
-        if hosted.is_led() {
-            self.in_sync.continue_reassignment(key);
-        }
+        events
+    }
+
+    /// The partition among replicas or copies, with its current settings. Adds it if it is new.
+    fn entry<'a>(
+        &self,
+        (all, producers): (&'a Partitions, &KnownProducers),
+        (key, place): (PartitionKey, &PartitionPlace),
+        held: Holding,
+        parts: &TopicParts,
+        recovered: &mut RecoveredPartitions,
+    ) -> Option<(RefMut<'a, HostedPartition>, Role)> {
+        // One that has left the lane and comes back is hosted once its old records are gone.
+        let (lane_number, role) = held.filter(|(lane, _)| !self.lanes.is_dropping(key, *lane))?;
+        let lane = self.lanes.get(lane_number)?;
+        let new = || {
+            let partition = partition(role, place, recovered.remove(&(key, lane_number)));
+            producers.all_entered(key, &partition);
+            Box::new(HostedPartition {
+                role,
+                led_since: role.epoch(),
+                partition,
+                replicas: ReplicaRole::None,
+                is_being_cut: false,
+                is_proven: !self.checks.is_starting(),
+                hole: None,
+                caching: Caching::Off,
+                lane: Rc::clone(lane),
+                lane_number,
+                settings: Rc::clone(&parts.settings),
+                validation: None,
+                is_internal: parts.is_internal,
+                mirror: HostedMirror::NONE,
+                waiters: Rc::default(),
+                line: Rc::default(),
+                figures: Arc::clone(&parts.figures),
+                traffic: TrafficMarks::new(0),
+            })
+        };
+        let all = all.0.borrow_mut();
+        let mut hosted = RefMut::map(all, |all| all.entry(key).or_insert_with(new).as_mut());
+        hosted.settings = Rc::clone(&parts.settings);
+        hosted.figures = Arc::clone(&parts.figures);
+        Some((hosted, role))
     }
 
     /// Removes the partitions of a deleted topic, and frees their space.
@@ -272,39 +301,96 @@ impl Hosting {
             topic: topic.id,
             index,
         });
+        let keys = keys.inspect(|key| self.give_up_copy(*key));
         keys.flat_map(|key| self.give_up(key)).collect()
     }
 
-    /// Removes a partition if this core hosts it, and frees its space.
-    pub(in crate::shard) fn give_up(self: &Rc<Self>, key: PartitionKey) -> Vec<RoleEvent> {
+    /// Removes what is in lanes whose disks have failed.
+    pub(in crate::shard) fn leave_failed_lanes(self: &Rc<Self>) {
+        let mut keys = Vec::new();
+        for all in [&self.partitions, &self.copies.partitions] {
+            all.each(|key, it| keys.extend(self.lanes.has_failed(it.lane_number).then_some(key)));
+        }
+        for key in keys {
+            self.refresh(key.topic, key.index..key.index + 1);
+        }
+    }
+
+    /// Removes a replica if this core hosts it, and frees its space.
+    fn give_up(self: &Rc<Self>, key: PartitionKey) -> Vec<RoleEvent> {
         let Some(hosted) = self.partitions.0.borrow_mut().remove(&key) else {
             return Vec::new();
         };
         hosted.waiters.wake_all();
         self.refused.remember_uncommitted(key, &hosted.partition);
+        if self.lanes.has_failed(hosted.lane_number) && hosted.partition.has_cached() {
+            self.marks.keep(key.topic);
+        }
         self.marks.caching(key.topic, false);
-        self.drop_partition(hosted.lane, key);
+        self.drop_partition(key, hosted.lane_number);
         RoleEvent::between(key, Some(hosted.role), None).collect()
     }
 
-    /// Frees the space of a partition that this node no longer holds. If that fails, the next start
-    /// tries again.
-    pub(in crate::shard) fn drop_partition(self: &Rc<Self>, lane: Rc<Lane>, key: PartitionKey) {
-        assert!(
-            self.partitions.get(key).is_none(),
-            "{key} is dropped while it is hosted"
-        );
-        self.lanes.begin_dropping(key);
+    /// The same for the copy of a move.
+    pub(in crate::shard) fn give_up_copy(self: &Rc<Self>, key: PartitionKey) {
+        if let Some(hosted) = self.take_copy(key) {
+            self.drop_partition(key, hosted.lane_number);
+        }
+    }
+
+    fn take_copy(&self, key: PartitionKey) -> Option<Box<HostedPartition>> {
+        let hosted = self.copies.partitions.0.borrow_mut().remove(&key)?;
+        if self.copies.partitions.count() == 0 {
+            self.copies.producers.clear();
+        }
+        Some(hosted)
+    }
+
+    /// Frees the space of a partition that has left a lane. If the lane fails, the next start does.
+    pub(in crate::shard) fn drop_partition(self: &Rc<Self>, key: PartitionKey, number: u16) {
+        let Some(lane) = self.lanes.get(number).cloned() else {
+            return;
+        };
+        self.lanes.begin_dropping(key, number);
         let hosting = Rc::clone(self);
         spawn(async move {
             if let Err(failed) = lane.drop_partition(key).await {
                 tracing::error!(partition = %key, error = %failed, "a partition was not dropped; the next start does it");
                 return;
             }
-            hosting.lanes.dropped(key);
+            hosting.lanes.dropped(key, number);
             hosting.refresh(key.topic, key.index..key.index + 1);
         })
         .detach();
+    }
+}
+
+/// Gives a partition its current role and replicas.
+fn assume_role(
+    hosted: &mut HostedPartition,
+    (key, place): (PartitionKey, &PartitionPlace),
+    role: Role,
+    sources: &ReplicaSources,
+) {
+    if !hosted.is_led() {
+        hosted.led_since = role.epoch();
+        hosted.traffic = TrafficMarks::new(hosted.lane.appended_bytes(key));
+    }
+    let mut is_same = std::mem::replace(&mut hosted.role, role) == role;
+    if !is_same {
+        hosted.partition.begin_epoch(role.epoch());
+        hosted.waiters.wake_all();
+    }
+    if planted::on("count-positions-of-an-older-epoch") {
+        is_same |= hosted.is_led();
+    }
+    match &mut hosted.replicas {
+        ReplicaRole::Led(led) if is_same && place.replicas.len() > 1 => {
+            led.decided(place, sources.settled_replicas(key));
+        }
+        ReplicaRole::Followed(_) if is_same => {}
+        // A partition may also have got its first replicas, or lost its last.
+        replicas => *replicas = sources.replica_role(key, role, place, &hosted.partition),
     }
 }
 

@@ -24,7 +24,6 @@ use streambus_shards::sync::Notify;
 use streambus_telemetry::CoreMetrics;
 
 use super::LongWork;
-use super::core_moves::CoreMoves;
 use super::hosted::Partitions;
 use super::image::CoreImage;
 use super::parts::BaseParts;
@@ -53,11 +52,10 @@ pub(crate) struct CoreQuotas {
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
     metrics: Rc<CoreMetrics>,
-    moves: Rc<CoreMoves>,
 }
 
 impl CoreQuotas {
-    pub(super) fn new(base: &BaseParts, moves: &Rc<CoreMoves>) -> CoreQuotas {
+    pub(super) fn new(base: &BaseParts) -> CoreQuotas {
         CoreQuotas {
             changes: Cell::default(),
             accounts: RefCell::default(),
@@ -68,7 +66,6 @@ impl CoreQuotas {
             image: Rc::clone(&base.image),
             partitions: Rc::clone(&base.partitions),
             metrics: Rc::clone(&base.metrics),
-            moves: Rc::clone(moves),
         }
     }
 
@@ -128,7 +125,7 @@ impl CoreQuotas {
         for key in self.partitions.keys() {
             self.image.with(|image| {
                 let topic = image.topic_by_id(key.topic)?;
-                let tenant = topic.tenant().filter(|_| !self.moves.is_incoming(key))?;
+                let tenant = topic.tenant()?;
                 let replicas = topic.partition(key.index)?.replicas.len().max(1);
                 let bytes = self
                     .partitions

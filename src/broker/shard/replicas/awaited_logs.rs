@@ -1,5 +1,5 @@
 //! Reports the logs that the controller waits for: see
-//! [`streambus_metadata::tables::awaited_logs`].
+//! [`streambus_metadata::tables::awaited_logs`] and [`streambus_metadata::tables::log_polls`].
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -7,9 +7,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_metadata::Delta;
-use streambus_metadata::commands::ReportLogs;
+use streambus_metadata::commands::{AnswerPolls, ReportLogs};
 use streambus_metadata::tables::awaited_logs::{LogReport, ReportedLog};
-use streambus_metadata::tables::{AwaitedLogs, UncleanElection};
+use streambus_metadata::tables::log_polls::{PollAnswer, PolledLog};
+use streambus_metadata::tables::{AwaitedLogs, LogPoll, UncleanElection};
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
 use streambus_rules::partition::{LogTail, extends};
@@ -18,7 +19,6 @@ use streambus_telemetry::CoreMetrics;
 
 use super::{Caching, LogChecks};
 use crate::control::Submit;
-use crate::shard::core_moves::CoreMoves;
 use crate::shard::hosted::Partitions;
 use crate::shard::image::CoreImage;
 use crate::shard::parts::BaseParts;
@@ -35,22 +35,16 @@ pub(in crate::shard) struct LogReporter {
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
     metrics: Rc<CoreMetrics>,
-    moves: Rc<CoreMoves>,
     checks: Rc<LogChecks>,
 }
 
 impl LogReporter {
-    pub(in crate::shard) fn new(
-        base: &BaseParts,
-        moves: &Rc<CoreMoves>,
-        checks: &Rc<LogChecks>,
-    ) -> LogReporter {
+    pub(in crate::shard) fn new(base: &BaseParts, checks: &Rc<LogChecks>) -> LogReporter {
         LogReporter {
             has_task: Cell::default(),
             image: Rc::clone(&base.image),
             partitions: Rc::clone(&base.partitions),
             metrics: Rc::clone(&base.metrics),
-            moves: Rc::clone(moves),
             checks: Rc::clone(checks),
         }
     }
@@ -80,7 +74,7 @@ impl LogReporter {
                 );
             }
         }
-        if !edited.is_empty() {
+        if !edited.is_empty() || delta.edits::<LogPoll>().next().is_some() {
             self.report_awaited_logs(controller);
         }
     }
@@ -90,9 +84,9 @@ impl LogReporter {
         self: &Rc<Self>,
         controller: &(impl Submit + Clone + 'static),
     ) {
-        let is_idle = self
-            .image
-            .with(|image| image.table::<AwaitedLogs>().is_empty());
+        let is_idle = self.image.with(|image| {
+            image.table::<AwaitedLogs>().is_empty() && image.table::<LogPoll>().is_empty()
+        });
         if !is_idle && !self.has_task.replace(true) {
             spawn(Rc::clone(self).keep_reporting_logs(controller.clone())).detach();
         }
@@ -100,10 +94,13 @@ impl LogReporter {
 
     async fn keep_reporting_logs(self: Rc<Self>, controller: impl Submit) {
         loop {
-            let keys: Vec<_> = self
-                .image
-                .with(|image| AwaitedLogs::partitions(image).collect());
-            if keys.is_empty() {
+            let (keys, polled): (Vec<_>, Vec<_>) = self.image.with(|image| {
+                (
+                    AwaitedLogs::partitions(image).collect(),
+                    LogPoll::open(image).collect(),
+                )
+            });
+            if keys.is_empty() && polled.is_empty() {
                 let had_task = self.has_task.replace(false);
                 assert!(had_task, "two tasks report logs");
                 return;
@@ -119,18 +116,51 @@ impl LogReporter {
                 }
                 yield_if_needed().await;
             }
+            for some in polled.chunks(REPORTS_MAX) {
+                let answers: Vec<_> = some.iter().filter_map(|key| self.answer(*key)).collect();
+                if !answers.is_empty() {
+                    // After a refusal, the next look answers again.
+                    let _ = controller.submit(AnswerPolls { answers }.into()).await;
+                }
+                yield_if_needed().await;
+            }
             sleep(LOOK_EVERY).await;
         }
+    }
+
+    /// `None` if the controller has the answer, or if it is too early for one.
+    fn answer(&self, key: PartitionKey) -> Option<PollAnswer> {
+        let mut hosted = self
+            .partitions
+            .get_mut(key)
+            .filter(|it| !it.is_being_cut())?;
+        let intact_end = hosted.intact_end(&self.image, key);
+        // A log that retention has emptied still has its epoch here.
+        let mut epochs = hosted.lane().leader_epochs(key).into_iter();
+        let last = epochs.rfind(|(_, start)| *start < intact_end);
+        self.image.with(|image| {
+            let (node, (poll, _)) = (image.node(), LogPoll::of(image, key)?);
+            let log = PolledLog {
+                node,
+                broker_epoch: image.registration(node)?.broker_epoch,
+                last_epoch: last.map(|(epoch, _)| epoch.0),
+                end: intact_end.0,
+                has_hole: intact_end < hosted.partition.log_end(),
+            };
+            let (leader_epoch, is_new) = (poll.leader_epoch, poll.log_of(image, node).is_none());
+            is_new.then_some(PollAnswer {
+                key,
+                leader_epoch,
+                log,
+            })
+        })
     }
 
     /// `None` if the controller has the report, or if it is too early for one.
     fn log_report(&self, key: PartitionKey) -> Option<LogReport> {
         let mut hosted = self.partitions.get_mut(key)?;
         let (start, end) = (hosted.partition.log_start(), hosted.partition.log_end());
-        if hosted.is_being_cut()
-            || hosted.partition.durable_end() < end
-            || self.moves.is_incoming(key)
-        {
+        if hosted.is_being_cut() || hosted.partition.durable_end() < end {
             return None;
         }
         let is_whole = hosted.is_whole(&self.image, key);

@@ -43,6 +43,8 @@ pub(in crate::shard) struct CacheMarks {
     durable: RefCell<BTreeSet<TopicId>>,
     /// The topics that may need a mark, or may no longer need theirs.
     due: RefCell<BTreeSet<TopicId>>,
+    /// The topics whose cached records a failed disk may have lost. Their marks stay.
+    kept: RefCell<BTreeSet<TopicId>>,
     has_task: Cell<bool>,
     /// Keeps that task and the stop from changing a mark at the same time.
     line: Rc<Line>,
@@ -109,6 +111,7 @@ impl CacheMarks {
             directory: OnceCell::default(),
             durable: RefCell::default(),
             due: RefCell::default(),
+            kept: RefCell::default(),
             has_task: Cell::default(),
             line: Rc::default(),
             core: base.core,
@@ -134,6 +137,11 @@ impl CacheMarks {
             (true, false) => Caching::Unmarked,
             (true, true) => Caching::On,
         }
+    }
+
+    /// Leaves the mark of a topic for the next start.
+    pub(in crate::shard) fn keep(&self, topic: TopicId) {
+        self.kept.borrow_mut().insert(topic);
     }
 
     /// Writes and removes the marks that are due, in the background.
@@ -177,7 +185,7 @@ impl CacheMarks {
     async fn settle_mark(&self, topic: TopicId) -> bool {
         let turn = self.line.join();
         turn.first().await;
-        let (mut is_wanted, mut has_cached) = (false, false);
+        let (mut is_wanted, mut has_cached) = (self.kept.borrow().contains(&topic), false);
         for hosted in self
             .image
             .keys_of(topic)

@@ -53,8 +53,8 @@ pub(super) fn would_hide_a_planted_bug() -> bool {
 pub(crate) struct LogChecks {
     /// Whether the cluster has yet to accept this start. The metadata may be old until then.
     is_starting: Cell<bool>,
-    /// Whether the data directory is known to be an older copy.
-    is_suspect: Cell<bool>,
+    /// The lanes that are known to be older copies, or whose disks had failed.
+    suspect_lanes: RefCell<Vec<u16>>,
     /// The partitions with news since the last look.
     due: RefCell<BTreeSet<PartitionKey>>,
     came: Notify,
@@ -67,7 +67,7 @@ impl LogChecks {
     pub(in crate::shard) fn new(base: &BaseParts, observers: &Rc<Observers>) -> LogChecks {
         LogChecks {
             is_starting: Cell::new(base.image.with(|image| !image.voters().is_empty())),
-            is_suspect: Cell::default(),
+            suspect_lanes: RefCell::default(),
             due: RefCell::default(),
             came: Notify::default(),
             image: Rc::clone(&base.image),
@@ -91,13 +91,13 @@ impl LogChecks {
     pub(crate) fn begin(
         self: &Rc<Self>,
         controller: impl Submit + 'static,
-        is_suspect: bool,
+        suspect_lanes: Vec<u16>,
         wait: Duration,
     ) {
         self.is_starting.set(false);
-        self.is_suspect.set(is_suspect);
+        self.suspect_lanes.replace(suspect_lanes);
         for key in self.partitions.keys() {
-            let place = self.image.with(|image| place_of(image, key).cloned());
+            let place = self.image.with(|image| image.place(key).cloned());
             if let (Some(mut hosted), Some(place)) = (self.partitions.get_mut(key), place) {
                 self.check_if_needed(&mut hosted, key, &place);
             }
@@ -222,13 +222,13 @@ impl LogChecks {
             tail: hosted.tail_at(key, hosted.partition.log_end()),
             log_start: hosted.partition.log_start(),
             high_watermark: hosted.partition.high_watermark(),
-            is_suspect: !is_proven && self.is_suspect.get(),
+            is_suspect: !is_proven && self.suspect_lanes.borrow().contains(&hosted.lane_number()),
         };
         let is_being_cut = hosted.is_being_cut();
         let ReplicaRole::Led(led) = &mut hosted.replicas else {
             return None;
         };
-        let place = self.image.with(|image| place_of(image, key).cloned())?;
+        let place = self.image.with(|image| image.place(key).cloned())?;
         if is_being_cut {
             return Some(CheckStep::Wait);
         }
@@ -304,7 +304,7 @@ impl LogChecks {
             let key = change.key();
             let epoch = self
                 .image
-                .with(|image| Some(place_of(image, key)?.partition_epoch));
+                .with(|image| Some(image.place(key)?.partition_epoch));
             if epoch == Some(change.partition_epoch) {
                 self.begin_leading(key);
             }
@@ -342,10 +342,6 @@ enum CheckStep {
     Yield(InSyncChange),
 }
 
-fn place_of(image: &Image, key: PartitionKey) -> Option<&PartitionPlace> {
-    image.topic_by_id(key.topic)?.partition(key.index)
-}
-
 impl HostedPartition {
     /// The records before `end`, by the leader epoch of the last one.
     pub(in crate::shard) fn tail_at(&self, key: PartitionKey, end: Offset) -> LogTail {
@@ -362,7 +358,9 @@ impl HostedPartition {
 fn other_replicas(image: &Image, place: &PartitionPlace) -> Vec<OtherReplica<NodeId>> {
     let nodes = place.replicas.iter().map(|replica| replica.node);
     let other = |node| {
-        let registration = image.registration(node).filter(|_| image.serves(node));
+        let registration = image
+            .registration(node)
+            .filter(|_| image.replica_serves(place, node));
         OtherReplica {
             node,
             is_complete: place.is_complete_on(node),

@@ -351,7 +351,10 @@ impl FollowerSide {
     /// Asks the leader again after a pause, and ignores what it sends until then.
     fn ask_later(self: &Rc<Self>, source: &Source, key: PartitionKey, leader_epoch: LeaderEpoch) {
         let (follower, outbox) = (Rc::clone(self), Rc::clone(&source.outbox));
-        let mut is_lasting = self.lacks_space_for(key);
+        let mut is_lasting = self
+            .partitions
+            .get(key)
+            .is_some_and(|it| self.lacks_space(&it, key));
         if let Some(mut hosted) = self.partitions.get_mut(key)
             && let Some(followed) = followed(&mut hosted, &outbox, leader_epoch)
         {
@@ -411,9 +414,7 @@ impl FollowerSide {
         }
         assert!(!hosted.is_led(), "{key} has two writers");
         // Nobody waits for a replica that is not in sync, so it leaves the last free space alone.
-        let appended = if self.space.refusal(hosted.lane(), &self.metrics).is_some()
-            && !self.image.is_in_sync(key)
-        {
+        let appended = if self.lacks_space(&hosted, key) && !self.image.is_in_sync(key) {
             Err(AppendError::NoSpace)
         } else {
             hosted.lane().append_replica(key, batch)
@@ -541,10 +542,28 @@ impl FollowerSide {
         self.cuts.cut_as_follower(&mut hosted, key, cut);
     }
 
-    /// Whether the disk of a hosted partition refuses batches.
-    pub(in crate::shard) fn lacks_space_for(&self, key: PartitionKey) -> bool {
-        let hosted = self.partitions.get(key);
-        hosted.is_some_and(|hosted| self.space.refusal(hosted.lane(), &self.metrics).is_some())
+    /// Has a replica that does not count cut at this offset, once its leader answers.
+    pub(super) fn copy_again(&self, key: PartitionKey, from: Offset) {
+        let Some(mut hosted) = self.partitions.get_mut(key) else {
+            return;
+        };
+        if !hosted.is_being_cut()
+            && let ReplicaRole::Followed(followed) = &mut hosted.replicas
+        {
+            followed.compare_again(key);
+            let intact_end = hosted.intact_end(&self.image, key);
+            hosted.note_hole(from.min(intact_end));
+        }
+    }
+
+    /// Whether the disk refuses batches. A replica that is being added stops earlier, so that the
+    /// present ones keep some room.
+    fn lacks_space(&self, hosted: &HostedPartition, key: PartitionKey) -> bool {
+        self.space.is_nearly_full(hosted.lane(), &self.metrics)
+            && (self.space.refusal(hosted.lane(), &self.metrics).is_some()
+                || self
+                    .image
+                    .with(|image| image.is_being_added(key, image.node())))
     }
 }
 

@@ -4,14 +4,13 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use streambus_metadata::{NodeId, PartitionPlace};
+use streambus_metadata::{MoveStage, NodeId, PartitionPlace};
 use streambus_proto::partition::PartitionKey;
 use streambus_rules::partition::Partition;
 use streambus_shards::now;
 use streambus_shards::sync::Notify;
 
 use super::{FollowerReplica, LeaderReplicas, Outbox, ReplicaRole};
-use crate::shard::core_moves::CoreMoves;
 use crate::shard::image::CoreImage;
 use crate::shard::parts::BaseParts;
 use crate::shard::roles::Role;
@@ -33,17 +32,18 @@ pub(crate) struct ReplicaSources {
     new: RefCell<Vec<Source>>,
     came: Notify,
     image: Rc<CoreImage>,
-    moves: Rc<CoreMoves>,
+    /// The only source, if the partitions are the copies of moves.
+    of_copies: Option<Rc<Outbox>>,
 }
 
 impl ReplicaSources {
-    pub(in crate::shard) fn new(base: &BaseParts, moves: &Rc<CoreMoves>) -> ReplicaSources {
+    pub(in crate::shard) fn new(base: &BaseParts, of_copies: Option<Rc<Outbox>>) -> ReplicaSources {
         ReplicaSources {
             by_core: RefCell::default(),
             new: RefCell::default(),
             came: Notify::default(),
             image: Rc::clone(&base.image),
-            moves: Rc::clone(moves),
+            of_copies,
         }
     }
 
@@ -74,6 +74,11 @@ impl ReplicaSources {
         }
     }
 
+    /// The number of replicas of a partition, without those that a reassignment adds.
+    pub(in crate::shard) fn settled_replicas(&self, key: PartitionKey) -> usize {
+        self.image.settled_replicas(key)
+    }
+
     /// What is known of the replicas when a role begins: nothing that was known before.
     pub(in crate::shard) fn replica_role(
         &self,
@@ -82,7 +87,13 @@ impl ReplicaSources {
         place: &PartitionPlace,
         partition: &Partition,
     ) -> ReplicaRole {
-        if let Some(outbox) = self.moves.outbox_of_move(key) {
+        let moving = self.image.with(|image| image.core_move(key, image.node()));
+        let stands_still = moving.is_some_and(|(_, it)| it.stage == MoveStage::HandingOver);
+        if let Some(outbox) = self
+            .of_copies
+            .clone()
+            .or_else(|| stands_still.then(Rc::default))
+        {
             return ReplicaRole::Followed(FollowerReplica::new(outbox));
         }
         if place.replicas.len() < 2 {

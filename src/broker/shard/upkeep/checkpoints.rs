@@ -72,7 +72,7 @@ impl Checkpoints {
 
     /// Reads the checkpoints in the data directory, and writes new ones from then on.
     pub(crate) async fn begin(self: &Rc<Self>, directory: &Path) {
-        for lane in self.lanes.numbers() {
+        for (lane, _) in self.lanes.working() {
             let path = directory.join(format!("HIGH-WATERMARKS-OF-LANE-{lane}"));
             let bytes = disk::read_file(&path).await.unwrap_or_default();
             for checkpoint in decode(&bytes).unwrap_or_default() {
@@ -95,27 +95,27 @@ impl Checkpoints {
         }
     }
 
-    async fn keep_writing(self: Rc<Self>, lane: u16, path: PathBuf) {
-        let lane = self.lanes.get(lane).expect("it is one of this core's");
+    async fn keep_writing(self: Rc<Self>, number: u16, path: PathBuf) {
         let mut written = Vec::new();
         let mut is_last = false;
         while !is_last {
             either(sleep(EVERY), self.lifecycle.stop_began()).await;
             is_last = self.lifecycle.is_stopping();
+            let Some(lane) = self.lanes.get(number) else {
+                return;
+            };
             let (mut present, mut work) = (Vec::new(), LongWork::default());
             for key in lane.partitions() {
-                if let Some(hosted) = self
-                    .partitions
-                    .get(key)
-                    .filter(|one| one.is_replicated() && !one.is_being_cut())
-                {
+                if let Some(hosted) = self.partitions.get(key).filter(|one| {
+                    one.is_replicated() && !one.is_being_cut() && one.lane_number() == number
+                }) {
                     let log = &hosted.partition;
                     let synced = log.high_watermark().min(log.durable_end());
                     present.extend(Checkpoint::of(lane, key, synced));
                 }
                 work.yield_if_needed().await;
             }
-            if present == written {
+            if present == written || self.lanes.has_failed(number) {
                 continue;
             }
             match write(&path, encode(&present)).await {

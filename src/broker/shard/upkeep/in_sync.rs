@@ -17,7 +17,7 @@ use crate::shard::hosted::Partitions;
 use crate::shard::image::CoreImage;
 use crate::shard::parts::BaseParts;
 use crate::shard::replicas::{Outbox, ReplicaRole};
-use streambus_metadata::{Command, InSyncChange, NodeAvailability, NodeId, NodeView};
+use streambus_metadata::{Command, InSyncChange, NodeId, NodeView};
 
 /// How often each partition is looked at. Replicas that may get into a set are not waited for.
 const EVERY: Duration = Duration::from_secs(1);
@@ -135,17 +135,19 @@ impl InSyncKeeper {
             return None;
         };
         self.image.with(|image| {
+            let place = image.place(key)?;
             let is_running = |node, broker_epoch| {
                 let registration = image.registration(node);
                 let is_same = registration.is_some_and(|now| now.broker_epoch == broker_epoch);
-                let is_spared = can_spare && image.availability(node) == NodeAvailability::SlowDisk;
-                is_same && image.serves(node) && !is_spared
+                let is_spared = can_spare && image.is_burden(key, place, node);
+                let may_join =
+                    image.replica_serves(place, node) && image.damage(key, node).is_none();
+                is_same && may_join && !is_spared
             };
-            let place = image.topic_by_id(key.topic)?.partition(key.index)?;
             replicas.replicas.prefer(place.replicas.first()?.node);
             let mut released = unneeded(image, key);
             if released.is_empty() {
-                released.extend(image.slow_replica(place, in_sync_min));
+                released.extend(image.slow_replica(key, place, in_sync_min));
             }
             let registered = |node: NodeId| Some(image.registration(node)?.broker_epoch);
             if released.contains(&place.leader)

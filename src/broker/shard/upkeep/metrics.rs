@@ -142,6 +142,7 @@ impl ShardMetrics {
             damage: self.lanes.damage(),
             low_space: self.space.low(),
             clock_jump_ms: self.clock.jump_ms(),
+            failed_disks: Vec::new(),
         }
     }
 }

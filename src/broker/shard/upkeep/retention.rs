@@ -82,6 +82,7 @@ impl Retention {
         if hosted.is_led() {
             remove_old(&mut hosted, key, now_ms, by_age);
             hosted.tell_positions(key);
+            hosted.note_traffic(key);
         }
         let figures = hosted.figures();
         figures.sized(hosted.lane().size_bytes(key).unwrap_or(0));

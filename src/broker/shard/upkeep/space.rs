@@ -1,7 +1,7 @@
 //! Free space: batches are refused before the disk is full. Retention, deletion and flushes, which
 //! free space, need some space themselves.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use streambus_telemetry::{CoreMetrics, LowSpace};
 
 use super::gauge;
 use crate::shard::Shard;
-use crate::shard::asks::AppendRefusal;
+use crate::shard::asks::{AppendRefusal, DiskRoom};
 
 /// The highest age of the last look at the file system when a batch is appended. A fast disk writes
 /// 250 MB in this time, half of the default `storage.min_free_bytes`. A look takes about a
@@ -94,6 +94,12 @@ impl Watermark {
             .saturating_add(self.min_free_bytes / RESUME_ABOVE_PART)
     }
 
+    /// Moves leave a twentieth of the disk, or the minimum once more if that is less.
+    fn is_nearly_full(&self) -> bool {
+        let margin = self.min_free_bytes.min(self.capacity_bytes / 20);
+        self.is_low || self.free_bytes < self.min_free_bytes.saturating_add(margin)
+    }
+
     fn low(&self, directory: &str) -> Option<LowSpace> {
         self.is_low.then(|| LowSpace {
             directory: directory.to_owned(),
@@ -120,7 +126,7 @@ impl Watermark {
 /// Tells the lanes of the cluster's version and of the free space. Call it about once a second.
 pub(crate) fn tend_lanes(shard: &Shard) {
     let may_write_once = shard.image(|image| image.version()) >= THIRD_VERSION;
-    for lane in shard.lanes.each() {
+    for (_, lane) in shard.lanes.working() {
         let watermark = shard.space.disk(lane).watermark.get();
         lane.tend(watermark.conditions(may_write_once));
     }
@@ -131,6 +137,8 @@ pub struct Space {
     core: CoreId,
     disks: Vec<DiskSpace>,
     looked: Cell<Instant>,
+    /// The positions of the node's disks that have failed.
+    failed: RefCell<Vec<usize>>,
 }
 
 /// The free space of one data directory.
@@ -161,6 +169,7 @@ impl Space {
             core,
             disks,
             looked: Cell::new(now()),
+            failed: RefCell::default(),
         }
     }
 
@@ -180,16 +189,51 @@ impl Space {
     /// What operators see while batches are refused: the disk with the least space.
     pub(super) fn low(&self) -> Option<LowSpace> {
         let low = |disk: &DiskSpace| disk.watermark.get().low(&disk.directory.to_string_lossy());
-        self.disks
-            .iter()
+        self.working()
             .filter_map(low)
             .min_by_key(|low| low.free_bytes)
     }
 
-    /// Whether any disk refuses batches.
-    pub(in crate::shard) fn is_low(&self, metrics: &CoreMetrics) -> bool {
+    /// The position of a lane's disk, and its space. Only the lane's own dead bytes count.
+    pub(in crate::shard) fn room(&self, lane: &Rc<Lane>) -> (usize, DiskRoom) {
+        let (disk, dead_bytes) = (self.disk(lane), lane.stats().dead_bytes);
+        let Watermark {
+            free_bytes,
+            min_free_bytes,
+            ..
+        } = disk.watermark.get();
+        (
+            disk.position,
+            DiskRoom {
+                free_bytes,
+                min_free_bytes,
+                dead_bytes,
+            },
+        )
+    }
+
+    fn working(&self) -> impl Iterator<Item = &DiskSpace> {
+        let disks = self.disks.iter();
+        disks.filter(|disk| !self.failed.borrow().contains(&disk.position))
+    }
+
+    /// The positions of the disks that this core knows to have failed.
+    pub(crate) fn failed(&self) -> Vec<usize> {
+        self.failed.borrow().clone()
+    }
+
+    /// Returns whether that is news.
+    pub(in crate::shard) fn note_failure(&self, position: usize) -> bool {
+        let mut failed = self.failed.borrow_mut();
+        let is_new = !failed.contains(&position);
+        failed.extend(is_new.then_some(position));
+        is_new
+    }
+
+    /// Whether the disk of a lane has too little space for what a move copies.
+    pub(in crate::shard) fn is_nearly_full(&self, lane: &Rc<Lane>, metrics: &CoreMetrics) -> bool {
         self.look_if_due(metrics);
-        self.low().is_some()
+        self.disk(lane).watermark.get().is_nearly_full()
     }
 
     /// The refusal of a batch, if its lane has no space for it.
@@ -223,7 +267,7 @@ impl Space {
     /// Reads the free space. The metrics show the fullest disk.
     pub fn look(&self, metrics: &CoreMetrics) {
         self.looked.set(now());
-        let sizes = self.disks.iter().filter_map(|one| {
+        let sizes = self.working().filter_map(|one| {
             // A file system that can't be asked fails writes too, and those failures are handled.
             let (capacity_bytes, free_bytes) = disk::space(&one.directory).ok()?;
             one.note(self.core.0, capacity_bytes, free_bytes);

@@ -76,7 +76,7 @@ fn each_unsafe_setting_has_its_line() {
     assert_eq!(problems(&crowded), "warn data");
     assert_eq!(
         problems(&node(&settings(""), None)),
-        "fail data, fail quorum, warn new topics, warn access, fail access, warn access, warn monitoring"
+        "fail data, warn data, fail quorum, warn new topics, warn access, fail access, warn access, warn monitoring"
     );
 }
 

@@ -10,6 +10,7 @@ pub(crate) fn report(health: &Health, registry: &Registry) -> Value {
         damage,
         low_space,
         clock_jump_ms,
+        failed_disks,
     } = troubles;
     let other_cluster = health.other_cluster();
     let components = components(health, registry).map(|one| {
@@ -41,6 +42,7 @@ pub(crate) fn report(health: &Health, registry: &Registry) -> Value {
             "resume_bytes": low.resume_bytes,
         })),
         "clock_jump_ms": clock_jump_ms,
+        "failed_disks": failed_disks,
         "components": Map::from_iter(components),
         "version": env!("CARGO_PKG_VERSION"),
     })

@@ -43,7 +43,7 @@ async fn fill(lane: &Rc<Lane>, partitions: i32, batches: i32) {
 
 async fn until(lane: &Rc<Lane>, what: impl Fn(&Lane) -> bool) {
     while !what(lane) {
-        assert!(!lane.is_stopped(), "the lane stopped");
+        assert!(!lane.has_stopped(), "the lane stopped");
         yield_now().await;
     }
 }

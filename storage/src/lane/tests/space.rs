@@ -23,7 +23,7 @@ async fn fill(lane: &Lane, indexes: std::ops::Range<i32>, rounds: usize) {
 async fn until(lane: &Lane, what: impl Fn(&Lane) -> bool, meaning: &str) {
     let begun = now();
     while !what(lane) {
-        assert!(!lane.is_stopped(), "the lane stopped");
+        assert!(!lane.has_stopped(), "the lane stopped");
         let waited = now().since(begun);
         assert!(waited < Duration::from_mins(1), "never: {meaning}");
         sleep(Duration::from_millis(1)).await;

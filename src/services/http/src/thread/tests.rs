@@ -67,6 +67,7 @@ fn readiness_follows_the_state() {
         "state": "draining", "live": true, "ready": false,
         "reason": "stopping: finishing requests that have begun",
         "cores": 2, "cores_stalled": [], "degraded": false, "damage": null, "low_space": null,
+        "failed_disks": [],
         "clock_jump_ms": null,
         "other_cluster": null, "version": env!("CARGO_PKG_VERSION"),
         "components": {

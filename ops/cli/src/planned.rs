@@ -1,0 +1,65 @@
+//! Shows the moves of a plan.
+
+use serde_json::{Value, json};
+use streambus_operations::PlannedReassignment;
+use streambus_operations::nodes::ids;
+use streambus_proto::ids::BrokerId;
+use streambus_terminal::output::{bytes, table};
+
+/// A table, or nothing without moves. It has a column of directories only if a move names one.
+pub(crate) fn to_text(moves: &[PlannedReassignment]) -> String {
+    let heads = ["TOPIC", "PARTITION", "FROM", "TO", "COPIES", "DIRECTORIES"];
+    let columns = heads.len() - usize::from(moves.iter().all(|one| one.directories.is_empty()));
+    let rows = moves.iter().map(|one| {
+        let directories = one
+            .directories
+            .iter()
+            .map(|(id, path)| format!("{id}:{path}"));
+        let row = [
+            one.partition.topic.to_string(),
+            one.partition.index.to_string(),
+            ids(&one.from),
+            ids(&one.to),
+            one.bytes_to_copy.map_or_else(|| "?".to_owned(), bytes),
+            directories.collect::<Vec<_>>().join(" "),
+        ];
+        row[..columns].to_vec()
+    });
+    let rows: Vec<Vec<String>> = rows.collect();
+    if rows.is_empty() {
+        String::new()
+    } else {
+        table(&heads[..columns], &rows)
+    }
+}
+
+pub(crate) fn to_json(moves: &[PlannedReassignment], is_dry_run: bool) -> Value {
+    let numbers = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<_>>();
+    let listed = moves.iter().map(|one| {
+        let directories = one
+            .directories
+            .iter()
+            .map(|(id, path)| json!({ "broker": id.0, "directory": path }));
+        json!({
+            "topic": &*one.partition.topic,
+            "partition": one.partition.index,
+            "from": numbers(&one.from),
+            "to": numbers(&one.to),
+            "bytes_to_copy": one.bytes_to_copy,
+            "directories": directories.collect::<Value>(),
+        })
+    });
+    json!({
+        "dry_run": is_dry_run,
+        "moves": listed.collect::<Value>(),
+        "bytes_to_copy": PlannedReassignment::total_bytes(moves),
+    })
+}
+
+/// The end of a sentence about these moves, if their sizes are known.
+pub(crate) fn copied(moves: &[PlannedReassignment]) -> String {
+    let total = PlannedReassignment::total_bytes(moves);
+    total.map_or_else(String::new, |total| {
+        format!(", which copies {}", bytes(total))
+    })
+}

@@ -1,0 +1,160 @@
+//! Shows the disks of the nodes, and moves all replicas away from one.
+
+use std::path::Path;
+
+use streambus_client::blocking::{Client, ConfigChange, ConfigOperation, ConfigResource, NodeDisk};
+use streambus_settings::cluster::CORDONED;
+use streambus_settings::units::count;
+
+use crate::checkup::briefly;
+use crate::mover::carry_out;
+use crate::nodes::Node;
+use crate::survey::{Plan, Survey};
+use crate::{ErrorKind, Hint, PlannedReassignment, Result, Watcher};
+
+/// The disks of all nodes, as far as they answer.
+#[derive(Debug, Default)]
+pub struct ClusterDisks {
+    /// Each disk, with the number of its node.
+    pub disks: Vec<(i32, NodeDisk)>,
+    /// The nodes whose disks are missing, each with the reason.
+    pub missing: Vec<(i32, String)>,
+}
+
+/// Asks each node.
+pub fn list(client: &mut Client) -> Result<ClusterDisks> {
+    let mut found = ClusterDisks::default();
+    for node in Node::all(client)? {
+        let Some(broker) = node.brokers.first() else {
+            found.missing.push((node.number, "it is down".to_owned()));
+            continue;
+        };
+        match briefly(client, |client| client.node_disks(broker.id, false)) {
+            Ok(disks) => found
+                .disks
+                .extend(disks.into_iter().map(|it| (node.number, it))),
+            Err(error) if error.code().is_some_and(|code| !code.is_retriable()) => {
+                return Err(error.into());
+            }
+            Err(error) => found.missing.push((node.number, error.to_string())),
+        }
+    }
+    Ok(found)
+}
+
+/// A disk of a running node with several.
+#[derive(Debug, Clone)]
+pub struct ChosenDisk {
+    node: Node,
+    all: Vec<NodeDisk>,
+    at: usize,
+}
+
+impl ChosenDisk {
+    /// Finds the disk by its data directory.
+    pub fn find(client: &mut Client, node: i32, directory: &str) -> Result<ChosenDisk> {
+        let node = Node::find(client, node)?;
+        node.check_runs()?;
+        let (number, all) = (node.number, client.node_disks(node.brokers[0].id, false)?);
+        let Some(at) = all
+            .iter()
+            .position(|it| Path::new(&it.path) == Path::new(directory))
+        else {
+            let known: Vec<&str> = all.iter().map(|disk| &*disk.path).collect();
+            let message = format!(
+                "node {number} has no data directory {directory:.200}; it has {}",
+                known.join(", ")
+            );
+            return Err(ErrorKind::NotFound.because(message));
+        };
+        if all.len() == 1 {
+            let message = format!(
+                "node {number} has only this data directory; decommission the node instead"
+            );
+            return Err(ErrorKind::Conflict.because(message));
+        }
+        if client.cluster_version()? < Some(4) {
+            let message = "this needs cluster version 4; upgrade all nodes, and finalize";
+            return Err(ErrorKind::Conflict.because(message.to_owned()));
+        }
+        Ok(ChosenDisk { node, all, at })
+    }
+
+    /// What the node has said about it.
+    pub fn disk(&self) -> &NodeDisk {
+        &self.all[self.at]
+    }
+
+    /// Lets the disk get no new replicas, or get them again.
+    pub fn set_cordoned(&self, client: &mut Client, is_on: bool) -> Result<()> {
+        let all = self.all.iter().enumerate();
+        let cordoned = all.filter(|(at, it)| {
+            if *at == self.at {
+                is_on
+            } else {
+                it.is_cordoned
+            }
+        });
+        let list = cordoned
+            .map(|(_, disk)| &*disk.path)
+            .collect::<Vec<_>>()
+            .join(",");
+        let change = ConfigChange {
+            name: CORDONED.to_owned(),
+            operation: if list.is_empty() {
+                ConfigOperation::Delete
+            } else {
+                ConfigOperation::Set(list)
+            },
+        };
+        let broker = ConfigResource::Broker(self.node.ids.start);
+        Ok(client.alter_configs(&broker, &[change], false)?)
+    }
+
+    /// The moves that would empty it. Changes nothing.
+    pub fn plan(&self, client: &mut Client) -> Result<Vec<PlannedReassignment>> {
+        let survey = Survey::take(client)?;
+        Ok(survey.named(&self.left(&survey)?))
+    }
+
+    /// Moves the replicas of a cordoned disk away, and waits for that.
+    pub fn drain(&self, client: &mut Client, watcher: &mut Watcher<'_>) -> Result<()> {
+        let mut goes_on = true;
+        let mut watching = |line: &str| {
+            goes_on = watcher(line);
+            goes_on
+        };
+        carry_out(client, &mut watching, |survey| self.left(survey))?;
+        let now = ChosenDisk::find(client, self.node.number, &self.disk().path)?;
+        if now.disk().replica_count == 0 || !goes_on {
+            return Ok(());
+        }
+        Err(ErrorKind::Conflict.because(format!(
+            "{} still has {}: their partitions have no leader to copy from, or the user may not describe their topics",
+            self.disk().path,
+            count(now.disk().replica_count, "replica")
+        )).hinting(Hint::Health))
+    }
+
+    fn left(&self, survey: &Survey) -> Result<Plan> {
+        let (mut layout, number) = (survey.layout.clone(), self.node.number);
+        let node = survey.node_of(self.node.ids.start);
+        let Some(node) = node.filter(|node| self.at < layout.nodes[*node].disks.len()) else {
+            let message = format!("node {number} does not answer, so no further replicas move");
+            return Err(ErrorKind::Unavailable.because(message));
+        };
+        layout.nodes[node].disks[self.at].is_open = false;
+        let mut planned = layout.drained(node, self.at).map_err(|short| {
+            let name = &survey.partitions[short.partition].name;
+            ErrorKind::Conflict.because(format!(
+                "no other disk of node {number} and no further node has room for {name}; add a disk or a node, or delete records"
+            ))
+        })?;
+        let has_failed = survey.disks[node][self.at].state == "failed";
+        planned.retain(|it| !has_failed || survey.partitions[it.partition].has_leader);
+        planned.sort_by_key(|it| it.partition);
+        Ok(survey.with_waiting(survey.moves(planned), |one| {
+            one.has_leader && one.disks.contains(&(node, self.at))
+        }))
+    }
+}

@@ -1,0 +1,32 @@
+//! How full the disks of a node are, and what its replicas weigh. Plans need that.
+
+use std::collections::BTreeMap;
+
+use rkyv::{Archive, Deserialize, Serialize};
+use streambus_metadata::NodeId;
+use streambus_metadata::derived::AsPlain;
+use streambus_proto::partition::PartitionKey;
+
+/// What the nodes in service have answered.
+pub type ClusterUsage = BTreeMap<NodeId, NodeUsage>;
+
+/// The answer of one node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct NodeUsage {
+    /// For each disk, how many bytes of replicas it can hold in all.
+    pub rooms: Vec<u64>,
+    /// Its replicas.
+    pub replicas: Vec<ReplicaUsage>,
+}
+
+/// What one replica weighs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct ReplicaUsage {
+    /// The partition.
+    #[rkyv(with = AsPlain)]
+    pub key: PartitionKey,
+    /// The size of its batches.
+    pub bytes: u64,
+    /// What producers write to it. Only a leader knows.
+    pub bytes_per_second: u64,
+}

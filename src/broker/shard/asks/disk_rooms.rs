@@ -1,0 +1,50 @@
+//! Reports the space of the disks that have a core's lanes.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use super::Ask;
+use crate::shard::Shard;
+
+/// Asks for that.
+#[derive(Debug, Clone, Copy)]
+pub struct DiskRooms;
+
+/// The space of one disk.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct DiskRoom {
+    /// Bytes that the file system has free.
+    pub free_bytes: u64,
+    /// Bytes that must stay free.
+    pub min_free_bytes: u64,
+    /// Bytes that rewrites would free.
+    pub dead_bytes: u64,
+}
+
+impl Ask for DiskRooms {
+    /// For each lane, the position of its disk, and what the lane knows of it.
+    type Answer = Vec<(usize, DiskRoom)>;
+
+    async fn run(self, shard: Rc<Shard>) -> Vec<(usize, DiskRoom)> {
+        let lanes = shard.lanes.working();
+        lanes.map(|(_, lane)| shard.space.room(lane)).collect()
+    }
+}
+
+/// The space of each working disk of this node that has lanes.
+pub(crate) async fn disk_rooms(shard: &Rc<Shard>) -> BTreeMap<usize, DiskRoom> {
+    let mut disks: BTreeMap<usize, DiskRoom> = BTreeMap::new();
+    // A core that has stopped has no lanes.
+    let lanes = shard
+        .ask_all(&DiskRooms)
+        .await
+        .into_iter()
+        .flatten()
+        .flatten();
+    for (disk, room) in lanes {
+        let all = disks.entry(disk).or_default();
+        let dead_bytes = all.dead_bytes + room.dead_bytes;
+        *all = DiskRoom { dead_bytes, ..room };
+    }
+    disks
+}

@@ -1,0 +1,108 @@
+//! Passes the events of a lane to the partitions in it.
+//!
+//! Two lanes of a core may have the same partition: the replica, and a copy or a leftover of a
+//! move. So each event counts only for what is hosted in its own lane.
+
+use std::cell::RefMut;
+use std::rc::Rc;
+use std::time::Duration;
+
+use streambus_proto::ids::Offset;
+use streambus_proto::partition::{LogEnds, PartitionKey};
+use streambus_proto::records::BatchHeader;
+use streambus_storage::{CommitMeasurement, LaneObserver, Snapshot, StorageError};
+use streambus_telemetry::traces;
+
+use super::Shard;
+use super::disk_failures;
+use super::hosted::HostedPartition;
+
+/// See the module. The lane keeps it, and so the shard, until it ends.
+pub(super) struct LaneOwner {
+    pub(super) shard: Rc<Shard>,
+    pub(super) lane: u16,
+}
+
+impl LaneOwner {
+    fn hosted(&self, key: PartitionKey) -> Option<RefMut<'_, HostedPartition>> {
+        let is_here = |hosted: &RefMut<'_, HostedPartition>| hosted.lane_number() == self.lane;
+        let replica = self.shard.partitions.get_mut(key).filter(is_here);
+        replica.or_else(|| self.shard.copies.partitions.get_mut(key).filter(is_here))
+    }
+}
+
+impl LaneObserver for LaneOwner {
+    fn writing(&self, ends: &mut dyn Iterator<Item = (PartitionKey, Offset)>) {
+        if self.shard.cluster.nodes.is_alone() {
+            return;
+        }
+        for (key, end) in ends {
+            if let Some(mut led) = self.hosted(key).filter(|hosted| hosted.is_led()) {
+                led.send_up_to(key, end);
+            }
+        }
+    }
+
+    fn durable(&self, moved: &[(PartitionKey, LogEnds)]) {
+        for (key, ends) in moved {
+            if let Some(mut hosted) = self.hosted(*key).filter(|hosted| !hosted.is_being_cut()) {
+                let is_reported = hosted.has_reported(ends.durable_end);
+                hosted.durable(*key, ends.durable_end);
+                if !is_reported {
+                    hosted.tell_replicas(*key);
+                }
+            }
+        }
+    }
+
+    fn snapshot(&self, key: PartitionKey) -> Snapshot {
+        let Some(mut hosted) = self.hosted(key) else {
+            return Snapshot::default();
+        };
+        let partition = &mut hosted.partition;
+        let (start, end) = (partition.log_start(), partition.log_end());
+        let aborted = partition
+            .aborted_since_snapshot(start, end)
+            .copied()
+            .collect();
+        partition.aborted_are_stored(end);
+        Snapshot {
+            producers: partition.producers().encode(),
+            aborted,
+        }
+    }
+
+    fn is_recent_of_producer(&self, key: PartitionKey, batch: &BatchHeader) -> bool {
+        let hosted = self.shard.partitions.get(key);
+        hosted.is_some_and(|hosted| hosted.partition.producers().is_recent(batch))
+    }
+
+    fn must_erase(&self, key: PartitionKey) -> bool {
+        let hosted = self.shard.partitions.get(key);
+        hosted.is_none_or(|hosted| !hosted.is_internal())
+    }
+
+    fn failed(&self, error: &StorageError) {
+        disk_failures::lane_failed(&self.shard, self.lane, error);
+    }
+
+    fn starved(&self) {
+        self.shard.wake_writers();
+    }
+
+    fn measured(&self, commit: CommitMeasurement) {
+        self.shard.upkeep.figures.committed(commit);
+        if traces::tracer().is_some() {
+            self.shard.writers.appender.trace_commit(commit.sync);
+            self.worked("commit", commit.sync, commit.bytes as u64);
+        }
+    }
+
+    fn worked(&self, name: &'static str, took: Duration, written_bytes: u64) {
+        traces::work(name, took, |span| {
+            span.name = format!("storage.{name}").into();
+            span.number("streambus.core", self.shard.core().0);
+            span.number("streambus.written_bytes", written_bytes);
+        });
+    }
+}

@@ -1,0 +1,242 @@
+//! An unclean election first asks the replicas what they have.
+//!
+//! The controller closes the poll once all replicas in service have answered, or after a short
+//! wait. The record stays, and says what the election has given up.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::fmt::Write;
+use std::ops::RangeInclusive;
+
+use rkyv::{Archive, Deserialize, Serialize};
+use streambus_planted as planted;
+use streambus_proto::ids::TopicId;
+use streambus_proto::partition::PartitionKey;
+use streambus_settings::cluster::MAINTENANCE;
+
+use crate::derived::AsPlain;
+use crate::reassignments::any_leader;
+use crate::{
+    Change, Decide, FOURTH_VERSION, Image, NodeFile, NodeId, PartitionPlace, Record, Refusal,
+};
+
+/// The last poll of a partition.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct LogPoll {
+    /// The leader epoch in which the partition had no leader.
+    pub leader_epoch: i32,
+    /// `None` while the poll is open.
+    pub winner: Option<NodeId>,
+    /// At most one for each replica.
+    pub logs: Vec<PolledLog>,
+}
+
+/// What a replica has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct PolledLog {
+    /// Its node.
+    pub node: NodeId,
+    /// The start of that node. After another one, the disk may have other records.
+    pub broker_epoch: u64,
+    /// The leader epoch of its last intact record. `None` if it has never had one.
+    pub last_epoch: Option<i32>,
+    /// The offset after that record.
+    pub end: i64,
+    /// Whether a repair has left a hole there.
+    pub has_hole: bool,
+}
+
+impl PolledLog {
+    fn reach(&self) -> (Option<i32>, i64) {
+        (self.last_epoch, self.end)
+    }
+
+    fn is_damaged(&self) -> bool {
+        self.has_hole || self.last_epoch.is_none()
+    }
+}
+
+impl Record for LogPoll {
+    type Key = PartitionKey;
+
+    fn of_topic(topic: TopicId) -> Option<RangeInclusive<PartitionKey>> {
+        let [first, last] = [0, i32::MAX].map(|index| PartitionKey { topic, index });
+        Some(first..=last)
+    }
+}
+
+impl LogPoll {
+    /// The poll of a partition that still has no leader, and its place.
+    pub fn of(image: &Image, key: PartitionKey) -> Option<(&LogPoll, &PartitionPlace)> {
+        let (poll, place) = (image.table::<Self>().get(&key)?, image.place(key)?);
+        let is_current = poll.leader_epoch == place.leader_epoch.0 && !image.is_led(place);
+        (poll.winner.is_none() && is_current).then_some((poll, place))
+    }
+
+    /// The partitions whose polls the controller has not closed.
+    pub fn open(image: &Image) -> impl Iterator<Item = PartitionKey> {
+        let polls = image.table::<Self>().iter();
+        polls.filter_map(|(key, poll)| poll.winner.is_none().then_some(*key))
+    }
+
+    /// What a node has answered since its latest start.
+    pub fn log_of(&self, image: &Image, node: NodeId) -> Option<&PolledLog> {
+        let start = (node, image.registration(node)?.broker_epoch);
+        let mut logs = self.logs.iter();
+        logs.find(|log| (log.node, log.broker_epoch) == start)
+    }
+
+    /// Whether a replica in service has yet to answer.
+    pub fn waits(image: &Image, key: PartitionKey) -> bool {
+        Self::of(image, key).is_some_and(|(poll, place)| {
+            let mut nodes = place.replicas.iter().map(|replica| replica.node);
+            nodes
+                .any(|node| image.replica_serves(place, node) && poll.log_of(image, node).is_none())
+        })
+    }
+
+    /// A damaged replica comes last, unless it has more intact records than each sound one.
+    fn best(&self, image: &Image, place: &PartitionPlace) -> Option<NodeId> {
+        let nodes = place.replicas.iter().map(|replica| replica.node);
+        let serving = nodes.filter(|node| image.replica_serves(place, *node));
+        let logs: Vec<_> = serving.filter_map(|it| self.log_of(image, it)).collect();
+        let sound = logs.iter().filter(|log| !log.is_damaged());
+        let sound = sound.map(|log| log.reach()).max();
+        let best = logs.iter().min_by_key(|log| {
+            (
+                log.is_damaged() && Some(log.reach()) <= sound,
+                image.is_set(log.node, MAINTENANCE),
+                Reverse(log.reach()),
+            )
+        });
+        best.map(|log| log.node)
+    }
+
+    /// What the election has kept and given up. `None` while the poll is open.
+    pub fn account(&self, place: &PartitionPlace) -> Option<String> {
+        let log_of = |node| self.logs.iter().find(|log| log.node == node);
+        let won = log_of(self.winner?)?;
+        let mut text = format!("node {} leads, intact up to offset {}", won.node.0, won.end);
+        let others = place.replicas.iter().filter(|it| it.node != won.node);
+        for node in others.map(|replica| replica.node) {
+            // Writing to a string can't fail.
+            let _ = match log_of(node) {
+                None => write!(text, "; node {} did not answer, and may have more", node.0),
+                Some(log) if log.last_epoch.is_none() => write!(text, "; node {} is empty", node.0),
+                Some(log) if log.end > won.end => write!(
+                    text,
+                    "; node {} gives up at least offsets {} to {}",
+                    node.0,
+                    won.end,
+                    log.end - 1
+                ),
+                Some(log) => write!(text, "; node {} ends at offset {}", node.0, log.end),
+            };
+        }
+        Some(text)
+    }
+}
+
+/// What gives a partition without a leader one. `None` if no replica is in service.
+pub(crate) fn elect(
+    image: &Image,
+    key: PartitionKey,
+    place: &PartitionPlace,
+) -> Option<Vec<Change>> {
+    let leader = any_leader(image, place)?;
+    if planted::on("elect-uncleanly-without-a-poll")
+        || image.version() < FOURTH_VERSION
+        || place.is_complete_on(leader)
+    {
+        return Some(vec![led_by(key, place, leader)]);
+    }
+    let poll = LogPoll {
+        leader_epoch: place.leader_epoch.0,
+        winner: None,
+        logs: Vec::new(),
+    };
+    let is_new = LogPoll::of(image, key).is_none();
+    Some(Vec::from_iter(is_new.then(|| Change::put(key, poll))))
+}
+
+fn led_by(key: PartitionKey, place: &PartitionPlace, leader: NodeId) -> Change {
+    let (id, index, place) = (key.topic, key.index, place.led_by(leader));
+    Change::PartitionChanged { id, index, place }
+}
+
+/// Replicas say what they have. Outdated answers are ignored.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct AnswerPolls {
+    /// One for each partition.
+    pub answers: Vec<PollAnswer>,
+}
+
+/// See [`AnswerPolls`].
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct PollAnswer {
+    /// The partition.
+    #[rkyv(with = AsPlain)]
+    pub key: PartitionKey,
+    /// See [`LogPoll::leader_epoch`].
+    pub leader_epoch: i32,
+    /// The log.
+    pub log: PolledLog,
+}
+
+impl Decide for AnswerPolls {
+    const MAY_REPEAT: bool = true;
+
+    fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
+        let mut seen = BTreeSet::new();
+        let answers = self.answers.iter().filter(|one| seen.insert(one.key));
+        let change = |&PollAnswer {
+                          key,
+                          leader_epoch,
+                          log,
+                      }| {
+            let (poll, place) = LogPoll::of(image, key)?;
+            let is_news = poll.leader_epoch == leader_epoch
+                && image.registration(log.node)?.broker_epoch == log.broker_epoch
+                && place.lane_on(log.node).is_some()
+                && poll.log_of(image, log.node).is_none();
+            let mut poll = is_news.then(|| poll.clone())?;
+            poll.logs.retain(|other| other.node != log.node);
+            poll.logs.push(log);
+            Some(Change::put(key, poll))
+        };
+        Ok(answers.filter_map(change).collect())
+    }
+}
+
+/// Elects the best replicas that have answered. Only the controller asks for this.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct ClosePolls {
+    /// The partitions.
+    #[rkyv(with = AsPlain)]
+    pub keys: Vec<PartitionKey>,
+}
+
+impl Decide for ClosePolls {
+    const MAY_REPEAT: bool = false;
+
+    fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
+        let close = |key: PartitionKey| {
+            let (poll, place) = LogPoll::of(image, key)?;
+            let complete = any_leader(image, place).filter(|node| place.is_complete_on(*node));
+            let (record, leader) = if let Some(leader) = complete {
+                (Change::remove::<LogPoll>(key), leader)
+            } else {
+                let (leader, mut poll) = (poll.best(image, place)?, poll.clone());
+                poll.winner = Some(leader);
+                (Change::put(key, poll), leader)
+            };
+            Some(vec![led_by(key, place, leader), record])
+        };
+        let keys: BTreeSet<PartitionKey> = self.keys.iter().copied().collect();
+        let closed = |key| close(key).unwrap_or_else(|| vec![Change::remove::<LogPoll>(key)]);
+        Ok(keys.into_iter().flat_map(closed).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests;
