@@ -6,7 +6,7 @@ use crate::checkers::Rule;
 use crate::run::{Outcome, run_seed};
 use crate::swarm::{
     FIRST_CLUSTER_SEED, compacts, decays, has_commits, has_crowd, has_members, has_share_group,
-    has_transactions, may_restore,
+    has_transactions, may_restore, repeats,
 };
 
 /// A bug in the broker's code, behind [`planted::on`].
@@ -92,7 +92,10 @@ pub const BUGS: [Bug; 39] = [
     bug("acknowledge-before-sync", Rule::LostWrite, 100),
     bug("skip-wal-crc", Rule::Garbage, 400),
     bug_of_decay("skip-table-crc", Rule::Garbage, 40),
-    bug("dedup-window-of-one", Rule::Sequence, 300),
+    Bug {
+        seeds: repeats,
+        ..bug("dedup-window-of-one", Rule::Sequence, 20)
+    },
     bug("no-directory-sync", Rule::LostWrite, 400),
     bug("recycle-too-early", Rule::Liveness, 40),
     bug_of_decay("cut-corrupt-middle", Rule::TwoValues, 300),

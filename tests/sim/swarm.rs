@@ -339,6 +339,14 @@ pub(crate) fn has_crowd(seed: u64) -> bool {
     seed % CROWD_ONE_OF == 6 && seed < FIRST_CLUSTER_SEED
 }
 
+/// In one of this many seeds a producer repeats several batches at once, also chosen by number.
+const REPEATS_ONE_OF: u64 = 29;
+
+/// Whether connections often break under an idempotent producer with many batches in flight.
+pub(crate) fn repeats(seed: u64) -> bool {
+    seed % REPEATS_ONE_OF == 11 && seed < FIRST_CLUSTER_SEED
+}
+
 /// Groups commit offsets in one of this many seeds, also chosen by number.
 const COMMITS_ONE_OF: u64 = 4;
 
@@ -426,6 +434,20 @@ impl Mix {
         self.has_commits || self.has_members
     }
 
+    /// Has answers get lost while a producer has several stored batches in flight.
+    fn lose_answers(&mut self) {
+        self.producers[0] = ProducerMix {
+            acks: Acks::All,
+            idempotent: true,
+            record_bytes_max: 2_000,
+            burst_max: 10,
+            pause_max: Duration::from_millis(10),
+        };
+        let kinds = [FaultKind::Reset, FaultKind::Reset, FaultKind::SlowDisk];
+        self.faults.kinds.extend(kinds);
+        self.faults.pause_max = Duration::from_millis(200);
+    }
+
     /// Draws a mix: the work from one stream, the faults from the other.
     pub(crate) fn draw(seed: u64, work: &Dice, faults: &Dice) -> Mix {
         let cores = work.count(1, 3);
@@ -462,9 +484,12 @@ impl Mix {
             length: work.time(1_500, 6_000),
         };
         // A checker sees a skipped record only in a topic that keeps them all.
-        if has_share_group(seed) && seed.is_multiple_of(2) {
+        if (has_share_group(seed) && seed.is_multiple_of(2)) || repeats(seed) {
             mix.topics[0].configs.clear();
             mix.delete_records_pause_max = None;
+        }
+        if repeats(seed) {
+            mix.lose_answers();
         }
         if seed >= FIRST_CLUSTER_SEED {
             let cluster = ClusterMix::draw(work);
