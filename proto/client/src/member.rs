@@ -312,8 +312,21 @@ impl Member {
         &self.base.config.group
     }
 
-    /// What goes with the offsets that the member commits.
+    /// What goes with the offsets that the member commits. It names the generation that assigned
+    /// the partitions. A coordinator stores a generation only with its assignment, so the next
+    /// one may give the number of an unfinished generation to another, with other owners.
     pub fn metadata(&self) -> GroupMetadata {
+        let mut metadata = self.newest_metadata();
+        if let Protocol::Classic(classic) = &self.protocol
+            && classic.assigned_in() > JOINING
+        {
+            metadata.generation = classic.assigned_in();
+        }
+        metadata
+    }
+
+    /// As [`Member::metadata`], for a commit that ends before the member's next step.
+    pub(crate) fn newest_metadata(&self) -> GroupMetadata {
         GroupMetadata {
             group: self.base.config.group.clone(),
             member_id: self.base.id.clone(),

@@ -331,7 +331,7 @@ impl<'c, L: RebalanceListener> AsyncGroupConsumer<'c, L> {
         &mut self,
         offsets: &BTreeMap<TopicPartition, Offset>,
     ) -> Result<(), ClientError> {
-        let metadata = self.metadata();
+        let metadata = self.linked.member.newest_metadata();
         let request = commit_request(&metadata, offsets);
         patiently!(self.consumer.client, |client| {
             let coordinator = client

@@ -222,3 +222,15 @@ fn a_pattern_finds_topics_that_are_created_later() {
         Err(GroupError::Refused(_))
     ));
 }
+
+#[test]
+fn offsets_go_with_the_generation_that_assigned_their_partitions() {
+    let mut member = member(Assignor::CooperativeSticky, of_topic());
+    enter(&mut member, 1, &[0]);
+    assert_eq!(member.next(0), Step::Assign(of_t(&[0])));
+    beat(&mut member, ErrorCode::RebalanceInProgress).unwrap();
+    member.answered::<Join>(&joined(2, None), 0).unwrap();
+    assert_eq!(member.metadata().generation, 1);
+    member.answered::<Sync>(&synced(&[0]), 0).unwrap();
+    assert_eq!(member.metadata().generation, 2);
+}
