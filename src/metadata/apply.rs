@@ -23,8 +23,8 @@ use super::tables::{
 };
 use super::view::NodeFile;
 use super::{
-    availability, eligible, members, plans, reassignments, replication, successors, topic_name,
-    versions,
+    availability, eligible, majority, members, plans, reassignments, replication, successors,
+    topic_name, versions,
 };
 
 /// The limits on the size of the metadata.
@@ -214,6 +214,7 @@ pub(crate) fn create_topic(
     let replicas = partitions.first().map_or(0, |place| place.replicas.len());
     replication::default_in_sync_min(image, file, replicas, &mut configs);
     replication::prepare_caching(image, file, &mut configs)?;
+    majority::check_topic(image, &configs, replicas)?;
     dead_letters::check_version(image, &configs)?;
     let created = Change::TopicCreated {
         name: name.to_owned(),
@@ -527,6 +528,9 @@ fn alter_topic_config(
     let current = |name: &str| topic_value(&layers, Some(&topic.configs), name);
     let mut configs = alteration::altered(&topic.configs, alteration, &topic_rules(&current))?;
     replication::prepare_caching(image, file, &mut configs)?;
+    let planned = |index| reassignments::planned_replicas(image, topic.id, index);
+    let replicas = (0..topic.partition_count()).map(planned).min();
+    majority::check_topic(image, &configs, replicas.unwrap_or(0))?;
     dead_letters::check_version(image, &configs)?;
     check_internal(topic, &configs)?;
     check_validation(image, name, &configs)?;
@@ -630,6 +634,7 @@ fn alter_broker_config(
     };
     let configs = alteration::altered(before, alteration, &rules)?;
     dead_letters::check_version(image, &configs)?;
+    majority::check_brokers(image, scope, &configs)?;
     let cordoned = configs
         .get(CORDONED)
         .filter(|now| before.get(CORDONED) != Some(now));

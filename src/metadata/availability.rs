@@ -7,10 +7,10 @@ use streambus_settings::topics::TopicSettings;
 
 use super::command::Refusal;
 use super::delta::Change;
-use super::image::{ConfigScope, Image, PartitionPlace};
+use super::image::{ConfigScope, Image, PartitionPlace, Topic};
 use super::node::NodeId;
 use super::view::NodeFile;
-use super::{DiskState, places, tables::log_polls};
+use super::{DiskState, eligible, places, tables::log_polls};
 
 /// How much work a node should get. Of two replicas in sync, that with the lower availability
 /// leads.
@@ -70,6 +70,14 @@ impl Image {
         self.availability(node).max(of_disk)
     }
 
+    /// The same for an election, where a node with broken links comes after all others in service.
+    pub(crate) fn leader_rank(&self, place: &PartitionPlace, node: NodeId) -> impl Ord + use<> {
+        let availability = self.replica_availability(place, node);
+        let is_out = availability == NodeAvailability::OutOfService;
+        let broken = self.cut_off_from(node).count();
+        (is_out, self.is_avoided(node), availability, broken)
+    }
+
     fn replica_disk(&self, place: &PartitionPlace, node: NodeId) -> DiskState {
         let disks = self.disks(node);
         let disk = disks.and_then(|disks| disks.of_lane(place.lane_on(node)?));
@@ -92,10 +100,11 @@ impl Image {
     /// as bad.
     pub fn is_burden(&self, key: PartitionKey, place: &PartitionPlace, node: NodeId) -> bool {
         let [own, leader] = [node, place.leader].map(|it| self.replica_fitness(key, place, it));
-        own == NodeAvailability::SlowDisk && leader < own
+        (own == NodeAvailability::SlowDisk && leader < own)
+            || self.is_link_broken(place.leader, node)
     }
 
-    /// A slow or damaged follower that the ISR can spare. The leader asks to remove it.
+    /// A slow, damaged or unreached follower that the ISR can spare. The leader asks to remove it.
     pub fn slow_replica(
         &self,
         key: PartitionKey,
@@ -105,6 +114,13 @@ impl Image {
         let mut replicas = place.in_sync.iter().copied();
         let slow = replicas.find(|node| self.is_burden(key, place, *node));
         slow.filter(|_| place.in_sync.len() > in_sync_min)
+    }
+
+    /// Whether the controller would give a partition another leader.
+    pub fn has_better_leader(&self, key: PartitionKey) -> bool {
+        let (topic, place) = (self.topic_by_id(key.topic), self.place(key));
+        let both = topic.zip(place);
+        both.is_some_and(|(topic, place)| better_leader(self, topic, (key, place)).is_some())
     }
 
     /// How fit a node is for a new replica, with the best of its lanes.
@@ -122,10 +138,6 @@ pub(super) fn balance(image: &Image, file: &NodeFile) -> Result<Vec<Change>, Ref
     for topic in image.topics() {
         let settings = || TopicSettings::resolve(&file.layers(image), &topic.configs);
         for (_, index, place) in places::of(topic) {
-            let reassignment = image.reassignment(topic.id, index);
-            let unneeded = reassignment.map_or_else(Vec::new, |reassignment| {
-                reassignment.unneeded(image, topic, place)
-            });
             let (id, key) = (
                 topic.id,
                 PartitionKey {
@@ -133,8 +145,23 @@ pub(super) fn balance(image: &Image, file: &NodeFile) -> Result<Vec<Change>, Ref
                     index,
                 },
             );
-            if let Some(place) = better_leader(image, (key, place), &unneeded) {
-                changes.push(Change::PartitionChanged { id, index, place });
+            if let Some(better) = better_leader(image, topic, (key, place)) {
+                // A new leader would find the longer log here, and hand back. So the present one
+                // ends its election and gives up its slack first, if it can.
+                let is_stuck = if place.is_electing() {
+                    place
+                        .members()
+                        .any(|it| image.is_link_broken(place.leader, it))
+                } else {
+                    eligible::waits(image, (id, index), place)
+                };
+                let gives_up_slack = place.slack.is_some() && image.is_led(place) && !is_stuck;
+                let place = better;
+                changes.extend((!gives_up_slack).then_some(Change::PartitionChanged {
+                    id,
+                    index,
+                    place,
+                }));
             } else if !image.is_led(place) && settings().unclean_leader_election_enable {
                 changes.extend(log_polls::elect(image, key, place).into_iter().flatten());
             }
@@ -148,12 +175,14 @@ pub(super) fn balance(image: &Image, file: &NodeFile) -> Result<Vec<Change>, Ref
 }
 
 /// The place with a leader of better availability, or with the first replica as its leader.
-/// Replicas that are `unneeded` after a reassignment do not lead again.
+/// Replicas that are unneeded after a reassignment do not lead again.
 fn better_leader(
     image: &Image,
+    topic: &Topic,
     (key, place): (PartitionKey, &PartitionPlace),
-    unneeded: &[NodeId],
 ) -> Option<PartitionPlace> {
+    let reassignment = image.reassignment(key.topic, key.index);
+    let unneeded = reassignment.map_or_else(Vec::new, |it| it.unneeded(image, topic, place));
     // A late request of the leader may have added a replica after its disk failed.
     if image.replica_disk(place, place.leader) == DiskState::Failed {
         return place.without_lost(place.leader, image);
@@ -167,14 +196,28 @@ fn better_leader(
     // front when it has all records.
     let first = place.replicas.first()?.node;
     let is_preferred = |node: NodeId| node == first && place.in_sync.first() == Some(&first);
+    // A coordinator talks to all nodes, and any other leader to its replicas.
+    let is_needed = |other: &NodeId| topic.is_internal() || place.lane_on(*other).is_some();
     let rank = |node: &NodeId| {
         (
             unneeded.contains(node),
+            !image.replica_serves(place, *node),
+            image.is_avoided(*node),
             image.replica_fitness(key, place, *node),
+            image.cut_off_from(*node).filter(is_needed).count(),
             !is_preferred(*node),
             *node != place.leader,
         )
     };
     let best = place.in_sync.iter().copied().min_by_key(rank)?;
+    if image.is_avoided(best) {
+        let eligible = place.eligible_leaders.iter().copied();
+        let other = eligible
+            .min_by_key(rank)
+            .filter(|it| rank(it) < rank(&best));
+        if let Some(other) = other.filter(|it| !image.is_avoided(*it)) {
+            return Some(place.succeeded_by(other, false));
+        }
+    }
     (best != place.leader).then(|| place.led_by(best))
 }

@@ -125,7 +125,7 @@ impl PartitionPlace {
 
     /// The place after its leader has found a replica with more records. All others stay in the
     /// ISR, because one of them may have still more, or may still have a lease.
-    fn succeeded_by(&self, successor: NodeId, has_lost: bool) -> PartitionPlace {
+    pub(super) fn succeeded_by(&self, successor: NodeId, has_lost: bool) -> PartitionPlace {
         let others = self.in_sync.iter().copied();
         let others = others.filter(|node| ![successor, self.leader].contains(node));
         let last = (!has_lost).then_some(self.leader);
@@ -149,6 +149,7 @@ impl PartitionPlace {
         if !self.is_complete_on(leader) {
             // After an unclean election, no other replica is known to have what the leader has.
             place.eligible_leaders.clear();
+            place.slack = None;
         }
         PartitionPlace {
             leader,
@@ -177,6 +178,8 @@ impl PartitionPlace {
     pub(super) fn offline(&self, best: NodeId) -> PartitionPlace {
         PartitionPlace {
             in_sync: Vec::new(),
+            eligible_leaders: Vec::new(),
+            slack: None,
             ..self.led_by(best)
         }
     }
@@ -196,7 +199,7 @@ impl PartitionPlace {
     /// The first of these replicas with the best availability.
     fn best_of(&self, nodes: &[NodeId], image: &Image) -> Option<NodeId> {
         let nodes = nodes.iter().copied();
-        nodes.min_by_key(|node| image.replica_availability(self, *node))
+        nodes.min_by_key(|node| image.leader_rank(self, *node))
     }
 
     /// The place with another ISR. Replicas that leave the set are eligible, unless records

@@ -7,6 +7,7 @@ mod drop_vote;
 mod move_to_disk;
 mod suspect_node;
 
+use crate::majority;
 use crate::tables::acls;
 use crate::tables::address_quotas;
 use crate::tables::auto_rebalance;
@@ -20,6 +21,7 @@ use crate::tables::mirror_links;
 use crate::tables::mirror_steps;
 use crate::tables::mirror_topics;
 use crate::tables::node_disks;
+use crate::tables::node_links;
 use crate::tables::registry_topics;
 use crate::tables::tenants::{self, deletion};
 #[cfg(test)]
@@ -52,6 +54,8 @@ crate::command::commands! {
     101 => move_to_disk::MoveToDisk since 4;
     102 => damaged_replicas::ReportDamage since 4;
     103 => drop_vote::DropVote since 4;
+    110 => majority::SetSlack since 4;
+    111 => node_links::ReportLinks since 4;
     #[cfg(test)]
     65_535 => tests::WriteNote since 2;
 }

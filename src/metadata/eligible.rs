@@ -12,10 +12,12 @@ use std::collections::BTreeSet;
 
 use streambus_proto::ids::TopicId;
 use streambus_settings::layers::ConfigMap;
+use streambus_settings::quorum::COMMIT_QUORUM;
 pub(super) use streambus_settings::topics::IN_SYNC_MIN;
 
 use super::delta::Change;
 use super::image::{ConfigScope, Image, PartitionPlace, Topic};
+use super::majority::is_asked_for_internal;
 use super::places;
 use super::versions::SECOND_VERSION;
 
@@ -27,31 +29,38 @@ pub(super) fn bounded(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
     for change in &mut changes {
         match change {
             Change::PartitionChanged { id, index, place } => {
-                if !place.eligible_leaders.is_empty() && !waits(image, (*id, *index), place) {
+                if are_optional(place) && !waits(image, (*id, *index), place) {
                     place.eligible_leaders.clear();
                 }
                 touched.insert((*id, *index));
             }
             Change::TopicConfigsSet { id, configs } => {
                 let topic = image.topic_by_id(*id);
-                let before = topic.and_then(|topic| topic.configs.get(IN_SYNC_MIN));
-                if configs.get(IN_SYNC_MIN) != before {
+                let before = |name| topic.and_then(|topic| topic.configs.get(name));
+                let names = [IN_SYNC_MIN, COMMIT_QUORUM];
+                if names.iter().any(|name| configs.get(*name) != before(*name)) {
                     other_minimum.extend(topic);
                 }
             }
             Change::BrokerConfigsSet {
                 scope: ConfigScope::Cluster,
                 configs,
-            } if value_in(configs) != cluster_minimum(image) => {
-                let topics = image.topics();
-                other_minimum.extend(topics.filter(|topic| value_in(&topic.configs).is_none()));
+            } => {
+                let before = image.broker_configs(ConfigScope::Cluster);
+                let is_other_minimum = value_in(configs) != cluster_minimum(image);
+                let is_other_quorum =
+                    is_asked_for_internal(configs) != before.is_some_and(is_asked_for_internal);
+                other_minimum.extend(image.topics().filter(|topic| {
+                    (is_other_minimum && value_in(&topic.configs).is_none())
+                        || (is_other_quorum && topic.is_internal())
+                }));
             }
             _ => {}
         }
     }
     let places = { other_minimum.into_iter() }.flat_map(|topic| places::of(topic));
     for (topic, index, place) in places {
-        if !place.eligible_leaders.is_empty() && !touched.contains(&(topic.id, index)) {
+        if are_optional(place) && !touched.contains(&(topic.id, index)) {
             changes.push(Change::PartitionChanged {
                 id: topic.id,
                 index,
@@ -66,12 +75,19 @@ pub(super) fn bounded(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
     changes
 }
 
+/// Whether there are eligible replicas that the controller may forget. With slack, an election may
+/// need them, so only the leader ends their membership.
+fn are_optional(place: &PartitionPlace) -> bool {
+    !place.eligible_leaders.is_empty() && place.slack.is_none()
+}
+
 /// Whether nothing can be committed in the partition until more replicas are in sync.
-fn waits(image: &Image, (id, index): (TopicId, i32), place: &PartitionPlace) -> bool {
+pub(super) fn waits(image: &Image, (id, index): (TopicId, i32), place: &PartitionPlace) -> bool {
     let Some(topic) = image.topic_by_id(id) else {
         return false;
     };
     let least = minimum(image, topic).min(image.settled_replicas(id, index));
+    let least = least.max(image.majority(topic, index).unwrap_or(0));
     // The number of replicas bounds the minimum, and the end of a reassignment may lower it.
     place.in_sync.len() < least.min(place.replicas.len())
 }

@@ -11,6 +11,7 @@ use streambus_proto::tenant;
 use streambus_settings::layers::ConfigMap;
 
 use super::delta::{Change, Delta, MetadataIndex};
+use super::majority::PlacedSlack;
 use super::node::{Member, NodeId, Registration};
 use super::reassignments::Reassignment;
 use super::record::RecordError;
@@ -52,6 +53,8 @@ pub struct PartitionPlace {
     pub in_sync: Vec<NodeId>,
     /// Nodes outside of the ISR whose replicas still have all committed records (KIP-966).
     pub eligible_leaders: Vec<NodeId>,
+    /// With this, some replicas of the two lists may lack committed records.
+    pub slack: Option<PlacedSlack>,
 }
 
 impl PartitionPlace {
@@ -66,11 +69,13 @@ impl PartitionPlace {
             partition_epoch: 0,
             in_sync: replicas.iter().map(|replica| replica.node).collect(),
             eligible_leaders: Vec::new(),
+            slack: None,
             replicas,
         }
     }
 
-    /// Whether the replica on `node` is known to have all committed records.
+    /// Whether the replica on `node` is known to have all committed records. With slack, it only
+    /// counts in elections.
     pub fn is_complete_on(&self, node: NodeId) -> bool {
         self.in_sync.contains(&node) || self.eligible_leaders.contains(&node)
     }
@@ -204,7 +209,9 @@ impl Image {
 
     /// Whether a partition has a leader that serves it.
     pub fn is_led(&self, place: &PartitionPlace) -> bool {
-        self.replica_serves(place, place.leader) && !place.in_sync.is_empty()
+        self.replica_serves(place, place.leader)
+            && !place.in_sync.is_empty()
+            && !self.lacks_members(place)
     }
 
     /// The place of a partition.

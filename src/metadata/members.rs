@@ -141,7 +141,7 @@ fn forget_replicas(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal> 
         return Err(Refusal::new(
             ErrorCode::InvalidRegistration,
             format!(
-                "node {} had the only complete replica of {} partitions, such as {}-{index}, and this data directory does not have them; restore the directory; or give up what the other replicas lack with an unclean election, and start this node again; or leave node.id unset to join as another node, at another address",
+                "node {} had the only complete replica of {} partitions, such as {}-{index}, and this data directory does not have them as the cluster knows them; restore the directory, after `storage rejoin` with --undo; or delete their topics, or give up what other replicas lack with an unclean election, and start this node again; or leave node.id unset to join as another node, at another address",
                 node.0,
                 last.len(),
                 topic.name

@@ -15,6 +15,7 @@
 //! steps. A replica that stays on its node and changes its core moves by steps of its own: see
 //! [`core_moves`].
 
+use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, TopicId};
 use streambus_proto::partition::PartitionKey;
@@ -153,6 +154,9 @@ pub(super) fn start(
     plans::check(image, asked)?;
     let mut placement = Placement::new(image);
     let destinations = &plans::on_distinct_nodes(image, &mut placement, asked, &place.replicas);
+    if let Some(topic) = image.topic_by_id(id) {
+        super::majority::check_topic(image, &topic.configs, destinations.len())?;
+    }
     let reassignment = Reassignment {
         target: destinations.iter().map(|one| one.node).collect(),
         before: match image.reassignment(id, index) {
@@ -322,7 +326,12 @@ fn advanced(
 ) -> (PartitionPlace, Option<Reassignment>) {
     let unneeded = reassignment.unneeded(image, topic, &place);
     let stays = |node: &NodeId| !unneeded.contains(node);
-    if !unneeded.is_empty() && stays(&place.leader) && place.in_sync.iter().all(stays) {
+    // With slack, those that stay may lack committed records. The leader gives it up first.
+    let mut may_remove = !unneeded.is_empty() && place.slack.is_none();
+    if planted::on("remove-replicas-with-slack") {
+        may_remove = !unneeded.is_empty();
+    }
+    if may_remove && stays(&place.leader) && place.in_sync.iter().all(stays) {
         place.replicas.retain(|replica| stays(&replica.node));
         place.eligible_leaders.retain(stays);
         // A removed replica may be added again before its node knows of either. The node would then

@@ -12,6 +12,7 @@ use super::codec::{
 use super::delta::Change;
 use super::derived::Numbered;
 use super::image::{ConfigScope, PartitionPlace, Replica};
+use super::majority::PlacedSlack;
 use super::node::{Endpoint, NodeId, Registration};
 use super::reassignments::Reassignment;
 use super::tables::AnyEdit;
@@ -41,6 +42,10 @@ const NODE_REMOVED: u16 = 17;
 const REASSIGNMENT_SET: u16 = 18;
 const NODE_REGISTERED: u16 = 19;
 const VERSION_FINALIZED: u16 = 20;
+/// As 10 to 12, with the slack after each place. Only cluster version 4 has slack.
+const TOPIC_CREATED_WITH_SLACK: u16 = 21;
+const PARTITIONS_ADDED_WITH_SLACK: u16 = 22;
+const PARTITION_CHANGED_WITH_SLACK: u16 = 23;
 /// The types from here on are the kinds of records.
 pub(super) const FIRST_TABLE_TYPE: u16 = 100;
 
@@ -100,9 +105,9 @@ fn encode(change: &Change, out: &mut Vec<u8>) {
         } => {
             put_text(out, name);
             out.extend_from_slice(&id.0);
-            put_places(out, partitions);
+            let kind = put_places(out, partitions, (TOPIC_CREATED, TOPIC_CREATED_WITH_SLACK));
             put_map(out, configs);
-            TOPIC_CREATED
+            kind
         }
         Change::TopicDeleted { id } => {
             out.extend_from_slice(&id.0);
@@ -115,14 +120,19 @@ fn encode(change: &Change, out: &mut Vec<u8>) {
         } => {
             out.extend_from_slice(&id.0);
             out.extend_from_slice(&first.to_le_bytes());
-            put_places(out, partitions);
-            PARTITIONS_ADDED
+            let kinds = (PARTITIONS_ADDED, PARTITIONS_ADDED_WITH_SLACK);
+            put_places(out, partitions, kinds)
         }
         Change::PartitionChanged { id, index, place } => {
             out.extend_from_slice(&id.0);
             out.extend_from_slice(&index.to_le_bytes());
-            put_place(out, place);
-            PARTITION_CHANGED
+            if place.slack.is_some() {
+                put_place_with_slack(out, place);
+                PARTITION_CHANGED_WITH_SLACK
+            } else {
+                put_place(out, place);
+                PARTITION_CHANGED
+            }
         }
         Change::TopicConfigsSet { id, configs } => {
             out.extend_from_slice(&id.0);
@@ -238,8 +248,23 @@ pub(super) fn put_registration(out: &mut Vec<u8>, registration: &Registration) {
     });
 }
 
-fn put_places(out: &mut Vec<u8>, places: &[PartitionPlace]) {
-    put_many(out, places.iter(), put_place);
+/// Returns the type of the change: the second one if a place has slack.
+fn put_places(out: &mut Vec<u8>, places: &[PartitionPlace], kinds: (u16, u16)) -> u16 {
+    if places.iter().any(|place| place.slack.is_some()) {
+        put_many(out, places.iter(), put_place_with_slack);
+        kinds.1
+    } else {
+        put_many(out, places.iter(), put_place);
+        kinds.0
+    }
+}
+
+fn put_place_with_slack(out: &mut Vec<u8>, place: &PartitionPlace) {
+    put_place(out, place);
+    put_option(out, place.slack.as_ref(), |out, slack| {
+        out.push(slack.replicas);
+        out.extend_from_slice(&slack.leader_epoch.0.to_le_bytes());
+    });
 }
 
 fn put_place(out: &mut Vec<u8>, place: &PartitionPlace) {
@@ -276,7 +301,10 @@ fn decode(bytes: &mut Bytes<'_>) -> Result<Change, RecordError> {
         TOPIC_DELETED => body.topic_id().map(|id| Change::TopicDeleted { id }),
         PARTITIONS_ADDED => partitions_added(&mut body, Bytes::place),
         PARTITIONS_ADDED_ON_ONE_NODE => partitions_added(&mut body, Bytes::place_on_one_node),
-        PARTITION_CHANGED => partition_changed(&mut body),
+        PARTITION_CHANGED => partition_changed(&mut body, Bytes::place),
+        TOPIC_CREATED_WITH_SLACK => topic_created(&mut body, Bytes::place_with_slack),
+        PARTITIONS_ADDED_WITH_SLACK => partitions_added(&mut body, Bytes::place_with_slack),
+        PARTITION_CHANGED_WITH_SLACK => partition_changed(&mut body, Bytes::place_with_slack),
         TOPIC_CONFIGS_SET => topic_configs_set(&mut body),
         BROKER_CONFIGS_SET => broker_configs_set(&mut body),
         PRODUCER_IDS_ALLOCATED => producer_ids_allocated(&mut body),
@@ -326,11 +354,11 @@ fn partitions_added<'a>(body: &mut Bytes<'a>, place: TakePlace<'a>) -> Option<Ch
     })
 }
 
-fn partition_changed(body: &mut Bytes<'_>) -> Option<Change> {
+fn partition_changed<'a>(body: &mut Bytes<'a>, place: TakePlace<'a>) -> Option<Change> {
     Some(Change::PartitionChanged {
         id: body.topic_id()?,
         index: body.i32()?,
-        place: body.place()?,
+        place: place(body)?,
     })
 }
 
@@ -459,7 +487,19 @@ impl Bytes<'_> {
             partition_epoch: self.i32()?,
             in_sync: self.few(Bytes::node)?,
             eligible_leaders: self.few(Bytes::node)?,
+            slack: None,
         })
+    }
+
+    fn place_with_slack(&mut self) -> Option<PartitionPlace> {
+        let place = self.place()?;
+        let slack = self.option(|bytes| {
+            Some(PlacedSlack {
+                replicas: bytes.u8().filter(|replicas| *replicas > 0)?,
+                leader_epoch: LeaderEpoch(bytes.i32()?),
+            })
+        })?;
+        Some(PartitionPlace { slack, ..place })
     }
 
     fn place_on_one_node(&mut self) -> Option<PartitionPlace> {
@@ -502,6 +542,7 @@ pub(super) mod tests {
             partition_epoch: 1,
             in_sync: vec![NodeId(0)],
             eligible_leaders: vec![NodeId(1)],
+            slack: None,
         };
         let configs = ConfigMap::from([("retention.ms".to_owned(), "5".to_owned())]);
         let mut changes = vec![

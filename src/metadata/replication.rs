@@ -28,6 +28,9 @@ impl Image {
         if planted::on("cache-on-one-replica") {
             return true;
         }
+        if topic.partition(index).is_some_and(|it| it.slack.is_some()) {
+            return false;
+        }
         let replicas = self.settled_replicas(topic.id, index);
         caching::obstacle(&topic.name, replicas, eligible::minimum(self, topic)).is_none()
     }

@@ -33,11 +33,11 @@ pub(crate) fn spread(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
     }
     let mut taken: BTreeMap<NodeId, usize> = BTreeMap::new();
     for (place, passed_over) in elections {
-        let best = image.replica_availability(place, place.leader);
+        let best = image.leader_rank(place, place.leader);
         let equals = place.in_sync.iter().copied().filter(|node| {
             !passed_over.contains(node)
                 && image.serves(*node)
-                && image.replica_availability(place, *node) == best
+                && image.leader_rank(place, *node) == best
         });
         place.leader = equals
             .min_by_key(|node| taken.get(node).copied())

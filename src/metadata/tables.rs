@@ -21,6 +21,7 @@ pub mod mirror_links;
 pub mod mirror_steps;
 pub mod mirror_topics;
 pub mod node_disks;
+pub mod node_links;
 pub mod registry_topics;
 pub mod tenants;
 #[cfg(test)]
@@ -53,6 +54,7 @@ crate::table::tables! {
     191 => log_polls::LogPoll since 4 as Nodes;
     200 => node_disks::NodeDisks since 4 as Nodes;
     201 => damaged_replicas::DamagedReplica since 4 as Nodes;
+    210 => node_links::NodeLinks since 4 as Nodes;
     #[cfg(test)]
     65_535 => tests::Note since 2 as Nodes;
 }

@@ -31,6 +31,7 @@ pub mod clock;
 pub mod deletions;
 pub mod groups;
 pub mod lease;
+pub mod links;
 pub mod mirror_pull;
 pub mod partition;
 pub mod quota;

@@ -31,6 +31,7 @@ pub mod layers;
 pub mod limits;
 pub mod node;
 pub mod queries;
+pub mod quorum;
 pub mod recovery;
 pub mod registry;
 mod section;

@@ -26,6 +26,7 @@ pub fn is_placement(name: &str) -> bool {
         "local.retention.",
         "streambus.replication.",
         crate::caching::WRITE_CACHING,
+        crate::quorum::COMMIT_QUORUM,
     ];
     prefixes.iter().any(|prefix| name.starts_with(prefix)) || name.ends_with(".throttled.replicas")
 }

@@ -17,7 +17,7 @@ use crate::topics::{TopicSettings, TopicsConfig};
 use crate::tracing::{ProfilingConfig, TracingConfig};
 use crate::transactions::TransactionsConfig;
 use crate::value::suggestion;
-use crate::{Effect, Scope, Setting, SettingError, caching, kafka, shares, validation};
+use crate::{Effect, Scope, Setting, SettingError, caching, kafka, quorum, shares, validation};
 
 /// The tables. Rows are shown in this order in `streambus.toml`.
 const TABLES: &[&[Setting]] = &[
@@ -46,6 +46,7 @@ const TABLES: &[&[Setting]] = &[
     cluster::THROTTLES,
     validation::SETTINGS,
     caching::SETTINGS,
+    quorum::SETTINGS,
     shares::SETTINGS,
     kafka::SHOWN,
     kafka::ABSENT,
@@ -91,6 +92,7 @@ const UNLISTED: &[&str] = &[
     cluster::MAINTENANCE,
     cluster::SLOW_DISK,
     cluster::NO_VOTE,
+    quorum::INTERNAL_COMMIT_QUORUM,
     security::ADMIN_USER,
     security::SUPER_USERS,
     "cluster.auto.rebalance.enable",
@@ -131,7 +133,9 @@ pub fn topics() -> impl ExactSizeIterator<Item = &'static Setting> {
 /// The settings that a topic lists, by name: Kafka's, and those of ours that it sets.
 pub fn of_topic(own: &ConfigMap) -> impl Iterator<Item = &'static Setting> {
     let is_ours = |name: &str| {
-        validation::is_setting(name) || name == caching::WRITE_CACHING || shares::is_extension(name)
+        validation::is_setting(name)
+            || [caching::WRITE_CACHING, quorum::COMMIT_QUORUM].contains(&name)
+            || shares::is_extension(name)
     };
     let is_listed = move |name: &str| !is_ours(name) || own.contains_key(name);
     let listed = TOPICS.iter().filter(move |(name, _)| is_listed(name));

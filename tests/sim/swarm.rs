@@ -20,7 +20,7 @@ pub const FIRST_CACHING_SEED: u64 = 7_000_000;
 fn caches(seed: u64) -> bool {
     let is_in_range = (FIRST_CACHING_SEED..FIRST_CACHING_SEED + 1_000_000).contains(&seed);
     (is_in_range && !upgrades(seed))
-        || ((has_share_group(seed) || has_two_disks(seed)) && seed % 7 == 3)
+        || ((has_share_group(seed) || has_two_disks(seed)) && seed % 7 == 3 && !has_majority(seed))
 }
 
 /// The million seeds from this one on have a share group, unless they upgrade.
@@ -28,7 +28,8 @@ pub const FIRST_SHARE_SEED: u64 = 8_000_000;
 
 /// Whether a seed has a share group.
 pub(crate) fn has_share_group(seed: u64) -> bool {
-    (FIRST_SHARE_SEED..FIRST_SHARE_SEED + 1_000_000).contains(&seed) && !upgrades(seed)
+    let is_in_range = (FIRST_SHARE_SEED..FIRST_SHARE_SEED + 1_000_000).contains(&seed);
+    (is_in_range && !upgrades(seed)) || (has_majority(seed) && seed % 8 == 3)
 }
 
 /// The million seeds from this one on have two disks in each node, unless they upgrade.
@@ -36,6 +37,13 @@ pub const FIRST_DISKS_SEED: u64 = 9_000_000;
 
 fn has_two_disks(seed: u64) -> bool {
     (FIRST_DISKS_SEED..FIRST_DISKS_SEED + 1_000_000).contains(&seed) && !upgrades(seed)
+}
+
+/// The million seeds from this one on commit on a majority, unless they upgrade.
+const FIRST_MAJORITY_SEED: u64 = 10_000_000;
+
+pub(crate) fn has_majority(seed: u64) -> bool {
+    (FIRST_MAJORITY_SEED..FIRST_MAJORITY_SEED + 1_000_000).contains(&seed) && !upgrades(seed)
 }
 
 /// What a cluster is made with.
@@ -243,6 +251,10 @@ pub(crate) enum FaultKind {
     Blackout,
     /// A node of a cluster loses its disk. Once in a seed.
     Wipe,
+    /// Two nodes do not reach each other, for a while or until the faults end.
+    CutLink,
+    /// The link between two nodes is slow for a while, so that followers lag.
+    SlowLink,
 }
 
 /// Every kind that a healthy disk meets.
@@ -504,8 +516,29 @@ impl Mix {
             if mix.caches {
                 mix.make_caching(cluster);
             }
+            if has_majority(seed) {
+                mix.make_majority(cluster, seed);
+            }
         }
         mix
+    }
+
+    fn make_majority(&mut self, cluster: ClusterMix, seed: u64) {
+        let replicas = [3, cluster.nodes.into()][usize::from(seed.is_multiple_of(2))];
+        self.cluster = Some(ClusterMix {
+            replicas,
+            ..cluster
+        });
+        let kinds = [
+            FaultKind::SlowLink,
+            FaultKind::SlowLink,
+            FaultKind::CutLink,
+            FaultKind::KillPower,
+        ];
+        self.faults.kinds.extend(kinds);
+        for topic in &mut self.topics {
+            topic.configs.push(("commit.quorum", "majority".to_owned()));
+        }
     }
 
     fn make_caching(&mut self, cluster: ClusterMix) {

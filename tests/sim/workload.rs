@@ -35,7 +35,7 @@ use crate::client::{Client, ClientConfig};
 use crate::cluster::{CORE_PORT, NODE_PORT, Node, small_config};
 use crate::dice::Dice;
 use crate::history::Recorder;
-use crate::swarm::{FaultKind, Mix, has_share_group, upgrades};
+use crate::swarm::{FaultKind, Mix, has_majority, has_share_group, upgrades};
 
 pub(crate) use faults::PANIC;
 
@@ -252,6 +252,10 @@ async fn act(scene: &Rc<Scene>) -> Result<(), Breach> {
     if scene.mix.node.has_two_disks {
         let moving = replicas::keep_changing_disks(Rc::clone(scene));
         tasks.push(scene.world.spawn_on(scene.client().0, moving));
+    }
+    if has_majority(scene.world.seed()) {
+        let changing = replicas::keep_changing_quorums(Rc::clone(scene));
+        tasks.push(scene.world.spawn_on(scene.client().0, changing));
     }
     let upgrading = is_upgraded.then(|| upgrade::begin(scene));
     let backup = faults::run(scene).await;

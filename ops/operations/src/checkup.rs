@@ -14,6 +14,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 const PATIENCE: Duration = Duration::from_millis(100);
 
 const FULL_DISK: &str = "full_disk";
+const OUTLIER: &str = "outlier";
 const NO_ANSWER: &str = "no_answer";
 
 /// The answer of one node.
@@ -21,6 +22,8 @@ const NO_ANSWER: &str = "no_answer";
 pub struct Checkup {
     /// Its own problems, or one with the code `no_answer`.
     pub problems: Vec<HealthProblem>,
+    /// What has long been slow there. That may be by design, so it is no problem.
+    pub outliers: Vec<HealthProblem>,
     /// Its data directories, if they were asked for.
     pub disks: Vec<LogDir>,
 }
@@ -47,8 +50,10 @@ impl Checkup {
                 message: format!("it does not answer: {error}"),
             }],
         };
+        let (outliers, problems) = problems.into_iter().partition(|one| one.code == OUTLIER);
         Checkup {
             problems,
+            outliers,
             disks: Vec::new(),
         }
     }

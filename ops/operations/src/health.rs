@@ -61,6 +61,8 @@ pub struct HealthReport {
     pub full_disks: Vec<i32>,
     /// What nodes in service say of themselves, and those that do not answer.
     pub problems: Vec<(i32, HealthProblem)>,
+    /// Disks and links that have long been much slower than the others. They leave it healthy.
+    pub outliers: Vec<(i32, HealthProblem)>,
     /// The voters, if no controller answers.
     pub silent_voters: Option<Vec<i32>>,
     /// Whether there may be topics that the client does not see. They are not judged.
@@ -91,6 +93,10 @@ impl HealthReport {
             } else if report.incomplete.count() > 0 && node.state(client)? == NodeState::SlowDisk {
                 report.slow_disks.push(node.number);
             }
+            let outliers = checkup.outliers.into_iter();
+            report
+                .outliers
+                .extend(outliers.map(|one| (node.number, one)));
             report
                 .problems
                 .extend(checkup.problems.into_iter().map(|one| (node.number, one)));

@@ -16,6 +16,7 @@ mod inbox;
 mod leading;
 mod message;
 mod metrics;
+mod pings;
 mod polls;
 mod publisher;
 mod reach;

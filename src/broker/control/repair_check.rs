@@ -74,6 +74,7 @@ fn others_lead(image: &Image, node: NodeId, lane: u16) -> bool {
             let is_at_risk = place
                 .lane_on(node)
                 .is_some_and(|own| own == lane || place.replicas.len() > 1);
-            !is_at_risk || (image.is_led(place) && !place.in_sync.contains(&node))
+            let is_taken_over = image.is_led(place) && !place.in_sync.contains(&node);
+            !is_at_risk || (is_taken_over && image.can_spare(place, node))
         })
 }

@@ -370,7 +370,7 @@ impl<R: Rules> CoordinatorRuntime<R> {
 
     async fn committed(&self, append: OpenAppend) -> Result<(), String> {
         let end = append.await?;
-        let committed = self.log.committed(end).await;
+        let committed = self.log.committed_soon(end).await;
         committed.map_err(|code| format!("{code:?}"))
     }
 

@@ -138,6 +138,8 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
     spawn(Rc::clone(&thread.handle).keep_publishing(cores.clone())).detach();
     let asked = cores.clone();
     spawn(Rc::clone(&thread.handle).keep_weighing(async move || asked.usage().await)).detach();
+    let health = Arc::clone(&thread.start.around.health);
+    spawn(Rc::clone(&thread.handle).keep_pinging(health)).detach();
     thread.check_age(starts).await?;
     thread
         .handle

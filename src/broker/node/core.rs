@@ -341,6 +341,8 @@ async fn report(shard: Rc<Shard>, start: Arc<Start>) {
             metrics
                 .disks_failed
                 .set(gauge(troubles.failed_disks.len() as u64));
+            let broken = shard.image(|image| image.cut_off_from(image.node()).count());
+            metrics.broken_links.set(gauge(broken as u64));
         }
         health.set_troubles(core, troubles);
         upkeep_pause(REPORT_EVERY).await;

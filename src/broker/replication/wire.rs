@@ -41,6 +41,8 @@ const DERIVED_ASK: u8 = 13;
 const DERIVED_ANSWER: u8 = 14;
 /// [`COMPARE`] with what the follower vouches for. From cluster version 2 on.
 const COMPARE_COMMITTED: u8 = 32;
+/// [`BATCHES`] with what the whole ISR has. Only partitions with slack send it.
+const BATCHES_WITH_SLACK: u8 = 33;
 
 /// Who connects.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -178,7 +180,10 @@ pub(super) fn put_replicate(frames: &mut Frames, request: &ReplicateRequest, ver
                 put_offset(&mut head, offset);
             }
             head.push(u8::from(positions.all_are_in_sync));
-            if version >= THIRD_VERSION {
+            if let Some(held) = positions.held_by_all {
+                put_offset(&mut head, held);
+                frames.push_batches(BATCHES_WITH_SLACK, &head, batches);
+            } else if version >= THIRD_VERSION {
                 frames.push_batches(BATCHES, &head, batches);
             } else {
                 frames.push(BATCHES, &head, batches);
@@ -203,12 +208,16 @@ pub(super) fn take_replicate(frame: &Frame) -> Option<ReplicateRequest> {
     let mut bytes = Bytes(&frame.body);
     let (key, leader_epoch) = take_about(&mut bytes)?;
     let content = match frame.kind {
-        BATCHES => {
+        BATCHES | BATCHES_WITH_SLACK => {
             let from = take_offset(&mut bytes)?;
             let positions = Positions {
                 high_watermark: take_offset(&mut bytes)?,
                 log_start: take_offset(&mut bytes)?,
                 all_are_in_sync: bytes.bool()?,
+                held_by_all: match frame.kind {
+                    BATCHES => None,
+                    _ => Some(take_offset(&mut bytes)?),
+                },
             };
             let rest = frame.body.len() - bytes.0.len();
             bytes = Bytes(&[]);
@@ -613,6 +622,7 @@ mod tests {
                 high_watermark: Offset(2),
                 log_start: Offset(3),
                 all_are_in_sync: true,
+                held_by_all: None,
             },
             batches: vec![Buf::from(vec![4])],
         };
@@ -645,6 +655,35 @@ mod tests {
         };
         let golden = include_str!("../golden/cores.txt");
         assert_golden_lines(names.iter().zip(arrived).map(line), golden);
+    }
+
+    #[test]
+    fn golden_frame_of_batches_with_slack() {
+        let positions = Positions {
+            high_watermark: Offset(2),
+            log_start: Offset(3),
+            all_are_in_sync: true,
+            held_by_all: Some(Offset(6)),
+        };
+        let (from, batches, mut frames) = (Offset(1), Vec::new(), Frames::default());
+        let request = ReplicateRequest {
+            key: KEY,
+            leader_epoch: LeaderEpoch(5),
+            content: Content::Batches {
+                from,
+                positions,
+                batches,
+            },
+        };
+        put_replicate(&mut frames, &request, streambus_metadata::FOURTH_VERSION);
+        let frame = arrived(frames, 1).remove(0);
+        assert_eq!(
+            golden_line(&"Slack", &[&[frame.kind], &*frame.body].concat()),
+            "Slack 2107070707070707070707070707070707030000000500000001000000000000000200000000000000\
+             0300000000000000010600000000000000"
+        );
+        let content = take_replicate(&frame).unwrap().content;
+        assert!(matches!(content, Content::Batches { positions: read, .. } if read == positions));
     }
 
     #[test]

@@ -561,7 +561,7 @@ impl Appender {
     }
 
     /// Waits until a partition has reached a goal. Fails instead of waiting for space on a full
-    /// disk.
+    /// disk, or for more replicas.
     pub(super) async fn reached(&self, goal: Goal) -> Result<(), AppendRefusal> {
         loop {
             let reached = match self.partitions.get(goal.key) {
@@ -584,6 +584,10 @@ impl Appender {
                 // The batch may still be committed later, so the client must not assume that it
                 // failed.
                 Some(led) if led.lane().is_starved() => return Err(starved()),
+                // The same here. A wait would hold up the connection's other partitions.
+                Some(led) if goal.end == End::HighWatermark && !led.has_enough_replicas() => {
+                    return Err(ErrorCode::NotEnoughReplicasAfterAppend.into());
+                }
                 Some(led) => led.waiters().reach(goal.end, goal.offset),
             };
             let Some(deadline) = goal.deadline else {
@@ -592,8 +596,8 @@ impl Appender {
             };
             let is_late = timeout(deadline.since(now()), reached).await.is_err();
             let led = self.partitions.led(goal.key).filter(|_| is_late);
-            if let Some(led) = led.filter(|led| led.end(goal.end) < goal.offset) {
-                return Err(late(&led));
+            if led.is_some_and(|led| led.end(goal.end) < goal.offset) {
+                return Err(ErrorCode::RequestTimedOut.into());
             }
         }
     }
@@ -717,15 +721,6 @@ fn mirror_refusal(led: &HostedPartition) -> Option<AppendRefusal> {
 fn lacks_replicas(led: &HostedPartition, acks: Acks) -> Option<AppendRefusal> {
     let is_refused = matches!(acks, Acks::All { .. }) && !led.has_enough_replicas();
     is_refused.then(|| ErrorCode::NotEnoughReplicas.into())
-}
-
-/// The refusal of a batch that is in the log, while other nodes take too long to confirm it.
-fn late(led: &HostedPartition) -> AppendRefusal {
-    if led.has_enough_replicas() {
-        ErrorCode::RequestTimedOut.into()
-    } else {
-        ErrorCode::NotEnoughReplicasAfterAppend.into()
-    }
 }
 
 /// Whether the partition accepts a batch, given what is known of its transaction.

@@ -65,9 +65,16 @@ pub(super) struct HostedPartition {
 
 impl HostedPartition {
     pub(super) fn is_led(&self) -> bool {
-        matches!(self.role, Role::Leader(_))
-            && !self.is_being_cut
-            && (self.is_proven || !self.is_replicated())
+        matches!(self.role, Role::Leader(_)) && !self.is_being_cut && self.may_lead()
+    }
+
+    /// Whether no other log must be compared with this one before it leads.
+    pub(super) fn may_lead(&self) -> bool {
+        match &self.replicas {
+            ReplicaRole::None => true,
+            ReplicaRole::Led(led) => self.is_proven && !led.awaits_members,
+            ReplicaRole::Followed(_) => self.is_proven,
+        }
     }
 
     /// Whether this core has led ever since that epoch, so that its log still has all that it

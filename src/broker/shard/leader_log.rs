@@ -150,6 +150,18 @@ impl LeaderLog {
     /// # Errors
     /// When that may never happen: this core has resigned or is cut off, or its disk failed.
     pub async fn committed(&self, end: Offset) -> Result<(), ErrorCode> {
+        self.await_commit(end, true).await
+    }
+
+    /// As [`LeaderLog::committed`], for records that clients wait for.
+    ///
+    /// # Errors
+    /// Also while too few replicas are in sync.
+    pub async fn committed_soon(&self, end: Offset) -> Result<(), ErrorCode> {
+        self.await_commit(end, false).await
+    }
+
+    async fn await_commit(&self, end: Offset, awaits_replicas: bool) -> Result<(), ErrorCode> {
         loop {
             let more = {
                 let led = self.led()?;
@@ -161,6 +173,9 @@ impl LeaderLog {
                 }
                 if self.shard.lifecycle.has_failed() {
                     return Err(ErrorCode::KafkaStorageError);
+                }
+                if !awaits_replicas && !led.has_enough_replicas() {
+                    return Err(ErrorCode::NotEnoughReplicasAfterAppend);
                 }
                 led.waiters().reach(End::HighWatermark, end)
             };

@@ -66,6 +66,14 @@ impl Record for LogPoll {
 }
 
 impl LogPoll {
+    fn new(place: &PartitionPlace) -> LogPoll {
+        LogPoll {
+            leader_epoch: place.leader_epoch.0,
+            winner: None,
+            logs: Vec::new(),
+        }
+    }
+
     /// The poll of a partition that still has no leader, and its place.
     pub fn of(image: &Image, key: PartitionKey) -> Option<(&LogPoll, &PartitionPlace)> {
         let (poll, place) = (image.table::<Self>().get(&key)?, image.place(key)?);
@@ -144,19 +152,21 @@ pub(crate) fn elect(
     place: &PartitionPlace,
 ) -> Option<Vec<Change>> {
     let leader = any_leader(image, place)?;
+    if image.lacks_members(place) {
+        // No member in service is known to have all committed records.
+        let (id, index, place) = (key.topic, key.index, place.offline(leader));
+        let poll = Change::put(key, LogPoll::new(&place));
+        return Some(vec![Change::PartitionChanged { id, index, place }, poll]);
+    }
     if planted::on("elect-uncleanly-without-a-poll")
         || image.version() < FOURTH_VERSION
         || place.is_complete_on(leader)
     {
         return Some(vec![led_by(key, place, leader)]);
     }
-    let poll = LogPoll {
-        leader_epoch: place.leader_epoch.0,
-        winner: None,
-        logs: Vec::new(),
-    };
     let is_new = LogPoll::of(image, key).is_none();
-    Some(Vec::from_iter(is_new.then(|| Change::put(key, poll))))
+    let poll = is_new.then(|| Change::put(key, LogPoll::new(place)));
+    Some(Vec::from_iter(poll))
 }
 
 fn led_by(key: PartitionKey, place: &PartitionPlace, leader: NodeId) -> Change {

@@ -145,6 +145,13 @@ impl<N: Copy + Ord> LogCheck<N> {
         })
     }
 
+    /// Whether enough members have answered that one of them, or this replica, has all committed
+    /// records: see [`super::majority`].
+    pub fn outnumbers(&self, slack: usize, members: &[OtherReplica<N>]) -> bool {
+        let heard = members.iter().filter(|one| self.log_of(one).is_some());
+        heard.count() >= slack
+    }
+
     /// What a replica has said since its node's latest start.
     fn log_of(&self, replica: &OtherReplica<N>) -> Option<&ComparedLog> {
         let log = self.logs.get(&replica.node);

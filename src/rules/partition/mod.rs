@@ -17,6 +17,7 @@
 mod aborted;
 mod epochs;
 pub mod log_check;
+pub mod majority;
 mod markers;
 pub mod producer_ages;
 pub mod producers;

@@ -6,6 +6,8 @@
 //! leader has asked for count too (KIP-497), because the controller may elect any of them. They
 //! count until the partition epoch changes: a late request may be accepted until then.
 //!
+//! With slack, a commit leaves out the slowest replicas: see [`super::majority`].
+//!
 //! With `write.caching`, a report may include records that the follower has only in memory.
 //!
 //! An earlier leader may not know that it was replaced, and still have its lease. It would hide
@@ -20,6 +22,15 @@ use std::time::Duration;
 use streambus_planted as planted;
 use streambus_proto::ids::Offset;
 
+use super::majority::Slack;
+
+/// A follower that is always a little behind never has all that is committed, so it can't get into
+/// the ISR. If it had everything this long ago, commits wait for it for a moment.
+const CLOSE_BEHIND: Duration = Duration::from_millis(500);
+/// That moment, and the time for which the follower has to try by itself before each.
+const AWAITED_FOR: Duration = Duration::from_secs(1);
+const AWAITED_AFTER: Duration = Duration::from_secs(5);
+
 /// What the leader knows of one follower.
 #[derive(Debug)]
 struct Follower {
@@ -32,6 +43,8 @@ struct Follower {
     caught_up: Duration,
     /// A log end and its time. The follower had everything at that time once it has reached it.
     target: (Offset, Duration),
+    /// When it has joined, was last in the ISR, or was last awaited.
+    alone_since: Duration,
 }
 
 /// How long a leader waits for its followers.
@@ -55,6 +68,11 @@ pub struct Replicas<N> {
     partition_epoch: i32,
     /// The replicas that the leader has asked to add in this partition epoch.
     asked: BTreeSet<N>,
+    slack: Slack<N>,
+    /// Whether the leader wants as much slack as the size of the ISR allows, or none.
+    wants_slack: bool,
+    /// A follower outside the ISR that commits wait for, until this time.
+    awaited: Option<(N, Duration)>,
     awaits_answer: bool,
     /// Where the log ended when the leader epoch began.
     epoch_start: Offset,
@@ -80,6 +98,9 @@ impl<N: Copy + Ord> Replicas<N> {
             in_sync,
             partition_epoch,
             asked: BTreeSet::new(),
+            slack: Slack::NONE,
+            wants_slack: false,
+            awaited: None,
             awaits_answer: false,
             epoch_start: log_end,
             deleted: Offset(0),
@@ -110,7 +131,9 @@ impl<N: Copy + Ord> Replicas<N> {
 
     /// Whether the high watermark waits for this replica.
     pub fn counts(&self, node: N) -> bool {
-        self.in_sync.contains(&node) || self.asked.contains(&node)
+        self.in_sync.contains(&node)
+            || self.asked.contains(&node)
+            || self.awaited.is_some_and(|(awaited, _)| awaited == node)
     }
 
     /// Names the node that should lead, if it can. See [`Replicas::wanted`].
@@ -146,8 +169,68 @@ impl<N: Copy + Ord> Replicas<N> {
         self.asked.retain(|node| stays(*node));
     }
 
-    /// The controller has decided the ISR of this partition epoch.
-    pub fn decided(&mut self, in_sync: Vec<N>, partition_epoch: i32) {
+    /// The same with the slack that the leader epoch begins with.
+    #[must_use]
+    pub fn with_slack(self, slack: Slack<N>) -> Replicas<N> {
+        Replicas { slack, ..self }
+    }
+
+    /// Says whether commits should leave out the replicas that the ISR can spare.
+    pub fn want_slack(&mut self, wants_slack: bool) {
+        self.wants_slack = wants_slack;
+    }
+
+    /// Whether replicas in the ISR may lack committed records.
+    pub fn has_slack(&self) -> bool {
+        self.slack.is_granted()
+    }
+
+    fn slack_goal(&self, in_sync_min: usize) -> usize {
+        let spare = self.in_sync.len().saturating_sub(in_sync_min);
+        if self.wants_slack { spare } else { 0 }
+    }
+
+    /// Whether the slack should change. With too few replicas in sync it stays, so that those
+    /// that have left may still be elected.
+    pub fn is_slack_due(&self, in_sync_min: usize) -> bool {
+        self.slack.is_due(self.slack_goal(in_sync_min))
+            && !self.awaits_answer
+            && self.in_sync.len() >= in_sync_min
+    }
+
+    /// The slack that the leader asks the controller for. Call [`Replicas::answered`] afterwards.
+    pub fn wanted_slack(
+        &mut self,
+        (own_end, high_watermark): (Offset, Offset),
+        in_sync_min: usize,
+    ) -> Option<usize> {
+        if !self.is_slack_due(in_sync_min) {
+            return None;
+        }
+        let (goal, committed) = (
+            self.slack_goal(in_sync_min),
+            high_watermark.max(self.epoch_start),
+        );
+        let in_sync = self.in_sync.iter();
+        let ends: Vec<_> = in_sync.map(|node| self.end_of(*node, own_end)).collect();
+        self.awaits_answer = self.slack.ask(goal, ends.into_iter(), committed);
+        self.awaits_answer.then_some(goal)
+    }
+
+    fn end_of(&self, node: N, own_end: Offset) -> Option<Offset> {
+        if node == self.own {
+            return Some(own_end);
+        }
+        self.followers.get(&node)?.durable_end
+    }
+
+    /// The end of the records that the whole ISR has.
+    pub fn held_by_all(&self, own_end: Offset) -> Option<Offset> {
+        self.lowest(own_end, 0, |follower| follower.durable_end)
+    }
+
+    /// The controller has decided the ISR and the slack of this partition epoch.
+    pub fn decided(&mut self, in_sync: Vec<N>, partition_epoch: i32, slack: Slack<N>) {
         assert!(
             partition_epoch >= self.partition_epoch,
             "partition epoch {partition_epoch} after {}",
@@ -155,6 +238,7 @@ impl<N: Copy + Ord> Replicas<N> {
         );
         if partition_epoch > self.partition_epoch {
             (self.in_sync, self.partition_epoch) = (in_sync, partition_epoch);
+            (self.slack, self.awaited) = (slack, None);
             self.asked.clear();
             self.answered();
         }
@@ -191,6 +275,7 @@ impl<N: Copy + Ord> Replicas<N> {
             log_start: Offset(0),
             caught_up,
             target: (log_end, now),
+            alone_since: now,
         };
         self.followers.insert(node, follower);
     }
@@ -231,9 +316,21 @@ impl<N: Copy + Ord> Replicas<N> {
         self.deleted = self.deleted.max(offset);
     }
 
-    /// The end of the records that every replica has that counts. `None` if that is unknown, or if
-    /// fewer than `in_sync_min` replicas are in sync.
-    pub fn committed(&self, own_end: Offset, in_sync_min: usize) -> Option<Offset> {
+    /// The end of the records that every replica has that counts, or all but the slack. `None` if
+    /// that is unknown, or if fewer than `in_sync_min` replicas are in sync.
+    pub fn committed(&self, mut own_end: Offset, in_sync_min: usize) -> Option<Offset> {
+        if let Some((node, _)) = self.awaited {
+            own_end = own_end.min(self.end_of(node, own_end).unwrap_or(own_end));
+        }
+        if self.has_slack() && self.in_sync.len() >= in_sync_min {
+            let asked = self.asked.iter().filter(|it| !self.in_sync.contains(it));
+            let (goal, counted) = (
+                self.slack_goal(in_sync_min),
+                self.in_sync.iter().chain(asked).copied(),
+            );
+            let end_of = |node| self.end_of(node, own_end);
+            return Some(self.slack.committed(goal, &counted, end_of)?.min(own_end));
+        }
         if planted::on("commit-without-the-slowest") && self.in_sync.len() > 2 {
             let fastest = self
                 .followers
@@ -245,8 +342,15 @@ impl<N: Copy + Ord> Replicas<N> {
         self.lowest(own_end, in_sync_min, |follower| follower.durable_end)
     }
 
-    /// The lowest log start of the same replicas (KIP-107).
+    /// The lowest log start of all replicas that may be elected (KIP-107).
     pub fn low_watermark(&self, own_start: Offset, in_sync_min: usize) -> Option<Offset> {
+        if planted::on("delete-without-the-slowest") && self.has_slack() {
+            let starts = self.followers.values().map(|one| one.log_start);
+            return starts.max();
+        }
+        if self.slack.has_members_outside() {
+            return None;
+        }
         self.lowest(own_start, in_sync_min, |follower| Some(follower.log_start))
     }
 
@@ -297,6 +401,7 @@ impl<N: Copy + Ord> Replicas<N> {
         if self.awaits_answer {
             return None;
         }
+        self.await_one_close_behind(now, &is_running);
         let caught_up = |node: &N| {
             let follower = self.followers.get(node);
             follower.map_or(self.begun, |follower| follower.caught_up)
@@ -349,6 +454,22 @@ impl<N: Copy + Ord> Replicas<N> {
         }
         self.awaits_answer = true;
         Some(wanted)
+    }
+
+    fn await_one_close_behind(&mut self, now: Duration, is_running: impl Fn(N, u64) -> bool) {
+        self.awaited.take_if(|(_, until)| now >= *until);
+        for (node, follower) in &mut self.followers {
+            if self.in_sync.contains(node) {
+                follower.alone_since = now;
+            } else if self.awaited.is_none()
+                && now.saturating_sub(follower.alone_since) >= AWAITED_AFTER
+                && now.saturating_sub(follower.caught_up) <= CLOSE_BEHIND
+                && !self.released.contains(node)
+                && is_running(*node, follower.broker_epoch)
+            {
+                (follower.alone_since, self.awaited) = (now, Some((*node, now + AWAITED_FOR)));
+            }
+        }
     }
 
     /// A leader's log only grows, and nothing is committed that it does not have.
@@ -432,9 +553,9 @@ mod tests {
         join(&mut replicas, 2, 95);
         assert_eq!(committed(&replicas, 3), Some(90));
         assert_eq!(committed(&replicas, 4), None);
-        replicas.decided(vec![0, 2], 1);
+        replicas.decided(vec![0, 2], 1, Slack::NONE);
         assert_eq!(committed(&replicas, 1), Some(95));
-        replicas.decided(vec![0], 2);
+        replicas.decided(vec![0], 2, Slack::NONE);
         assert_eq!(committed(&replicas, 1), Some(100));
     }
 
@@ -454,12 +575,12 @@ mod tests {
         assert_eq!(replicas.wanted(ends, seconds(1), WAITS, all_run), None);
         assert_eq!(replicas.committed(Offset(120), 1), Some(Offset(100)));
         replicas.answered();
-        replicas.decided(vec![0], 0);
+        replicas.decided(vec![0], 0, Slack::NONE);
         assert_eq!(replicas.committed(Offset(120), 1), Some(Offset(100)));
         // The node has died meanwhile.
         let wanted = replicas.wanted(ends, seconds(1), WAITS, |_, _| false);
         assert_eq!(wanted, Some(vec![(0, None)]));
-        replicas.decided(vec![0], 1);
+        replicas.decided(vec![0], 1, Slack::NONE);
         assert_eq!(replicas.committed(Offset(120), 1), Some(Offset(120)));
     }
 
@@ -480,7 +601,7 @@ mod tests {
             let expected = (second == 10).then(|| vec![(0, None), (1, None), (3, None)]);
             assert_eq!(wanted, expected, "second {second}");
             if wanted.is_some() {
-                replicas.decided(vec![0, 1, 3], 1);
+                replicas.decided(vec![0, 1, 3], 1, Slack::NONE);
             }
         }
     }
@@ -588,7 +709,7 @@ mod tests {
         join(&mut replicas, 1, 100);
         join(&mut replicas, 2, 100);
         replicas.keep(|node| node != 2);
-        replicas.decided(vec![0, 1], 1);
+        replicas.decided(vec![0, 1], 1, Slack::NONE);
         let ends = (Offset(100), Offset(80));
         assert_eq!(replicas.wanted(ends, seconds(1), WAITS, all_run), None);
         assert_eq!(replicas.committed(Offset(100), 1), Some(Offset(100)));

@@ -2,7 +2,7 @@
 //! change neither liveness nor readiness.
 
 use crate::families::{self, Family};
-use crate::health::{Health, OtherCluster, State, Troubles};
+use crate::health::{Health, OtherCluster, PeerTroubles, State, Troubles};
 use crate::registry::Registry;
 
 /// The network is degraded once this percentage of `limits.connections_max` is open.
@@ -48,6 +48,7 @@ pub fn components(health: &Health, registry: &Registry) -> [Component; 5] {
         stalled: health.stalled(),
         troubles: health.troubles(),
         other_cluster: health.other_cluster(),
+        peers: health.peers(),
         total: &|family| registry.total(family),
     };
     let judged = [
@@ -83,6 +84,7 @@ pub fn own_problems(
         stalled: health.stalled(),
         troubles: health.troubles(),
         other_cluster: health.other_cluster(),
+        peers: health.peers(),
         total: &|family| {
             if of_metadata.contains(&family.name) {
                 0
@@ -101,6 +103,7 @@ pub fn own_problems(
         ("network", facts.network()),
         ("cluster", facts.cluster()),
         ("services", services(registry)),
+        ("outlier", facts.outliers()),
     ];
     let found = judged
         .into_iter()
@@ -139,6 +142,7 @@ struct NodeFacts<'a> {
     stalled: Vec<usize>,
     troubles: Troubles,
     other_cluster: Option<OtherCluster>,
+    peers: PeerTroubles,
     /// The sum of a gauge over all cores.
     total: &'a dyn Fn(Family) -> u64,
 }
@@ -200,6 +204,13 @@ impl NodeFacts<'_> {
         if limit > 0 && open >= limit {
             return unhealthy(format!("new connections are refused: {usage}"));
         }
+        if !self.peers.unreached.is_empty() {
+            let nodes = self.peers.unreached.iter().map(|it| format!("node {it}"));
+            return degraded(format!(
+                "the link to {} is broken; check the network between them",
+                nodes.collect::<Vec<_>>().join(" and to ")
+            ));
+        }
         if limit > 0 && open * 100 >= limit * CONNECTIONS_PERCENT_MAX {
             return degraded(usage);
         }
@@ -239,6 +250,11 @@ impl NodeFacts<'_> {
         }
     }
 
+    fn outliers(&self) -> Problem {
+        let outliers = &self.peers.outliers;
+        (!outliers.is_empty()).then(|| (ComponentStatus::Degraded, outliers.join("; ")))
+    }
+
     fn replication(&self) -> Problem {
         let problems = [
             (
@@ -272,7 +288,7 @@ impl NodeFacts<'_> {
             (count > 0).then(|| (status, format!("{what}: {count}")))
         });
         match self.state {
-            State::Ready | State::Draining => counted,
+            State::Ready | State::Draining => counted.or_else(|| self.outliers()),
             _ => counted.or_else(|| degraded("unknown while the node is not in service")),
         }
     }

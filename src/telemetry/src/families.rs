@@ -200,6 +200,8 @@ families! {
         "Bytes of batches in memory that are not in a table yet.";
     DISK_BYTES = "streambus_disk_bytes", Kind::Gauge,
         "Bytes of tables and write-ahead log on disk.";
+    BROKEN_LINKS = "streambus_cluster_broken_links", Kind::Gauge,
+        "Nodes in service that this node has no link to.";
     DISKS_FAILED = "streambus_disks_failed", Kind::Gauge,
         "Data directories of this node whose disks have failed.";
     DISKS_SLOW = "streambus_disks_slow", Kind::Gauge,

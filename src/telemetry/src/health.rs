@@ -82,6 +82,17 @@ pub struct Health {
     cores: Box<[CoreHealth]>,
     /// Only the control thread and readers lock it.
     other_cluster: Mutex<Option<OtherCluster>>,
+    /// The same holds for this.
+    peers: Mutex<PeerTroubles>,
+}
+
+/// What a node has found by comparing itself with the others.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PeerTroubles {
+    /// The nodes in service that this one has no link to.
+    pub unreached: Vec<u16>,
+    /// What has long been much slower than its peers, in words.
+    pub outliers: Vec<String>,
 }
 
 #[derive(Debug, Default)]
@@ -168,6 +179,7 @@ impl Health {
             state: AtomicU8::new(State::Starting as u8),
             cores: (0..cores).map(|_| CoreHealth::default()).collect(),
             other_cluster: Mutex::default(),
+            peers: Mutex::default(),
         }
     }
 
@@ -268,6 +280,17 @@ impl Health {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone()
+    }
+
+    /// Records what the node has found about its peers.
+    pub fn set_peers(&self, troubles: PeerTroubles) {
+        *self.peers.lock().unwrap_or_else(PoisonError::into_inner) = troubles;
+    }
+
+    /// What it has found.
+    pub fn peers(&self) -> PeerTroubles {
+        let peers = self.peers.lock();
+        peers.unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// How many cores there are.

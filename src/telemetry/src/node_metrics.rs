@@ -48,6 +48,8 @@ pub struct MetadataMetrics {
     pub nodes_with_slow_disk: Gauge,
     /// 1 while this node is one of those.
     pub slow_disk: Gauge,
+    /// The nodes in service that this node has no link to.
+    pub broken_links: Gauge,
     /// The disks of this node that have failed.
     pub disks_failed: Gauge,
     /// Those that are much slower than another one.
@@ -69,6 +71,7 @@ impl MetadataMetrics {
             nodes_in_maintenance: gauge(families::NODES_IN_MAINTENANCE),
             nodes_with_slow_disk: gauge(families::NODES_WITH_SLOW_DISK),
             slow_disk: readable(families::SLOW_DISK),
+            broken_links: gauge(families::BROKEN_LINKS),
             disks_failed: gauge(families::DISKS_FAILED),
             disks_slow: readable(families::DISKS_SLOW),
             reassignments: gauge(families::REASSIGNMENTS),

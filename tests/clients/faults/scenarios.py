@@ -13,6 +13,8 @@ from lib.cluster import partitions, wait_until
 HOLD_S = 4
 # Longer than a copy may lag before it leaves the in-sync set.
 LAG_S = 13
+# Shorter than a session, so that a copy lags and stays in the in-sync set.
+BEHIND_S = 0.5
 
 
 def victims(cluster):
@@ -61,9 +63,10 @@ def partition(cluster, load):
     cluster.lead(TOPICS, cluster.nodes)
     one, other = cluster.others(cluster.controller())
     with cluster.partition([one], [other]):
-        # A transaction's coordinator must reach the leaders of its partitions, as in Kafka.
-        load.proceeds("while one link is cut", only="producer")
+        load.proceeds("while one link is cut")
     heal(cluster, load, "one link was cut")
+    # Leaders return only after the link has worked for a while.
+    cluster.operate("cluster", "health", "--watch", "--exit-when-healthy")
 
 
 def one_way(cluster, load):
@@ -106,6 +109,26 @@ def power_all(cluster, load):
     for _ in range(3):
         cut_power(cluster, cluster.nodes)
         heal(cluster, load, "all nodes lost power")
+
+
+def majority(cluster, load):
+    """All topics commit on a majority. While each node in turn lags, another one loses power, and then all."""
+    cluster.operate("cluster", "config", "set", "internal.topics.commit.quorum=majority")
+    for topic in TOPICS:
+        cluster.operate("topic", "alter", topic, "--set", "commit.quorum=majority")
+    for node, count in itertools.product(cluster.nodes, (1, 2)):
+        victims = cluster.others(node)[:count]
+        cluster.lead(TOPICS, victims)
+        load.proceeds("before the lag")
+        # The leaders take up to a second to leave out a follower again.
+        time.sleep(1.5)
+        with cluster.partition([node], victims):
+            time.sleep(BEHIND_S)
+            cut_power(cluster, victims if count == 1 else cluster.nodes)
+        if count == 1:
+            load.proceeds(f"while node {node.number} lags and another has no power")
+        heal(cluster, load, f"the loss of power while node {node.number} lagged")
+    partition(cluster, load)
 
 
 def slow_disk(cluster, load):
@@ -162,6 +185,7 @@ def grow(cluster, load):
 
 
 SCENARIOS = {scenario.__name__.replace("_", "-"): scenario for scenario in (
-    kill, pause, partition, one_way, unreachable, power_one, power_all, slow_disk, full_disk, rolling_restart, grow)}
+    kill, pause, partition, one_way, unreachable, power_one, power_all, majority, slow_disk, full_disk, rolling_restart,
+    grow)}
 # The scenarios that do not begin with three nodes.
 FIRST_NODES = {"grow": 1}

@@ -88,12 +88,12 @@ class Workload:
         thread.start()
         return thread
 
-    def proceeds(self, when, only=""):
+    def proceeds(self, when):
         """Each client must complete an operation that begins from now on. If one does not, the scenario fails, but it
         continues: the records are still checked."""
         logging.info("waiting for the clients %s", when)
         began = time.monotonic()
-        while stuck := [name for name in CLIENTS if name.startswith(only) and self._succeeded[name] < began]:
+        while stuck := [name for name in CLIENTS if self._succeeded[name] < began]:
             assert all(thread.is_alive() for thread in self._writers + self._readers), f"{when}: {self.errors}"
             if time.monotonic() - began > PROCEED_S:
                 self.errors.append(f"stuck for {PROCEED_S} s {when}: {', '.join(stuck)}")

@@ -39,7 +39,9 @@ class Cluster(launcher.Cluster):
         def misplaced(asked):
             return [(topic, one["partition_index"], f"--to={leader}") for topic in topics
                     for one in partitions(asked.bootstrap["node"], topic)
-                    if one["leader_id"] != (leader := nodes[one["partition_index"] % len(nodes)].number)]
+                    # A leader that is not the first replica is replaced in a moment.
+                    if {one["leader_id"], one["replica_nodes"][0]}
+                    != {leader := nodes[one["partition_index"] % len(nodes)].number}]
         for words in misplaced(nodes[0]):
             try:
                 self.operate("partition", "transfer-leader", *words)

@@ -122,7 +122,18 @@ fn led_from_both_disks<F: Future<Output = ()> + 'static>(
 impl Rig {
     pub(crate) async fn move_to_disk(&self, partitions: Vec<i32>, path: &'static str) {
         let client = Rc::clone(&self.client);
-        let moved = async move { client.move_to_disk(0, (TOPIC, partitions), path).await };
+        let moved = async move {
+            let ask = async || {
+                client
+                    .move_to_disk(0, (TOPIC, partitions.clone()), path)
+                    .await
+            };
+            // Its connection may be older than a restart.
+            match ask().await {
+                Err(_) => ask().await,
+                answer => answer,
+            }
+        };
         assert!(
             self.on_client(moved)
                 .await

@@ -15,6 +15,8 @@ mod healing;
 mod isolation;
 mod large_topic;
 mod late_writes;
+mod links;
+mod majority;
 mod mirror;
 mod node;
 mod operators;

@@ -193,6 +193,7 @@ async fn happen(scene: &Rc<Scene>, kind: FaultKind, passing: &TransientFaults) {
         | FaultKind::Loss
         | FaultKind::TinyChunks => network(scene, host, kind, passing),
         FaultKind::Isolate => isolate(scene, host, passing),
+        FaultKind::CutLink | FaultKind::SlowLink => strike_link(scene, host, kind, passing),
         FaultKind::Blackout => blackout(scene, &disk).await,
         FaultKind::Wipe => wipe(scene, node, passing),
     }
@@ -251,6 +252,23 @@ fn wipe(scene: &Scene, node: &Node, passing: &TransientFaults) {
 fn other_nodes(scene: &Scene, node: HostId) -> Vec<HostId> {
     let hosts = scene.nodes.iter().map(Node::host);
     hosts.filter(|host| *host != node).collect()
+}
+
+fn strike_link(scene: &Rc<Scene>, node: HostId, kind: FaultKind, passing: &TransientFaults) {
+    let (network, other) = (
+        scene.world.network(),
+        *scene.trouble.one_of(&other_nodes(scene, node)),
+    );
+    if kind == FaultKind::SlowLink {
+        network.slow(node, other, *scene.trouble.one_of(&[100, 1_000]));
+        return passing.undo_after(scene, move |scene| {
+            scene.world.network().slow(node, other, 1);
+        });
+    }
+    network.partition(node, other);
+    if scene.trouble.percent(70) {
+        passing.undo_after(scene, move |scene| scene.world.network().heal(node, other));
+    }
 }
 
 fn isolate(scene: &Rc<Scene>, node: HostId, passing: &TransientFaults) {

@@ -10,6 +10,10 @@ use crate::checkers::{Breach, replicas};
 use crate::client::{CallError, Client};
 use crate::cluster::{CORE_PORT, DATA_DIR, NODE_PORT, SECOND_DIR};
 use crate::history::Log;
+use crate::swarm::has_majority;
+
+/// The resource of the settings that all brokers share.
+const CLUSTER: (i8, &str) = (4, "");
 
 /// How long replicas may take to get into their ISRs. A node whose disk was slow waits for a
 /// minute.
@@ -28,7 +32,11 @@ pub(super) async fn keep_reassigning(scene: Rc<Scene>, pause: Duration) {
         let topic = scene.work.one_of(&topics);
         let mut nodes: Vec<i32> = (0..).take(scene.nodes.len()).collect();
         let draw = |_| nodes.remove(scene.work.count(0, nodes.len() - 1));
-        let to: Vec<i32> = (0..scene.work.count(2, 3)).map(draw).collect();
+        let mut count = scene.work.count(2, 3);
+        if has_majority(scene.world.seed()) {
+            count = scene.work.count(count, scene.nodes.len());
+        }
+        let to: Vec<i32> = (0..count).map(draw).collect();
         let core = |node: &i32| {
             let core = scene.work.count(0, scene.mix.node.cores - 1);
             node * 1_000 + i32::try_from(core).expect("a few")
@@ -41,6 +49,32 @@ pub(super) async fn keep_reassigning(scene: Rc<Scene>, pause: Duration) {
         scene.world.note(format!("{} moves to {to:?}", topic.name));
         let partitions = i32::try_from(topic.partitions.len()).expect("a few");
         client.reassign_topic(&topic.name, partitions, &to, 1).await;
+    }
+}
+
+/// Has all topics commit on a majority, and now and then on the whole ISR, until the faults end.
+pub(super) async fn keep_changing_quorums(scene: Rc<Scene>) {
+    let (client, pause) = (scene.connections_to(NODE_PORT), scene.work.time(100, 2_000));
+    while !scene.healed.get() {
+        let quorum = || {
+            if scene.work.percent(80) {
+                "majority"
+            } else {
+                "all"
+            }
+        };
+        // They may be refused, or get lost.
+        let _ = client
+            .set(CLUSTER, ("internal.topics.commit.quorum", quorum()))
+            .await;
+        for topic in client.all_topics().await.unwrap_or_default() {
+            if !topic.is_internal {
+                let _ = client
+                    .configure_topic(&topic.name, ("commit.quorum", quorum()))
+                    .await;
+            }
+        }
+        scene.pause(pause).await;
     }
 }
 

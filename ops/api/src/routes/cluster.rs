@@ -129,6 +129,8 @@ struct ClusterHealth {
     /// Nodes that refuse records for lack of space.
     full_disks: Vec<i32>,
     problems: Vec<NodeProblem>,
+    /// Disks and links that have long been much slower than the others. They leave it healthy.
+    outliers: Vec<NodeProblem>,
     details: HealthDetails,
 }
 
@@ -158,6 +160,7 @@ async fn get_cluster_health(session: Session) -> Response {
             slow_disks: report.slow_disks,
             full_disks: report.full_disks,
             problems: report.problems.into_iter().map(NodeProblem::of).collect(),
+            outliers: report.outliers.into_iter().map(NodeProblem::of).collect(),
             details: HealthDetails {
                 leaderless: report.leaderless.0,
                 under_replicated: report.incomplete.0,

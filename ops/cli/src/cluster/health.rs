@@ -127,6 +127,7 @@ fn to_text(report: &HealthReport, shortfalls: &[Shortfall]) -> String {
     let problems = report
         .problems
         .iter()
+        .chain(&report.outliers)
         .map(|(node, one)| format!("  node {node}: {}\n", plain(&one.message)));
     let lines = lines
         .chain(problems)
@@ -138,9 +139,13 @@ fn to_text(report: &HealthReport, shortfalls: &[Shortfall]) -> String {
 }
 
 fn to_json(report: &HealthReport, shortfalls: &[Shortfall]) -> String {
-    let problems = report.problems.iter().map(|(node, one)| {
-json!({ "node": node, "code": one.code, "severe": one.is_severe, "message": one.message })
-});
+    let [problems, outliers] = [&report.problems, &report.outliers].map(|all| {
+        let listed = all.iter().map(|(node, one)| {
+            let (code, message) = (&one.code, &one.message);
+            json!({ "node": node, "code": code, "severe": one.is_severe, "message": message })
+        });
+        listed.collect::<Vec<_>>()
+    });
     let mut value = json!({
         "healthy": report.is_healthy(),
         "partitions": report.partitions,
@@ -156,9 +161,12 @@ json!({ "node": node, "code": one.code, "severe": one.is_severe, "message": one.
             "nodes_down": report.nodes_down,
             "slow_disks": report.slow_disks,
             "full_disks": report.full_disks,
-            "problems": problems.collect::<Vec<_>>(),
+            "problems": problems,
         },
     });
+    if !outliers.is_empty() {
+        value["details"]["outliers"] = json!(outliers);
+    }
     if report.may_lack_topics {
         value["missing"] = json!([{ "parts": ["topics"], "message": HIDDEN_TOPICS }]);
     }

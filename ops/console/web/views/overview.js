@@ -154,6 +154,7 @@ function findingsOf({
   nodes_down,
   slow_disks,
   problems,
+  outliers,
   leaderless,
   under_replicated,
   reassigning,
@@ -224,6 +225,9 @@ function findingsOf({
     add("good", "The cluster is healthy", "All nodes run, every partition has a leader, and all replicas are in sync.");
   if (found.length === 0)
     add("warn", "The cluster is not healthy", "The details need the right to describe the cluster. Ask an admin.");
+  for (const { node, message } of outliers) {
+    add("info", `Node ${node} has something slow`, sentence(message), [`See node ${node}`, href`nodes/${node}`]);
+  }
   if (reassigning)
     add("info", `Moving ${plural(reassigning, "partition")}`, "Clients go on meanwhile.", [
       "See progress",

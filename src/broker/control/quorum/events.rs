@@ -132,7 +132,7 @@ impl ClusterEvents {
             tracing::error!(
                 partitions = offline.total(),
                 topics = %offline,
-                "partitions are offline: no replica with all their records runs; start the nodes that `streambus cluster health` names"
+                "partitions are offline: no replica with all their records runs; start the nodes, or mend the disks, that `streambus cluster health` names"
             );
         }
         (self.offline, self.next_reminder) = (offline, now() + REMINDER_EVERY);

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use streambus_metadata::{Change, Command, Decision, Delta, Image, Member, NodeFile, NodeId};
 use streambus_proto::partition::PartitionKey;
+use streambus_rules::links::Links;
 use streambus_shards::sync::{Notified, Notify, Slot};
 use streambus_shards::{Buf, sleep};
 
@@ -85,6 +86,7 @@ pub struct QuorumHandle {
     pub(super) session: NodeSession,
     pub(super) publisher: Publisher,
     pub(super) forwarded: ForwardedCommands,
+    pub(super) links: RefCell<Links<NodeId>>,
 }
 
 impl QuorumHandle {
@@ -122,6 +124,7 @@ impl QuorumHandle {
             image: Rc::new(RefCell::new(image)),
             applied_term: Cell::new(0),
             forwarded: ForwardedCommands::new(),
+            links: RefCell::default(),
         })
     }
 

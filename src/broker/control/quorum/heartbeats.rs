@@ -74,7 +74,7 @@ pub(super) struct Grant {
     pub(super) until: Duration,
 }
 
-fn micros(time: Duration) -> u64 {
+pub(super) fn micros(time: Duration) -> u64 {
     u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use streambus_metadata::tables::longest_lease::LongestLease;
-use streambus_metadata::tables::{AwaitedLogs, DamagedReplica, LogPoll, NodeDisks};
+use streambus_metadata::tables::{AwaitedLogs, DamagedReplica, LogPoll, NodeDisks, NodeLinks};
 use streambus_metadata::{
     Alteration, Change, Command, ConfigEdit, ConfigOp, ConfigScope, Delta, Image, Member,
     NodeAvailability, NodeId,
@@ -23,6 +23,9 @@ use super::rebalancer::Rebalancer;
 
 /// How often leadership returns to the preferred replicas.
 pub(super) const BALANCE_EVERY: Duration = Duration::from_secs(5);
+
+/// The leaders that give up their slack within this time share one look at all partitions.
+const HAND_OVER_AFTER: Duration = Duration::from_millis(10);
 
 /// See the module.
 pub(super) struct ControllerState {
@@ -183,7 +186,8 @@ impl ControllerState {
     pub(super) fn decided(&mut self, delta: &Delta) {
         let awaits_logs = delta.edits::<AwaitedLogs>().next().is_some();
         let is_polled = delta.edits::<LogPoll>().next().is_some();
-        if delta.edits::<NodeDisks>().count() + delta.edits::<DamagedReplica>().count() > 0 {
+        let of_disks = delta.edits::<NodeDisks>().count() + delta.edits::<DamagedReplica>().count();
+        if of_disks + delta.edits::<NodeLinks>().count() > 0 {
             self.next_balance = now();
         }
         for change in &delta.changes {
@@ -199,7 +203,14 @@ impl ControllerState {
                         continue;
                     };
                     let epoch_before = topic.partition(*index).map(|it| it.leader_epoch);
-                    if place.in_sync.is_empty() && epoch_before == Some(place.leader_epoch) {
+                    let had_slack = topic.partition(*index).is_some_and(|it| it.slack.is_some());
+                    if had_slack && place.slack.is_none() {
+                        // Its leader may have given the slack up to hand over.
+                        self.next_balance = self.next_balance.min(now() + HAND_OVER_AFTER);
+                    }
+                    if place.in_sync.is_empty()
+                        && (is_polled || epoch_before == Some(place.leader_epoch))
+                    {
                         continue;
                     }
                     if place.in_sync.is_empty() && awaits_logs {

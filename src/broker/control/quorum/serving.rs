@@ -11,6 +11,7 @@ use streambus_telemetry::OtherCluster;
 
 use super::QuorumHandle;
 use super::heartbeats::{Grant, Heartbeat, QuorumState};
+use super::pings::Ping;
 use super::reach::CALL_BACK;
 use crate::control::founding::{KnownCluster, answer_if_asked, ask_member};
 use crate::control::hello::MemberHello;
@@ -25,6 +26,9 @@ pub(super) const HEARTBEAT: u8 = 2;
 pub(super) const SUBMIT: u8 = 3;
 pub(super) const DECIDED: u8 = 4;
 pub(super) const GRANT: u8 = 5;
+/// From cluster version 4 on.
+pub(super) const PING: u8 = 6;
+pub(super) const PONG: u8 = 7;
 
 impl QuorumHandle {
     /// Serves the connection of another node.
@@ -183,6 +187,7 @@ impl QuorumHandle {
             GRANT => self
                 .session
                 .granted(Grant::take(&mut bytes)?, QuorumState::take(&mut bytes)?),
+            PING | PONG => self.take_ping(kind, Ping::take(&mut bytes)?),
             SUBMIT => {
                 let (ticket, from) = (bytes.u64()?, bytes.text()?);
                 let (command, file) = (Command::take(&mut bytes)?, NodeFile::take(&mut bytes)?);

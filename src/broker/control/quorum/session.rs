@@ -35,6 +35,8 @@ pub(super) struct NodeSession {
     reached: Cell<Option<Instant>>,
     /// Since when the cores have not taken the lease.
     renewing: Cell<Option<Instant>>,
+    /// How long a commit takes, as the cores have last said.
+    commit_time: Cell<Duration>,
     /// Whether the node stops.
     has_ended: Cell<bool>,
 }
@@ -60,6 +62,10 @@ impl NodeSession {
                 return;
             }
         }
+    }
+
+    pub(super) fn commit_time(&self) -> Duration {
+        self.commit_time.get()
     }
 
     /// Whether the controller has answered lately.
@@ -92,7 +98,7 @@ impl QuorumHandle {
     /// registered one. A core that is stuck holds up the heartbeats, so that others take over.
     pub async fn keep_beating(&self, cores: &impl Leaseholder, incarnation: u64) {
         let (session, every) = (&self.session, self.rules.heartbeat_every);
-        let (mut was_cut_off, mut commit_time) = (true, Duration::ZERO);
+        let mut was_cut_off = true;
         while let Some(broker_epoch) = self.broker_epoch(incarnation)
             && !self.has_left()
         {
@@ -105,7 +111,7 @@ impl QuorumHandle {
                 broker_epoch,
                 dropped_before: session.dropped_before.get(),
                 sent: sent.since_start(),
-                commit_time,
+                commit_time: session.commit_time(),
             };
             // A node that gets no metadata must lose its partitions, even if it reaches the others.
             let is_reached = session
@@ -139,7 +145,7 @@ impl QuorumHandle {
             }
             let quorum = session.quorum.borrow().clone();
             session.renewing.set(Some(now()));
-            commit_time = cores.renew(lease, quorum).await;
+            session.commit_time.set(cores.renew(lease, quorum).await);
             session.renewing.set(None);
             if !session.has_lease() {
                 session.forget_pace();

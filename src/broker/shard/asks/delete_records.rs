@@ -42,9 +42,11 @@ impl Question for DeleteRecords {
     async fn answer(self, shard: &Rc<Shard>) -> Result<Offset, ErrorCode> {
         let start = self.delete_here(shard).await?;
         let is_everywhere = || match shard.partitions.led_mut(self.key) {
-            Some(mut led) => led
-                .delete_from_replicas(self.key, start)
-                .then_some(Ok(start)),
+            Some(mut led) => match led.delete_from_replicas(self.key, start) {
+                true => Some(Ok(start)),
+                false if led.has_enough_replicas() => None,
+                false => Some(Err(ErrorCode::NotEnoughReplicas)),
+            },
             None => Some(Err(ErrorCode::NotLeaderOrFollower)),
         };
         let everywhere = shard.lifecycle.watch_cluster(is_everywhere);

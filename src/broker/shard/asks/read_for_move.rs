@@ -107,6 +107,7 @@ fn plan_move(
             high_watermark: log.high_watermark(),
             // So the copy keeps its tombstones.
             all_are_in_sync: false,
+            held_by_all: None,
         },
         end,
         is_final_in: is_final.then_some(record.since),

@@ -204,6 +204,12 @@ impl Hosting {
             }
             if hosted.is_led() {
                 self.in_sync.continue_reassignment(key);
+                if hosted.may_have_slack() {
+                    self.in_sync.look_at(key);
+                }
+                if !hosted.has_enough_replicas() {
+                    hosted.waiters.wake_writers();
+                }
             }
             let is_ready = |event: &RoleEvent| {
                 hosted.is_led() || !matches!(event, RoleEvent::BecameLeader(..))
@@ -386,7 +392,7 @@ fn assume_role(
     }
     match &mut hosted.replicas {
         ReplicaRole::Led(led) if is_same && place.replicas.len() > 1 => {
-            led.decided(place, sources.settled_replicas(key));
+            led.decided(place, sources.replica_counts(key));
         }
         ReplicaRole::Followed(_) if is_same => {}
         // A partition may also have got its first replicas, or lost its last.

@@ -4,6 +4,9 @@
 //! has compared its log with the others': see [`streambus_rules::partition::log_check`]. Until then
 //! it does not lead, even if the metadata say so. The wait for other replicas is bounded. One that
 //! comes later with committed records still takes over, if nothing was committed in their place.
+//!
+//! With slack, each new leader is checked, and its wait for enough members has no bound: see
+//! [`streambus_rules::partition::majority`].
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -55,6 +58,8 @@ pub(crate) struct LogChecks {
     is_starting: Cell<bool>,
     /// The lanes that are known to be older copies, or whose disks had failed.
     suspect_lanes: RefCell<Vec<u16>>,
+    /// How long a replica that has restarted waits for the others.
+    wait: Cell<Duration>,
     /// The partitions with news since the last look.
     due: RefCell<BTreeSet<PartitionKey>>,
     came: Notify,
@@ -68,6 +73,7 @@ impl LogChecks {
         LogChecks {
             is_starting: Cell::new(base.image.with(|image| !image.voters().is_empty())),
             suspect_lanes: RefCell::default(),
+            wait: Cell::default(),
             due: RefCell::default(),
             came: Notify::default(),
             image: Rc::clone(&base.image),
@@ -95,6 +101,7 @@ impl LogChecks {
         wait: Duration,
     ) {
         self.is_starting.set(false);
+        self.wait.set(wait);
         self.suspect_lanes.replace(suspect_lanes);
         for key in self.partitions.keys() {
             let place = self.image.with(|image| image.place(key).cloned());
@@ -102,7 +109,7 @@ impl LogChecks {
                 self.check_if_needed(&mut hosted, key, &place);
             }
         }
-        spawn(Rc::clone(self).keep_checking(controller, wait)).detach();
+        spawn(Rc::clone(self).keep_checking(controller)).detach();
     }
 
     /// Has a replica checked if it should lead and is not proven.
@@ -112,7 +119,7 @@ impl LogChecks {
         key: PartitionKey,
         place: &PartitionPlace,
     ) {
-        if hosted.is_proven() || self.is_starting() {
+        if (hosted.is_proven() && hosted.may_lead()) || self.is_starting() {
             return;
         }
         // A replica that does not count proves itself by getting into the ISR.
@@ -144,8 +151,8 @@ impl LogChecks {
         let binding = committed.filter(|one| !self.image.may_be_dropped(key, one.tail.epoch));
         let missing_from = binding.and_then(|one| first_missing(one.tail, &history, log_end));
         let high_watermark = hosted.partition.high_watermark();
-        let waits =
-            !hosted.is_proven() || missing_from.is_some_and(|missing| high_watermark <= missing);
+        let may_lead = hosted.is_proven() && hosted.may_lead();
+        let waits = !may_lead || missing_from.is_some_and(|missing| high_watermark <= missing);
         // Records of a later epoch are of another history of the metadata.
         let counts = waits && tail.epoch <= Some(leader_epoch);
         if let (true, ReplicaRole::Led(led)) = (counts, &mut hosted.replicas) {
@@ -156,12 +163,22 @@ impl LogChecks {
                 missing_from,
             };
             led.check.compared(follower.node, log);
+            let is_electing = led.awaits_members;
+            drop(hosted);
+            // The follower would ask again only after a pause, and producers wait.
+            if is_electing
+                && !self.is_starting()
+                && matches!(self.check(key), Some(CheckStep::Lead(unheard)) if unheard.is_empty())
+            {
+                self.begin_leading(key);
+                return false;
+            }
             self.look_at(key);
         }
-        counts || !hosted.is_proven()
+        counts || !may_lead
     }
 
-    async fn keep_checking(self: Rc<Self>, controller: impl Submit, wait: Duration) {
+    async fn keep_checking(self: Rc<Self>, controller: impl Submit) {
         let (mut waiting, mut looked) = (BTreeSet::new(), now());
         loop {
             let came = self.came.notified();
@@ -171,7 +188,7 @@ impl LogChecks {
                 due.append(&mut waiting);
             }
             if !due.is_empty() {
-                waiting.extend(self.check_all(&controller, due, wait).await);
+                waiting.extend(self.check_all(&controller, due).await);
             } else if waiting.is_empty() {
                 came.await;
             } else {
@@ -185,12 +202,11 @@ impl LogChecks {
         &self,
         controller: &impl Submit,
         keys: BTreeSet<PartitionKey>,
-        wait: Duration,
     ) -> Vec<PartitionKey> {
         let (mut waiting, mut yielding) = (Vec::new(), Vec::new());
         let (mut unchecked, mut unheard) = (0, BTreeSet::new());
         for key in keys {
-            match self.check(key, wait).unwrap_or(CheckStep::Done) {
+            match self.check(key).unwrap_or(CheckStep::Done) {
                 CheckStep::Done => {}
                 CheckStep::Wait => waiting.push(key),
                 CheckStep::Lead(nodes) => {
@@ -215,7 +231,7 @@ impl LogChecks {
     }
 
     /// `None` if the metadata no longer let this core lead the partition.
-    fn check(&self, key: PartitionKey, wait: Duration) -> Option<CheckStep> {
+    fn check(&self, key: PartitionKey) -> Option<CheckStep> {
         let mut hosted = self.partitions.get_mut(key)?;
         let is_proven = hosted.is_proven();
         let own = OwnLog {
@@ -241,13 +257,26 @@ impl LogChecks {
         if (is_chosen || would_hide_a_planted_bug()) && !is_proven {
             return Some(CheckStep::Lead(Vec::new()));
         }
-        let others = self.image.with(|image| other_replicas(image, &place));
-        let unheard = led.check.unheard(own, &others);
-        if !is_proven && !unheard.is_empty() && led.check.waited(now().since_start()) < wait {
+        let mut others = self.image.with(|image| other_replicas(image, &place));
+        let mut unheard = led.check.unheard(own, &others);
+        unheard.retain(|_| !is_proven);
+        let is_over = led.check.waited(now().since_start()) >= self.wait.get();
+        let is_electing = led.awaits_members;
+        if !planted::on("hear-an-emptied-replica") && is_electing {
+            others.retain(|other| other.is_complete);
+        }
+        let mut is_sure = !is_electing || led.check.outnumbers(place.slack(), &others);
+        if planted::on("lead-after-the-wait") {
+            is_sure |= is_over;
+        }
+        if !is_sure || !(unheard.is_empty() || is_over) {
             return Some(CheckStep::Wait);
         }
-        let successor = led.check.successor(own, &others);
-        if is_proven {
+        if planted::on("cut-before-the-choice") && is_electing {
+            others.clear();
+        }
+        let (successor, is_led) = (led.check.successor(own, &others), is_proven && !is_electing);
+        if is_led {
             // This replica leads, so what the followers have said gets old.
             led.check.clear();
         }
@@ -257,11 +286,12 @@ impl LogChecks {
             has_lost,
         }) = successor
         else {
-            return (!is_proven).then_some(CheckStep::Lead(unheard));
+            return (!is_led).then_some(CheckStep::Lead(unheard));
         };
         led.replicas.ask_for(node);
         let successor = (node, broker_epoch);
-        let change = InSyncChange::succession(key, &place, successor, has_lost);
+        // With slack, a member may lack committed records without having lost any.
+        let change = InSyncChange::succession(key, &place, successor, has_lost && !is_electing);
         Some(CheckStep::Yield(change))
     }
 
@@ -269,7 +299,7 @@ impl LogChecks {
         let topic = self
             .image
             .with(|image| image.topic_by_id(key.topic).cloned());
-        let hosted = self.partitions.get_mut(key).filter(|one| !one.is_proven());
+        let hosted = self.partitions.get_mut(key).filter(|one| !one.may_lead());
         let (Some(topic), Some(mut hosted)) = (topic, hosted) else {
             return;
         };
@@ -277,6 +307,7 @@ impl LogChecks {
             return;
         };
         led.check.clear();
+        led.awaits_members = false;
         // No follower was served so far, so none has lagged.
         led.replicas.begin_anew(now().since_start());
         hosted.prove();
@@ -321,7 +352,7 @@ impl LogChecks {
             tracing::info!(
                 partitions = changes.len(),
                 first,
-                "other replicas have longer logs after this restart, so they lead"
+                "other replicas have longer logs, so they lead"
             );
         } else {
             tracing::warn!(

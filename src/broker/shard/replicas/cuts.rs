@@ -191,6 +191,8 @@ impl LogCuts {
     ) -> Result<(), ErrorCode> {
         let (lane, waiters, high_watermark) = {
             let led = self.partitions.led_mut(key);
+            // With slack, the longest log wins an election, and would bring the records back.
+            let led = led.filter(|led| led.held_by_all().is_none());
             let mut led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
             led.begin_cut(key);
             let high_watermark = led.partition.high_watermark();

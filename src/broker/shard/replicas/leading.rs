@@ -4,11 +4,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_metadata::tables::MirrorStep;
+use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::mirror::MirrorState;
 use streambus_proto::partition::PartitionKey;
 use streambus_rules::partition::log_check::LogCheck;
+use streambus_rules::partition::majority::Slack;
 use streambus_rules::partition::replicas::Replicas;
 use streambus_rules::partition::{Overlap, Partition, compare};
 use streambus_rules::throttle::Rates;
@@ -37,6 +39,10 @@ pub(in crate::shard) struct LeaderReplicas {
     pub(super) check: LogCheck<NodeId>,
     /// The number of replicas, without those that a reassignment adds.
     pub(super) count: usize,
+    /// A majority of them, if that commits.
+    pub(super) majority: Option<usize>,
+    /// Whether an election must still show that this log has all committed records.
+    pub(in crate::shard) awaits_members: bool,
     pub(super) all_are_in_sync: bool,
     /// Whether consumers may read from followers. These then need each new high watermark at once.
     pub(super) followers_serve: bool,
@@ -45,6 +51,10 @@ pub(in crate::shard) struct LeaderReplicas {
     sendable_end: Offset,
     readers: Vec<Reader>,
 }
+
+/// The replicas of a partition without those that a reassignment adds, and a majority of them if
+/// that commits.
+pub(in crate::shard) type ReplicaCounts = (usize, Option<usize>);
 
 /// A follower whose log has nothing that this one has not.
 struct Reader {
@@ -111,20 +121,27 @@ pub struct FollowingNode {
 }
 
 impl LeaderReplicas {
-    /// `count` is the number of replicas without those that a reassignment adds.
+    /// The replicas at the begin of a leader epoch.
     pub(super) fn new(
         place: &PartitionPlace,
-        count: usize,
+        (count, majority): ReplicaCounts,
         log: &Partition,
         now: Duration,
     ) -> LeaderReplicas {
         let in_sync = (place.in_sync.clone(), place.partition_epoch);
-        let mut replicas = Replicas::new(place.leader, in_sync, log.log_end(), now);
+        let replicas = Replicas::new(place.leader, in_sync, log.log_end(), now);
+        let mut replicas = replicas.with_slack(slack_of(place));
+        let mut awaits_members = replicas.has_slack();
+        if planted::on("trust-the-isr") {
+            awaits_members = false;
+        }
         replicas.delete_before(log.log_start());
         LeaderReplicas {
             replicas,
             check: LogCheck::default(),
             count,
+            majority,
+            awaits_members,
             all_are_in_sync: place.in_sync.len() == place.replicas.len(),
             followers_serve: false,
             sendable_end: log.durable_end(),
@@ -133,13 +150,19 @@ impl LeaderReplicas {
     }
 
     /// The controller has decided another place with the same leader epoch.
-    pub(in crate::shard) fn decided(&mut self, place: &PartitionPlace, count: usize) {
+    pub(in crate::shard) fn decided(&mut self, place: &PartitionPlace, counts: ReplicaCounts) {
         let stays = |node: NodeId| place.lane_on(node).is_some();
         self.readers.retain(|reader| stays(reader.node));
         self.replicas.keep(stays);
-        self.replicas
-            .decided(place.in_sync.clone(), place.partition_epoch);
-        self.count = count;
+        self.replicas.decided(
+            place.in_sync.clone(),
+            place.partition_epoch,
+            slack_of(place),
+        );
+        (self.count, self.majority) = counts;
+        if self.majority.is_none() {
+            self.replicas.want_slack(false);
+        }
         self.all_are_in_sync = place.in_sync.len() == place.replicas.len();
     }
 
@@ -185,6 +208,13 @@ impl LeaderReplicas {
     fn reader(&mut self, outbox: &Rc<Outbox>) -> Option<&mut Reader> {
         let mut readers = self.readers.iter_mut();
         readers.find(|reader| Rc::ptr_eq(&reader.outbox, outbox))
+    }
+}
+
+fn slack_of(place: &PartitionPlace) -> Slack<NodeId> {
+    match place.slack() {
+        0 => Slack::NONE,
+        slack => Slack::new(slack, !place.is_electing(), place.eligible_leaders.clone()),
     }
 }
 
@@ -313,7 +343,7 @@ impl LeaderSide {
         }
         let may_join = led.replicas.reported(node, end, ends, now().since_start());
         hosted.look_at_replicas(key);
-        if may_join {
+        if may_join || hosted.is_slack_due() {
             self.in_sync.look_at(key);
         }
     }

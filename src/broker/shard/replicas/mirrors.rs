@@ -49,6 +49,7 @@ impl HostedPartition {
     pub(super) fn is_agreed(&self) -> bool {
         let durable_end = self.partition.durable_end();
         let committed = match &self.replicas {
+            ReplicaRole::Led(led) if led.replicas.has_slack() => None,
             ReplicaRole::Led(led) => led.replicas.committed(durable_end, self.in_sync_min(led)),
             ReplicaRole::None | ReplicaRole::Followed(_) => Some(durable_end),
         };

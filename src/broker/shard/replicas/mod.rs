@@ -22,6 +22,7 @@ mod sources;
 
 use std::cell::RefCell;
 
+use streambus_planted as planted;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
 use streambus_rules::partition::{LogTail, Overlap};
@@ -57,7 +58,7 @@ pub(super) enum ReplicaRole {
     /// There are none.
     None,
     /// This core leads the partition.
-    Led(LeaderReplicas),
+    Led(Box<LeaderReplicas>),
     /// Another node leads it.
     Followed(FollowerReplica),
 }
@@ -144,6 +145,8 @@ pub struct Positions {
     pub high_watermark: Offset,
     /// Whether every replica is in the ISR.
     pub all_are_in_sync: bool,
+    /// The end of what the whole ISR has, if the partition has slack.
+    pub held_by_all: Option<Offset>,
 }
 
 /// What a leader tells a follower about a partition.
@@ -205,8 +208,37 @@ impl HostedPartition {
         led.replicas.lag(followers, self.partition.log_end())
     }
 
-    fn in_sync_min(&self, led: &LeaderReplicas) -> usize {
-        self.settings().min_insync_replicas.min(led.count)
+    pub(super) fn in_sync_min(&self, led: &LeaderReplicas) -> usize {
+        let least = self.settings().min_insync_replicas.min(led.count);
+        if planted::on("a-smaller-isr-lowers-the-quorum") {
+            return least.max(
+                led.majority
+                    .map_or(0, |_| led.replicas.in_sync_count() / 2 + 1),
+            );
+        }
+        least.max(led.majority.unwrap_or(0))
+    }
+
+    /// Whether this is a leader that has slack, or may want some.
+    pub(super) fn may_have_slack(&self) -> bool {
+        matches!(&self.replicas, ReplicaRole::Led(led) if led.majority.is_some() || led.replicas.has_slack())
+    }
+
+    /// Whether this is a leader whose slack should change.
+    fn is_slack_due(&self) -> bool {
+        matches!(&self.replicas, ReplicaRole::Led(led) if led.replicas.is_slack_due(self.in_sync_min(led)))
+    }
+
+    /// The end of what the whole ISR has, if that may be below the high watermark.
+    pub(super) fn held_by_all(&self) -> Option<Offset> {
+        match &self.replicas {
+            ReplicaRole::Led(led) if led.replicas.has_slack() => {
+                let held = led.replicas.held_by_all(self.partition.durable_end());
+                Some(held.unwrap_or_default())
+            }
+            ReplicaRole::None | ReplicaRole::Led(_) => None,
+            ReplicaRole::Followed(followed) => followed.leader.held_by_all,
+        }
     }
 
     /// Whether this is a follower whose log continues its leader's.
@@ -249,7 +281,7 @@ impl HostedPartition {
         let committed = match &self.replicas {
             ReplicaRole::None => Some(end),
             // The metadata may be old, and the records of this log not those that count.
-            ReplicaRole::Led(_) if !self.is_proven() => None,
+            ReplicaRole::Led(_) if !self.may_lead() => None,
             ReplicaRole::Led(led) => led.replicas.committed(end, self.in_sync_min(led)),
             ReplicaRole::Followed(followed) => Some(followed.leader.high_watermark.min(end)),
         };
@@ -275,7 +307,7 @@ impl HostedPartition {
         self.durable(key, self.partition.durable_end());
     }
 
-    /// Whether every replica has all committed records.
+    /// Whether every replica is in the ISR.
     pub(super) fn all_replicas_are_in_sync(&self) -> bool {
         match &self.replicas {
             ReplicaRole::None => true,
@@ -289,6 +321,7 @@ impl HostedPartition {
             log_start: self.partition.log_start(),
             high_watermark: self.partition.high_watermark(),
             all_are_in_sync: self.all_replicas_are_in_sync(),
+            held_by_all: self.held_by_all(),
         }
     }
 

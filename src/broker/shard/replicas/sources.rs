@@ -10,6 +10,7 @@ use streambus_rules::partition::Partition;
 use streambus_shards::now;
 use streambus_shards::sync::Notify;
 
+use super::leading::ReplicaCounts;
 use super::{FollowerReplica, LeaderReplicas, Outbox, ReplicaRole};
 use crate::shard::image::CoreImage;
 use crate::shard::parts::BaseParts;
@@ -74,9 +75,12 @@ impl ReplicaSources {
         }
     }
 
-    /// The number of replicas of a partition, without those that a reassignment adds.
-    pub(in crate::shard) fn settled_replicas(&self, key: PartitionKey) -> usize {
-        self.image.settled_replicas(key)
+    pub(in crate::shard) fn replica_counts(&self, key: PartitionKey) -> ReplicaCounts {
+        self.image.with(|image| {
+            let topic = image.topic_by_id(key.topic);
+            let majority = topic.and_then(|topic| image.majority(topic, key.index));
+            (self.image.settled_replicas(key), majority)
+        })
     }
 
     /// What is known of the replicas when a role begins: nothing that was known before.
@@ -100,15 +104,12 @@ impl ReplicaSources {
             return ReplicaRole::None;
         }
         match role {
-            Role::Leader(_) => {
-                let count = self.image.settled_replicas(key);
-                ReplicaRole::Led(LeaderReplicas::new(
-                    place,
-                    count,
-                    partition,
-                    now().since_start(),
-                ))
-            }
+            Role::Leader(_) => ReplicaRole::Led(Box::new(LeaderReplicas::new(
+                place,
+                self.replica_counts(key),
+                partition,
+                now().since_start(),
+            ))),
             Role::Follower(_, leader) => {
                 let cores = self
                     .image

@@ -30,7 +30,8 @@ impl LedGroup {
         mut terms: ShareTerms,
         items: &[ShareItem],
     ) -> Vec<ShareOutcome> {
-        let began = now();
+        // During a long outage of the coordinator, a wait would only hold up the connection.
+        let began = self.refused_since.get().unwrap_or_else(now);
         let (mut writes, mut shares) = (Vec::new(), Vec::new());
         for item in items {
             writes.push(self.acknowledge(&terms, item));

@@ -29,7 +29,7 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::tenant::{joined, split_marked};
 use streambus_rules::shares::SharePartition;
 use streambus_shards::sync::{Notify, either};
-use streambus_shards::{now, sleep, spawn, yield_if_needed};
+use streambus_shards::{Instant, now, sleep, spawn, yield_if_needed};
 use streambus_storage::PartitionKey;
 
 use super::Shard;
@@ -65,6 +65,8 @@ pub(super) struct LedGroup {
     /// The partitions to open or to store, each once.
     unstored: RefCell<VecDeque<Rc<LedShare>>>,
     store_is_due: Notify,
+    /// Since when the coordinator has stored nothing that it was sent.
+    refused_since: Cell<Option<Instant>>,
     letters_are_due: Notify,
     /// When the next lock or delay ends.
     alarm: Cell<Duration>,
@@ -85,6 +87,7 @@ impl LedGroup {
             partitions: RefCell::default(),
             unstored: RefCell::default(),
             store_is_due: Notify::new(),
+            refused_since: Cell::default(),
             letters_are_due: Notify::new(),
             alarm: Cell::new(now().since_start() + TEND_EVERY),
             alarm_moved: Notify::new(),

@@ -49,6 +49,7 @@ impl LedGroup {
                 .map(|(share, entry)| ((share, entry.sequence), entry))
                 .unzip();
             if sent.is_empty() {
+                self.refused_since.set(None);
                 self.store_is_due.notified().await;
                 continue;
             }
@@ -85,6 +86,8 @@ impl LedGroup {
                     }
                 }
             }
+            let since = self.refused_since.get().unwrap_or_else(now);
+            self.refused_since.set(must_retry.then_some(since));
             if must_retry {
                 sleep(RETRY_AFTER).await;
             }

@@ -198,6 +198,7 @@ async fn too_many_copied_producers(shard: Rc<Shard>) {
             log_start: Offset(0),
             high_watermark: Offset(0),
             all_are_in_sync: false,
+            held_by_all: None,
         },
         batches: batches.collect(),
     };

@@ -1,10 +1,13 @@
 //! Asks the controller to change ISRs. Replicas that have everything get into them. Replicas
 //! leave them if they lag behind, if their disk is slow, or if a reassignment no longer needs them.
+//! The slack of a partition follows its ISR.
 
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::LeaderEpoch;
 use streambus_proto::partition::PartitionKey;
 use streambus_rules::partition::replicas::Waits;
 use streambus_shards::sync::either;
@@ -17,7 +20,8 @@ use crate::shard::hosted::Partitions;
 use crate::shard::image::CoreImage;
 use crate::shard::parts::BaseParts;
 use crate::shard::replicas::{Outbox, ReplicaRole};
-use streambus_metadata::{Command, InSyncChange, NodeId, NodeView};
+use streambus_metadata::commands::SetSlack;
+use streambus_metadata::{Command, InSyncChange, NodeId, NodeView, SlackChange};
 
 /// How often each partition is looked at. Replicas that may get into a set are not waited for.
 const EVERY: Duration = Duration::from_secs(1);
@@ -71,9 +75,19 @@ impl InSyncKeeper {
                 due = self.partitions.led_keys();
                 self.count_incomplete(&due).await;
             }
-            let changes = self.changes_wanted(due, session).await;
+            let (slacks, changes) = self.changes_wanted(due, session).await;
+            let leader = self.image.with(NodeView::node);
+            for some in slacks.chunks(CHANGES_MAX) {
+                let (changes, asked) = (some.to_vec(), some.iter());
+                let asked = asked.map(|one| (one.key, one.leader_epoch));
+                let command = SetSlack { leader, changes }.into();
+                self.ask(&controller, command, asked).await;
+            }
             for some in changes.chunks(CHANGES_MAX) {
-                self.change_in_sync(&controller, some).await;
+                let (changes, asked) = (some.to_vec(), some.iter());
+                let asked = asked.map(|one| (one.key(), one.leader_epoch));
+                let command = Command::ChangeInSync { leader, changes };
+                self.ask(&controller, command, asked).await;
             }
         }
     }
@@ -107,7 +121,7 @@ impl InSyncKeeper {
         &self,
         keys: Vec<PartitionKey>,
         session: Duration,
-    ) -> Vec<InSyncChange> {
+    ) -> (Vec<SlackChange>, Vec<InSyncChange>) {
         let at = now();
         let lag_max_ms = self
             .image
@@ -116,21 +130,63 @@ impl InSyncKeeper {
         // The controller may grant longer leases than this node's settings say.
         let longest = self.image.with(|image| image.longest_lease());
         let session = session.max(longest.unwrap_or_default());
-        let mut changes = Vec::new();
+        let (mut slacks, mut changes) = (Vec::new(), Vec::new());
         for key in keys {
+            slacks.extend(self.slack_wanted(key));
             changes.extend(self.change_wanted(key, at, Waits { lag_max, session }));
             yield_if_needed().await;
         }
-        changes
+        (slacks, changes)
+    }
+
+    fn slack_wanted(&self, key: PartitionKey) -> Option<SlackChange> {
+        let mut led = self.partitions.led_mut(key);
+        let led = led.as_deref_mut().filter(|led| led.may_have_slack())?;
+        let ends = (led.partition.durable_end(), led.partition.high_watermark());
+        let ReplicaRole::Led(replicas) = &led.replicas else {
+            return None;
+        };
+        let (mut in_sync_min, is_writable) =
+            (led.in_sync_min(replicas), led.mirror.refusal().is_none());
+        let ReplicaRole::Led(replicas) = &mut led.replicas else {
+            return None;
+        };
+        self.image.with(|image| {
+            let (topic, place) = (image.topic_by_id(key.topic)?, image.place(key)?);
+            let removes_replicas = !unneeded(image, key).is_empty();
+            if removes_replicas {
+                // The reassignment may be the operator's remedy for replicas that are gone.
+                in_sync_min = 1;
+            }
+            replicas.replicas.want_slack(
+                image.majority(topic, key.index).is_some()
+                    && is_writable
+                    && !removes_replicas
+                    && !image.has_better_leader(key),
+            );
+            let slack = replicas.replicas.wanted_slack(ends, in_sync_min)?;
+            Some(SlackChange {
+                key,
+                leader_epoch: place.leader_epoch,
+                partition_epoch: place.partition_epoch,
+                replicas: u8::try_from(slack).unwrap_or(u8::MAX),
+            })
+        })
     }
 
     fn change_wanted(&self, key: PartitionKey, at: Instant, waits: Waits) -> Option<InSyncChange> {
         let mut led = self.partitions.led_mut(key)?;
+        // A wait for a follower outside the ISR may have ended at the last look.
+        led.look_at_replicas(key);
         led.tell_positions(key);
         let ends = (led.partition.log_end(), led.partition.high_watermark());
         let leader_epoch = led.partition.leader_epoch();
         let can_spare = led.has_enough_replicas();
-        let in_sync_min = led.settings().min_insync_replicas;
+        let ReplicaRole::Led(replicas) = &led.replicas else {
+            return None;
+        };
+        let in_sync_min = led.in_sync_min(replicas);
+        let in_sync_min = in_sync_min.max(led.settings().min_insync_replicas);
         let ReplicaRole::Led(replicas) = &mut led.replicas else {
             return None;
         };
@@ -146,6 +202,9 @@ impl InSyncKeeper {
             };
             replicas.replicas.prefer(place.replicas.first()?.node);
             let mut released = unneeded(image, key);
+            if !planted::on("remove-replicas-with-slack") && replicas.replicas.has_slack() {
+                released.clear();
+            }
             if released.is_empty() {
                 released.extend(image.slow_replica(key, place, in_sync_min));
             }
@@ -175,11 +234,13 @@ impl InSyncKeeper {
         })
     }
 
-    async fn change_in_sync(&self, controller: &impl Submit, changes: &[InSyncChange]) {
-        let command = Command::ChangeInSync {
-            leader: self.image.with(NodeView::node),
-            changes: changes.to_vec(),
-        };
+    /// Sends a command about these partitions. Their leaders may ask again after it.
+    async fn ask(
+        &self,
+        controller: &impl Submit,
+        command: Command,
+        asked: impl Iterator<Item = (PartitionKey, LeaderEpoch)>,
+    ) {
         let decision = controller.submit(command).await;
         let is_unknown = decision.is_err_and(|refusal| {
             matches!(
@@ -187,13 +248,9 @@ impl InSyncKeeper {
                 ErrorCode::RequestTimedOut | ErrorCode::NotController
             )
         });
-        for change in changes {
-            let key = PartitionKey {
-                topic: change.topic,
-                index: change.index,
-            };
+        for (key, leader_epoch) in asked {
             if let Some(mut led) = self.partitions.led_mut(key)
-                && led.partition.leader_epoch() == change.leader_epoch
+                && led.partition.leader_epoch() == leader_epoch
                 && let ReplicaRole::Led(replicas) = &mut led.replicas
             {
                 replicas.replicas.answered();

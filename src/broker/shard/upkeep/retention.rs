@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_planted as planted;
 use streambus_proto::ids::Offset;
 use streambus_shards::{now, sleep, yield_if_needed};
 use streambus_storage::{CleanPolicy, PartitionKey};
@@ -138,7 +139,11 @@ fn clean(
         delete_retention_ms: settings.delete_retention_ms.saturating_add(jump_ms),
         keeps_tombstones: is_moving || !hosted.all_replicas_are_in_sync(),
     };
-    let decided = hosted.partition.last_stable_offset();
+    let mut decided = hosted.partition.last_stable_offset();
+    // A follower that lags within the ISR must still get each tombstone and marker.
+    if !planted::on("clean-ahead-of-the-slowest") && !policy.keeps_tombstones {
+        decided = decided.min(hosted.held_by_all().unwrap_or(decided));
+    }
     hosted.lane().clean(key, policy, decided, now_ms);
 }
 

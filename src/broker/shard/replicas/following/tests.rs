@@ -117,6 +117,7 @@ fn an_empty_replica_forgets_the_epoch_of_its_deleted_records() {
                 log_start: Offset(1),
                 high_watermark: Offset(1),
                 all_are_in_sync: true,
+                held_by_all: None,
             },
             batches: Vec::new(),
         };

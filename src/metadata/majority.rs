@@ -1,0 +1,193 @@
+//! The controller's part of `commit.quorum=majority`. `streambus_rules::partition::majority` has
+//! the rules and their reasons.
+
+use std::collections::BTreeSet;
+
+use rkyv::{Archive, Deserialize, Serialize};
+use streambus_planted as planted;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::LeaderEpoch;
+use streambus_proto::partition::PartitionKey;
+use streambus_settings::caching::{self, WRITE_CACHING};
+use streambus_settings::layers::ConfigMap;
+use streambus_settings::quorum::{
+    COMMIT_QUORUM, INTERNAL_COMMIT_QUORUM, REPLICAS_MIN, asks_for_majority,
+};
+
+use crate::derived::AsPlain;
+use crate::{
+    Change, ConfigScope, Decide, FOURTH_VERSION, Image, NodeFile, NodeId, PartitionPlace, Refusal,
+    Topic,
+};
+
+#[cfg(test)]
+mod tests;
+
+/// How many of the replicas in the ISR and the eligible ones may lack a committed record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PlacedSlack {
+    /// Never 0.
+    pub replicas: u8,
+    /// The epoch of the leader that has set it.
+    pub leader_epoch: LeaderEpoch,
+}
+
+impl PartitionPlace {
+    /// The replicas that count in an election.
+    pub fn members(&self) -> impl Iterator<Item = NodeId> {
+        self.in_sync.iter().chain(&self.eligible_leaders).copied()
+    }
+
+    /// How many members may lack a committed record.
+    pub fn slack(&self) -> usize {
+        self.slack.map_or(0, |slack| slack.replicas.into())
+    }
+
+    /// Whether the leader must still compare logs, or has not yet renewed the slack.
+    pub fn is_electing(&self) -> bool {
+        self.slack
+            .is_some_and(|slack| slack.leader_epoch != self.leader_epoch)
+    }
+}
+
+impl Image {
+    /// Whether a topic asks for commits on a majority.
+    pub fn asks_for_majority(&self, topic: &Topic) -> bool {
+        asks_for_majority(&topic.configs, COMMIT_QUORUM).unwrap_or_else(|| {
+            let cluster = self.broker_configs(ConfigScope::Cluster);
+            cluster.is_some_and(is_asked_for_internal) && topic.is_internal()
+        })
+    }
+
+    /// The majority of a partition's replicas, if it commits on one.
+    pub fn majority(&self, topic: &Topic, index: i32) -> Option<usize> {
+        let replicas = || self.settled_replicas(topic.id, index);
+        let replicas = self.asks_for_majority(topic).then(replicas)?;
+        (replicas >= REPLICAS_MIN).then_some(replicas / 2 + 1)
+    }
+
+    /// Whether too few members are in service to find all committed records.
+    pub fn lacks_members(&self, place: &PartitionPlace) -> bool {
+        let serves = |node: &NodeId| self.replica_serves(place, *node);
+        place.is_electing() && place.members().filter(serves).count() <= place.slack()
+    }
+
+    /// Whether the members in service would still have each committed record without this node.
+    pub fn can_spare(&self, place: &PartitionPlace, node: NodeId) -> bool {
+        if planted::on("spare-a-needed-member") {
+            return true;
+        }
+        let others = place.members().filter(|other| *other != node);
+        let serving = others.filter(|other| self.replica_serves(place, *other));
+        serving.count() > place.slack()
+    }
+}
+
+pub(crate) fn is_asked_for_internal(cluster: &ConfigMap) -> bool {
+    asks_for_majority(cluster, INTERNAL_COMMIT_QUORUM) == Some(true)
+}
+
+/// Checks the settings of a topic with this many replicas.
+pub(crate) fn check_topic(
+    image: &Image,
+    configs: &ConfigMap,
+    replicas: usize,
+) -> Result<(), Refusal> {
+    let Some(is_asked) = asks_for_majority(configs, COMMIT_QUORUM) else {
+        return Ok(());
+    };
+    image.require_version(FOURTH_VERSION)?;
+    let why = if is_asked && caching::is_asked(configs) {
+        format!("can't be combined with {WRITE_CACHING}=true; choose one of them")
+    } else if is_asked && replicas < REPLICAS_MIN {
+        format!(
+            "needs {REPLICAS_MIN} replicas on different nodes, not {replicas}; add replicas, or use {COMMIT_QUORUM}=all"
+        )
+    } else {
+        return Ok(());
+    };
+    let message = format!("{COMMIT_QUORUM}=majority {why}");
+    Err(Refusal::new(ErrorCode::InvalidConfig, message))
+}
+
+/// Checks the settings of the cluster or of a node.
+pub(crate) fn check_brokers(
+    image: &Image,
+    scope: ConfigScope,
+    configs: &ConfigMap,
+) -> Result<(), Refusal> {
+    if !configs.contains_key(INTERNAL_COMMIT_QUORUM) {
+        return Ok(());
+    }
+    if scope != ConfigScope::Cluster {
+        let message =
+            format!("{INTERNAL_COMMIT_QUORUM} can't hold for one broker; set it for the cluster");
+        return Err(Refusal::new(ErrorCode::InvalidRequest, message));
+    }
+    image.require_version(FOURTH_VERSION)
+}
+
+/// A leader sets the slack of its partitions. Their eligible replicas stop being members.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct SetSlack {
+    /// The leader.
+    pub leader: NodeId,
+    /// One for each partition. Those that have changed meanwhile stay as they are.
+    pub changes: Vec<SlackChange>,
+}
+
+/// See [`SetSlack`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct SlackChange {
+    /// The partition.
+    #[rkyv(with = AsPlain)]
+    pub key: PartitionKey,
+    /// The epoch in which the node leads it.
+    #[rkyv(with = AsPlain)]
+    pub leader_epoch: LeaderEpoch,
+    /// The epoch of the place that the leader knows.
+    pub partition_epoch: i32,
+    /// The new slack.
+    pub replicas: u8,
+}
+
+impl Decide for SetSlack {
+    const MAY_REPEAT: bool = true;
+
+    fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
+        let change = |wanted: &SlackChange| {
+            let (place, replicas) = (image.place(wanted.key)?, wanted.replicas);
+            let is_sound = place.leader == self.leader
+                && place.leader_epoch == wanted.leader_epoch
+                && place.partition_epoch == wanted.partition_epoch
+                && usize::from(replicas) < place.in_sync.len();
+            let (id, index, mut place) = (wanted.key.topic, wanted.key.index, place.touched());
+            place.eligible_leaders.clear();
+            place.slack = (replicas > 0).then_some(PlacedSlack {
+                replicas,
+                leader_epoch: place.leader_epoch,
+            });
+            is_sound.then_some(Change::PartitionChanged { id, index, place })
+        };
+        let mut seen = BTreeSet::new();
+        let changes = self.changes.iter().filter(|one| seen.insert(one.key));
+        Ok(changes.filter_map(change).collect())
+    }
+}
+
+#[cfg(test)]
+impl crate::derived::Golden for SetSlack {
+    const BYTES: &'static [u8] = b"n\x00\'\x00\x00\x00\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x00\x00\x00\x00\x04\x00\x00\x00\x05\x00\x00\x00\x01\x03\x00\xe1\xff\xff\xff\x01\x00\x00\x00";
+
+    fn sample() -> SetSlack {
+        SetSlack {
+            leader: NodeId(3),
+            changes: vec![SlackChange {
+                key: crate::test_cluster::KEY,
+                leader_epoch: LeaderEpoch(4),
+                partition_epoch: 5,
+                replicas: 1,
+            }],
+        }
+    }
+}
