@@ -8,6 +8,10 @@ use std::path::{Path, PathBuf};
 
 use crate::sim::{disk as simulated, world};
 
+/// A killed holder gets five seconds to free its memory and its lock.
+const EXIT_LOOKS_MAX: u32 = 500;
+const EXIT_LOOK_EVERY: std::time::Duration = std::time::Duration::from_millis(10);
+
 /// A locked directory. The lock ends when this is dropped or the process ends, for whatever reason.
 /// A direct write may last longer: see `disk::has_writer`.
 #[derive(Debug)]
@@ -137,23 +141,35 @@ fn lock_as_reader(directory: &Path, refused: io::Error) -> Result<Option<DirLock
 /// Locks the open lock file of a directory. If it is already locked, the error names the holder.
 fn flock(file: &mut File, how: libc::c_int, directory: &Path) -> Result<(), LockError> {
     let path = directory.to_path_buf();
-    // SAFETY: plain call on an open descriptor.
-    if unsafe { libc::flock(file.as_raw_fd(), how | libc::LOCK_NB) } == 0 {
-        return Ok(());
+    let (mut holder, mut known) = (String::new(), false);
+    for _ in 0..EXIT_LOOKS_MAX {
+        // SAFETY: plain call on an open descriptor.
+        if unsafe { libc::flock(file.as_raw_fd(), how | libc::LOCK_NB) } == 0 {
+            return io::Seek::rewind(file).map_err(|error| LockError::Io { path, error });
+        }
+        let error = io::Error::last_os_error();
+        if error.kind() != io::ErrorKind::WouldBlock {
+            return Err(LockError::Io { path, error });
+        }
+        known = file.read_to_string(&mut holder).is_ok() && !holder.trim().is_empty();
+        if !known || !is_exiting(holder.trim()) {
+            break;
+        }
+        std::thread::sleep(EXIT_LOOK_EVERY);
     }
-    let error = io::Error::last_os_error();
-    if error.kind() != io::ErrorKind::WouldBlock {
-        return Err(LockError::Io { path, error });
-    }
-    let mut holder = String::new();
-    let read = file.read_to_string(&mut holder);
-    let known = read.is_ok() && !holder.trim().is_empty();
     let holder = if known {
         holder.trim().to_owned()
     } else {
         "unknown".to_owned()
     };
     Err(LockError::Held { path, holder })
+}
+
+/// Whether the main thread of a process has ended. Its other threads keep the lock a little longer.
+fn is_exiting(process: &str) -> bool {
+    let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
+    stat.rsplit_once(") ")
+        .is_some_and(|(_, rest)| rest.starts_with('Z'))
 }
 
 #[cfg(test)]

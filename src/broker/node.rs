@@ -46,7 +46,7 @@ pub use self::late_writes::{LateWrite, await_late_writes};
 pub use self::listeners::{TakenAddresses, take_listeners};
 use self::locks::refuse_in_use;
 pub use self::prepare::{LANE_PREFIX, METADATA_DIR, PreparedNode, Start, Surroundings, prepare};
-pub use self::rejoin::prepare_rejoin;
+pub use self::rejoin::{prepare_rejoin, undo_rejoin};
 pub use self::repair::{RepairError, mark_repaired, repair_lane};
 use crate::config::{CONTROL_CPU_FILE, CorePlan, Topology, choose_io, executor_count};
 use crate::kafka::Guard;
@@ -107,6 +107,8 @@ pub struct Ready {
     pub data_dirs: Vec<PathBuf>,
     /// Those of them that had no data of this node before this start.
     pub new_dirs: Vec<PathBuf>,
+    /// Those whose disks have failed, or are not mounted.
+    pub failed_dirs: Vec<PathBuf>,
     /// The listeners that accept connections.
     pub listeners: Vec<ReadyListener>,
     /// The admin HTTP address, if it is on.

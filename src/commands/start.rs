@@ -120,6 +120,7 @@ fn start_debug(loaded: &LoadedConfig, node: &NodeHandles) -> Result<DebugService
         super::config::as_json(shown),
         &standard_variable,
         &node.registry,
+        streambus_shards::polls::take_longest_poll,
     )
     .map_err(|error| error.to_string())
 }
@@ -220,6 +221,8 @@ fn banner(ready: &Ready, plan: &CorePlan, io: &str, program: &str, has_console: 
     for directory in &ready.data_dirs {
         let note = if ready.new_dirs.contains(directory) {
             " (new: if it should have data, stop the node and mount its disk)"
+        } else if ready.failed_dirs.contains(directory) {
+            " (failed or not mounted: its replicas are offline)"
         } else {
             ""
         };
@@ -322,6 +325,7 @@ mod tests {
             memtables_kept_bytes: 100 << 20,
             data_dirs: vec!["./streambus-data".into()],
             new_dirs: Vec::new(),
+            failed_dirs: Vec::new(),
             listeners: vec![
                 ReadyListener {
                     name: "main".to_owned(),

@@ -61,6 +61,9 @@ struct Inspect {
     /// the settings file
     #[argh(option)]
     config: Option<String>,
+    /// a setting as SECTION.KEY=VALUE, as for start; may be repeated
+    #[argh(option)]
+    set: Vec<String>,
     /// list each record of the write-ahead log too
     #[argh(switch)]
     records: bool,
@@ -80,6 +83,9 @@ struct Verify {
     /// the settings file
     #[argh(option)]
     config: Option<String>,
+    /// a setting as SECTION.KEY=VALUE, as for start; may be repeated
+    #[argh(option)]
+    set: Vec<String>,
     /// text or json
     #[argh(option, default = "Format::Text")]
     format: Format,
@@ -96,6 +102,9 @@ struct Repair {
     /// the settings file
     #[argh(option)]
     config: Option<String>,
+    /// a setting as SECTION.KEY=VALUE, as for start; may be repeated
+    #[argh(option)]
+    set: Vec<String>,
     /// repair
     #[argh(switch)]
     yes: bool,
@@ -126,7 +135,12 @@ impl StorageCommand {
 }
 
 fn inspect(verb: &Inspect) -> Result<u8, CommandFailure> {
-    let directory = Directory::open(verb.data_dir.as_deref(), verb.config.as_deref(), false)?;
+    let directory = Directory::open(
+        verb.data_dir.as_deref(),
+        verb.config.as_deref(),
+        &verb.set,
+        false,
+    )?;
     let mut lines = Lines {
         text: String::new(),
         format: verb.format,
@@ -154,14 +168,35 @@ fn inspect(verb: &Inspect) -> Result<u8, CommandFailure> {
 }
 
 fn verify(verb: &Verify) -> Result<u8, CommandFailure> {
-    let directory = Directory::open(verb.data_dir.as_deref(), verb.config.as_deref(), false)?;
+    let directory = Directory::open(
+        verb.data_dir.as_deref(),
+        verb.config.as_deref(),
+        &verb.set,
+        false,
+    )?;
     let report = directory.examine("verifying")?;
     said(&report.shown(verb.format, None))?;
     Ok(report.exit_code())
 }
 
 fn repair(verb: &Repair) -> Result<u8, CommandFailure> {
-    let directory = Directory::open(verb.data_dir.as_deref(), verb.config.as_deref(), true)?;
+    let directory = Directory::open(
+        verb.data_dir.as_deref(),
+        verb.config.as_deref(),
+        &verb.set,
+        true,
+    )?;
+    if let Some(path) = directory
+        .unmounted
+        .as_ref()
+        .filter(|_| !directory.missing.is_empty())
+    {
+        let line = format!(
+            "{} does not exist, and data.must_exist is true, so nothing was changed; mount its disk, or create the directory if the disk is new",
+            path.display()
+        );
+        return Err(CommandFailure(line, EXIT_UNREAD));
+    }
     let mut report = directory.examine("verifying")?;
     if report.is_sound() || !verb.yes {
         let note = (!report.is_sound()).then_some(
@@ -210,6 +245,8 @@ struct Directory {
     metadata: Result<Option<(Identity, Image)>, MetadataFault>,
     /// See [`DirectoryReport::missing`].
     missing: Vec<(PathBuf, usize)>,
+    /// A listed directory that does not exist, although the settings say that it must.
+    unmounted: Option<PathBuf>,
     _locks: Vec<DirLock>,
 }
 
@@ -217,17 +254,19 @@ impl Directory {
     fn open(
         data_dir: Option<&str>,
         config: Option<&str>,
+        settings: &[String],
         changes: bool,
     ) -> Result<Self, CommandFailure> {
         let usage = |line: String| CommandFailure(line, EXIT_USAGE);
         let flags = SettingFlags::of("--data-dir", "data.dir", data_dir);
+        let flags = flags.with_settings(settings).map_err(usage)?;
         let config = flags.load(config).map_err(usage)?.config;
         choose_io(&config, 1).map_err(|error| CommandFailure(error.to_string(), EXIT_UNREAD))?;
         let path = PathBuf::from(&config.data.dir);
         let mut disks = Disks::find(&config.data).map_err(|error| usage(error.to_string()))?;
         if config.data.dirs.0.is_empty() && !disks.missing().is_empty() {
             return Err(usage(format!(
-                "{} is one of several data directories; name all in data.dirs, with --config or STREAMBUS_DATA__DIRS",
+                "{} is one of several data directories; name all in data.dirs, with --config, --set or STREAMBUS_DATA__DIRS",
                 path.display()
             )));
         }
@@ -268,6 +307,9 @@ impl Directory {
             lanes,
             metadata,
             missing,
+            unmounted: { disks.directories() }
+                .find(|one| config.data.must_exist && !disk::exists(one))
+                .map(PathBuf::from),
             _locks: locks,
         })
     }

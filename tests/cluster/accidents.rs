@@ -55,6 +55,47 @@ fn no_directory_is_created_if_they_must_exist() {
         fs::create_dir_all(site.path(disk).join("d")).unwrap();
     }
     site.launch(0, command()).stop();
+    // Nor does a repair put empty lanes on a bare mount point.
+    fs::rename(site.path("b"), site.path("away")).unwrap();
+    let [a, b] = ["a/d", "b/d"].map(|name| site.path(name).display().to_string());
+    let repair = format!("storage repair --set data.must_exist=true --set data.dirs={a},{b} --yes");
+    let said = site.run(&repair).errors;
+    assert!(said.contains("b/d does not exist"), "{said}");
+    assert!(!site.path("b").exists());
+    let said = site
+        .run(&format!("storage verify --set data.dirs=[\"{a},x\"]"))
+        .errors;
+    assert!(said.contains("paths without commas"), "{said}");
+}
+
+#[test]
+fn a_rejoin_that_the_cluster_refuses_is_taken_back() {
+    let site = Site::new(PROGRAM);
+    let [first, _second, third] = nodes::start_all(&site);
+    let run = |line: &str, input: &str| {
+        let words: Vec<&str> = line.split(' ').collect();
+        good(first.core, &words, input.as_bytes())
+    };
+    run(
+        "topic create lines --partitions=1 --replication-factor=1",
+        "",
+    );
+    run("topic produce lines", "a\nb\nc\n");
+    run("partition move lines 0 --to-nodes=2", "");
+    let moved = ["cluster", "health", "--watch", "--exit-when-healthy"];
+    run(&moved.join(" "), "");
+    good(third.core, &moved, b"");
+    third.stop();
+    let rejoin = format!("storage rejoin --data-dir {}", site.data(2).display());
+    let said = site.run(&format!("{rejoin} --yes")).out;
+    assert!(said.contains("such as lines-0"), "{said}");
+    let settings = format!("node.cores=1 {}", site.membership(2));
+    let (_, said) = reported(&mut site.node_command(None, 2, &settings));
+    assert!(said.contains("--undo"), "{said}");
+    let undo = || site.run(&format!("{rejoin} --undo"));
+    assert!(undo().out.contains("starts as it was"));
+    assert!(undo().errors.contains("nothing was changed"));
+    assert_eq!(consumed(&nodes::start(&site, 2)).len(), 3);
 }
 
 #[test]

@@ -80,6 +80,12 @@ fn a_node_outlives_its_disk_which_then_returns_or_is_healed() {
     );
     ask(&format!("disk drain 0 {second}"));
     shows("online, cordoned 0");
+    // Nothing writes to it now.
+    volume.fail().unwrap();
+    shows("failed, cordoned 0");
+    volume.mount_again(|| first.stop()).unwrap();
+    let first = site.member(0, &two);
+    shows("online, cordoned 0");
     ask(&format!("disk uncordon 0 {second}"));
     ask(&format!("disk drain 0 {}", site.data(0).display()));
     ask(&format!("disk uncordon 0 {}", site.data(0).display()));

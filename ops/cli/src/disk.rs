@@ -179,6 +179,11 @@ impl DrainDisk {
                 planned::copied(&moves),
             );
             eprintln!("{partitions} would move{copied}; run it without --dry-run");
+            let left = disk.disk().replica_count.saturating_sub(moves.len() as u64);
+            if left > 0 {
+                let left = count(left, "replica");
+                eprintln!("{left} would stay, because there is no leader to copy from");
+            }
             return Ok(());
         }
         disk.set_cordoned(&mut client, true)?;

@@ -81,7 +81,8 @@ fn stop(name: &str, line: &CommandLine<'_>, exit: &EarlyExit) -> Stop {
     if word == "--profile" {
         return Stop::Usage(format!("{name}: give --profile once, with a name"));
     }
-    let remedy = match closest(word, &known) {
+    // It confirms what can't be undone, so nobody should add it by a guess.
+    let remedy = match closest(word, &known).filter(|near| *near != "--yes") {
         Some(known) => format!("did you mean {known}?"),
         None => format!("see `{command} --help`"),
     };

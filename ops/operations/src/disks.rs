@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use streambus_client::blocking::{Client, ConfigChange, ConfigOperation, ConfigResource, NodeDisk};
+use streambus_client::error::ClientError;
 use streambus_settings::cluster::CORDONED;
 use streambus_settings::units::count;
 
@@ -11,6 +12,8 @@ use crate::mover::carry_out;
 use crate::nodes::Node;
 use crate::survey::{Plan, Survey};
 use crate::{ErrorKind, Hint, PlannedReassignment, Result, Watcher};
+
+const TOO_OLD: &str = "its release does not report disks; upgrade it";
 
 /// The disks of all nodes, as far as they answer.
 #[derive(Debug, Default)]
@@ -33,6 +36,9 @@ pub fn list(client: &mut Client) -> Result<ClusterDisks> {
             Ok(disks) => found
                 .disks
                 .extend(disks.into_iter().map(|it| (node.number, it))),
+            Err(ClientError::Unsupported(_)) => {
+                found.missing.push((node.number, TOO_OLD.to_owned()));
+            }
             Err(error) if error.code().is_some_and(|code| !code.is_retriable()) => {
                 return Err(error.into());
             }
@@ -55,6 +61,10 @@ impl ChosenDisk {
     pub fn find(client: &mut Client, node: i32, directory: &str) -> Result<ChosenDisk> {
         let node = Node::find(client, node)?;
         node.check_runs()?;
+        if client.cluster_version()? < Some(4) {
+            let message = "this needs cluster version 4; upgrade all nodes, and finalize";
+            return Err(ErrorKind::Conflict.because(message.to_owned()));
+        }
         let (number, all) = (node.number, client.node_disks(node.brokers[0].id, false)?);
         let Some(at) = all
             .iter()
@@ -72,10 +82,6 @@ impl ChosenDisk {
                 "node {number} has only this data directory; decommission the node instead"
             );
             return Err(ErrorKind::Conflict.because(message));
-        }
-        if client.cluster_version()? < Some(4) {
-            let message = "this needs cluster version 4; upgrade all nodes, and finalize";
-            return Err(ErrorKind::Conflict.because(message.to_owned()));
         }
         Ok(ChosenDisk { node, all, at })
     }
@@ -114,7 +120,21 @@ impl ChosenDisk {
     /// The moves that would empty it. Changes nothing.
     pub fn plan(&self, client: &mut Client) -> Result<Vec<PlannedReassignment>> {
         let survey = Survey::take(client)?;
-        Ok(survey.named(&self.left(&survey)?))
+        let node = survey.node_of(self.node.ids.start);
+        let here = { survey.partitions.iter() }
+            .filter(|it| node.is_some_and(|node| it.disks.contains(&(node, self.at))));
+        let (seen, moves) = (here.count() as u64, survey.named(&self.left(&survey)?));
+        // Replicas may have moved since the disk was found.
+        let now = ChosenDisk::find(client, self.node.number, &self.disk().path)?;
+        let all = now.disk().replica_count.min(self.disk().replica_count);
+        if seen < all {
+            return Err(ErrorKind::Forbidden.because(format!(
+                "{} has {}, and the user sees {seen}; a drain needs the right to describe their topics",
+                self.disk().path,
+                count(all, "replica")
+            )));
+        }
+        Ok(moves)
     }
 
     /// Moves the replicas of a cordoned disk away, and waits for that.
@@ -147,7 +167,7 @@ impl ChosenDisk {
         let mut planned = layout.drained(node, self.at).map_err(|short| {
             let name = &survey.partitions[short.partition].name;
             ErrorKind::Conflict.because(format!(
-                "no other disk of node {number} and no further node has room for {name}; add a disk or a node, or delete records"
+                "no other disk of node {number} and no further node may take {name}: each is cordoned, has failed or lacks room; uncordon a disk, free space, or add a node"
             ))
         })?;
         let has_failed = survey.disks[node][self.at].state == "failed";

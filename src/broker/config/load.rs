@@ -114,6 +114,14 @@ fn judge<'a>(
     let setting = setting.ok_or_else(|| unknown(assignment))?;
     let key = setting.file.map_or("", |file| file.key);
     let text = assignment.raw.as_text(key, setting.kind);
+    if assignment.path == "data.dirs" && assignment.raw.has_item_with_comma() {
+        return Err(ConfigError::Value {
+            path: assignment.path.clone(),
+            value: assignment.raw.to_string(),
+            origin: assignment.origin.clone(),
+            wants: "an array of paths without commas".to_owned(),
+        });
+    }
     match text.filter(|text| setting.accepts(text)) {
         Some(text) => Ok((setting, text)),
         None => Err(ConfigError::Value {

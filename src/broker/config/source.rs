@@ -98,6 +98,16 @@ impl Raw {
     /// A table that sets nothing.
     pub(super) const EMPTY_TABLE: Raw = Raw::Other("table");
 
+    /// Whether it is an array with an item that its text would split in two.
+    pub(super) fn has_item_with_comma(&self) -> bool {
+        match self {
+            Raw::List(items) => items.iter().any(|item| item.contains(',')),
+            Raw::Text(text) => DeValue::parse(text.trim())
+                .is_ok_and(|value| read_value(&value).has_item_with_comma()),
+            _ => false,
+        }
+    }
+
     /// The value of the setting `key` as text without a unit, or `None` if it is not of this type.
     pub(super) fn as_text(&self, key: &str, kind: Kind) -> Option<String> {
         // TOML lets digits be grouped by `_`; so may variables and flags.

@@ -8,7 +8,7 @@ use streambus_metadata::commands::ReportDisks;
 use streambus_metadata::{DiskState, FOURTH_VERSION, NodeView};
 use streambus_rules::slow_disks::SlowDisks;
 use streambus_shards::sync::either;
-use streambus_shards::{DiskError, disk, now, sleep};
+use streambus_shards::{File, OpenOptions, now, sleep, timeout};
 
 use super::prepare::Start;
 use crate::control::Submit;
@@ -16,47 +16,57 @@ use crate::shard::Shard;
 use crate::shard::asks::{DiskTimes, LookAtDisks};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// A disk has failed after this many errors in a row. One may be transient.
+const REFUSALS_MAX: u32 = 3;
 
 /// Runs on core 0 until the node stops.
 pub(super) async fn keep_watching(start: Arc<Start>, shard: Rc<Shard>) {
     let (disks, mut slow) = (&start.disks, SlowDisks::of_one_node());
     let mut states = vec![DiskState::Sound; disks.directories().len()];
-    let mut failed = disks.failed();
+    let (mut failed, mut refusals) = (disks.failed(), vec![0; states.len()]);
     while !shard.lifecycle.is_stopping() {
-        if shard.image(|image| image.version()) >= FOURTH_VERSION {
-            let answers = shard
-                .ask_all(&LookAtDisks {
-                    stop: failed.clone(),
-                })
-                .await;
-            let Ok(answers) = answers.into_iter().collect::<Result<Vec<_>, _>>() else {
-                return;
-            };
-            let mut times = DiskTimes::of_all(answers);
+        if shard.image(|image| image.version()) < FOURTH_VERSION {
+            // A drain may follow the upgrade at once.
+            let upgraded = shard.reaches_version(FOURTH_VERSION);
+            either(upgraded, shard.lifecycle.stop_began()).await;
+            continue;
+        }
+        let answers = shard
+            .ask_all(&LookAtDisks {
+                stop: failed.clone(),
+            })
+            .await;
+        let Ok(answers) = answers.into_iter().collect::<Result<Vec<_>, _>>() else {
+            return;
+        };
+        let mut times = DiskTimes::of_all(answers);
+        for (nth, file) in disks.owner_files() {
             // A disk without writes shows its end only here.
-            let asked = disks.directories().map(disk::space).enumerate().skip(1);
-            let dead =
-                asked.filter(|(_, space)| space.as_ref().is_err_and(DiskError::is_of_medium));
-            times.failed.extend(dead.map(|(nth, _)| nth));
-            if let Some(new) = times.failed.iter().find(|nth| !failed.contains(nth)) {
-                // All cores stop using it before other nodes may lead.
-                failed.push(*new);
-                continue;
-            }
-            for nth in &failed {
-                disks.fail(
-                    *nth,
-                    "a write has failed, or its file system does not answer",
-                );
-            }
-            for (nth, time) in times.commits {
-                let is_slow = slow.reported(nth, time, now().since_start());
-                judge(&start, (nth, &mut states[nth]), is_slow, time);
-            }
-            if let Some(report) = shard.image(|image| news(&start, image, &states)) {
-                // After a refusal, the next look reports again.
-                let _ = shard.submit(report.into()).await;
-            }
+            let opened = timeout(LOOK_EVERY, File::open(&file, OpenOptions::default())).await;
+            let is_refused = matches!(opened, Ok(Err(error)) if error.is_of_device());
+            refusals[nth] = if is_refused { refusals[nth] + 1 } else { 0 };
+            times
+                .failed
+                .extend((refusals[nth] >= REFUSALS_MAX).then_some(nth));
+        }
+        if let Some(new) = times.failed.iter().find(|nth| !failed.contains(nth)) {
+            // All cores stop using it before other nodes may lead.
+            failed.push(*new);
+            continue;
+        }
+        for nth in &failed {
+            disks.fail(
+                *nth,
+                "a write has failed, or its file system does not answer",
+            );
+        }
+        for (nth, time) in times.commits {
+            let is_slow = slow.reported(nth, time, now().since_start());
+            judge(&start, (nth, &mut states[nth]), is_slow, time);
+        }
+        if let Some(report) = shard.image(|image| news(&start, image, &states)) {
+            // After a refusal, the next look reports again.
+            let _ = shard.submit(report.into()).await;
         }
         let has_more = || (shard.space.failed().len() > failed.len()).then_some(());
         either(shard.lifecycle.watch_cluster(has_more), sleep(LOOK_EVERY)).await;

@@ -313,7 +313,8 @@ impl Disks {
         self.home().join(format!("{ID_PREFIX}{lane}"))
     }
 
-    fn owner_files(&self) -> impl Iterator<Item = (usize, PathBuf)> {
+    /// A file on each further disk that works, with the position of the disk.
+    pub(super) fn owner_files(&self) -> impl Iterator<Item = (usize, PathBuf)> {
         let further = self.all.iter().enumerate().skip(1);
         let working = further.filter(|(_, one)| !one.has_failed());
         working.map(|(nth, one)| (nth, one.path.join(OWNER)))

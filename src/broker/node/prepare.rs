@@ -525,6 +525,7 @@ impl Start {
             lanes: self.lanes,
             data_dirs: self.disks.directories().map(PathBuf::from).collect(),
             new_dirs: self.disks.new_directories().map(PathBuf::from).collect(),
+            failed_dirs: self.disks.failed_directories().map(PathBuf::from).collect(),
             listeners: self
                 .listeners
                 .iter()

@@ -42,8 +42,7 @@ pub async fn prepare_rejoin(
         let added = holes.map_err(RepairError::Note)?.add(&lost).await;
         added.map_err(RepairError::Note)?;
     }
-    let names = (1..=u32::MAX).map(|nth| directory.join(format!("former-{METADATA_DIR}-{nth}")));
-    let aside = names.into_iter().find(|path| !disk::exists(path));
+    let aside = numbered(directory, "former").find(|path| !disk::exists(path));
     let aside = aside.expect("a directory has fewer files");
     let moved = async {
         let text = format!("{} {}", identity.node.0, identity.cluster_id);
@@ -51,10 +50,40 @@ pub async fn prepare_rejoin(
         disk::rename(&directory.join(METADATA_DIR), &aside).await?;
         disk::sync_dir(directory).await
     };
-    let failed =
-        |error: DiskError| RepairError::Note(format!("{error}; make it writable and try again"));
-    moved.await.map_err(failed)?;
+    moved.await.map_err(|error| failed(&error))?;
     Ok(aside)
+}
+
+/// Takes [`prepare_rejoin`] back. Returns `false` if there is nothing to take back, or if the
+/// cluster has accepted the node.
+///
+/// # Errors
+/// If the directory can't be changed.
+pub async fn undo_rejoin(directory: &Path) -> Result<bool, RepairError> {
+    let former = numbered(directory, "former").take_while(|path| disk::exists(path));
+    let (mark, metadata) = (directory.join(REJOIN), directory.join(METADATA_DIR));
+    let Some(former) = former.last().filter(|_| disk::exists(&mark)) else {
+        return Ok(false);
+    };
+    let moved = async {
+        // A start that the cluster has refused may have begun new metadata.
+        if disk::exists(&metadata) {
+            let aside = numbered(directory, "refused").find(|path| !disk::exists(path));
+            disk::rename(&metadata, &aside.expect("a directory has fewer files")).await?;
+        }
+        disk::rename(&former, &metadata).await?;
+        disk::remove_file(&mark).await?;
+        disk::sync_dir(directory).await
+    };
+    moved.await.map(|()| true).map_err(|error| failed(&error))
+}
+
+fn numbered(directory: &Path, kind: &str) -> impl Iterator<Item = PathBuf> {
+    (1..=u32::MAX).map(move |nth| directory.join(format!("{kind}-{METADATA_DIR}-{nth}")))
+}
+
+fn failed(error: &DiskError) -> RepairError {
+    RepairError::Note(format!("{error}; make it writable and try again"))
 }
 
 /// Who the directory was, if it is to join again.

@@ -24,6 +24,9 @@ pub(super) struct RecoverQuorum {
     /// the settings file
     #[argh(option)]
     config: Option<String>,
+    /// a setting as SECTION.KEY=VALUE, as for start; may be repeated
+    #[argh(option)]
+    set: Vec<String>,
     /// make this node the only voter
     #[argh(switch)]
     yes: bool,
@@ -35,8 +38,9 @@ pub(super) struct RecoverQuorum {
 impl RecoverQuorum {
     pub(super) fn run(&self) -> Result<u8, CommandFailure> {
         let (data_dir, file) = (self.data_dir.as_deref(), self.config.as_deref());
-        let directory = Directory::open(data_dir, file, self.yes)?;
-        let config = SettingFlags::default().load(file);
+        let directory = Directory::open(data_dir, file, &self.set, self.yes)?;
+        let flags = SettingFlags::default().with_settings(&self.set);
+        let config = flags.and_then(|flags| flags.load(file));
         let config = config
             .map_err(|line| CommandFailure(line, EXIT_USAGE))?
             .config;
@@ -118,7 +122,9 @@ fn offline(own: NodeId, image: &Image, others: &[SurveyedMember]) -> Vec<String>
     let mut offline = Vec::new();
     for topic in image.topics() {
         let places = topic.partitions.iter().enumerate();
-        let lost = places.filter(|(_, place)| !left.iter().any(|node| place.is_complete_on(*node)));
+        let lost = places.filter(|(_, place)| {
+            place.members().filter(|node| left.contains(node)).count() <= place.slack()
+        });
         offline.extend(lost.map(|(index, _)| format!("{}-{index}", topic.name)));
     }
     offline

@@ -2,7 +2,8 @@
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
-use streambus::node::prepare_rejoin;
+use streambus::node::{prepare_rejoin, undo_rejoin};
+use streambus_metadata::{Image, NodeId, Topic};
 use streambus_shards::run_alone;
 use streambus_terminal::Format;
 
@@ -22,9 +23,15 @@ pub(super) struct Rejoin {
     /// the settings file
     #[argh(option)]
     config: Option<String>,
+    /// a setting as SECTION.KEY=VALUE, as for start; may be repeated
+    #[argh(option)]
+    set: Vec<String>,
     /// let the next start join again
     #[argh(switch)]
     yes: bool,
+    /// take an earlier --yes back, if the cluster has not accepted the node since
+    #[argh(switch)]
+    undo: bool,
     /// text or json
     #[argh(option, default = "Format::Text")]
     format: Format,
@@ -32,8 +39,11 @@ pub(super) struct Rejoin {
 
 impl Rejoin {
     pub(super) fn run(&self) -> Result<u8, CommandFailure> {
-        let directory =
-            Directory::open(self.data_dir.as_deref(), self.config.as_deref(), self.yes)?;
+        let (data_dir, file) = (self.data_dir.as_deref(), self.config.as_deref());
+        let directory = Directory::open(data_dir, file, &self.set, self.yes || self.undo)?;
+        if self.undo {
+            return self.take_back(&directory);
+        }
         let failed = |reason: &str| {
             let line = format!("{} can't join again: {reason}", directory.path.display());
             CommandFailure(line, EXIT_UNCHANGED)
@@ -65,20 +75,50 @@ impl Rejoin {
             || "nothing was changed; after `streambus storage rejoin --yes`, the node joins as a new member, and its replicas count once they have caught up".to_owned(),
             |aside| format!("the metadata are in {} now; start the node, and it joins again", aside.display()),
         );
+        let alone = only_here(image, own.node);
+        let warning = alone.first().map_or_else(String::new, |first| {
+            format!("{} of them, such as {first}, had no complete replica elsewhere; the cluster refuses the node while that is so, and `--undo` then lets it start as it was\n", alone.len())
+        });
         said(&match self.format {
-            Format::Text => {
-                format!("node {node} of cluster {cluster} has {replicas} replicas here\n{next}\n")
-            }
+            Format::Text => format!(
+                "node {node} of cluster {cluster} has {replicas} replicas here\n{warning}{next}\n"
+            ),
             Format::Json => format!(
                 "{}\n",
                 json!({
                     "node": node,
                     "cluster_id": cluster,
                     "replicas": replicas,
+                    "only_here": alone,
                     "former_metadata": aside,
                 })
             ),
         })?;
         Ok(if self.yes { 0 } else { EXIT_UNCHANGED })
     }
+
+    fn take_back(&self, directory: &Directory) -> Result<u8, CommandFailure> {
+        let done = run_alone(undo_rejoin(&directory.path)).map_err(|error| machine(&error))?;
+        if !done.map_err(|error| CommandFailure(error.to_string(), EXIT_UNCHANGED))? {
+            let path = directory.path.display();
+            let line = format!("{path} does not wait to join again, so nothing was changed");
+            return Err(CommandFailure(line, EXIT_UNCHANGED));
+        }
+        said(match self.format {
+            Format::Text => "the former metadata are back; the node starts as it was\n",
+            Format::Json => "{\"undone\":true}\n",
+        })?;
+        Ok(0)
+    }
+}
+
+/// The partitions whose only complete replica is on this node.
+fn only_here(image: &Image, node: NodeId) -> Vec<String> {
+    let of_topic = |topic: &Topic| {
+        let places = topic.partitions.iter().enumerate();
+        let alone = places.filter(|(_, place)| place.members().eq([node]));
+        let names = alone.map(|(index, _)| format!("{}-{index}", topic.name));
+        names.collect::<Vec<_>>()
+    };
+    image.topics().flat_map(|topic| of_topic(topic)).collect()
 }

@@ -173,7 +173,7 @@ pub(crate) fn check_cordoned(image: &Image, node: NodeId, list: &str) -> Result<
     for name in names.filter(|name| !name.is_empty()) {
         image.require_version(crate::FOURTH_VERSION)?;
         let why = match image.disks(node) {
-            None => "has one data directory; put it into maintenance instead".to_owned(),
+            None => "has reported no further data directory; if it has only one, put it into maintenance instead".to_owned(),
             Some(disks) if name == "*" || disks.position(name).is_some() => continue,
             Some(_) => format!("has no directory {name:.200}; `streambus disk list` shows them"),
         };

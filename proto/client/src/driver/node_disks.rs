@@ -29,7 +29,7 @@ pub struct NodeDisk {
     pub capacity_bytes: u64,
     /// What is free there.
     pub free_bytes: u64,
-    /// What must stay free.
+    /// What must stay free, with the room that its lanes need to work.
     pub min_free_bytes: u64,
     /// The size of its replicas.
     pub live_bytes: u64,

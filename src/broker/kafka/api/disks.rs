@@ -105,7 +105,9 @@ async fn disks(call: &Call, is_reported: bool) -> Vec<DescribedDisk<'static>> {
             replicas: signed(lanes.iter().map(|(_, count)| *count as u64).sum()),
             capacity_bytes: signed(capacity),
             free_bytes: signed(free),
-            min_free_bytes: signed(min_free_bytes),
+            min_free_bytes: signed(
+                min_free_bytes + rooms.get(&nth).map_or(0, |it| it.working_bytes),
+            ),
             dead_bytes: signed(rooms.get(&nth).map_or(0, |room| room.dead_bytes)),
             live_bytes: 0,
         }

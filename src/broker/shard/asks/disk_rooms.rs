@@ -17,6 +17,8 @@ pub struct DiskRoom {
     pub free_bytes: u64,
     /// Bytes that must stay free.
     pub min_free_bytes: u64,
+    /// Bytes that its lanes need besides their records: for further logs, and for a merge.
+    pub working_bytes: u64,
     /// Bytes that rewrites would free.
     pub dead_bytes: u64,
 }
@@ -44,7 +46,12 @@ pub(crate) async fn disk_rooms(shard: &Rc<Shard>) -> BTreeMap<usize, DiskRoom> {
     for (disk, room) in lanes {
         let all = disks.entry(disk).or_default();
         let dead_bytes = all.dead_bytes + room.dead_bytes;
-        *all = DiskRoom { dead_bytes, ..room };
+        let working_bytes = all.working_bytes + room.working_bytes;
+        *all = DiskRoom {
+            working_bytes,
+            dead_bytes,
+            ..room
+        };
     }
     disks
 }

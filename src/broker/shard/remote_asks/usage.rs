@@ -38,7 +38,7 @@ impl RemoteAsk for WeighNode {
         }
         for (disk, it) in disks {
             let all = (rooms[disk] + it.dead_bytes).saturating_add(it.free_bytes);
-            rooms[disk] = all.saturating_sub(it.min_free_bytes);
+            rooms[disk] = all.saturating_sub(it.min_free_bytes + it.working_bytes);
         }
         NodeUsage { rooms, replicas }
     }

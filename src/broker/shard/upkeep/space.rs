@@ -23,6 +23,8 @@ const LOOK_AGE_MAX: Duration = Duration::from_millis(100);
 /// Batches are accepted again once this fraction of the limit is free above the limit. Otherwise a
 /// disk at the limit would switch between the two states with each batch.
 const RESUME_ABOVE_PART: u64 = 8;
+/// Plans leave each lane the room of this many log files: two further logs, a flush and a merge.
+const WORKING_LOG_FILES: u64 = 4;
 /// Fills in percent, each with the percentage of tables that may be dead from there on. Each step
 /// about doubles what a rewrite copies for a byte that it frees.
 const DEAD_PERCENT_BY_FILL: [(u64, u64); 4] = [(0, 50), (60, 15), (80, 8), (92, 4)];
@@ -207,6 +209,7 @@ impl Space {
             DiskRoom {
                 free_bytes,
                 min_free_bytes,
+                working_bytes: WORKING_LOG_FILES * lane.batch_bytes_max() as u64,
                 dead_bytes,
             },
         )
