@@ -108,6 +108,10 @@ section! {
         /// nodes. It may change between two starts.
         address: Option<String> = None, TextBytes(ADDRESS_BYTES_MAX), File,
             Tested("three_nodes_make_one_cluster");
+        /// Where the node listens for other nodes, as HOST:PORT, if a proxy or a port mapping leads
+        /// from `cluster.address` to it. Without it, the node listens at `cluster.address`.
+        listen_address: Option<String> = None, TextBytes(ADDRESS_BYTES_MAX), File,
+            Tested("a_sick_follower_delays_only_topics_that_wait_for_all");
         /// The addresses of the nodes to ask at the first start, with commas. If one of them
         /// belongs to a cluster, this node joins it. Otherwise they found one, once all of them are
         /// there.

@@ -121,6 +121,39 @@ fn a_failover_of_started_nodes_loses_nothing() {
 }
 
 #[test]
+fn a_frozen_leader_and_a_rolling_restart_lose_nothing() {
+    let home = tempfile::tempdir().unwrap();
+    for scenario in ["frozen-leader --duration 1s", "rolling-restart"] {
+        let words = format!(
+            "run {scenario} --start streambus,node.cores=1,node.spin_us=0 --rate 100 --no-probe \
+             --topic-config commit.quorum=majority"
+        );
+        let run = &perf(home.path(), &words)["runs"][0];
+        assert!(positive(&run["figures"]["retries"]), "{run}");
+        assert!(positive(&run["verified_records"]), "{run}");
+    }
+}
+
+#[test]
+fn a_sick_follower_delays_only_topics_that_wait_for_all() {
+    let home = tempfile::tempdir().unwrap();
+    let figure = |scenario: &str, quorum: &str, name: &str| {
+        let words = format!(
+            "run {scenario} --start streambus,node.cores=1,node.spin_us=0 --rate 100 --no-probe \
+             --warm-up 0 --duration 900ms --topic-config commit.quorum={quorum}"
+        );
+        let run = &perf(home.path(), &words)["runs"][0];
+        assert!(positive(&run["figures"]["produce_p99_to_quiet"]), "{run}");
+        run["figures"][name].as_f64().unwrap()
+    };
+    assert!(figure("paused-follower", "all", "produce_max_ms") >= 150.0);
+    assert!(figure("slow-follower", "all", "produce_p50_ms") >= 50.0);
+    eventually("a majority answers within the slow round trip", || {
+        figure("slow-follower", "majority", "produce_p50_ms") < 50.0
+    });
+}
+
+#[test]
 fn a_report_claims_no_sync_for_a_topic_that_caches() {
     let home = tempfile::tempdir().unwrap();
     for (flags, syncs) in [

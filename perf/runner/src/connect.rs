@@ -57,23 +57,31 @@ impl Endpoint {
     }
 
     pub(crate) fn client(&self) -> Result<Client, ClientError> {
-        self.client_at(&self.bootstrap)
+        self.client_at(&self.bootstrap, REQUEST_TIMEOUT)
     }
 
-    fn client_at(&self, bootstrap: &str) -> Result<Client, ClientError> {
-        let config = ClientConfig {
+    fn client_at(&self, bootstrap: &str, timeout: Duration) -> Result<Client, ClientError> {
+        let mut config = ClientConfig {
             client_id: CLIENT_ID.to_owned(),
             ..ClientConfig::default()
         };
+        config.connection.request_timeout_ms = timeout.as_millis() as u64;
+        config.connect_timeout = config.connect_timeout.min(timeout);
         Client::connect_securely(bootstrap, config, self.security.clone())
     }
 
     /// Asks for the leaders of a topic. If the bootstrap broker has died, one of `known` answers.
-    pub(crate) fn routes(&self, topic: &str, known: &[Address]) -> Result<Routes, ClientError> {
+    pub(crate) fn routes(
+        &self,
+        topic: &str,
+        known: &[Address],
+        timeout: Duration,
+    ) -> Result<Routes, ClientError> {
         let mut known: Vec<_> = known.iter().map(address_text).collect();
         known.sort_unstable();
         known.dedup();
-        let mut client = self.client_at(&format!("{},{}", self.bootstrap, known.join(",")))?;
+        let mut client =
+            self.client_at(&format!("{},{}", self.bootstrap, known.join(",")), timeout)?;
         let found = client.wait_for_topic(topic)?;
         let leaders = found.partitions.values().map(|partition| {
             let broker = client.router().broker(partition.leader?)?;

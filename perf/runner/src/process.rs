@@ -11,6 +11,9 @@ use crate::connect::Address;
 
 /// A tick is a hundredth of a second wherever Linux shows one.
 const TICKS_PER_SECOND: f64 = 100.0;
+/// States of a socket in `/proc/net/tcp`.
+const ESTABLISHED: &str = "01";
+const LISTEN: &str = "0A";
 const ADMIN_DEFAULT: &str = "127.0.0.1:9644";
 
 /// The ids of processes. Empty for a broker on another machine.
@@ -188,7 +191,16 @@ fn in_proc(address: SocketAddr) -> String {
 /// The name that the socket which listens on this address has among the open files of its process.
 /// `None` for an address of another machine.
 fn listening_socket(address: &impl ToSocketAddrs) -> Option<PathBuf> {
-    const LISTEN: &str = "0A";
+    socket_at(address, LISTEN)
+}
+
+/// Whether a process has the connection that comes from this address.
+pub(crate) fn has_connection_from(process: u32, address: SocketAddr) -> bool {
+    let socket = socket_at(&address, ESTABLISHED);
+    socket.is_some_and(|socket| open_files(process).any(|file| file == socket))
+}
+
+fn socket_at(address: &impl ToSocketAddrs, wanted_state: &str) -> Option<PathBuf> {
     // Only an address of this machine can be bound.
     let local = address
         .to_socket_addrs()
@@ -208,7 +220,7 @@ fn listening_socket(address: &impl ToSocketAddrs) -> Option<PathBuf> {
         fs::read_to_string(path).ok()?.lines().find_map(|line| {
             let words: Vec<_> = line.split_whitespace().collect();
             let (local, state, inode) = (words.get(1)?, words.get(3)?, words.get(9)?);
-            let is_it = names.iter().any(|name| name == local) && *state == LISTEN;
+            let is_it = names.iter().any(|name| name == local) && *state == wanted_state;
             is_it.then(|| format!("socket:[{inode}]").into())
         })
     })

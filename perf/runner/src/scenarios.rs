@@ -26,10 +26,27 @@ pub(crate) enum Stress {
     AfterBulk,
     /// Another tenant offers ten times its quota.
     NoisyTenant,
-    /// The leader of a partition is killed.
-    Failover,
+    /// A node fails or is sick.
+    Fault(Fault),
     /// The load goes on until the broker refuses it.
     FullDisk,
+}
+
+/// What befalls a node of the first partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Fault {
+    KilledLeader,
+    FrozenLeader,
+    PausedFollower,
+    SlowFollower,
+    RollingRestart,
+}
+
+impl Fault {
+    /// Whether it lasts for the whole window, so that a quiet run can stand beside it.
+    pub(crate) fn is_steady(self) -> bool {
+        matches!(self, Fault::PausedFollower | Fault::SlowFollower)
+    }
 }
 
 /// A load on a topic of its own, which is verified and not measured.
@@ -128,7 +145,21 @@ scenarios! {
     "exhaust-disk", "recovery_ms", "writes until refused, deletes the topic, and writes again",
         |_| () => Stress::FullDisk;
     "failover", "produce_max_ms", "1,000 records/s to 3 replicas, while a leader is killed",
-        |w| { followed(w, 1_000, 1); w.topic.replicas = Some(3) } => Stress::Failover;
+        replicated => Stress::Fault(Fault::KilledLeader);
+    "frozen-leader", "produce_max_ms", "the same while a leader stops answering",
+        |w| { replicated(w); w.connections.timeout_ms = Some(250) }
+        => Stress::Fault(Fault::FrozenLeader);
+    "rolling-restart", "produce_max_ms", "the same while each node is restarted in turn",
+        replicated => Stress::Fault(Fault::RollingRestart);
+    "paused-follower", PRODUCE_P99, "the same to one partition, while a follower pauses for 200 ms in each second",
+        |w| { replicated(w); w.topic.partitions = 1 } => Stress::Fault(Fault::PausedFollower);
+    "slow-follower", PRODUCE_P99, "the same while a follower's links add 50 ms to each round trip",
+        |w| { replicated(w); w.topic.partitions = 1 } => Stress::Fault(Fault::SlowFollower);
+}
+
+fn replicated(workload: &mut Workload) {
+    followed(workload, 1_000, 1);
+    workload.topic.replicas = Some(3);
 }
 
 fn sized(workload: &mut Workload, bytes: u64) {
@@ -189,6 +220,13 @@ pub(crate) fn bulk_load() -> Workload {
 }
 
 impl Scenario {
+    pub(crate) fn fault(&self) -> Option<Fault> {
+        match self.stress? {
+            Stress::Fault(fault) => Some(fault),
+            _ => None,
+        }
+    }
+
     pub(crate) fn workload(&self) -> Workload {
         let mut workload = Workload::base();
         (self.shape)(&mut workload);

@@ -1,8 +1,11 @@
 //! What a load consists of. Scenarios are presets of it, and flags change single fields.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 use streambus_proto::records::Codec;
 
+use crate::connect::REQUEST_TIMEOUT;
 use crate::error::PerfError;
 
 pub(crate) const KIB: u64 = 1 << 10;
@@ -98,6 +101,9 @@ pub(crate) struct Connecting {
     pub(crate) stalled: u32,
     /// The least connections of a producer or a consumer, if it has that many partitions.
     pub(crate) each_client: Option<u32>,
+    /// If set, a client looks for the leaders again once an answer takes this long.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) timeout_ms: Option<u32>,
 }
 
 impl Workload {
@@ -129,6 +135,12 @@ impl Workload {
             },
             connections: Connecting::default(),
         }
+    }
+
+    /// How long a producer or a consumer waits for an answer.
+    pub(crate) fn timeout(&self) -> Duration {
+        let given = self.connections.timeout_ms;
+        given.map_or(REQUEST_TIMEOUT, |ms| Duration::from_millis(ms.into()))
     }
 
     /// The same topic and records, without any clients.

@@ -171,12 +171,14 @@ impl LoadedConfig {
     /// Without an address the node would found a cluster of its own, and could not join later.
     fn check_seeds(&self) -> Result<(), ConfigError> {
         let cluster = &self.config.cluster;
-        if cluster.seeds.0.is_empty() || cluster.address.is_some() {
-            return Ok(());
-        }
+        let name = match cluster.address {
+            None if !cluster.seeds.0.is_empty() => "cluster.seeds",
+            None if cluster.listen_address.is_some() => "cluster.listen_address",
+            _ => return Ok(()),
+        };
         Err(conflict(format!(
-            "cluster.seeds ({}) needs cluster.address; set it to the HOST:PORT at which other nodes find this one",
-            self.origin("cluster.seeds"),
+            "{name} ({}) needs cluster.address; set it to the HOST:PORT at which other nodes find this one",
+            self.origin(name),
         )))
     }
 

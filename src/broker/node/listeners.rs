@@ -120,13 +120,23 @@ fn take_cluster(
         let reason = "other nodes can't connect to it; set cluster.address to the address and port where they find this node";
         return Err(failed(reason.to_owned()));
     }
+    let (bound, remedy) = match config.listen_address.as_deref() {
+        None => (own, "choose another port in cluster.address"),
+        Some(name) => {
+            let parts = host_and_port(name).filter(|(_, port)| *port != 0);
+            let wrong = || format!("{name} is not HOST:PORT; correct cluster.listen_address");
+            let found = parts.ok_or_else(wrong).and_then(|(a, b)| resolve(a, b));
+            let remedy = "choose another port in cluster.listen_address";
+            (found.map_err(&failed)?, remedy)
+        }
+    };
     let take = |address: SocketAddr| {
         let taken = check_free(address).and_then(|()| BoundAddress::take(address, false));
-        taken.map_err(|error| failed(busy(&error, "choose another port in cluster.address")))
+        taken.map_err(|error| failed(busy(&error, remedy)))
     };
-    let any_port = SocketAddr::new(own.ip(), 0);
+    let any_port = SocketAddr::new(bound.ip(), 0);
     Ok(TakenCluster {
-        shared: take(own)?,
+        shared: take(bound)?,
         address: address.to_owned(),
         at: own,
         own: (0..cores)

@@ -9,7 +9,7 @@ use streambus_terminal::Format;
 use crate::error::PerfError;
 use crate::load::{Lines, Window};
 use crate::run::{Plan, RunPreparation};
-use crate::scenarios::{Background, Scenario, Stress, bulk_load};
+use crate::scenarios::{Background, Fault, Scenario, Stress, bulk_load};
 use crate::units::nanos;
 use crate::workload::Workload;
 
@@ -127,7 +127,7 @@ macro_rules! with_shared_flags {
             /// the file with the token of the agents
             #[argh(option)]
             token_file: Option<PathBuf>,
-            /// the nodes of a broker that this command starts (default: 1, and 3 for failover)
+            /// the nodes of a broker that this command starts (default: 1, and 3 for faults)
             #[argh(option)]
             nodes: Option<usize>,
             /// a folder on the disk to measure, for started brokers and the probe (default: .)
@@ -220,9 +220,9 @@ impl SharedFlags {
     ) -> Result<Plan, PerfError> {
         let usage = |why: &str| Err(PerfError::Usage(why.to_owned()));
         if self.beside.is_some()
-            && matches!(scenario.stress, Some(Stress::Failover | Stress::FullDisk))
+            && matches!(scenario.stress, Some(Stress::Fault(_) | Stress::FullDisk))
         {
-            return usage("--beside is refused: failover and exhaust-disk run alone");
+            return usage("--beside is refused: exhaust-disk and the faults of nodes run alone");
         }
         set(
             &mut scenario.stress,
@@ -383,7 +383,11 @@ impl SharedFlags {
 
     fn window(&self, workload: &Workload, stress: Option<Stress>) -> Window {
         let has_backlog = workload.topic.fill_bytes > 0 && workload.consume.readers > 0;
-        let ends_itself = has_backlog && !workload.rereads() || stress == Some(Stress::FullDisk);
+        let ends_itself = has_backlog && !workload.rereads()
+            || matches!(
+                stress,
+                Some(Stress::FullDisk | Stress::Fault(Fault::RollingRestart))
+            );
         let usual = if ends_itself {
             DURATION_TO_AN_END
         } else {

@@ -19,7 +19,7 @@ use crate::load::Lines;
 use crate::probe::machine_limits;
 use crate::report::{Baseline, Report, read_limits};
 use crate::run::{Plan, Runner, Subject};
-use crate::scenarios::{Scenario, Stress};
+use crate::scenarios::{Fault, Scenario, Stress};
 use crate::sink::{Discard, Sink};
 use crate::stages;
 
@@ -139,8 +139,13 @@ impl Side {
             (Target::Discard, _) if !only_produces => {
                 Some("the server that discards serves only plain producers")
             }
-            (Target::Running(_), Some(Stress::Failover)) if plan.fault.is_none() => {
-                Some("it kills a node, so it needs --fault, or a broker that this command starts")
+            (Target::Running(_), Some(Stress::Fault(Fault::KilledLeader))) => {
+                let why =
+                    "it kills a node, so it needs --fault, or a broker that this command starts";
+                plan.fault.is_none().then_some(why)
+            }
+            (Target::Running(_), Some(Stress::Fault(_))) => {
+                Some("it disturbs a node, so it needs a broker that this command starts")
             }
             (_, Some(Stress::FullDisk)) if !is_ours && plan.bytes_max.is_none() => {
                 Some("it fills the broker's disk, so it needs --bytes-max, or --start streambus")
@@ -221,7 +226,7 @@ impl Session {
     pub(super) fn needs_own_nodes(plan: &Plan) -> bool {
         matches!(
             plan.scenario.stress,
-            Some(Stress::Failover | Stress::FullDisk | Stress::NoisyTenant)
+            Some(Stress::Fault(_) | Stress::FullDisk | Stress::NoisyTenant)
         )
     }
 
@@ -272,11 +277,8 @@ impl Session {
         security: &Security,
     ) -> Result<Subject, PerfError> {
         let stress = plan.scenario.stress;
-        let least = if stress == Some(Stress::Failover) {
-            3
-        } else {
-            1
-        };
+        let least = plan.scenario.fault().map_or(1, |_| 3);
+        recipe.has_relays = plan.scenario.fault() == Some(Fault::SlowFollower);
         let nodes = self.flags.nodes.unwrap_or(1).max(least);
         let is_small = stress == Some(Stress::FullDisk) && recipe.product == Product::StreamBus;
         let disk = is_small
@@ -302,9 +304,10 @@ impl Session {
         let (mut plans, mut kept) = (self.plans.clone(), None::<Vec<Subject>>);
         let is_usual = sides.len() > 1 || matches!(sides[0].target, Target::Start(_));
         for plan in &mut plans {
+            let is_steady = plan.scenario.fault().is_some_and(Fault::is_steady);
             plan.preparation = self
                 .flags
-                .preparation(is_usual && !Session::needs_own_nodes(plan));
+                .preparation(is_usual && (is_steady || !Session::needs_own_nodes(plan)));
             if plan.scenario.stress == Some(Stress::FullDisk) {
                 // A warm-up would meet the full disk.
                 plan.preparation.warm_up_max = Duration::ZERO;

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use super::{NodePlace, last_words};
+use super::{NodePlace, Product, last_words};
 use crate::error::{Context, PerfError};
 use crate::run::Runner;
 
@@ -69,9 +69,22 @@ pub(super) fn node(
         .map(|(id, one)| format!("{id}@{}", one.peers()))
         .collect();
     let (replicas, in_sync) = (places.len().min(3), places.len().min(2));
+    let (listener, relayed) = own.relay.map_or_else(Default::default, |relay| {
+        let names = "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,REPLICAS:PLAINTEXT";
+        let settings = format!(
+            "advertised.listeners=PLAINTEXT://{},REPLICAS://{relay}\n\
+             inter.broker.listener.name=REPLICAS\nlistener.security.protocol.map={names}\n",
+            own.clients()
+        );
+        (
+            format!(",REPLICAS://{}", own.replicas(Product::Kafka)),
+            settings,
+        )
+    });
     let properties = format!(
         "process.roles=broker,controller\nnode.id={id}\ncontroller.quorum.voters={}\n\
-         listeners=PLAINTEXT://{},CONTROLLER://{}\ncontroller.listener.names=CONTROLLER\n\
+         listeners=PLAINTEXT://{},CONTROLLER://{}{listener}\n\
+         controller.listener.names=CONTROLLER\n{relayed}\
          log.dirs=data\ndefault.replication.factor={replicas}\n\
          offsets.topic.replication.factor={replicas}\n\
          transaction.state.log.replication.factor={replicas}\n\

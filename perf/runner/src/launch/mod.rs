@@ -1,16 +1,18 @@
 //! Starts brokers on this machine, for the length of a command.
 
 mod kafka;
+mod relays;
 mod small_disk;
 mod target;
 
 use std::fs::{self, File};
-use std::net::{TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
+use rustix::process::{Pid, Signal, kill_process};
 use streambus_client::blocking::NewTopic;
 use streambus_client::security::Security;
 use tempfile::TempDir;
@@ -19,6 +21,7 @@ use crate::connect::Endpoint;
 use crate::error::{Context, PerfError};
 use crate::load::mix;
 use crate::run::{Runner, Subject};
+use relays::{Relays, SlowNode};
 pub(crate) use small_disk::SmallDisk;
 pub(crate) use target::{Product, Recipe, Target, is_address};
 
@@ -36,6 +39,8 @@ struct NodePlace {
     /// An equal part for each listener.
     ports: std::ops::Range<u16>,
     ports_each: u16,
+    /// Where the other nodes connect to, if that is not the node itself.
+    relay: Option<SocketAddr>,
 }
 
 impl NodePlace {
@@ -50,6 +55,19 @@ impl NodePlace {
 
     fn peers(&self) -> String {
         format!("127.0.0.1:{}", self.ports.start + 1)
+    }
+
+    /// Where it listens for the replicas of other nodes. Kafka has no use for the admin port.
+    fn replicas(&self, product: Product) -> String {
+        match product {
+            Product::StreamBus => self.peers(),
+            Product::Kafka => self.admin(),
+        }
+    }
+
+    fn cluster_address(&self) -> String {
+        self.relay
+            .map_or_else(|| self.peers(), |relay| relay.to_string())
     }
 
     fn admin(&self) -> String {
@@ -108,6 +126,7 @@ pub(crate) struct LocalCluster {
     name: String,
     nodes: Vec<Node>,
     security: Security,
+    relays: Relays,
     /// After `nodes`, so that they end first.
     _home: TempDir,
 }
@@ -125,7 +144,12 @@ impl LocalCluster {
             .prefix("streambus-perf-")
             .tempdir_in(dir);
         let home = home.cannot(format_args!("create a folder in {}", dir.display()))?;
-        let places = places(home.path(), count, 1 + recipe.tenants.len() as u16)?;
+        let mut places = places(home.path(), count, 1 + recipe.tenants.len() as u16)?;
+        let mut relays = Relays::default();
+        for place in places.iter_mut().filter(|_| recipe.has_relays) {
+            let relay = relays.add(place.replicas(recipe.product));
+            place.relay = Some(relay.cannot("start a relay")?);
+        }
         let path = match (&recipe.path, recipe.product) {
             (Some(path), _) => {
                 fs::canonicalize(path).cannot(format_args!("use {}", path.display()))
@@ -155,6 +179,7 @@ impl LocalCluster {
             name: recipe.name.clone(),
             nodes: nodes.collect(),
             security: security.clone(),
+            relays,
             _home: home,
         };
         cluster.revive(runner)?;
@@ -186,18 +211,56 @@ impl LocalCluster {
         processes.map(Child::id).collect()
     }
 
-    /// Kills the node that has this port.
-    pub(crate) fn kill(&mut self, port: u16) -> Result<(), PerfError> {
-        let node = self
-            .nodes
-            .iter_mut()
-            .find(|node| node.place.ports.contains(&port));
+    fn node_at(&mut self, port: u16) -> Result<&mut Node, PerfError> {
+        let mut nodes = self.nodes.iter_mut();
+        let node = nodes.find(|node| node.place.ports.contains(&port));
         let node = node.ok_or(format!("no node has the port {port}"));
-        node.map(Node::kill).cannot("kill the leader")
+        node.cannot("find a replica")
     }
 
-    /// Starts the nodes that are down, and waits until all of them serve.
+    /// The process of the node that has this port.
+    pub(crate) fn process_at(&mut self, port: u16) -> Result<Pid, PerfError> {
+        let process = self.node_at(port)?.process.as_ref().map(Pid::from_child);
+        process.ok_or("its node is down").cannot("find a replica")
+    }
+
+    /// Kills the node that has this port.
+    pub(crate) fn kill(&mut self, port: u16) -> Result<(), PerfError> {
+        self.node_at(port).map(Node::kill)
+    }
+
+    /// Delays the links of the node that has this port, until [`LocalCluster::revive`].
+    pub(crate) fn slow_down(&mut self, port: u16) -> Result<(), PerfError> {
+        let node = self.node_at(port)?;
+        let both = node.process.as_ref().map(Child::id).zip(node.place.relay);
+        let slow = both.map(|(process, relay)| SlowNode { process, relay });
+        self.relays.slow_down(slow);
+        Ok(())
+    }
+
+    /// Asks a node to stop, and waits until it has.
+    pub(crate) fn stop(&mut self, runner: &Runner, node: usize) -> Result<(), PerfError> {
+        let (node, began) = (&mut self.nodes[node], Instant::now());
+        let Some(process) = &mut node.process else {
+            return Ok(());
+        };
+        kill_process(Pid::from_child(process), Signal::TERM).cannot("stop a node")?;
+        while process.try_wait().cannot("stop a node")?.is_none() {
+            if runner.is_stopped() {
+                return Err(PerfError::Interrupted);
+            }
+            if began.elapsed() > READY_PATIENCE {
+                return Err("it still runs three minutes after SIGTERM").cannot("stop a node");
+            }
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        node.process = None;
+        Ok(())
+    }
+
+    /// Makes all links fast, starts the nodes that are down, and waits until all of them serve.
     pub(crate) fn revive(&mut self, runner: &Runner) -> Result<(), PerfError> {
+        self.relays.slow_down(None);
         if self.nodes.iter().all(|node| node.process.is_some()) {
             return Ok(());
         }
@@ -269,6 +332,7 @@ fn places(home: &Path, count: usize, listeners: u16) -> Result<Vec<NodePlace>, P
             home: home.cannot("create the folder of a node")?,
             ports: ports.cannot("start a broker")?,
             ports_each,
+            relay: None,
         })
     };
     (0..count).map(place).collect()
@@ -296,14 +360,16 @@ fn streambus_node(binary: &Path, places: &[NodePlace], id: usize, recipe: &Recip
         ]);
     }
     if places.len() > 1 {
-        let seeds: Vec<_> = places.iter().map(NodePlace::peers).collect();
+        let seeds: Vec<_> = places.iter().map(NodePlace::cluster_address).collect();
         defaults.extend([
             format!("node.id={id}"),
             format!("node.cores={}", (cpus() / places.len()).max(1)),
             "node.pin=false".to_owned(),
-            format!("cluster.address={}", own.peers()),
+            format!("cluster.address={}", own.cluster_address()),
             format!("cluster.seeds={}", seeds.join(",")),
         ]);
+        let listens = |_| format!("cluster.listen_address={}", own.peers());
+        defaults.extend(own.relay.map(listens));
     }
     let name = |setting: &String| setting.split('=').next().map(str::to_owned);
     defaults.retain(|default| !settings.iter().any(|given| name(given) == name(default)));

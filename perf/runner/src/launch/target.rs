@@ -24,6 +24,8 @@ pub(crate) struct Recipe {
     pub(crate) settings: Vec<String>,
     /// The tenants that get a listener each.
     pub(crate) tenants: &'static [&'static str],
+    /// Whether the nodes reach each other through relays.
+    pub(crate) has_relays: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,6 +69,7 @@ impl FromArgValue for Target {
             path: path.map(PathBuf::from),
             settings,
             tenants: &[],
+            has_relays: false,
         }))
     }
 }
@@ -95,6 +98,7 @@ mod tests {
             path: Some("old/streambus".into()),
             settings: vec!["node.cores=1".to_owned(), "list=a,b".to_owned()],
             tenants: &[],
+            has_relays: false,
         };
         assert_eq!(Target::from_arg_value(text), Ok(Target::Start(recipe)));
         for text in [

@@ -18,7 +18,7 @@ use streambus_proto::records::{Batches, DecompressLimits, RecordsError};
 use super::reading::Reading;
 use super::shared::{Links, PATIENCE, Shared, refusal};
 use super::{Tally, Volume};
-use crate::connect::{Outbox, REQUEST_TIMEOUT};
+use crate::connect::Outbox;
 use crate::error::PerfError;
 
 /// Kafka's default of `max.partition.fetch.bytes`.
@@ -169,7 +169,7 @@ impl Subscription {
             Some(version) => version,
             None => self.send(shared, &mut link.outbox)?,
         };
-        link.receive_within(REQUEST_TIMEOUT)?;
+        link.receive_within(shared.job.workload.timeout())?;
         let now = shared.now_ns();
         let answer = link.inbox.take::<FetchRequest<'_>>(version)?;
         refusal(

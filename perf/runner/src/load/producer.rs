@@ -286,7 +286,7 @@ impl Producer<'_> {
         let partition = self.written[flight.batches[0].place].partition;
         let link = self.links.of(partition)?;
         if !link.receive(wait)? {
-            let is_late = flight.sent.elapsed() > REQUEST_TIMEOUT;
+            let is_late = flight.sent.elapsed() > self.shared.job.workload.timeout();
             return (!is_late)
                 .then_some(false)
                 .ok_or(TransportError::TimedOut.into());

@@ -13,7 +13,7 @@ use streambus_client::error::ClientError;
 
 use super::payload::{Lines, Payload};
 use super::{Job, Tally, Volume};
-use crate::connect::{Address, Endpoint, Link, REQUEST_TIMEOUT, Routes};
+use crate::connect::{Address, Endpoint, Link, Routes};
 use crate::error::PerfError;
 use crate::units::nanos;
 
@@ -242,7 +242,8 @@ impl<'s> Links<'s> {
     pub(super) fn of(&mut self, partition: u32) -> Result<&mut Link, ClientError> {
         let leader = &self.leaders[&partition];
         if !self.open.contains_key(leader) {
-            let link = self.shared.endpoint.link(leader, REQUEST_TIMEOUT)?;
+            let timeout = self.shared.job.workload.timeout();
+            let link = self.shared.endpoint.link(leader, timeout)?;
             self.open.insert(leader.clone(), link);
         }
         Ok(self.open.get_mut(leader).expect("it was inserted above"))
@@ -278,8 +279,8 @@ impl<'s> Links<'s> {
         self.open.clear();
         sleep(RETRY_PAUSE);
         // Without an answer the old leaders stay, and the next attempt fails and comes back here.
-        let known = &shared.routes.leaders;
-        if let Ok(routes) = shared.endpoint.routes(&shared.job.topic, known) {
+        let (known, timeout) = (&shared.routes.leaders, shared.job.workload.timeout());
+        if let Ok(routes) = shared.endpoint.routes(&shared.job.topic, known, timeout) {
             for (partition, leader) in &mut self.leaders {
                 if let Some(new) = routes.leaders.get(*partition as usize) {
                     leader.clone_from(new);

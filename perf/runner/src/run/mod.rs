@@ -1,5 +1,6 @@
 //! One measurement: a scenario on one broker.
 
+mod faults;
 mod figures;
 mod settling;
 mod team;
@@ -7,20 +8,19 @@ mod tenants;
 mod topic;
 mod warm_up;
 
-use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
 
-use crate::connect::{Endpoint, address_text};
-use crate::error::{Context, PerfError};
+use crate::connect::Endpoint;
+use crate::error::PerfError;
 use crate::launch::{LocalCluster, SmallDisk};
 use crate::load::{Lines, Order, Status, Tally, Window};
 use crate::process::{Processes, Usage, machine_time};
 use crate::report::{RunResult, label};
-use crate::scenarios::{Scenario, Stress};
+use crate::scenarios::{Fault, Scenario, Stress};
 use crate::stages::{self, StageSums};
 use crate::units::{number, whole};
 use crate::workload::Workload;
@@ -158,7 +158,10 @@ impl Runner {
             (Some(background), Some(Stress::NoisyTenant)) => {
                 self.measure_beside_tenant(subject, plan, background)
             }
-            (_, Some(Stress::AfterBulk)) => self.measure_after_bulk(subject, plan),
+            (_, Some(Stress::AfterBulk)) => self.measure_quiet_too(subject, plan),
+            (_, Some(Stress::Fault(fault))) if fault.is_steady() => {
+                self.measure_quiet_too(subject, plan)
+            }
             (Some(background), _) => self.measure_beside(subject, plan, background, None),
             (None, Some(Stress::FullDisk)) => self.measure_full_disk(subject, plan),
             (None, _) => self.measure_load(subject, plan, None),
@@ -274,20 +277,34 @@ impl Runner {
             })?;
             first = sample(team)?;
         }
-        let fails_over = plan.scenario.stress == Some(Stress::Failover);
-        let mut fault_due = fails_over.then_some(from + plan.window.duration / 3);
-        let mut resident_bytes_max = 0;
+        let mut coming = plan.scenario.fault();
+        let (mut resident_bytes_max, mut pauses, mut has_rolled) = (0, None, false);
         let phase = format!("measuring for {} s", plan.window.duration.as_secs_f64());
         team.wait(&phase, |status| {
             resident_bytes_max = resident_bytes_max.max(processes.resident_bytes());
-            if fault_due.take_if(|due| Instant::now() >= *due).is_some() {
-                kill_leader(subject, plan, topic)?;
+            let is_due =
+                |fault: &mut Fault| Instant::now() >= from + fault.due(plan.window.duration);
+            if let Some(fault) = coming.take_if(is_due) {
+                pauses = self.inflict(fault, subject, plan, topic)?;
+                has_rolled = fault == Fault::RollingRestart;
             }
-            Ok(is_over(status))
+            Ok(has_rolled || is_over(status))
         })?;
+        if has_rolled {
+            if from.elapsed() > plan.window.duration {
+                let why = "the run ended before the last restart; raise --duration";
+                return Err(PerfError::Failed(why.to_owned()));
+            }
+            team.order(|| Order::Stop)?;
+        }
+        let last = sample(team)?;
+        if pauses.is_some() {
+            // A thaw at the end of the window would cut a long gap short.
+            team.wait("waiting for answers", |status| Ok(status.producing == 0))?;
+        }
         Ok(Observation {
             first,
-            last: sample(team)?,
+            last,
             resident_bytes_max,
         })
     }
@@ -321,16 +338,14 @@ impl Runner {
         Ok(result)
     }
 
-    /// Measures the load alone, and then just after a bulk load.
-    fn measure_after_bulk(
+    /// Measures the load alone, and then with its stress.
+    fn measure_quiet_too(
         &self,
         subject: &mut Subject,
         plan: &Plan,
     ) -> Result<RunResult, PerfError> {
-        let alone = Plan {
-            background: None,
-            ..plan.clone()
-        };
+        let mut alone = plan.clone();
+        (alone.background, alone.scenario.stress) = (None, None);
         let quiet = self.measure_load(subject, &alone, None)?;
         let mut result = self.measure_load(subject, plan, None)?;
         figures::add_quiet(&mut result, quiet);
@@ -383,19 +398,4 @@ fn time_until_ok(mut attempt: impl FnMut() -> Result<(), PerfError>) -> Result<f
             Err(error) => return Err(error),
         }
     }
-}
-
-/// Kills the leader of the first partition.
-fn kill_leader(subject: &mut Subject, plan: &Plan, topic: &str) -> Result<(), PerfError> {
-    let leader = subject.endpoint.routes(topic, &[])?.leaders.swap_remove(0);
-    if let Some(fault) = &plan.fault {
-        let mut command = Command::new("sh");
-        command.args(["-c", fault]).stdout(std::io::stderr());
-        let status = command.env("LEADER", address_text(&leader)).status();
-        let status = status.cannot("run the command of --fault")?;
-        let failed = || PerfError::Failed(format!("the command of --fault ended with {status}"));
-        return status.success().then_some(()).ok_or_else(failed);
-    }
-    let cluster = subject.cluster.as_mut();
-    cluster.expect("the plan was checked").kill(leader.1)
 }

@@ -416,6 +416,8 @@ fn wrong_arguments_are_refused_before_any_load() {
         ("steady --sweep rate=1 --rate 2", "leave out --rate"),
         ("compaction --keys 0", "needs keys"),
         ("failover", "needs --fault"),
+        ("paused-follower --fault true", "that this command starts"),
+        ("rolling-restart --beside bulk", "run alone"),
         ("exhaust-disk", "needs --bytes-max"),
     ];
     for (words, expected) in table {
