@@ -46,7 +46,6 @@ mod mesh;
 mod net;
 mod node;
 mod off_core;
-#[cfg(any(test, feature = "sim"))]
 pub mod polls;
 pub mod probe;
 mod real_task;

@@ -1,11 +1,12 @@
-//! Measures how long tasks run without a yield, for tests.
+//! Measures how long tasks run without a yield. While nobody asks, that costs one load a poll.
 //!
 //! A poll is measured by the CPU time of its thread, so time in which other processes had the CPU
 //! does not count. A hypervisor may pause a running CPU for 100 ms, and the kernel may charge that
 //! to the thread too. A paused CPU gets no timer ticks, so such a poll is measured by its ticks.
 
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::probe::{thread_cpu_time, thread_tick_time};
 
@@ -15,8 +16,17 @@ const TICK_MAX: Duration = Duration::from_millis(10);
 static MEASURED: AtomicBool = AtomicBool::new(false);
 static LONGEST_NS: AtomicU64 = AtomicU64::new(0);
 
-/// The longest poll of any real task since the last call. Measuring starts with the first call.
+/// When measuring ends, counted from the first call.
+static UNTIL_S: AtomicU64 = AtomicU64::new(0);
+static FIRST_CALL: LazyLock<Instant> = LazyLock::new(Instant::now);
+
+/// How long polls are measured after a call. Each then costs four system calls.
+const MEASURED_FOR: Duration = Duration::from_mins(2);
+
+/// The longest poll of any real task since the last call. Measuring then lasts two minutes.
 pub fn take_longest_poll() -> Duration {
+    let until = FIRST_CALL.elapsed() + MEASURED_FOR;
+    UNTIL_S.store(until.as_secs(), Ordering::Relaxed);
     MEASURED.store(true, Ordering::Relaxed);
     Duration::from_nanos(LONGEST_NS.swap(0, Ordering::Relaxed))
 }
@@ -62,6 +72,9 @@ impl Drop for PollMeasurement {
             let took = Clocks::read().since(began);
             let took = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
             LONGEST_NS.fetch_max(took, Ordering::Relaxed);
+            if FIRST_CALL.elapsed().as_secs() > UNTIL_S.load(Ordering::Relaxed) {
+                MEASURED.store(false, Ordering::Relaxed);
+            }
         }
     }
 }

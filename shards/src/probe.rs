@@ -95,7 +95,6 @@ pub fn thread_cpu_time() -> std::time::Duration {
 
 /// The same, as counted by the kernel's timer ticks, which are up to 10 ms apart. It includes the
 /// kernel's work for the thread.
-#[cfg(any(test, feature = "sim"))]
 pub(crate) fn thread_tick_time() -> std::time::Duration {
     // `MAKE_THREAD_CPUCLOCK(0, CPUCLOCK_PROF)` of Linux.
     time_of((!0 << 3) | 4)

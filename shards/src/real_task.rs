@@ -196,7 +196,6 @@ impl<F: Future> Future for Run<F> {
         let _watch = StallWatch::begin::<F>();
         // SAFETY: as above.
         let future = unsafe { Pin::new_unchecked(future) };
-        #[cfg(any(test, feature = "sim"))]
         let _measured = crate::polls::PollMeasurement::begin();
         if let Poll::Ready(value) = future.poll(cx) {
             link.waker.take();

@@ -253,7 +253,9 @@ fn a_dump_shows_what_the_tasks_of_each_thread_wait_for() {
             &format!("node.cores=1 profiling.enabled={}", node == 0),
         )
     });
-    assert_eq!(get(&nodes[1], "/debug/tasks", "Accept: */*").0, 404);
+    for route in ["/debug/tasks", "/debug/steps"] {
+        assert_eq!(get(&nodes[1], route, "Accept: */*").0, 404);
+    }
     let mut idle: Vec<_> = (0..30).map(|_| client(nodes[0].core)).collect();
     let (status, dump) = get(&nodes[0], "/debug/tasks", "Accept: */*");
     let threads = dump

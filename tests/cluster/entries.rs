@@ -40,9 +40,6 @@ const MEMORY_MAX: u64 = 64 * MIB;
 const STALL_MAX: Duration = Duration::from_millis(5);
 /// The same for the broker in this binary, which is hardly optimized and checks its assertions.
 pub(crate) const STALL_MAX_HERE: Duration = Duration::from_millis(50);
-/// How often a request is tried that stalled its core for too long. A busy machine lengthens a
-/// stall too, but not each time.
-const TRIES_MAX: usize = 20;
 /// Entries to begin with when looking for how many are served; more than any API takes.
 const ENTRIES_FIRST: usize = 450_000;
 /// Many times what an answer takes on a busy machine.
@@ -85,27 +82,8 @@ struct Cost {
     stall: Duration,
 }
 
-/// Calls `work`. Returns the longest time that another client of the core waited for an answer.
-fn longest_wait<T: Send>(broker: &Broker, work: impl FnOnce() -> T + Send) -> (T, Duration) {
-    let mut wire = Wire::connect(broker.core);
-    let mut longest = Duration::ZERO;
-    served(&mut wire);
-    thread::scope(|scope| {
-        let worker = scope.spawn(work);
-        while !worker.is_finished() {
-            let asked = Instant::now();
-            served(&mut wire);
-            longest = longest.max(asked.elapsed());
-        }
-        (worker.join().unwrap(), longest)
-    })
-}
-
-/// Sends a frame. Returns the size of its answer, and how long it kept the core from other work.
+/// Sends a frame. Returns the size of its answer, and the CPU time of its longest step.
 fn stall_of(broker: &Broker, frame: &[u8]) -> (Option<usize>, Duration) {
-    if other_binary().is_some() {
-        return longest_wait(broker, || answered(broker, frame));
-    }
     broker.longest_poll();
     let answer_bytes = answered(broker, frame);
     (answer_bytes, broker.longest_poll())
@@ -119,25 +97,12 @@ fn stall_max() -> Duration {
 }
 
 fn start(home: &Path) -> (Broker, Client) {
-    // A client that waits for its core has to be on the same one.
-    let cores = if other_binary().is_some() { "1" } else { "2" };
-    let broker = Broker::start(home, &[("STREAMBUS_NODE__CORES", cores)]);
+    let broker = Broker::start(home, &[("STREAMBUS_PROFILING__ENABLED", "true")]);
     let client = Client::connect(&broker.core.to_string(), ClientConfig::default()).unwrap();
     (broker, client)
 }
 
 fn measured(broker: &Broker, request: &requests::Request, entries: usize) -> Cost {
-    let mut tries = (0..TRIES_MAX).map(|_| measured_once(broker, request, entries));
-    let mut best = tries.next().unwrap();
-    while best.stall > stall_max()
-        && let Some(cost) = tries.next()
-    {
-        best.stall = best.stall.min(cost.stall);
-    }
-    best
-}
-
-fn measured_once(broker: &Broker, request: &requests::Request, entries: usize) -> Cost {
     let frame = request.frame(entries);
     let before = resident(broker.id());
     reset_peak_resident(broker.id());

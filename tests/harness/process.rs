@@ -18,6 +18,7 @@ use streambus_http::{Handles, OpsConfig};
 use streambus_shards::{ask_to_stop, catch_stop_signals, chosen_backend, polls, sleep, spawn};
 use streambus_telemetry::logs;
 
+use crate::http::Http;
 use crate::wire::PATIENCE;
 
 /// The test that is the broker when [`DATA_DIR`] is set.
@@ -129,7 +130,7 @@ pub struct Broker {
     pub admin: SocketAddr,
     /// Its backend, in the words of the banner. The first release names none.
     pub io: Option<String>,
-    /// Where the longest poll is asked for. Only the broker in this binary measures it.
+    /// Where the longest poll is asked for. Only the broker in this binary has this port.
     polls: Option<SocketAddr>,
 }
 
@@ -288,10 +289,15 @@ impl Broker {
         assert!(status.success(), "{status}");
     }
 
-    /// The longest time that a task ran without a yield since the previous call.
+    /// The most CPU time that a task took without a yield since the previous call. Another binary
+    /// needs `profiling.enabled`.
     pub fn longest_poll(&self) -> Duration {
+        let Some(polls) = self.polls else {
+            let admin = Http::to("http", self).outside_the_api();
+            let steps = admin.expect(200, "GET /debug/steps", &serde_json::Value::Null);
+            return Duration::from_secs_f64(steps["longest_step_ms"].as_f64().unwrap() / 1e3);
+        };
         let mut longest = [0; 8];
-        let polls = self.polls.expect("the broker in this binary");
         let mut stream = TcpStream::connect(polls).unwrap();
         stream.read_exact(&mut longest).unwrap();
         Duration::from_nanos(u64::from_be_bytes(longest))

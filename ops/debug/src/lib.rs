@@ -70,6 +70,7 @@ impl DebugService {
         shown: Value,
         standard_variable: &dyn Fn(&str) -> Option<String>,
         metrics: &Registry,
+        take_longest_step: fn() -> std::time::Duration,
     ) -> Result<DebugService, DebugError> {
         let variables = |name: &str| std::env::var(name).ok();
         let exporter = match Exporter::new(settings, &variables) {
@@ -89,7 +90,7 @@ impl DebugService {
             streambus_profile::sample_heap();
             task_dumps::enable();
         }
-        let state = Arc::new(Debugged::new(settings, shown));
+        let state = Arc::new(Debugged::new(settings, shown, take_longest_step));
         let queue = tracer_config(&settings.tracing).and_then(traces::start);
         let service = Service::new("tracing", metrics);
         let threads =

@@ -22,6 +22,7 @@ use tokio::sync::{Semaphore, oneshot};
 use crate::export::ExportCounts;
 use crate::profiles::{self, Profile};
 use crate::slow::{SLOW_MAX, SlowRequests};
+use crate::span_json::millis;
 use crate::{flame_graph, pprof, stats, tasks};
 
 /// The admin port closes a connection after ten minutes.
@@ -39,10 +40,15 @@ pub(crate) struct Debugged {
     settings: Value,
     /// `None` if profiling is off.
     profiles: Option<Arc<Semaphore>>,
+    take_longest_step: fn() -> Duration,
 }
 
 impl Debugged {
-    pub(crate) fn new(settings: &Config, shown: Value) -> Debugged {
+    pub(crate) fn new(
+        settings: &Config,
+        shown: Value,
+        take_longest_step: fn() -> Duration,
+    ) -> Debugged {
         let profiles = Arc::new(Semaphore::new(PROFILES_AT_ONCE_MAX));
         Debugged {
             slow: Mutex::default(),
@@ -50,6 +56,7 @@ impl Debugged {
             exports: ExportCounts::default(),
             settings: shown,
             profiles: settings.profiling.enabled.then_some(profiles),
+            take_longest_step,
         }
     }
 
@@ -73,6 +80,11 @@ fn bad_request(message: String) -> Refused {
     Refused(StatusCode::BAD_REQUEST, "bad_request", message)
 }
 
+fn profiling_off() -> Refused {
+    let message = "profiling is off; start the node with profiling.enabled=true";
+    Refused(StatusCode::NOT_FOUND, "not_enabled", message.into())
+}
+
 pub(crate) fn router(state: Arc<Debugged>) -> Router {
     Router::new()
         .route("/debug/slow", get(slow))
@@ -80,6 +92,7 @@ pub(crate) fn router(state: Arc<Debugged>) -> Router {
         .route("/debug/settings", get(settings))
         .route("/debug/logs", get(logs))
         .route("/debug/tasks", get(all_tasks))
+        .route("/debug/steps", get(longest_step))
         .route("/debug/pprof/profile", get(cpu))
         .route("/debug/pprof/heap", get(heap))
         .route("/debug/pprof/allocs", get(allocations))
@@ -194,6 +207,12 @@ async fn all_tasks(State(state): Shared) -> Result<Response, Refused> {
     .await
 }
 
+async fn longest_step(State(state): Shared) -> Result<Json<Value>, Refused> {
+    state.profiles.as_ref().ok_or_else(profiling_off)?;
+    let longest = (state.take_longest_step)();
+    Ok(Json(json!({ "longest_step_ms": millis(longest) })))
+}
+
 async fn profile(
     state: &Debugged,
     as_flame_graph: bool,
@@ -221,14 +240,7 @@ async fn on_own_thread(
     content_type: &'static str,
     write: impl FnOnce(&dyn Fn() -> bool) -> Result<Vec<u8>, ProfileError> + Send + 'static,
 ) -> Result<Response, Refused> {
-    let Some(profiles) = state.profiles.clone() else {
-        let message = "profiling is off; start the node with profiling.enabled=true";
-        return Err(Refused(
-            StatusCode::NOT_FOUND,
-            "not_enabled",
-            message.into(),
-        ));
-    };
+    let profiles = state.profiles.clone().ok_or_else(profiling_off)?;
     let unavailable = |message| Refused(StatusCode::SERVICE_UNAVAILABLE, "unavailable", message);
     let refused = |error: ProfileError| match error {
         ProfileError::Busy => Refused(StatusCode::TOO_MANY_REQUESTS, "busy", error.to_string()),

@@ -12,19 +12,14 @@ use streambus_proto::messages::{
     MetadataRequest, ProduceRequest,
 };
 
-use super::{TRIES_MAX, stall_max, stall_of, start};
-use crate::process::{Broker, other_binary};
+use super::{stall_max, stall_of, start};
+use crate::process::Broker;
 
 /// Sends a request, and checks how long it keeps a core from other work. Returns the size of its
 /// answer.
 fn in_short_steps<R: Request>(broker: &Broker, request: &R, version: i16) -> Option<usize> {
     let frame = encode(request, version, 1, "test").unwrap().bytes;
-    let (answer_bytes, mut stall) = stall_of(broker, &frame);
-    let mut tries = 1;
-    while other_binary().is_some() && stall > stall_max() && tries < TRIES_MAX {
-        stall = stall.min(stall_of(broker, &frame).1);
-        tries += 1;
-    }
+    let (answer_bytes, stall) = stall_of(broker, &frame);
     let name = std::any::type_name::<R>();
     println!("{name}: {answer_bytes:?} bytes, {stall:?}");
     assert!(stall <= stall_max(), "{name} ran for {stall:?}");
