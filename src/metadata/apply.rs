@@ -530,7 +530,9 @@ fn alter_topic_config(
     replication::prepare_caching(image, file, &mut configs)?;
     let planned = |index| reassignments::planned_replicas(image, topic.id, index);
     let replicas = (0..topic.partition_count()).map(planned).min();
-    majority::check_topic(image, &configs, replicas.unwrap_or(0))?;
+    // A cancelled reassignment may have left too few. Other settings can still be changed.
+    let replicas = replicas.filter(|_| !image.asks_for_majority(topic));
+    majority::check_topic(image, &configs, replicas.unwrap_or(usize::MAX))?;
     dead_letters::check_version(image, &configs)?;
     check_internal(topic, &configs)?;
     check_validation(image, name, &configs)?;

@@ -193,3 +193,22 @@ fn a_node_starts_on_an_xfs_without_a_free_byte() {
         fill(&mut client(broker.core), "later");
     }
 }
+
+#[test]
+fn a_topic_that_commits_on_a_majority_is_restored_on_one_node() {
+    let site = Site::new(PROGRAM);
+    let nodes = nodes::start_all(&site);
+    let (home, place) = (tempfile::tempdir().unwrap(), site.path("backups"));
+    let (from, place) = (nodes[0].core, place.display());
+    site.good(&format!(
+        "topic create lines --set commit.quorum=majority -b {from}"
+    ));
+    good(from, &["topic", "produce", "lines"], b"a\nb\nc\n");
+    site.good(&format!("backup create --to {place} -b {from}"));
+    let alone = crate::process::Broker::start(home.path(), &[]);
+    site.good(&format!(
+        "backup restore --from {place} --topic lines -b {}",
+        alone.core
+    ));
+    assert_eq!(consumed(&alone).len(), 3);
+}

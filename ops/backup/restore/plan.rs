@@ -11,6 +11,7 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
 use streambus_proto::recovery::{InternalTopic, is_query_state};
 use streambus_settings::cluster::{FOLLOWER_REPLICAS, LEADER_REPLICAS};
+use streambus_settings::quorum::COMMIT_QUORUM;
 
 use super::Restore;
 use crate::BackupError;
@@ -297,8 +298,13 @@ impl Restore<'_> {
             && refused.code() == Some(ErrorCode::InvalidReplicationFactor);
         match creation {
             MirrorChange::Create {
-                replication_factor, ..
-            } if may_shrink => *replication_factor = None,
+                replication_factor,
+                configs,
+                ..
+            } if may_shrink => {
+                *replication_factor = None;
+                configs.retain(|(name, _)| name != COMMIT_QUORUM);
+            }
             _ => return Err(refused.into()),
         }
         notes.warn(Warning::FewerReplicas {

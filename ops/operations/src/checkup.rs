@@ -77,6 +77,11 @@ impl Checkup {
         self.has(FULL_DISK)
     }
 
+    /// Whether it and another node in service do not reach each other.
+    pub(crate) fn has_broken_link(&self) -> bool {
+        self.has("broken_link")
+    }
+
     /// Whether it has failed, or has lost its controller.
     pub(crate) fn is_failing(&self) -> bool {
         self.has(NO_ANSWER)

@@ -10,6 +10,7 @@ use streambus_client::blocking::Client;
 use streambus_client::router::Topic;
 use streambus_proto::acl::ResourceType;
 use streambus_proto::ids::BrokerId;
+use streambus_settings::quorum::COMMIT_QUORUM;
 use streambus_settings::topics::IN_SYNC_MIN;
 
 use crate::checkup::Checkup;
@@ -93,23 +94,51 @@ impl RestartSafety {
             acls::require_sight(client, ResourceType::Topic)?;
         }
         let topics = topics.unwrap_or_default();
-        let sets = settings::of_topics(client, &topics, &[IN_SYNC_MIN])?.into_iter();
-        let minimums =
-            sets.filter_map(|(name, set)| Some((name, set.value(IN_SYNC_MIN)?.parse().ok()?)));
+        let sets = settings::of_topics(client, &topics, &[IN_SYNC_MIN, COMMIT_QUORUM])?;
+        let minimums = topics.iter().filter_map(|topic| {
+            let set = sets.get(&*topic.name)?;
+            let replicas = topic
+                .partitions
+                .values()
+                .map(|one| one.replicas.len())
+                .min();
+            let majority = replicas.filter(|_| set.value(COMMIT_QUORUM) == Some("majority"));
+            let least: usize = set.value(IN_SYNC_MIN)?.parse().ok()?;
+            Some((
+                topic.name.to_string(),
+                least.max(majority.unwrap_or(0) / 2 + 1),
+            ))
+        });
         // The metadata still show a node in service that has just failed.
-        let mut present = nodes.to_vec();
+        let (mut present, mut cut) = (nodes.to_vec(), Vec::new());
         for other in present.iter_mut().filter(|other| other.number != number) {
-            if Checkup::of(client, other).is_failing() {
+            let checkup = Checkup::of(client, other);
+            if checkup.is_failing() {
                 other.brokers.clear();
             }
+            cut.extend(checkup.has_broken_link().then_some(other.number));
         }
-        Ok(judge(node, &present, &topics, &minimums.collect()))
+        let mut verdict = judge(node, &present, &topics, &minimums.collect());
+        verdict.reasons.extend(apart(node, &cut));
+        Ok(verdict)
     }
 
     /// Whether there is no reason against a stop.
     pub fn is_safe(&self) -> bool {
         self.reasons.is_empty()
     }
+}
+
+/// The harm if these other nodes have broken links. The link of a single one leads to `node`.
+fn apart(node: &Node, cut: &[i32]) -> Option<Finding> {
+    let numbers: Vec<_> = cut.iter().map(i32::to_string).collect();
+    (!node.brokers.is_empty() && cut.len() > 1).then(|| Finding {
+        harm: Harm::Quorum,
+        message: format!(
+            "nodes {} have broken links, so they may not reach a controller or each other's replicas",
+            numbers.join(", ")
+        ),
+    })
 }
 
 fn running_beside<'a>(node: &'a Node, nodes: &'a [Node]) -> impl Iterator<Item = &'a Node> {
@@ -272,6 +301,8 @@ mod tests {
             &[("t".to_owned(), minimum)].into(),
         );
         assert_eq!(found.is_safe(), found.reasons.is_empty());
+        let is_apart = [&[1][..], &[1, 2]].map(|cut| apart(&nodes[0], cut).is_some());
+        assert_eq!(is_apart, [false, !roles.starts_with('V')]);
         let codes = |all: &[Finding]| {
             all.iter()
                 .map(|one| one.harm.as_str())

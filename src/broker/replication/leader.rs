@@ -188,6 +188,9 @@ impl FollowerLink {
         let FollowerLink { shard, outbox, .. } = self;
         loop {
             let came = outbox.came();
+            for request in outbox.take_replaced() {
+                self.queue(&request);
+            }
             for question in self.asked.take() {
                 if let Some(request) = shard.replicas.leader.compare(outbox, self.node, &question) {
                     self.queue(&request);

@@ -27,6 +27,12 @@ async fn serve_others() {
     }
 }
 
+/// glibc merges and sorts freed blocks at the next large allocation. Without one in each step, a
+/// single step would do that for the whole work, which takes up to 30 ms.
+fn sort_freed_blocks() {
+    drop(std::hint::black_box(Vec::<u8>::with_capacity(64 << 10)));
+}
+
 /// Work of many steps. Call one of its methods between them.
 #[derive(Debug, Default)]
 pub(crate) struct LongWork {
@@ -39,6 +45,7 @@ pub(crate) struct LongWork {
 impl LongWork {
     /// Lets every other ready task run once.
     pub(crate) async fn yield_now(&mut self) {
+        sort_freed_blocks();
         serve_others().await;
         yield_now().await;
         self.pause_if_due().await;
@@ -65,6 +72,7 @@ impl LongWork {
 
     /// For a step that was long by itself.
     pub(crate) async fn pause(&mut self) {
+        sort_freed_blocks();
         serve_others().await;
         // Boxed, so that the futures of short work stay small.
         Box::pin(sleep(PAUSE)).await;

@@ -80,6 +80,8 @@ pub(super) fn verify_first(
     let line = match shard.coordinators.verifications.line(key, producer) {
         Some(line) => line,
         None if unverified(shard, key, &facts).is_none() => return Err(judged),
+        // Its coordinator is out of reach too. Only the append's refusal sends the client away.
+        None if is_cut_off(shard, key) => return Err(judged),
         None => shard.coordinators.verifications.begin_line(key, producer),
     };
     let (place, shard, mut item) = (line.join(), Rc::clone(shard), item.clone());
@@ -110,6 +112,11 @@ pub(super) fn verify_first(
         pending
     });
     Ok(AppendProgress::InLine(turn.lasting()))
+}
+
+fn is_cut_off(shard: &Shard, key: PartitionKey) -> bool {
+    let led = shard.partitions.led(key);
+    led.is_some_and(|led| !shard.lease.may_append(&led))
 }
 
 /// Whether a batch starts a transaction in its partition, so that the coordinator must be

@@ -1,6 +1,6 @@
 use super::*;
 use crate::test_cluster::{KEY, TestCluster, assigned, map};
-use crate::{Command, Election, THIRD_VERSION, snapshot};
+use crate::{Alteration, Command, Election, THIRD_VERSION, snapshot};
 
 const MAJORITY: (&str, &str) = (COMMIT_QUORUM, "majority");
 
@@ -46,6 +46,29 @@ fn the_setting_is_refused_where_it_cannot_hold() {
     let internal = map(&[(INTERNAL_COMMIT_QUORUM, "majority")]);
     assert!(check_brokers(&cluster.0, ConfigScope::Node(NodeId(0)), &internal).is_err());
     assert!(check_brokers(&cluster.0, ConfigScope::Cluster, &internal).is_ok());
+}
+
+#[test]
+fn a_topic_that_is_left_with_two_replicas_takes_other_settings() {
+    let mut cluster = TestCluster::with_slack();
+    let (id, index, mut place) = (KEY.topic, KEY.index, cluster.place().touched());
+    place.replicas.truncate(2);
+    place.in_sync.truncate(2);
+    cluster.absorb(Change::PartitionChanged { id, index, place });
+    let alter = |pairs| Command::AlterTopicConfig {
+        topic: "t".to_owned(),
+        alteration: Alteration::Replace(
+            map(pairs)
+                .into_iter()
+                .map(|(name, it)| (name, Some(it)))
+                .collect(),
+        ),
+    };
+    cluster
+        .decide(&alter(&[MAJORITY, ("retention.ms", "5")]))
+        .unwrap();
+    cluster.decide(&alter(&[])).unwrap();
+    assert!(cluster.decide(&alter(&[MAJORITY])).is_err());
 }
 
 #[test]

@@ -422,7 +422,9 @@ impl<N: Copy + Ord> Replicas<N> {
         let mut wanted: Vec<(N, Option<u64>)> = staying.iter().map(|node| (*node, None)).collect();
         for (node, follower) in &self.followers {
             let is_new = !self.in_sync.contains(node) && !is_released(node);
+            // While nothing is committed, a silent follower has all that is. It would leave again.
             if is_new
+                && !lags(node)
                 && self.may_join(*node, high_watermark)
                 && is_running(*node, follower.broker_epoch)
             {
@@ -713,6 +715,16 @@ mod tests {
         let ends = (Offset(100), Offset(80));
         assert_eq!(replicas.wanted(ends, seconds(1), WAITS, all_run), None);
         assert_eq!(replicas.committed(Offset(100), 1), Some(Offset(100)));
+    }
+
+    #[test]
+    fn a_silent_follower_stays_out_although_it_has_all_that_is_committed() {
+        let mut replicas = replicas(&[0]);
+        join(&mut replicas, 1, 100);
+        let ends = (Offset(120), Offset(100));
+        assert_eq!(replicas.wanted(ends, seconds(20), WAITS, all_run), None);
+        replicas.reported(1, Offset(120), ends, seconds(21));
+        assert!(replicas.wanted(ends, seconds(21), WAITS, all_run).is_some());
     }
 
     #[test]

@@ -100,7 +100,13 @@ pub fn own_problems(
     };
     let judged = [
         (storage, facts.storage()),
-        ("network", facts.network()),
+        ("broken_link", facts.broken_links()),
+        (
+            "network",
+            facts
+                .network()
+                .filter(|it| Some(it) != facts.broken_links().as_ref()),
+        ),
         ("cluster", facts.cluster()),
         ("services", services(registry)),
         ("outlier", facts.outliers()),
@@ -204,12 +210,8 @@ impl NodeFacts<'_> {
         if limit > 0 && open >= limit {
             return unhealthy(format!("new connections are refused: {usage}"));
         }
-        if !self.peers.unreached.is_empty() {
-            let nodes = self.peers.unreached.iter().map(|it| format!("node {it}"));
-            return degraded(format!(
-                "the link to {} is broken; check the network between them",
-                nodes.collect::<Vec<_>>().join(" and to ")
-            ));
+        if let problem @ Some(_) = self.broken_links() {
+            return problem;
         }
         if limit > 0 && open * 100 >= limit * CONNECTIONS_PERCENT_MAX {
             return degraded(usage);
@@ -248,6 +250,16 @@ impl NodeFacts<'_> {
                 (self.total)(families::NODES)
             )),
         }
+    }
+
+    fn broken_links(&self) -> Problem {
+        let nodes: Vec<_> = self.peers.unreached.iter().map(u16::to_string).collect();
+        let what = match &nodes[..] {
+            [] => return None,
+            [node] => format!("the link to node {node} is"),
+            _ => format!("the links to nodes {} are", nodes.join(", ")),
+        };
+        degraded(format!("{what} broken; check the network between them"))
     }
 
     fn outliers(&self) -> Problem {

@@ -61,6 +61,13 @@ def partition(cluster, load):
             load.proceeds(f"while {role} is cut off")
         heal(cluster, load, f"{role} was cut off")
     cluster.lead(TOPICS, cluster.nodes)
+    controller = cluster.controller()
+    one, other = cluster.others(controller)
+    with cluster.partition([controller], [one]):
+        load.proceeds("while a link of the controller is cut")
+    heal(cluster, load, "a link of the controller was cut")
+    cluster.operate("cluster", "health", "--watch", "--exit-when-healthy")
+    cluster.lead(TOPICS, cluster.nodes)
     one, other = cluster.others(cluster.controller())
     with cluster.partition([one], [other]):
         load.proceeds("while one link is cut")

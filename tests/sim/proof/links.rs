@@ -135,6 +135,33 @@ fn a_leader_that_reaches_no_follower_is_replaced() {
 }
 
 #[test]
+fn a_leader_that_no_replica_can_replace_shrinks_its_isr_once() {
+    apart((0, 3), TWO_IN_SYNC, |rig| async move {
+        rig.ask(async |it| {
+            it.configure_topic(TOPIC, ("commit.quorum", "majority"))
+                .await
+        })
+        .await
+        .unwrap();
+        rig.write(30).await;
+        for (one, other) in [(1, 2), (2, 3), (1, 3)] {
+            rig.cut(one, other);
+        }
+        for _ in 0..10 {
+            assert_eq!(rig.produce(3, 1_000).await, 0);
+        }
+        sleep(2 * MOVED).await;
+        let changes = || rig.sum_of("streambus_cluster_isr_changes_total");
+        let before = changes();
+        sleep(MOVED).await;
+        assert_eq!(changes(), before);
+        rig.world.network().heal_all();
+        sleep(2 * MOVED).await;
+        rig.mend().await;
+    });
+}
+
+#[test]
 #[should_panic(expected = "blocked")]
 fn a_controller_that_ignores_broken_links_is_found() {
     plant(Some("ignore-broken-links"));

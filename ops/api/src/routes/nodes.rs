@@ -55,7 +55,8 @@ struct DiskView {
 #[derive(Serialize, ToSchema)]
 pub(super) struct NodeProblem {
     node: i32,
-    /// `no_answer`, `full_disk`, `storage`, `network`, `cluster` or `services`.
+    /// `no_answer`, `full_disk`, `broken_link`, `storage`, `network`, `cluster`, `services` or
+    /// `outlier`.
     code: String,
     /// Whether clients get errors because of it.
     severe: bool,

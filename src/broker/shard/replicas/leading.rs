@@ -301,7 +301,11 @@ impl LeaderSide {
         let now = now().since_start();
         led.followers_serve |= self.image.with(|image| image.rack(node).is_some());
         led.replicas.joined(node, broker_epoch, log_end, now);
-        led.readers.retain(|reader| reader.node != node);
+        for former in led.readers.extract_if(.., |reader| reader.node == node) {
+            if !Rc::ptr_eq(&former.outbox, outbox) {
+                former.outbox.replace(key, leader_epoch);
+            }
+        }
         led.readers.push(Reader {
             node,
             outbox: Rc::clone(outbox),

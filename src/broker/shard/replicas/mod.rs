@@ -21,6 +21,7 @@ mod mirrors;
 mod sources;
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 
 use streambus_planted as planted;
 use streambus_proto::ids::{LeaderEpoch, Offset};
@@ -67,6 +68,8 @@ pub(super) enum ReplicaRole {
 #[derive(Default)]
 pub struct Outbox {
     keys: RefCell<Vec<PartitionKey>>,
+    /// The partitions that another connection of the same node has asked for since.
+    replaced: RefCell<BTreeMap<PartitionKey, LeaderEpoch>>,
     came: Notify,
 }
 
@@ -102,6 +105,23 @@ impl Outbox {
     /// Takes the partitions that are there now.
     pub fn take(&self) -> Vec<PartitionKey> {
         self.keys.take()
+    }
+
+    /// Has the follower ask again. The other connection may be one that it has given up, whose
+    /// question came late. It would then wait on this one forever.
+    fn replace(&self, key: PartitionKey, leader_epoch: LeaderEpoch) {
+        self.replaced.borrow_mut().insert(key, leader_epoch);
+        self.wake();
+    }
+
+    /// Takes what to tell the follower about those partitions.
+    pub fn take_replaced(&self) -> impl Iterator<Item = ReplicateRequest> + use<> {
+        let replaced = self.replaced.take().into_iter();
+        replaced.map(|(key, leader_epoch)| ReplicateRequest {
+            key,
+            leader_epoch,
+            content: Content::NotLed,
+        })
     }
 }
 

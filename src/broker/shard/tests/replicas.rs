@@ -178,6 +178,31 @@ fn positions_of_an_older_leader_epoch_do_not_count() {
 }
 
 #[test]
+fn a_late_question_on_an_old_connection_makes_the_follower_ask_again() {
+    on_a_core(|shard| async move {
+        let question = Comparison {
+            key: uncommitted(&shard).await,
+            leader_epoch: LeaderEpoch(3),
+            tail: LogTail {
+                end: Offset(0),
+                epoch: None,
+            },
+            committed: None,
+        };
+        let (new, old, node) = (Rc::default(), Rc::default(), NodeId(1));
+        for (outbox, told) in [(&new, 0), (&new, 0), (&old, 1)] {
+            let follower = FollowingNode {
+                node,
+                broker_epoch: 0,
+            };
+            let answer = shard.replicas.leader.compare(outbox, follower, &question);
+            assert!(answer.is_none());
+            assert_eq!(new.take_replaced().count(), told);
+        }
+    });
+}
+
+#[test]
 fn a_batch_is_acknowledged_in_a_later_epoch_only_if_no_other_node_led_meanwhile() {
     on_a_core(|shard| async move {
         let topic = create(&shard, "data", &[0, 0]);

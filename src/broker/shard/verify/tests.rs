@@ -9,6 +9,7 @@ use streambus_proto::ids::{LeaderEpoch, Offset, ProducerEpoch};
 use streambus_proto::records::{
     BatchBuilder, Codec, ControlKind, Decision, EndTransactionMarker, NewRecord,
 };
+use streambus_rules::lease::{Certainty, Lease};
 use streambus_rules::partition::producers::TransactionEnd;
 use streambus_rules::transactions::{TransactionFilter, TransactionView};
 use streambus_shards::Buf;
@@ -19,7 +20,7 @@ use crate::shard::asks::{
     TransactionalWriter,
 };
 use crate::shard::remote::Markers;
-use crate::shard::tests::{create, on_a_core};
+use crate::shard::tests::{create, move_to, on_a_core};
 use crate::shard::{asks, remote};
 
 const PRODUCER: ProducerId = ProducerId(7);
@@ -128,4 +129,20 @@ fn a_transaction_begins_at_once_after_the_marker_of_the_previous_one() {
     // transaction arrives later than the batch. This is usual if the coordinator is on another
     // node.
     on_a_core(next_transaction);
+}
+
+#[test]
+fn a_node_that_is_cut_off_sends_a_transactional_producer_away() {
+    on_a_core(|shard| async move {
+        let topic = create(&shard, "data", &[0]);
+        move_to(&shard, topic, 0, &[0, 1], LeaderEpoch(4));
+        shard.lease.renew(Lease::until(Duration::ZERO), None);
+        while shard.lease.certainty() > Certainty::CutOff {
+            streambus_shards::sleep(Duration::from_millis(100)).await;
+        }
+        let item = first_batch(PartitionKey { topic, index: 0 }, 0, AppendOrigin::Client);
+        let outcome = asks::append(&shard, vec![item]).await.committed().await;
+        let code = outcome[0].as_ref().unwrap_err().code;
+        assert_eq!(code, ErrorCode::NotLeaderOrFollower);
+    });
 }
