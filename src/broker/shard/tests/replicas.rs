@@ -190,14 +190,14 @@ fn a_late_question_on_an_old_connection_makes_the_follower_ask_again() {
             committed: None,
         };
         let (new, old, node) = (Rc::default(), Rc::default(), NodeId(1));
-        for (outbox, told) in [(&new, 0), (&new, 0), (&old, 1)] {
+        for (outbox, count) in [(&new, 0), (&new, 0), (&old, 1)] {
             let follower = FollowingNode {
                 node,
                 broker_epoch: 0,
             };
             let answer = shard.replicas.leader.compare(outbox, follower, &question);
             assert!(answer.is_none());
-            assert_eq!(new.take_replaced().count(), told);
+            assert_eq!(new.take_replaced().count(), count);
         }
     });
 }

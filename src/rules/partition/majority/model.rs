@@ -241,7 +241,7 @@ impl World {
                 missing_from: None,
             };
             check.compared(node, log);
-            if place.members() >> node & 1 == 1 || planted::on("hear-an-emptied-replica") {
+            if planted::on("hear-an-emptied-replica") || place.members() >> node & 1 == 1 {
                 members.push(OtherReplica {
                     node,
                     is_complete: true,
@@ -255,8 +255,11 @@ impl World {
             high_watermark: Offset(0),
             is_suspect: false,
         };
-        (check.outnumbers(place.slack.into(), &members) || planted::on("trust-the-isr"))
-            && check.successor(own, &members).is_none()
+        let mut is_sure = check.outnumbers(place.slack.into(), &members);
+        if planted::on("trust-the-isr") {
+            is_sure = true;
+        }
+        is_sure && check.successor(own, &members).is_none()
     }
 
     /// Returns the steps of a node that believes that it leads. `None` if one loses a record.
