@@ -4,12 +4,13 @@
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use serde_json::Value;
 use streambus_harness::skips::skip;
 
 use crate::cli::{CommandOutput, client};
-use crate::process::{Broker, eventually};
+use crate::process::{Broker, eventually, within};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 /// Ends a closed loop by its bytes, so that a slow machine measures some records too.
@@ -148,8 +149,10 @@ fn a_sick_follower_delays_only_topics_that_wait_for_all() {
     };
     assert!(figure("paused-follower", "all", "produce_max_ms") >= 150.0);
     assert!(figure("slow-follower", "all", "produce_p50_ms") >= 50.0);
-    eventually("a majority answers within the slow round trip", || {
-        figure("slow-follower", "majority", "produce_p50_ms") < 50.0
+    // Other tests may hold the disk up for longer than a run.
+    within(Duration::from_mins(5), || {
+        let ms = figure("slow-follower", "majority", "produce_p50_ms");
+        (ms < 50.0).then_some(()).ok_or(format!("{ms} ms"))
     });
 }
 

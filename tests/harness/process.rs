@@ -203,6 +203,15 @@ pub fn signal(process: u32, name: &str) {
             .success(),
         "{line}"
     );
+    if name == "STOP" {
+        // Its threads work on until one of them has got a CPU for the signal.
+        eventually("the process is stopped", || {
+            let threads = std::fs::read_dir(format!("/proc/{process}/task")).unwrap();
+            let mut states = threads.flatten().map(|one| one.path().join("status"));
+            states
+                .any(|path| std::fs::read_to_string(path).is_ok_and(|it| it.contains("State:\tT")))
+        });
+    }
 }
 
 /// Waits until `holds`, or fails.

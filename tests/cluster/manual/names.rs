@@ -12,6 +12,7 @@ use super::page::Page;
 /// Dotted names that are no settings of the broker: settings of clients, and features.
 const OTHER_NAMES: &[&str] = &[
     "max.poll.records",
+    "metadata.recovery.strategy",
     "share.acquire.mode",
     "allow.everyone.if.no.acl.found",
     "auto.offset.reset",
