@@ -45,7 +45,7 @@ def prepare():
 
 def kafka_jars():
     """The directory of Kafka's jars. The first call fetches them."""
-    kafka = WORK / "kafka-jars"
+    kafka = WORK / "kafka-4.4.0"
     if not kafka.is_dir():
         run(["mvn", "-q", "-B", "dependency:copy-dependencies", f"-DoutputDirectory={kafka}.part"],
             cwd=HERE / "kafka")

@@ -29,7 +29,8 @@ def report(flags="", replicas=None, peers=("kafka", "kafka-synced")):
     for scenario, (headline, outcomes) in SCENARIOS.items():
         for peer, (value, verdict, is_inconclusive) in zip(peers, outcomes, strict=False):
             figure = {"name": headline, "first": spread(400), "second": spread(value), "ratio": spread(400 / value),
-                      "verdict": verdict, "is_inconclusive": is_inconclusive}
+                      "verdict": verdict, "is_inconclusive": is_inconclusive,
+                      "interval": {"mean": 400 / value, "low": 384 / value, "high": 416 / value}}
             comparisons.append({"scenario": scenario, "first": "streambus", "second": peer, "headline": headline,
                                 "pairs": 6, "figures": [figure]})
         runs += [{"scenario": scenario, "broker": broker, "void": None, "workload": {"topic": {"replicas": replicas}},
@@ -74,32 +75,38 @@ class Publish(unittest.TestCase):
             self.assertIn(text, pages[1])
         self.assertEqual(self.publish(*reports), pages)
 
-    def test_headlines_are_those_of_one_node_with_three_bars_each(self):
+    def test_headlines_are_decided_results_of_one_node_and_a_line_names_the_rest(self):
         cluster, before = report("--nodes=3", peers=["kafka"]), self.pages()
         self.assertEqual(self.publish(cluster)[::2], before[::2])
         readme, _, picture = self.publish(cluster, report())
-        self.assertIn("StreamBus. Worse than 800 for Kafka as shipped. Better than 100 for Kafka synced.", readme)
+        self.assertIn("* **many-partitions**, produce MB/s: 400, against 100 for Kafka as shipped. "
+                      "The ratio is 4.00 (3.84 to 4.16). Kafka is ahead in `end-to-end` on 3 nodes, "
+                      "`high-throughput` on 3 nodes, `end-to-end`, `high-throughput`. It is level in", readme)
         widths = [float(bar.get("width")) for bar in ElementTree.fromstring(picture).findall("{*}rect")]
-        self.assertEqual(widths, [190, 380, 47.5, 304, 304, 380, 190, 95, 380])
+        self.assertEqual(widths, [380, 95, 190])
 
     def test_a_cold_peer_is_marked_on_each_page(self):
         for warm_up, text in (({"is_steady": False}, "(not warm)"), (None, "(perhaps not warm)")):
             cold = report()
-            cold["runs"][-1]["conditions"] = {"warm_up": warm_up, "machine_busy": True}
+            cold["runs"][1]["conditions"] = {"warm_up": warm_up, "machine_busy": True}
             readme, results, picture = self.publish(cold)
-            self.assertIn(f"500 {text} for Kafka synced", readme)
-            self.assertIn(f"| 400 | 400 | 500 {text} |", results)
+            self.assertIn(f"100 {text} for Kafka as shipped", readme)
+            self.assertIn(f"| 400 | 100 {text} | 200 |", results)
             self.assertIn("may be faster than shown. The machine was busy in 1 of 12 runs.", results)
-            self.assertIn(f"500 Kafka synced {text}", picture)
+            self.assertIn(f"100 Kafka as shipped {text}", picture)
 
     def test_a_missing_peer_is_named_and_a_tuned_one_is_not_as_shipped(self):
-        for page in self.publish(report(peers=["kafka=/jars,num.io.threads=1", "kafka-synced=/jars"]))[:2]:
-            self.assertIn("Kafka as shipped was left out.", page)
-            self.assertNotIn("Kafka synced was left out.", page)
+        before = self.pages()
+        readme, results, _ = self.publish(report(peers=["kafka=/jars,num.io.threads=1", "kafka-synced=/jars"]))
+        self.assertEqual(readme, before[0])
+        self.assertIn("Kafka as shipped was left out.", results)
+        self.assertNotIn("Kafka synced was left out.", results)
 
     def test_a_bad_report_changes_no_page(self):
         void, empty, before = report(), report(), self.pages()
         void["runs"][0]["void"] = "a record is missing"
         empty["comparisons"][1]["figures"] = []
-        for bad in (void, empty, report() | {"failures": ["steady failed"]}, {}, []):
+        few = report()
+        few["comparisons"][0]["figures"][0]["interval"] = None
+        for bad in (void, empty, few, report() | {"failures": ["steady failed"]}, {}, []):
             self.assertEqual(self.publish(report(), bad, code=1), before)

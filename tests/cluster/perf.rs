@@ -7,10 +7,11 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use serde_json::Value;
+use streambus_harness::metrics::{counter, scrape};
 use streambus_harness::skips::skip;
 
 use crate::cli::{CommandOutput, client};
-use crate::process::{Broker, eventually, within};
+use crate::process::{Broker, eventually, signal, within};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 /// Ends a closed loop by its bytes, so that a slow machine measures some records too.
@@ -96,6 +97,60 @@ fn groups_transactions_backlogs_and_backgrounds_are_verified() {
         assert!(positive(&run["verified_records"]), "{words}: {run}");
         let held = run["figures"]["connections_held"].as_f64();
         assert!(held.is_none_or(|count| count < 100.0), "{run}");
+    }
+}
+
+#[test]
+fn a_sustained_rate_counts_the_last_sync_while_retention_deletes() {
+    let home = tempfile::tempdir().unwrap();
+    for scenario in ["sustained", "random-keys"] {
+        let words = format!(
+            "run {scenario} --no-probe --duration 500ms --bytes-min 60MB --retention 4MiB --partitions 4 \
+             --start streambus,node.cores=1,storage.memtable_bytes=1048576,topics.retention_check_interval_ms=100"
+        );
+        let run = &perf(home.path(), &words)["runs"][0];
+        let figure = |name: &str| run["figures"][name].as_f64().unwrap();
+        let megabytes = figure("produce_mb_per_second") * run["seconds"].as_f64().unwrap();
+        assert!(
+            megabytes > 45.0 && figure("last_sync_seconds") > 0.0,
+            "{run}"
+        );
+        assert!(
+            positive(&run["figures"]["sustained_mb_per_second"]),
+            "{run}"
+        );
+        assert!((3_000..4_200).contains(&run["verified_records"].as_u64().unwrap()));
+    }
+}
+
+#[test]
+fn a_pause_of_the_runners_threads_is_the_machines_and_one_of_the_broker_is_not() {
+    if !Path::new("/proc/self/schedstat").exists() {
+        return skip("the kernel keeps no statistics of its scheduler");
+    }
+    let home = tempfile::tempdir().unwrap();
+    let broker = Broker::start(home.path(), &[]);
+    for is_machine in [true, false] {
+        let produced = || counter(&scrape(broker.admin), "streambus_produce_records_total");
+        let (before, words) = (
+            produced(),
+            "run request-latency --rate 100 --warm-up 0 --duration 1h",
+        );
+        let mut run = spawn(&format!(
+            "{words} --bytes-max 500KB --no-probe --format json -b {}",
+            broker.core
+        ));
+        eventually("the run has begun", || produced() > before + 10);
+        let stopped = if is_machine { run.0.id() } else { broker.pid() };
+        signal(stopped, "STOP");
+        std::thread::sleep(Duration::from_secs(1));
+        signal(stopped, "CONT");
+        let report: Value = serde_json::from_reader(run.0.stdout.take().unwrap()).unwrap();
+        let ms = |stall: &Value, name: &str| stall[name].as_f64().unwrap();
+        let mut stalls = report["runs"][0]["stalls"].as_array().unwrap().iter();
+        let fits =
+            |one: &Value| ms(one, "ms") > 900.0 && (ms(one, "paused_ms") > 900.0) == is_machine;
+        assert!(stalls.any(fits), "{report}");
     }
 }
 

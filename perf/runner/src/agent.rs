@@ -17,8 +17,8 @@ use crate::connect::Endpoint;
 use crate::error::{Context, PerfError};
 use crate::load::{Crew, Job, Lines, Order, Status, Tally};
 
-/// Raise it for an incompatible change of a message, or of the content of records.
-const PROTOCOL: u32 = 1;
+/// The newest version. A run asks for the oldest one that knows all of its job.
+const PROTOCOL: u32 = 2;
 /// What a peer may send before it has shown the token, and how long it may take.
 const GREETING_BYTES_MAX: u64 = 4 << 10;
 const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
@@ -156,7 +156,7 @@ impl Agent {
         };
         let why = if !self.token.as_ref().is_none_or(is_same) {
             "the token is wrong or missing; give both sides the same --token-file"
-        } else if greeting.protocol != PROTOCOL {
+        } else if greeting.protocol > PROTOCOL {
             "it is of another release; use the same on all machines"
         } else {
             return Ok(());
@@ -199,7 +199,7 @@ impl RemoteCrew {
             round_trip: ANSWER_TIMEOUT,
         };
         crew.ask::<()>(&Greeting {
-            protocol: PROTOCOL,
+            protocol: if job.needs_protocol_2() { 2 } else { 1 },
             token: token.to_owned(),
         })?;
         crew.ask::<()>(job)?;

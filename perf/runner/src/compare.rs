@@ -7,7 +7,8 @@ use serde::Serialize;
 use crate::error::PerfError;
 use crate::report::{RunResult, figure, label};
 use crate::run::{Plan, Runner, Subject};
-use crate::statistics::{Spread, Verdict};
+use crate::search::{self, find_max};
+use crate::statistics::{Interval, Spread, Verdict};
 use crate::units::number;
 
 /// A broker that is not warmed by its CPU time gets one round before the pairs.
@@ -37,22 +38,27 @@ pub(crate) struct ComparedFigure {
     /// Of the first broker to the second, pair by pair.
     pub(crate) ratio: Spread,
     pub(crate) ratios: Vec<f64>,
+    /// `None` for fewer than three pairs.
+    pub(crate) interval: Option<Interval>,
     pub(crate) verdict: Verdict,
     pub(crate) is_inconclusive: bool,
 }
 
-/// Measures the pairs. Returns the comparisons, and adds each run that counts to `runs`.
+/// Measures the pairs. Returns the comparisons, and adds each run that counts to `runs`. With a
+/// bound on the p99, each run is a search for the highest rate.
 pub(crate) fn compare(
     runner: &Runner,
     subjects: &mut [Subject],
     plan: &Plan,
-    pairs: u32,
+    (pairs, p99): (u32, Option<Duration>),
     runs: &mut Vec<RunResult>,
 ) -> Result<Vec<Comparison>, PerfError> {
     equalize_connections(subjects)?;
     let has_local = subjects.iter().any(|one| !one.processes().0.is_empty());
     let mut first_round = plan.clone();
+    first_round.window.bytes_min = 0;
     first_round.window.duration = plan.window.duration.min(FIRST_ROUND_MAX);
+    let headline = p99.map_or(plan.scenario.headline, |_| search::HEADLINE);
     let (name, mut measured) = (plan.label(), Vec::new());
     for pair in 0..=pairs {
         let round = match pair {
@@ -71,7 +77,11 @@ pub(crate) fn compare(
                 // No broker pays for the page cache of the other.
                 rustix::fs::sync();
             }
-            let mut run = runner.measure(subject, if pair == 0 { &first_round } else { plan })?;
+            let mut run = match (pair, p99) {
+                (0, _) => runner.measure(subject, &first_round),
+                (_, None) => runner.measure(subject, plan),
+                (_, Some(bound)) => find_max(runner, subject, plan, bound),
+            }?;
             run.pair = Some(pair);
             turns.push((side, run));
         }
@@ -80,7 +90,7 @@ pub(crate) fn compare(
         if pair > 0 {
             let value = |run: &RunResult| run.headline_value().map_or("void".to_owned(), number);
             let values = turns.iter().map(value).collect::<Vec<_>>().join(" and ");
-            let unit = figure::describe(plan.scenario.headline).unit;
+            let unit = figure::describe(headline).unit;
             runner.say(&format!("{name}, {round}: {values} {unit}"));
             measured.push(turns.clone());
         }
@@ -92,7 +102,7 @@ pub(crate) fn compare(
     }
     let against = |other: usize| {
         let pairs: Vec<_> = measured.iter().map(|all| [&all[0], &all[other]]).collect();
-        Comparison::of([&subjects[0], &subjects[other]], plan, &pairs)
+        Comparison::of([&subjects[0], &subjects[other]], plan, headline, &pairs)
     };
     Ok((1..subjects.len()).map(against).collect())
 }
@@ -120,8 +130,12 @@ impl Comparison {
         label(self.scenario, self.sweep.as_deref())
     }
 
-    fn of(subjects: [&Subject; 2], plan: &Plan, pairs: &[[&RunResult; 2]]) -> Self {
-        let headline = plan.scenario.headline;
+    fn of(
+        subjects: [&Subject; 2],
+        plan: &Plan,
+        headline: &'static str,
+        pairs: &[[&RunResult; 2]],
+    ) -> Self {
         let compared = |name: &str| {
             let value = |run: &RunResult| run.figures.get(name).copied().filter(|one| *one > 0.0);
             let values = pairs.iter().filter_map(|[a, b]| value(a).zip(value(b)));
@@ -129,17 +143,21 @@ impl Comparison {
             let ratios: Vec<f64> = first.iter().zip(&second).map(|(a, b)| a / b).collect();
             let ratio = Spread::of(&ratios)?;
             let verdict = Verdict::of(&ratios, figure::more_is_better(name));
+            let interval = Interval::of(&ratios);
             Some(ComparedFigure {
                 name: name.to_owned(),
                 first: Spread::of(&first)?,
                 second: Spread::of(&second)?,
                 ratio,
                 verdict,
-                is_inconclusive: verdict.is_inconclusive(ratio),
+                interval,
+                is_inconclusive: verdict.is_inconclusive(interval),
                 ratios,
             })
         };
-        let others = figure::names().filter(|name| name != headline && figure::is_compared(name));
+        // Searches end at different rates, so their other figures say nothing.
+        let is_fair = |name: &str| headline != search::HEADLINE && figure::is_compared(name);
+        let others = figure::names().filter(|name| name != headline && is_fair(name));
         let names = [headline.to_owned()].into_iter().chain(others);
         let counts = |pair: &&[&RunResult; 2]| pair.iter().all(|run| run.void.is_none());
         Comparison {

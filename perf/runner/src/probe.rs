@@ -16,7 +16,6 @@ use tempfile::NamedTempFile;
 use crate::error::{Context, PerfError};
 use crate::load::mix;
 use crate::report::Figures;
-use crate::statistics::Spread;
 
 const SMALL_BYTES: usize = 4 << 10;
 const LARGE_BYTES: usize = 1 << 20;
@@ -125,15 +124,20 @@ fn aligned(memory: &mut [u8]) -> &mut [u8] {
     &mut memory[start..start + LARGE_BYTES]
 }
 
-/// The median time of a step, in milliseconds.
-fn median_ms(each: Duration, mut step: impl FnMut(usize) -> io::Result<()>) -> io::Result<f64> {
+/// The times of a step in milliseconds, the shortest first. There is at least one.
+fn times_ms(each: Duration, mut step: impl FnMut(usize) -> io::Result<()>) -> io::Result<Vec<f64>> {
     let (began, mut times) = (Instant::now(), Vec::new());
     while times.is_empty() || began.elapsed() < each {
         let before = Instant::now();
         step(times.len())?;
         times.push(before.elapsed().as_secs_f64() * 1e3);
     }
-    Ok(Spread::of(&times).map_or(0.0, |spread| spread.median))
+    times.sort_by(f64::total_cmp);
+    Ok(times)
+}
+
+fn quantile(sorted: &[f64], share: f64) -> f64 {
+    sorted[((sorted.len() as f64 * share) as usize).min(sorted.len() - 1)]
 }
 
 /// The rate of a step that moves a large block.
@@ -149,7 +153,7 @@ fn megabytes_per_second(
     Ok((steps * LARGE_BYTES) as f64 / 1e6 / began.elapsed().as_secs_f64())
 }
 
-fn probe_disk(dir: &Path, block: &[u8], each: Duration) -> io::Result<[(&'static str, f64); 3]> {
+fn probe_disk(dir: &Path, block: &[u8], each: Duration) -> io::Result<[(&'static str, f64); 6]> {
     let mut temporary = temporary_file(dir)?;
     // Overwriting needs no new blocks, so a sync waits for no journal. The broker's log does so.
     for _ in 0..FILE_BYTES / LARGE_BYTES {
@@ -158,13 +162,16 @@ fn probe_disk(dir: &Path, block: &[u8], each: Duration) -> io::Result<[(&'static
     temporary.as_file().sync_all()?;
     fadvise(temporary.as_file(), 0, None, Advice::DontNeed)?;
     let file = open_synced(temporary.path())?;
-    let small = median_ms(each, |step| {
+    let small = times_ms(each, |step| {
         let position = step * SMALL_BYTES % FILE_BYTES;
         file.write_all_at(&block[..SMALL_BYTES], position as u64)
     })?;
     let write = |file: &File, own: &mut [u8], position| file.write_all_at(own, position);
     Ok([
-        ("synced_write_ms", small),
+        ("synced_write_ms", quantile(&small, 0.5)),
+        ("synced_write_p99_ms", quantile(&small, 0.99)),
+        ("synced_write_p999_ms", quantile(&small, 0.999)),
+        ("synced_write_max_ms", quantile(&small, 1.0)),
         (
             "synced_write_mb_per_second",
             in_parallel(&file, block, each, write)?,
@@ -203,10 +210,11 @@ fn in_parallel(
 
 fn probe_loopback(block: &[u8], each: Duration) -> io::Result<[(&'static str, f64); 2]> {
     let round_trip = with_peer(true, |stream| {
-        median_ms(each, |_| {
+        let times = times_ms(each, |_| {
             stream.write_all(&[0])?;
             stream.read_exact(&mut [0])
-        })
+        });
+        Ok(quantile(&times?, 0.5))
     })?;
     let bulk = with_peer(false, |stream| {
         megabytes_per_second(each, |_| stream.write_all(block))

@@ -42,10 +42,6 @@ impl Usage {
 }
 
 impl Processes {
-    pub(crate) fn own() -> Self {
-        Processes(vec![std::process::id()])
-    }
-
     /// The processes that listen on these addresses. Empty unless each is found on this machine.
     pub(crate) fn listening_on(addresses: impl Iterator<Item = Address>) -> Self {
         let sockets = addresses.map(|one| listening_socket(&one));
@@ -164,8 +160,39 @@ pub(crate) fn machine_time() -> Option<(f64, usize)> {
     ))
 }
 
+/// The CPU time of all processes and of the kernel, in seconds.
+pub(crate) fn busy_seconds() -> Option<f64> {
+    let stat = fs::read_to_string("/proc/stat").ok()?;
+    let ticks = |at| stat.split_whitespace().nth(at)?.parse::<f64>().ok();
+    // User, nice, system, and the two kinds of interrupts.
+    let all: Option<f64> = [1, 2, 3, 6, 7].into_iter().map(ticks).sum();
+    Some(all? / TICKS_PER_SECOND)
+}
+
+/// The bytes written to the machine's disks. Partitions, loops and arrays have no `device`, so
+/// nothing counts twice.
+pub(crate) fn device_written_bytes() -> Option<u64> {
+    let disks = fs::read_dir("/sys/block")
+        .ok()?
+        .flatten()
+        .map(|one| one.path());
+    let sectors = disks
+        .filter(|disk| disk.join("device").exists())
+        .filter_map(|disk| {
+            let stat = fs::read_to_string(disk.join("stat")).ok()?;
+            stat.split_whitespace().nth(6)?.parse::<u64>().ok()
+        });
+    sectors.map(|count| count * 512).reduce(|a, b| a + b)
+}
+
+/// The machine's memory. 0 if it is unknown.
+pub(crate) fn memory_bytes() -> u64 {
+    let info = fs::read_to_string("/proc/meminfo").unwrap_or_default();
+    field(&info, "MemTotal:").unwrap_or(0) << 10
+}
+
 /// The number after `name` on the line that starts with it.
-pub(crate) fn field(text: &str, name: &str) -> Option<u64> {
+fn field(text: &str, name: &str) -> Option<u64> {
     let rest = text.lines().find_map(|line| line.strip_prefix(name))?;
     rest.split_whitespace().next()?.parse().ok()
 }

@@ -1,9 +1,10 @@
 //! The table of scenarios.
 
 use argh::FromArgValue;
+use streambus_proto::records::Codec;
 use streambus_terminal::usage::closest;
 
-use crate::workload::{GIB, KIB, MIB, Workload};
+use crate::workload::{GIB, KIB, MIB, RANDOM_KEYS, Workload};
 
 /// A preset of a load.
 #[derive(Debug, Clone, Copy)]
@@ -24,6 +25,8 @@ pub(crate) enum Stress {
     Beside(Background),
     /// A bulk load has just ended.
     AfterBulk,
+    /// Readers drain a backlog.
+    Backlog,
     /// Another tenant offers ten times its quota.
     NoisyTenant,
     /// A node fails or is sick.
@@ -60,6 +63,8 @@ pub(crate) enum Background {
     Memory,
 }
 
+/// The headline of the scenarios that write for long.
+pub(crate) const SUSTAINED: &str = "sustained_mb_per_second";
 const PRODUCE_BYTES: &str = "produce_mb_per_second";
 const PRODUCE_RECORDS: &str = "produce_records_per_second";
 const CONSUME_BYTES: &str = "consume_mb_per_second";
@@ -92,6 +97,14 @@ scenarios! {
         |w| { w.produce.producers = 2; w.topic.partitions = 1_000 };
     "few-partitions", PRODUCE_P99, "the same with 4 partitions, judged by its p99",
         |w| { w.produce.producers = 2; w.topic.partitions = 4 };
+    "sustained", SUSTAINED, "2 producers write 20 GB or more, while retention keeps 4 GiB",
+        |w| { w.produce.producers = 2; w.topic.retention_bytes = Some(4 * GIB) };
+    "random-keys", SUSTAINED, "the same from one producer with random keys, to 100 partitions in batches of 16 KiB",
+        |w| { keyed(w); w.topic.retention_bytes = Some(4 * GIB) };
+    "lz4", PRODUCE_BYTES, "2 producers write text that they compress with lz4",
+        |w| compressed(w, Codec::Lz4);
+    "zstd", PRODUCE_BYTES, "the same with zstd",
+        |w| compressed(w, Codec::Zstd);
     "concurrent-produce", PRODUCE_BYTES, "32 producers write batches of 16 KiB",
         |w| { w.produce.producers = 32; w.produce.batch_records = Some(16) };
     "concurrent-consume", CONSUME_BYTES, "16 consumers share the partitions of a topic of 512 MiB",
@@ -124,10 +137,16 @@ scenarios! {
         |w| followed(w, 50_000, 1);
     "burst", END_TO_END_P99, "the same, but each second's records come within 100 ms",
         |w| { followed(w, 50_000, 1); w.produce.in_bursts = true };
+    "bulk-bursts", PRODUCE_P99, "20 MB come within 100 ms, every 2 s",
+        |w| { followed(w, 10_000, 0); w.produce.burst_every_ms = Some(2_000); w.produce.linger_us = 5_000 };
+    "many-producers", END_TO_END_P99, "a consumer follows 50,000 records/s of 50 producers with random keys, in 100 partitions",
+        |w| { followed(w, 50_000, 1); keyed(w); w.produce.producers = 50 };
     "fan-out", END_TO_END_P99, "64 readers each follow 2,000 records/s",
         |w| { followed(w, 2_000, 64); w.produce.linger_us = 5_000 };
     "backlog-drain", CONSUME_BYTES, "2 consumers catch up 2 GiB, while 10,000 records/s arrive",
         |w| { followed(w, 10_000, 1); w.consume.consumers = 2; w.topic.fill_bytes = 2 * GIB };
+    "large-backlog", CONSUME_BYTES, "2 consumers catch up 20 GB from the disk, while 100,000 records/s arrive",
+        far_behind => Stress::Backlog;
     "beside-load", PRODUCE_P99, "1,000 records/s, alone and beside 100 MB/s",
         light => Stress::Beside(Background::Bulk);
     "beside-compaction", PRODUCE_P99, "the same beside 30 MB/s into a compacted topic",
@@ -178,6 +197,29 @@ fn followed(workload: &mut Workload, rate: u64, readers: u32) {
     if rate > 1_000 {
         workload.produce.linger_us = 1_000;
     }
+}
+
+/// With the batches of Kafka's producer.
+fn keyed(workload: &mut Workload) {
+    sized(workload, 1_000);
+    workload.topic.partitions = 100;
+    workload.records.keys = RANDOM_KEYS;
+    workload.produce.has_random_keys = true;
+    workload.produce.batch_bytes = 16 * KIB;
+    workload.produce.linger_us = 5_000;
+}
+
+fn compressed(workload: &mut Workload, codec: Codec) {
+    workload.produce.producers = 2;
+    codec.name().clone_into(&mut workload.records.compression);
+}
+
+fn far_behind(workload: &mut Workload) {
+    followed(workload, 100_000, 1);
+    workload.consume.consumers = 2;
+    workload.topic.fill_bytes = 20_000_000_000;
+    // The backlog displaces itself. Any amount also drops it from Kafka's page cache.
+    workload.topic.displace_bytes = 64 * MIB;
 }
 
 fn compacted(workload: &mut Workload) {

@@ -9,6 +9,8 @@ use crate::report::RunResult;
 use crate::run::{Plan, Runner, Subject};
 use crate::units::{number, whole};
 
+/// The figure that a search finds.
+pub(crate) const HEADLINE: &str = "max_records_per_second";
 /// The search ends when the rates that hold and that fail are this close.
 const PRECISION: f64 = 1.05;
 /// Below this rate a run has too few records for a p99.
@@ -31,7 +33,7 @@ pub(crate) fn find_max(
 ) -> Result<RunResult, PerfError> {
     let (mut plan, bound_ms) = (plan.clone(), p99.as_secs_f64() * 1e3);
     let figure = |run: &RunResult, name: &str| run.figures.get(name).copied();
-    plan.workload.produce.rate = None;
+    (plan.workload.produce.rate, plan.window.bytes_min) = (None, 0);
     runner.bar.set_prefix("closed loop");
     let mut best = runner.measure(subject, &plan)?;
     let mut trials = Vec::new();
@@ -66,7 +68,7 @@ pub(crate) fn find_max(
         Ok(holds)
     });
     match found {
-        Ok(Some(rate)) => best.set("max_records_per_second", rate as f64),
+        Ok(Some(rate)) => best.set(HEADLINE, rate as f64),
         Ok(None) => {
             let why = format!("no rate from {RATE_MIN} records/s has a p99 of at most {p99:?}");
             return Err(PerfError::Failed(why));
@@ -74,7 +76,7 @@ pub(crate) fn find_max(
         Err(PerfError::Void(_)) => {}
         Err(error) => return Err(error),
     }
-    best.headline = "max_records_per_second";
+    best.headline = HEADLINE;
     best.search = trials;
     Ok(best)
 }

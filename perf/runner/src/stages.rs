@@ -28,9 +28,14 @@ pub(crate) struct Stage {
     pub(crate) mean_ms: f64,
 }
 
-/// Seconds and requests for each place in [`STAGES`], over all cores and nodes.
+/// Sums over all cores and nodes.
 #[derive(Debug, Default)]
-pub(crate) struct StageSums(BTreeMap<usize, (f64, f64)>);
+pub(crate) struct StageSums {
+    /// Seconds and requests for each place in [`STAGES`].
+    stages: BTreeMap<usize, (f64, f64)>,
+    /// By what else the node was doing.
+    slow_commits: BTreeMap<String, u64>,
+}
 
 /// Empty if a node does not answer, because sums over different nodes cannot be compared.
 pub(crate) fn scrape(admins: &[String]) -> StageSums {
@@ -49,7 +54,7 @@ impl StageSums {
     fn parse(page: &str) -> Self {
         let mut sums = StageSums::default();
         for line in page.lines() {
-            sums.add(line);
+            sums.add(line).or_else(|| sums.add_slow_commits(line));
         }
         sums
     }
@@ -62,7 +67,7 @@ impl StageSums {
         let stage = rest.split_once("stage=\"")?.1.split('"').next()?;
         let place = STAGES.iter().position(|one| *one == (request, stage))?;
         let value: f64 = rest.rsplit(' ').next()?.parse().ok()?;
-        let (seconds, requests) = self.0.entry(place).or_default();
+        let (seconds, requests) = self.stages.entry(place).or_default();
         match kind {
             "sum" => *seconds += value,
             "count" => *requests += value,
@@ -71,17 +76,36 @@ impl StageSums {
         Some(())
     }
 
+    fn add_slow_commits(&mut self, line: &str) -> Option<()> {
+        let rest = line.strip_prefix("streambus_slow_commits_total{")?;
+        let beside = rest.split_once("beside=\"")?.1.split('"').next()?;
+        let count: u64 = rest.rsplit(' ').next()?.parse().ok()?;
+        *self.slow_commits.entry(beside.to_owned()).or_default() += count;
+        Some(())
+    }
+
+    pub(crate) fn slow_commits_since(&self, before: &StageSums) -> BTreeMap<String, u64> {
+        let added = self.slow_commits.iter().filter_map(|(beside, count)| {
+            let count = count.checked_sub(*before.slow_commits.get(beside)?)?;
+            (count > 0).then(|| (beside.clone(), count))
+        });
+        added.collect()
+    }
+
     /// The means of the requests since an earlier scrape.
     pub(crate) fn since(&self, before: &StageSums) -> Vec<Stage> {
-        let stages = self.0.iter().filter_map(|(place, (seconds, requests))| {
-            let earlier = before.0.get(place).copied().unwrap_or_default();
-            let ((request, name), requests) = (STAGES[*place], requests - earlier.1);
-            (requests > 0.0).then(|| Stage {
-                request,
-                name,
-                mean_ms: (seconds - earlier.0) * 1e3 / requests,
-            })
-        });
+        let stages = self
+            .stages
+            .iter()
+            .filter_map(|(place, (seconds, requests))| {
+                let earlier = before.stages.get(place).copied().unwrap_or_default();
+                let ((request, name), requests) = (STAGES[*place], requests - earlier.1);
+                (requests > 0.0).then(|| Stage {
+                    request,
+                    name,
+                    mean_ms: (seconds - earlier.0) * 1e3 / requests,
+                })
+            });
         stages.collect()
     }
 }
@@ -111,5 +135,22 @@ mod tests {
         let before = page([(9.0, 10), (0.0, 0)]);
         assert_eq!(page([(9.5, 410), (1.5, 600)]).since(&before), [expected]);
         assert_eq!(before.since(&before), []);
+    }
+
+    #[test]
+    fn slow_commits_are_summed_by_their_cause() {
+        let page = |counts: [u32; 3]| {
+            let labels = [(0, "flush"), (1, "flush"), (0, "merge")]
+                .iter()
+                .zip(counts);
+            let lines = labels.map(|((core, beside), count)| {
+                format!(
+                    "streambus_slow_commits_total{{core=\"{core}\",beside=\"{beside}\"}} {count}\n"
+                )
+            });
+            StageSums::parse(&lines.collect::<Vec<_>>().concat())
+        };
+        let added = page([3, 4, 5]).slow_commits_since(&page([1, 0, 5]));
+        assert_eq!(added, [("flush".to_owned(), 6)].into());
     }
 }

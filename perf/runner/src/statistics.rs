@@ -2,16 +2,17 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The chance, at most, that the sign test finds a difference between equals.
-const FALSE_ALARM: f64 = 0.05;
-/// Two processes of one build differ by this much, through the layout of memory and files alone.
-const DIFFERENCE_MIN: f64 = 0.03;
-/// What fewer than six pairs must show. The tails of equal brokers often differ by a half.
-const FEW_PAIRS_RATIO_MIN: f64 = 1.75;
-/// Brokers are called equal only if no pair differs by more than this factor.
+/// Two processes of one build differ by this factor, through the layout of memory and files alone.
+/// More pairs do not average that out.
+const RATIO_MIN: f64 = 1.03;
+/// Brokers are called equal if the interval lies within this factor of 1.
 const EQUAL_RATIO_MAX: f64 = 1.1;
-/// Makes a median absolute deviation comparable to a standard deviation.
-const DEVIATION_SCALE: f64 = 1.482_6;
+/// Fewer pairs may agree by chance, so their interval must lie beyond [`EQUAL_RATIO_MAX`].
+const PAIRS_ENOUGH: usize = 5;
+/// Student's t for 95 %, from 2 degrees of freedom on.
+const STUDENT: [f64; 9] = [
+    4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262, 2.228,
+];
 
 /// The median and the range of some values.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -23,7 +24,8 @@ pub(crate) struct Spread {
 
 impl Spread {
     pub(crate) fn of(values: &[f64]) -> Option<Spread> {
-        let sorted = sorted(values.iter().copied());
+        let mut sorted = values.to_vec();
+        sorted.sort_by(f64::total_cmp);
         let (min, max) = (*sorted.first()?, *sorted.last()?);
         let median = sorted[sorted.len() / 2].midpoint(sorted[(sorted.len() - 1) / 2]);
         Some(Spread { median, min, max })
@@ -64,28 +66,44 @@ pub(crate) enum Verdict {
     TooFewPairs,
 }
 
+/// The geometric mean of the ratios of pairs, and its 95 % confidence interval.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
+pub(crate) struct Interval {
+    pub(crate) mean: f64,
+    pub(crate) low: f64,
+    pub(crate) high: f64,
+}
+
+impl Interval {
+    /// `None` for fewer than three pairs.
+    pub(crate) fn of(ratios: &[f64]) -> Option<Interval> {
+        let (pairs, logs) = (ratios.len() as f64, ratios.iter().map(|ratio| ratio.ln()));
+        let freedom = pairs - 1.0;
+        let beyond = 1.96 + 2.372 / freedom + 3.1 / freedom.powi(2);
+        let student = STUDENT.get(ratios.len().checked_sub(3)?).unwrap_or(&beyond);
+        let mean = logs.clone().sum::<f64>() / pairs;
+        let variance = logs.map(|log| (log - mean).powi(2)).sum::<f64>() / freedom;
+        let half = student * (variance / pairs).sqrt();
+        Some(Interval {
+            mean: mean.exp(),
+            low: (mean - half).exp(),
+            high: (mean + half).exp(),
+        })
+    }
+}
+
 impl Verdict {
-    /// Judges the ratios of pairs. A difference must be larger than the noise between pairs, and
-    /// more pairs must agree than chance explains.
+    /// Judges the ratios of pairs by their interval.
     pub(crate) fn of(ratios: &[f64], more_is_better: bool) -> Verdict {
-        let logs = sorted(ratios.iter().map(|ratio| ratio.ln()));
-        let Some(all) = Spread::of(&logs).filter(|_| logs.len() >= 3) else {
+        let Some(Interval { low, high, .. }) = Interval::of(ratios) else {
             return Verdict::TooFewPairs;
         };
-        let deviations: Vec<f64> = logs.iter().map(|log| (log - all.median).abs()).collect();
-        let deviation = Spread::of(&deviations).map_or(0.0, |spread| spread.median);
-        let allowed = dissenters_allowed(logs.len());
-        let dissenters = allowed.unwrap_or(0);
-        let pairs_agree = logs[dissenters] > 0.0 || logs[logs.len() - 1 - dissenters] < 0.0;
-        let noise = (DEVIATION_SCALE * deviation).max(DIFFERENCE_MIN.ln_1p());
-        if !pairs_agree || all.median.abs() <= noise {
+        let is_beyond = |factor: f64| low > factor || high < 1.0 / factor;
+        if !is_beyond(RATIO_MIN) {
             Verdict::NoDifference
-        } else if allowed.is_none()
-            && all.median.abs() <= (3.0 * (all.max - all.min)).max(FEW_PAIRS_RATIO_MIN.ln())
-        {
-            // Below six pairs even full agreement may be chance. So the size must convince.
+        } else if ratios.len() < PAIRS_ENOUGH && !is_beyond(EQUAL_RATIO_MAX) {
             Verdict::TooFewPairs
-        } else if (all.median > 0.0) == more_is_better {
+        } else if (low > 1.0) == more_is_better {
             Verdict::Better
         } else {
             Verdict::Worse
@@ -93,39 +111,21 @@ impl Verdict {
     }
 
     /// Whether the pairs show neither a difference, nor that there is none.
-    pub(crate) fn is_inconclusive(self, ratio: Spread) -> bool {
-        let is_wide = ratio.max > EQUAL_RATIO_MAX || ratio.min < 1.0 / EQUAL_RATIO_MAX;
-        self == Verdict::TooFewPairs || self == Verdict::NoDifference && is_wide
+    pub(crate) fn is_inconclusive(self, interval: Option<Interval>) -> bool {
+        let is_wide = |one: Interval| one.high > EQUAL_RATIO_MAX || one.low < 1.0 / EQUAL_RATIO_MAX;
+        self == Verdict::TooFewPairs
+            || self == Verdict::NoDifference && interval.is_none_or(is_wide)
     }
 
-    pub(crate) fn words(self, ratio: Spread) -> &'static str {
+    pub(crate) fn words(self, interval: Option<Interval>) -> &'static str {
         match self {
             Verdict::Better => "better",
             Verdict::Worse => "worse",
-            Verdict::NoDifference if self.is_inconclusive(ratio) => "inconclusive",
+            Verdict::NoDifference if self.is_inconclusive(interval) => "inconclusive",
             Verdict::NoDifference => "no difference",
             Verdict::TooFewPairs => "inconclusive: too few pairs",
         }
     }
-}
-
-/// The sign test: how many of the pairs may disagree with the others. `None` if no result counts.
-fn dissenters_allowed(pairs: usize) -> Option<usize> {
-    // The chance that exactly `count` fair coins fall on one side, and that at most `count` do.
-    let mut exactly = 0.5_f64.powf(pairs as f64);
-    let mut at_most = 0.0;
-    let allowed = (0..pairs / 2).take_while(|count| {
-        at_most += exactly;
-        exactly *= (pairs - count) as f64 / (count + 1) as f64;
-        2.0 * at_most <= FALSE_ALARM
-    });
-    allowed.last()
-}
-
-fn sorted(values: impl Iterator<Item = f64>) -> Vec<f64> {
-    let mut values: Vec<f64> = values.collect();
-    values.sort_by(f64::total_cmp);
-    values
 }
 
 #[cfg(test)]
@@ -160,8 +160,9 @@ mod tests {
         assert!(found(3, 0.3, Verdict::Worse) >= 980);
         assert_eq!(found(7, 0.95, Verdict::Better), 0);
         assert_eq!(found(2, 0.1, Verdict::TooFewPairs), 1_000);
-        assert_eq!(Verdict::of(&[2.1, 2.4, 3.3], true), Verdict::TooFewPairs);
-        assert_eq!(Verdict::of(&[1.4, 1.41, 1.42], false), Verdict::TooFewPairs);
+        assert_eq!(Verdict::of(&[1.06, 1.07, 1.08], true), Verdict::TooFewPairs);
+        // Less than the scatter of the pairs, which more pairs make up for.
+        assert!(found(100, 1.08, Verdict::Better) >= 980);
         assert_eq!(Verdict::of(&[0.5; 7], false), Verdict::Better);
         assert_eq!(Verdict::of(&[1.01; 7], true), Verdict::NoDifference);
     }
@@ -169,19 +170,28 @@ mod tests {
     #[test]
     fn a_wide_range_is_inconclusive_and_keeps_its_verdict_in_json() {
         for (ratios, words) in [
-            ([0.36, 0.5, 0.55, 0.57, 0.7, 1.15], "inconclusive"),
+            ([0.36, 0.5, 0.55, 0.97, 1.4, 1.15], "inconclusive"),
             ([0.95, 0.98, 1.0, 1.0, 1.02, 1.06], "no difference"),
         ] {
             let verdict = Verdict::of(&ratios, true);
-            assert_eq!(verdict.words(Spread::of(&ratios).unwrap()), words);
+            assert_eq!(verdict.words(Interval::of(&ratios)), words);
             assert_eq!(serde_json::json!(verdict), "no_difference");
         }
     }
 
     #[test]
-    fn the_sign_test_matches_its_table() {
-        let allowed = [5, 6, 8, 9, 12, 20].map(dissenters_allowed);
-        assert_eq!(allowed, [None, Some(0), Some(0), Some(1), Some(2), Some(5)]);
+    fn the_interval_holds_the_true_ratio_in_95_of_100_comparisons() {
+        let uniform = |seed: u64| (mix(seed) % 1_000_000) as f64 / 1e6 - 0.5;
+        let normal = |seed: u64| (0..12).map(|part| uniform(12 * seed + part)).sum::<f64>();
+        for pairs in [3, 6, 11, 12, 30] {
+            let holds = |trial: &u64| {
+                let ratio = |pair| 2.0 * normal(trial * pairs + pair).exp();
+                let found = Interval::of(&(0..pairs).map(ratio).collect::<Vec<_>>()).unwrap();
+                (found.low..found.high).contains(&2.0)
+            };
+            let count = (0..10_000).filter(holds).count();
+            assert!((9_430..=9_570).contains(&count), "{pairs} pairs: {count}");
+        }
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //! leave gaps, but not among the newest record of each key.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
@@ -33,6 +34,9 @@ pub(crate) struct ReadBack {
     reader: u32,
     pub(crate) partition: u32,
     allows_gaps: bool,
+    /// Whether it begins after the first records, which retention may have deleted.
+    #[serde(default)]
+    pub(crate) begins_late: bool,
     /// By writer.
     streaks: Vec<Streak>,
 }
@@ -43,6 +47,7 @@ impl ReadBack {
             reader,
             partition,
             allows_gaps,
+            begins_late: false,
             streaks: Vec::new(),
         }
     }
@@ -63,7 +68,7 @@ impl ReadBack {
         let streak = &mut self.streaks[place];
         if sequence != streak.next {
             let is_ahead = sequence > streak.next;
-            if !(is_ahead && self.allows_gaps) {
+            if !(is_ahead && (self.allows_gaps || self.begins_late && streak.next == 0)) {
                 let what = if is_ahead { "lost" } else { "doubled" };
                 return Err(format!(
                     "a record is {what} or reordered: found number {sequence} of producer \
@@ -126,6 +131,50 @@ pub(crate) fn settle(
     Ok(written.iter().map(|one| one.acknowledged).sum())
 }
 
+/// The same for a topic of which one reader has read these offsets of each partition, up to its
+/// end. Only the offsets tell of the earlier records. Returns the number of records that were read.
+pub(crate) fn settle_ends(
+    written: &[Written],
+    read: &[ReadBack],
+    offsets: &[Range<i64>],
+) -> Result<u64, PerfError> {
+    let mut writers: BTreeMap<u32, BTreeMap<usize, &Written>> = BTreeMap::new();
+    for one in written {
+        writers
+            .entry(one.partition)
+            .or_default()
+            .insert(one.writer.into(), one);
+    }
+    let found: BTreeMap<u32, &[Streak]> = read
+        .iter()
+        .map(|one| (one.partition, &one.streaks[..]))
+        .collect();
+    for (partition, Range { start, end }) in (0..).zip(offsets) {
+        let own = writers.remove(&partition).unwrap_or_default();
+        let streaks = found.get(&partition).copied().unwrap_or_default();
+        let acknowledged: u64 = own.values().map(|one| one.acknowledged).sum();
+        let sent: u64 = own.values().map(|one| one.sent).sum();
+        let count: u64 = streaks.iter().map(|one| one.next - one.first).sum();
+        let ends_wrongly = |(writer, streak): &(usize, &Streak)| {
+            let fits = |one: &&Written| (one.acknowledged..=one.sent).contains(&streak.next);
+            streak.next > 0 && !own.get(writer).is_some_and(fits)
+        };
+        let what = if (*end as u64) < acknowledged {
+            format!("records are lost: {acknowledged} were acknowledged, and the log has {end}")
+        } else if *end as u64 > sent {
+            format!("{sent} records were sent, and the log has {end}")
+        } else if count != (end - start) as u64 {
+            format!("records are lost: offsets {start} to {end} have {count}")
+        } else if let Some((writer, _)) = streaks.iter().enumerate().find(ends_wrongly) {
+            format!("the last record of producer {writer} is not the last that it sent")
+        } else {
+            continue;
+        };
+        return Err(PerfError::Void(format!("partition {partition}: {what}")));
+    }
+    Ok(offsets.iter().map(|one| (one.end - one.start) as u64).sum())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -167,6 +216,36 @@ mod tests {
                 (Err(why), Some(words)) if why.contains(words) => {}
                 (other, _) => panic!("{sequences:?}: {other:?}"),
             }
+        }
+    }
+
+    #[test]
+    fn the_end_of_a_log_must_be_whole_and_its_offsets_must_count_the_rest() {
+        let judge = |sequences: &[u64], offsets: Range<i64>| {
+            let mut read = ReadBack::new(0, 0, false);
+            read.begins_late = true;
+            sequences.iter().try_for_each(|one| read.accept(1, *one))?;
+            let written = Written {
+                writer: 1,
+                partition: 0,
+                acknowledged: 5,
+                sent: 5,
+            };
+            settle_ends(&[written], &[read], &[offsets]).map_err(|error| error.to_string())
+        };
+        assert_eq!(judge(&[2, 3, 4], 2..5), Ok(3));
+        let table: [(&[u64], _, _); 5] = [
+            (&[2, 4], 2..5, "lost or reordered"),
+            (&[3, 4], 2..5, "offsets 2 to 5 have 2"),
+            (&[3, 4], 2..4, "5 were acknowledged"),
+            (&[2, 3, 4], 3..6, "5 records were sent"),
+            (&[1, 2, 3], 2..5, "not the last"),
+        ];
+        for (sequences, offsets, words) in table {
+            assert!(
+                judge(sequences, offsets).unwrap_err().contains(words),
+                "{words}"
+            );
         }
     }
 

@@ -13,6 +13,8 @@ pub(crate) const MIB: u64 = 1 << 20;
 pub(crate) const GIB: u64 = 1 << 30;
 /// The largest record or batch. Brokers take requests of 100 MiB at most.
 pub(crate) const RECORD_BYTES_MAX: u64 = 32 * MIB;
+/// How many random keys there are, unless a flag says it.
+pub(crate) const RANDOM_KEYS: u64 = 1_000_000;
 
 /// The load on one topic.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -22,6 +24,15 @@ pub(crate) struct Workload {
     pub(crate) produce: Producing,
     pub(crate) consume: Consuming,
     pub(crate) connections: Connecting,
+    /// `None` for the runner's own client.
+    #[serde(default)]
+    pub(crate) client: Option<StockClient>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum StockClient {
+    Java,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -37,6 +48,9 @@ pub(crate) struct TopicShape {
     pub(crate) fill_bytes: u64,
     /// Written to another topic after that, to push the records out of the broker's memory.
     pub(crate) displace_bytes: u64,
+    /// If set, retention keeps this much of the whole topic.
+    #[serde(default)]
+    pub(crate) retention_bytes: Option<u64>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -60,6 +74,12 @@ pub(crate) struct Producing {
     pub(crate) rate: Option<u64>,
     /// Whether the records of each second come in its first tenth.
     pub(crate) in_bursts: bool,
+    /// If set, the records of this time come in its first 100 ms.
+    #[serde(default)]
+    pub(crate) burst_every_ms: Option<u64>,
+    /// Whether each record goes to a random partition. Otherwise partitions take turns.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_random_keys: bool,
     pub(crate) batch_bytes: u64,
     /// If set, a request has one batch, with at most this many records.
     pub(crate) batch_records: Option<u32>,
@@ -134,6 +154,7 @@ impl Workload {
                 ..Consuming::default()
             },
             connections: Connecting::default(),
+            client: None,
         }
     }
 
@@ -159,6 +180,26 @@ impl Workload {
     /// Whether readers start again at the end. They cannot if the end moves.
     pub(crate) fn rereads(&self) -> bool {
         self.consume.repeats && self.produce.producers == 0 && !self.consume.in_share_groups
+    }
+
+    /// The time from one burst to the next. `None` for an even rate.
+    pub(crate) fn burst_period(&self) -> Option<Duration> {
+        let usual = self.produce.in_bursts.then_some(1_000);
+        self.produce
+            .burst_every_ms
+            .or(usual)
+            .map(Duration::from_millis)
+    }
+
+    /// The records of a full batch.
+    pub(crate) fn batch_records(&self) -> u64 {
+        let by_size = self.produce.batch_bytes / self.records.bytes_max;
+        self.produce.batch_records.map_or(by_size, u64::from).max(1)
+    }
+
+    /// What retention keeps of one partition.
+    pub(crate) fn retention_bytes_each(&self) -> Option<u64> {
+        Some(self.topic.retention_bytes? / u64::from(self.topic.partitions.max(1)))
     }
 
     pub(crate) fn codec(&self) -> Codec {
@@ -196,6 +237,12 @@ impl Workload {
             ("--record-limit", or_one(consume.record_limit), 1, MIB),
             ("--readers", consume.readers.into(), 0, 500),
             ("--consumers", consume.consumers.into(), 1, 500),
+            (
+                "--burst-every (in ms)",
+                produce.burst_every_ms.unwrap_or(100),
+                100,
+                3_600_000,
+            ),
             ("--connections", self.connections.idle.into(), 0, MIB),
         ] {
             if !(least..=most).contains(&value) {
@@ -229,9 +276,54 @@ impl Workload {
             "share groups are refused with --groups, compaction or transactions".to_owned()
         } else if consume.record_limit.is_some() && !consume.in_share_groups {
             "--record-limit is refused: it needs --share-groups".to_owned()
+        } else if produce.burst_every_ms.is_some() && produce.rate.is_none() {
+            "--burst-every is refused: it needs --rate".to_owned()
+        } else if produce.has_random_keys && produce.transaction_records.is_some() {
+            "--random-keys is refused with transactions".to_owned()
+        } else if let Some(why) = self.retention_refusal().or_else(|| self.java_refusal()) {
+            why
         } else {
             return Ok(());
         };
         Err(PerfError::Usage(refusal))
+    }
+
+    fn retention_refusal(&self) -> Option<String> {
+        let why = if self.retention_bytes_each()? < MIB {
+            "each partition needs 1MiB; raise it, or turn it off with 0"
+        } else if self.topic.is_compacted
+            || self.topic.fill_bytes > 0
+            || self.produce.transaction_records.is_some()
+        {
+            "it does not go with compaction, --fill or transactions; turn it off with 0"
+        } else {
+            return None;
+        };
+        Some(format!("--retention is refused: {why}"))
+    }
+
+    fn java_refusal(&self) -> Option<String> {
+        self.client?;
+        let (records, produce, consume) = (&self.records, &self.produce, &self.consume);
+        let lacking = [
+            (
+                produce.producers == 0 || self.topic.fill_bytes > 0,
+                "a backlog, or no producers",
+            ),
+            (consume.in_groups || consume.in_share_groups, "groups"),
+            (produce.transaction_records.is_some(), "transactions"),
+            (self.burst_period().is_some(), "bursts"),
+            (
+                produce.batch_records.is_some(),
+                "a number of records for each batch",
+            ),
+            (records.lines_checksum.is_some(), "--lines"),
+            (
+                records.bytes_min < 16 || records.bytes_max > 1_000_000,
+                "records below 16 B or above 1 MB",
+            ),
+        ];
+        let (_, what) = lacking.into_iter().find(|(is_there, _)| *is_there)?;
+        Some(format!("--client java is refused for a load with {what}"))
     }
 }

@@ -7,17 +7,18 @@ use std::time::Duration;
 use streambus_terminal::Format;
 
 use crate::error::PerfError;
+use crate::launch::JavaJars;
 use crate::load::{Lines, Window};
 use crate::run::{Plan, RunPreparation};
-use crate::scenarios::{Background, Fault, Scenario, Stress, bulk_load};
+use crate::scenarios::{Background, Fault, SUSTAINED, Scenario, Stress, bulk_load};
 use crate::units::nanos;
-use crate::workload::Workload;
+use crate::workload::{KIB, RANDOM_KEYS, StockClient, Workload};
 
 /// Calls `$declare!` with its arguments and the shared flags. argh cannot nest structs of flags.
 macro_rules! with_shared_flags {
     ($declare:ident $arguments:tt) => {
         $declare! { $arguments
-            /// how long to measure (default: 10s)
+            /// how long to measure (default: 30s at a rate or with retention, otherwise 10s)
             #[argh(option, from_str_fn(units::duration))]
             duration: Option<Duration>,
             /// how long the load runs before that (default: a fifth of the duration, at most 5s)
@@ -38,6 +39,12 @@ macro_rules! with_shared_flags {
             /// records a second of all producers, such as 50k, in an open loop; 0 for a closed loop
             #[argh(option, from_str_fn(units::count))]
             rate: Option<u64>,
+            /// send the records of this time within 100 ms, such as 2s
+            #[argh(option, from_str_fn(units::duration))]
+            burst_every: Option<Duration>,
+            /// send the load with Kafka's client and its defaults: java, or java=FOLDER of its jars
+            #[argh(option)]
+            client: Option<JavaJars>,
             /// how many producers write, on each agent
             #[argh(option)]
             producers: Option<u32>,
@@ -66,6 +73,9 @@ macro_rules! with_shared_flags {
             /// a setting of the topic as NAME=VALUE, such as write.caching=true; may be repeated
             #[argh(option, from_str_fn(crate::commands::flags::topic_config))]
             topic_config: Vec<(String, String)>,
+            /// how much of the whole topic retention keeps; 0 for all
+            #[argh(option, from_str_fn(units::size))]
+            retention: Option<u64>,
             /// the size of a value, or a range such as 100..10KiB
             #[argh(option, from_str_fn(units::size_range))]
             record_size: Option<(u64, u64)>,
@@ -75,6 +85,9 @@ macro_rules! with_shared_flags {
             /// how many different keys the records have; 0 for none
             #[argh(option, from_str_fn(units::count))]
             keys: Option<u64>,
+            /// send each record to a random partition, as its key would
+            #[argh(switch)]
+            random_keys: bool,
             /// none, gzip, snappy, lz4 or zstd
             #[argh(option)]
             compression: Option<String>,
@@ -112,6 +125,10 @@ macro_rules! with_shared_flags {
             /// end a run after this many bytes (default: half of the broker's free disk)
             #[argh(option, from_str_fn(units::size))]
             bytes_max: Option<u64>,
+            /// go on after --duration until this much is written (default: 20GB for sustained and
+            /// random-keys, unless --duration or --bytes-max is given)
+            #[argh(option, from_str_fn(units::size))]
+            bytes_min: Option<u64>,
             /// measure again beside a load: bulk, compaction, cold-readers, connections or memory
             #[argh(option)]
             beside: Option<Background>,
@@ -189,9 +206,11 @@ macro_rules! plain_struct {
 with_shared_flags!(plain_struct {});
 
 const DURATION: Duration = Duration::from_secs(10);
+const SUSTAINED_BYTES: u64 = 20_000_000_000;
 const WARM_UP_MAX: Duration = Duration::from_secs(5);
 /// The default for a run that ends when a backlog is read or a disk is full.
 const DURATION_TO_AN_END: Duration = Duration::from_mins(2);
+const DURATION_OF_A_LARGE_BACKLOG: Duration = Duration::from_mins(20);
 const STEADY_WARM_UP_MAX: Duration = Duration::from_mins(2);
 const SETTLE_MAX: Duration = Duration::from_secs(15);
 /// A shorter run only tries a command out, so it gets no long preparation.
@@ -251,7 +270,10 @@ impl SharedFlags {
             set(&mut workload.topic.fill_bytes, self.fill);
         }
         workload.check()?;
-        let window = self.window(&workload, scenario.stress);
+        let window = self.window(&workload, scenario);
+        if window.bytes_min > 0 && (workload.produce.producers == 0 || scenario.stress.is_some()) {
+            return usage("--bytes-min is refused: it needs producers, and no fault or background");
+        }
         if window.duration < Duration::from_millis(100) {
             return usage("--duration is refused: it must be at least 100ms");
         }
@@ -330,13 +352,25 @@ impl SharedFlags {
             &mut records.bytes_max,
             self.record_size.map(|range| range.1),
         );
+        if self.random_keys {
+            (produce.has_random_keys, records.keys) = (true, RANDOM_KEYS);
+        }
         set(&mut records.keys, self.keys);
+        let burst_every_ms = self.burst_every.map(|time| Some(nanos(time) / 1_000_000));
+        set(&mut produce.burst_every_ms, burst_every_ms);
+        let retention = self.retention.map(|bytes| (bytes > 0).then_some(bytes));
+        set(&mut workload.topic.retention_bytes, retention);
         set(&mut records.compression, self.compression.clone());
         set(&mut produce.producers, self.producers);
         set(
             &mut produce.rate,
             self.rate.map(|rate| (rate > 0).then_some(rate)),
         );
+        if self.client.is_some() {
+            workload.client = Some(StockClient::Java);
+            // The defaults of Kafka's producer.
+            (produce.batch_bytes, produce.linger_us) = (16 * KIB, 5_000);
+        }
         set(&mut produce.batch_bytes, self.batch_size);
         set(&mut produce.batch_records, self.batch_records.map(Some));
         set(
@@ -381,26 +415,38 @@ impl SharedFlags {
         workload.check_ranges().map(|()| workload)
     }
 
-    fn window(&self, workload: &Workload, stress: Option<Stress>) -> Window {
+    fn window(&self, workload: &Workload, scenario: Scenario) -> Window {
+        let (stress, is_sustained) = (scenario.stress, scenario.headline == SUSTAINED);
         let has_backlog = workload.topic.fill_bytes > 0 && workload.consume.readers > 0;
         let ends_itself = has_backlog && !workload.rereads()
             || matches!(
                 stress,
                 Some(Stress::FullDisk | Stress::Fault(Fault::RollingRestart))
             );
-        let usual = if ends_itself {
-            DURATION_TO_AN_END
-        } else {
-            DURATION
+        let usual = match (ends_itself, stress) {
+            (true, Some(Stress::Backlog)) => DURATION_OF_A_LARGE_BACKLOG,
+            (true, _) => DURATION_TO_AN_END,
+            _ if is_sustained || workload.produce.rate.is_some() => Window::LONG,
+            _ => DURATION,
         };
         let duration = self.duration.unwrap_or(usual);
         // Work that is used up must not be spent on a warm-up.
         let is_limited =
             ends_itself || workload.connections.loops > 0 || stress == Some(Stress::AfterBulk);
         let warm_up = self.warm_up.unwrap_or((duration / 5).min(WARM_UP_MAX));
+        let is_sized = self.duration.is_some() || self.bytes_max.is_some();
+        let is_long = is_sustained && !is_sized && stress.is_none();
         Window {
-            warm_up: if is_limited { Duration::ZERO } else { warm_up },
+            // A sustained rate counts all records, because its last sync covers all.
+            warm_up: if is_limited || is_sustained {
+                Duration::ZERO
+            } else {
+                warm_up
+            },
             duration,
+            bytes_min: self
+                .bytes_min
+                .unwrap_or(if is_long { SUSTAINED_BYTES } else { 0 }),
         }
     }
 }

@@ -12,12 +12,14 @@ use super::flags::SharedFlags;
 use super::session::{Session, Side};
 use crate::compare::compare;
 use crate::error::PerfError;
-use crate::launch::{Target, is_address};
+use crate::launch::{JavaJars, Target, is_address};
+use crate::run::Plan;
 use crate::scenarios::{Background, SCENARIOS, Scenario};
 use crate::search::find_max;
 use crate::units::{self, number};
 
 const PAIRS_MAX: u32 = 1_000;
+const P99_BOUND: Duration = Duration::from_millis(10);
 
 with_shared_flags!(verb {
     /// Measure one scenario on one broker, and verify every record.
@@ -38,7 +40,7 @@ with_shared_flags!(verb {
         /// search the highest rate that keeps --p99
         #[argh(switch)]
         find_max: bool,
-        /// the bound of the search on latency, such as 5ms; end to end if there are readers
+        /// the bound of the search on latency (default: 10ms); end to end if there are readers
         #[argh(option, from_str_fn(units::duration))]
         p99: Option<Duration>,
     }
@@ -86,6 +88,12 @@ with_shared_flags!(verb {
         /// how often each broker is measured (default: 7)
         #[argh(option, default = "7")]
         pairs: u32,
+        /// compare the highest rates that keep --p99
+        #[argh(switch)]
+        find_max: bool,
+        /// the bound of the search on latency (default: 10ms); end to end if there are readers
+        #[argh(option, from_str_fn(units::duration))]
+        p99: Option<Duration>,
         /// the admin address of each node of the first broker, for the stages of requests
         #[argh(option)]
         admin: Vec<String>,
@@ -147,29 +155,38 @@ fn has(scenarios: &[Scenario], wanted: &Scenario) -> bool {
     scenarios.iter().any(|one| one.name == wanted.name)
 }
 
+/// The bound on the p99, if the command searches the highest rate.
+fn search_bound(
+    find_max: bool,
+    p99: Option<Duration>,
+    plans: &[Plan],
+) -> Result<Option<Duration>, PerfError> {
+    let sweeps_rate = |plan: &Plan| {
+        plan.sweep
+            .as_ref()
+            .is_some_and(|at| at.starts_with("rate="))
+    };
+    let has_no_rate =
+        |plan: &Plan| plan.workload.produce.producers == 0 || Session::needs_own_nodes(plan);
+    match (find_max, p99) {
+        (false, None) => Ok(None),
+        (false, Some(_)) => usage("--find-max and --p99 go together, as in --find-max --p99 5ms"),
+        _ if plans.iter().any(sweeps_rate) => usage("use either --find-max or a sweep of the rate"),
+        _ if plans.iter().any(has_no_rate) => {
+            usage("--find-max is refused: this scenario has no rate to search")
+        }
+        _ => Ok(Some(p99.unwrap_or(P99_BOUND))),
+    }
+}
+
 impl RunVerb {
     pub(super) fn run(&self) -> Result<Delivery, PerfError> {
-        if self.find_max != self.p99.is_some() {
-            return usage("--find-max and --p99 go together, as in --find-max --p99 5ms");
-        }
-        if self.find_max
-            && self
-                .sweep
-                .as_ref()
-                .is_some_and(|sweep| sweep.starts_with("rate="))
-        {
-            return usage("use either --find-max or a sweep of the rate");
-        }
         let side = one_side(self.bootstrap.as_ref(), self.start.as_ref(), &self.admin)?;
         let mut session = Session::new(self.shared(), &[self.scenario], false)?;
-        let plan = &session.plans[0];
-        if self.find_max && (plan.workload.produce.producers == 0 || Session::needs_own_nodes(plan))
-        {
-            return usage("--find-max is refused: this scenario has no rate to search");
-        }
+        let p99 = search_bound(self.find_max, self.p99, &session.plans)?;
         session.each_plan(&[side], |runner, subjects, plan, report| {
             let subject = &mut subjects[0];
-            report.runs.push(match self.p99 {
+            report.runs.push(match p99 {
                 Some(bound) => find_max(runner, subject, plan, bound)?,
                 None => runner.measure(subject, plan)?,
             });
@@ -233,8 +250,9 @@ impl CompareVerb {
             sides.push(Side::new(other.clone(), &[], None)?);
         }
         let mut session = Session::new(self.shared(), &scenarios, true)?;
+        let p99 = search_bound(self.find_max, self.p99, &session.plans)?;
         session.each_plan(&sides, |runner, subjects, plan, report| {
-            let comparisons = compare(runner, subjects, plan, pairs, &mut report.runs)?;
+            let comparisons = compare(runner, subjects, plan, (pairs, p99), &mut report.runs)?;
             report.comparisons.extend(comparisons);
             Ok(())
         })?;

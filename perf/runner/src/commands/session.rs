@@ -14,7 +14,7 @@ use super::flags::SharedFlags;
 use crate::agent::read_token;
 use crate::connect::Endpoint;
 use crate::error::{Context, PerfError};
-use crate::launch::{LocalCluster, Product, Recipe, SmallDisk, Target};
+use crate::launch::{JavaClient, LocalCluster, Product, Recipe, SmallDisk, Target};
 use crate::load::Lines;
 use crate::probe::machine_limits;
 use crate::report::{Baseline, Report, read_limits};
@@ -84,6 +84,7 @@ pub(super) fn runner(agents: Vec<String>, token: String) -> Result<Runner, PerfE
     Ok(Runner {
         agents,
         token,
+        java: None,
         stop: interrupt::stop_flag().cannot("catch signals")?,
         bar: bar.with_finish(indicatif::ProgressFinish::AndClear),
     })
@@ -135,7 +136,14 @@ impl Side {
         let only_produces = stress.is_none()
             && workload.consume.readers == 0
             && workload.produce.transaction_records.is_none();
+        let is_secured = self.security.tls.is_some() || self.security.login.is_some();
         match (&self.target, stress) {
+            (Target::Discard, _) | (_, Some(Stress::FullDisk)) if workload.client.is_some() => {
+                Some("--client needs a broker that keeps all records")
+            }
+            _ if workload.client.is_some() && is_secured => {
+                Some("--client needs a listener without TLS and logins")
+            }
             (Target::Discard, _) if !only_produces => {
                 Some("the server that discards serves only plain producers")
             }
@@ -185,6 +193,11 @@ impl Session {
             let why = "--agent is refused: a run drives 100 agents at most";
             return Err(PerfError::Usage(why.to_owned()));
         }
+        if flags.client.is_some() && !flags.agent.is_empty() {
+            return Err(PerfError::Usage(
+                "use either --client or --agent".to_owned(),
+            ));
+        }
         let lines = flags.lines.as_deref().map(Lines::open).transpose()?;
         let plans = flags.plans(scenarios, lines.as_ref())?;
         let tolerance = f64::from(flags.tolerance.unwrap_or(10)) / 100.0;
@@ -206,8 +219,11 @@ impl Session {
         };
         outputs.check()?;
         let token = flags.token_file.as_deref().map(read_token).transpose()?;
+        let mut runner = runner(flags.agent.clone(), token.unwrap_or_default())?;
+        let start = |jars| JavaClient::start(&runner, jars);
+        runner.java = flags.client.as_ref().map(start).transpose()?;
         Ok(Session {
-            runner: runner(flags.agent.clone(), token.unwrap_or_default())?,
+            runner,
             wants_probe: !flags.no_probe && flags.limits.is_none(),
             flags,
             plans,

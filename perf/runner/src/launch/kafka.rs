@@ -92,7 +92,9 @@ pub(super) fn node(
          share.coordinator.state.topic.replication.factor={replicas}\n\
          share.coordinator.state.topic.min.isr={in_sync}\n\
          # The next run needs the disk that a deleted topic would hold for a minute.\n\
-         log.segment.delete.delay.ms=1000\nlog.initial.task.delay.ms=1000\n{}\n",
+         log.segment.delete.delay.ms=1000\nlog.initial.task.delay.ms=1000\n\
+         # As often as StreamBus applies retention by size.\n\
+         log.retention.check.interval.ms=10000\n{}\n",
         voters.join(","),
         own.clients(),
         own.peers(),

@@ -1,5 +1,6 @@
 //! Starts brokers on this machine, for the length of a command.
 
+mod java;
 mod kafka;
 mod relays;
 mod small_disk;
@@ -15,12 +16,15 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use streambus_client::blocking::NewTopic;
 use streambus_client::security::Security;
+use streambus_settings::storage::StorageConfig;
 use tempfile::TempDir;
 
 use crate::connect::Endpoint;
 use crate::error::{Context, PerfError};
 use crate::load::mix;
+use crate::process::memory_bytes;
 use crate::run::{Runner, Subject};
+pub(crate) use java::{JavaClient, JavaJars};
 use relays::{Relays, SlowNode};
 pub(crate) use small_disk::SmallDisk;
 pub(crate) use target::{Product, Recipe, Target, is_address};
@@ -338,7 +342,7 @@ fn places(home: &Path, count: usize, listeners: u16) -> Result<Vec<NodePlace>, P
     (0..count).map(place).collect()
 }
 
-/// A node with its default settings. The nodes of a cluster divide the machine's CPUs.
+/// A node with its default settings. The nodes of a cluster divide the machine's CPUs and memory.
 fn streambus_node(binary: &Path, places: &[NodePlace], id: usize, recipe: &Recipe) -> Command {
     let (own, settings) = (&places[id], &recipe.settings);
     let mut defaults = vec![
@@ -361,9 +365,14 @@ fn streambus_node(binary: &Path, places: &[NodePlace], id: usize, recipe: &Recip
     }
     if places.len() > 1 {
         let seeds: Vec<_> = places.iter().map(NodePlace::cluster_address).collect();
+        let cores = (cpus() / places.len()).max(1);
+        let mut storage = StorageConfig::default();
+        storage.settle((cores * places.len()) as u16, memory_bytes, || 0);
+        let kept = storage.memtables_kept_bytes.unwrap_or(0);
         defaults.extend([
             format!("node.id={id}"),
-            format!("node.cores={}", (cpus() / places.len()).max(1)),
+            format!("node.cores={cores}"),
+            format!("storage.memtables_kept_bytes={kept}"),
             "node.pin=false".to_owned(),
             format!("cluster.address={}", own.cluster_address()),
             format!("cluster.seeds={}", seeds.join(",")),

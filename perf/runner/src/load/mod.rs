@@ -51,6 +51,9 @@ pub(crate) struct Job {
     pub(crate) keys_each: u64,
     /// The end offset of each partition before the job. Empty for an empty topic.
     pub(crate) backlog: Vec<i64>,
+    /// The offset of each partition at which readers begin. Empty for 0.
+    #[serde(default)]
+    pub(crate) starts: Vec<i64>,
     /// The window ends once all producers together have sent this many bytes.
     pub(crate) bytes_max: u64,
     /// Whether a refusal ends the window. Otherwise a producer retries, or fails.
@@ -62,6 +65,9 @@ pub(crate) struct Job {
 pub(crate) struct Window {
     pub(crate) warm_up: Duration,
     pub(crate) duration: Duration,
+    /// It lasts longer, until all producers together have sent this many bytes.
+    #[serde(default)]
+    pub(crate) bytes_min: u64,
 }
 
 impl Window {
@@ -69,7 +75,10 @@ impl Window {
     pub(crate) const OPEN: Window = Window {
         warm_up: Duration::ZERO,
         duration: Duration::from_hours(24 * 30),
+        bytes_min: 0,
     };
+    /// Less says little about a tail, or about the merges behind a rate.
+    pub(crate) const LONG: Duration = Duration::from_secs(30);
 
     /// The length of a step of the timeline.
     pub(crate) fn step_ns(&self) -> u64 {
@@ -257,9 +266,10 @@ fn producers(job: &Job, routes: &Routes) -> Vec<Work> {
         for (place, own) in parts.iter().cloned().enumerate() {
             let share = own.len() as f64 / f64::from(partitions) / all;
             let phase = (f64::from(producer) + place as f64 / parts.len() as f64) / all;
+            let period = job.workload.burst_period();
             let schedule = produce
                 .rate
-                .map(|rate| schedule::Schedule::new(rate as f64 * share, phase, produce.in_bursts));
+                .map(|rate| schedule::Schedule::new(rate as f64 * share, phase, period));
             work.push(match produce.transaction_records {
                 Some(records) => Box::new(move |shared, tally| {
                     transactions::produce(shared, tally, writer, records, schedule)
@@ -305,6 +315,15 @@ fn readers(job: &Job, routes: &Routes) -> Vec<Work> {
 }
 
 impl Job {
+    /// Whether it has anything that an agent of protocol 1 would ignore.
+    pub(crate) fn needs_protocol_2(&self) -> bool {
+        let produce = &self.workload.produce;
+        produce.has_random_keys
+            || produce.burst_every_ms.is_some()
+            || !self.starts.is_empty()
+            || self.window.bytes_min > 0
+    }
+
     /// Whether the window ends when the readers have read the backlog.
     pub(crate) fn drains(&self) -> bool {
         self.workload.consume.readers > 0 && !self.backlog.is_empty() && !self.workload.rereads()

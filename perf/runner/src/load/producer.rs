@@ -1,7 +1,7 @@
 //! A producer's thread for the partitions of one leader.
 //!
 //! It makes records only when a request can leave, so a slow broker costs no memory. Partitions
-//! take turns, a batch each.
+//! take turns, a batch each, unless the keys are random.
 
 use std::collections::VecDeque;
 use std::thread::sleep;
@@ -19,7 +19,7 @@ use streambus_proto::wire::Records;
 use super::payload::Stamp;
 use super::schedule::Schedule;
 use super::shared::{Links, NAP, Shared, refusal, wall_clock_ms};
-use super::{Tally, Volume};
+use super::{Tally, Volume, mix};
 use crate::connect::REQUEST_TIMEOUT;
 use crate::error::PerfError;
 use crate::units::{SECOND_NS, nanos};
@@ -149,7 +149,11 @@ impl Producer<'_> {
         let has_room = self.flights.len() < self.shared.job.workload.produce.in_flight as usize;
         let wait = match next {
             Some((time, records)) if has_room && time <= now => {
-                let batches = self.make_batches(records, now);
+                let batches = if self.shared.job.workload.produce.has_random_keys {
+                    self.make_keyed_batches(records, now)
+                } else {
+                    self.make_batches(records, now)
+                };
                 self.send(batches)?;
                 // An answer that waits unread would count as the broker's latency.
                 while self.flights.len() > 1 && self.receive(Duration::ZERO)? {}
@@ -177,9 +181,13 @@ impl Producer<'_> {
         if oldest >= until || now >= until + GRACE_NS {
             return None;
         }
-        let full = workload.produce.batch_bytes / workload.records.bytes_max;
-        let full = workload.produce.batch_records.map_or(full, u64::from);
-        let filled = schedule.time_of(self.made + full.saturating_sub(1));
+        // Random keys fill the first batch when the others are about half full.
+        let others = if workload.produce.has_random_keys {
+            self.written.len() as u64 / 2
+        } else {
+            0
+        };
+        let filled = schedule.time_of(self.made + (workload.batch_records() - 1) * others.max(1));
         let lingered = oldest + nanos(Duration::from_micros(workload.produce.linger_us));
         // A record that is due exactly at the end is outside the window.
         let due = schedule
@@ -211,6 +219,41 @@ impl Producer<'_> {
                 return batches;
             }
         }
+    }
+
+    /// The same for random keys. The request leaves when one of its batches is full.
+    fn make_keyed_batches(&mut self, records: u64, now: u64) -> Vec<Batch> {
+        let workload = &self.shared.job.workload;
+        let most = records
+            .min(REQUEST_BYTES / workload.records.bytes_max)
+            .max(1);
+        let batches_max = workload
+            .produce
+            .batch_records
+            .map_or(REQUEST_BATCHES_MAX, |_| 1);
+        let (full, writer) = (workload.batch_records(), u64::from(self.written[0].writer));
+        let leader = |place: usize| self.links.leader(self.written[place].partition);
+        let (mut counts, mut places) = (vec![0; self.written.len()], Vec::new());
+        for record in self.made..self.made + most {
+            let place = (mix(writer << 48 | record) % counts.len() as u64) as usize;
+            if counts[place] == 0 {
+                let is_elsewhere = |first: &usize| leader(*first) != leader(place);
+                if places.len() == batches_max || places.first().is_some_and(is_elsewhere) {
+                    break;
+                }
+                places.push(place);
+            } else if counts[place] == full {
+                break;
+            }
+            counts[place] += 1;
+        }
+        let batches = places.into_iter().map(|place| {
+            self.turn = place;
+            let batch = self.make_batch(counts[place], now);
+            self.shared.may_send_more(batch.volume.bytes);
+            batch
+        });
+        batches.collect()
     }
 
     /// Makes a batch with at least one record, for the partition whose turn it is.

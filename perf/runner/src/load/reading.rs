@@ -21,9 +21,12 @@ pub(super) struct Reading {
 
 impl Reading {
     pub(super) fn new(job: &Job, reader: u32, partition: u32) -> Self {
+        let position = job.starts.get(partition as usize).copied().unwrap_or(0);
+        let mut found = ReadBack::new(reader, partition, job.workload.topic.is_compacted);
+        found.begins_late = position > 0;
         Reading {
-            found: ReadBack::new(reader, partition, job.workload.topic.is_compacted),
-            position: 0,
+            found,
+            position,
             whole: None,
             is_behind: job.drains(),
         }

@@ -3,11 +3,12 @@
 //! The schedule never waits for the broker. Latency counts from these times, so a stall shows in
 //! every record that it delays, and not only in the one request that met it.
 
-use crate::units::SECOND_NS;
+use std::time::Duration;
 
-const PERIOD_NS: f64 = SECOND_NS as f64;
-/// The share of each second in which a burst's records come.
-const BURST_SHARE: f64 = 0.1;
+use crate::units::{SECOND_NS, nanos};
+
+/// The time within which a burst's records come.
+const BURST_NS: f64 = 1e8;
 
 /// The times of one thread's records, in nanoseconds since the start.
 #[derive(Debug, Clone, Copy)]
@@ -15,15 +16,16 @@ pub(super) struct Schedule {
     interval_ns: f64,
     /// A share of the interval, so that threads take turns.
     phase: f64,
-    in_bursts: bool,
+    /// From one burst to the next.
+    period_ns: Option<u64>,
 }
 
 impl Schedule {
-    pub(super) fn new(per_second: f64, phase: f64, in_bursts: bool) -> Self {
+    pub(super) fn new(per_second: f64, phase: f64, burst_period: Option<Duration>) -> Self {
         Schedule {
-            interval_ns: PERIOD_NS / per_second,
+            interval_ns: SECOND_NS as f64 / per_second,
             phase,
-            in_bursts,
+            period_ns: burst_period.map(nanos),
         }
     }
 
@@ -31,21 +33,19 @@ impl Schedule {
     #[inline]
     pub(super) fn time_of(&self, record: u64) -> u64 {
         let even = (record as f64 + self.phase) * self.interval_ns;
-        if !self.in_bursts {
+        let Some(period) = self.period_ns.map(|period| period as f64) else {
             return even as u64;
-        }
-        let second = (even / PERIOD_NS).floor() * PERIOD_NS;
-        (second + (even - second) * BURST_SHARE) as u64
+        };
+        let began = (even / period).floor() * period;
+        (began + (even - began) * BURST_NS / period) as u64
     }
 
     /// How many records are due at `time_ns` or earlier.
     pub(super) fn due_by(&self, time_ns: u64) -> u64 {
-        let within = (time_ns % SECOND_NS) as f64;
-        let even = if self.in_bursts {
-            time_ns as f64 - within + (within / BURST_SHARE).min(PERIOD_NS)
-        } else {
-            time_ns as f64
-        };
+        let even = self.period_ns.map_or(time_ns as f64, |period| {
+            let within = (time_ns % period) as f64;
+            time_ns as f64 - within + (within / BURST_NS).min(1.0) * period as f64
+        });
         // Rounding may be off by a record. `time_of` decides.
         let mut count = ((even / self.interval_ns) as u64).saturating_sub(2);
         while self.time_of(count) <= time_ns {
@@ -64,7 +64,8 @@ mod tests {
     fn a_record_is_due_exactly_from_its_time() {
         for seed in 0..2_000 {
             let rate = (1 + mix(seed) % 5_000_000) as f64 / 3.0;
-            let schedule = Schedule::new(rate, (seed % 7) as f64 / 7.0, seed % 2 == 0);
+            let period = (seed % 3 > 0).then(|| Duration::from_secs(seed % 3));
+            let schedule = Schedule::new(rate, (seed % 7) as f64 / 7.0, period);
             let time = mix(seed + 1) % (100 * SECOND_NS);
             let due = schedule.due_by(time);
             assert!(schedule.time_of(due) > time, "seed {seed}");
@@ -73,10 +74,17 @@ mod tests {
     }
 
     #[test]
-    fn a_burst_has_the_records_of_its_second() {
-        let due = |in_bursts, ms: u64| Schedule::new(1e3, 0.5, in_bursts).due_by(ms * 1_000_000);
-        assert_eq!([50, 999, 1_050].map(|ms| due(false, ms)), [50, 999, 1_050]);
-        let in_bursts = [50, 999, 1_050].map(|ms| due(true, ms));
-        assert_eq!(in_bursts, [500, 1_000, 1_500]);
+    fn a_burst_has_the_records_of_its_period() {
+        for (seconds, due) in [
+            (None, [50, 999, 1_050, 2_050]),
+            (Some(1), [500, 1_000, 1_500, 2_500]),
+            (Some(2), [1_000, 2_000, 2_000, 3_000]),
+        ] {
+            let schedule = Schedule::new(1e3, 0.5, seconds.map(Duration::from_secs));
+            assert_eq!(
+                [50, 999, 1_050, 2_050].map(|ms| schedule.due_by(ms * 1_000_000)),
+                due
+            );
+        }
     }
 }

@@ -12,9 +12,10 @@ use std::time::{Duration, Instant, SystemTime};
 use streambus_client::error::ClientError;
 
 use super::payload::{Lines, Payload};
-use super::{Job, Tally, Volume};
+use super::{Job, Tally, Volume, Window};
 use crate::connect::{Address, Endpoint, Link, Routes};
 use crate::error::PerfError;
+use crate::stalls::{STALL_NS, Span};
 use crate::units::nanos;
 
 /// How long a thread goes on without progress. Kafka needs 10 s to notice a dead node.
@@ -58,6 +59,8 @@ pub(super) struct Shared {
     pub(super) from_ns: u64,
     until_ns: AtomicU64,
     step_ns: u64,
+    /// A longer wait for an acknowledgement is a stall.
+    stall_ns: Option<u64>,
     /// The end offsets of the partitions, once the producers of all machines have ended.
     pub(super) ends: OnceLock<Vec<i64>>,
     pub(super) failure: OnceLock<PerfError>,
@@ -77,11 +80,20 @@ impl Shared {
         routes: Routes,
         lines: Option<Arc<Lines>>,
     ) -> Self {
+        let window = if job.window.bytes_min > 0 {
+            Window::OPEN
+        } else {
+            job.window
+        };
+        let produce = &job.workload.produce;
+        // In a closed loop with several requests in flight, long waits are only its own queue.
+        let has_stalls = produce.rate.is_some() || produce.in_flight == 1;
         Shared {
+            stall_ns: has_stalls.then(|| STALL_NS + produce.linger_us.saturating_mul(1_000)),
             payload: Payload::new(&job.workload, job.keys_each, lines),
             start: OnceLock::new(),
             from_ns: nanos(job.window.warm_up),
-            until_ns: nanos(job.window.warm_up + job.window.duration).into(),
+            until_ns: nanos(window.warm_up + window.duration).into(),
             step_ns: job.window.step_ns(),
             ends: OnceLock::new(),
             failure: OnceLock::new(),
@@ -168,7 +180,13 @@ impl Shared {
     /// Counts bytes against the job's limit. Returns false if they reach it.
     pub(super) fn may_send_more(&self, bytes: u64) -> bool {
         let sent = self.sent_bytes.fetch_add(bytes, Relaxed) + bytes;
-        let is_below = sent < self.job.bytes_max / u64::from(self.job.share.1);
+        let (window, machines) = (self.job.window, u64::from(self.job.share.1));
+        if (sent - bytes..sent).contains(&(window.bytes_min / machines)) && window.bytes_min > 0 {
+            let usual_end_ns = nanos(window.warm_up + window.duration);
+            self.until_ns
+                .fetch_min(usual_end_ns.max(self.now_ns()), SeqCst);
+        }
+        let is_below = sent < self.job.bytes_max / machines;
         if !is_below {
             self.end_window();
         }
@@ -183,6 +201,9 @@ impl Shared {
     /// Counts records that were acknowledged now. The first of them was due at `due_ns`.
     pub(super) fn count_produced(&self, tally: &mut Tally, volume: Volume, due_ns: u64, now: u64) {
         self.produced.add(volume);
+        if self.stall_ns.is_some_and(|most| now > due_ns + most) && self.measures(due_ns) {
+            tally.stalls.push(Span::new(due_ns, now));
+        }
         if let Some(step) = self.step_of(now) {
             let slice = tally.slice(step);
             slice.produced += volume;

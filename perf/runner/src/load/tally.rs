@@ -3,6 +3,7 @@
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
+use crate::stalls::Spans;
 use crate::units::SECOND_NS;
 use crate::verify::{ReadBack, Written};
 
@@ -81,6 +82,8 @@ pub(crate) struct Tally {
     pub(crate) end_to_end: Latencies,
     pub(crate) connect: Latencies,
     pub(crate) events: Events,
+    #[serde(default)]
+    pub(crate) stalls: Spans,
     pub(crate) written: Vec<Written>,
     pub(crate) read: Vec<ReadBack>,
     pub(crate) notes: Vec<String>,
@@ -130,6 +133,7 @@ impl Tally {
         self.events.connections_held += other.events.connections_held;
         self.events.refusals += other.events.refusals;
         self.events.in_flight += other.events.in_flight;
+        self.stalls.add(other.stalls);
         self.written.extend(other.written);
         self.read.extend(other.read);
         for note in other.notes {

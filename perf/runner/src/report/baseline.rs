@@ -56,7 +56,7 @@ fn label_of(entry: &Value) -> Option<String> {
 /// The first field in which a plan's load differs from that of an earlier run.
 fn changed_load(plan: &Plan, run: &Value) -> Option<String> {
     let mut workload = plan.workload.clone();
-    if run["headline"] == "max_records_per_second" {
+    if run["headline"] == crate::search::HEADLINE {
         // The rate of a search is its result.
         workload.produce.rate = run["workload"]["produce"]["rate"].as_u64();
     }

@@ -1,9 +1,14 @@
 //! What a reader must know to judge the figures of a run.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
+use streambus_terminal::output::count;
 
 use super::RunResult;
+use crate::load::Window;
 use crate::run::WarmUp;
+use crate::stalls::Stall;
 use crate::units::number;
 
 /// `None` stands for what the runner could not see, or did not do.
@@ -67,5 +72,52 @@ pub(super) fn notes(runs: &[&RunResult]) -> Vec<String> {
             "the disk had not settled{times}; raise --settle-max"
         ));
     }
+    notes.extend(stall_notes(runs));
     notes
+}
+
+/// Whose fault the stalls of these runs were, as far as the runner sees.
+fn stall_notes(runs: &[&RunResult]) -> impl Iterator<Item = String> {
+    let stalls = runs.iter().flat_map(|run| &run.stalls);
+    let (paused, others): (Vec<&Stall>, Vec<&Stall>) = stalls.partition(|one| one.is_in_pause());
+    let describe = |stalls: Vec<&Stall>, when: &str| {
+        let longest = stalls.iter().map(|one| one.ms).reduce(f64::max)?;
+        let (stalls, longest) = (count(stalls.len() as u64, "stall"), number(longest));
+        Some(format!("{stalls} above 10 ms{when}, up to {longest} ms"))
+    };
+    let is_watched = runs.iter().all(|run| run.pauses.is_some());
+    let mut causes: BTreeMap<&str, u64> = BTreeMap::new();
+    for (beside, commits) in runs.iter().flat_map(|run| &run.slow_commits) {
+        *causes.entry(beside).or_default() += commits;
+    }
+    let causes: Vec<_> = causes
+        .iter()
+        .map(|(beside, commits)| format!("{beside} {commits}"))
+        .collect();
+    let notes = [
+        describe(paused, " while the machine paused"),
+        describe(
+            others,
+            if is_watched {
+                " while the machine ran"
+            } else {
+                ""
+            },
+        ),
+        (!causes.is_empty()).then(|| format!("slow commits, beside: {}", causes.join(", "))),
+    ];
+    notes.into_iter().flatten()
+}
+
+/// Why the latencies of runs like this one do not decide a comparison.
+pub(super) fn latency_warning(run: &RunResult) -> Option<&'static str> {
+    let produce = &run.workload.produce;
+    if produce.producers == 0 {
+        None
+    } else if produce.rate.is_none() && produce.in_flight > 1 {
+        Some("the latencies are those of each broker's own saturation; compare them at a --rate")
+    } else {
+        let is_short = run.seconds < Window::LONG.as_secs_f64();
+        is_short.then_some("runs below 30 s say little about the tail; raise --duration")
+    }
 }

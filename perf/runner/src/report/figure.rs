@@ -5,12 +5,14 @@ use super::Figures;
 /// `name | title | unit`, in the order of a report. `*` stands for each percentile.
 const MEASURED: &str = "\
 max_records_per_second | highest rate within the bound | records/s
+sustained_mb_per_second | produce, with the last sync | MB/s
 produce_mb_per_second | produce | MB/s
 produce_records_per_second | produce | records/s
 consume_mb_per_second | consume | MB/s
 consume_records_per_second | consume | records/s
 transactions_per_second | commit | transactions/s
 connections_per_second | connect | connections/s
+last_sync_seconds | last sync and merges | s
 drain_seconds | read the backlog | s
 connections_held | idle connections held | connections
 refused_after_mb | written until refused | MB
@@ -25,16 +27,23 @@ unsent_records | due and never sent | records
 retries | retries after an error | times
 broker_cpu_seconds_per_gb | broker CPU for each GB | s
 broker_cpu_us_per_record | broker CPU for each record | µs
+machine_cpu_seconds_per_gb | CPU for each GB, with the kernel | s
 broker_cpu_cores | broker CPU | cores
 broker_memory_mib | broker memory, peak | MiB
 broker_written_bytes_per_byte | written to disk for each byte produced | bytes
+device_written_bytes_per_byte | the same, as the devices count | bytes
 broker_read_bytes_per_byte | read from disk for each byte consumed | bytes
 generator_cpu_cores | generator CPU | cores
-other_cpu_cores | CPU of other work | cores";
+other_cpu_cores | CPU of other work | cores
+machine_paused_ms | pauses of the machine, in all | ms
+machine_pause_max_ms | pauses of the machine, longest | ms";
 
 /// The same for the limits of a machine.
 const LIMITS: &str = "\
 synced_write_ms | one synced write of 4 KiB, p50 | ms
+synced_write_p99_ms | one synced write of 4 KiB, p99 | ms
+synced_write_p999_ms | one synced write of 4 KiB, p99.9 | ms
+synced_write_max_ms | one synced write of 4 KiB, max | ms
 synced_write_mb_per_second | synced writes of 1 MiB | MB/s
 disk_read_mb_per_second | reads of 1 MiB from the disk | MB/s
 sustained_write_mb_per_second | synced writes, sustained | MB/s
@@ -99,6 +108,8 @@ pub(crate) fn more_is_better(name: &str) -> bool {
 /// Whether one value is better than another. A broker that uses more cores may do more work.
 pub(crate) fn is_compared(name: &str) -> bool {
     !name.ends_with("_cores")
+        && !name.starts_with("machine_pause")
+        && name != "last_sync_seconds"
         && !["refused_after_mb", "retries", "background_to_quota"].contains(&name)
 }
 
@@ -111,7 +122,7 @@ fn is_cold(figures: &Figures) -> bool {
 /// A figure's share of the disk's sustained rate, if the disk bounds it.
 pub(super) fn sustained_share(name: &str, figures: &Figures, limits: &Figures) -> Option<f64> {
     let limit = match name {
-        "produce_mb_per_second" => "sustained_write_mb_per_second",
+        "produce_mb_per_second" | "sustained_mb_per_second" => "sustained_write_mb_per_second",
         "consume_mb_per_second" if is_cold(figures) => "sustained_read_mb_per_second",
         _ => return None,
     };
@@ -135,6 +146,11 @@ pub(super) fn shares(
     let table = [
         (
             "produce_mb_per_second",
+            limit("synced_write_mb_per_second"),
+            "synced writes",
+        ),
+        (
+            "sustained_mb_per_second",
             limit("synced_write_mb_per_second"),
             "synced writes",
         ),

@@ -8,13 +8,14 @@ use crate::units::whole;
 
 const STYLE: &str = include_str!("page.css");
 /// The figures of a comparison that get bars, besides its headline.
-const BARS: [&str; 6] = [
+const BARS: [&str; 7] = [
     "produce_p50_ms",
     "produce_p99_ms",
     "end_to_end_p50_ms",
     "broker_cpu_seconds_per_gb",
     "broker_memory_mib",
     "broker_written_bytes_per_byte",
+    "device_written_bytes_per_byte",
 ];
 
 impl Report {
@@ -68,7 +69,7 @@ impl Report {
                 "{}, {}: {}",
                 what.title,
                 what.unit,
-                one.verdict.words(one.ratio)
+                one.verdict.words(one.interval)
             );
             let (first, second) = (one.first.median, one.second.median);
             bars(&title, &[(sides[0], first, 0), (sides[1], second, 1)])

@@ -15,10 +15,11 @@ use std::time::SystemTime;
 use serde::Serialize;
 
 use crate::compare::Comparison;
-use crate::process::field;
+use crate::process::memory_bytes;
 use crate::run::Plan;
 use crate::search::Trial;
 use crate::stages::Stage;
+use crate::stalls::Stall;
 use crate::statistics::Spread;
 use crate::workload::Workload;
 pub(crate) use baseline::{Baseline, read_limits};
@@ -88,6 +89,12 @@ pub(crate) struct RunResult {
     pub(crate) workload: Workload,
     pub(crate) background: Option<Workload>,
     pub(crate) stages: Vec<Stage>,
+    /// Times in which acknowledgements took over 10 ms, besides their linger.
+    pub(crate) stalls: Vec<Stall>,
+    /// Times in which the broker's machine ran nothing. `None` if the runner cannot see that.
+    pub(crate) pauses: Option<Vec<Stall>>,
+    /// The slow commits of StreamBus, by what else it was doing.
+    pub(crate) slow_commits: BTreeMap<String, u64>,
     pub(crate) search: Vec<Trial>,
     pub(crate) latencies: BTreeMap<String, Curve>,
     pub(crate) timeline: Vec<Moment>,
@@ -147,6 +154,9 @@ impl RunResult {
             workload: plan.workload.clone(),
             background: plan.background.clone(),
             stages: Vec::new(),
+            stalls: Vec::new(),
+            pauses: None,
+            slow_commits: BTreeMap::new(),
             search: Vec::new(),
             latencies: BTreeMap::new(),
             timeline: Vec::new(),
@@ -183,7 +193,7 @@ impl Report {
                     .map_or(std::env::consts::ARCH, |(_, name)| name)
                     .to_owned(),
                 cpus: std::thread::available_parallelism().map_or(1, usize::from),
-                memory_bytes: field(&read("/proc/meminfo"), "MemTotal:").unwrap_or(0) << 10,
+                memory_bytes: memory_bytes(),
                 kernel: read("/proc/sys/kernel/osrelease").trim().to_owned(),
             },
             ratio: None,

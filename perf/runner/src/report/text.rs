@@ -4,7 +4,7 @@ use streambus_terminal::output::{bytes, count, table};
 
 use super::{Report, RunResult, conditions, figure};
 use crate::compare::Comparison;
-use crate::statistics::Spread;
+use crate::statistics::{Interval, Spread};
 use crate::units::{number, whole};
 
 /// Headings and rows.
@@ -83,7 +83,9 @@ impl Report {
             let own = own.chain(conditions::notes(&self.runs_of(comparison, &run.broker)));
             own.map(|note| format!("{}: {note}", run.broker))
         });
-        notes.collect()
+        let typical = self.typical_run(comparison, &comparison.first);
+        let warning = typical.and_then(conditions::latency_warning);
+        notes.chain(warning.map(str::to_owned)).collect()
     }
 
     pub(super) fn limits_table(&self) -> Table {
@@ -205,12 +207,18 @@ impl Comparison {
         let rows = self.figures.iter().map(|one| {
             let what = figure::describe(&one.name);
             let Spread { median, min, max } = one.ratio;
+            let interval = one
+                .interval
+                .map_or_else(String::new, |Interval { low, high, .. }| {
+                    format!("{}-{}", number(low), number(high))
+                });
             vec![
                 format!("{}, {}", what.title, what.unit),
                 number(one.first.median),
                 number(one.second.median),
                 format!("{} ({}-{})", number(median), number(min), number(max)),
-                one.verdict.words(one.ratio).to_owned(),
+                interval,
+                one.verdict.words(one.interval).to_owned(),
             ]
         });
         let heads = [
@@ -218,6 +226,7 @@ impl Comparison {
             &self.first,
             &self.second,
             "RATIO (RANGE)",
+            "95 % INTERVAL",
             "THE FIRST IS",
         ];
         Table::new(&heads, rows)

@@ -76,7 +76,9 @@ pub(super) fn fill_in(
     add_timeline(result, job, tally);
     add_costs(result, seen);
     add_notes(result, job, tally);
+    add_stalls(result, job, tally, seen);
     result.stages = seen.last.stages.since(&seen.first.stages);
+    result.slow_commits = seen.last.stages.slow_commits_since(&seen.first.stages);
     Ok(())
 }
 
@@ -93,6 +95,23 @@ pub(super) fn add_quiet(result: &mut RunResult, quiet: RunResult) {
     let alone = quiet.latencies.into_iter();
     let alone = alone.map(|(name, curve)| (format!("quiet_{name}"), curve));
     result.latencies.extend(alone);
+}
+
+/// Lists the machine's pauses and the load's stalls. No figure leaves either out.
+fn add_stalls(result: &mut RunResult, job: &Job, tally: &Tally, seen: &Observation) {
+    let from_ns = nanos(job.window.warm_up);
+    let pauses = seen.pauses.as_ref();
+    result.stalls = tally.stalls.listed(from_ns, pauses);
+    result.pauses = pauses.map(|all| all.listed(from_ns, None));
+    if let Some(pauses) = &result.pauses {
+        let lengths = pauses.iter().map(|one| one.ms);
+        let (sum, longest) = (
+            lengths.clone().fold(0.0, |a, b| a + b),
+            lengths.fold(0.0, f64::max),
+        );
+        result.set("machine_paused_ms", sum);
+        result.set("machine_pause_max_ms", longest);
+    }
 }
 
 /// Records a second, and megabytes a second.
@@ -200,7 +219,8 @@ fn add_costs(result: &mut RunResult, seen: &Observation) {
 
 fn add_notes(result: &mut RunResult, job: &Job, tally: &Tally) {
     let mut notes = tally.notes.clone();
-    let is_early = tally.measured_ns < nanos(job.window.duration);
+    let is_early =
+        tally.measured_ns < nanos(job.window.duration) || job.bytes_max < job.window.bytes_min;
     if job.drains() && is_early {
         result.set("drain_seconds", result.seconds);
     } else if job.drains() {
@@ -217,6 +237,12 @@ fn add_notes(result: &mut RunResult, job: &Job, tally: &Tally) {
             "the rate was not reached: {} records were never sent, and count with their wait so far",
             whole(tally.events.unsent)
         ));
+    }
+    let total = tally.total();
+    if job.drains()
+        && total.consumed.bytes <= total.produced.bytes * u64::from(job.workload.consume.readers)
+    {
+        notes.push("the readers did not gain on the producers".to_owned());
     }
     let read = result.figures.get("broker_read_bytes_per_byte");
     if job.workload.topic.displace_bytes > 0 && read.is_some_and(|share| *share < 0.8) {

@@ -2,6 +2,7 @@
 
 mod faults;
 mod figures;
+mod last_sync;
 mod settling;
 mod team;
 mod tenants;
@@ -16,14 +17,16 @@ use indicatif::ProgressBar;
 
 use crate::connect::Endpoint;
 use crate::error::PerfError;
-use crate::launch::{LocalCluster, SmallDisk};
+use crate::launch::{JavaClient, LocalCluster, SmallDisk};
 use crate::load::{Lines, Order, Status, Tally, Window};
 use crate::process::{Processes, Usage, machine_time};
 use crate::report::{RunResult, label};
 use crate::scenarios::{Fault, Scenario, Stress};
 use crate::stages::{self, StageSums};
+use crate::stalls::{PauseWatch, Spans};
 use crate::units::{number, whole};
 use crate::workload::Workload;
+use last_sync::Totals;
 use team::Team;
 pub(crate) use tenants::TENANTS;
 use topic::LoadedTopic;
@@ -116,6 +119,7 @@ impl Subject {
 pub(crate) struct Runner {
     pub(crate) agents: Vec<String>,
     pub(crate) token: String,
+    pub(crate) java: Option<JavaClient>,
     /// Set by Ctrl-C.
     pub(crate) stop: Arc<AtomicBool>,
     pub(crate) bar: ProgressBar,
@@ -136,11 +140,21 @@ struct Observation {
     first: Sample,
     last: Sample,
     resident_bytes_max: u64,
+    /// When the load began.
+    start: Instant,
+    /// Those of this machine. `None` if the broker is on another one.
+    pauses: Option<Spans>,
 }
 
 impl Runner {
     pub(crate) fn is_stopped(&self) -> bool {
         self.stop.load(Relaxed)
+    }
+
+    /// The processes that send the load, unless agents do.
+    fn generator(&self) -> Processes {
+        let java = self.java.iter().map(JavaClient::process_id);
+        Processes([std::process::id()].into_iter().chain(java).collect())
     }
 
     /// Writes a line to standard error, above the line of progress.
@@ -158,7 +172,7 @@ impl Runner {
             (Some(background), Some(Stress::NoisyTenant)) => {
                 self.measure_beside_tenant(subject, plan, background)
             }
-            (_, Some(Stress::AfterBulk)) => self.measure_quiet_too(subject, plan),
+            (_, Some(Stress::AfterBulk | Stress::Backlog)) => self.measure_quiet_too(subject, plan),
             (_, Some(Stress::Fault(fault))) if fault.is_steady() => {
                 self.measure_quiet_too(subject, plan)
             }
@@ -220,7 +234,9 @@ impl Runner {
             let lead = background.start()? + BACKGROUND_LEAD;
             background.wait("starting the background", |_| Ok(Instant::now() > lead))?;
         }
+        let before = Totals::before(plan, &processes, &self.generator());
         let seen = self.observe(subject, &processes, plan, &topic.job.topic, &mut team)?;
+        self.count_last_sync(&mut result, (before, seen.start), &processes, &mut team)?;
         let mut recovery = None;
         if let Some(background) = background {
             if background.order(|| Order::Status)?.measuring == 0 {
@@ -263,13 +279,15 @@ impl Runner {
                 status: team.order(|| Order::Status)?,
                 time: Instant::now(),
                 broker: processes.usage(),
-                generator: Processes::own().usage().filter(|_| self.agents.is_empty()),
+                generator: self.generator().usage().filter(|_| self.agents.is_empty()),
                 machine: machine_time(),
                 stages: stages::scrape(&admins),
             })
         };
         let mut first = sample(team)?;
-        let from = team.start()? + plan.window.warm_up;
+        let start = team.start()?;
+        let from = start + plan.window.warm_up;
+        let watch = (!processes.0.is_empty()).then(|| PauseWatch::start(start));
         let is_over = |status: &Status| status.measuring == 0 || status.running == 0;
         if !plan.window.warm_up.is_zero() {
             team.wait("warming up", |now| {
@@ -306,6 +324,8 @@ impl Runner {
             first,
             last,
             resident_bytes_max,
+            start,
+            pauses: watch.and_then(PauseWatch::finish),
         })
     }
 
@@ -346,6 +366,13 @@ impl Runner {
     ) -> Result<RunResult, PerfError> {
         let mut alone = plan.clone();
         (alone.background, alone.scenario.stress) = (None, None);
+        if plan.scenario.stress == Some(Stress::Backlog) {
+            (
+                alone.workload.topic.fill_bytes,
+                alone.workload.topic.displace_bytes,
+            ) = (0, 0);
+            alone.window.duration = plan.window.duration.min(Window::LONG);
+        }
         let quiet = self.measure_load(subject, &alone, None)?;
         let mut result = self.measure_load(subject, plan, None)?;
         figures::add_quiet(&mut result, quiet);

@@ -41,7 +41,14 @@ impl<'r> Team<'r> {
             let crew = RemoteCrew::prepare(address, &runner.token, &job)?;
             team.remote.push(crew);
         }
-        if runner.agents.is_empty() {
+        if let Some(java) = runner
+            .java
+            .as_ref()
+            .filter(|_| job.workload.client.is_some())
+        {
+            team.remote
+                .push(RemoteCrew::prepare(&java.address, &java.token, &job)?);
+        } else if runner.agents.is_empty() {
             let has_lines = job.workload.records.lines_checksum.is_some();
             let lines = plan.lines.clone().filter(|_| has_lines);
             team.local = Some(Crew::prepare(job, endpoint.clone(), lines)?);

@@ -18,11 +18,13 @@ use super::{Plan, Runner, Subject};
 use crate::connect::Endpoint;
 use crate::error::PerfError;
 use crate::load::{Job, Order, Tally, Window, group_name, set_share_start};
-use crate::verify::{Written, settle};
-use crate::workload::{KIB, MIB, Workload};
+use crate::verify::{Written, settle, settle_ends};
+use crate::workload::{GIB, KIB, MIB, Workload};
 
 /// With `acks=1` the high watermark follows the acknowledgements. It gets this long to catch up.
 const WATERMARK_PATIENCE: Duration = Duration::from_secs(10);
+/// What a record takes besides its value, if it has a batch of its own.
+const RECORD_OVERHEAD_BYTES_MAX: u64 = 160;
 
 /// A topic that is deleted when this is dropped.
 pub(super) struct LoadedTopic<'r> {
@@ -69,6 +71,7 @@ impl<'r> LoadedTopic<'r> {
                 first_writer: 0,
                 keys_each: workload.keys_each(machines * workload.produce.producers),
                 backlog: Vec::new(),
+                starts: Vec::new(),
                 bytes_max: u64::MAX,
                 expects_refusal: false,
             },
@@ -96,7 +99,19 @@ impl<'r> LoadedTopic<'r> {
             LoadedTopic::create(runner, subject, plan, &other, Window::OPEN)?;
             subject.processes().evict(&topic.job.topic);
         }
-        let room = || topic.room(&found).unwrap_or(u64::MAX);
+        // Brokers delete late, and in large steps.
+        let is_bounded = |room: &u64| {
+            workload
+                .topic
+                .retention_bytes
+                .is_some_and(|kept| kept < room / 4)
+        };
+        let room = || {
+            topic
+                .room(&found)
+                .filter(|room| !is_bounded(room))
+                .unwrap_or(u64::MAX)
+        };
         topic.job.bytes_max = plan.bytes_max.unwrap_or_else(room);
         Ok(topic)
     }
@@ -223,16 +238,36 @@ impl<'r> LoadedTopic<'r> {
         let mut written = std::mem::take(&mut tally.written);
         written.extend(&self.written);
         let workload = &self.job.workload;
-        let (read, readers) = match workload.consume.readers {
-            0 => (self.read_back(&ends)?.read, 1),
-            readers => (std::mem::take(&mut tally.read), readers),
+        // Java's consumers only take the time.
+        let (read, readers) = match (workload.consume.readers, workload.client) {
+            (readers @ 1.., None) => (std::mem::take(&mut tally.read), readers),
+            _ if workload.topic.retention_bytes.is_some() => {
+                return Ok((tally, self.verify_kept(&written, &ends)?));
+            }
+            _ => (self.read_back(Vec::new(), &ends)?.read, 1),
         };
         let verified = settle(&written, &read, readers, self.job.keys_each)?;
         Ok((tally, verified))
     }
 
-    fn read_back(&self, ends: &[i64]) -> Result<Tally, PerfError> {
-        let mut job = self.side_job();
+    /// Verifies the records that retention must have kept.
+    fn verify_kept(&self, written: &[Written], ends: &[i64]) -> Result<u64, PerfError> {
+        let workload = &self.job.workload;
+        let record_bytes_max = workload.records.bytes_max + RECORD_OVERHEAD_BYTES_MAX;
+        let kept = workload.retention_bytes_each().unwrap_or(0) / record_bytes_max;
+        let offsets: Vec<_> = ends
+            .iter()
+            .map(|end| (end - kept.cast_signed()).max(0)..*end)
+            .collect();
+        let starts = offsets.iter().map(|one| one.start).collect();
+        settle_ends(written, &self.read_back(starts, ends)?.read, &offsets)
+    }
+
+    fn read_back(&self, starts: Vec<i64>, ends: &[i64]) -> Result<Tally, PerfError> {
+        let mut job = Job {
+            starts,
+            ..self.side_job()
+        };
         job.workload.consume.readers = 1;
         job.workload.consume.consumers = 2;
         // The consumers then read only what is committed.
@@ -293,6 +328,11 @@ fn new_topic(workload: &Workload) -> NewTopic {
         set("min.cleanable.dirty.ratio", &0.1);
         // Kafka compacts only segments that are closed.
         set("segment.bytes", &(16 * MIB));
+    }
+    if let Some(bytes) = workload.retention_bytes_each() {
+        set("retention.bytes", &bytes);
+        // Kafka deletes only whole segments, and takes no batch above their size.
+        set("segment.bytes", &bytes.clamp(batch_bytes, GIB));
     }
     for given in &workload.topic.configs {
         configs.retain(|(name, _)| *name != given.0);

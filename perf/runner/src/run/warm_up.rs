@@ -45,11 +45,11 @@ struct StepCost {
 }
 
 impl StepCost {
-    fn total(processes: &Processes, records: u64) -> Self {
+    fn total(processes: &Processes, generator: &Processes, records: u64) -> Self {
         StepCost {
             records: records as f64,
             cpu_seconds: processes.usage().map_or(0.0, |used| used.cpu_seconds),
-            compiler_seconds: processes.compiler_seconds(),
+            compiler_seconds: processes.compiler_seconds() + generator.compiler_seconds(),
             resident_bytes: processes.resident_bytes() as f64,
         }
     }
@@ -89,17 +89,19 @@ impl Runner {
             return Ok(Some(*done));
         }
         let (processes, began, mut steps) = (subject.processes(), Instant::now(), Vec::new());
+        let generator = self.generator();
         let is_late = || began.elapsed() >= plan.preparation.warm_up_max;
         while !is_steady(&steps) && !is_late() {
             let mut topic = LoadedTopic::create(self, subject, plan, &load, Window::OPEN)?;
             topic.job.bytes_max = topic.job.bytes_max.min(TOPIC_BYTES_MAX);
             let mut team = topic.team()?;
-            let (mut from, mut before) = (team.start()?, StepCost::total(&processes, 0));
+            let (mut from, mut before) =
+                (team.start()?, StepCost::total(&processes, &generator, 0));
             team.wait("warming until the CPU time is steady", |status| {
                 let is_over = status.measuring == 0 || status.running == 0;
                 if is_over || from.elapsed() >= STEP {
                     let records = status.produced.records + status.consumed.records;
-                    let now = StepCost::total(&processes, records);
+                    let now = StepCost::total(&processes, &generator, records);
                     steps.push(now.since(before));
                     (from, before) = (Instant::now(), now);
                 }
@@ -122,6 +124,8 @@ fn endless(workload: &Workload) -> Workload {
     let mut load = workload.clone();
     load.consume.repeats = true;
     load.topic.displace_bytes = 0;
+    // Pauses would make the cost of a step uneven.
+    load.produce.burst_every_ms = None;
     load.topic.fill_bytes = match load.produce.producers {
         0 => load.topic.fill_bytes.min(BACKLOG_BYTES_MAX),
         _ => 0,

@@ -2,6 +2,7 @@
 //! time matters, the server sleeps.
 
 mod fairness;
+mod lasting;
 mod store;
 
 use std::sync::Arc;
@@ -125,6 +126,8 @@ fn every_shape_of_records_is_verified() {
     let shapes = [
         "--record-size 1..300 --keys 50",
         "--record-size 16 --producers 3 --readers 2 --consumers 3",
+        "--random-keys --record-size 20..300 --producers 2 --batch-size 1KiB",
+        "--random-keys --rate 10k --linger 5ms --burst-every 200ms --readers 1",
         "--compression gzip",
         "--compression snappy --batch-size 4KiB",
         "--compression lz4 --rate 100k --linger 2ms",
@@ -367,6 +370,7 @@ fn an_agent_with_a_cluster_of_its_own_ignores_the_address_in_a_job() {
         first_writer: 0,
         keys_each: 0,
         backlog: Vec::new(),
+        starts: Vec::new(),
         bytes_max: 1,
         expects_refusal: false,
     };
@@ -401,7 +405,19 @@ fn wrong_arguments_are_refused_before_any_load() {
         ("steady --acks 0", "nothing can be verified"),
         ("steady --duration 0", "at least 100ms"),
         ("steady --producers 0", "nothing would be measured"),
-        ("steady --find-max", "go together"),
+        ("steady --p99 5ms", "go together"),
+        ("sustained --retention 1MiB", "each partition needs 1MiB"),
+        ("sustained --transaction-records 5", "turn it off with 0"),
+        ("sustained --burst-every 2s", "it needs --rate"),
+        ("steady --burst-every 1ms", "it must be from 100"),
+        ("failover --bytes-min 1GB", "no fault or background"),
+        ("transactions --random-keys", "refused with transactions"),
+        ("steady --client go", "expected java"),
+        ("burst --client java", "a load with bursts"),
+        (
+            "steady --client java --agent a:1",
+            "either --client or --agent",
+        ),
         ("steady --start discard", "either --bootstrap or --start"),
         (
             "steady --baseline /dev/null",
@@ -434,7 +450,7 @@ fn a_suite_skips_what_cannot_run_and_shows_shares_of_the_probe() {
     let home = tempfile::tempdir().unwrap();
     let (dir, limits) = (home.path().display(), home.path().join("limits"));
     let probe = perf(&format!("probe --duration 100ms --dir {dir}")).unwrap();
-    assert_eq!(probe.json["limits"].as_object().unwrap().len(), 11);
+    assert_eq!(probe.json["limits"].as_object().unwrap().len(), 14);
     assert_eq!(std::fs::read_dir(&home).unwrap().count(), 0);
     std::fs::write(&limits, probe.json.to_string()).unwrap();
     let scenarios = "--scenario steady --scenario request-latency --scenario connection-overhead";

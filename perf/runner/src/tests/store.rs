@@ -89,6 +89,11 @@ impl FaultyStore {
         values
     }
 
+    /// How many partitions have records.
+    pub(super) fn partitions(&self) -> usize {
+        self.logs.lock().unwrap().len()
+    }
+
     fn fault_now(&self, topic: &str) -> Fault {
         let mut counts = self.counts.lock().unwrap();
         let count = counts.entry(topic.to_owned()).or_default();
