@@ -115,6 +115,7 @@ pub const BUGS: [Bug; 39] = [
     bug_of_transactions("write-a-marker-twice", Rule::MarkerTwice, 200),
     bug_of_transactions("marker-ends-the-next", Rule::Undecided, 100),
     bug_of_transactions("lose-a-marker", Rule::Liveness, 20),
+    bug_of_transactions("forget-the-next-transaction", Rule::Liveness, 200),
     bug_of_transactions("stable-past-open-transactions", Rule::Undecided, 20),
     bug_of_transactions("show-pending-offsets", Rule::PendingOffset, 20),
     bug_of_transactions("merge-forgets-aborted", Rule::AbortedRead, 100),

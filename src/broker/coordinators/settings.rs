@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use streambus_metadata::NodeView;
+use streambus_metadata::{FOURTH_VERSION, NodeView};
 use streambus_rules::groups::assign::Assignor;
 use streambus_rules::groups::{GroupSettings, MigrationPolicy, OwnSettings, ShareSettings};
 use streambus_rules::transactions::TransactionSettings;
@@ -92,6 +92,7 @@ pub(super) fn transaction_settings(image: &NodeView) -> TransactionSettings {
         max_timeout: millis(transactions.max_timeout_ms),
         id_expiration: millis(transactions.transactional_id_expiration_ms),
         wait_max: millis(transactions.completion_wait_max_ms),
+        adds_early: image.version() >= FOURTH_VERSION,
         ..TransactionSettings::default()
     }
 }

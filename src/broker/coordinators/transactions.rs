@@ -326,7 +326,12 @@ impl LeadershipObserver for TransactionCoordinator {
     }
 
     fn absorbed(&self, delta: &Delta, _deleted: &[Rc<Topic>]) {
-        let is_set = |change: &Change| matches!(change, Change::BrokerConfigsSet { .. });
+        let is_set = |change: &Change| {
+            matches!(
+                change,
+                Change::BrokerConfigsSet { .. } | Change::VersionFinalized { .. }
+            )
+        };
         if !delta.changes.iter().any(is_set) {
             return;
         }

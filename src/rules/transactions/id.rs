@@ -111,7 +111,12 @@ impl TransactionalId {
 
     /// Updates the total memory of all ids after this one has changed.
     pub(super) fn count_bytes(&mut self, total: &mut MemoryShare) {
-        let partitions = self.transaction.partitions.iter();
+        let Transaction {
+            partitions,
+            next_partitions,
+            ..
+        } = &self.transaction;
+        let partitions = partitions.iter().chain(next_partitions);
         let partitions = partitions.map(|one| PARTITION_MEMORY_BYTES + one.topic.len());
         let bytes = ID_MEMORY_BYTES + self.id.len() + partitions.sum::<usize>();
         total.resize(self.bytes, bytes);
@@ -233,6 +238,7 @@ impl TransactionalId {
         }
         let transaction = &mut self.transaction;
         if transaction.state.is_prepared() {
+            add_early(transaction, partitions, turn);
             return Step::Wait;
         }
         let are_in = |known: &TopicPartition| transaction.partitions.contains(known);
@@ -306,6 +312,8 @@ impl TransactionalId {
             // transaction.
             (Standing::Current, TransactionVersion::V1) => match state {
                 _ if same && state.is_prepared() => Step::Wait,
+                // The next one may have been open under the last coordinator.
+                _ if !transaction.next_partitions.is_empty() => Step::Wait,
                 _ if same => done,
                 _ => Refusal::WrongState.into(),
             },
@@ -398,8 +406,18 @@ impl TransactionalId {
                 return;
             }
             self.delivery = None;
-            self.transaction.complete(turn.moment.now_ms);
-            turn.is_changed = true;
+            let (transaction, now_ms) = (&mut self.transaction, turn.moment.now_ms);
+            // The record with the next partitions already says all this, so its answers wait for no
+            // other. After slow markers, a new record starts the transaction's timeout afresh.
+            let waited_ms = now_ms.saturating_sub(transaction.updated_ms).unsigned_abs();
+            let is_stored = !transaction.next_partitions.is_empty()
+                && Duration::from_millis(waited_ms) <= turn.settings.wait_max;
+            transaction.complete(if is_stored {
+                transaction.updated_ms
+            } else {
+                now_ms
+            });
+            turn.is_changed |= !is_stored;
             for wait in std::mem::take(&mut self.waiting) {
                 self.take_up(wait, turn);
             }
@@ -472,6 +490,27 @@ impl TransactionalId {
     /// The tickets of all waiting requests.
     pub(super) fn tickets(&self) -> impl Iterator<Item = Ticket> {
         self.waiting.iter().map(|wait| wait.ticket)
+    }
+}
+
+/// Stores partitions for the next transaction, so that their commit runs beside that of the markers.
+/// Their request waits for both. If they do not fit, it adds them afterwards.
+fn add_early(
+    transaction: &mut Transaction,
+    partitions: &[TopicPartition],
+    turn: &mut TransactionTurn<'_>,
+) {
+    let next = &mut transaction.next_partitions;
+    let all = transaction
+        .partitions
+        .iter()
+        .chain(&*next)
+        .chain(partitions);
+    let fits = !turn.is_full && record_bytes(all) <= PARTITION_BYTES_MAX;
+    if turn.settings.adds_early && fits && !partitions.iter().all(|one| next.contains(one)) {
+        next.extend(partitions.iter().cloned());
+        transaction.updated_ms = turn.moment.now_ms;
+        turn.is_changed = true;
     }
 }
 

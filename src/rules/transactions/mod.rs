@@ -9,7 +9,9 @@
 //! A transaction ends in two steps. First the decision is written as a record. Once it is
 //! committed, the client gets its answer, and a marker is sent to each partition that takes part,
 //! repeatedly until it is written. Then the producer's next transaction may begin. Requests that
-//! arrive earlier wait here, so that clients need not retry.
+//! arrive earlier wait here, so that clients need not retry. Their partitions are stored meanwhile,
+//! together with the decision. So a transaction waits for three commits in a row: its partitions,
+//! its records and its decision.
 //!
 //! | To find out | Look in |
 //! |---|---|
@@ -273,7 +275,7 @@ impl Transactions {
         self.open += open_count(&entry.transaction);
         if turn.is_changed {
             if entry.transaction.state.is_prepared() {
-                entry.transaction.decision = Some(Decision {
+                entry.transaction.decision.get_or_insert(Decision {
                     epoch: self.epoch,
                     offset: self.log_end,
                 });

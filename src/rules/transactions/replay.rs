@@ -1,16 +1,18 @@
 //! Converts transactional ids to records of the log, and back.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use streambus_proto::coordinators::transaction_log_value::PartitionsSchema;
+use streambus_planted as planted;
+use streambus_proto::coordinators::transaction_log_value::{NextPartitions, PartitionsSchema};
 use streambus_proto::coordinators::{
     KeyedRecords, TransactionLogKey, TransactionLogValue, TransactionRecord,
 };
 use streambus_proto::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use streambus_proto::records::Decision;
-use streambus_proto::wire::DecodeError;
+use streambus_proto::wire::{Array, DecodeError};
 
 use super::transaction::Transaction;
 use super::{
@@ -73,7 +75,19 @@ impl Transactions {
 /// Adds the record of a transactional id.
 pub(super) fn put(records: &mut KeyedRecords, id: &str, transaction: &Transaction) {
     let producer_id = |id: Option<ProducerId>| id.map_or(-1, |id| id.0);
-    let partitions = (transaction.state != TransactionState::Empty).then(|| by_topic(transaction));
+    let schema = |topic, partition_ids| PartitionsSchema {
+        topic,
+        partition_ids,
+    };
+    let has_begun = transaction.state != TransactionState::Empty;
+    let partitions = has_begun.then(|| by_topic(&transaction.partitions, schema));
+    let next = |topic, partition_ids| NextPartitions {
+        topic,
+        partition_ids,
+    };
+    let next = by_topic(&transaction.next_partitions, next);
+    // Otherwise this record is the decision.
+    let decision = transaction.decision.filter(|_| !next.is_empty());
     let value = TransactionLogValue {
         producer_id: transaction.producer.id.0,
         previous_producer_id: producer_id(transaction.previous_id),
@@ -88,6 +102,9 @@ pub(super) fn put(records: &mut KeyedRecords, id: &str, transaction: &Transactio
             TransactionVersion::V1 => 0,
             TransactionVersion::V2 => 2,
         },
+        next_partitions: next.into(),
+        decision_epoch: decision.map_or(-1, |earlier| earlier.epoch.0),
+        decision_offset: decision.map_or(-1, |earlier| earlier.offset.0),
         ..TransactionLogValue::default()
     };
     records
@@ -108,20 +125,30 @@ fn key(id: &str) -> TransactionLogKey<'_> {
     }
 }
 
-/// The partitions that take part, grouped by topic.
-fn by_topic(transaction: &Transaction) -> Vec<PartitionsSchema<'_>> {
+/// Groups partitions by topic.
+fn by_topic<'a, T>(
+    partitions: &'a BTreeSet<TopicPartition>,
+    schema: impl Fn(Cow<'a, str>, Array<'a, i32>) -> T,
+) -> Vec<T> {
     let mut topics: Vec<(&str, Vec<i32>)> = Vec::new();
-    for TopicPartition { topic, index } in &transaction.partitions {
+    for TopicPartition { topic, index } in partitions {
         match topics.last_mut() {
             Some((last, indexes)) if *last == &**topic => indexes.push(*index),
             _ => topics.push((topic, vec![*index])),
         }
     }
-    let schema = |(topic, indexes): (&'_ str, Vec<i32>)| PartitionsSchema {
-        topic: topic.to_owned().into(),
-        partition_ids: indexes.into(),
-    };
-    topics.into_iter().map(schema).collect()
+    let topics = topics.into_iter();
+    topics
+        .map(|(topic, indexes)| schema(topic.into(), indexes.into()))
+        .collect()
+}
+
+fn add_topic(partitions: &mut BTreeSet<TopicPartition>, topic: &str, indexes: &Array<'_, i32>) {
+    let topic: Arc<str> = topic.into();
+    partitions.extend(indexes.iter().map(|index| TopicPartition {
+        topic: Arc::clone(&topic),
+        index,
+    }));
 }
 
 fn read(value: &TransactionLogValue<'_>, own: Decision) -> Result<Transaction, DecodeError> {
@@ -131,14 +158,21 @@ fn read(value: &TransactionLogValue<'_>, own: Decision) -> Result<Transaction, D
         .ok_or(DecodeError::UnknownVersion(i16::from(status)))?;
     let producer_id = |id: i64| (id >= 0).then_some(ProducerId(id));
     let id = producer_id(value.producer_id).ok_or(DecodeError::BadLength(value.producer_id))?;
-    let mut partitions = BTreeSet::new();
+    let (mut partitions, mut next_partitions) = (BTreeSet::new(), BTreeSet::new());
     for schema in value.transaction_partitions.iter().flatten() {
-        let topic: Arc<str> = (&*schema.topic).into();
-        partitions.extend(schema.partition_ids.iter().map(|index| TopicPartition {
-            topic: Arc::clone(&topic),
-            index,
-        }));
+        add_topic(&mut partitions, &schema.topic, &schema.partition_ids);
     }
+    for next in value.next_partitions.iter().filter(|_| state.is_prepared()) {
+        add_topic(&mut next_partitions, &next.topic, &next.partition_ids);
+    }
+    if planted::on("forget-the-next-transaction") {
+        next_partitions.clear();
+    }
+    // With another number, a marker that is sent again would end the next transaction.
+    let earlier = (value.decision_offset >= 0).then_some(Decision {
+        epoch: LeaderEpoch(value.decision_epoch),
+        offset: Offset(value.decision_offset),
+    });
     Ok(Transaction {
         producer: ProducerIdAndEpoch {
             id,
@@ -156,6 +190,7 @@ fn read(value: &TransactionLogValue<'_>, own: Decision) -> Result<Transaction, D
         } else {
             TransactionVersion::V1
         },
-        decision: state.is_prepared().then_some(own),
+        decision: state.is_prepared().then_some(earlier.unwrap_or(own)),
+        next_partitions,
     })
 }

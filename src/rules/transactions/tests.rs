@@ -1,3 +1,4 @@
+mod early;
 mod limits;
 mod model;
 
@@ -78,12 +79,11 @@ impl Rig {
         let reloaded = self.reloaded(self.coordinator.epoch);
         assert_eq!(reloaded.log_end(), self.coordinator.log_end());
         assert_eq!(kept(&reloaded), kept(&self.coordinator));
-        let ids = self.coordinator.by_id.values();
-        let open = ids.filter(|id| id.transaction.state == TransactionState::Ongoing);
-        assert_eq!(
-            [self.coordinator.open(), reloaded.open()],
-            [open.count(); 2]
-        );
+        for coordinator in [&self.coordinator, &reloaded] {
+            let ids = coordinator.by_id.values();
+            let open = ids.filter(|id| id.transaction.state == TransactionState::Ongoing);
+            assert_eq!(coordinator.open(), open.count());
+        }
     }
 
     /// A coordinator of this epoch, as the log gives it.
@@ -151,9 +151,16 @@ impl Rig {
 }
 
 /// What the log keeps of each transactional id.
-fn kept(transactions: &Transactions) -> Vec<(&str, &Transaction)> {
-    let all = transactions.by_id.iter();
-    all.map(|(id, entry)| (&**id, &entry.transaction)).collect()
+fn kept(transactions: &Transactions) -> Vec<(&str, Transaction)> {
+    let all = transactions.by_id.iter().map(|(id, entry)| {
+        let mut transaction = entry.transaction.clone();
+        // No record says that the markers before such a transaction are written.
+        if !transaction.next_partitions.is_empty() {
+            transaction.complete(transaction.updated_ms);
+        }
+        (&**id, transaction)
+    });
+    all.collect()
 }
 
 fn producer(id: i64, epoch: i16) -> ProducerIdAndEpoch {

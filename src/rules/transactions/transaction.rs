@@ -153,6 +153,8 @@ pub(super) struct Transaction {
     /// The offset and epoch of the record with the decision. Set only while markers are being
     /// written.
     pub(super) decision: Option<Decision>,
+    /// The partitions of the next transaction, which begins once the markers are written.
+    pub(super) next_partitions: BTreeSet<TopicPartition>,
 }
 
 impl Transaction {
@@ -172,6 +174,7 @@ impl Transaction {
             updated_ms: now_ms,
             version: TransactionVersion::V1,
             decision: None,
+            next_partitions: BTreeSet::new(),
         }
     }
 
@@ -289,7 +292,7 @@ impl Transaction {
         self.updated_ms = now_ms;
     }
 
-    /// Called when all markers are written.
+    /// Called when all markers are written. Begins the next transaction, if it has partitions.
     pub(super) fn complete(&mut self, now_ms: i64) {
         self.state = match self.state {
             TransactionState::PrepareCommit => TransactionState::CompleteCommit,
@@ -301,5 +304,9 @@ impl Transaction {
         self.partitions.clear();
         self.decision = None;
         self.updated_ms = now_ms;
+        let next = std::mem::take(&mut self.next_partitions);
+        if !next.is_empty() {
+            self.add(next, self.version, now_ms);
+        }
     }
 }
