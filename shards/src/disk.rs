@@ -1,11 +1,13 @@
 //! Asynchronous access to files and directories.
 
+mod activities;
 mod budget;
 mod real;
 mod threaded;
 mod vectored;
 mod writers;
 
+pub use activities::{ActivityUnderWay, DiskActivity};
 pub use budget::{COMMITS_EXPECTED, CommitMeter, DiskScheduler, DiskWork};
 pub use writers::has_writer;
 

@@ -69,9 +69,11 @@ pub fn lane_config(storage: &StorageConfig) -> LaneConfig {
         adoption: storage.write_once.then(|| AdoptionRules {
             commit_bytes_min: storage.write_once_commit_bytes_min,
             run_bytes_min: storage.write_once_run_bytes_min,
+            bytes_per_second_min: storage.write_once_bytes_per_second_min,
             ..AdoptionRules::default()
         }),
         erase_deadline: std::time::Duration::from_millis(storage.erase_deadline_ms),
+        delete_piece_bytes: (storage.wal_file_bytes / 64).min(defaults.delete_piece_bytes),
         // The cache must hold the strides of several readers.
         read_stride_bytes: (storage.cache_bytes as u64 / 16)
             .clamp(64 << 10, defaults.read_stride_bytes),

@@ -55,6 +55,10 @@ section! {
         /// The mean size of commits from which work counts as bulk work.
         write_once_commit_bytes_min: u64 = 256 << 10, Between(0, GIB), File,
             Tested("a_file_is_kept_for_large_commits_of_long_runs");
+        /// From this rate on, commits of a sixteenth of that size count too, but none below 16 KiB.
+        /// 0 turns that off.
+        write_once_bytes_per_second_min: u64 = 8 * MIB, Between(0, 1_024 * GIB), File,
+            Tested("bulk_work_has_large_commits_or_a_high_rate");
         /// The mean number of adjacent bytes that a partition needs to stay in such a file. A cold
         /// read makes one request for each such run, so raise it for a disk with few IOPS.
         write_once_run_bytes_min: u64 = 12 << 10, Between(0, GIB), File,

@@ -21,7 +21,7 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use streambus_shards::disk::{DiskScheduler, DiskWork};
+use streambus_shards::disk::{DiskActivity, DiskScheduler, DiskWork};
 use streambus_shards::sync::{Line, Notify};
 use streambus_shards::{BLOCK_BYTES, Buf, Queue, now, sleep, spawn_in};
 
@@ -290,6 +290,7 @@ impl BlockCache {
     }
 
     async fn read(&self, table: &Table, blocks: &Range<u64>) -> Result<Vec<Buf>, StorageError> {
+        let _reading = self.device.during(DiskActivity::Read);
         let pieces = table.read_pieces(blocks, self.depth().window_bytes).await?;
         self.spans.borrow_mut().counts.read_bytes += blocks.end - blocks.start;
         Ok(pieces)

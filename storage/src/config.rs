@@ -24,6 +24,9 @@ pub struct AdoptionRules {
     /// The least mean size of its commits. Each kept file needs a new one, in which a commit of
     /// 256 KiB takes about twice as long. That is what writing twice costs too.
     pub commit_bytes_min: u64,
+    /// From this rate on, a sixteenth of that size is enough, if new files prove quick. Flushes
+    /// would run all the time then. 0 for no such rate.
+    pub bytes_per_second_min: u64,
     /// A partition stays in the file if it has this many adjacent bytes on average. A cold read
     /// makes a request for each such run. Java's batches have up to 16 KiB.
     pub run_bytes_min: u64,
@@ -35,9 +38,17 @@ impl Default for AdoptionRules {
     fn default() -> AdoptionRules {
         AdoptionRules {
             commit_bytes_min: 256 << 10,
+            bytes_per_second_min: 8 << 20,
             run_bytes_min: 12 << 10,
             percent_min: 85,
         }
+    }
+}
+
+impl AdoptionRules {
+    /// The least mean size of commits at a high rate. Smaller ones waste over an eighth on padding.
+    pub(crate) fn frequent_commit_bytes_min(self) -> u64 {
+        (self.commit_bytes_min / 16).max(4 * BLOCK_BYTES as u64)
     }
 }
 
@@ -62,6 +73,8 @@ pub struct LaneConfig {
     pub adoption: Option<AdoptionRules>,
     /// Deleted records leave the disk within this time.
     pub erase_deadline: Duration,
+    /// Beside commits, a larger file is deleted in pieces of at least this size.
+    pub delete_piece_bytes: u64,
     /// With more changed tables than this, the manifest gets a new catalog.
     pub manifest_tables_max: usize,
     /// Cold reads take up to this many bytes of whole batches at a time. An index in memory has one
@@ -125,6 +138,8 @@ impl Default for LaneConfig {
             device: Arc::default(),
             adoption: Some(AdoptionRules::default()),
             erase_deadline: Duration::from_hours(24),
+            // A slow disk discards it in a millisecond.
+            delete_piece_bytes: 1 << 20,
             // Their entries take 50 KiB, a thousandth of a flush.
             manifest_tables_max: 1_024,
             // The default size of a consumer's fetch.

@@ -3,11 +3,12 @@
 //! Calls that only use memory are synchronous, such as appends and reads of memtables. Calls that
 //! wait for the disk are async.
 //!
-//! A lane has five tasks. One in `commit` writes commits, and two in `prepare` get files and
+//! A lane has six tasks. One in `commit` writes commits, and two in `prepare` get files and
 //! memory ready. The fourth is `keep`, which does one thing at a time, in this order:
 //! `flush` writes frozen memtables into tables, `collect` deletes tables and WAL files that are no
 //! longer needed, `clean` compacts partitions by key, and `merge` and `gather` take turns to
-//! combine tables. The fifth is `scrub`, which verifies tables.
+//! combine tables. The fifth is `scrub`, which verifies tables. The sixth is `delete`, which frees
+//! large files piece by piece.
 
 mod adopt;
 mod catalog;
@@ -15,6 +16,7 @@ mod clean;
 mod collect;
 mod commit;
 mod cut;
+mod delete;
 mod drops;
 mod erase;
 mod flush;
@@ -96,6 +98,8 @@ pub struct Lane {
     memory_wake: Notify,
     /// Wakes the task `keep` when a memtable is frozen, a table can be deleted, or the lane closes.
     keeper_wake: Rc<Notify>,
+    /// Wakes the task `delete`.
+    delete_wake: Notify,
     /// Wakes the scrub when the lane closes.
     scrub_wake: Notify,
     /// Wakes calls that wait until something is durable.
@@ -139,6 +143,7 @@ impl Lane {
                 prepare::keep_memory_ready(Rc::clone(self)),
             ),
             spawn_in(Queue::Background, keep::keep(Rc::clone(self))),
+            spawn_in(Queue::Background, delete::delete_files(Rc::clone(self))),
         ];
         if let Some(pace) = self.state.borrow().config.scrub_pace() {
             tasks.push(spawn_in(Queue::Scrub, scrub::scrub(Rc::clone(self), pace)));
@@ -471,6 +476,7 @@ impl Lane {
             &self.prepare_wake,
             &self.memory_wake,
             &self.keeper_wake,
+            &self.delete_wake,
             &self.scrub_wake,
             &self.durable_wake,
             &self.writable_wake,

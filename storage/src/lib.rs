@@ -15,8 +15,8 @@
 //! |---|---|
 //! | what a caller can do | [`Lane`] |
 //! | how a batch passes through a lane | `lane/state.rs`, and its parts: `lane/wal.rs`, `lane/memtables.rs`, `lane/tables.rs`, `lane/partitions.rs`, `lane/space.rs` |
-//! | reading and writing files | `lane/commit.rs` and `lane/prepare.rs` (WAL), `lane/keep.rs` (`flush.rs`, `adopt.rs`, `catalog.rs`, `erase.rs`, `collect.rs`, `reclaim.rs`, `mend.rs`, `clean.rs`, `merge.rs`, `gather.rs`), `lane/cut.rs`, `lane/scrub.rs`, `lane/read.rs` |
-//! | other decisions without I/O | `wal/buffer.rs`, `wal/replay.rs`, `wal/ring.rs`, `wal/placement.rs`, `retention.rs`, `merge.rs`, `scrub.rs` |
+//! | reading and writing files | `lane/commit.rs` and `lane/prepare.rs` (WAL), `lane/keep.rs` (`flush.rs`, `adopt.rs`, `catalog.rs`, `erase.rs`, `collect.rs`, `reclaim.rs`, `mend.rs`, `clean.rs`, `merge.rs`, `gather.rs`), `lane/delete.rs`, `lane/cut.rs`, `lane/scrub.rs`, `lane/read.rs` |
+//! | other decisions without I/O | `wal/buffer.rs`, `wal/replay.rs`, `wal/ring.rs`, `wal/load.rs`, `wal/placement.rs`, `retention.rs`, `merge.rs`, `scrub.rs` |
 //! | recovery after a restart | `lane/open.rs`, `wal/replay.rs` |
 //! | the commands for a lane that no broker uses | [`offline`] |
 //! | the log for the metadata of the cluster | [`journal`] |
@@ -203,6 +203,6 @@ pub use lane::{
     Batches, ColdRead, DamagedBlock, KeyHit, Lane, LaneConditions, ProducedBatch, ProducerReplay,
     ReadPlan, RecoveredPartition, Recovery, TimestampHit,
 };
-pub use observer::{CommitMeasurement, LaneObserver, Snapshot};
+pub use observer::{CommitMeasurement, LaneObserver, SlowCommit, Snapshot};
 pub use stats::LaneStats;
 pub use streambus_proto::partition::PartitionKey;

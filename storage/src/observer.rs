@@ -5,6 +5,7 @@ use std::time::Duration;
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_proto::records::{AbortedTransaction, BatchHeader};
+use streambus_shards::disk::DiskActivity;
 
 use crate::error::StorageError;
 
@@ -17,6 +18,19 @@ pub struct CommitMeasurement {
     pub records: u32,
     /// The time of the write and the sync.
     pub sync: Duration,
+    /// Set if that took over 10 ms, together with the wait for its file.
+    pub slow: Option<SlowCommit>,
+}
+
+/// What may have made a commit slow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SlowCommit {
+    /// A lane of its device did this meanwhile.
+    Beside(DiskActivity),
+    /// It is the size of bulk work, and the lanes did nothing else.
+    Large,
+    /// Nothing that the lanes know of: the disk, the machine, or a busy core.
+    Alone,
 }
 
 /// The owner's state of a partition, which the lane stores with the batches.

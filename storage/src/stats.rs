@@ -33,6 +33,8 @@ pub struct LaneStats {
     pub cleaned_bytes: u64,
     /// Bytes that key compactions removed.
     pub cleaned_away_bytes: u64,
+    /// Zeros written into new WAL files.
+    pub zeroed_bytes: u64,
     /// Bytes written into manifests.
     pub manifest_bytes: u64,
     /// Bytes read from tables.
@@ -83,7 +85,7 @@ pub struct LaneStats {
 }
 
 impl LaneStats {
-    /// All bytes written to disk since the lane was opened.
+    /// All bytes written to disk since the lane was opened, but for zeros.
     pub fn written_bytes(&self) -> u64 {
         let tables =
             self.flushed_bytes + self.merged_bytes + self.rewritten_bytes + self.cleaned_bytes;

@@ -2,13 +2,14 @@
 //!
 //! `record` has the format. `buffer` collects appends into commits in memory. `replay` decides
 //! which commits are valid after a restart. `files` creates and reuses the files, and `ring`
-//! decides when. `placement` says whether a file is worth keeping. `lane::commit` writes the
-//! commits.
+//! decides when, by the `load`. `placement` says whether a file is worth keeping.
+//! `lane::commit` writes the commits.
 
 use std::collections::BTreeMap;
 
 pub(crate) mod buffer;
 pub(crate) mod files;
+pub(crate) mod load;
 pub(crate) mod placement;
 pub(crate) mod record;
 pub(crate) mod replay;

@@ -41,7 +41,7 @@ const SECURED: &str = "needs a secured node: tested in `security`";
 
 /// How the names of series begin that `nodes`, `monitoring`, `bed`, `operators` and the services'
 /// runtime test.
-const ELSEWHERE: [&str; 12] = [
+const ELSEWHERE: [&str; 13] = [
     "streambus_connections_refused_total{reason=\"creation_rate\"}",
     "streambus_service_",
     "streambus_cluster_",
@@ -52,6 +52,7 @@ const ELSEWHERE: [&str; 12] = [
     // The simulator counts these exactly.
     "streambus_share_",
     "streambus_disks_",
+    "streambus_slow_commits_",
     "streambus_group_rebalances_",
     "streambus_transactions_",
     "streambus_validation_",

@@ -11,6 +11,7 @@
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use super::activities::Activities;
 use crate::time::Instant;
 
 const MS: u64 = 1_000_000;
@@ -81,6 +82,7 @@ pub struct DiskScheduler {
     total_rate: AtomicU64,
     peak_rate: AtomicU64,
     window: RateWindow,
+    pub(super) activities: Activities,
 }
 
 impl DiskScheduler {
@@ -137,6 +139,11 @@ impl DiskScheduler {
                 ..RATE_MIN => rate.min(FLUSH_RATE_MAX),
                 commits => rate.min(FLUSH_RATE_MAX).min(commits + commits / 5 * 2),
             },
+            // Slower readers would never catch up. Commits grow while they wait, and reads do not,
+            // so a device that is too slow for both still serves the commits.
+            DiskWork::CatchUp | DiskWork::ColdRead => {
+                rate.max(self.commit_rate.load(Relaxed) / 2 * 3)
+            }
             _ => rate,
         }
     }
@@ -321,6 +328,30 @@ mod tests {
         let all: u64 = percents.iter().sum();
         for (percent, tenths) in percents.iter().zip([6, 3, 1]) {
             assert!(percent.abs_diff(all * tenths / 10) <= 2, "{percents:?}");
+        }
+    }
+
+    #[test]
+    fn readers_gain_on_commits_that_are_always_late() {
+        for work in [DiskWork::ColdRead, DiskWork::CatchUp] {
+            let (device, mut meter, start) =
+                (DiskScheduler::default(), CommitMeter::default(), now());
+            meter.committed(&device, 1 << 20, start, Duration::from_micros(100));
+            let (mut turn, mut read) = (start, 0);
+            // 100 MiB a second are committed.
+            for step in 1..=3_000 {
+                let (began, took) = (
+                    start + step * Duration::from_millis(10),
+                    Duration::from_millis(9),
+                );
+                meter.committed(&device, 1 << 20, began, took);
+                let at = began + took;
+                while turn <= at {
+                    turn = at + device.charge(work, 1 << 20, at);
+                    read += u32::from(step > 2_000);
+                }
+            }
+            assert!((1_300..1_600).contains(&read), "{read} MiB in 10 s");
         }
     }
 

@@ -240,10 +240,51 @@ pub struct WalMetrics {
     pub sync_ns: Arc<Histogram>,
     /// Size of a commit.
     pub commit_bytes: Arc<Histogram>,
+    /// Commits above 10 ms.
+    pub slow: SlowCommitMetrics,
     /// Bytes of log replayed at the start.
     pub replayed_bytes: Gauge,
     /// Bytes cut at the start from the incomplete end of the log.
     pub cut_bytes: Gauge,
+}
+
+/// Slow commits, by what else the node did on their disk.
+pub struct SlowCommitMetrics {
+    /// It deleted files.
+    pub deletion: Counter,
+    /// It prepared a log file.
+    pub log_file: Counter,
+    /// It took new memory.
+    pub memory: Counter,
+    /// It flushed a memtable.
+    pub flush: Counter,
+    /// It merged, rewrote or compacted tables.
+    pub merge: Counter,
+    /// It read tables.
+    pub read: Counter,
+    /// Nothing, but the commit was large.
+    pub bulk: Counter,
+    /// Nothing.
+    pub nothing: Counter,
+}
+
+impl SlowCommitMetrics {
+    fn new(registry: &Registry, core: &str) -> Self {
+        let beside = |what| {
+            let labels = [("core", core), ("beside", what)];
+            registry.counter(families::SLOW_COMMITS, &labels)
+        };
+        Self {
+            deletion: beside("deletion"),
+            log_file: beside("log_file"),
+            memory: beside("memory"),
+            flush: beside("flush"),
+            merge: beside("merge"),
+            read: beside("read"),
+            bulk: beside("bulk"),
+            nothing: beside("nothing"),
+        }
+    }
 }
 
 /// The state of one core's lanes.
@@ -306,6 +347,8 @@ pub struct WrittenMetrics {
     pub clean: Counter,
     /// Manifests.
     pub manifest: Counter,
+    /// New log files, filled with zeros.
+    pub zeros: Counter,
 }
 
 impl StorageMetrics {
@@ -344,6 +387,7 @@ impl StorageMetrics {
                 rewrite: written("rewrite"),
                 clean: written("clean"),
                 manifest: written("manifest"),
+                zeros: written("zeros"),
             },
         }
     }
@@ -403,6 +447,7 @@ impl CoreMetrics {
             wal: WalMetrics {
                 sync_ns: histogram(families::WAL_SYNC),
                 commit_bytes: histogram(families::WAL_COMMIT),
+                slow: SlowCommitMetrics::new(registry, core),
                 replayed_bytes: gauge(families::WAL_REPLAYED),
                 cut_bytes: gauge(families::WAL_CUT),
             },

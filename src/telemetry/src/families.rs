@@ -192,6 +192,8 @@ families! {
         "Time of one write-ahead log commit, from the write to the end of its sync.";
     WAL_COMMIT = "streambus_wal_commit_bytes", SIZE,
         "Size of one write-ahead log commit.";
+    SLOW_COMMITS = "streambus_slow_commits_total", Kind::Counter,
+        "Commits that took over 10 ms, by what else the node did on their disk.";
     WAL_REPLAYED = "streambus_wal_replayed_bytes", Kind::Gauge,
         "Bytes of write-ahead log replayed at start.";
     WAL_CUT = "streambus_wal_cut_bytes", Kind::Gauge,
@@ -229,7 +231,7 @@ families! {
     STORAGE_APPENDED_BYTES = "streambus_storage_appended_bytes_total", Kind::Counter,
         "Bytes of batches appended to the lanes.";
     STORAGE_WRITTEN_BYTES = "streambus_storage_written_bytes_total", Kind::Counter,
-        "Bytes written to disk, by stage: wal, flush, merge, rewrite, clean, manifest.";
+        "Bytes written to disk, by stage: wal, flush, merge, rewrite, clean, manifest, zeros.";
     CACHE_HITS = "streambus_cache_hits_total", Kind::Counter,
         "Reads of tables served from the block cache.";
     CACHE_MISSES = "streambus_cache_misses_total", Kind::Counter,

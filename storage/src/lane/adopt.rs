@@ -44,7 +44,11 @@ impl State {
             let partition = self.partitions.in_slot(share.slot);
             partition.is_some_and(|known| !known.keyed)
         };
-        self.writes_once && self.memtables.placement().pays(&self.config, stays)
+        self.writes_once
+            && self
+                .memtables
+                .placement()
+                .pays(&self.config, self.wal.ring.load.is_bulk(), stays)
     }
 
     /// Decides whether the memtable's file is kept. If so, takes the parts that stay in it.
@@ -69,7 +73,9 @@ impl State {
             })
         };
         let slots: BTreeSet<usize> = parts.iter().filter(stays).map(|part| part.slot).collect();
-        if !placement.pays(&self.config, |share| slots.contains(&share.slot)) {
+        if !placement.pays(&self.config, ring.load.is_bulk(), |share| {
+            slots.contains(&share.slot)
+        }) {
             return None;
         }
         let file = Rc::clone(&ring.get(epoch)?.file);

@@ -1,9 +1,13 @@
 //! Frees batches in memory and deletes tables that are no longer needed.
 
+use std::collections::BTreeSet;
+
 use streambus_planted as planted;
-use streambus_shards::{DiskError, disk, yield_if_needed};
+use streambus_shards::disk::DiskActivity;
+use streambus_shards::yield_if_needed;
 
 use super::Lane;
+use super::delete::DoomedFile;
 use super::tables::ObsoleteTable;
 use crate::error::StorageError;
 use crate::names;
@@ -36,24 +40,32 @@ impl Lane {
     ///
     /// If a table is still being read, its open file is held for the readers, and only its name is
     /// deleted. If too many files are held, the name stays too. The keeper is woken when nobody
-    /// reads the table any more.
+    /// reads the table any more. Large files are left to the task `delete`.
     pub(super) async fn collect_dead(&self) -> Result<bool, StorageError> {
         self.remove_abandoned().await;
-        let mut dead = Vec::new();
+        let (mut at_once, mut later) = (Vec::new(), Vec::new());
         for obsolete in self.take_dead_tables() {
-            let read = obsolete.read.upgrade();
-            let may_go = match read {
+            let doomed = DoomedFile {
+                path: self.dir.join(names::table(obsolete.id)),
+                table: Some((obsolete.id, obsolete.read.clone())),
+            };
+            if self.state.borrow().deletes_slowly(obsolete.file_bytes) {
+                later.push(doomed);
+                continue;
+            }
+            let may_go = match obsolete.read.upgrade() {
                 None => true,
                 Some(table) => self.may_lose_its_name(&table).await,
             };
-            if may_go {
-                dead.push(obsolete.id);
-            }
+            at_once.extend(may_go.then_some(doomed));
         }
-        if dead.is_empty() {
+        if at_once.is_empty() && later.is_empty() {
             return Ok(false);
         }
-        self.with_reserve(|| self.drop_tables(&dead)).await?;
+        self.with_reserve(|| self.drop_tables(&at_once)).await?;
+        for doomed in later {
+            self.delete_later(doomed);
+        }
         Ok(true)
     }
 
@@ -69,36 +81,43 @@ impl Lane {
         }
     }
 
-    /// Removes the tables that no partition needs from the lane. Returns all tables whose files are
-    /// not deleted yet.
+    /// Removes the tables that no partition needs from the lane. Returns the tables whose files are
+    /// not deleted yet. Those that wait for a slow deletion are among them if space is short.
     fn take_dead_tables(&self) -> Vec<ObsoleteTable> {
         let mut state = self.state.borrow_mut();
         let dead: Vec<u64> = state.tables.dead().collect();
         for id in dead {
             state.tables.retire(id);
         }
-        state.tables.obsolete().cloned().collect()
+        if state.tables.obsolete().len() == 0 {
+            return Vec::new();
+        }
+        let waiting = state.doomed.iter().filter(|_| !state.needs_space());
+        let waiting: BTreeSet<u64> = waiting
+            .filter_map(|file| Some(file.table.as_ref()?.0))
+            .collect();
+        let others = state
+            .tables
+            .obsolete()
+            .filter(|table| !waiting.contains(&table.id));
+        others.cloned().collect()
     }
 
     /// Writes a manifest without the tables, and then deletes their files.
-    async fn drop_tables(&self, dead: &[u64]) -> Result<(), StorageError> {
+    async fn drop_tables(&self, dead: &[DoomedFile]) -> Result<(), StorageError> {
         // The manifest lists them as obsolete, so that the next start deletes the files if a crash
         // prevents it now.
+        let deleting = self.during(DiskActivity::Deletion);
         self.rewrite_manifest().await?;
-        for id in dead {
+        drop(deleting);
+        for doomed in dead {
             if planted::on("keep-dead-tables") {
-                break;
+                let ids = doomed.table.iter().map(|(id, _)| *id);
+                ids.for_each(|id| self.state.borrow_mut().tables.deleted(id));
+                continue;
             }
-            let path = self.dir.join(names::table(*id));
-            let failed = |source| StorageError::disk(&path, source);
-            match disk::remove_file(&path).await {
-                // An earlier attempt deleted the file, and then failed with a full disk.
-                Ok(()) | Err(DiskError::NotFound { .. }) => {}
-                Err(error) => return Err(failed(error)),
-            }
-            self.cache.forget(*id);
+            self.delete_now(doomed).await?;
         }
-        self.state.borrow_mut().tables.deleted(dead);
         tracing::debug!(dir = %self.dir.display(), tables = dead.len(), "deleted tables");
         self.space_came_back();
         Ok(())

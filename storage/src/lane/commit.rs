@@ -4,18 +4,23 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_shards::disk::{ActivityUnderWay, DiskActivity};
 use streambus_shards::{DiskError, File, Instant, log_memory_is_short, now, yield_if_needed};
 
 use super::Lane;
 use super::wal::QueuedCommit;
 use crate::config::SyncMode;
 use crate::error::StorageError;
-use crate::observer::{CommitMeasurement, LaneObserver};
+use crate::observer::{CommitMeasurement, LaneObserver, SlowCommit};
 
 /// How long background work may use a core while a commit is being written.
 const STRETCH: Duration = Duration::from_micros(200);
 /// How long the time of a commit says something about the disk.
 const MEASURE_HOLDS: Duration = Duration::from_secs(2);
+/// A longer commit is counted as slow.
+const SLOW_COMMIT: Duration = Duration::from_millis(10);
+/// A commit of this size may be slow by itself.
+const LARGE_COMMIT_BYTES: usize = 1 << 20;
 
 /// The task that writes the WAL. Ends when the lane has stopped, or is closed and everything is
 /// written. Until then it keeps the owner alive, because it informs the owner of each commit and
@@ -66,7 +71,7 @@ impl Lane {
     }
 
     async fn write_commit(&self, commit: QueuedCommit) -> Result<(), StorageError> {
-        let epoch = commit.place.epoch;
+        let (epoch, taken) = (commit.place.epoch, now());
         let Some(file) = self.wal_file(epoch).await else {
             return Ok(()); // The lane stopped during the wait, so nothing is acknowledged.
         };
@@ -86,15 +91,30 @@ impl Lane {
             // Another task has failed meanwhile. The owner knows, and expects nothing more.
             return Ok(());
         }
+        let (bytes, ended) = (commit.pieces.iter().map(|piece| piece.len()).sum(), now());
         let measured = CommitMeasurement {
-            bytes: commit.pieces.iter().map(|piece| piece.len()).sum(),
+            bytes,
             records: commit.records,
-            sync: begun.elapsed(),
+            sync: ended.since(begun),
+            slow: (ended.since(taken) > SLOW_COMMIT).then(|| self.suspect(taken, bytes)),
         };
         self.last_commit.set(Some((begun, measured.sync)));
-        self.state.borrow_mut().measured(begun, measured);
+        self.state.borrow_mut().measured(begun, epoch, measured);
         self.acknowledge(commit, measured);
         Ok(())
+    }
+
+    /// Makes slow commits on this device name the activity, until the result is dropped.
+    pub(super) fn during(&self, activity: DiskActivity) -> ActivityUnderWay {
+        self.state.borrow().config.device.during(activity)
+    }
+
+    fn suspect(&self, since: Instant, bytes: usize) -> SlowCommit {
+        match self.state.borrow().config.device.activity_since(since) {
+            Some(activity) => SlowCommit::Beside(activity),
+            None if bytes >= LARGE_COMMIT_BYTES => SlowCommit::Large,
+            None => SlowCommit::Alone,
+        }
     }
 
     /// Called after the sync. Updates the state, and informs the owner and all waiting calls.

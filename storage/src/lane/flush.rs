@@ -15,11 +15,12 @@ use std::rc::Rc;
 use streambus_planted as planted;
 use streambus_proto::partition::PartitionKey;
 use streambus_proto::records::AbortedTransaction;
-use streambus_shards::disk::DiskWork;
+use streambus_shards::disk::{DiskActivity, DiskWork};
 use streambus_shards::now;
 use streambus_shards::{Buf, File, OpenOptions, disk, sleep, wall_ms, yield_if_needed};
 
 use super::Lane;
+use super::delete::DoomedFile;
 use super::state::State;
 use super::tables::LiveTable;
 use crate::error::StorageError;
@@ -65,6 +66,7 @@ pub(super) fn flushable(state: &State) -> Option<Rc<Memtable>> {
 impl Lane {
     /// Writes a durable memtable into tables.
     pub(super) async fn flush_memtable(&self, memtable: &Memtable) -> Result<(), StorageError> {
+        let _flushing = self.during(DiskActivity::Flush);
         let parts = self.state.borrow().parts_of(memtable);
         let mut ids = Vec::new();
         let flushed = self.flush(memtable, parts, &mut ids).await;
@@ -331,9 +333,19 @@ impl Lane {
                 state.wal.ring.take_surplus(floor, kept)
             };
             let Some(epoch) = surplus else { return Ok(()) };
-            let path = self.wal_files.path(epoch);
-            let failed = |source| StorageError::disk(&path, source);
-            disk::remove_file(&path).await.map_err(failed)?;
+            let doomed = DoomedFile {
+                path: self.wal_files.path(epoch),
+                table: None,
+            };
+            if self
+                .state
+                .borrow()
+                .deletes_slowly(self.wal_files.file_bytes())
+            {
+                self.delete_later(doomed);
+            } else {
+                self.delete_now(&doomed).await?;
+            }
         }
     }
 }

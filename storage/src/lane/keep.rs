@@ -8,7 +8,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use streambus_shards::disk::DiskWork;
+use streambus_shards::disk::{DiskActivity, DiskWork};
 use streambus_shards::{Instant, now, sleep, yield_if_needed};
 
 use super::Lane;
@@ -192,6 +192,7 @@ impl Lane {
     }
 
     async fn work_step(&self, work: &mut Option<Work>) -> Result<bool, StorageError> {
+        let _merging = work.as_ref().map(|_| self.during(DiskActivity::Merge));
         let stepped = match work {
             None => return Ok(false),
             Some(Work::Merge(merging)) => self.merge_step(merging).await,

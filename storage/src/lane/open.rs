@@ -237,6 +237,7 @@ impl LaneOpener {
             prepare_wake: Notify::new(),
             memory_wake: Notify::new(),
             keeper_wake,
+            delete_wake: Notify::new(),
             scrub_wake: Notify::new(),
             durable_wake: Notify::new(),
             commit_under_way: Cell::default(),

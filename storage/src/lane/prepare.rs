@@ -3,8 +3,10 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use streambus_shards::disk::DiskWork;
-use streambus_shards::{BULK_PIECE_BYTES, LOG_PIECE_BYTES, now, sleep, stock_log_memory};
+use streambus_shards::disk::{DiskActivity, DiskWork};
+use streambus_shards::{
+    BULK_PIECE_BYTES, LOG_PIECE_BYTES, log_memory_is_short, now, sleep, stock_log_memory,
+};
 
 use super::Lane;
 use super::state::State;
@@ -60,7 +62,10 @@ pub(super) async fn keep_files_ready(lane: Rc<Lane>) {
 pub(super) async fn keep_memory_ready(lane: Rc<Lane>) {
     while !lane.is_ending() {
         let (piece_bytes, pieces) = lane.state.borrow().ready_memory();
-        stock_log_memory(piece_bytes, pieces).await;
+        if log_memory_is_short(piece_bytes, pieces) {
+            let _stocking = lane.during(DiskActivity::Memory);
+            stock_log_memory(piece_bytes, pieces).await;
+        }
         lane.memory_wake.notified().await;
     }
 }
@@ -70,7 +75,7 @@ impl State {
     /// them in a few milliseconds.
     pub(super) fn ready_memory(&self) -> (usize, usize) {
         let has_room = self.config.memtable_bytes >= BULK_PIECES_MIN * BULK_PIECE_BYTES;
-        if self.wal.ring.is_bulk() && has_room {
+        if self.wal.ring.load.has_large_commits() && has_room {
             return (BULK_PIECE_BYTES, 4);
         }
         let used = self.stats.commit_bytes / LOG_PIECE_BYTES as u64;
@@ -122,6 +127,7 @@ impl Lane {
 
     /// Reuses or creates a file for `epoch`. It replaces one without commits, if there is one.
     async fn replace_file(&self, epoch: u64) -> Result<(), StorageError> {
+        let _preparing = self.during(DiskActivity::LogFile);
         let spare = self.state.borrow_mut().wal.take_spare(epoch);
         let ready = if let Some((old_epoch, spare)) = spare {
             self.state.borrow_mut().wal.ring.take(epoch);
@@ -152,7 +158,7 @@ impl Lane {
     async fn wants_zeros(&self, epoch: u64, bytes: usize) -> bool {
         let wait = {
             let State { wal, config, .. } = &*self.state.borrow();
-            if wal.ring.is_bulk() {
+            if wal.ring.load.is_bulk() {
                 return false;
             }
             let place = wal.place();
@@ -170,6 +176,7 @@ impl Lane {
         if !wait.is_zero() {
             sleep(wait).await;
         }
+        self.state.borrow_mut().stats.zeroed_bytes += bytes as u64;
         true
     }
 }

@@ -6,7 +6,7 @@
 use std::ops::Range;
 use std::rc::Rc;
 
-use streambus_shards::disk::DiskWork;
+use streambus_shards::disk::{DiskActivity, DiskWork};
 use streambus_shards::{now, timeout};
 
 use super::Lane;
@@ -121,6 +121,7 @@ impl Lane {
             // A wake-up means that the lane closes.
             let _ = timeout(wait, self.scrub_wake.notified()).await;
         }
+        let _reading = self.during(DiskActivity::Read);
         self.scrub_blocks(id, blocks).await;
     }
 

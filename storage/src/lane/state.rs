@@ -12,6 +12,7 @@ use streambus_shards::{Buf, wall_ms};
 use streambus_shards::{Instant, now};
 
 use super::clean::CleanRequest;
+use super::delete::DoomedFile;
 use super::erase::Sweeps;
 use super::memtables::Memtables;
 use super::mend::Mending;
@@ -20,7 +21,7 @@ use super::space::Space;
 use super::tables::Tables;
 use super::tend::LaneConditions;
 use super::wal::{Purpose, QueuedCommit, Wal};
-use crate::config::LaneConfig;
+use crate::config::{AdoptionRules, LaneConfig};
 use crate::damage::KnownDamage;
 use crate::error::AppendError;
 use crate::manifest::{MANIFEST_VERSION, Manifest, TableEntry, WRITE_ONCE_VERSION};
@@ -30,6 +31,7 @@ use crate::partition::{FrozenNotes, Partition, ReleasedData};
 use crate::stats::LaneStats;
 use crate::wal::WalPlace;
 use crate::wal::buffer::{BufferRoom, WalBuffer};
+use crate::wal::load::CommitSample;
 use crate::wal::record::RecordKind;
 
 /// Whether the lane accepts batches and writes commits.
@@ -52,6 +54,8 @@ pub(super) struct State {
     /// What is not in tables yet, in memory.
     pub(super) memtables: Memtables,
     pub(super) tables: Tables,
+    /// The files that wait for their deletion, oldest first.
+    pub(super) doomed: VecDeque<DoomedFile>,
     pub(super) space: Space,
     /// The partitions that wait to be cleaned, each once.
     pub(super) cleans: VecDeque<CleanRequest>,
@@ -76,6 +80,7 @@ impl State {
             wal: Wal::new(&config, manifest.floor, buffer),
             memtables: Memtables::new(),
             tables: Tables::new(&config, manifest),
+            doomed: VecDeque::new(),
             space: Space::default(),
             cleans: VecDeque::new(),
             damage: KnownDamage::default(),
@@ -273,8 +278,8 @@ impl State {
         });
     }
 
-    /// Counts a commit that `began` then, and adapts the WAL to the load.
-    pub(super) fn measured(&mut self, began: Instant, commit: CommitMeasurement) {
+    /// Counts a commit that `began` then in the file of `epoch`, and adapts the WAL to the load.
+    pub(super) fn measured(&mut self, began: Instant, epoch: u64, commit: CommitMeasurement) {
         let bytes = commit.bytes as u64;
         self.stats.commits += 1;
         self.stats.commit_bytes += bytes;
@@ -282,13 +287,24 @@ impl State {
         self.stats.sync_ns += u64::try_from(commit.sync.as_nanos()).unwrap_or(u64::MAX);
         self.meter
             .committed(&self.config.device, bytes, began, commit.sync);
-        self.note_commit_bytes(bytes);
+        let sample = CommitSample {
+            bytes,
+            ended: (began + commit.sync).since_start(),
+            took: commit.sync,
+            overwrites: self.wal.ring.get(epoch).is_some_and(|file| file.is_written),
+        };
+        let rules = self.bulk_rules();
+        self.wal.ring.load.note_commit(sample, rules);
         self.wal.tune(self.ready_memory().0, self.writes_once);
     }
 
-    pub(super) fn note_commit_bytes(&mut self, bytes: u64) {
-        let rules = self.config.adoption.unwrap_or_default();
-        self.wal.ring.note_commit(bytes, rules.commit_bytes_min);
+    /// What counts as bulk work. Without adoption, a high rate alone gains nothing from it.
+    pub(super) fn bulk_rules(&self) -> AdoptionRules {
+        let mut rules = self.config.adoption.unwrap_or_default();
+        if self.config.adoption.is_none() || !self.writes_once {
+            rules.bytes_per_second_min = 0;
+        }
+        rules
     }
 
     /// Returns the next commit to write. Seals the open one if no other is queued.

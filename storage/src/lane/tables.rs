@@ -140,6 +140,7 @@ impl LiveTable {
 #[derive(Debug, Clone)]
 pub(super) struct ObsoleteTable {
     pub(super) id: u64,
+    pub(super) file_bytes: u64,
     /// Can be upgraded as long as the table is being read.
     pub(super) read: Weak<Table>,
 }
@@ -389,6 +390,7 @@ impl Tables {
         self.leave_place(&live);
         self.obsolete.push(ObsoleteTable {
             id,
+            file_bytes: live.table.file_bytes,
             read: Rc::downgrade(&live.table),
         });
         #[cfg(test)]
@@ -401,10 +403,9 @@ impl Tables {
         self.obsolete.iter()
     }
 
-    /// Called when the files of these retired tables are deleted.
-    pub(crate) fn deleted(&mut self, ids: &[u64]) {
-        let ids: BTreeSet<&u64> = ids.iter().collect();
-        self.obsolete.retain(|table| !ids.contains(&table.id));
+    /// Called when the file of a retired table is deleted.
+    pub(crate) fn deleted(&mut self, id: u64) {
+        self.obsolete.retain(|table| table.id != id);
     }
 
     /// Remembers incomplete tables, to delete their files.

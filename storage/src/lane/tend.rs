@@ -1,11 +1,15 @@
 //! What the owner tells a lane regularly. A lane has no timers of its own for this work, so an idle
 //! core wakes once for all its lanes.
 
-use streambus_shards::disk::COMMITS_EXPECTED;
+use std::time::Duration;
 
 use super::Lane;
 use crate::error::StorageError;
 use crate::manifest::WRITE_ONCE_VERSION;
+
+/// After this time without commits, a lane prepares for small ones again. That fills two files with
+/// zeros, which a pause between two bursts must not cost.
+const REST: Duration = Duration::from_mins(1);
 
 /// What a lane can't know by itself.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -26,8 +30,8 @@ impl Lane {
         let mut state = self.state.borrow_mut();
         state.conditions = conditions;
         let last = self.last_commit.get().map(|(begun, _)| begun.elapsed());
-        if last.is_none_or(|last| last >= COMMITS_EXPECTED) && !self.commit_under_way.get() {
-            state.wal.ring.note_rest();
+        if last.is_none_or(|last| last >= REST) && !self.commit_under_way.get() {
+            state.wal.ring.load.note_rest();
         }
         let holds_files = state.wal.floor().epoch < state.wal.place().epoch;
         let is_due = (conditions.is_short_of_space && holds_files) || state.has_damaged_wal();
@@ -35,6 +39,10 @@ impl Lane {
             self.wal_wake.notify_one();
         }
         state.sweep_if_due();
+        if !state.doomed.is_empty() {
+            // Their last reader may have ended.
+            self.delete_wake.notify_one();
+        }
         self.prepare_wake.notify_one();
         self.keeper_wake.notify_one();
     }

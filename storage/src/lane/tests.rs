@@ -22,6 +22,7 @@ mod ages;
 mod caching;
 mod cleaning;
 mod cutting;
+mod deleting;
 mod dropping;
 mod erasing;
 mod histories;
@@ -34,6 +35,7 @@ mod notes;
 mod power;
 mod reclaiming;
 mod scrubbing;
+mod slow_commits;
 mod space;
 mod times;
 mod waiting;
@@ -49,6 +51,7 @@ pub(super) struct Owner {
     pub(super) aborted: RefCell<BTreeMap<PartitionKey, Vec<AbortedTransaction>>>,
     /// The first offsets of the last batches of its producers.
     pub(super) last_batches: RefCell<Vec<Offset>>,
+    pub(super) last_commit: Cell<Option<crate::CommitMeasurement>>,
 }
 
 impl LaneObserver for Owner {
@@ -78,6 +81,10 @@ impl LaneObserver for Owner {
 
     fn is_recent_of_producer(&self, _: PartitionKey, batch: &BatchHeader) -> bool {
         self.last_batches.borrow().contains(&batch.base_offset)
+    }
+
+    fn measured(&self, commit: crate::CommitMeasurement) {
+        self.last_commit.set(Some(commit));
     }
 
     fn failed(&self, error: &StorageError) {
@@ -134,6 +141,7 @@ pub(super) fn drawn(world: &World, config: LaneConfig) -> LaneConfig {
     let erase_deadline = std::time::Duration::from_millis([60, 1 << 30, 1 << 30][draw(3) as usize]);
     let config = LaneConfig {
         erase_deadline,
+        delete_piece_bytes: [8 << 10, 1 << 20][draw(2) as usize],
         adoption: None,
         ..config
     };
@@ -190,7 +198,7 @@ pub(super) async fn durable(lane: &Lane, key: PartitionKey, end: Offset) {
 /// Whether the lane has nothing to write, flush, merge or clean. The active memtable stays in
 /// memory.
 pub(super) fn is_settled(lane: &Lane) -> bool {
-    lane.wal_wake.is_awaited() && lane.keeper_wake.is_awaited()
+    lane.wal_wake.is_awaited() && lane.keeper_wake.is_awaited() && lane.delete_wake.is_awaited()
 }
 
 /// Waits until the lane [`is_settled`].

@@ -97,7 +97,7 @@ impl Wal {
         self.buffer = buffer;
         for (epoch, mut file) in files {
             // Bulk work may have left it without zeros.
-            file.is_written &= !self.ring.is_bulk();
+            file.is_written &= !self.ring.load.is_bulk();
             self.ring.add(epoch, file);
         }
     }
@@ -317,7 +317,7 @@ impl Wal {
             floor = self.durable.epoch.min(epoch);
         }
         // A table would keep the last written file, which small commits need after bulk work.
-        let kept = usize::from(self.adopts && self.ring.is_bulk());
+        let kept = usize::from(self.adopts && self.ring.load.is_bulk());
         self.ring.take_spare(floor, kept)
     }
 }

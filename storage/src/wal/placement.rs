@@ -109,13 +109,22 @@ impl Placement {
     }
 
     /// Whether a file with such commits is worth keeping, if the shares that `stays` names do.
-    pub(crate) fn pays(&self, config: &LaneConfig, stays: impl Fn(&WalShare) -> bool) -> bool {
+    /// `is_bulk` says whether the next file gets no zeros.
+    pub(crate) fn pays(
+        &self,
+        config: &LaneConfig,
+        is_bulk: bool,
+        stays: impl Fn(&WalShare) -> bool,
+    ) -> bool {
         let (Some(rules), Some((first, last))) = (config.adoption, self.commits) else {
             return false;
         };
         let commits = last.commit_id - first.commit_id + 1;
         let full = config.wal_file_bytes.min(config.memtable_bytes as u64);
-        if self.commit_bytes / commits < rules.commit_bytes_min || self.commit_bytes < full / 4 {
+        let mean = self.commit_bytes / commits;
+        let is_large =
+            mean >= rules.commit_bytes_min || is_bulk && mean >= rules.frequent_commit_bytes_min();
+        if !is_large || self.commit_bytes < full / 4 {
             return false;
         }
         let all: u64 = self.shares.iter().map(|share| share.bytes).sum();
@@ -173,10 +182,14 @@ mod tests {
             assert_eq!(placement.own_file(), Some(1));
             let stays = |share: &WalShare| share.slot < staying;
             assert_eq!(
-                placement.pays(&LaneConfig::default(), stays),
+                placement.pays(&LaneConfig::default(), false, stays),
                 pays,
                 "{case}"
             );
+        }
+        for (bytes, pays) in [(16_000, true), (12_000, false)] {
+            let at_a_high_rate = filled(1, bytes, 1).pays(&LaneConfig::default(), true, |_| true);
+            assert_eq!(at_a_high_rate, pays, "{bytes}");
         }
     }
 }

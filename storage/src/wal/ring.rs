@@ -11,6 +11,7 @@ use std::rc::Rc;
 use streambus_shards::File;
 
 use super::WalPlace;
+use super::load::WalLoad;
 use super::record::FIRST_COMMIT_POSITION;
 
 /// A file of the WAL.
@@ -30,9 +31,7 @@ pub(crate) struct WalRing {
     /// Where the commits end in the files that the log has left, from the floor on.
     ends: BTreeMap<u64, u64>,
     erasures: u64,
-    /// A moving mean of the size of commits.
-    commit_bytes: u64,
-    is_bulk: bool,
+    pub(crate) load: WalLoad,
 }
 
 impl WalRing {
@@ -51,22 +50,6 @@ impl WalRing {
 
     pub(crate) fn take(&mut self, epoch: u64) -> Option<RingFile> {
         self.files.remove(&epoch)
-    }
-
-    /// Follows the size of commits. From a mean of `bulk_bytes` on, the work is bulk work.
-    pub(crate) fn note_commit(&mut self, bytes: u64, bulk_bytes: u64) {
-        self.commit_bytes = self.commit_bytes - self.commit_bytes / 16 + bytes / 16;
-        // It ends later than it begins, because each change may cost a file.
-        self.is_bulk = self.commit_bytes >= bulk_bytes / if self.is_bulk { 4 } else { 1 };
-    }
-
-    /// There was no commit for a while.
-    pub(crate) fn note_rest(&mut self) {
-        (self.commit_bytes, self.is_bulk) = (0, false);
-    }
-
-    pub(crate) fn is_bulk(&self) -> bool {
-        self.is_bulk
     }
 
     /// The log leaves a file of `file_bytes` at this place.
@@ -115,7 +98,7 @@ impl WalRing {
 
     /// Whether the file exists and commits should go to another one.
     pub(crate) fn is_unfit(&self, epoch: u64) -> bool {
-        let is_slow = !self.is_bulk && self.get(epoch).is_some_and(|file| !file.is_written);
+        let is_slow = !self.load.is_bulk() && self.get(epoch).is_some_and(|file| !file.is_written);
         is_slow || self.is_stale(epoch)
     }
 

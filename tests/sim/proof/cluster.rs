@@ -285,7 +285,18 @@ async fn slow_disk(rig: Rc<Rig>) {
     let node = rig
         .nodes()
         .nth(usize::try_from(draw(3)).expect("a small number"));
-    let disk = rig.world.disk(node.expect("there are three").host());
+    let node = node.expect("there are three");
+    let disk = rig.world.disk(node.host());
+    let slow_commits = || {
+        let page = node.metrics();
+        let lines = page
+            .lines()
+            .filter(|line| line.starts_with("streambus_slow_commits_total{"));
+        lines
+            .filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok())
+            .sum::<u64>()
+    };
+    let counted = slow_commits();
     // About half a second for a commit.
     disk.slow("/", 2_500);
     let began = now();
@@ -294,6 +305,7 @@ async fn slow_disk(rig: Rc<Rig>) {
         rig.time_to_produce().await;
         sleep(Duration::from_millis(500)).await;
     }
+    assert!(slow_commits() > counted);
     let without = rig.time_to_produce().await;
     assert!(without < usual * 5 / 4, "{without:?} after {usual:?}");
     let p99 = rig.last_p99();

@@ -5,7 +5,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_shards::ThreadUsage;
-use streambus_storage::{CommitMeasurement, LaneStats};
+use streambus_shards::disk::DiskActivity;
+use streambus_storage::{CommitMeasurement, LaneStats, SlowCommit};
 use streambus_telemetry::{CoreMetrics, Troubles};
 
 use super::Space;
@@ -65,6 +66,18 @@ impl ShardMetrics {
         wal.sync_ns.record(nanos(commit.sync));
         wal.commit_bytes.record(commit.bytes as u64);
         self.last_commit.set(Some(commit));
+        let counter = match commit.slow {
+            None => return,
+            Some(SlowCommit::Beside(DiskActivity::Deletion)) => &wal.slow.deletion,
+            Some(SlowCommit::Beside(DiskActivity::LogFile)) => &wal.slow.log_file,
+            Some(SlowCommit::Beside(DiskActivity::Memory)) => &wal.slow.memory,
+            Some(SlowCommit::Beside(DiskActivity::Flush)) => &wal.slow.flush,
+            Some(SlowCommit::Beside(DiskActivity::Merge)) => &wal.slow.merge,
+            Some(SlowCommit::Beside(DiskActivity::Read)) => &wal.slow.read,
+            Some(SlowCommit::Large) => &wal.slow.bulk,
+            Some(SlowCommit::Alone) => &wal.slow.nothing,
+        };
+        counter.increment(1);
     }
 
     /// Measurements of the last commit.
@@ -120,6 +133,7 @@ impl ShardMetrics {
         written.merge.absolute(sum(|lane| lane.merged_bytes));
         written.rewrite.absolute(sum(|lane| lane.rewritten_bytes));
         written.manifest.absolute(sum(|lane| lane.manifest_bytes));
+        written.zeros.absolute(sum(|lane| lane.zeroed_bytes));
     }
 
     fn report_load(&self) {

@@ -33,7 +33,12 @@ impl LaneOpener {
                 ReplayStep::Commit { records, sealed_ms } => {
                     self.note_time(sealed_ms);
                     self.recovery.replayed_commits += 1;
-                    self.state.note_commit_bytes(bytes.len() as u64);
+                    let rules = self.state.bulk_rules();
+                    self.state
+                        .wal
+                        .ring
+                        .load
+                        .note_size(bytes.len() as u64, rules);
                     self.recovery.replayed_bytes += bytes.len() as u64;
                     for record in &records {
                         self.apply_record(&bytes, record).map_err(|what| {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use streambus_shards::sim::in_both_worlds;
+use streambus_shards::sim::{self, Simulation, in_both_worlds};
 use streambus_shards::{disk, sleep};
 
 use super::scrubbing::flip;
@@ -136,6 +136,40 @@ fn bulk_work_is_written_once() {
         verify(&lane, 340).await;
         lane.close().await.unwrap();
     });
+}
+
+#[test]
+fn bursts_are_written_once_and_a_long_rest_prepares_for_small_commits() {
+    let report = sim::run(Simulation::new(1), |world| async move {
+        let host = world.add_host([10, 0, 0, 1].into());
+        world.disk(host).create_dir_all("/data");
+        world.boot(host);
+        let bursts = async {
+            let lane = writing_once(Path::new("/data/lane"), bulk()).await;
+            let rest = async |seconds| {
+                for _ in 0..seconds {
+                    sleep(Duration::from_secs(1)).await;
+                    lane.tend(WRITE_ONCE);
+                }
+            };
+            load(&lane, 0..60).await;
+            let before = lane.stats();
+            for burst in 6..30 {
+                rest(5).await;
+                load(&lane, 10 * burst..10 * burst + 10).await;
+            }
+            let after = lane.stats();
+            assert_eq!(after.zeroed_bytes, before.zeroed_bytes);
+            let appended = after.appended_bytes - before.appended_bytes;
+            let written = after.written_bytes() - before.written_bytes();
+            assert!(written * 100 < appended * 110, "{after:?}");
+            rest(65).await;
+            assert_eq!(lane.stats().zeroed_bytes - before.zeroed_bytes, 2 << 20);
+            verify(&lane, 300).await;
+        };
+        world.spawn_on(host, bursts).await;
+    });
+    assert_eq!(report.result, Ok(()));
 }
 
 #[test]
