@@ -142,7 +142,7 @@ fn lock_as_reader(directory: &Path, refused: io::Error) -> Result<Option<DirLock
 fn flock(file: &mut File, how: libc::c_int, directory: &Path) -> Result<(), LockError> {
     let path = directory.to_path_buf();
     let (mut holder, mut known) = (String::new(), false);
-    for _ in 0..EXIT_LOOKS_MAX {
+    for look in 0..EXIT_LOOKS_MAX {
         // SAFETY: plain call on an open descriptor.
         if unsafe { libc::flock(file.as_raw_fd(), how | libc::LOCK_NB) } == 0 {
             return io::Seek::rewind(file).map_err(|error| LockError::Io { path, error });
@@ -152,7 +152,9 @@ fn flock(file: &mut File, how: libc::c_int, directory: &Path) -> Result<(), Lock
             return Err(LockError::Io { path, error });
         }
         known = file.read_to_string(&mut holder).is_ok() && !holder.trim().is_empty();
-        if !known || !is_exiting(holder.trim()) {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", holder.trim()));
+        // A holder that is not there has just ended, or is in another container.
+        if !known || !status.map_or(look == 0, |status| is_exiting(&status)) {
             break;
         }
         std::thread::sleep(EXIT_LOOK_EVERY);
@@ -165,11 +167,17 @@ fn flock(file: &mut File, how: libc::c_int, directory: &Path) -> Result<(), Lock
     Err(LockError::Held { path, holder })
 }
 
-/// Whether the main thread of a process has ended. Its other threads keep the lock a little longer.
-fn is_exiting(process: &str) -> bool {
-    let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
-    stat.rsplit_once(") ")
-        .is_some_and(|(_, rest)| rest.starts_with('Z'))
+/// Whether a process has got SIGKILL, or its main thread has ended. On a busy machine its threads
+/// keep the lock a little longer.
+fn is_exiting(status: &str) -> bool {
+    let field = |name| {
+        status
+            .lines()
+            .find_map(|line| Some(line.strip_prefix(name)?.trim()))
+    };
+    let pending = field("ShdPnd:").and_then(|bits| u64::from_str_radix(bits, 16).ok());
+    pending.is_some_and(|bits| bits >> (libc::SIGKILL - 1) & 1 == 1)
+        || field("State:").is_some_and(|state| state.starts_with('Z'))
 }
 
 #[cfg(test)]
@@ -246,5 +254,18 @@ mod tests {
             lock_as_reader(path, error(libc::EACCES)),
             Err(LockError::Io { .. })
         ));
+    }
+
+    #[test]
+    fn a_killed_process_is_exiting_before_it_gets_a_cpu() {
+        for (state, pending, expected) in [
+            ("S (sleeping)", "0000000000000000", false),
+            ("T (stopped)", "0000000000004000", false),
+            ("R (running)", "0000000000000100", true),
+            ("Z (zombie)", "0000000000000000", true),
+        ] {
+            let status = format!("Name:\tstreambus\nState:\t{state}\nShdPnd:\t{pending}\n");
+            assert_eq!(is_exiting(&status), expected, "{state}");
+        }
     }
 }

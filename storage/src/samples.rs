@@ -59,6 +59,7 @@ pub(crate) const WRITE_ONCE: LaneConditions = LaneConditions {
 pub(crate) fn adopting(config: LaneConfig) -> LaneConfig {
     LaneConfig {
         adoption: Some(AdoptionRules {
+            bytes_per_second_min: 0,
             commit_bytes_min: 0,
             run_bytes_min: 300,
             percent_min: 20,

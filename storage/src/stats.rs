@@ -85,7 +85,7 @@ pub struct LaneStats {
 }
 
 impl LaneStats {
-    /// All bytes written to disk since the lane was opened, but for zeros.
+    /// All bytes written to disk since the lane was opened, except zeros.
     pub fn written_bytes(&self) -> u64 {
         let tables =
             self.flushed_bytes + self.merged_bytes + self.rewritten_bytes + self.cleaned_bytes;

@@ -141,7 +141,7 @@ fn a_pause_of_the_runners_threads_is_the_machines_and_one_of_the_broker_is_not()
             broker.core
         ));
         eventually("the run has begun", || produced() > before + 10);
-        let stopped = if is_machine { run.0.id() } else { broker.pid() };
+        let stopped = if is_machine { run.0.id() } else { broker.id() };
         signal(stopped, "STOP");
         std::thread::sleep(Duration::from_secs(1));
         signal(stopped, "CONT");

@@ -184,7 +184,8 @@ impl Agent {
 /// A run's connection to an agent that does a job for it.
 #[derive(Debug)]
 pub(crate) struct RemoteCrew {
-    address: String,
+    /// For messages.
+    name: String,
     channel: Channel,
     /// The shortest time that an order and its answer have taken.
     round_trip: Duration,
@@ -194,7 +195,7 @@ impl RemoteCrew {
     pub(crate) fn prepare(address: &str, token: &str, job: &Job) -> Result<Self, PerfError> {
         let channel = TcpStream::connect(address).and_then(|s| Channel::new(s, ANSWER_TIMEOUT));
         let mut crew = RemoteCrew {
-            address: address.to_owned(),
+            name: format!("the agent at {address}"),
             channel: channel.cannot(format_args!("reach the agent at {address}"))?,
             round_trip: ANSWER_TIMEOUT,
         };
@@ -207,6 +208,11 @@ impl RemoteCrew {
             crew.obey(Order::Status)?;
         }
         Ok(crew)
+    }
+
+    pub(crate) fn named(mut self, name: &str) -> Self {
+        name.clone_into(&mut self.name);
+        self
     }
 
     pub(crate) fn obey(&mut self, mut order: Order) -> Result<Status, PerfError> {
@@ -227,12 +233,12 @@ impl RemoteCrew {
         let answer: serde_json::Value = self.ask(&AgentRequest::Finish)?;
         // Release 0.2 does not send this field.
         let is_older = answer["events"]["in_flight"].is_null();
-        let address = self.address;
-        let mut tally: Tally = serde_json::from_value(answer)
-            .cannot(format_args!("read the results of the agent at {address}"))?;
+        let name = self.name;
+        let mut tally: Tally =
+            serde_json::from_value(answer).cannot(format_args!("read the results of {name}"))?;
         if is_older {
             tally.notes.push(format!(
-                "agent {address} leaves unsent records out of end-to-end latencies, and opens one \
+                "{name} leaves unsent records out of end-to-end latencies, and opens one \
                  connection for each leader; upgrade it"
             ));
         }
@@ -240,15 +246,13 @@ impl RemoteCrew {
     }
 
     fn ask<T: DeserializeOwned>(&mut self, request: &impl Serialize) -> Result<T, PerfError> {
-        let (channel, address) = (&mut self.channel, &self.address);
+        let (channel, name) = (&mut self.channel, &self.name);
         let answer = channel
             .send(request)
             .and_then(|()| channel.receive(MESSAGE_BYTES_MAX));
-        match answer.cannot(format_args!("talk to the agent at {address}"))? {
+        match answer.cannot(format_args!("talk to {name}"))? {
             Ok(answer) => Ok(answer),
-            Err(PerfError::Failed(why)) => {
-                Err(PerfError::Failed(format!("agent {address}: {why}")))
-            }
+            Err(PerfError::Failed(why)) => Err(PerfError::Failed(format!("{name}: {why}"))),
             Err(other) => Err(other),
         }
     }

@@ -70,7 +70,10 @@ pub(crate) fn find_max(
     match found {
         Ok(Some(rate)) => best.set(HEADLINE, rate as f64),
         Ok(None) => {
-            let why = format!("no rate from {RATE_MIN} records/s has a p99 of at most {p99:?}");
+            let why = format!(
+                "no rate from {RATE_MIN} records/s has a p99 of at most {p99:?} on {}",
+                subject.name
+            );
             return Err(PerfError::Failed(why));
         }
         Err(PerfError::Void(_)) => {}

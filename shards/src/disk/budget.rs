@@ -347,7 +347,7 @@ mod tests {
                 meter.committed(&device, 1 << 20, began, took);
                 let at = began + took;
                 while turn <= at {
-                    turn = at + device.charge(work, 1 << 20, at);
+                    turn = turn + device.charge(work, 1 << 20, turn);
                     read += u32::from(step > 2_000);
                 }
             }

@@ -493,7 +493,7 @@ impl TransactionalId {
     }
 }
 
-/// Stores partitions for the next transaction, so that their commit runs beside that of the markers.
+/// Stores partitions for the next transaction, so that their commit runs beside the markers.
 /// Their request waits for both. If they do not fit, it adds them afterwards.
 fn add_early(
     transaction: &mut Transaction,

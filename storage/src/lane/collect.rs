@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use streambus_planted as planted;
 use streambus_shards::disk::DiskActivity;
-use streambus_shards::yield_if_needed;
+use streambus_shards::{now, yield_if_needed};
 
 use super::Lane;
 use super::delete::DoomedFile;
@@ -48,6 +48,7 @@ impl Lane {
             let doomed = DoomedFile {
                 path: self.dir.join(names::table(obsolete.id)),
                 table: Some((obsolete.id, obsolete.read.clone())),
+                since: now(),
             };
             if self.state.borrow().deletes_slowly(obsolete.file_bytes) {
                 later.push(doomed);
@@ -92,7 +93,7 @@ impl Lane {
         if state.tables.obsolete().len() == 0 {
             return Vec::new();
         }
-        let waiting = state.doomed.iter().filter(|_| !state.needs_space());
+        let waiting = state.doomed.iter().filter(|_| !state.is_short_of_space());
         let waiting: BTreeSet<u64> = waiting
             .filter_map(|file| Some(file.table.as_ref()?.0))
             .collect();

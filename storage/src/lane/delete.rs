@@ -8,15 +8,16 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use streambus_shards::disk::DiskActivity;
-use streambus_shards::{DiskError, File, OpenOptions, disk, now, sleep};
+use streambus_shards::{DiskError, File, Instant, OpenOptions, disk, now, sleep};
 
 use super::Lane;
 use super::state::State;
 use crate::error::StorageError;
 use crate::table::reader::Table;
 
-/// The pause after a piece is this many times as long as the piece took, up to [`PAUSE_MAX`].
+/// The pause after a piece is this many times as long as the piece took, within these bounds.
 const PAUSE_TIMES: u32 = 7;
+const PAUSE_MIN: Duration = Duration::from_micros(250);
 const PAUSE_MAX: Duration = Duration::from_millis(10);
 
 /// A file that the stored manifest does not need.
@@ -25,6 +26,7 @@ pub(super) struct DoomedFile {
     pub(super) path: PathBuf,
     /// The id of a table. It can be upgraded as long as the table is being read.
     pub(super) table: Option<(u64, Weak<Table>)>,
+    pub(super) since: Instant,
 }
 
 impl DoomedFile {
@@ -40,11 +42,7 @@ impl State {
     pub(super) fn deletes_slowly(&self, file_bytes: u64) -> bool {
         file_bytes > self.config.delete_piece_bytes
             && self.config.device.has_commits(now())
-            && !self.needs_space()
-    }
-
-    pub(super) fn needs_space(&self) -> bool {
-        self.conditions.is_short_of_space || self.space.is_out()
+            && !self.is_short_of_space()
     }
 }
 
@@ -113,12 +111,15 @@ impl Lane {
         };
         let file = File::open(&doomed.path, options).await?;
         let (mut bytes, mut appended) = (file.len()?, self.state.borrow().stats.appended_bytes);
-        while self.state.borrow().deletes_slowly(bytes) && !self.is_ending() {
+        // A sweep may have taken half of the deadline already.
+        let patience = self.state.borrow().config.erase_deadline / 4;
+        let has_time = || doomed.since.elapsed() < patience && !self.is_ending();
+        while self.state.borrow().deletes_slowly(bytes) && has_time() {
             let piece = {
                 let State { stats, config, .. } = &*self.state.borrow();
                 let since =
                     stats.appended_bytes - std::mem::replace(&mut appended, stats.appended_bytes);
-                // Half as much again as the lane writes, however long each piece waits for the disk.
+                // Half as much again as the lane writes, however long a piece waits for the disk.
                 let percent = stats.written_bytes() / (stats.appended_bytes / 150).max(1);
                 config
                     .delete_piece_bytes
@@ -128,7 +129,7 @@ impl Lane {
             let (deleting, began) = (self.during(DiskActivity::Deletion), now());
             file.resize(bytes).await?;
             drop(deleting);
-            sleep((began.elapsed() * PAUSE_TIMES).min(PAUSE_MAX)).await;
+            sleep((began.elapsed() * PAUSE_TIMES).clamp(PAUSE_MIN, PAUSE_MAX)).await;
         }
         Ok(())
     }

@@ -336,6 +336,7 @@ impl Lane {
             let doomed = DoomedFile {
                 path: self.wal_files.path(epoch),
                 table: None,
+                since: now(),
             };
             if self
                 .state

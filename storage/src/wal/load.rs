@@ -1,7 +1,7 @@
 //! Decides whether the commits of a WAL are bulk work, whose files get no zeros. Without I/O.
 //!
 //! Large commits always are. Those of a medium size are at a high rate, if the file system is quick
-//! to take new blocks. That costs a commit of 32 KiB a third more on one, and twice more on another.
+//! to take new blocks. A commit of 32 KiB takes 1.3 times as long on one, and 2.7 on another.
 //! So a lane tries it, and compares.
 //!
 //! Bulk work ends later than it begins, because each change may cost a file.
@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn bulk_work_has_large_commits_or_a_high_rate() {
-        // In turn: KiB of each commit, ms between them, their number, and whether that is bulk work.
+        // In turn: KiB of each commit, ms between them, their number, and whether it is bulk work.
         let steps = [
             (4, 1, 3_000, false),
             (12, 1, 3_000, false),

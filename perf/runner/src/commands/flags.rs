@@ -274,6 +274,9 @@ impl SharedFlags {
         if window.bytes_min > 0 && (workload.produce.producers == 0 || scenario.stress.is_some()) {
             return usage("--bytes-min is refused: it needs producers, and no fault or background");
         }
+        if self.bytes_max.is_some_and(|most| most < window.bytes_min) {
+            return usage("--bytes-min is refused: it is above --bytes-max");
+        }
         if window.duration < Duration::from_millis(100) {
             return usage("--duration is refused: it must be at least 100ms");
         }

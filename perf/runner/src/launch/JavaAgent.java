@@ -200,7 +200,7 @@ public class JavaAgent {
         }
 
         synchronized void fail(String why) {
-            if (failure == null) failure = "Kafka's client: " + why;
+            if (failure == null) failure = why;
             started.countDown();
         }
 
@@ -259,7 +259,7 @@ public class JavaAgent {
                 : Math.max(1, produce.get("batch_bytes").asLong() / (payload.bytesMax + 32));
             for (long made = 0; failure == null; made++) {
                 long due = rate == 0 ? now() : (long) ((made * producers + writer) * 1e9 / rate);
-                if (due >= until.get()) return;
+                if (due >= until.get() || sentBytes.get() >= bytesMax) return;
                 if (now() >= until.get() + SECOND) {
                     countUnsent(due);
                     continue;

@@ -2,11 +2,10 @@
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use argh::FromArgValue;
-use tempfile::TempDir;
 
 use super::{kafka, last_words};
 use crate::error::{Context, PerfError};
@@ -22,12 +21,22 @@ impl FromArgValue for JavaJars {
     fn from_arg_value(text: &str) -> Result<Self, String> {
         match text.split_once('=') {
             None if text == "java" => Ok(JavaJars(None)),
-            Some(("java", folder)) if Path::new(folder).is_dir() => {
-                Ok(JavaJars(Some(folder.into())))
-            }
-            _ => Err("expected java, or java=FOLDER with the folder of Kafka's jars".to_owned()),
+            Some(("java", folder)) if has_client(folder) => Ok(JavaJars(Some(folder.into()))),
+            _ => Err(
+                "expected java, or java=FOLDER with all jars of a Kafka, such as its libs"
+                    .to_owned(),
+            ),
         }
     }
+}
+
+fn has_client(folder: &str) -> bool {
+    let mut files = fs::read_dir(folder).into_iter().flatten().flatten();
+    files.any(|file| {
+        file.file_name()
+            .to_string_lossy()
+            .starts_with("kafka-clients")
+    })
 }
 
 /// One JVM for all runs of a command, so that it stays warm. It ends with its standard input.
@@ -36,13 +45,13 @@ pub(crate) struct JavaClient {
     pub(crate) address: String,
     pub(crate) token: String,
     process: Child,
-    _home: TempDir,
 }
 
 impl JavaClient {
     pub(crate) fn start(runner: &Runner, jars: &JavaJars) -> Result<Self, PerfError> {
         let jars = jars.0.clone().map_or_else(|| kafka::jars(runner), Ok)?;
         let start = || -> std::io::Result<JavaClient> {
+            // The JVM has compiled its source when it prints its address.
             let home = tempfile::tempdir()?;
             let (source, log) = (home.path().join("JavaAgent.java"), home.path().join("log"));
             fs::write(&source, SOURCE)?;
@@ -60,7 +69,6 @@ impl JavaClient {
                 address: address.to_owned(),
                 token: token.to_owned(),
                 process,
-                _home: home,
             })
         };
         start().cannot("start Kafka's client (it needs a JDK, 17 or later)")

@@ -178,7 +178,7 @@ impl Producer<'_> {
             return (now < until).then_some((now, u64::MAX));
         };
         let oldest = schedule.time_of(self.made);
-        if oldest >= until || now >= until + GRACE_NS {
+        if oldest >= until || now >= until + GRACE_NS || self.shared.is_at_limit() {
             return None;
         }
         // Random keys fill the first batch when the others are about half full.

@@ -193,6 +193,10 @@ impl Shared {
         is_below
     }
 
+    pub(super) fn is_at_limit(&self) -> bool {
+        self.sent_bytes.load(Relaxed) >= self.job.bytes_max / u64::from(self.job.share.1)
+    }
+
     fn step_of(&self, time_ns: u64) -> Option<usize> {
         let step = || ((time_ns - self.from_ns) / self.step_ns) as usize;
         self.measures(time_ns).then(step)

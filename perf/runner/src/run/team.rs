@@ -46,8 +46,8 @@ impl<'r> Team<'r> {
             .as_ref()
             .filter(|_| job.workload.client.is_some())
         {
-            team.remote
-                .push(RemoteCrew::prepare(&java.address, &java.token, &job)?);
+            let crew = RemoteCrew::prepare(&java.address, &java.token, &job)?;
+            team.remote.push(crew.named("Kafka's client"));
         } else if runner.agents.is_empty() {
             let has_lines = job.workload.records.lines_checksum.is_some();
             let lines = plan.lines.clone().filter(|_| has_lines);

@@ -70,3 +70,11 @@ fn a_comparison_of_searches_has_only_the_highest_rates() {
     assert_eq!(figures.len(), 1);
     assert_eq!(figures[0]["name"], "max_records_per_second");
 }
+
+#[test]
+fn a_burst_ends_at_the_limit_of_bytes() {
+    let server = Server::new(Fault::None);
+    let words = "steady --burst-every 1h --warm-up 0 --duration 300ms --rate 1k --bytes-max 1MB";
+    server.run(words).unwrap().good();
+    assert!((976..1_100).contains(&server.store.values().len()));
+}

@@ -412,6 +412,11 @@ fn wrong_arguments_are_refused_before_any_load() {
         ("steady --burst-every 1ms", "it must be from 100"),
         ("failover --bytes-min 1GB", "no fault or background"),
         ("transactions --random-keys", "refused with transactions"),
+        (
+            "steady --bytes-min 2GB --bytes-max 1GB",
+            "above --bytes-max",
+        ),
+        ("steady --client java=/", "all jars of a Kafka"),
         ("steady --client go", "expected java"),
         ("burst --client java", "a load with bursts"),
         (

@@ -10,7 +10,7 @@ use super::*;
 use crate::samples::WRITE_ONCE;
 
 const DIR: &str = "/data/lane";
-const PIECE_BYTES: u64 = 16 << 10;
+const PIECE_BYTES: u64 = 4 << 10;
 
 fn config() -> LaneConfig {
     LaneConfig {
@@ -32,7 +32,7 @@ async fn table_bytes() -> u64 {
 }
 
 /// Runs a test on a lane with some megabytes of tables.
-fn with_tables<F: Future<Output = ()> + 'static>(test: fn(Rc<Lane>) -> F) {
+fn with_tables(test: impl AsyncFnOnce(Rc<Lane>) + Send + 'static) {
     let report = sim::run(Simulation::new(1), move |world| async move {
         let host = world.add_host([10, 0, 0, 1].into());
         world.disk(host).create_dir_all("/data");

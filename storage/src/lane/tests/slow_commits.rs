@@ -48,7 +48,7 @@ async fn on_a_slow_disk(disk: DiskFaults) {
     disk.slow("/data", 10_000);
     let deletion = SlowCommit::Beside(DiskActivity::Deletion);
     assert_eq!(judged(&lane, &owner, 100).await, Some(deletion));
-    sleep(Duration::from_hours(1)).await;
+    sleep(Duration::from_mins(10)).await;
     assert_eq!(judged(&lane, &owner, 100).await, Some(SlowCommit::Alone));
 }
 
