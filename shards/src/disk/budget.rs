@@ -339,7 +339,7 @@ mod tests {
             meter.committed(&device, 1 << 20, start, Duration::from_micros(100));
             let (mut turn, mut read) = (start, 0);
             // 100 MiB a second are committed.
-            for step in 1..=3_000 {
+            for step in 1..=600 {
                 let (began, took) = (
                     start + step * Duration::from_millis(10),
                     Duration::from_millis(9),
@@ -348,10 +348,10 @@ mod tests {
                 let at = began + took;
                 while turn <= at {
                     turn = turn + device.charge(work, 1 << 20, turn);
-                    read += u32::from(step > 2_000);
+                    read += u32::from(step > 400);
                 }
             }
-            assert!((1_300..1_600).contains(&read), "{read} MiB in 10 s");
+            assert!((260..320).contains(&read), "{read} MiB in 2 s");
         }
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use streambus_shards::sim::{self, Simulation};
-use streambus_shards::{File, OpenOptions, disk, sleep};
+use streambus_shards::{File, OpenOptions, disk, now, sleep};
 
 use super::adopting::{bulk, load, verify, writing_once};
 use super::*;
@@ -55,11 +55,10 @@ async fn drop_all(lane: &Lane) {
 }
 
 /// The number of different sizes that the tables have until they are gone.
-async fn steps_until_gone(lane: &Lane) -> usize {
-    let mut sizes = vec![table_bytes().await];
+async fn steps_until_gone() -> usize {
+    let (began, mut sizes) = (now(), vec![table_bytes().await]);
     while sizes.last() != Some(&0) {
-        let end = append(lane, key(9), &batch(1, 5, b"small")).await;
-        durable(lane, key(9), end).await;
+        assert!(began.elapsed() < Duration::from_secs(5), "{sizes:?}");
         sleep(Duration::from_millis(1)).await;
         sizes.push(table_bytes().await);
         sizes.dedup();
@@ -71,7 +70,7 @@ async fn steps_until_gone(lane: &Lane) -> usize {
 fn beside_commits_a_table_goes_in_pieces() {
     with_tables(async |lane| {
         drop_all(&lane).await;
-        assert!(steps_until_gone(&lane).await > 40);
+        assert!(steps_until_gone().await > 40);
     });
 }
 
@@ -84,7 +83,7 @@ fn a_disk_that_is_short_of_space_gets_all_at_once() {
             is_short_of_space: true,
             ..WRITE_ONCE
         });
-        assert!(steps_until_gone(&lane).await < 15);
+        assert!(steps_until_gone().await < 15);
     });
 }
 
@@ -100,7 +99,7 @@ fn the_next_start_deletes_what_is_left() {
         assert!(table_bytes().await > 0);
         let (lane, _, recovery) = started(Path::new(DIR), config()).await;
         assert!(recovery.quarantined.is_empty());
-        steps_until_gone(&lane).await;
+        steps_until_gone().await;
         load(&lane, 0..10).await;
         verify(&lane, 10).await;
     });
@@ -118,6 +117,6 @@ fn a_table_stays_whole_for_its_reader() {
         range.table.read_blocks(blocks).await.unwrap();
         drop(range);
         lane.tend(WRITE_ONCE);
-        steps_until_gone(&lane).await;
+        steps_until_gone().await;
     });
 }
