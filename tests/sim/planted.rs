@@ -88,7 +88,7 @@ const fn bug_of_shares(name: &'static str, breaks: Rule, within: u64) -> Bug {
 }
 
 /// Every bug that seeds must find.
-pub const BUGS: [Bug; 40] = [
+pub const BUGS: [Bug; 39] = [
     bug("acknowledge-before-sync", Rule::LostWrite, 100),
     bug("skip-wal-crc", Rule::Garbage, 400),
     bug_of_decay("skip-table-crc", Rule::Garbage, 40),
@@ -115,7 +115,6 @@ pub const BUGS: [Bug; 40] = [
     bug_of_transactions("write-a-marker-twice", Rule::MarkerTwice, 200),
     bug_of_transactions("marker-ends-the-next", Rule::Undecided, 100),
     bug_of_transactions("lose-a-marker", Rule::Liveness, 20),
-    bug_of_transactions("forget-the-next-transaction", Rule::Liveness, 200),
     bug_of_transactions("stable-past-open-transactions", Rule::Undecided, 20),
     bug_of_transactions("show-pending-offsets", Rule::PendingOffset, 20),
     bug_of_transactions("merge-forgets-aborted", Rule::AbortedRead, 100),

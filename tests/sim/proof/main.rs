@@ -28,4 +28,5 @@ mod rig;
 mod scale;
 mod seeds;
 mod shares;
+mod transactions;
 mod versions;
