@@ -41,7 +41,7 @@ async fn power_fails(rig: Rc<Rig>, version: TransactionVersion, commits: bool) {
         }
         producer.commit().await.unwrap();
         producer.begin().await.unwrap();
-        producer.write(&[record(0), record(2)]).await.unwrap();
+        producer.write(&[record(0)]).await.unwrap();
         producer
     });
     let mut producer = begun.await;
@@ -62,7 +62,7 @@ async fn power_fails(rig: Rc<Rig>, version: TransactionVersion, commits: bool) {
     let ends = passes.iter().map(|pass| pass.high_watermark.0);
     let ends: Vec<i64> = ends.take(3).collect();
     assert!(
-        has_ended && ends == [4, 2, 2],
+        has_ended && ends == [4, 2, 0],
         "one marker follows each record: {ends:?}"
     );
 }
