@@ -81,7 +81,7 @@ class Publish(unittest.TestCase):
         readme, _, picture = self.publish(cluster, report())
         self.assertIn("* **many-partitions**, produce MB/s: 400, against 100 for Kafka as shipped. "
                       "The ratio is 4.00 (3.84 to 4.16). Kafka is ahead in `end-to-end` on 3 nodes, "
-                      "`high-throughput` on 3 nodes, `end-to-end`, `high-throughput`. It is level in", readme)
+                      "`high-throughput` on 3 nodes, `end-to-end`, `high-throughput`. Kafka is level in", readme)
         widths = [float(bar.get("width")) for bar in ElementTree.fromstring(picture).findall("{*}rect")]
         self.assertEqual(widths, [380, 95, 190])
 
