@@ -153,7 +153,11 @@ pub(super) fn balance(image: &Image, file: &NodeFile) -> Result<Vec<Change>, Ref
                         .members()
                         .any(|it| image.is_link_broken(place.leader, it))
                 } else {
-                    eligible::waits(image, (id, index), place)
+                    // Giving up slack takes the word of the followers.
+                    let mut followers = place.in_sync.iter().filter(|it| **it != place.leader);
+                    followers.all(|it| image.is_link_broken(place.leader, *it))
+                        && place.in_sync.len() > 1
+                        || eligible::waits(image, (id, index), place)
                 };
                 let gives_up_slack = place.slack.is_some() && image.is_led(place) && !is_stuck;
                 let place = better;

@@ -256,6 +256,17 @@ impl Rig {
         began.elapsed()
     }
 
+    /// The median p99 of five rounds. One round has a few slow syncs or none, by chance.
+    async fn usual_p99(&self) -> Duration {
+        let mut rounds = Vec::new();
+        for _ in 0..5 {
+            self.time_to_produce().await;
+            rounds.push(self.last_p99());
+        }
+        rounds.sort_unstable();
+        rounds[2]
+    }
+
     /// The 99th percentile of the waits of the last 300 records.
     fn last_p99(&self) -> Duration {
         let mut waits: Vec<Duration> = self.recorder.with(|history| {
@@ -281,7 +292,7 @@ impl Rig {
 }
 
 async fn slow_disk(rig: Rc<Rig>) {
-    let (usual, usual_p99) = (rig.time_to_produce().await, rig.last_p99());
+    let (usual, usual_p99) = (rig.time_to_produce().await, rig.usual_p99().await);
     let node = rig
         .nodes()
         .nth(usize::try_from(draw(3)).expect("a small number"));
@@ -308,7 +319,7 @@ async fn slow_disk(rig: Rc<Rig>) {
     assert!(slow_commits() > counted);
     let without = rig.time_to_produce().await;
     assert!(without < usual * 5 / 4, "{without:?} after {usual:?}");
-    let p99 = rig.last_p99();
+    let p99 = rig.usual_p99().await;
     assert!(p99 <= usual_p99 * 2, "{p99:?} after {usual_p99:?}");
     disk.slow("/", 1);
     for in_sync in [2, 3] {

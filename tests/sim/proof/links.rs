@@ -122,7 +122,8 @@ async fn one_node_is_cut_off(rig: Rc<Rig>) {
 
 #[test]
 fn a_leader_that_reaches_no_follower_is_replaced() {
-    for (seed, quorum) in (0..).zip(["all", "majority"]) {
+    // The two links are found in either order.
+    for (seed, quorum) in (0..).zip(["all", "majority", "majority", "majority", "majority"]) {
         apart((seed, 3), TWO_IN_SYNC, move |rig| async move {
             let setting = ("commit.quorum", quorum);
             rig.ask(async move |it| it.configure_topic(TOPIC, setting).await)

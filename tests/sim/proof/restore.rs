@@ -452,7 +452,7 @@ fn only_an_old_copy_of_the_last_run_revives_deleted_keys() {
             ("min.cleanable.dirty.ratio", "0.01"),
         ];
         let configs = configs.map(|(name, value)| (name, value.to_owned()));
-        clustered_with(0, 3, configs.into(), move |rig| async move {
+        let scenario = move |rig: Rc<Rig>| async move {
             rig.write(300).await;
             sleep(SETTLED).await;
             let (began, backup) = (rig.recorder.now(), rig.back_up(0, taken).await);
@@ -470,12 +470,15 @@ fn only_an_old_copy_of_the_last_run_revives_deleted_keys() {
             }
             rig.recorder.with(|history| history.passes.extend(passes));
             let rules: Vec<Rule> = rig.breaches().iter().map(|breach| breach.rule).collect();
-            assert_eq!(rules.contains(&Rule::Resurrected), revives, "{rules:?}");
             let times = began..rig.recorder.now();
             rig.recorder
                 .with(|history| history.copy_of_last_run = Some(times));
             assert_eq!(rig.breaches(), []);
-        });
+            rules.contains(&Rule::Resurrected)
+        };
+        // The keys are random, and not each history ends with a deleted one.
+        let has_revived = (0..3).any(|seed| clustered_with(seed, 3, configs.to_vec(), scenario));
+        assert_eq!(has_revived, revives, "{retention_ms}");
     }
 }
 
