@@ -132,7 +132,7 @@ pub(crate) fn settle(
 }
 
 /// The same for a topic of which one reader has read these offsets of each partition, up to its
-/// end. Only the offsets tell of the earlier records. Returns the number of records that were read.
+/// end. Earlier records are checked by their offsets alone. Returns how many records were read.
 pub(crate) fn settle_ends(
     written: &[Written],
     read: &[ReadBack],
