@@ -380,6 +380,19 @@ impl File {
         len.map_err(|error| failure(&self.path, "fstat", error))
     }
 
+    /// How many names the file has.
+    ///
+    /// # Errors
+    /// As [`File::len`].
+    pub fn links(&self) -> Result<u64, DiskError> {
+        match &self.handle {
+            FileHandle::Real(file) => {
+                real::links(file).map_err(|error| failure(&self.path, "fstat", error))
+            }
+            FileHandle::Sim(_) => Ok(1),
+        }
+    }
+
     /// Whether the file is empty.
     ///
     /// # Errors

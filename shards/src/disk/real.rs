@@ -192,6 +192,15 @@ pub(super) async fn allocate(file: &RealFile, len: u64) -> io::Result<()> {
 }
 
 pub(super) fn len(file: &RealFile) -> io::Result<u64> {
+    Ok(u64::try_from(stat(file)?.st_size).unwrap_or(0))
+}
+
+#[allow(clippy::useless_conversion, reason = "32 bits on some architectures")]
+pub(super) fn links(file: &RealFile) -> io::Result<u64> {
+    Ok(u64::from(stat(file)?.st_nlink))
+}
+
+fn stat(file: &RealFile) -> io::Result<libc::stat> {
     // `fstat` of an open file does not access the disk.
     let mut stat = std::mem::MaybeUninit::<libc::stat>::uninit();
     // SAFETY: the descriptor is open and `stat` is room for the answer.
@@ -199,8 +208,7 @@ pub(super) fn len(file: &RealFile) -> io::Result<u64> {
         return Err(io::Error::last_os_error());
     }
     // SAFETY: fstat succeeded, so it is filled.
-    let stat = unsafe { stat.assume_init() };
-    Ok(u64::try_from(stat.st_size).unwrap_or(0))
+    Ok(unsafe { stat.assume_init() })
 }
 
 pub(super) async fn resize(file: &RealFile, len: u64) -> io::Result<()> {

@@ -1,4 +1,4 @@
-//! Deletes large files a piece at a time, while commits use the disk.
+//! Deletes large files a piece at a time, so that commits hardly wait.
 //!
 //! A file system that discards sends the disk a command for all that it frees. Commits wait behind
 //! it: 60 ms for a table of 64 MiB on a virtual disk, and retention frees dozens at once.
@@ -19,6 +19,9 @@ use crate::table::reader::Table;
 const PAUSE_TIMES: u32 = 7;
 const PAUSE_MIN: Duration = Duration::from_micros(250);
 const PAUSE_MAX: Duration = Duration::from_millis(10);
+/// A disk without commits gets this many pieces at once, and the shortest pause. A load may begin
+/// at any time, and its first commits wait for them.
+const PIECES_WHILE_QUIET: u64 = 4;
 
 /// A file that the stored manifest does not need.
 #[derive(Debug, Clone)]
@@ -40,9 +43,7 @@ impl DoomedFile {
 impl State {
     /// Whether a file of this size should go piece by piece.
     pub(super) fn deletes_slowly(&self, file_bytes: u64) -> bool {
-        file_bytes > self.config.delete_piece_bytes
-            && self.config.device.has_commits(now())
-            && !self.is_short_of_space()
+        file_bytes > self.config.delete_piece_bytes && !self.is_short_of_space()
     }
 }
 
@@ -110,26 +111,31 @@ impl Lane {
             ..OpenOptions::default()
         };
         let file = File::open(&doomed.path, options).await?;
+        // An operator's hard link keeps the contents, and removing our name frees nothing.
+        if file.links()? > 1 {
+            return Ok(());
+        }
         let (mut bytes, mut appended) = (file.len()?, self.state.borrow().stats.appended_bytes);
         // A sweep may have taken half of the deadline already.
         let patience = self.state.borrow().config.erase_deadline / 4;
         let has_time = || doomed.since.elapsed() < patience && !self.is_ending();
         while self.state.borrow().deletes_slowly(bytes) && has_time() {
+            let is_quiet = !self.state.borrow().config.device.has_commits(now());
             let piece = {
                 let State { stats, config, .. } = &*self.state.borrow();
                 let since =
                     stats.appended_bytes - std::mem::replace(&mut appended, stats.appended_bytes);
                 // Half as much again as the lane writes, however long a piece waits for the disk.
                 let percent = stats.written_bytes() / (stats.appended_bytes / 150).max(1);
-                config
-                    .delete_piece_bytes
-                    .max(since / 100 * percent.clamp(150, 600))
+                let pieces = if is_quiet { PIECES_WHILE_QUIET } else { 1 };
+                (config.delete_piece_bytes * pieces).max(since / 100 * percent.clamp(150, 600))
             };
             bytes = bytes.saturating_sub(piece);
             let (deleting, began) = (self.during(DiskActivity::Deletion), now());
             file.resize(bytes).await?;
             drop(deleting);
-            sleep((began.elapsed() * PAUSE_TIMES).clamp(PAUSE_MIN, PAUSE_MAX)).await;
+            let times = if is_quiet { 0 } else { PAUSE_TIMES };
+            sleep((began.elapsed() * times).clamp(PAUSE_MIN, PAUSE_MAX)).await;
         }
         Ok(())
     }

@@ -120,3 +120,53 @@ fn a_table_stays_whole_for_its_reader() {
         steps_until_gone().await;
     });
 }
+
+#[test]
+fn a_quiet_disk_gets_pieces_too_because_a_load_may_begin() {
+    with_tables(async |lane| {
+        let ranges_of = |index| {
+            lane.state
+                .borrow()
+                .partition(key(index))
+                .unwrap()
+                .ranges
+                .clone()
+        };
+        let readers: Vec<_> = (0..4).map(ranges_of).collect();
+        drop_all(&lane).await;
+        sleep(disk::COMMITS_EXPECTED * 3).await;
+        drop(readers);
+        lane.tend(WRITE_ONCE);
+        let steps = steps_until_gone().await;
+        assert!(!lane.state.borrow().config.device.has_commits(now()));
+        assert!(steps > 25, "{steps}");
+    });
+}
+
+#[test]
+fn a_hard_link_to_a_table_keeps_its_contents() {
+    let (dir, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let tables = |dir: &Path| {
+        let mut names = disk::list(dir).unwrap();
+        names.retain(|name| name.starts_with("table-"));
+        names
+    };
+    run_alone(async {
+        let lane = writing_once(dir.path(), config()).await;
+        load(&lane, 0..20).await;
+        let link = |name: &String| {
+            let link = copy.path().join(name);
+            std::fs::hard_link(dir.path().join(name), &link).unwrap();
+            (std::fs::read(&link).unwrap(), link)
+        };
+        let links: Vec<_> = tables(dir.path()).iter().map(link).collect();
+        assert!(!links.is_empty());
+        drop_all(&lane).await;
+        adopting::until(|| tables(dir.path()).is_empty()).await;
+        for (contents, link) in links {
+            assert!(std::fs::read(&link).unwrap() == contents, "{link:?}");
+        }
+        lane.close().await.unwrap();
+    })
+    .unwrap();
+}
