@@ -197,6 +197,8 @@ pub fn run(
     refuse_in_use(&PathBuf::from(&config.data.dir))?;
     // Services and notes would create it.
     locks::refuse_absent(&config.data, Path::new(&config.data.dir))?;
+    // The first use seeds the generator. That takes up to 100 ms, too long for a data core.
+    streambus_auth::random_bytes::<1>();
     let health = Arc::new(Health::new(cores));
     let drain_timeout = Duration::from_millis(config.shutdown.drain_timeout_ms);
     end_without_cores(Arc::clone(&health), drain_timeout)?;

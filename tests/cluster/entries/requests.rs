@@ -3,6 +3,7 @@
 //! served.
 
 use std::path::Path;
+use std::sync::LazyLock;
 
 use super::table::{self, Api, Field, Struct, Versions};
 
@@ -58,8 +59,17 @@ pub(super) struct Request {
     after: Vec<u8>,
 }
 
-/// Names of five hexadecimal digits.
-const NAMES: usize = 1 << 20;
+/// How many entries differ. That is more than any API takes.
+const NAMES: usize = 1 << 19;
+
+/// The name and the number of each entry, as they are encoded.
+static DISTINCT: LazyLock<Vec<([u8; 5], [u8; 4])>> = LazyLock::new(|| {
+    let both = |number: usize| {
+        let name = format!("{number:05x}").into_bytes().try_into().unwrap();
+        (name, i32::try_from(number + 1).unwrap().to_be_bytes())
+    };
+    (0..NAMES).map(both).collect()
+});
 
 /// The requests of an API whose versions up to `last` are served.
 pub(super) fn requests(key: i16, last: i16) -> Vec<Request> {
@@ -205,6 +215,9 @@ struct Maker<'t> {
     /// Whether arrays that are not in the path have an entry.
     is_nested: bool,
     out: Vec<u8>,
+    /// The positions in `out` of what depends on `number`.
+    names: Vec<usize>,
+    numbers: Vec<usize>,
     /// What stands before the entries, once they have been reached.
     before: Option<Vec<u8>>,
 }
@@ -226,6 +239,8 @@ impl<'t> Maker<'t> {
             number,
             is_nested: number.is_some() && entries == Entries::Nested,
             out: Vec::new(),
+            names: Vec::new(),
+            numbers: Vec::new(),
             before: None,
         };
         let mut whole = maker(None);
@@ -252,19 +267,14 @@ impl<'t> Maker<'t> {
                 // A tag that no table has, and no bytes.
                 None => entry.out.extend_from_slice(&[100, 0]),
             }
-            entry.out
+            entry
         };
-        let entry_bytes = entry(0).len();
-        let different = match entries {
-            Entries::Same => 1 << 10,
-            Entries::Distinct | Entries::Nested => NAMES,
+        let entry_bytes = entry(0).out.len();
+        let block = match entries {
+            Entries::Same => entry(0).out.repeat(1 << 10),
+            Entries::Distinct | Entries::Nested => entry(0).numbered(),
         };
-        let block: Vec<u8> = (0..different).flat_map(entry).collect();
-        assert_eq!(
-            block.len(),
-            different * entry_bytes,
-            "entries of one length"
-        );
+        assert!(block.ends_with(&entry(NAMES - 1).out));
         Request {
             key: api.key,
             version,
@@ -277,6 +287,23 @@ impl<'t> Maker<'t> {
             entry_bytes,
             after: whole.out,
         }
+    }
+
+    /// This entry with each number. Encoding each anew would take minutes in a test program.
+    fn numbered(&self) -> Vec<u8> {
+        let mut block = self.out.repeat(NAMES);
+        let (distinct, length) = (DISTINCT.as_slice(), self.out.len());
+        for position in &self.names {
+            for (entry, (name, _)) in block[*position..].chunks_mut(length).zip(distinct) {
+                entry[..5].copy_from_slice(name);
+            }
+        }
+        for position in &self.numbers {
+            for (entry, (_, number)) in block[*position..].chunks_mut(length).zip(distinct) {
+                entry[..4].copy_from_slice(number);
+            }
+        }
+        block
     }
 
     /// Writes a struct. Where `path` leads through it, what comes before the entries is set aside.
@@ -358,7 +385,7 @@ impl<'t> Maker<'t> {
         let width = match field.kind.as_str() {
             "string" => {
                 let text = match self.number {
-                    Some(number) => format!("{:05x}", number % NAMES),
+                    Some(number) => format!("{number:05x}"),
                     None => TOPIC.to_owned(),
                 };
                 let length = u16::try_from(text.len()).unwrap();
@@ -367,6 +394,7 @@ impl<'t> Maker<'t> {
                 } else {
                     self.out.extend_from_slice(&length.to_be_bytes());
                 }
+                self.names.extend(self.number.map(|_| self.out.len()));
                 return self.out.extend_from_slice(text.as_bytes());
             }
             "bytes" => return self.count(0),
@@ -390,6 +418,7 @@ impl<'t> Maker<'t> {
         let value = match self.number {
             // Partitions and brokers that are not there.
             Some(number) if width == 4 && known.is_none() && field.default.is_none() => {
+                self.numbers.push(self.out.len());
                 i64::try_from(number).unwrap() + 1
             }
             _ => value,
