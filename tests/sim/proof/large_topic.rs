@@ -20,9 +20,7 @@ use streambus_shards::sim::{Simulation, run};
 use streambus_storage::{Lane, LaneConfig};
 use streambus_telemetry::{CoreMetrics, Registry};
 
-const TOPIC: TopicId = TopicId([1; 16]);
-/// The most CPU time that a core may take for 10,000 changes of partitions.
-const CHANGES_MAX: Duration = Duration::from_millis(50);
+const PARTITIONS: i32 = 10_000;
 
 /// The only core of node 0, without any metadata.
 async fn core() -> Rc<Shard> {
@@ -73,8 +71,11 @@ fn delta(number: u64, change: Change) -> Delta {
     }
 }
 
-async fn changes_of_partitions() {
+/// The CPU time for a change of each partition, if they belong to this many topics.
+async fn changes_of_partitions(topics: u8) -> Duration {
     let shard = core().await;
+    let size = PARTITIONS / i32::from(topics);
+    let ids = (1..=topics).map(|number| TopicId([number; 16]));
     let registered = (0..3).map(|node| Change::NodeRegistered {
         node: NodeId(node),
         registration: Registration {
@@ -82,54 +83,59 @@ async fn changes_of_partitions() {
             ..Registration::default()
         },
     });
-    let created = Change::TopicCreated {
-        name: "large".to_owned(),
-        id: TOPIC,
-        partitions: vec![place_on(2, 3); 10_000],
+    let created = ids.clone().map(|id| Change::TopicCreated {
+        name: format!("t{}", id.0[0]),
+        id,
+        partitions: (0..size).map(|_| place_on(2, 3)).collect(),
         configs: ConfigMap::new(),
-    };
+    });
     let next = || shard.image(|image| image.index().0 + 1);
-    for change in registered.chain([created]) {
+    for change in registered.chain(created) {
         shard.absorb(&delta(next(), change));
     }
     // A second image, like the controller's.
     let other = shard.image(NodeView::clone);
-    let changed = |(index, number)| {
+    let changed = |((id, index), number)| {
         let place = PartitionPlace {
             partition_epoch: 1,
             ..place_on(3, 4)
         };
-        let id = TOPIC;
         delta(number, Change::PartitionChanged { id, index, place })
     };
-    let deltas: Vec<Delta> = (0..10_000).zip(next()..).map(changed).collect();
+    let partitions = ids.flat_map(|id| (0..size).map(move |index| (id, index)));
+    let deltas: Vec<Delta> = partitions.zip(next()..).map(changed).collect();
     let began = thread_cpu_time();
     for delta in &deltas {
         shard.absorb(delta);
     }
     let took = thread_cpu_time().saturating_sub(began);
-    println!("10,000 changes took {took:?}");
-    assert!(took < CHANGES_MAX, "{took:?}");
     let epoch = |image: &NodeView| {
-        let topic = image.topic_by_id(TOPIC).unwrap();
-        topic.partition(9_999).unwrap().partition_epoch
+        let topic = image.topic_by_id(TopicId([topics; 16])).unwrap();
+        topic.partition(size - 1).unwrap().partition_epoch
     };
     assert_eq!((epoch(&other), shard.image(epoch)), (0, 1));
+    took
+}
+
+fn cost(seed: u64, topics: u8) -> Duration {
+    let report = run(Simulation::new(seed), move |world| async move {
+        let host = world.add_host(IpAddr::from([10, 0, 0, 1]));
+        world.disk(host).create_dir_all("/data");
+        world.boot(host);
+        world.spawn_on(host, changes_of_partitions(topics)).await
+    });
+    report.result.unwrap()
 }
 
 #[test]
 fn a_change_of_a_partition_does_not_cost_its_topic() {
-    // Proves that changing the leader epoch of 10,000 partitions of a topic does not copy the topic
-    // for each.
-    for seed in 0..5 {
-        let report = run(Simulation::new(seed), |world| async move {
-            let host = world.add_host(IpAddr::from([10, 0, 0, 1]));
-            world.disk(host).create_dir_all("/data");
-            world.boot(host);
-            world.spawn_on(host, changes_of_partitions()).await;
-        });
-        if let Err(failure) = report.result {
-            panic!("seed {seed}: {failure}");
-        }
-    }
+    // Proves that a partition of a topic with 10,000 changes about as fast as one of a topic with
+    // 100. Work for each partition of the topic would make it many times slower.
+    let pairs: Vec<_> = (0..5)
+        .map(|seed| (cost(seed, 1), cost(seed, 100)))
+        .collect();
+    let large = pairs.iter().map(|pair| pair.0).min().unwrap();
+    let small = pairs.iter().map(|pair| pair.1).min().unwrap();
+    println!("one large topic: {large:?}; small topics: {small:?}");
+    assert!(large < small * 2, "{pairs:?}");
 }
