@@ -6,6 +6,7 @@ mod accidents;
 mod addresses;
 mod admin;
 mod api;
+mod app;
 mod backup;
 mod bed;
 mod cli;

@@ -12,7 +12,8 @@ const BINARY: &str = ".";
 /// The crates in `src/services` that are no services, but libraries for all of them.
 const FOR_SERVICES: [&str; 2] = ["src/services/runtime", "src/services/http"];
 /// The crates of tests, which come after the code map.
-const OF_TESTS: [&str; 6] = [
+const OF_TESTS: [&str; 7] = [
+    "perf/clients",
     "proto/tests",
     "tests/harness",
     "tests",

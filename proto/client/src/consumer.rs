@@ -4,6 +4,9 @@
 //! [`Consumer::take_fetches`] hand out, one request a broker, and reports each answer, or that
 //! none came. A position moves only when its records were handed on.
 
+mod bookmark;
+mod checks;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use streambus_proto::error_code::ErrorCode;
@@ -14,6 +17,11 @@ use streambus_proto::records::{
 
 use crate::partition::TopicPartition;
 use crate::reaction::{Reaction, reaction};
+pub use bookmark::Bookmark;
+use bookmark::EpochTrail;
+pub(crate) use bookmark::Standing;
+pub use checks::Truncation;
+pub(crate) use checks::{CheckedPosition, PositionCheck};
 
 /// Where to begin in a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -136,6 +144,7 @@ enum Position {
 #[derive(Debug)]
 struct AssignedPartition {
     position: Position,
+    trail: EpochTrail,
     high_watermark: Option<Offset>,
     /// A request for it is under way.
     asked: bool,
@@ -144,13 +153,23 @@ struct AssignedPartition {
     paused_until_ms: u64,
 }
 
+impl AssignedPartition {
+    fn offset(&self) -> Option<Offset> {
+        match self.position {
+            Position::At(offset) => Some(offset),
+            Position::Sought(_) => None,
+        }
+    }
+}
+
 /// Reads partitions that were given to it. Single-threaded; holds nothing but positions.
 #[derive(Debug)]
 pub struct Consumer {
     config: ConsumerConfig,
     partitions: BTreeMap<TopicPartition, AssignedPartition>,
     /// Turns the order of partitions in fetches, so that none is always last to be filled.
-    turn: usize,
+    turns: BTreeMap<BrokerId, usize>,
+    truncations: Vec<Truncation>,
     scratch: Vec<u8>,
 }
 
@@ -163,13 +182,22 @@ impl Consumer {
         Consumer {
             config,
             partitions: BTreeMap::new(),
-            turn: 0,
+            turns: BTreeMap::new(),
+            truncations: Vec::new(),
             scratch: Vec::new(),
         }
     }
 
     /// Adds a partition, or moves to another place in one it has.
     pub fn assign(&mut self, partition: TopicPartition, start: Start) {
+        let trail = match (start, self.bookmark(&partition)) {
+            (Start::Offset(offset), Some(known)) => known.at(offset).trail,
+            _ => EpochTrail::default(),
+        };
+        self.place(partition, start, trail);
+    }
+
+    fn place(&mut self, partition: TopicPartition, start: Start, trail: EpochTrail) {
         let position = match start {
             Start::Earliest => Position::Sought(EARLIEST),
             Start::Latest => Position::Sought(LATEST),
@@ -179,6 +207,7 @@ impl Consumer {
         let known = self.partitions.get(&partition);
         let assigned = AssignedPartition {
             position,
+            trail,
             high_watermark: None,
             asked: false,
             is_paused: known.is_some_and(|known| known.is_paused),
@@ -202,6 +231,12 @@ impl Consumer {
         self.set_paused(partition, false);
     }
 
+    pub(crate) fn is_paused(&self, partition: &TopicPartition) -> bool {
+        self.partitions
+            .get(partition)
+            .is_some_and(|it| it.is_paused)
+    }
+
     fn set_paused(&mut self, partition: &TopicPartition, is_paused: bool) {
         if let Some(assigned) = self.partitions.get_mut(partition) {
             assigned.is_paused = is_paused;
@@ -215,10 +250,7 @@ impl Consumer {
 
     /// The offset of the next record to be read; `None` until it was found.
     pub fn position(&self, partition: &TopicPartition) -> Option<Offset> {
-        match self.partitions.get(partition)?.position {
-            Position::At(offset) => Some(offset),
-            Position::Sought(_) => None,
-        }
+        self.partitions.get(partition)?.offset()
     }
 
     /// Whether every partition was read up to the end its last fetch knew of.
@@ -237,12 +269,14 @@ impl Consumer {
         leader: impl FnMut(&TopicPartition) -> Option<BrokerId>,
         now_ms: u64,
     ) -> BTreeMap<BrokerId, Vec<Lookup>> {
-        self.take(leader, now_ms, |partition, position| match position {
-            Position::Sought(timestamp) => Some(Lookup {
-                partition: partition.clone(),
-                timestamp,
-            }),
-            Position::At(_) => None,
+        self.take(leader, now_ms, |partition, assigned| {
+            match assigned.position {
+                Position::Sought(timestamp) => Some(Lookup {
+                    partition: partition.clone(),
+                    timestamp,
+                }),
+                Position::At(_) => None,
+            }
         })
     }
 
@@ -253,14 +287,17 @@ impl Consumer {
         leader: impl FnMut(&TopicPartition) -> Option<BrokerId>,
         now_ms: u64,
     ) -> BTreeMap<BrokerId, Vec<(TopicPartition, Offset)>> {
-        let mut fetches = self.take(leader, now_ms, |partition, position| match position {
-            Position::At(offset) => Some((partition.clone(), offset)),
-            Position::Sought(_) => None,
+        let fetches = self.take(leader, now_ms, |partition, assigned| {
+            Some((partition.clone(), assigned.offset()?))
         });
-        self.turn = self.turn.wrapping_add(1);
-        for partitions in fetches.values_mut() {
-            let turn = self.turn % partitions.len().max(1);
-            partitions.rotate_left(turn);
+        self.turned(fetches)
+    }
+
+    fn turned<T>(&mut self, mut fetches: BTreeMap<BrokerId, Vec<T>>) -> BTreeMap<BrokerId, Vec<T>> {
+        for (broker, partitions) in &mut fetches {
+            let turn = self.turns.entry(*broker).or_default();
+            *turn = (*turn + 1) % partitions.len().max(1);
+            partitions.rotate_left(*turn);
         }
         fetches
     }
@@ -269,14 +306,14 @@ impl Consumer {
         &mut self,
         mut leader: impl FnMut(&TopicPartition) -> Option<BrokerId>,
         now_ms: u64,
-        mut wanted: impl FnMut(&TopicPartition, Position) -> Option<T>,
+        mut wanted: impl FnMut(&TopicPartition, &mut AssignedPartition) -> Option<T>,
     ) -> BTreeMap<BrokerId, Vec<T>> {
         let mut by_broker: BTreeMap<BrokerId, Vec<T>> = BTreeMap::new();
         for (partition, assigned) in &mut self.partitions {
             if assigned.asked || assigned.is_paused || now_ms < assigned.paused_until_ms {
                 continue;
             }
-            let Some(item) = wanted(partition, assigned.position) else {
+            let Some(item) = wanted(partition, assigned) else {
                 continue;
             };
             let Some(broker) = leader(partition) else {
@@ -319,11 +356,13 @@ impl Consumer {
         if code == ErrorCode::OffsetOutOfRange
             && let Position::At(offset) = assigned.position
         {
+            assigned.trail.is_void = true;
             assigned.position = match self.config.reset {
                 Reset::Earliest => Position::Sought(EARLIEST),
                 Reset::Latest => Position::Sought(LATEST),
                 Reset::Fail => return Err(ConsumeError::OutOfRange(offset)),
             };
+            assigned.trail = EpochTrail::default();
             assigned.paused_until_ms = now_ms;
             return Ok(Reaction::Retry);
         }
@@ -352,6 +391,19 @@ impl Consumer {
         fetched: FetchedPartition<'_>,
         mut hand_on: impl FnMut(&BatchView<'_>, &Record<'_>),
     ) -> Result<u64, ConsumeError> {
+        self.fetched_while(partition, fetched, |batch, record| {
+            hand_on(batch, record);
+            true
+        })
+    }
+
+    /// As [`Consumer::fetched`]. Once `hand_on` returns `false`, it begins no further batch.
+    pub(crate) fn fetched_while(
+        &mut self,
+        partition: &TopicPartition,
+        fetched: FetchedPartition<'_>,
+        mut hand_on: impl FnMut(&BatchView<'_>, &Record<'_>) -> bool,
+    ) -> Result<u64, ConsumeError> {
         let Some(assigned) = self.partitions.get_mut(partition) else {
             return Ok(0);
         };
@@ -363,16 +415,20 @@ impl Consumer {
         };
         let mut aborted = AbortFilter::new(self.config.isolation, fetched.aborted);
         let mut count = 0;
-        let mut whole = 0_usize;
+        let (mut whole, mut goes_on) = (0_usize, true);
         for batch in Batches::new(fetched.records) {
             let outcome = batch.and_then(|batch| {
                 batch.verify()?;
                 let visible = aborted.is_visible(&batch)?;
+                if batch.last_offset() >= position {
+                    let first = position.max(batch.base_offset());
+                    assigned.trail.read(batch.partition_leader_epoch(), first);
+                }
                 if visible && batch.last_offset() >= position {
                     for record in batch.records(&mut self.scratch, self.config.limits)? {
                         let record = record?;
                         if record.offset >= position {
-                            hand_on(&batch, &record);
+                            goes_on = hand_on(&batch, &record);
                             count += 1;
                             position = Offset(record.offset.0.saturating_add(1));
                         }
@@ -384,7 +440,8 @@ impl Consumer {
             });
             assigned.position = Position::At(position);
             match outcome {
-                Ok(()) => {}
+                Ok(()) if goes_on => {}
+                Ok(()) => break,
                 // The rest of a cut batch comes with the next fetch, if something came before it.
                 Err(RecordsError::Truncated { .. }) if whole > 0 => break,
                 Err(error) => return Err(ConsumeError::Records { position, error }),

@@ -26,11 +26,33 @@ pub struct Inbound {
     /// Where the bytes that came end.
     end: usize,
     frame_bytes_max: usize,
+    large: Option<LargeFrame>,
 }
 
-/// What is read at once. A larger frame makes the buffer double as its bytes come, so that a
-/// length alone sets nothing aside.
+/// A frame that is read into its own buffer, so that its bytes are not copied again.
+#[derive(Debug)]
+struct LargeFrame {
+    bytes: Vec<u8>,
+    filled: usize,
+    length: usize,
+}
+
+impl LargeFrame {
+    fn space(&mut self) -> &mut [u8] {
+        if self.filled == self.bytes.len() {
+            // It grows with the bytes that have come, and never by its length alone.
+            let size = (self.filled * LARGE_GROWTH).max(4 * READ_BYTES);
+            let size = size.min(self.length);
+            self.bytes.reserve_exact(size - self.filled);
+            self.bytes.resize(size, 0);
+        }
+        &mut self.bytes[self.filled..]
+    }
+}
+
+/// What is read at once. A larger frame gets a buffer of its own.
 const READ_BYTES: usize = 64 << 10;
+const LARGE_GROWTH: usize = 16;
 const LENGTH_BYTES: usize = 4;
 /// A frame holds a correlation id at least.
 const FRAME_BYTES_MIN: i32 = 4;
@@ -43,11 +65,15 @@ impl Inbound {
             start: 0,
             end: 0,
             frame_bytes_max,
+            large: None,
         }
     }
 
     /// Free space, never empty, to be filled from its beginning.
     pub fn space(&mut self) -> &mut [u8] {
+        if let Some(large) = self.large.as_mut().filter(|it| it.filled < it.length) {
+            return large.space();
+        }
         if self.start == self.end {
             self.start = 0;
             self.end = 0;
@@ -72,6 +98,14 @@ impl Inbound {
     /// # Panics
     /// If that is more than the space had.
     pub fn filled(&mut self, count: usize) {
+        if let Some(large) = self.large.as_mut().filter(|it| it.filled < it.length) {
+            assert!(
+                count <= large.bytes.len() - large.filled,
+                "more than the space"
+            );
+            large.filled += count;
+            return;
+        }
         assert!(count <= self.buffer.len() - self.end, "more than the space");
         self.end += count;
     }
@@ -81,6 +115,10 @@ impl Inbound {
     /// # Errors
     /// [`FrameError`]: close the connection.
     pub fn take_frame(&mut self) -> Result<Option<Vec<u8>>, FrameError> {
+        if self.large.is_some() {
+            let whole = self.large.take_if(|it| it.filled == it.length);
+            return Ok(whole.map(|large| large.bytes));
+        }
         let came = self.buffer.get(self.start..self.end).unwrap_or_default();
         let Some((length, rest)) = came.split_first_chunk::<LENGTH_BYTES>() else {
             return Ok(None);
@@ -97,6 +135,15 @@ impl Inbound {
             });
         }
         let Some(frame) = rest.get(..length) else {
+            if length > READ_BYTES {
+                let (bytes, filled) = (rest.to_vec(), rest.len());
+                self.large = Some(LargeFrame {
+                    bytes,
+                    filled,
+                    length,
+                });
+                self.start = self.end;
+            }
             return Ok(None);
         };
         let frame = frame.to_vec();
@@ -172,7 +219,7 @@ mod tests {
         inbound.space()[..4].copy_from_slice(&(90_i32 << 20).to_be_bytes());
         inbound.filled(4);
         assert_eq!(inbound.take_frame(), Ok(None));
-        inbound.space();
+        assert!(inbound.space().len() <= 4 * READ_BYTES);
         assert!(inbound.buffer.len() <= 4 * READ_BYTES);
     }
 }

@@ -2,9 +2,13 @@
 //!
 //! The cores ([`connection`], [`router`], [`producer`], [`consumer`]) are state machines without a
 //! socket or a clock. [`driver`] runs them over a transport; [`blocking`] is that over `std::net`.
+//! Applications use `app`, which runs them in the background. It needs the feature `tokio`.
 
 #![forbid(unsafe_code)]
+#![cfg_attr(not(feature = "tokio"), allow(dead_code, reason = "`app` uses it"))]
 
+#[cfg(feature = "tokio")]
+pub mod app;
 pub mod blocking;
 pub mod category;
 pub mod connection;
@@ -25,10 +29,11 @@ pub mod retry;
 pub mod router;
 pub mod security;
 pub mod share;
+pub mod trace;
 pub mod transactional;
 pub mod versions;
 
 /// The guide's example is compiled with the tests.
-#[cfg(doctest)]
+#[cfg(all(doctest, feature = "tokio"))]
 #[doc = include_str!("../README.md")]
 struct Guide;

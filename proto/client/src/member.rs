@@ -12,6 +12,7 @@ mod consumer;
 mod error;
 pub(crate) mod subscription;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use streambus_proto::ids::TopicId;
@@ -25,6 +26,7 @@ use crate::request::Request;
 use crate::router::Topic;
 pub use assignor::{Assignor, Strategy};
 use classic::ClassicProtocol;
+pub(crate) use commit::bookmarks_request;
 pub use commit::{COMMIT_BY_NAME_LAST, commit_request, commit_result};
 use consumer::ConsumerProtocol;
 pub use error::GroupError;
@@ -35,6 +37,8 @@ const NO_MEMBER: i32 = -1;
 const JOINING: i32 = 0;
 /// The pause after a request that failed.
 const RETRY_PAUSE_MS: u64 = 100;
+/// The time between heartbeats while a rebalance waits for this member.
+const HOLDING_INTERVAL_MS: u64 = 500;
 
 /// Which member of a group commits offsets. The coordinator refuses a member that was replaced.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -175,6 +179,8 @@ type Partitions = BTreeMap<TopicPartition, TopicId>;
 struct Membership {
     config: MemberConfig,
     id: String,
+    /// The name of a static member.
+    instance_id: Option<String>,
     /// The member's epoch, or the generation of a classic group.
     generation: i32,
     /// The partitions that the group wants the member to read.
@@ -197,6 +203,10 @@ enum Protocol {
 }
 
 impl Membership {
+    fn instance_id(&self) -> Option<Cow<'static, str>> {
+        self.instance_id.clone().map(Cow::Owned)
+    }
+
     /// Removes the member's partitions, because the group went on without it.
     fn fence(&mut self) {
         self.generation = JOINING;
@@ -291,6 +301,7 @@ impl Member {
             base: Membership {
                 config,
                 id,
+                instance_id: None,
                 generation: JOINING,
                 assigned: Partitions::new(),
                 owned: Partitions::new(),
@@ -299,6 +310,48 @@ impl Member {
                 paused_until_ms: 0,
             },
             protocol,
+        })
+    }
+
+    /// Makes it a static member (KIP-345). One that returns under this name within the session
+    /// timeout gets its partitions back, and the others notice nothing.
+    #[must_use]
+    pub fn with_instance_id(mut self, instance_id: Option<String>) -> Self {
+        self.base.instance_id = instance_id;
+        self
+    }
+
+    /// Whether the group went on without it, and its next step loses its partitions.
+    pub(crate) fn is_fenced(&self) -> bool {
+        self.base.is_fenced
+    }
+
+    /// The partitions that the next step will revoke.
+    pub(crate) fn revocable(&self) -> Vec<TopicPartition> {
+        let Membership {
+            owned,
+            assigned,
+            is_fenced,
+            ..
+        } = &self.base;
+        let gone = owned
+            .iter()
+            .filter(|(name, id)| !is_fenced && assigned.get(name) != Some(id));
+        gone.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// A heartbeat, if one is due, for an owner that cannot give its partitions up yet.
+    pub(crate) fn keep_alive(&mut self, now_ms: u64) -> Option<GroupRequest> {
+        if now_ms < self.base.due_at_ms.max(self.base.paused_until_ms) {
+            return None;
+        }
+        // A refusal names no time for the next one.
+        self.base.due_at_ms = now_ms + HOLDING_INTERVAL_MS;
+        Some(match &self.protocol {
+            Protocol::Consumer(_) => {
+                GroupRequest::ConsumerHeartbeat(consumer::heartbeat(&self.base))
+            }
+            Protocol::Classic(_) => GroupRequest::Heartbeat(classic::heartbeat(&self.base)),
         })
     }
 
@@ -405,6 +458,8 @@ impl Member {
     pub fn farewell(&self) -> Option<Farewell> {
         match &self.protocol {
             Protocol::Consumer(_) if self.has_joined() => Some(consumer::farewell(&self.base)),
+            // The group keeps the place of a static member until its session ends.
+            Protocol::Classic(_) if self.base.instance_id.is_some() => None,
             // The others wait for a member that has an id, even if it has not joined.
             Protocol::Classic(_) if !self.base.id.is_empty() => Some(classic::farewell(&self.base)),
             _ => None,

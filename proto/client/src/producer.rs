@@ -20,6 +20,9 @@ use streambus_proto::records::{BatchBuilder, Codec, NewRecord, set_producer};
 use crate::partition::TopicPartition;
 use crate::reaction::{Reaction, reaction};
 
+/// A request takes no further batch once it has this size. Brokers accept 100 MiB.
+const REQUEST_BYTES: usize = 4 << 20;
+
 /// How a producer collects and retries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProducerConfig {
@@ -363,6 +366,61 @@ impl Producer {
         sends
     }
 
+    /// Hands out one request for a broker: at most one batch of each partition that it `leads`, the
+    /// oldest first. With `at_once`, batches do not linger.
+    pub(crate) fn take_request(
+        &mut self,
+        (broker, leads): (BrokerId, impl Fn(&TopicPartition) -> bool),
+        at_once: bool,
+        now_ms: u64,
+    ) -> Vec<ReadyBatch> {
+        if self.identity == Identity::Wanted {
+            return Vec::new();
+        }
+        let (identity, mut ready) = (self.identity(), Vec::new());
+        for (partition, queue) in &mut self.queues {
+            if let Some(place) = queue.batches.iter().position(|it| it.in_flight.is_none())
+                && leads(partition)
+                && queue.in_flight_to().is_none_or(|other| other == broker)
+                && queue.due(self.config, at_once, now_ms) > 0
+            {
+                ready.push((partition, queue, place));
+            }
+        }
+        ready.sort_unstable_by_key(|(_, queue, place)| queue.batches[*place].id);
+        let (mut sends, mut request_bytes) = (Vec::new(), 0);
+        for (partition, queue, place) in ready {
+            if request_bytes >= REQUEST_BYTES {
+                break;
+            }
+            let batch = &mut queue.batches[place];
+            let bytes = batch.seal(identity, &mut queue.next_sequence);
+            (batch.in_flight, batch.sendings) = (Some(broker), batch.sendings + 1);
+            self.in_flight += 1;
+            request_bytes += bytes.len();
+            let (batch, partition) = (batch.id, partition.clone());
+            sends.push(ReadyBatch {
+                batch,
+                broker,
+                partition,
+                bytes,
+            });
+        }
+        sends
+    }
+
+    /// Ends the linger of all batches. Returns an id above all of theirs.
+    pub(crate) fn close_batches(&mut self) -> BatchId {
+        self.queues.values_mut().for_each(Queue::close_last);
+        BatchId(self.next_batch)
+    }
+
+    /// The partitions that wait for an answer of this broker.
+    pub(crate) fn in_flight_to(&self, broker: BrokerId) -> impl Iterator<Item = &TopicPartition> {
+        let queues = self.queues.iter();
+        queues.filter_map(move |(name, queue)| (queue.in_flight_to()? == broker).then_some(name))
+    }
+
     /// Whether a batch before one of these has failed since they were handed out. Ask this after
     /// any wait, and report them as lost instead of sending them: a partition that does not know
     /// the producer yet would accept them first.
@@ -472,16 +530,24 @@ impl Producer {
     /// When to call [`Producer::take_ready`] or [`Producer::expire`] next if no answer comes
     /// before; `None` if nothing waits.
     pub fn wake_at_ms(&self) -> Option<u64> {
-        let waiting = self.queues.values().filter_map(|queue| {
+        self.wake_for(|_| true)
+    }
+
+    /// As [`Producer::wake_at_ms`], for some partitions.
+    pub(crate) fn wake_for(&self, counts: impl Fn(&TopicPartition) -> bool) -> Option<u64> {
+        let waiting = self.queues.iter().filter_map(|(partition, queue)| {
             let batch = queue
                 .batches
                 .iter()
-                .find(|batch| batch.in_flight.is_none())?;
+                .find(|batch| batch.in_flight.is_none())
+                .filter(|_| counts(partition))?;
             let due = match batch.content {
                 Content::Open(_) => batch.created_ms + self.config.linger_ms,
                 Content::Closed(_) | Content::Sealed(_) => 0,
             };
-            let expiry = batch.created_ms + self.config.delivery_timeout_ms;
+            let expiry = batch
+                .created_ms
+                .saturating_add(self.config.delivery_timeout_ms);
             Some(due.max(queue.paused_until_ms).min(expiry))
         });
         waiting.min()

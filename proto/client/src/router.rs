@@ -132,6 +132,16 @@ impl Router {
         self.brokers.values()
     }
 
+    /// What it knows besides topics.
+    pub(crate) fn brokers_only(&self) -> ClusterView {
+        ClusterView {
+            cluster_id: self.cluster_id.clone(),
+            controller: self.controller,
+            brokers: self.brokers().cloned().collect(),
+            topics: Vec::new(),
+        }
+    }
+
     /// A broker by its id.
     pub fn broker(&self, id: BrokerId) -> Option<&Broker> {
         self.brokers.get(&id)

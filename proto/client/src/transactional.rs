@@ -19,6 +19,7 @@ use streambus_proto::messages::{
 };
 use streambus_proto::wire::Array;
 
+use crate::consumer::Bookmark;
 use crate::member::GroupMetadata;
 use crate::partition::TopicPartition;
 use crate::reaction::{Reaction, reaction};
@@ -140,7 +141,7 @@ struct Participants {
     /// Partitions that the coordinator does not know yet. Stays empty with V2.
     new_partitions: BTreeSet<TopicPartition>,
     /// Offsets that are not committed yet.
-    offsets: Option<(GroupMetadata, BTreeMap<TopicPartition, Offset>)>,
+    offsets: Option<(GroupMetadata, BTreeMap<TopicPartition, Bookmark>)>,
 }
 
 impl Participants {
@@ -172,14 +173,14 @@ impl Participants {
 }
 
 fn topics_to_commit(
-    offsets: &BTreeMap<TopicPartition, Offset>,
+    offsets: &BTreeMap<TopicPartition, Bookmark>,
 ) -> Array<'_, TxnOffsetCommitRequestTopic<'_>> {
-    let partitions = offsets.iter().map(|(partition, offset)| {
+    let partitions = offsets.iter().map(|(partition, bookmark)| {
         let committed = TxnOffsetCommitRequestPartition {
             partition_index: partition.index,
-            committed_offset: offset.0,
+            committed_offset: bookmark.offset().0,
+            committed_leader_epoch: bookmark.committed_epoch().map_or(-1, |epoch| epoch.0),
             committed_metadata: Some("".into()),
-            ..Default::default()
         };
         (partition, committed)
     });
@@ -297,6 +298,19 @@ impl Transactions {
         group: GroupMetadata,
         offsets: BTreeMap<TopicPartition, Offset>,
     ) -> Result<(), TransactionError> {
+        let bookmark = |(partition, offset)| (partition, Bookmark::new(offset, None));
+        self.commit_bookmarks(group, offsets.into_iter().map(bookmark).collect())
+    }
+
+    /// As [`Transactions::commit_offsets`], with leader epochs.
+    ///
+    /// # Errors
+    /// [`TransactionError`], but never [`TransactionError::Retriable`].
+    pub fn commit_bookmarks(
+        &mut self,
+        group: GroupMetadata,
+        offsets: BTreeMap<TopicPartition, Bookmark>,
+    ) -> Result<(), TransactionError> {
         self.check_open()?;
         self.participants.have_begun |= self.version == TransactionVersion::V2;
         self.participants.offsets = Some((group, offsets));
@@ -324,6 +338,13 @@ impl Transactions {
         }
     }
 
+    /// Lets an open transaction only be aborted, although nothing has failed.
+    pub(crate) fn doom(&mut self) {
+        if self.stage == TransactionStage::Open {
+            self.stage = TransactionStage::Failed(ErrorCode::TransactionAbortable);
+        }
+    }
+
     fn fail(&mut self, code: ErrorCode) {
         self.stage = TransactionStage::Failed(code);
         self.spend_epoch();
@@ -335,7 +356,7 @@ impl Transactions {
         self.spend_epoch();
     }
 
-    fn commits_now(&self) -> bool {
+    pub(crate) fn commits_now(&self) -> bool {
         self.stage == TransactionStage::Committing && self.step() == Some(TransactionStep::End)
     }
 

@@ -27,6 +27,9 @@ pub(crate) struct Checkpoint {
     /// For the sources on other workers, from plan version 2 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) time: Option<SourceTime>,
+    /// That of the record before the offset, from cluster version 4 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) leader_epoch: Option<i32>,
 }
 
 /// How far a source has come in event time.
@@ -111,6 +114,11 @@ mod tests {
         let timed = golden.replace("}}", r#"},"time":{"watermark_ms":5,"is_idle":true}}"#);
         let checkpoint: Checkpoint = serde_json::from_str(&timed).unwrap();
         assert_eq!(serde_json::to_string(&checkpoint).unwrap(), timed);
+        assert_eq!(checkpoint.leader_epoch, None);
+        let newest = golden.replace("}}", r#"},"leader_epoch":4}"#);
+        let checkpoint: Checkpoint = serde_json::from_str(&newest).unwrap();
+        assert_eq!(checkpoint.leader_epoch, Some(4));
+        assert_eq!(serde_json::to_string(&checkpoint).unwrap(), newest);
         assert_eq!(checkpoint_key(258), [0, 0, 1, 2, 0]);
         let mut key = vec![9];
         write_state_key(258, b"k", &mut key);

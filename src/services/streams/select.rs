@@ -325,7 +325,7 @@ impl Select {
         engine.flush(now, &is_at_end, output)
     }
 
-    /// Fetches once from each leader.
+    /// Polls once.
     async fn fetch(&mut self, consumer: &mut AsyncConsumer<'_>) -> Result<()> {
         consumer.set_bounds(FetchBounds {
             wait_ms_max: self.stuck_since.map_or(0, |_| TAIL_WAIT_MS),
@@ -345,6 +345,14 @@ impl Select {
             }
         }))
         .await?;
+        if let Some(truncation) = consumer
+            .take_truncations()
+            .pop()
+            .filter(|_| self.plan.is_stateful())
+        {
+            let why = format!("{truncation}, and the result counts them; run the statement again");
+            return Err(RefusalKind::Conflict.because(why));
+        }
         let quiet = self.open.iter().filter(|(partition, (next, _))| {
             consumer.position(partition).is_none_or(|now| now == *next)
         });

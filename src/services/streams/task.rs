@@ -5,6 +5,7 @@
 //! task has a consumer of its own, so a quiet partition delays no other.
 
 mod pace;
+mod position;
 mod rejections;
 mod running;
 
@@ -180,6 +181,7 @@ async fn find_position(
         offset: start.unwrap_or(if spec.is_source(spec.stage) { first } else { 0 }),
         totals: Totals::default(),
         time: None,
+        leader_epoch: None,
     });
     if checkpoint.offset < first {
         let (from, to) = (checkpoint.offset, first - 1);
@@ -192,7 +194,7 @@ async fn find_position(
         }
         let notice = json!({"reason": "expired", "detail": lost, "topic": &**topic, "partition": index, "offset": from});
         outlets.notices.push(notice.to_string());
-        checkpoint.offset = first;
+        (checkpoint.offset, checkpoint.leader_epoch) = (first, None);
     }
     Ok(checkpoint)
 }

@@ -199,7 +199,7 @@ pub(super) struct Scan {
     pub(super) scanned_bytes: usize,
 }
 
-/// The outcome of one fetch from each leader.
+/// The outcome of one poll.
 pub(super) struct Round {
     pub(super) records: Vec<RecordView>,
     pub(super) bytes: usize,
@@ -274,7 +274,7 @@ impl Scan {
     }
 
     /// The partitions that it reads, with their next offsets.
-    fn places(&self) -> impl Iterator<Item = (TopicPartition, Offset)> {
+    pub(super) fn places(&self) -> impl Iterator<Item = (TopicPartition, Offset)> {
         let read = self
             .cursor
             .offsets

@@ -27,7 +27,7 @@ use crate::{ApiError, Routes};
 
 /// A tail ends before the server closes its connection. Then its caller logs in again.
 const DURATION_MS_MAX: u64 = 300_000;
-/// How long a fetch waits. A round waits for all leaders, so this is the delay of a record.
+/// How long a fetch waits, and so how soon a tail notices that its caller has gone.
 const WAIT_MS: i32 = 200;
 /// How often an event without records shows that the tail lives, and how far it has searched.
 const SIGN_EVERY: Duration = Duration::from_secs(5);
@@ -90,7 +90,7 @@ impl Tail {
     async fn follow(mut self) -> Result<(), ApiError> {
         let connect = || self.session.api.reads.clients.connect(&self.session.caller);
         let (mut reader, mut checker) = (connect().await?, connect().await?);
-        let began = Instant::now();
+        let (began, mut bookmarks) = (Instant::now(), Vec::new());
         loop {
             let topic = self.check(&mut checker).await?;
             self.scan.widen(&topic);
@@ -99,6 +99,10 @@ impl Tail {
                 return Ok(());
             }
             let mut consumer = self.scan.consumer(&mut reader, WAIT_MS).await?;
+            // The cursor has no leader epochs.
+            for (partition, bookmark) in bookmarks.drain(..) {
+                consumer.assign_at(partition, bookmark);
+            }
             let looked = Instant::now();
             while looked.elapsed() < SIGN_EVERY && began.elapsed() < self.duration {
                 let records = self.scan.round(&mut consumer, RECORDS_MAX).await?.records;
@@ -110,6 +114,10 @@ impl Tail {
                     return Ok(());
                 }
             }
+            let places = self.scan.places();
+            bookmarks.extend(
+                places.filter_map(|(one, _)| Some((one.clone(), consumer.bookmark(&one)?))),
+            );
         }
     }
 }

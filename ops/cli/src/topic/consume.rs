@@ -24,7 +24,7 @@ use super::codecs::{DecodedRecord, RecordDecoder, subject_prefix};
 use super::consume_group::Membership;
 use super::consume_share::{SPOOL_BYTES, ShareMembership, acknowledgement};
 use super::layout::Layout;
-use super::outages::{Outages, note_held_back, note_open_transactions};
+use super::outages::{Outages, note_held_back, note_open_transactions, note_truncations};
 use super::separator::Separator;
 use super::span::{Span, chosen_partitions, in_file, offsets_at};
 use crate::connect::{BRIEF_PATIENCE, connect};
@@ -435,6 +435,7 @@ impl Consume {
             let before = printer.printed;
             consumer.poll(&mut |partition, _, record| printer.take(partition, record))?;
             printer.flush();
+            note_truncations(consumer.take_truncations(), progress);
             progress.advance(printer.printed - before);
         }
     }

@@ -8,13 +8,13 @@ use streambus_client::blocking::{Client, GroupConsumer};
 use streambus_client::consumer::{ConsumerConfig, Start};
 use streambus_client::error::ClientError;
 use streambus_client::gathered::Gap;
+use streambus_client::member::GroupError;
 use streambus_client::partition::TopicPartition;
-use streambus_proto::error_code::ErrorCode;
 use streambus_terminal::interrupt::stop_flag;
 use streambus_terminal::progress::Progress;
 
 use super::consume::Printer;
-use super::outages::Outages;
+use super::outages::{Outages, note_truncations};
 use crate::CliError;
 
 /// After this time without partitions, the member says why it prints nothing. Longer than a
@@ -91,6 +91,7 @@ impl Membership<'_> {
             let before = printer.printed;
             consumer.poll(&mut |partition, _, record| printer.take(partition, record))?;
             let printed_to = printer.flush();
+            note_truncations(consumer.take_truncations(), progress);
             if !printed_to.is_empty() {
                 match consumer.commit(&printed_to) {
                     Err(error) if is_fenced(&error) => progress.say(
@@ -109,11 +110,5 @@ impl Membership<'_> {
 /// Whether the group refuses the offsets because it has removed this member. This happens if a
 /// pager blocks the output.
 fn is_fenced(error: &ClientError) -> bool {
-    let ClientError::Refused { refusal, .. } = error else {
-        return false;
-    };
-    matches!(
-        refusal.code,
-        ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch | ErrorCode::StaleMemberEpoch
-    )
+    matches!(error, ClientError::Group(GroupError::Fenced(_)))
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use streambus_client::blocking::Client;
-use streambus_client::consumer::Isolation;
+use streambus_client::consumer::{Isolation, Truncation};
 use streambus_client::gathered::Gap;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
@@ -73,6 +73,14 @@ impl Outages {
     /// Whether a command with an end has waited long enough for a partition.
     pub(super) fn is_lost(&self, partition: &TopicPartition) -> bool {
         self.failures.get(partition) >= Some(&LOOKS_TO_GIVE_UP)
+    }
+}
+
+pub(super) fn note_truncations(truncations: Vec<Truncation>, progress: &Progress) {
+    for truncation in truncations {
+        progress.say(&format!(
+            "{truncation}; the records that replace them follow"
+        ));
     }
 }
 

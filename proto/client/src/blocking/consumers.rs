@@ -7,7 +7,7 @@ use streambus_proto::ids::Offset;
 use streambus_proto::records::{BatchView, Record};
 
 use super::{Client, FetchBounds, RebalanceListener, finish};
-use crate::consumer::{ConsumerConfig, Start};
+use crate::consumer::{Bookmark, ConsumerConfig, Start, Truncation};
 use crate::driver::{AsyncConsumer, AsyncGroupConsumer};
 use crate::error::ClientError;
 use crate::member::{GroupMetadata, MemberConfig, Strategy};
@@ -113,10 +113,13 @@ impl BlockingConsumer<'_> {
 
     blocking! { AsyncConsumer:
         change fn assign(partition: TopicPartition, start: Start);
+        change fn assign_at(partition: TopicPartition, bookmark: Bookmark);
         change fn unassign(partition: &TopicPartition);
         change fn pause(partition: &TopicPartition);
         change fn resume(partition: &TopicPartition);
         look fn position(partition: &TopicPartition) -> Option<Offset>;
+        look fn bookmark(partition: &TopicPartition) -> Option<Bookmark>;
+        change fn take_truncations() -> Vec<Truncation>;
         look fn at_end() -> bool;
     }
 }
@@ -202,6 +205,8 @@ impl<'c> GroupConsumer<'c> {
     blocking! { AsyncGroupConsumer:
         look fn partitions() -> impl Iterator<Item = &TopicPartition>;
         look fn position(partition: &TopicPartition) -> Option<Offset>;
+        look fn bookmark(partition: &TopicPartition) -> Option<Bookmark>;
+        change fn take_truncations() -> Vec<Truncation>;
         change fn seek(partition: &TopicPartition, start: Start);
         change fn pause(partition: &TopicPartition);
         change fn resume(partition: &TopicPartition);

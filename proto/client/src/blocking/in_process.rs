@@ -134,4 +134,8 @@ impl Stream for BlockingChannel {
             Poll::Pending => Ok(None),
         }
     }
+
+    fn set_write_timeout(&mut self, timeout: Duration) {
+        self.write_timeout = timeout;
+    }
 }

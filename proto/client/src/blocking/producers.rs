@@ -7,6 +7,7 @@ use streambus_proto::ids::Offset;
 use streambus_proto::records::NewRecord;
 
 use super::{Acks, Client, finish};
+use crate::consumer::Bookmark;
 use crate::driver::{AsyncProducer, AsyncTransactionalProducer};
 use crate::error::ClientError;
 use crate::member::GroupMetadata;
@@ -85,6 +86,9 @@ impl TransactionalProducer<'_> {
         ) -> Result<(), ClientError>;
         wait fn send_offsets(
             group: GroupMetadata, offsets: BTreeMap<TopicPartition, Offset>
+        ) -> Result<(), ClientError>;
+        wait fn send_bookmarks(
+            group: GroupMetadata, bookmarks: BTreeMap<TopicPartition, Bookmark>
         ) -> Result<(), ClientError>;
         wait fn flush() -> Result<(), ClientError>;
         wait fn commit() -> Result<(), ClientError>;

@@ -297,6 +297,59 @@ fn producers_that_are_dropped_leave_a_bounded_trace() {
 }
 
 #[test]
+fn a_flush_reports_each_failure_once_however_much_follows() {
+    let (listener, address) = listen();
+    let script = move |header: &RequestHeader<'_>, _: &[u8]| match api(header) {
+        ApiKey::ApiVersions => versions(header),
+        ApiKey::Metadata => metadata(header, &[address], 1, 0),
+        _ => produced(header, ErrorCode::MessageTooLarge, -1, -1),
+    };
+    serve(listener, Box::new(script));
+    let mut client = Client::connect(&address.to_string(), ClientConfig::default()).unwrap();
+    let config = ProducerConfig {
+        idempotent: false,
+        ..ProducerConfig::default()
+    };
+    let (mut producer, partition) = (
+        client.as_async().producer(config),
+        TopicPartition::new("t", 0),
+    );
+    finish(producer.send(&partition, None, b"v")).unwrap();
+    assert!(finish(producer.flush()).is_err());
+    finish(producer.flush()).unwrap();
+    let mut stored = producer.take_delivered().next().unwrap();
+    stored.result = Ok(None);
+    finish(producer.send(&partition, None, b"v")).unwrap();
+    while !producer.is_idle() {
+        finish(producer.turn_within(true, Duration::from_millis(10))).unwrap();
+    }
+    producer.delivered(std::iter::repeat_n(stored, 100_001));
+    assert!(producer.take_delivered().all(|end| end.result.is_ok()));
+    assert!(finish(producer.flush()).is_err());
+}
+
+#[test]
+fn a_frozen_broker_is_left_for_another() {
+    // Proves it for the connection that is open, and for the first address of a new client.
+    let ((frozen, first), (sound, second)) = (listen(), listen());
+    let is_frozen = Arc::new(AtomicBool::new(false));
+    for (listener, stops) in [(frozen, Arc::clone(&is_frozen)), (sound, Arc::default())] {
+        let script = move |header: &RequestHeader<'_>, _: &[u8]| match api(header) {
+            _ if stops.load(Ordering::Relaxed) => Deed::Silence,
+            ApiKey::ApiVersions => versions(header),
+            _ => metadata(header, &[first, second], 2, 0),
+        };
+        serve(listener, Box::new(script));
+    }
+    let mut client = Client::connect(&first.to_string(), impatient(60_000)).unwrap();
+    is_frozen.store(true, Ordering::Relaxed);
+    let began = std::time::Instant::now();
+    client.metadata(Some(&["t"])).unwrap();
+    Client::connect(&format!("{first},{second}"), impatient(60_000)).unwrap();
+    assert!(began.elapsed() < Duration::from_mins(1));
+}
+
+#[test]
 fn a_broker_that_does_not_know_our_version_is_asked_in_its_own() {
     // An old broker answers an unknown version of ApiVersions in version 0: ask again so.
     let (listener, address) = listen();

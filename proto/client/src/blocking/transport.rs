@@ -1,10 +1,15 @@
 //! TCP that blocks, with a deadline on everything. Its futures are ready when first polled.
 
-use std::io::{ErrorKind, IoSlice, Read, Write};
+use std::io::{IoSlice, Read, Write};
 use std::net::{Shutdown, TcpStream, ToSocketAddrs};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use crate::driver::transport::{Pending, Stream, Transport, TransportError, arrived, moved};
+use rustix::event::PollFlags;
+use rustix::fd::AsFd;
+
+use crate::driver::transport::{
+    Pending, Readiness, Stream, Transport, TransportError, arrived, await_sockets,
+};
 
 /// The transport of the blocking client.
 #[derive(Debug)]
@@ -27,10 +32,11 @@ impl Transport for BlockingTcp {
     }
 }
 
-/// A connected stream.
+/// A connected stream. Its socket never blocks, so a look for answers is one system call.
 #[derive(Debug)]
 struct BlockingStream {
     stream: TcpStream,
+    write_timeout: Duration,
 }
 
 /// The kernel takes no zero timeout: this is the shortest.
@@ -53,10 +59,11 @@ impl BlockingStream {
             match TcpStream::connect_timeout(&address, timeout.max(TIMEOUT_MIN)) {
                 Ok(stream) => {
                     stream.set_nodelay(true).map_err(TransportError::Io)?;
-                    stream
-                        .set_write_timeout(Some(timeout.max(TIMEOUT_MIN)))
-                        .map_err(TransportError::Io)?;
-                    return Ok(BlockingStream { stream });
+                    stream.set_nonblocking(true).map_err(TransportError::Io)?;
+                    return Ok(BlockingStream {
+                        stream,
+                        write_timeout: timeout.max(TIMEOUT_MIN),
+                    });
                 }
                 Err(cause) => last = Some(cause),
             }
@@ -76,16 +83,14 @@ impl BlockingStream {
         let mut left = slices.as_mut_slice();
         // Empty parts at the front would make a complete write look like one of nothing.
         IoSlice::advance_slices(&mut left, 0);
+        let mut advanced = Instant::now();
         while !left.is_empty() {
-            let batch = left.len().min(PARTS_MAX);
-            match self
-                .stream
-                .write_vectored(left.get(..batch).unwrap_or_default())
-            {
-                Ok(0) => return Err(TransportError::Closed),
-                Ok(count) => IoSlice::advance_slices(&mut left, count),
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) => return Err(moved(error)),
+            let some = &left[..left.len().min(PARTS_MAX)];
+            if let Some(count) = arrived(self.stream.write_vectored(some))? {
+                IoSlice::advance_slices(&mut left, count);
+                advanced = Instant::now();
+            } else {
+                self.wait(PollFlags::OUT, advanced, self.write_timeout)?;
             }
         }
         Ok(())
@@ -93,17 +98,25 @@ impl BlockingStream {
 
     /// Reads what there is, waiting for `wait` at most. Never returns 0.
     fn read_within(&mut self, space: &mut [u8], wait: Duration) -> Result<usize, TransportError> {
-        self.stream
-            .set_read_timeout(Some(wait.max(TIMEOUT_MIN)))
-            .map_err(TransportError::Io)?;
+        let began = Instant::now();
         loop {
-            match self.stream.read(space) {
-                Ok(0) => return Err(TransportError::Closed),
-                Ok(count) => return Ok(count),
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) => return Err(moved(error)),
+            if let Some(count) = self.read_arrived(space)? {
+                return Ok(count);
             }
+            self.wait(PollFlags::IN, began, wait.max(TIMEOUT_MIN))?;
         }
+    }
+
+    fn wait(
+        &self,
+        wanted: PollFlags,
+        since: Instant,
+        wait: Duration,
+    ) -> Result<(), TransportError> {
+        let left = wait.checked_sub(since.elapsed());
+        let left = left.ok_or(TransportError::TimedOut)?;
+        await_sockets(&[self.stream.as_fd()], wanted, left);
+        Ok(())
     }
 }
 
@@ -121,14 +134,15 @@ impl Stream for BlockingStream {
     }
 
     fn read_arrived(&mut self, space: &mut [u8]) -> Result<Option<usize>, TransportError> {
-        self.stream
-            .set_nonblocking(true)
-            .map_err(TransportError::Io)?;
-        let read = self.stream.read(space);
-        self.stream
-            .set_nonblocking(false)
-            .map_err(TransportError::Io)?;
-        arrived(read)
+        arrived(self.stream.read(space))
+    }
+
+    fn readiness(&self) -> Readiness<'_> {
+        Readiness::Socket(self.stream.as_fd())
+    }
+
+    fn set_write_timeout(&mut self, timeout: Duration) {
+        self.write_timeout = timeout.max(TIMEOUT_MIN);
     }
 }
 

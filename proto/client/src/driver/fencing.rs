@@ -8,16 +8,16 @@ use streambus_proto::ids::BrokerId;
 use streambus_proto::messages::metadata_request::MetadataRequest;
 
 use super::link::Link;
-use super::{AsyncClient, TransportError, metadata_request};
+use super::{AsyncClient, Pending, TransportError, metadata_request};
 use crate::connection::Answer;
 use crate::error::ClientError;
 use crate::router::cluster_view;
 
 /// After each silence of this length, the cluster is asked. It has as long for its answer.
-const SILENCE_MS: u64 = 1_000;
+pub(crate) const SILENCE_MS: u64 = 1_000;
 
-/// Whether a request changes nothing, and a sound broker answers it at once.
-pub(super) fn is_question(key: ApiKey) -> bool {
+/// Whether a sound broker answers a request soon, and the sender can cope with a lost answer.
+pub(super) fn may_be_abandoned(key: ApiKey) -> bool {
     matches!(
         key,
         ApiKey::Metadata
@@ -34,18 +34,32 @@ pub(super) fn is_question(key: ApiKey) -> bool {
             | ApiKey::DescribeProducers
             | ApiKey::ListTransactions
             | ApiKey::DescribeTransactions
+            | ApiKey::Fetch
+            | ApiKey::OffsetForLeaderEpoch
+            | ApiKey::OffsetCommit
+            | ApiKey::LeaveGroup
+            | ApiKey::ConsumerGroupHeartbeat
+            | ApiKey::ShareGroupHeartbeat
+            | ApiKey::InitProducerId
+            | ApiKey::AddPartitionsToTxn
+            | ApiKey::AddOffsetsToTxn
+            | ApiKey::TxnOffsetCommit
+            | ApiKey::EndTxn
     )
 }
 
 impl AsyncClient {
-    /// Waits for the answer to a [question](is_question) that was just sent.
+    /// Waits for the answer to a request that was just sent, and that asks to wait for `wait_ms`.
     pub(super) async fn answer_unless_fenced(
         &mut self,
         broker: BrokerId,
         id: i32,
+        wait_ms: u64,
     ) -> Result<Answer, ClientError> {
         let mut link = self.links.remove(&broker).expect("it has just sent");
-        let awaited = self.await_unless_fenced(broker, &mut link, id).await;
+        let awaited = self
+            .await_unless_fenced(broker, &mut link, id, wait_ms)
+            .await;
         awaited.inspect_err(|_| self.router.suspect())?;
         self.links.entry(broker).or_insert(link).answer(id).await
     }
@@ -56,17 +70,46 @@ impl AsyncClient {
         broker: BrokerId,
         link: &mut Link,
         id: i32,
+        wait_ms: u64,
     ) -> Result<(), ClientError> {
+        let mut silence_ms = wait_ms + link.silence_ms();
         // The other brokers of a frozen node then fail at once.
         while self.router.broker(broker).is_some() {
-            if link.is_answered_within(id, SILENCE_MS).await? {
+            if link.is_answered_within(id, silence_ms).await? {
                 return Ok(());
             }
-            if let Some(first) = self.first.take() {
-                self.first = Box::pin(self.learn_brokers(first)).await;
+            silence_ms = SILENCE_MS;
+            if self.has_left(broker).await && link.is_answered_within(id, 0).await? {
+                return Ok(());
             }
         }
         Err(TransportError::TimedOut.into())
+    }
+
+    /// Asks another broker whether a silent one has left the cluster.
+    pub(super) fn has_left(&mut self, broker: BrokerId) -> Pending<'_, bool> {
+        Box::pin(async move {
+            let Some(silent) = self.router.broker(broker) else {
+                return true;
+            };
+            let silent = (silent.host.clone(), silent.port);
+            let mut first = self.first.take_if(|first| *first.address() != silent);
+            if first.is_none() {
+                let mut others = self.addresses();
+                others.retain(|other| *other != silent);
+                first = self.link_in_a_hurry(&mut others).await.ok();
+            }
+            if let Some(first) = first {
+                let address = first.address().clone();
+                match self.learn_brokers(first).await {
+                    // A client stays with the broker that it has connected to, while that is there.
+                    Some(_) if self.first.is_some() && self.router.broker(broker).is_some() => {}
+                    Some(answering) => self.first = Some(answering),
+                    None => self.note_silent(address),
+                }
+            }
+            self.router.broker(broker).is_none()
+        })
     }
 
     /// Returns the link if it has answered. It may lead to the frozen node too.

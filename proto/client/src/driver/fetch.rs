@@ -4,19 +4,23 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{BrokerId, LeaderEpoch, Offset, ProducerId, TopicId};
-use streambus_proto::messages::FetchRequest;
 use streambus_proto::messages::fetch_request::{FetchPartition, FetchTopic};
 use streambus_proto::messages::fetch_response::PartitionData;
+use streambus_proto::messages::{FetchRequest, FetchResponse};
 use streambus_proto::records::{BatchView, Batches, Record, RecordsError};
 
+use super::placing::Finding;
 use super::{AsyncClient, FetchBounds};
 use crate::consumer::{
-    AbortedTransaction, ConsumeError, Consumer, ConsumerConfig, FetchedPartition, Isolation, Start,
+    AbortedTransaction, CheckedPosition, ConsumeError, Consumer, ConsumerConfig, FetchedPartition,
+    Isolation, Start,
 };
 use crate::error::{ClientError, Refusal, refusal};
 use crate::partition::TopicPartition;
 use crate::request::Reply;
+use crate::router::Router;
 
 /// From this version on, an answer names topics by their ids.
 const BY_ID_FROM: i16 = 13;
@@ -32,6 +36,68 @@ pub struct FetchPosition {
     pub leader_epoch: Option<LeaderEpoch>,
     /// The first offset that is wanted.
     pub offset: Offset,
+}
+
+impl FetchPosition {
+    pub(crate) fn of((partition, offset, leadership): CheckedPosition) -> FetchPosition {
+        FetchPosition {
+            partition,
+            topic_id: leadership.topic,
+            leader_epoch: Some(leadership.epoch).filter(|epoch| epoch.0 >= 0),
+            offset,
+        }
+    }
+}
+
+/// The partitions of a fetch whose answers are still wanted, with the ids of their topics.
+pub(crate) type AskedPartitions = BTreeMap<TopicPartition, TopicId>;
+
+pub(crate) fn asked_for(positions: &[FetchPosition]) -> AskedPartitions {
+    let asked = positions.iter();
+    asked
+        .map(|one| (one.partition.clone(), one.topic_id))
+        .collect()
+}
+
+/// Takes the partitions that an answer has out of `asked`, and returns them with their parts.
+pub(crate) fn answered<'f>(
+    answer: &FetchResponse<'f>,
+    asked: &mut AskedPartitions,
+) -> Vec<(TopicPartition, PartitionData<'f>)> {
+    let mut parts = Vec::new();
+    for topic in &answer.responses {
+        let is_it = |(partition, id): &(&TopicPartition, &TopicId)| match topic.topic_id {
+            TopicId::ZERO => *partition.topic == *topic.topic,
+            named => named == **id,
+        };
+        let Some((known, _)) = asked.iter().find(is_it) else {
+            continue;
+        };
+        let known = Arc::clone(&known.topic);
+        for data in &topic.partitions {
+            let partition = TopicPartition::new(Arc::clone(&known), data.partition_index);
+            if asked.remove(&partition).is_some() {
+                parts.push((partition, data));
+            }
+        }
+    }
+    parts
+}
+
+/// Tells a consumer and its router that a partition was refused.
+pub(crate) fn refused(
+    partition: &TopicPartition,
+    data: &PartitionData<'_>,
+    (core, router): (&mut Consumer, &mut Router),
+    now_ms: u64,
+) -> Result<(), ClientError> {
+    let hint = &data.current_leader;
+    let (leader, epoch) = (BrokerId(hint.leader_id), LeaderEpoch(hint.leader_epoch));
+    if hint.leader_id >= 0 && router.heed(partition, leader, epoch) {
+        core.release(partition);
+        return Ok(());
+    }
+    Finding::Refused(ErrorCode::from_i16(data.error_code)).apply(partition, (core, router), now_ms)
 }
 
 /// What a fetch brings for one partition. It shares the answer's buffer, and copies nothing.
@@ -156,7 +222,11 @@ impl AsyncClient {
         bounds: FetchBounds,
     ) -> Result<Vec<FetchOutcome>, ClientError> {
         let request = fetch_request(positions, isolation, bounds);
-        let reply = Arc::new(self.call(broker, &request).await?);
+        let wait_ms = bounds.wait_ms();
+        let reply = Arc::new(
+            self.call_waiting(broker, i16::MAX, &request, wait_ms)
+                .await?,
+        );
         let answer = reply.read()?;
         if let Some(link) = broker.map_or(self.first.as_mut(), |id| self.links.get_mut(&id)) {
             link.throttled(answer.throttle_time_ms);
@@ -259,7 +329,7 @@ fn batches(
     })
 }
 
-pub(super) fn aborted(data: &PartitionData<'_>) -> Vec<AbortedTransaction> {
+pub(crate) fn aborted(data: &PartitionData<'_>) -> Vec<AbortedTransaction> {
     let all = data.aborted_transactions.iter().flatten();
     all.map(|begun| AbortedTransaction {
         first_offset: Offset(begun.first_offset),
@@ -268,7 +338,7 @@ pub(super) fn aborted(data: &PartitionData<'_>) -> Vec<AbortedTransaction> {
     .collect()
 }
 
-pub(super) fn readable_until(data: &PartitionData<'_>, isolation: Isolation) -> Offset {
+pub(crate) fn readable_until(data: &PartitionData<'_>, isolation: Isolation) -> Offset {
     match isolation {
         Isolation::ReadUncommitted => Offset(data.high_watermark),
         Isolation::ReadCommitted => Offset(data.last_stable_offset),

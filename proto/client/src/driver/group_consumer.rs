@@ -11,14 +11,15 @@ use streambus_proto::records::{BatchView, Record};
 
 use super::linked_member::LinkedMember;
 use super::{AsyncClient, AsyncConsumer};
-use crate::consumer::{ConsumerConfig, Start};
+use crate::consumer::{Bookmark, ConsumerConfig, Start, Truncation};
 use crate::error::ClientError;
 use crate::member::{
     COMMIT_BY_NAME_LAST, GroupError, GroupMetadata, Member, MemberConfig, Step, Strategy,
-    Subscription, commit_request, commit_result,
+    Subscription, bookmarks_request, commit_result,
 };
 use crate::partition::TopicPartition;
 use crate::reaction::{Reaction, reaction};
+use crate::request::Reply;
 use crate::router::CoordinatorOf;
 
 /// Commits that nobody waits for, at most. Further ones wait for the first.
@@ -53,6 +54,8 @@ impl RebalanceListener for () {}
 /// A commit that nobody waits for.
 struct AsyncCommit {
     broker: BrokerId,
+    /// That of its link.
+    serial: u64,
     correlation_id: i32,
 }
 
@@ -180,6 +183,31 @@ impl<'c, L: RebalanceListener> AsyncGroupConsumer<'c, L> {
         self.consumer.position(partition)
     }
 
+    /// See [`AsyncConsumer::bookmark`].
+    pub fn bookmark(&self, partition: &TopicPartition) -> Option<Bookmark> {
+        self.consumer.bookmark(partition)
+    }
+
+    /// See [`AsyncConsumer::take_truncations`].
+    pub fn take_truncations(&mut self) -> Vec<Truncation> {
+        self.consumer.take_truncations()
+    }
+
+    /// Offsets with the leader epochs of the records before them.
+    fn bookmarks(
+        &self,
+        offsets: &BTreeMap<TopicPartition, Offset>,
+    ) -> BTreeMap<TopicPartition, Bookmark> {
+        let bookmark = |(partition, offset): (&TopicPartition, &Offset)| {
+            let read = self.bookmark(partition).map(|read| read.at(*offset));
+            (
+                partition.clone(),
+                read.unwrap_or_else(|| Bookmark::new(*offset, None)),
+            )
+        };
+        offsets.iter().map(bookmark).collect()
+    }
+
     /// Moves to another place in a partition that it reads.
     pub fn seek(&mut self, partition: &TopicPartition, start: Start) {
         if self.unplaced.remove(partition) || self.partitions().any(|own| own == partition) {
@@ -245,15 +273,7 @@ impl<'c, L: RebalanceListener> AsyncGroupConsumer<'c, L> {
             match self.linked.member.next(client.now_ms()) {
                 Step::Wait(_) => return Ok(()),
                 Step::Ask(request) => self.linked.ask(client, request).await?,
-                Step::LookUp(topics) => {
-                    let topics = topics
-                        .as_ref()
-                        .map(|names| names.iter().map(String::as_str));
-                    let topics: Option<Vec<&str>> = topics.map(Iterator::collect);
-                    let view = client.refresh(topics.as_deref()).await?;
-                    let now_ms = client.now_ms();
-                    self.linked.member.learn(view.topics.iter(), now_ms);
-                }
+                Step::LookUp(topics) => self.linked.look_up(client, topics).await?,
                 Step::Revoke(partitions) => self.revoke(&partitions).await,
                 Step::Lose(partitions) => {
                     self.remove(&partitions);
@@ -290,14 +310,14 @@ impl<'c, L: RebalanceListener> AsyncGroupConsumer<'c, L> {
         }
         // Whoever had them before may have a transaction open that moves the offsets.
         let client = &mut *self.consumer.client;
-        let committed = client
-            .fetch_offsets(self.linked.member.group(), true)
-            .await?;
+        let mut committed = client.group_bookmarks(self.linked.member.group()).await?;
         for partition in std::mem::take(&mut self.unplaced) {
-            let offset = committed.get(&partition).copied();
-            let first = self.starts.get(&partition).copied();
-            let start = offset.map_or(first.unwrap_or(self.start), Start::Offset);
-            self.consumer.assign(partition, start);
+            if let Some(bookmark) = committed.remove(&partition) {
+                self.consumer.assign_at(partition, bookmark);
+            } else {
+                let start = self.starts.get(&partition).copied();
+                self.consumer.assign(partition, start.unwrap_or(self.start));
+            }
         }
         Ok(())
     }
@@ -332,16 +352,11 @@ impl<'c, L: RebalanceListener> AsyncGroupConsumer<'c, L> {
         offsets: &BTreeMap<TopicPartition, Offset>,
     ) -> Result<(), ClientError> {
         let metadata = self.linked.member.newest_metadata();
-        let request = commit_request(&metadata, offsets);
-        patiently!(self.consumer.client, |client| {
-            let coordinator = client
-                .find_coordinator(CoordinatorOf::Group, &metadata.group)
-                .await?;
-            let reply = client
-                .call_up_to(Some(coordinator), COMMIT_BY_NAME_LAST, &request)
-                .await?;
-            commit_result(&reply.read()?).map_err(|(_, error)| error.into())
-        })
+        let bookmarks = self.bookmarks(offsets);
+        self.consumer
+            .client
+            .commit_bookmarks(&metadata, &bookmarks)
+            .await
     }
 
     /// As [`AsyncGroupConsumer::commit`], but does not wait for the result and never tries again.
@@ -358,18 +373,21 @@ impl<'c, L: RebalanceListener> AsyncGroupConsumer<'c, L> {
             self.take_commits(true).await;
         }
         let metadata = self.metadata();
-        let request = commit_request(&metadata, offsets);
+        let bookmarks = self.bookmarks(offsets);
+        let request = bookmarks_request(&metadata, &bookmarks);
         let client = &mut *self.consumer.client;
         let broker = client
             .find_coordinator(CoordinatorOf::Group, &metadata.group)
             .await?;
-        let correlation_id = on_link!(client, Some(broker), |link| link
-            .send_up_to(COMMIT_BY_NAME_LAST, &request, &[])
-            .await)?;
-        self.committing.push_back(AsyncCommit {
-            broker,
-            correlation_id,
-        });
+        let commit = on_link!(client, Some(broker), |link| {
+            let correlation_id = link.send_up_to(COMMIT_BY_NAME_LAST, &request, &[]).await?;
+            Ok(AsyncCommit {
+                broker,
+                serial: link.serial(),
+                correlation_id,
+            })
+        })?;
+        self.committing.push_back(commit);
         Ok(())
     }
 
@@ -383,19 +401,17 @@ impl<'c, L: RebalanceListener> AsyncGroupConsumer<'c, L> {
     pub(crate) async fn take_commits(&mut self, waits: bool) {
         while let Some(&AsyncCommit {
             broker,
+            serial,
             correlation_id,
         }) = self.committing.front()
         {
             let client = &mut *self.consumer.client;
-            let reply = on_link!(client, Some(broker), |link| {
-                if waits {
-                    link.wait::<OffsetCommitRequest<'_>>(correlation_id)
-                        .await
-                        .map(Some)
-                } else {
-                    link.wait_no_longer(correlation_id)
-                }
-            });
+            let reply = if waits && client.has_link(broker, serial) {
+                let answer = client.answer_unless_fenced(broker, correlation_id, 0).await;
+                answer.map(|answer| Some(Reply::new(answer)))
+            } else {
+                client.arrived::<OffsetCommitRequest<'_>>(broker, serial, correlation_id)
+            };
             let result = match reply {
                 Ok(None) => return,
                 Ok(Some(reply)) => reply
@@ -430,13 +446,13 @@ impl<'c, L: RebalanceListener> AsyncGroupConsumer<'c, L> {
 }
 
 /// A number that no other member of the group has.
-pub(super) fn random() -> u128 {
+pub(crate) fn random() -> u128 {
     let half = || u128::from(RandomState::new().hash_one(std::process::id()));
     half() << 64 | half()
 }
 
 /// Whether the group may be well again soon, perhaps with another coordinator.
-fn is_passing(error: &ClientError) -> bool {
+pub(crate) fn is_passing(error: &ClientError) -> bool {
     match error {
         ClientError::Transport(_)
         | ClientError::GaveUp(_)

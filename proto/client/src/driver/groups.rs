@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::{BrokerId, Offset};
+use streambus_proto::ids::{BrokerId, LeaderEpoch, Offset};
 use streambus_proto::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
@@ -16,10 +16,13 @@ use streambus_proto::messages::{
 use super::AsyncClient;
 use super::leaders::by_topic;
 use super::listings::Listing;
+use crate::consumer::Bookmark;
 use crate::error::{ClientError, refusal};
 use crate::gathered::Gathered;
 use crate::member::subscription::read_assignment;
-use crate::member::{COMMIT_BY_NAME_LAST, GroupMetadata, commit_request};
+use crate::member::{
+    COMMIT_BY_NAME_LAST, GroupMetadata, bookmarks_request, commit_request, commit_result,
+};
 use crate::partition::TopicPartition;
 use crate::request::Reply;
 use crate::router::CoordinatorOf;
@@ -238,20 +241,37 @@ impl AsyncClient {
         &mut self,
         group: &str,
     ) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
-        self.fetch_offsets(group, false).await
-    }
-
-    /// Like [`AsyncClient::committed_offsets`]. With `require_stable` it waits for transactions
-    /// that commit offsets.
-    pub(super) async fn fetch_offsets(
-        &mut self,
-        group: &str,
-        require_stable: bool,
-    ) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
-        let commits = self.group_commits(group, require_stable).await?.into_iter();
+        let commits = self.group_commits(group, false).await?.into_iter();
         Ok(commits
             .map(|(partition, one)| (partition, one.offset))
             .collect())
+    }
+
+    /// Where a member goes on. It waits for transactions that commit offsets.
+    pub(crate) async fn group_bookmarks(
+        &mut self,
+        group: &str,
+    ) -> Result<BTreeMap<TopicPartition, Bookmark>, ClientError> {
+        let commits = self.commits_with_epochs(group, true).await?.into_iter();
+        let bookmark = |one: CommittedOffset, epoch| Bookmark::new(one.offset, Some(epoch));
+        Ok(commits
+            .map(|(partition, (one, epoch))| (partition, bookmark(one, epoch)))
+            .collect())
+    }
+
+    /// Commits for a member.
+    pub(crate) async fn commit_bookmarks(
+        &mut self,
+        member: &GroupMetadata,
+        bookmarks: &BTreeMap<TopicPartition, Bookmark>,
+    ) -> Result<(), ClientError> {
+        let request = bookmarks_request(member, bookmarks);
+        ask_coordinator!(self, &member.group, |client, coordinator| {
+            let reply = client
+                .call_up_to(Some(coordinator), COMMIT_BY_NAME_LAST, &request)
+                .await?;
+            commit_result(&reply.read()?).map_err(|(_, error)| error.into())
+        })
     }
 
     /// As [`AsyncClient::committed_offsets`], with each offset's metadata. With `require_stable` it
@@ -264,6 +284,18 @@ impl AsyncClient {
         group: &str,
         require_stable: bool,
     ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
+        let commits = self.commits_with_epochs(group, require_stable).await?;
+        let commits = commits.into_iter();
+        Ok(commits
+            .map(|(partition, (one, _))| (partition, one))
+            .collect())
+    }
+
+    async fn commits_with_epochs(
+        &mut self,
+        group: &str,
+        require_stable: bool,
+    ) -> Result<BTreeMap<TopicPartition, (CommittedOffset, LeaderEpoch)>, ClientError> {
         let request = OffsetFetchRequest {
             group_id: group.into(),
             topics: None,
@@ -284,7 +316,8 @@ impl AsyncClient {
                     if partition.committed_offset >= 0 {
                         let offset = Offset(partition.committed_offset);
                         let metadata = partition.metadata.unwrap_or_default().into_owned();
-                        offsets.insert(name, CommittedOffset { offset, metadata });
+                        let epoch = LeaderEpoch(partition.committed_leader_epoch);
+                        offsets.insert(name, (CommittedOffset { offset, metadata }, epoch));
                     }
                 }
             }

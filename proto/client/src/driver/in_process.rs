@@ -8,7 +8,7 @@ use std::time::Duration;
 use streambus_proto::in_process::{Caller, Channel, Entry, THIS_NODE};
 
 use super::tcp::{Tcp, within};
-use super::transport::{Pending, Stream, Transport, TransportError, arrived};
+use super::transport::{Pending, Readiness, Stream, Transport, TransportError, arrived};
 use super::{AsyncClient, ClientConfig};
 use crate::error::ClientError;
 
@@ -135,5 +135,13 @@ impl Stream for ChannelStream {
             Poll::Ready(read) => arrived(read),
             Poll::Pending => Ok(None),
         }
+    }
+
+    fn readiness(&self) -> Readiness<'_> {
+        Readiness::Wakes
+    }
+
+    fn set_write_timeout(&mut self, timeout: Duration) {
+        self.write_timeout = timeout;
     }
 }

@@ -1,20 +1,29 @@
 //! One connection to one broker: a transport, who is waiting on it, and what the broker serves.
 
+mod any;
 mod login;
 
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use streambus_proto::api::ApiKey;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::api_versions_request::ApiVersionsRequest;
 
+use super::fencing::SILENCE_MS;
 use super::transport::{Clock, Stream, Transport, TransportError};
 use crate::connection::{Answer, Connection, ConnectionConfig};
 use crate::error::ClientError;
 use crate::request::{EncodedRequest, Reply, Request, encode};
 use crate::security::Login;
 use crate::versions::{TransactionVersion, Versions};
+pub(super) use any::await_any;
+
+/// A host and a port.
+pub(super) type Address = (String, u16);
+
+static SERIALS: AtomicU64 = AtomicU64::new(0);
 
 /// What a link needs to know.
 #[derive(Debug, Clone)]
@@ -25,8 +34,17 @@ pub(super) struct LinkConfig {
 }
 
 #[derive(Debug)]
-pub(super) struct Link {
+pub(crate) struct Link {
     stream: Box<dyn Stream>,
+    address: Address,
+    /// No other link has it. The next link to a broker uses the same correlation ids again.
+    serial: u64,
+    /// What [`Link::listen`] has met, for the next look at the answers.
+    failure: Option<TransportError>,
+    /// When [`Link::wait_no_longer`] last got bytes.
+    heard_ms: u64,
+    /// The end of a pause for a quota.
+    paused_until_ms: u64,
     /// Set while a frame is written. If that is cancelled, no other frame can follow.
     is_writing: bool,
     connection: Connection,
@@ -69,6 +87,11 @@ impl Link {
             stream: transport
                 .connect(host, port, config.connect_timeout)
                 .await?,
+            address: (host.to_owned(), port),
+            serial: SERIALS.fetch_add(1, Ordering::Relaxed),
+            failure: None,
+            heard_ms: 0,
+            paused_until_ms: 0,
             is_writing: false,
             connection: Connection::new(config.connection),
             versions: Versions::default(),
@@ -129,9 +152,49 @@ impl Link {
     }
 
     /// See [`Connection::throttled`].
-    pub(super) fn throttled(&mut self, throttle_time_ms: i32) {
-        self.connection
-            .throttled(throttle_time_ms, self.clock.now_ms());
+    pub(crate) fn throttled(&mut self, throttle_time_ms: i32) {
+        let now_ms = self.clock.now_ms();
+        self.connection.throttled(throttle_time_ms, now_ms);
+        self.paused_until_ms = now_ms + u64::try_from(throttle_time_ms).unwrap_or(0);
+    }
+
+    /// How long a request that is sent now may stay unanswered before its broker is doubted.
+    pub(crate) fn silence_ms(&self) -> u64 {
+        SILENCE_MS + self.paused_until_ms.saturating_sub(self.clock.now_ms())
+    }
+
+    pub(super) fn set_write_timeout(&mut self, timeout: Duration) {
+        self.stream.set_write_timeout(timeout);
+    }
+
+    pub(super) fn address(&self) -> &Address {
+        &self.address
+    }
+
+    pub(super) fn serial(&self) -> u64 {
+        self.serial
+    }
+
+    /// Whether nobody waits for an answer on it.
+    pub(super) fn is_idle(&self) -> bool {
+        self.connection.in_flight() == 0 && self.early.is_empty()
+    }
+
+    /// Waits for more bytes, at most `wait`. Dropping the future loses nothing.
+    pub(crate) async fn listen(&mut self, wait: Duration) {
+        let left_ms = |due_ms: u64| due_ms.saturating_sub(self.clock.now_ms());
+        let left = self.connection.deadline_ms().map(left_ms);
+        let wait = left.map_or(wait, |left| wait.min(Duration::from_millis(left)));
+        match self.stream.read(self.connection.space(), wait).await {
+            Ok(count) => self.connection.arrived(count),
+            Err(TransportError::TimedOut) => {}
+            Err(error) => self.failure = Some(error),
+        }
+    }
+
+    /// Fails if [`Link::listen`] has found the connection broken.
+    pub(crate) fn check(&mut self) -> Result<(), TransportError> {
+        self.failure.take().map_or(Ok(()), Err)
     }
 
     /// The version in which `key` is spoken here.
@@ -162,7 +225,7 @@ impl Link {
 
     /// Sends and returns at once, with the id to wait for. `spliced` are the bytes of the
     /// request's `Records::Splice`, in order.
-    pub(super) async fn send<R: Request>(
+    pub(crate) async fn send<R: Request>(
         &mut self,
         request: &R,
         spliced: &[&[u8]],
@@ -171,7 +234,7 @@ impl Link {
     }
 
     /// As [`Link::send`], in no later version than `last`.
-    pub(super) async fn send_up_to<R: Request>(
+    pub(crate) async fn send_up_to<R: Request>(
         &mut self,
         last: i16,
         request: &R,
@@ -252,7 +315,7 @@ impl Link {
     }
 
     /// Waits for the answer with this id.
-    pub(super) async fn wait<R: Request>(
+    pub(crate) async fn wait<R: Request>(
         &mut self,
         correlation_id: i32,
     ) -> Result<Reply<R>, ClientError> {
@@ -293,7 +356,7 @@ impl Link {
     }
 
     /// Takes the answer with this id if it has come.
-    pub(super) fn wait_no_longer<R: Request>(
+    pub(crate) fn wait_no_longer<R: Request>(
         &mut self,
         correlation_id: i32,
     ) -> Result<Option<Reply<R>>, ClientError> {
@@ -305,6 +368,7 @@ impl Link {
             if let Some(place) = self.early.iter().position(wanted) {
                 return Ok(self.early.remove(place).map(Reply::new));
             }
+            self.check()?;
             let Some(count) = self.stream.read_arrived(self.connection.space())? else {
                 let late = self
                     .connection
@@ -316,6 +380,7 @@ impl Link {
                     Ok(None)
                 };
             };
+            self.heard_ms = self.clock.now_ms();
             self.connection.arrived(count);
         }
     }
@@ -351,7 +416,11 @@ impl Link {
         correlation_id: i32,
         wait_ms: u64,
     ) -> Result<bool, ClientError> {
-        let end_ms = self.clock.now_ms() + wait_ms;
+        let end_ms = self.clock.now_ms().saturating_add(wait_ms);
+        let wanted = |answer: &Answer| answer.request.correlation_id == correlation_id;
+        if self.early.iter().any(wanted) {
+            return Ok(true);
+        }
         loop {
             match self.receive(end_ms).await {
                 Ok(answer) if answer.request.correlation_id == correlation_id => {
@@ -377,11 +446,13 @@ impl Link {
             }
             let deadline_ms = self.connection.deadline_ms().unwrap_or(0).min(end_ms);
             let left = deadline_ms.saturating_sub(self.clock.now_ms());
-            if left == 0 {
-                return Err(TransportError::TimedOut.into());
-            }
+            self.check()?;
             let space = self.connection.space();
-            let count = self.stream.read(space, Duration::from_millis(left)).await?;
+            let count = match left {
+                // An answer that came while the caller was busy is not late.
+                0 => (self.stream.read_arrived(space)?).ok_or(TransportError::TimedOut)?,
+                _ => self.stream.read(space, Duration::from_millis(left)).await?,
+            };
             self.connection.arrived(count);
         }
     }

@@ -14,6 +14,7 @@
 mod attempts;
 mod acls;
 mod admin;
+mod any_broker;
 mod config_sets;
 mod configs;
 mod consume;
@@ -21,23 +22,24 @@ mod credentials;
 mod disks;
 mod epochs;
 mod features;
-mod fencing;
-mod fetch;
-mod group_consumer;
+pub(crate) mod fencing;
+pub(crate) mod fetch;
+pub(crate) mod group_consumer;
 mod groups;
 mod health;
 #[cfg(feature = "tokio")]
 mod in_process;
 mod keys;
 mod leaders;
-mod link;
-mod linked_member;
+pub(crate) mod link;
+pub(crate) mod linked_member;
 mod listings;
 mod mirrors;
 mod node_disks;
 mod offsets;
+pub(crate) mod placing;
 mod produce;
-mod producer;
+pub(crate) mod producer;
 mod quorum;
 mod quotas;
 mod ranges;
@@ -50,7 +52,7 @@ mod share_member;
 #[cfg(feature = "tokio")]
 mod tcp;
 mod tenants;
-mod transactional;
+pub(crate) mod transactional;
 mod transactions;
 pub(crate) mod transport;
 mod users;
@@ -94,7 +96,7 @@ pub use transactional::AsyncTransactionalProducer;
 pub use transactions::{
     ListedTransaction, OpenTransaction, TransactionDescription, TransactionFilter,
 };
-pub use transport::{Pending, Stream, Transport, TransportError};
+pub use transport::{Pending, Readiness, Stream, Transport, TransportError};
 pub use users::UserDescription;
 #[cfg(feature = "tokio")]
 pub use {in_process::InProcess, tcp::Tcp};
@@ -105,9 +107,12 @@ use crate::error::ClientError;
 use crate::partition::TopicPartition;
 use crate::request::{EncodedRequest, Reply, Request};
 use crate::retry::PAUSE_MIN as RETRY_PAUSE;
-use crate::router::{ClusterView, Router, cluster_view};
-use link::{Link, LinkConfig};
+use crate::router::{Broker, ClusterView, Router, cluster_view};
+use link::{Address, Link, LinkConfig};
 use transport::Clock;
+
+/// A request for any broker goes to the next one if the first is frozen.
+const BROKERS_ASKED_MAX: usize = 3;
 
 /// How a client connects, and for how long it tries.
 #[derive(Debug, Clone)]
@@ -136,11 +141,15 @@ impl Default for ClientConfig {
 /// A connection to a cluster.
 #[derive(Debug)]
 pub struct AsyncClient {
-    config: ClientConfig,
+    pub(crate) config: ClientConfig,
     /// Where to begin, and to begin again if no broker that was named since answers.
     bootstrap: Vec<(String, u16)>,
-    router: Router,
+    /// Addresses that did not answer in time, the latest last.
+    silent: Vec<Address>,
+    pub(crate) router: Router,
     links: BTreeMap<BrokerId, Link>,
+    /// A consumer takes a link while its fetch waits. It ends up here if another has replaced it.
+    spare_links: BTreeMap<BrokerId, Link>,
     /// A connection to a bootstrap address: which broker it is, the protocol does not say.
     first: Option<Link>,
     clock: Clock,
@@ -161,8 +170,10 @@ impl AsyncClient {
         let mut client = AsyncClient {
             bootstrap: addresses(bootstrap)?,
             config,
+            silent: Vec::new(),
             router: Router::default(),
             links: BTreeMap::new(),
+            spare_links: BTreeMap::new(),
             first: None,
             clock: Clock::start(),
             transport,
@@ -179,22 +190,42 @@ impl AsyncClient {
         &mut self,
         change: impl FnOnce(&mut ClientConfig),
     ) -> Result<Self, ClientError> {
-        let known = self
-            .router
-            .brokers()
-            .map(|broker| (broker.host.clone(), broker.port));
         let mut client = AsyncClient {
-            bootstrap: self.bootstrap.iter().cloned().chain(known).collect(),
-            config: self.config.clone(),
             router: Router::default(),
-            links: BTreeMap::new(),
-            first: None,
             clock: Clock::start(),
-            transport: Arc::clone(&self.transport),
+            ..self.twin()
         };
         change(&mut client.config);
         client.refresh(Some(&[])).await?;
         Ok(client)
+    }
+
+    /// A client that knows what this one knows, and has no connection yet.
+    pub(crate) fn twin(&self) -> AsyncClient {
+        AsyncClient {
+            config: self.config.clone(),
+            bootstrap: self.addresses(),
+            silent: self.silent.clone(),
+            router: self.router.clone(),
+            links: BTreeMap::new(),
+            spare_links: BTreeMap::new(),
+            first: None,
+            clock: self.clock,
+            transport: Arc::clone(&self.transport),
+        }
+    }
+
+    /// Opens a connection for the caller alone.
+    pub(crate) async fn dial(&self, broker: &Broker) -> Result<Link, ClientError> {
+        let config = self.link_config();
+        Link::open(
+            &*self.transport,
+            &broker.host,
+            broker.port,
+            &config,
+            self.clock,
+        )
+        .await
     }
 
     /// What was last heard of the cluster.
@@ -243,15 +274,31 @@ impl AsyncClient {
     }
 
     /// As [`AsyncClient::call`], in no later version than `last`.
-    async fn call_up_to<R: Request>(
+    pub(crate) async fn call_up_to<R: Request>(
         &mut self,
         broker: Option<BrokerId>,
         last: i16,
         request: &R,
     ) -> Result<Reply<R>, ClientError> {
-        let version = self.prepare_call(broker, R::KEY, last).await?;
-        let begun = self.prepared_link(broker).begin_request(request, version);
-        self.exchange(broker, R::KEY, begun).await.map(Reply::new)
+        self.call_waiting(broker, last, request, 0).await
+    }
+
+    /// As [`AsyncClient::call_up_to`], for a request that asks the broker to wait.
+    async fn call_waiting<R: Request>(
+        &mut self,
+        broker: Option<BrokerId>,
+        last: i16,
+        request: &R,
+        wait_ms: u64,
+    ) -> Result<Reply<R>, ClientError> {
+        for _ in 0..BROKERS_ASKED_MAX {
+            let version = self.prepare_call(broker, R::KEY, last).await?;
+            let begun = self.prepared_link(broker).begin_request(request, version);
+            if let Some(answer) = self.exchange(broker, R::KEY, begun, wait_ms).await? {
+                return Ok(Reply::new(answer));
+            }
+        }
+        Err(TransportError::TimedOut.into())
     }
 
     /// Connects and logs in if necessary. Returns the version for the request.
@@ -272,22 +319,27 @@ impl AsyncClient {
         link.expect("the call was just prepared")
     }
 
-    /// Writes a request that its link has begun, and waits for the answer.
+    /// Writes a request that its link has begun, and waits for the answer. `None`: ask again.
     fn exchange(
         &mut self,
         broker: Option<BrokerId>,
         key: ApiKey,
         begun: Result<(i32, EncodedRequest), ClientError>,
-    ) -> Pending<'_, Result<Answer, ClientError>> {
+        wait_ms: u64,
+    ) -> Pending<'_, Result<Option<Answer>, ClientError>> {
         Box::pin(async move {
             let id = on_link!(self, broker, |link| {
                 let (id, outgoing) = begun?;
                 link.write(outgoing, &[]).await.map(|()| id)
             })?;
-            if let Some(broker) = broker.filter(|_| fencing::is_question(key)) {
-                return Box::pin(self.answer_unless_fenced(broker, id)).await;
-            }
-            on_link!(self, broker, |link| link.answer(id).await)
+            let answer = match broker {
+                Some(broker) if fencing::may_be_abandoned(key) => {
+                    self.answer_unless_fenced(broker, id, wait_ms).await
+                }
+                None if any_broker::is_for_any(key) => return self.answer_of_any(id).await,
+                _ => on_link!(self, broker, |link| link.answer(id).await),
+            };
+            answer.map(Some)
         })
     }
 
@@ -316,7 +368,8 @@ impl AsyncClient {
     /// the timeout before.
     pub fn set_request_timeout(&mut self, timeout: Duration) -> Duration {
         let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
-        for link in self.links.values_mut().chain(&mut self.first) {
+        let links = self.links.values_mut().chain(self.spare_links.values_mut());
+        for link in links.chain(&mut self.first) {
             link.set_request_timeout(timeout_ms);
         }
         let own = &mut self.config.connection.request_timeout_ms;
@@ -361,7 +414,7 @@ impl AsyncClient {
     async fn link(&mut self, broker: Option<BrokerId>) -> Result<&mut Link, ClientError> {
         let Some(id) = broker else {
             if self.first.is_none() {
-                self.first = Some(self.link_to_any(&self.link_config()).await?);
+                self.first = Some(self.link_to_any().await?);
             }
             return Ok(self.first.as_mut().expect("connected above"));
         };
@@ -399,41 +452,66 @@ impl AsyncClient {
             .await;
             let opening = async {
                 let (mut link, asked) = begun?;
-                self.await_unless_fenced(id, &mut link, asked).await?;
+                self.await_unless_fenced(id, &mut link, asked, 0).await?;
                 link.finish(&*self.transport, asked).await
             };
             opening.await.inspect_err(|_| self.router.suspect())
         })
     }
 
-    /// Connects to the first that answers of the bootstrap addresses and the brokers known.
-    fn link_to_any<'a>(&'a self, config: &'a LinkConfig) -> Pending<'a, Result<Link, ClientError>> {
-        Box::pin(async move {
-            let known = self
-                .router
-                .brokers()
-                .map(|broker| (broker.host.clone(), broker.port));
-            let mut last = ClientError::GaveUp("no broker's address is known".to_owned());
-            let addresses: Vec<_> = self.bootstrap.iter().cloned().chain(known).collect();
-            for (host, port) in addresses {
-                match Link::open(&*self.transport, &host, port, config, self.clock).await {
-                    Ok(link) => return Ok(link),
-                    Err(error) => last = error,
-                }
-            }
-            Err(last)
-        })
+    /// Whether the link with this serial is still the one to the broker.
+    fn has_link(&self, broker: BrokerId, serial: u64) -> bool {
+        self.links.get(&broker).map(Link::serial) == Some(serial)
+    }
+
+    /// Takes an answer if it has come. Fails if the link that carried its request is gone.
+    fn arrived<R: Request>(
+        &mut self,
+        broker: BrokerId,
+        serial: u64,
+        correlation_id: i32,
+    ) -> Result<Option<Reply<R>>, ClientError> {
+        let link = self
+            .links
+            .get_mut(&broker)
+            .filter(|it| it.serial() == serial);
+        let arrived = link
+            .ok_or(TransportError::Closed)?
+            .wait_no_longer(correlation_id);
+        arrived.inspect_err(|_| self.drop_link(Some(broker)))
+    }
+
+    /// Takes a connection for a fetch, which other requests would wait behind.
+    async fn lend_link(&mut self, id: BrokerId) -> Result<Link, ClientError> {
+        if let Some(spare) = self.spare_links.remove(&id) {
+            return Ok(spare);
+        }
+        if self.links.get(&id).is_some_and(Link::is_idle) {
+            return Ok(self.links.remove(&id).expect("found above"));
+        }
+        self.open_link(id, self.config.connection.request_timeout_ms)
+            .await
+    }
+
+    fn take_link_back(&mut self, id: BrokerId, link: Link) {
+        let has_another = self.links.contains_key(&id);
+        let links = if has_another {
+            &mut self.spare_links
+        } else {
+            &mut self.links
+        };
+        links.insert(id, link);
     }
 
     /// Asks for metadata and remembers it.
-    fn refresh<'a>(
+    pub(crate) fn refresh<'a>(
         &'a mut self,
         topics: Option<&'a [&'a str]>,
     ) -> Pending<'a, Result<ClusterView, ClientError>> {
         Box::pin(async move { Ok(self.refresh_with_reply(topics).await?.0) })
     }
 
-    async fn refresh_with_reply(
+    pub(crate) async fn refresh_with_reply(
         &mut self,
         topics: Option<&[&str]>,
     ) -> Result<(ClusterView, Reply<MetadataRequest<'static>>), ClientError> {

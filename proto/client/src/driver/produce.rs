@@ -85,7 +85,7 @@ impl AsyncClient {
         self.init_producer_id_within(self.config.patience).await
     }
 
-    pub(super) async fn init_producer_id_within(
+    pub(crate) async fn init_producer_id_within(
         &mut self,
         patience: Duration,
     ) -> Result<(ProducerId, ProducerEpoch), ClientError> {

@@ -7,12 +7,15 @@ use streambus_proto::ids::{BrokerId, TopicId};
 use streambus_proto::messages::ProduceRequest;
 use streambus_proto::records::NewRecord;
 
+use super::fencing::SILENCE_MS;
+use super::link::await_any;
 use super::{AsyncClient, RETRY_PAUSE};
 use crate::error::ClientError;
 use crate::partition::TopicPartition;
 use crate::produce::{Acks, invalid_reason, produce_request, results_of};
 use crate::producer::{
-    AppendError, BatchId, BatchResult, Delivery, Producer, ProducerConfig, ReadyBatch, Ticket,
+    AppendError, BatchId, BatchResult, Delivery, DeliveryError, Producer, ProducerConfig,
+    ReadyBatch, Ticket,
 };
 use crate::reaction::{Reaction, reaction};
 use crate::request::Reply;
@@ -23,7 +26,11 @@ use crate::versions::TransactionVersion;
 #[derive(Debug)]
 struct AwaitedBatches {
     broker: BrokerId,
+    /// That of its link.
+    serial: u64,
     correlation_id: i32,
+    /// When to ask whether its broker still leads.
+    doubted_ms: u64,
     batches: Vec<(BatchId, TopicPartition, TopicId)>,
 }
 
@@ -44,6 +51,8 @@ pub struct AsyncProducer<'c> {
     awaited: VecDeque<AwaitedBatches>,
     /// Ends of batches that the caller has not taken.
     delivered: VecDeque<Delivery>,
+    /// The first batch that was given up, until the caller has heard of it.
+    failure: Option<(BatchId, DeliveryError)>,
     /// Why nothing was stored lately, in words.
     trouble: Option<String>,
     /// What the broker said of the first record that it found invalid.
@@ -54,6 +63,8 @@ pub struct AsyncProducer<'c> {
 const REQUESTS_IN_FLIGHT_MAX: usize = 32;
 /// Ends of batches kept for a caller that does not take them; the oldest go first.
 const DELIVERED_MAX: usize = 100_000;
+/// How long a producer waits for answers before it looks for other work, such as a retry.
+const TURN_WAIT: Duration = Duration::from_millis(100);
 
 impl AsyncClient {
     /// A producer that collects records into batches and retries them.
@@ -67,6 +78,7 @@ impl AsyncClient {
             dispatch_at_ms: 0,
             awaited: VecDeque::new(),
             delivered: VecDeque::new(),
+            failure: None,
             trouble: None,
             first_invalid: None,
         }
@@ -170,7 +182,7 @@ impl AsyncProducer<'_> {
     /// # Errors
     /// What a later try does not mend: a request that the broker does not know or does not allow.
     pub async fn turn_within(&mut self, flush: bool, wait: Duration) -> Result<(), ClientError> {
-        self.take_arrived().await;
+        self.take_answer_within(Duration::ZERO).await;
         if self.awaited.len() < REQUESTS_IN_FLIGHT_MAX
             && let Err(error) = self.dispatch(flush, Duration::ZERO).await
         {
@@ -225,7 +237,7 @@ impl AsyncProducer<'_> {
     /// # Errors
     /// As [`AsyncProducer::append`].
     pub async fn poll(&mut self) -> Result<(), ClientError> {
-        self.take_arrived().await;
+        self.take_answer_within(Duration::ZERO).await;
         if self.awaited.len() < REQUESTS_IN_FLIGHT_MAX {
             self.dispatch(false, self.client.config.patience).await?;
         }
@@ -243,15 +255,14 @@ impl AsyncProducer<'_> {
         while !self.core.is_idle() {
             self.turn(true).await?;
         }
-        let failed = self
-            .delivered
-            .iter()
-            .find_map(|delivery| delivery.result.err());
-        failed.map_or(Ok(()), |error| Err(error.into()))
+        let failure = self.failure.take();
+        failure.map_or(Ok(()), |(_, error)| Err(error.into()))
     }
 
-    /// Takes the ends of batches known so far.
+    /// Takes the ends of batches known so far. A flush does not repeat the failures among them.
     pub fn take_delivered(&mut self) -> impl Iterator<Item = Delivery> + '_ {
+        let is_taken = |batch: BatchId| self.delivered.iter().any(|end| end.batch == batch);
+        self.failure.take_if(|(batch, _)| is_taken(*batch));
         self.delivered.drain(..)
     }
 
@@ -264,7 +275,7 @@ impl AsyncProducer<'_> {
     pub(super) async fn turn(&mut self, flush: bool) -> Result<(), ClientError> {
         self.dispatch(flush, self.client.config.patience).await?;
         if !self.awaited.is_empty() {
-            self.take_answer().await;
+            self.take_answer_within(TURN_WAIT).await;
         } else if !self.core.is_idle() {
             // Nothing under way and nothing due: a retry's pause, or no leader.
             self.client.sleep(RETRY_PAUSE).await;
@@ -363,7 +374,12 @@ impl AsyncProducer<'_> {
         let acks = self.acks;
         // Room for this request: the connection bounds what is under way.
         while self.awaited.len() >= REQUESTS_IN_FLIGHT_MAX {
-            self.take_answer().await;
+            self.take_answer_within(TURN_WAIT).await;
+        }
+        // Another call may have dropped the link, with the requests that went over it.
+        let earlier = self.awaited.iter().find(|it| it.broker == broker);
+        if earlier.is_some_and(|it| !self.client.has_link(broker, it.serial)) {
+            self.lose(broker);
         }
         if self.core.would_overtake(sends) {
             self.finish(&batches, BatchResult::Lost);
@@ -376,13 +392,16 @@ impl AsyncProducer<'_> {
                     .await
                     .map(|()| None);
             }
-            link.send_up_to(last, &request, &spliced).await.map(Some)
+            let correlation_id = link.send_up_to(last, &request, &spliced).await?;
+            Ok(Some((correlation_id, link.serial(), link.silence_ms())))
         });
         match sent {
-            Ok(Some(correlation_id)) => {
+            Ok(Some((correlation_id, serial, silence_ms))) => {
                 self.awaited.push_back(AwaitedBatches {
                     broker,
+                    serial,
                     correlation_id,
+                    doubted_ms: self.client.now_ms() + silence_ms,
                     batches,
                 });
                 true
@@ -400,55 +419,60 @@ impl AsyncProducer<'_> {
         }
     }
 
-    /// Waits for the oldest answer that is due.
-    async fn take_answer(&mut self) {
-        let Some(awaited) = self.awaited.pop_front() else {
-            return;
-        };
-        let reply = on_link!(self.client, Some(awaited.broker), |link| {
-            link.wait(awaited.correlation_id).await
-        });
-        self.settle(awaited, reply);
-    }
-
-    /// Waits for the oldest answer that is due, at most `wait`.
+    /// Takes the answers that have come. Without any, it waits for the first, at most `wait`.
     async fn take_answer_within(&mut self, wait: Duration) {
-        let Some(oldest) = self.awaited.front() else {
-            return;
-        };
-        let (broker, id) = (oldest.broker, oldest.correlation_id);
-        let arrived = on_link!(self.client, Some(broker), |link| link
-            .wait_within(id, wait)
-            .await);
-        let reply = match arrived {
-            Ok(None) => return,
-            Ok(Some(reply)) => Ok(reply),
-            Err(error) => Err(error),
-        };
-        if let Some(awaited) = self.awaited.pop_front() {
-            self.settle(awaited, reply);
+        if !self.take_arrived() && !wait.is_zero() {
+            let is_awaited = |broker: BrokerId| self.awaited.iter().any(|it| it.broker == broker);
+            let links = self.client.links.iter_mut();
+            let links = links.filter_map(|(broker, link)| is_awaited(*broker).then_some(link));
+            await_any(links.collect(), wait).await;
+            self.take_arrived();
+        }
+        let now_ms = self.client.now_ms();
+        if self.awaited.iter().any(|it| it.doubted_ms <= now_ms) {
+            Box::pin(self.leave_silent(now_ms)).await;
         }
     }
 
-    /// Takes the answers that have come already.
-    async fn take_arrived(&mut self) {
+    /// Stops waiting for silent brokers whose partitions have other leaders now.
+    async fn leave_silent(&mut self, now_ms: u64) {
+        let mut doubted = Vec::new();
+        for awaited in self.awaited.iter_mut().filter(|it| it.doubted_ms <= now_ms) {
+            awaited.doubted_ms = now_ms + SILENCE_MS;
+            let partitions = awaited.batches.iter().map(|(_, it, _)| it.clone());
+            doubted.extend(partitions.map(|partition| (awaited.broker, partition)));
+        }
+        let waiting: Vec<TopicPartition> = self.core.waiting_partitions().cloned().collect();
+        self.client.router.suspect();
+        // Without news, the requests wait for their timeouts.
+        let _ = self.client.find_leaders(&waiting).await;
+        self.take_arrived();
+        for (broker, partition) in doubted {
+            let has_moved = self
+                .client
+                .router
+                .leader(&partition)
+                .is_some_and(|it| it != broker);
+            if has_moved && self.awaited.iter().any(|it| it.broker == broker) {
+                self.lose(broker);
+            }
+        }
+    }
+
+    /// Takes the answers that have come already. Returns whether there were any.
+    fn take_arrived(&mut self) -> bool {
         // Brokers from which nothing more has come.
         let mut silent: Vec<BrokerId> = Vec::new();
-        let mut place = 0;
+        let (mut place, before) = (0, self.awaited.len());
         while let Some(awaited) = self.awaited.get(place) {
             let (broker, id) = (awaited.broker, awaited.correlation_id);
             if silent.contains(&broker) {
                 place += 1;
                 continue;
             }
-            let arrived = on_link!(self.client, Some(broker), |link| link.wait_no_longer(id));
-            let reply = match arrived {
-                Ok(None) => {
-                    silent.push(broker);
-                    continue;
-                }
-                Ok(Some(reply)) => Ok(reply),
-                Err(error) => Err(error),
+            let Some(reply) = self.client.arrived(broker, awaited.serial, id).transpose() else {
+                silent.push(broker);
+                continue;
             };
             if let Some(awaited) = self.awaited.remove(place) {
                 self.settle(awaited, reply);
@@ -456,6 +480,7 @@ impl AsyncProducer<'_> {
             // A lost connection takes others out of the queue: begin again.
             place = 0;
         }
+        self.awaited.len() < before
     }
 
     /// Tells the core what came of the batches of a request.
@@ -529,8 +554,11 @@ impl AsyncProducer<'_> {
         }
     }
 
-    fn delivered(&mut self, ended: impl IntoIterator<Item = Delivery>) {
-        self.delivered.extend(ended);
+    pub(crate) fn delivered(&mut self, ended: impl IntoIterator<Item = Delivery>) {
+        for end in ended {
+            self.failure = self.failure.or(end.result.err().map(|it| (end.batch, it)));
+            self.delivered.push_back(end);
+        }
         while self.delivered.len() > DELIVERED_MAX {
             self.delivered.pop_front();
         }
@@ -538,7 +566,7 @@ impl AsyncProducer<'_> {
 }
 
 /// Milliseconds since 1970, for the timestamps of records.
-fn wall_ms() -> i64 {
+pub(crate) fn wall_ms() -> i64 {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     since.map_or(0, |since| {
         i64::try_from(since.as_millis()).unwrap_or(i64::MAX)

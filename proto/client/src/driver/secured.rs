@@ -8,7 +8,7 @@ use streambus_auth::rustls::ClientConnection;
 use streambus_auth::tls::connection_to;
 
 use super::link::{Link, LinkConfig};
-use super::transport::{Clock, Pending, Stream, Transport, TransportError, arrived};
+use super::transport::{Clock, Pending, Readiness, Stream, Transport, TransportError, arrived};
 use crate::connection::ConnectionConfig;
 use crate::error::ClientError;
 use crate::security::{Login, Security};
@@ -223,5 +223,13 @@ impl Stream for TlsStream {
                 None => return Ok(None),
             }
         }
+    }
+
+    fn readiness(&self) -> Readiness<'_> {
+        self.inner.readiness()
+    }
+
+    fn set_write_timeout(&mut self, timeout: Duration) {
+        self.inner.set_write_timeout(timeout);
     }
 }

@@ -7,7 +7,8 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{BrokerId, Offset};
 use streambus_proto::messages::{ShareAcknowledgeRequest, ShareFetchRequest};
 
-use super::link::Link;
+use super::fencing::SILENCE_MS;
+use super::link::{Link, await_any};
 use super::share_member::{ShareMember, is_passing};
 use super::{AsyncClient, RETRY_PAUSE};
 use crate::error::{ClientError, refusal};
@@ -16,8 +17,6 @@ use crate::request::Reply;
 use crate::share::session::{PartitionKey, Receipts, ShareSession};
 use crate::share::{Acknowledgement, AcquiredRecord, ShareConfig};
 
-/// How long a poll waits for one of several leaders, before it looks at the others.
-const WAIT_IN_TURN: Duration = Duration::from_millis(2);
 const CLOSING_EPOCH: i32 = -1;
 
 /// A member of a share group. It must poll, or send a heartbeat, within the session timeout.
@@ -42,6 +41,8 @@ struct LinkedSession {
     session: ShareSession,
     /// The correlation id of the fetch in flight.
     fetch: Option<i32>,
+    /// When to ask whether its leader is still in the cluster.
+    doubted_ms: u64,
     /// An answer whose records the caller has not seen.
     unread: Option<Reply<ShareFetchRequest<'static>>>,
 }
@@ -96,6 +97,14 @@ impl AsyncShareConsumer<'_> {
         self.member.by_leader(self.client).await.map(drop)
     }
 
+    /// As [`AsyncShareConsumer::heartbeat`], but only if one is due.
+    pub(crate) async fn stay(&mut self) -> Result<(), ClientError> {
+        if self.client.now_ms() >= self.member.due_ms {
+            self.member.heartbeat(self.client).await?;
+        }
+        Ok(())
+    }
+
     /// Acquires records, hands each on, and returns their number. `hand_on` says what became of the
     /// record. With `None`, the member holds it for [`AsyncShareConsumer::acknowledge`].
     /// Acknowledgements go out with later polls, or with [`AsyncShareConsumer::commit`].
@@ -107,9 +116,7 @@ impl AsyncShareConsumer<'_> {
         &mut self,
         hand_on: &mut impl FnMut(AcquiredRecord<'_>) -> Option<Acknowledgement>,
     ) -> Result<u64, ClientError> {
-        if self.client.now_ms() >= self.member.due_ms {
-            self.member.heartbeat(self.client).await?;
-        }
+        self.stay().await?;
         let wanted = self.member.by_leader(self.client).await?;
         self.tidy(&wanted).await?;
         let (mut config, mut leaders) = (self.config, Vec::from_iter(wanted));
@@ -126,7 +133,7 @@ impl AsyncShareConsumer<'_> {
         for (broker, partitions) in &leaders {
             let mut outcome = self.fetch(*broker, partitions, &config).await;
             if config.is_strict && outcome.is_ok() {
-                outcome = self.receive(*broker, None).await;
+                outcome = self.receive(*broker).await;
             }
             self.judge(*broker, outcome)?;
             if config.is_strict
@@ -250,6 +257,7 @@ impl AsyncShareConsumer<'_> {
                     link,
                     session: ShareSession::default(),
                     fetch: None,
+                    doubted_ms: 0,
                     unread: None,
                 },
             );
@@ -259,6 +267,8 @@ impl AsyncShareConsumer<'_> {
             request.group_id = Some(self.member.group.clone().into());
             request.member_id = Some(self.member.id.clone().into());
             one.fetch = Some(one.link.send(&request, &[]).await?);
+            let wait_ms = u64::try_from(config.wait_ms_max).unwrap_or(0);
+            one.doubted_ms = self.client.now_ms() + wait_ms + one.link.silence_ms();
         }
         Ok(())
     }
@@ -266,54 +276,73 @@ impl AsyncShareConsumer<'_> {
     /// Waits until any fetch is answered. A leader without records does not hold up the others.
     async fn await_any(&mut self) -> Result<(), ClientError> {
         let wait_ms = u64::try_from(self.config.wait_ms_max).unwrap_or(0);
-        let end_ms = self.client.now_ms() + wait_ms;
+        let end_ms = self.client.now_ms() + wait_ms.max(2);
         loop {
-            let mut busy = self.brokers();
-            busy.retain(|broker| self.sessions[broker].fetch.is_some());
-            busy.sort_by_key(|broker| Some(*broker) != self.last_source);
-            let mut wait = match busy.len() {
-                0 => return Ok(()),
-                _ if self.has_unread() => Duration::ZERO,
-                1 => Duration::from_millis(wait_ms),
-                _ => WAIT_IN_TURN,
-            };
-            for broker in busy {
-                let outcome = self.receive(broker, Some(std::mem::take(&mut wait))).await;
+            for broker in self.brokers() {
+                let outcome = self.look_for_answer(broker).await;
                 self.judge(broker, outcome)?;
             }
-            if self.has_unread() || self.client.now_ms() >= end_ms {
+            let left_ms = end_ms.saturating_sub(self.client.now_ms());
+            let is_done = self.has_unread() || left_ms == 0;
+            let busy = self.sessions.values_mut().filter(|one| one.fetch.is_some());
+            let links: Vec<_> = busy.map(|one| &mut one.link).collect();
+            if is_done || links.is_empty() {
                 return Ok(());
             }
+            await_any(links, Duration::from_millis(left_ms)).await;
         }
+    }
+
+    /// Takes the answer to a fetch if it has come. Fails if a silent leader has left the cluster.
+    async fn look_for_answer(&mut self, broker: BrokerId) -> Result<(), ClientError> {
+        let Some(one) = self.sessions.get_mut(&broker) else {
+            return Ok(());
+        };
+        one.receive(&mut self.receipts)?;
+        if one.fetch.is_some() && one.doubted_ms <= self.client.now_ms() {
+            if self.client.has_left(broker).await {
+                return Err(super::TransportError::TimedOut.into());
+            }
+            one.doubted_ms = self.client.now_ms() + SILENCE_MS;
+        }
+        Ok(())
     }
 
     fn has_unread(&self) -> bool {
         self.sessions.values().any(|one| one.unread.is_some())
     }
 
-    /// Takes the answer to the fetch in flight. Without `wait`, it waits up to the timeout.
-    async fn receive(
-        &mut self,
-        broker: BrokerId,
-        wait: Option<Duration>,
-    ) -> Result<(), ClientError> {
-        match self.sessions.get_mut(&broker) {
-            Some(one) => one.receive(wait, &mut self.receipts).await,
-            None => Ok(()),
+    /// Waits for the answer to the fetch in flight.
+    async fn receive(&mut self, broker: BrokerId) -> Result<(), ClientError> {
+        let Some(one) = self.sessions.get_mut(&broker) else {
+            return Ok(());
+        };
+        if let Some(id) = one.fetch {
+            let wait_ms = u64::try_from(self.config.wait_ms_max).unwrap_or(0);
+            let client = &mut *self.client;
+            client
+                .await_unless_fenced(broker, &mut one.link, id, wait_ms)
+                .await?;
         }
+        one.receive(&mut self.receipts)
     }
 
     async fn flush(&mut self, broker: BrokerId) -> Result<(), ClientError> {
-        let Some(one) = self.sessions.get_mut(&broker) else {
+        let Some(one) = self.sessions.get(&broker) else {
             return Ok(());
         };
         let has_unsent = one.session.must_acknowledge(&BTreeSet::new());
         if has_unsent || one.session.awaits_receipts() {
-            one.receive(None, &mut self.receipts).await?;
+            self.receive(broker).await?;
         }
-        if has_unsent {
+        if let Some(one) = self.sessions.get_mut(&broker).filter(|_| has_unsent) {
             let request = one.acknowledgements(&self.member);
-            let reply = one.link.call_up_to(i16::MAX, &request).await?;
+            let id = one.link.send(&request, &[]).await?;
+            let client = &mut *self.client;
+            client
+                .await_unless_fenced(broker, &mut one.link, id, 0)
+                .await?;
+            let reply: Reply<ShareAcknowledgeRequest<'_>> = one.link.wait(id).await?;
             let answer = reply.read()?;
             one.link.throttled(answer.throttle_time_ms);
             ClientError::check(
@@ -432,17 +461,10 @@ impl LinkedSession {
         }
     }
 
-    async fn receive(
-        &mut self,
-        wait: Option<Duration>,
-        receipts: &mut Receipts,
-    ) -> Result<(), ClientError> {
+    /// Takes the answer to the fetch in flight, if it has come.
+    fn receive(&mut self, receipts: &mut Receipts) -> Result<(), ClientError> {
         let Some(id) = self.fetch else { return Ok(()) };
-        // An answer that came while the caller was busy is not late.
-        self.unread = self.link.wait_within(id, wait.unwrap_or_default()).await?;
-        if self.unread.is_none() && wait.is_none() {
-            self.unread = Some(self.link.wait(id).await?);
-        }
+        self.unread = self.link.wait_no_longer(id)?;
         let Some(reply) = &self.unread else {
             return Ok(());
         };

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
-use super::transport::{Pending, Stream, Transport, TransportError, arrived, moved};
+use super::transport::{Pending, Readiness, Stream, Transport, TransportError, arrived, moved};
 
 /// Reaches brokers over TCP. The runtime must have its I/O and time drivers.
 #[derive(Debug, Clone, Copy, Default)]
@@ -107,5 +107,13 @@ impl Stream for TokioStream {
 
     fn read_arrived(&mut self, space: &mut [u8]) -> Result<Option<usize>, TransportError> {
         arrived(self.stream.try_read(space))
+    }
+
+    fn readiness(&self) -> Readiness<'_> {
+        Readiness::Wakes
+    }
+
+    fn set_write_timeout(&mut self, timeout: Duration) {
+        self.write_timeout = timeout;
     }
 }

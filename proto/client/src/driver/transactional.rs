@@ -7,7 +7,8 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::NewRecord;
 
-use super::{AsyncClient, AsyncProducer};
+use super::{AsyncClient, AsyncProducer, Pending};
+use crate::consumer::Bookmark;
 use crate::error::ClientError;
 use crate::member::GroupMetadata;
 use crate::partition::TopicPartition;
@@ -47,6 +48,21 @@ impl AsyncClient {
         timeout: Duration,
         config: ProducerConfig,
     ) -> Result<AsyncTransactionalProducer<'_>, ClientError> {
+        let core = self.transactions(id, timeout).await?;
+        let mut producer = AsyncTransactionalProducer {
+            batches: self.producer(config).in_transactions(config, &core),
+            core,
+        };
+        producer.coordinate().await?;
+        Ok(producer)
+    }
+
+    /// The state of a producer that has not asked for its identity yet.
+    pub(crate) async fn transactions(
+        &mut self,
+        id: &str,
+        timeout: Duration,
+    ) -> Result<Transactions, ClientError> {
         let version = patiently!(self, |client| {
             let coordinator = client
                 .find_coordinator(CoordinatorOf::Transaction, id)
@@ -54,13 +70,7 @@ impl AsyncClient {
             on_link!(client, Some(coordinator), |link| Ok(link.transactions()))
         })?;
         let timeout_ms = i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
-        let core = Transactions::new(id, timeout_ms, version);
-        let mut producer = AsyncTransactionalProducer {
-            batches: self.producer(config).in_transactions(config, &core),
-            core,
-        };
-        producer.coordinate().await?;
-        Ok(producer)
+        Ok(Transactions::new(id, timeout_ms, version))
     }
 }
 
@@ -116,8 +126,7 @@ impl AsyncTransactionalProducer<'_> {
         if self.core.next_request().is_none() {
             return Ok(());
         }
-        // Boxed, because the caller moves this future for each record.
-        Box::pin(self.coordinate()).await
+        self.coordinate().await
     }
 
     /// Commits offsets in the transaction: of each partition the next one that the group will read.
@@ -132,6 +141,19 @@ impl AsyncTransactionalProducer<'_> {
         offsets: BTreeMap<TopicPartition, Offset>,
     ) -> Result<(), ClientError> {
         self.core.commit_offsets(group, offsets)?;
+        self.coordinate().await
+    }
+
+    /// As [`AsyncTransactionalProducer::send_offsets`], with leader epochs.
+    ///
+    /// # Errors
+    /// As [`AsyncTransactionalProducer::send_offsets`].
+    pub async fn send_bookmarks(
+        &mut self,
+        group: GroupMetadata,
+        bookmarks: BTreeMap<TopicPartition, Bookmark>,
+    ) -> Result<(), ClientError> {
+        self.core.commit_bookmarks(group, bookmarks)?;
         self.coordinate().await
     }
 
@@ -187,18 +209,31 @@ impl AsyncTransactionalProducer<'_> {
             return Ok(());
         };
         drop(ends);
-        let code = match error {
-            DeliveryError::Refused(code) => code,
-            DeliveryError::Expired | DeliveryError::Unknown => ErrorCode::RequestTimedOut,
-        };
+        let code = failure_code(error);
         self.core.batch_failed(code);
         Err(TransactionError::Abortable(code).into())
     }
 
-    /// Asks the coordinators whatever is next, until there is nothing.
-    async fn coordinate(&mut self) -> Result<(), ClientError> {
-        let core = &mut self.core;
-        patiently!(self.batches.client, |client| {
+    fn coordinate(&mut self) -> Pending<'_, Result<(), ClientError>> {
+        coordinate(self.batches.client, &mut self.core)
+    }
+}
+
+/// The reason that a transaction gets for a batch that was given up.
+pub(crate) fn failure_code(error: DeliveryError) -> ErrorCode {
+    match error {
+        DeliveryError::Refused(code) => code,
+        DeliveryError::Expired | DeliveryError::Unknown => ErrorCode::RequestTimedOut,
+    }
+}
+
+/// Asks the coordinators whatever is next, until there is nothing.
+pub(crate) fn coordinate<'a>(
+    client: &'a mut AsyncClient,
+    core: &'a mut Transactions,
+) -> Pending<'a, Result<(), ClientError>> {
+    Box::pin(async move {
+        patiently!(client, |client| {
             while let Some(request) = core.next_request() {
                 let version = core.version();
                 let of = (CoordinatorOf::Transaction, core.id());
@@ -223,7 +258,7 @@ impl AsyncTransactionalProducer<'_> {
             }
             Ok(())
         })
-    }
+    })
 }
 
 async fn ask<R: CoordinatorRequest>(

@@ -5,6 +5,9 @@ use std::io::ErrorKind;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::fd::BorrowedFd;
+
 use crate::security::Login;
 
 /// The future of a transport.
@@ -47,6 +50,38 @@ pub trait Stream: Debug + Send + Sync {
     /// # Errors
     /// The connection is of no use any more.
     fn read_arrived(&mut self, space: &mut [u8]) -> Result<Option<usize>, TransportError>;
+
+    /// How the driver can wait for this stream beside others.
+    fn readiness(&self) -> Readiness<'_> {
+        Readiness::Unknown
+    }
+
+    /// Sets how long further writes may stall. A stream that ignores this keeps the time that
+    /// connecting had.
+    fn set_write_timeout(&mut self, timeout: Duration) {
+        let _ = timeout;
+    }
+}
+
+/// How to find out that a stream has more bytes.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub enum Readiness<'s> {
+    /// The future of [`Stream::read`] never blocks. It wakes its task.
+    Wakes,
+    /// [`Stream::read`] blocks until this socket is readable.
+    Socket(BorrowedFd<'s>),
+    /// Only by reading. Several such streams take turns of 2 ms.
+    Unknown,
+}
+
+/// Blocks until any socket is ready or has failed, at most for `wait`. A signal ends it early.
+pub(crate) fn await_sockets(sockets: &[BorrowedFd<'_>], wanted: PollFlags, wait: Duration) {
+    let polled = sockets.iter().map(|socket| PollFd::new(socket, wanted));
+    // Some systems count the time in 31 bits of milliseconds.
+    let wait = Timespec::try_from(wait.min(Duration::from_hours(24))).ok();
+    // The read or write that follows reports a failure.
+    let _ = poll(&mut polled.collect::<Vec<_>>(), wait.as_ref());
 }
 
 /// Why bytes could not be moved.
@@ -77,6 +112,18 @@ pub enum TransportError {
     /// Something else of the socket.
     #[error("connection failed: {0}")]
     Io(std::io::Error),
+}
+
+impl TransportError {
+    /// Whether the other side has said nothing, not even no.
+    pub(super) fn is_silence(&self) -> bool {
+        match self {
+            TransportError::Connect { cause, .. } => cause.kind() == ErrorKind::TimedOut,
+            // The resolver may have run out of time.
+            TransportError::TimedOut | TransportError::Resolve { .. } => true,
+            TransportError::Closed | TransportError::Io(_) => false,
+        }
+    }
 }
 
 /// Milliseconds since the client began: what the sans-IO cores call now.

@@ -109,12 +109,7 @@ impl ClassicProtocol {
                 Step::Ask(GroupRequest::Sync(self.sync(base, members.as_ref())))
             }
             Stage::Settled if now_ms < base.due_at_ms => Step::Wait(base.due_at_ms),
-            Stage::Settled => Step::Ask(GroupRequest::Heartbeat(HeartbeatRequest {
-                group_id: base.config.group.clone().into(),
-                generation_id: base.generation,
-                member_id: base.id.clone().into(),
-                ..Default::default()
-            })),
+            Stage::Settled => Step::Ask(GroupRequest::Heartbeat(heartbeat(base))),
         }
     }
 
@@ -177,6 +172,7 @@ impl ClassicProtocol {
             session_timeout_ms: base.config.session_timeout_ms,
             rebalance_timeout_ms: base.config.rebalance_timeout_ms,
             member_id: base.id.clone().into(),
+            group_instance_id: base.instance_id(),
             protocol_type: PROTOCOL_TYPE.into(),
             protocols: vec![protocol].into(),
             ..Default::default()
@@ -197,7 +193,7 @@ impl ClassicProtocol {
             protocol_type: Some(PROTOCOL_TYPE.into()),
             protocol_name: Some(self.assignor.name().into()),
             assignments: parts.collect(),
-            ..Default::default()
+            group_instance_id: base.instance_id(),
         }
     }
 
@@ -254,6 +250,15 @@ impl ClassicProtocol {
             _ => return Err(GroupError::of(refusal)),
         }
         Ok(())
+    }
+}
+
+pub(super) fn heartbeat(base: &Membership) -> HeartbeatRequest<'static> {
+    HeartbeatRequest {
+        group_id: base.config.group.clone().into(),
+        generation_id: base.generation,
+        member_id: base.id.clone().into(),
+        group_instance_id: base.instance_id(),
     }
 }
 

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use streambus_proto::ids::Offset;
+use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use streambus_proto::messages::{OffsetCommitRequest, OffsetCommitResponse};
 
 use super::{GroupError, GroupMetadata};
+use crate::consumer::Bookmark;
 use crate::error::refusal;
 use crate::partition::TopicPartition;
 
@@ -21,13 +22,33 @@ pub fn commit_request<'a>(
     group: &'a GroupMetadata,
     offsets: &'a BTreeMap<TopicPartition, Offset>,
 ) -> OffsetCommitRequest<'a> {
+    let offsets = offsets
+        .iter()
+        .map(|(partition, offset)| (partition, *offset, None));
+    request(group, offsets)
+}
+
+/// As [`commit_request`], with leader epochs.
+pub(crate) fn bookmarks_request<'a>(
+    group: &'a GroupMetadata,
+    bookmarks: &'a BTreeMap<TopicPartition, Bookmark>,
+) -> OffsetCommitRequest<'a> {
+    let offsets = bookmarks.iter();
+    let offsets = offsets.map(|(partition, it)| (partition, it.offset(), it.committed_epoch()));
+    request(group, offsets)
+}
+
+fn request<'a>(
+    group: &'a GroupMetadata,
+    offsets: impl Iterator<Item = (&'a TopicPartition, Offset, Option<LeaderEpoch>)>,
+) -> OffsetCommitRequest<'a> {
     let mut by_topic: BTreeMap<&str, Vec<OffsetCommitRequestPartition<'_>>> = BTreeMap::new();
-    for (partition, offset) in offsets {
+    for (partition, offset, epoch) in offsets {
         let committed = OffsetCommitRequestPartition {
             partition_index: partition.index,
             committed_offset: offset.0,
+            committed_leader_epoch: epoch.map_or(-1, |epoch| epoch.0),
             committed_metadata: Some("".into()),
-            ..Default::default()
         };
         let topic = by_topic.entry(&partition.topic).or_default();
         topic.push(committed);

@@ -22,6 +22,8 @@ use crate::router::Topic;
 
 /// The epoch with which a member leaves.
 const LEAVING: i32 = -1;
+/// The same for a static member, whose partitions wait for its return.
+const RESTARTING: i32 = -2;
 
 /// What a member of the consumer protocol remembers.
 #[derive(Debug, Default)]
@@ -100,12 +102,13 @@ pub(super) fn farewell(base: &Membership) -> Farewell {
     Farewell::Consumer(ConsumerGroupHeartbeatRequest {
         group_id: base.config.group.clone().into(),
         member_id: base.id.clone().into(),
-        member_epoch: LEAVING,
+        member_epoch: base.instance_id.as_ref().map_or(LEAVING, |_| RESTARTING),
+        instance_id: base.instance_id(),
         ..Default::default()
     })
 }
 
-fn heartbeat(base: &Membership) -> ConsumerGroupHeartbeatRequest<'static> {
+pub(super) fn heartbeat(base: &Membership) -> ConsumerGroupHeartbeatRequest<'static> {
     let mut by_topic: BTreeMap<TopicId, Vec<i32>> = BTreeMap::new();
     for (partition, topic) in &base.owned {
         by_topic.entry(*topic).or_default().push(partition.index);
@@ -119,6 +122,7 @@ fn heartbeat(base: &Membership) -> ConsumerGroupHeartbeatRequest<'static> {
         group_id: base.config.group.clone().into(),
         member_id: base.id.clone().into(),
         member_epoch: base.generation,
+        instance_id: base.instance_id(),
         rebalance_timeout_ms: base.config.rebalance_timeout_ms,
         topic_partitions: Some(owned.collect()),
         ..Default::default()

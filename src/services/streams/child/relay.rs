@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use streambus_client::driver::{Pending, Stream, Tcp, Transport, TransportError};
+use streambus_client::driver::{Pending, Readiness, Stream, Tcp, Transport, TransportError};
 use streambus_proto::in_process::{Channel, THIS_NODE};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::time::timeout;
@@ -173,5 +173,13 @@ impl Stream for RelayStream {
             Poll::Ready(_) if space.filled().is_empty() => Err(TransportError::Closed),
             Poll::Ready(_) => Ok(Some(space.filled().len())),
         }
+    }
+
+    fn readiness(&self) -> Readiness<'_> {
+        Readiness::Wakes
+    }
+
+    fn set_write_timeout(&mut self, timeout: Duration) {
+        self.wait = timeout;
     }
 }

@@ -2,21 +2,23 @@
 
 use std::time::Duration;
 
-use streambus_client::consumer::{ConsumerConfig, Isolation, Reset, Start};
+use streambus_client::consumer::{ConsumerConfig, Isolation, Reset, Truncation};
 use streambus_client::driver::{AsyncClient, AsyncTransactionalProducer, FetchBounds, OffsetSpec};
 use streambus_proto::ids::Offset;
 use streambus_runtime::StopSignal;
+use streambus_schemas::SchemaId;
 use streambus_settings::units::bytes;
 use streambus_sql::{Halt, Output, Task};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::pace::Lead;
+use super::position::{InputEpochs, judge};
 use super::rejections::RejectionWatch;
 use super::{STOP_WITHIN, TaskSpec};
 use crate::changelog::{Checkpoint, SourceTime, halted};
 use crate::connector::{existing_topic, now_ms, offsets_of};
 use crate::contexts::ContextWatch;
-use crate::error::{RefusalKind, Result};
+use crate::error::{QueryError, RefusalKind, Result};
 use crate::inbox::Inbox;
 use crate::outlets::Outlets;
 use crate::reports::TaskPhase;
@@ -54,6 +56,9 @@ pub(super) struct RunningTask<'a> {
     inbox: Inbox,
     contexts: ContextWatch,
     fetched: FetchEnd,
+    epochs: InputEpochs,
+    /// Why the query must pause, once the task has committed a cut of its input.
+    pause: Option<QueryError>,
     /// What the next transaction writes. It is not begun before, so that it is open only briefly.
     output: Output,
     committed: Checkpoint,
@@ -85,6 +90,8 @@ impl<'a> RunningTask<'a> {
                 is_at_end: false,
                 is_confirmed: false,
             },
+            epochs: InputEpochs::at(committed),
+            pause: None,
             output: Output::default(),
             committed,
             next: committed,
@@ -144,19 +151,12 @@ impl<'a> RunningTask<'a> {
                 .inbox
                 .first()
                 .map_or(self.fetched.offset, |(_, offset)| offset);
+            self.next.leader_epoch = self.epochs.stored(self.next.offset);
             if let Some(Halt::NeedsSchema(id)) = halt {
-                let mut client = spec.run.connector.connect().await?;
-                self.contexts.add(&mut client, &spec.input.topic).await;
-                let schema = reading_schema(&mut client, (&spec.input, self.next.offset), id).await;
-                if schema.is_err() {
-                    // The rows of earlier records need not wait with it.
-                    Box::pin(self.commit(false)).await?;
-                    self.post(false);
-                }
-                self.engine.add_schema(id, schema?);
+                Box::pin(self.supply_schema(id)).await?;
                 halt = None;
             }
-            let ends = halt.is_some() || stop.is_set() || board.is_halted();
+            let ends = halt.is_some() || self.pause.is_some() || stop.is_set() || board.is_halted();
             let is_at_end = self.needs_input() && self.fetched.is_at_end;
             let is_due = Instant::now() >= commit_at
                 && (self.needs_input() || committed_at.elapsed() >= FETCH_ENDS_WITHIN);
@@ -169,10 +169,39 @@ impl<'a> RunningTask<'a> {
             }
             self.post(is_at_end);
             if ends {
-                return halt.map_or(Ok(()), |halt| Err(halted(&halt)));
+                let error = self.pause.take().or(halt.as_ref().map(halted));
+                return error.map_or(Ok(()), Err);
             }
             tokio::task::yield_now().await;
         }
+    }
+
+    async fn supply_schema(&mut self, id: SchemaId) -> Result<()> {
+        let spec = self.spec;
+        let mut client = spec.run.connector.connect().await?;
+        self.contexts.add(&mut client, &spec.input.topic).await;
+        let schema = reading_schema(&mut client, (&spec.input, self.next.offset), id).await;
+        if schema.is_err() {
+            // The rows of earlier records need not wait with it.
+            Box::pin(self.commit(false)).await?;
+            self.post(false);
+        }
+        self.engine.add_schema(id, schema?);
+        Ok(())
+    }
+
+    /// Goes back to where the input was cut.
+    fn go_back(&mut self, cut: &Truncation) -> Result<()> {
+        let (notice, pause) = judge(self.spec, cut)?;
+        self.outlets.notices.push(notice);
+        (self.pause, self.inbox) = (pause, Inbox::default());
+        self.epochs.fetched = self.epochs.fetched.at(cut.offsets.start);
+        self.fetched = FetchEnd {
+            offset: cut.offsets.start.0,
+            is_at_end: false,
+            is_confirmed: false,
+        };
+        Ok(())
     }
 
     /// Whether it must wait for another source, or for the next stage.
@@ -225,6 +254,7 @@ impl<'a> RunningTask<'a> {
         wait: Duration,
         output_bytes_max: usize,
     ) -> Result<()> {
+        Box::pin(self.epochs.learn_version(client)).await?;
         // A new consumer knows no end of the partition, so a silent leader does not make it idle.
         let mut consumer = client.consumer(ConsumerConfig {
             isolation: Isolation::ReadCommitted,
@@ -239,16 +269,23 @@ impl<'a> RunningTask<'a> {
         let bytes_max = INBOX_BYTES_MIN.max(2 * output_bytes_max);
         let (inbox, input, mut again_at) = (&mut self.inbox, &self.spec.input, None);
         let from = Offset(self.next.offset);
-        consumer.assign(input.clone(), Start::Offset(from));
-        Box::pin(consumer.poll(&mut |_, _, record| {
+        consumer.assign_at(input.clone(), self.epochs.fetched.at(from));
+        let polled = Box::pin(consumer.poll(&mut |_, _, record| {
             if inbox.bytes() < bytes_max {
                 inbox.push(input, record);
             } else {
                 again_at.get_or_insert(record.offset);
             }
         }))
-        .await?;
+        .await;
+        if let Some(cut) = consumer.take_truncations().first() {
+            return self.go_back(cut);
+        }
+        polled?;
         let next = again_at.or(consumer.position(input)).unwrap_or(from);
+        if let Some(fetched) = consumer.bookmark(input) {
+            self.epochs.fetched = fetched;
+        }
         let mut is_at_end = again_at.is_none() && consumer.at_end();
         let is_quiet = next == from && wait == IDLE_WAIT && self.spec.is_source(self.spec.stage);
         // A new leader's fetches may end early. The partition would fall idle with unread records.

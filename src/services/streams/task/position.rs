@@ -1,0 +1,72 @@
+//! The leader epochs of a task's input, and what a task does when that log is cut.
+
+use std::time::Duration;
+
+use serde_json::json;
+use streambus_client::consumer::{Bookmark, Truncation};
+use streambus_client::driver::AsyncClient;
+use streambus_proto::ids::{LeaderEpoch, Offset};
+use tokio::time::Instant;
+
+use super::TaskSpec;
+use crate::changelog::Checkpoint;
+use crate::create::cluster_version;
+use crate::definition::BEGIN_AGAIN;
+use crate::error::{QueryError, RefusalKind, Result};
+
+/// The cluster version whose checkpoints have leader epochs.
+const EPOCHS_VERSION: i16 = 4;
+/// How often a task asks whether the cluster has that version by now.
+const VERSION_EVERY: Duration = Duration::from_secs(30);
+
+pub(super) struct InputEpochs {
+    /// The end of the last fetch.
+    pub(super) fetched: Bookmark,
+    /// When to ask for the cluster's version. `None` once checkpoints may have epochs.
+    asks_at: Option<Instant>,
+}
+
+impl InputEpochs {
+    pub(super) fn at(checkpoint: Checkpoint) -> InputEpochs {
+        let epoch = checkpoint.leader_epoch.map(LeaderEpoch);
+        InputEpochs {
+            fetched: Bookmark::new(Offset(checkpoint.offset), epoch),
+            asks_at: epoch.is_none().then(Instant::now),
+        }
+    }
+
+    pub(super) async fn learn_version(&mut self, client: &mut AsyncClient) -> Result<()> {
+        if self.asks_at.is_some_and(|at| at <= Instant::now()) {
+            let is_older = cluster_version(client).await? < EPOCHS_VERSION;
+            self.asks_at = is_older.then(|| Instant::now() + VERSION_EVERY);
+        }
+        Ok(())
+    }
+
+    /// What a checkpoint at this offset stores.
+    pub(super) fn stored(&self, offset: i64) -> Option<i32> {
+        let epoch = self.fetched.epoch_before(Offset(offset));
+        epoch
+            .filter(|_| self.asks_at.is_none())
+            .map(|epoch| epoch.0)
+    }
+}
+
+/// The side record for a cut, and the error with which a query that has state then pauses.
+///
+/// # Errors
+/// If the query's own topic was cut. Its rows are gone for good.
+pub(super) fn judge(spec: &TaskSpec, cut: &Truncation) -> Result<(String, Option<QueryError>)> {
+    let lost = format!("{cut}, after the query had read them");
+    if !spec.is_source(spec.stage) {
+        return Err(RefusalKind::Conflict.because(lost + BEGIN_AGAIN));
+    }
+    let notice = json!({"reason": "truncated", "detail": lost, "topic": &*spec.input.topic,
+        "partition": spec.input.index, "offset": cut.offsets.start.0});
+    let pause = spec.plan.is_stateful().then(|| {
+        RefusalKind::Conflict.because(format!(
+            "{lost}, so its state counts them; to keep that state and go on, use `streambus query resume`"
+        ))
+    });
+    Ok((notice.to_string(), pause))
+}
