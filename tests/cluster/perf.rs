@@ -148,8 +148,16 @@ fn a_pause_of_the_runners_threads_is_the_machines_and_one_of_the_broker_is_not()
         let report: Value = serde_json::from_reader(run.0.stdout.take().unwrap()).unwrap();
         let ms = |stall: &Value, name: &str| stall[name].as_f64().unwrap();
         let mut stalls = report["runs"][0]["stalls"].as_array().unwrap().iter();
-        let fits =
-            |one: &Value| ms(one, "ms") > 900.0 && (ms(one, "paused_ms") > 900.0) == is_machine;
+        // A busy machine makes either stall longer, and pauses of its own accord too.
+        let fits = |one: &Value| {
+            let (length, paused) = (ms(one, "ms"), ms(one, "paused_ms"));
+            let is_explained = if is_machine {
+                paused > 900.0
+            } else {
+                length - paused > 900.0
+            };
+            length > 900.0 && is_explained
+        };
         assert!(stalls.any(fits), "{report}");
     }
 }

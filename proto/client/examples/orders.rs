@@ -1,7 +1,8 @@
 //! Confirms each order exactly once. Its argument is the address of a broker.
 //!
 //! It reads the topic `orders` and writes `confirmations`. Kill it at any time, and start it again.
-//! It ends when no order has come for five seconds.
+//! It then waits until the group has removed its predecessor, by default for 45 s. It ends when
+//! no order has come for five seconds.
 
 use std::time::Duration;
 

@@ -37,3 +37,7 @@ pub mod versions;
 #[cfg(all(doctest, feature = "tokio"))]
 #[doc = include_str!("../README.md")]
 struct Guide;
+
+#[cfg(all(doctest, feature = "tokio"))]
+#[doc = include_str!("../applications.md")]
+struct ApplicationGuide;

@@ -330,6 +330,13 @@ fn a_consumer_begins_beside_a_leader_that_is_frozen_but_not_fenced() {
             .unwrap();
         let record = timeout(PAUSE_MAX, consumer.recv()).await.unwrap().unwrap();
         assert_eq!(record.partition().index, 1);
+        drop(nodes);
+        until(async || {
+            consumer
+                .trouble()
+                .is_some_and(|why| why.contains("cannot connect"))
+        })
+        .await;
     });
 }
 

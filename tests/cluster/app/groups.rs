@@ -119,6 +119,20 @@ fn a_static_member_returns_without_a_rebalance() {
             let restarted = join("a");
             until(async || restarted.partitions() == own).await;
             assert_eq!(other.take_events(), [], "{protocol:?}");
+            if protocol == GroupProtocol::Consumer {
+                // A successor that comes too early waits for the name, and says why.
+                let mut early = join("a");
+                until(async || {
+                    early
+                        .trouble()
+                        .is_some_and(|why| why.contains("UNRELEASED"))
+                })
+                .await;
+                restarted.close().await.unwrap();
+                until(async || early.try_recv().unwrap().is_none() && early.partitions() == own)
+                    .await;
+                until(async || early.trouble().is_none()).await;
+            }
         })
         .await;
     });

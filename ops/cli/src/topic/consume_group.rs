@@ -4,7 +4,7 @@ use std::io::Write;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use streambus_client::blocking::{Client, GroupConsumer};
+use streambus_client::blocking::{Client, GroupConsumer, Offsets};
 use streambus_client::consumer::{ConsumerConfig, Start};
 use streambus_client::error::ClientError;
 use streambus_client::gathered::Gap;
@@ -64,6 +64,7 @@ impl Membership<'_> {
         let stop = stop_flag().map_err(CliError::Signals)?;
         let mut idle_since = Some(Instant::now());
         let mut outages = Outages::new(self.bootstrap)?;
+        let mut uncommitted = Offsets::new();
         while !printer.is_done() && !stop.load(Relaxed) {
             let has_partitions = consumer.partitions().next().is_some();
             let unread = consumer.partitions().filter(|one| {
@@ -90,25 +91,35 @@ impl Membership<'_> {
             }
             let before = printer.printed;
             consumer.poll(&mut |partition, _, record| printer.take(partition, record))?;
-            let printed_to = printer.flush();
+            uncommitted.extend(printer.flush());
             note_truncations(consumer.take_truncations(), progress);
-            if !printed_to.is_empty() {
-                match consumer.commit(&printed_to) {
-                    Err(error) if is_fenced(&error) => progress.say(
-                        "the group went on without this member, which was silent for too long: \
-                         others may read its last records again",
-                    ),
-                    committed => committed?,
-                }
+            match commit(consumer, &mut uncommitted, progress) {
+                // The coordinator is away. The next round tries again.
+                Err(error) if self.is_open_ended && error.may_pass() => {}
+                committed => committed?,
             }
             progress.advance(printer.printed - before);
         }
+        commit(consumer, &mut uncommitted, progress)?;
         Ok(Vec::new())
     }
 }
 
-/// Whether the group refuses the offsets because it has removed this member. This happens if a
-/// pager blocks the output.
-fn is_fenced(error: &ClientError) -> bool {
-    matches!(error, ClientError::Group(GroupError::Fenced(_)))
+/// Commits the offsets of its own partitions. They stay after a failure.
+fn commit(
+    consumer: &mut GroupConsumer<'_>,
+    offsets: &mut Offsets,
+    progress: &Progress,
+) -> Result<(), ClientError> {
+    offsets.retain(|partition, _| consumer.position(partition).is_some());
+    match consumer.commit(offsets) {
+        // This happens if a pager blocks the output.
+        Err(ClientError::Group(GroupError::Fenced(_))) => progress.say(
+            "the group went on without this member, which was silent for too long: \
+             others may read its last records again",
+        ),
+        committed => committed?,
+    }
+    offsets.clear();
+    Ok(())
 }

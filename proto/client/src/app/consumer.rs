@@ -21,9 +21,9 @@ use tokio::task::{AbortHandle, JoinHandle};
 
 use super::record::{Chunk, ConsumedRecord};
 use super::{Cluster, lock, stopped, try_lock};
-use crate::consumer::{Bookmark, Consumer, Start, Truncation};
+use crate::consumer::{Bookmark, ConsumeError, Consumer, Start, Truncation};
 use crate::driver::group_consumer::random;
-use crate::error::ClientError;
+use crate::error::{ClientError, Refusal};
 use crate::member::Member;
 use crate::partition::TopicPartition;
 use crate::transactional::TransactionError;
@@ -73,6 +73,20 @@ struct ConsumerHub {
 }
 
 impl ConsumerHub {
+    /// As [`ConsumerHub::report`], and a refusal names its partition.
+    fn report_for(&self, partition: &TopicPartition, outcome: Result<(), ClientError>) {
+        self.report(outcome.map_err(|error| {
+            match error {
+                ClientError::Consume(ConsumeError::Refused(code)) => Refusal {
+                    code,
+                    message: None,
+                }
+                .of(partition.to_string()),
+                other => other,
+            }
+        }));
+    }
+
     fn report(&self, outcome: Result<(), ClientError>) {
         if let Err(error) = outcome {
             lock(&self.inbox).push(Err(error));
@@ -395,6 +409,12 @@ impl StreamConsumer {
             Some((partition.clone(), lag.max(0)))
         });
         lags.collect()
+    }
+
+    /// Why records may be missing now, such as a broker that is away. `None`: the partitions are
+    /// only quiet. It takes a second longer than `fetch.wait_ms_max` to notice a frozen broker.
+    pub fn trouble(&self) -> Option<String> {
+        lock(&self.hub.reading).trouble(self.hub.cluster.now_ms())
     }
 
     /// Takes the last 1,000 events, the oldest first.

@@ -15,6 +15,7 @@ use streambus_proto::messages::delete_records_request::{
 };
 use streambus_proto::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
 use streambus_proto::messages::describe_cluster_request::DescribeClusterRequest;
+use streambus_proto::messages::describe_cluster_response::DescribeClusterResponse;
 
 use super::AsyncClient;
 use super::groups::unanswered;
@@ -328,17 +329,7 @@ impl AsyncClient {
         let answer = reply.read()?;
         let message = answer.error_message.as_deref();
         ClientError::check("describe cluster", answer.error_code, message)?;
-        let brokers = answer.brokers.iter().map(|broker| Broker {
-            id: BrokerId(broker.broker_id),
-            host: broker.host.into_owned(),
-            port: u16::try_from(broker.port).unwrap_or_default(),
-            rack: broker.rack.map(std::borrow::Cow::into_owned),
-        });
-        Ok(ClusterDescription {
-            id: answer.cluster_id.to_string(),
-            controller: (answer.controller_id >= 0).then_some(BrokerId(answer.controller_id)),
-            brokers: brokers.collect(),
-        })
+        Ok(description(&answer))
     }
 
     /// Removes the records before an offset ([`Offset`] -1: all there are now). Returns the
@@ -456,5 +447,19 @@ fn creatable(topic: &NewTopic) -> CreatableTopic<'_> {
         replication_factor: topic.replication_factor.filter(|_| !assigned).unwrap_or(-1),
         assignments: assignments.collect(),
         configs: configs.collect(),
+    }
+}
+
+pub(super) fn description(answer: &DescribeClusterResponse<'_>) -> ClusterDescription {
+    let brokers = answer.brokers.iter().map(|broker| Broker {
+        id: BrokerId(broker.broker_id),
+        host: broker.host.into_owned(),
+        port: u16::try_from(broker.port).unwrap_or_default(),
+        rack: broker.rack.map(std::borrow::Cow::into_owned),
+    });
+    ClusterDescription {
+        id: answer.cluster_id.to_string(),
+        controller: (answer.controller_id >= 0).then_some(BrokerId(answer.controller_id)),
+        brokers: brokers.collect(),
     }
 }

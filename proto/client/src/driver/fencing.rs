@@ -5,13 +5,15 @@
 
 use streambus_proto::api::ApiKey;
 use streambus_proto::ids::BrokerId;
-use streambus_proto::messages::metadata_request::MetadataRequest;
+use streambus_proto::messages::DescribeClusterRequest;
 
+use super::admin::description;
 use super::link::Link;
 use super::{AsyncClient, Pending, TransportError, metadata_request};
 use crate::connection::Answer;
 use crate::error::ClientError;
-use crate::router::cluster_view;
+use crate::request::{Reply, Request};
+use crate::router::{ClusterView, cluster_view};
 
 /// After each silence of this length, the cluster is asked. It has as long for its answer.
 pub(crate) const SILENCE_MS: u64 = 1_000;
@@ -114,15 +116,32 @@ impl AsyncClient {
 
     /// Returns the link if it has answered. It may lead to the frozen node too.
     async fn learn_brokers(&mut self, mut link: Link) -> Option<Link> {
-        let id = link.send(&metadata_request(Some(&[])), &[]).await.ok()?;
-        if !link.is_answered_within(id, SILENCE_MS).await.ok()? {
-            return None;
+        // Metadata goes on listing a fenced node for a while. Kafka before 2.8 has nothing else.
+        let view = if link.version(ApiKey::DescribeCluster).is_ok() {
+            let reply = ask(&mut link, &DescribeClusterRequest::default()).await?;
+            let described = description(&reply.read().ok()?);
+            ClusterView {
+                controller: described.controller,
+                brokers: described.brokers,
+                ..ClusterView::default()
+            }
+        } else {
+            let reply = ask(&mut link, &metadata_request(Some(&[]))).await?;
+            cluster_view(&reply.read().ok()?).0
+        };
+        if !view.brokers.is_empty() {
+            self.router.learn(view, self.clock.now_ms());
         }
-        let reply = link.wait::<MetadataRequest<'static>>(id).await.ok()?;
-        self.router
-            .learn(cluster_view(&reply.read().ok()?).0, self.clock.now_ms());
         // That answer names no leaders.
         self.router.suspect();
         Some(link)
     }
+}
+
+/// The answer, if it comes soon.
+async fn ask<R: Request>(link: &mut Link, request: &R) -> Option<Reply<R>> {
+    let id = link.send(request, &[]).await.ok()?;
+    let answers = link.is_answered_within(id, SILENCE_MS).await.ok()?;
+    answers.then_some(())?;
+    link.wait(id).await.ok()
 }

@@ -340,7 +340,7 @@ impl<'c, L: RebalanceListener> AsyncGroupConsumer<'c, L> {
             // The group may have gone on to another epoch with this member, and will say which.
             Err(ClientError::Group(GroupError::Fenced(ErrorCode::StaleMemberEpoch))) => {
                 self.linked.member.hurry();
-                self.take_steps().await?;
+                self.stay().await?;
                 self.try_commit(offsets).await
             }
             _ => committed,

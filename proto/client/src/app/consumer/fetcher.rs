@@ -18,7 +18,7 @@ use crate::app::record::{Chunk, FetchReply};
 use crate::consumer::FetchedPartition;
 use crate::driver::fetch::{aborted, answered, asked_for, readable_until, refused};
 use crate::driver::placing::unless_passing;
-use crate::driver::{FetchBounds, FetchPosition};
+use crate::driver::{FetchBounds, FetchPosition, TransportError};
 use crate::error::ClientError;
 use crate::partition::TopicPartition;
 
@@ -44,12 +44,12 @@ impl Fetcher {
             while !self.has_partitions() {
                 post.wake.notified().await;
             }
-            let outcome = tokio::select! {
-                Err(error) = self.serve() => unless_passing(error),
-                () = post.abandon.notified() => Ok(()),
+            let error = tokio::select! {
+                Err(error) = self.serve() => error,
+                () = post.abandon.notified() => TransportError::TimedOut.into(),
             };
             post.expect(None);
-            self.lose(outcome);
+            self.lose(error);
             sleep(RETRY).await;
         }
     }
@@ -61,7 +61,7 @@ impl Fetcher {
     }
 
     /// The connection is gone. Its partitions go back to their leaders.
-    fn lose(&mut self, outcome: Result<(), ClientError>) {
+    fn lose(&mut self, error: ClientError) {
         self.session.reset();
         let reading = &mut *lock(&self.hub.reading);
         for partition in reading
@@ -77,7 +77,8 @@ impl Fetcher {
                 .take_if(|(replica, _)| *replica == self.post.broker);
         }
         reading.router.suspect();
-        self.hub.report(outcome);
+        reading.failures.insert(self.post.broker, error.to_string());
+        self.hub.report(unless_passing(error));
         self.hub.manage.notify_one();
     }
 
@@ -157,6 +158,7 @@ impl Fetcher {
             ClientError::check("fetch", answer.error_code, None)?;
         }
         let reading = &mut *lock(&self.hub.reading);
+        reading.failures.remove(&broker);
         let mut asked = reading
             .fetching
             .get_mut(&broker)
@@ -183,7 +185,7 @@ impl Fetcher {
                     .core
                     .lost(&partition, self.hub.cluster.now_ms() + FAILURE_PAUSE_MS);
             }
-            self.hub.report(taken);
+            self.hub.report_for(&partition, taken);
         }
         // A session leaves out what has not changed.
         for partition in asked.keys() {

@@ -119,6 +119,11 @@ impl GroupTask {
             return RETRY;
         }
         if let ClientError::Group(GroupError::Refused(refusal)) = &error {
+            // After a crash, the name is free once the dead member's session has ended.
+            if refusal.code == ErrorCode::UnreleasedInstanceId {
+                lock(&self.hub.reading).cluster_failure = Some(refusal.to_string());
+                return FAILURE_PAUSE;
+            }
             self.is_replaced |= refusal.code == ErrorCode::FencedInstanceId;
         }
         self.hub.report(Err(error));
@@ -296,6 +301,7 @@ impl GroupTask {
                 .extend(at.as_ref().map(|at| (partition.clone(), at.offset())));
             reading.place(partition, at.ok_or(self.hub.options.start));
         }
+        reading.cluster_failure = None;
         reading.tell(ConsumerEvent::Assigned(partitions));
         self.hub.manage.notify_one();
         true

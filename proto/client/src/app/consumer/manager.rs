@@ -102,7 +102,9 @@ impl ConsumerManager {
                 Vec::from_iter(named.chain(own).collect::<BTreeSet<_>>()),
             )
         };
-        match look_at(&mut self.client, &topics).await {
+        let news = look_at(&mut self.client, &topics).await;
+        lock(&self.hub.reading).cluster_failure = news.as_ref().err().map(ToString::to_string);
+        match news {
             Ok(news) => self.learn(news),
             Err(error) => self.hub.report(unless_passing(error)),
         }
@@ -207,7 +209,7 @@ impl ConsumerManager {
         if applied.is_err() {
             reading.core.lost(partition, now_ms + FAILURE_PAUSE_MS);
         }
-        self.hub.report(applied);
+        self.hub.report_for(partition, applied);
         reading.note_reset(partition, before);
         for truncation in truncations {
             reading.tell(ConsumerEvent::Truncated(truncation));

@@ -47,6 +47,9 @@ pub(super) struct Reading {
     pub(super) fetching: BTreeMap<BrokerId, AskedPartitions>,
     /// Each with the number of its inquiry, and the leader that is asked.
     pub(super) inquired: BTreeMap<TopicPartition, (u64, BrokerId)>,
+    /// Why the last fetch from a broker has failed, and the last look at the cluster.
+    pub(super) failures: BTreeMap<BrokerId, String>,
+    pub(super) cluster_failure: Option<String>,
     pub(super) member: Option<GroupMetadata>,
     /// A partition was taken away with records that the application had not committed.
     pub(super) has_lost_records: bool,
@@ -62,6 +65,8 @@ impl Reading {
             partitions: BTreeMap::new(),
             fetching: BTreeMap::new(),
             inquired: BTreeMap::new(),
+            failures: BTreeMap::new(),
+            cluster_failure: None,
             member,
             has_lost_records: false,
             events: VecDeque::new(),
@@ -78,6 +83,21 @@ impl Reading {
     /// The broker that a partition is fetched from.
     pub(super) fn source(&self, partition: &TopicPartition) -> Option<BrokerId> {
         source(&self.partitions, &self.router, partition)
+    }
+
+    /// Why the first partition that is not read is not.
+    pub(super) fn trouble(&self, now_ms: u64) -> Option<String> {
+        let why = |partition: &TopicPartition| {
+            let Some(broker) = self.source(partition) else {
+                return Some(format!("no leader of {partition} is known"));
+            };
+            let is_silent = self.posts.silent(now_ms).any(|post| post.broker == broker);
+            let failure = self.failures.get(&broker).map(String::as_str);
+            let why = failure.or(is_silent.then_some("it does not answer"))?;
+            Some(format!("broker {broker} of {partition}: {why}"))
+        };
+        let first = self.partitions.keys().find_map(why);
+        first.or_else(|| self.cluster_failure.clone())
     }
 
     fn forget_requests(&mut self, partition: &TopicPartition) {
