@@ -86,7 +86,7 @@ pub(super) struct EpochTrail {
     epochs: Vec<(LeaderEpoch, Offset)>,
     /// The leader that is known to have these records.
     pub(super) checked: Option<Leadership>,
-    /// The caller was told that the position is lost, and will choose another.
+    /// The position is lost. The caller has got an error, and will choose another.
     pub(super) is_void: bool,
 }
 
