@@ -166,6 +166,9 @@ struct Queue {
     batches: VecDeque<Batch>,
     next_sequence: i32,
     paused_until_ms: u64,
+    /// Its leader may not know the producer's id yet. It would then accept any sequence, also that
+    /// of a batch behind one that it has just refused.
+    is_unproven: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -183,6 +186,9 @@ enum Identity {
 pub struct Producer {
     config: ProducerConfig,
     is_transactional: bool,
+    /// Whether a partition's first batch under an id goes alone.
+    begins_alone: bool,
+    last_id: Option<ProducerId>,
     identity: Identity,
     queues: BTreeMap<TopicPartition, Queue>,
     /// Where each batch is; as many as there are batches.
@@ -198,6 +204,8 @@ impl Producer {
         Producer {
             config,
             is_transactional: false,
+            begins_alone: false,
+            last_id: None,
             identity: if config.idempotent {
                 Identity::Wanted
             } else {
@@ -221,6 +229,12 @@ impl Producer {
         }
     }
 
+    /// Lets the first batch of each partition go alone, so that none can overtake it.
+    pub(crate) fn beginning_alone(mut self) -> Self {
+        self.begins_alone = self.identity != Identity::NotUsed;
+        self
+    }
+
     /// The identity of the next batches, if there is one.
     pub fn identity(&self) -> Option<(ProducerId, ProducerEpoch)> {
         match self.identity {
@@ -242,8 +256,9 @@ impl Producer {
             "an identity changes only while nothing is in flight"
         );
         self.identity = Identity::Held(id, epoch);
-        let mut given_up = Vec::new();
+        let (mut given_up, is_new) = (Vec::new(), self.last_id.replace(id) != Some(id));
         for (partition, queue) in &mut self.queues {
+            queue.is_unproven |= is_new && self.begins_alone;
             queue.next_sequence = 0;
             for mut batch in std::mem::take(&mut queue.batches) {
                 if batch.maybe_stored {
@@ -282,7 +297,11 @@ impl Producer {
             return Err(AppendError::Full);
         }
         if !self.queues.contains_key(partition) {
-            self.queues.insert(partition.clone(), Queue::default());
+            let queue = Queue {
+                is_unproven: self.begins_alone,
+                ..Queue::default()
+            };
+            self.queues.insert(partition.clone(), queue);
         }
         let queue = self.queues.get_mut(partition).expect("inserted above");
         let bytes_max = self.config.batch_bytes_max;
@@ -588,7 +607,9 @@ impl Producer {
         place: usize,
         result: Result<Option<Offset>, DeliveryError>,
     ) -> Option<Delivery> {
-        let batch = self.queues.get_mut(partition)?.batches.remove(place)?;
+        let queue = self.queues.get_mut(partition)?;
+        queue.is_unproven &= result.is_err();
+        let batch = queue.batches.remove(place)?;
         self.buffered_bytes -= batch.buffered_bytes;
         self.partitions.remove(&batch.id);
         Some(batch.end(partition, result))
@@ -631,7 +652,12 @@ impl Queue {
             return usize::from(in_flight == 0);
         }
         let ready = self.batches.iter().filter(|batch| batch.is_ready()).count();
-        ready.min(config.in_flight_max.saturating_sub(in_flight))
+        let in_flight_max = if self.is_unproven {
+            1
+        } else {
+            config.in_flight_max
+        };
+        ready.min(in_flight_max.saturating_sub(in_flight))
     }
 }
 

@@ -133,7 +133,11 @@ impl Cluster {
         let patience_ms = millis(self.seed.config.patience);
         let hub = Arc::new(ProducerHub {
             cluster: self.clone(),
-            outbox: Mutex::new(Outbox::new(core, config.batch_bytes_max, patience_ms)),
+            outbox: Mutex::new(Outbox::new(
+                core.beginning_alone(),
+                config.batch_bytes_max,
+                patience_ms,
+            )),
             changed: Notify::new(),
             manage: Notify::new(),
             should_yield: AtomicBool::new(false),

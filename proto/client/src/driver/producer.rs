@@ -71,7 +71,7 @@ impl AsyncClient {
     pub fn producer(&mut self, config: ProducerConfig) -> AsyncProducer<'_> {
         AsyncProducer {
             client: self,
-            core: Producer::new(config),
+            core: Producer::new(config).beginning_alone(),
             transactional: None,
             acks: Acks::All,
             linger_ms: config.linger_ms.max(1),
@@ -88,7 +88,7 @@ impl AsyncClient {
 impl AsyncProducer<'_> {
     /// Makes its batches part of transactions, whose owner sets the identity.
     pub(super) fn in_transactions(mut self, config: ProducerConfig, of: &Transactions) -> Self {
-        self.core = Producer::transactional(config);
+        self.core = Producer::transactional(config).beginning_alone();
         self.transactional = Some((of.id().to_owned(), of.version()));
         self
     }

@@ -365,3 +365,30 @@ fn a_transactional_producer_gets_its_identity() {
     let view = BatchView::produced(&sends[0].bytes).unwrap();
     assert!(view.attributes().is_transactional());
 }
+
+#[test]
+fn the_first_batch_of_a_partition_goes_alone() {
+    // A new leader may refuse the first batch and accept the second, which then has overtaken it.
+    let config = ProducerConfig {
+        batch_bytes_max: 1,
+        ..ProducerConfig::default()
+    };
+    let mut producer = Producer::new(config).beginning_alone();
+    for (id, epoch, first_round) in [(5, 0, 1), (5, 1, 3), (6, 0, 1)] {
+        producer.set_identity(ProducerId(id), ProducerEpoch(epoch));
+        for _ in 0..3 {
+            producer
+                .append(&TopicPartition::new("t", 0), &NewRecord::default(), 0)
+                .unwrap();
+        }
+        for count in [first_round, 3 - first_round] {
+            let sends = producer.take_ready(|_| Some(BrokerId(1)), true, 0);
+            assert_eq!(sends.len(), count, "id {id}, epoch {epoch}");
+            for send in sends {
+                producer
+                    .finished(send.batch, BatchResult::Stored(None), 0)
+                    .unwrap();
+            }
+        }
+    }
+}
