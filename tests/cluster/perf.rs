@@ -148,7 +148,7 @@ fn a_pause_of_the_runners_threads_is_the_machines_and_one_of_the_broker_is_not()
         let report: Value = serde_json::from_reader(run.0.stdout.take().unwrap()).unwrap();
         let ms = |stall: &Value, name: &str| stall[name].as_f64().unwrap();
         let mut stalls = report["runs"][0]["stalls"].as_array().unwrap().iter();
-        // A busy machine makes either stall longer, and pauses of its own accord too.
+        // A busy machine makes either stall longer, and adds its own pauses.
         let fits = |one: &Value| {
             let (length, paused) = (ms(one, "ms"), ms(one, "paused_ms"));
             let is_explained = if is_machine {
