@@ -19,11 +19,7 @@ use crate::process::Broker;
 /// answer.
 fn in_short_steps<R: Request>(broker: &Broker, request: &R, version: i16) -> Option<usize> {
     let frame = encode(request, version, 1, "test").unwrap().bytes;
-    let (answer_bytes, mut stall) = stall_of(broker, &frame);
-    if stall > stall_max() {
-        // These requests change nothing, so a long step of ours shows again.
-        stall = stall_of(broker, &frame).1;
-    }
+    let (answer_bytes, stall) = stall_of(broker, &frame);
     let name = std::any::type_name::<R>();
     println!("{name}: {answer_bytes:?} bytes, {stall:?}");
     assert!(stall <= stall_max(), "{name} ran for {stall:?}");
