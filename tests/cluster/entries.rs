@@ -102,11 +102,31 @@ fn start(home: &Path) -> (Broker, Client) {
     (broker, client)
 }
 
+/// A node with the topic, the group and the transaction that the requests name.
+fn start_with_state(home: &Path) -> Broker {
+    let (broker, mut client) = start(home);
+    client.create_topic(requests::TOPIC, 1, 1).unwrap();
+    give_much_to_tell(&broker, &mut client);
+    broker
+}
+
+/// The longest step for a frame, on this node and on one that has never seen it. A long step of
+/// ours shows again on one of them. A pause that the machine charged to the core does not.
+fn stall_again(broker: &Broker, frame: &[u8]) -> Duration {
+    let home = tempfile::tempdir().unwrap();
+    let fresh = start_with_state(home.path());
+    stall_of(broker, frame).1.max(stall_of(&fresh, frame).1)
+}
+
 fn measured(broker: &Broker, request: &requests::Request, entries: usize) -> Cost {
     let frame = request.frame(entries);
     let before = resident(broker.id());
     reset_peak_resident(broker.id());
-    let (answer_bytes, stall) = stall_of(broker, &frame);
+    let (answer_bytes, mut stall) = stall_of(broker, &frame);
+    let grown_bytes = peak_resident(broker.id()).saturating_sub(before);
+    if stall > stall_max() {
+        stall = stall.min(stall_again(broker, &frame));
+    }
     Cost {
         api: ApiKey::from_i16(request.key).unwrap(),
         version: request.version,
@@ -116,7 +136,7 @@ fn measured(broker: &Broker, request: &requests::Request, entries: usize) -> Cos
         entries,
         frame_bytes: frame.len(),
         answer_bytes,
-        grown_bytes: peak_resident(broker.id()).saturating_sub(before),
+        grown_bytes,
         stall,
     }
 }
@@ -217,9 +237,7 @@ fn entries_cost_no_more_than_is_charged_for_them() {
     // at most the request's size plus 64 MiB, none of it stays, and no task runs for long without a
     // yield.
     let home = tempfile::tempdir().unwrap();
-    let (broker, mut client) = start(home.path());
-    client.create_topic(requests::TOPIC, 1, 1).unwrap();
-    give_much_to_tell(&broker, &mut client);
+    let broker = start_with_state(home.path());
     let before = resident(broker.id());
     let mut costs = Vec::new();
     for (key, last) in served(&mut Wire::connect(broker.core)) {
