@@ -33,6 +33,7 @@ mod late_writes;
 mod listeners;
 mod locks;
 mod metrics;
+mod open_files;
 mod open_lanes;
 mod prepare;
 mod rejoin;
@@ -52,7 +53,6 @@ use crate::config::{CONTROL_CPU_FILE, CorePlan, Topology, choose_io, executor_co
 use crate::kafka::Guard;
 use streambus_metadata::{Image, Versions};
 use streambus_settings::Config;
-use streambus_settings::limits::LimitsConfig;
 use streambus_settings::node::Advertise;
 
 /// The future of a function that other crates call. The crate that polls an `async fn` compiles
@@ -178,18 +178,19 @@ pub struct Services {
 /// # Errors
 /// [`NodeError`]. If the machine or an address is the reason, nothing was written.
 pub fn run(
-    mut config: Config,
+    config: Config,
     start_services: &dyn Fn(NodeHandles) -> Result<Services, String>,
     ready: Box<dyn Fn(Ready) + Send + Sync>,
 ) -> Result<(), NodeError> {
     let began = now();
     abort_on_panic();
     keep_large_allocations();
-    config.limits.connections_max = connections_within(probe::raise_open_files(), &config.limits)?;
+    let files = probe::raise_open_files();
     catch_stop_signals().map_err(|failed| NodeError::Machine(failed.to_string()))?;
     let CorePlan {
         cores, pin, roles, ..
     } = take_cpus(&config)?;
+    open_files::check(&config, cores, files)?;
     choose_io(&config, executor_count(&config))
         .map_err(|refused| NodeError::Machine(refused.to_string()))?;
     // If the same broker is started twice, its ports are in use too. The error should name the
@@ -226,6 +227,8 @@ pub fn run(
         ready,
         versions: Versions::OWN,
         guard,
+        open_files: Some(files),
+        sockets: Arc::default(),
         validators: services.validators.clone(),
         reporter: services.reporter.clone(),
         queries: services.queries.clone(),
@@ -323,30 +326,6 @@ fn end_without_cores(health: Arc<Health>, drain_timeout: Duration) -> Result<(),
         })
     };
     watch_stop(look).map_err(|failed| NodeError::Machine(failed.to_string()))
-}
-
-/// A node needs at least this many file descriptors: for the files, rings and listeners of a few
-/// cores, and for some clients.
-const OPEN_FILES_MIN: u64 = 256;
-
-/// The most connections at a time. A quarter of the file descriptors is reserved for files, so that
-/// many clients can't prevent a lane from opening its files.
-fn connections_within(open_files: u64, limits: &LimitsConfig) -> Result<usize, NodeError> {
-    if open_files < OPEN_FILES_MIN {
-        return Err(NodeError::Machine(format!(
-            "this process may open only {open_files} files, and a node needs at least {OPEN_FILES_MIN}; raise the limit with `ulimit -n 65536` or LimitNOFILE=65536"
-        )));
-    }
-    let room = usize::try_from(open_files - open_files / 4).unwrap_or(usize::MAX);
-    if room < limits.connections_max {
-        tracing::warn!(
-            open_files,
-            connections_max = room,
-            "the node accepts fewer connections than limits.connections_max={}, because the process may not open enough files; raise the limit with `ulimit -n` or LimitNOFILE",
-            limits.connections_max
-        );
-    }
-    Ok(limits.connections_max.min(room))
 }
 
 /// The address of the admin HTTP server, if it is on.

@@ -15,6 +15,7 @@ mod handshake;
 mod link;
 mod network;
 mod outages;
+mod socket_budget;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -27,6 +28,7 @@ pub use handshake::CalledCore;
 pub use link::HELLO;
 use link::Link;
 pub use network::{CoreConnection, Network, PeerStream, SERVICE, Timeouts};
+pub use socket_budget::{CONTROL_SOCKETS, SocketBudget, SocketPermit};
 
 /// Sends frames to other nodes.
 pub struct Peers {

@@ -101,8 +101,7 @@ const UNFLUSHED_SHARE: u64 = 2;
 /// Their defaults are halved at most this often, to 4 MiB: the size of a commit.
 const HALVINGS_MAX: u32 = 4;
 
-/// By default, tables use at most one part in this many of the file descriptors. Connections use
-/// three quarters. The rest is for log files and for files being written.
+/// By default, tables use at most one part in this many of the file descriptors.
 const TABLE_FILES_SHARE: u64 = 8;
 /// A lane may read one table and verify another at the same time.
 const TABLE_FILES_MIN: usize = 2;
@@ -120,15 +119,20 @@ impl StorageConfig {
         open_files: impl FnOnce() -> u64,
     ) {
         self.fit(lanes, &memory_bytes);
-        self.table_files_max.get_or_insert_with(|| {
-            let share = open_files() / TABLE_FILES_SHARE / u64::from(lanes.max(1));
-            let share = usize::try_from(share).unwrap_or(TABLE_FILES_MAX);
-            share.clamp(TABLE_FILES_MIN, TABLE_FILES_MAX)
-        });
+        self.table_files_max = Some(self.table_files(lanes.into(), open_files));
         self.memtables_kept_bytes.get_or_insert_with(|| {
             let share = memory_bytes() / KEPT_SHARE / u64::from(lanes.max(1));
             usize::try_from(share.min(KEPT_BYTES_MAX)).unwrap_or(0)
         });
+    }
+
+    /// The table files that each of these lanes keeps open.
+    pub fn table_files(&self, lanes: u64, open_files: impl FnOnce() -> u64) -> usize {
+        self.table_files_max.unwrap_or_else(|| {
+            let share = open_files() / TABLE_FILES_SHARE / lanes.max(1);
+            let share = usize::try_from(share).unwrap_or(TABLE_FILES_MAX);
+            share.clamp(TABLE_FILES_MIN, TABLE_FILES_MAX)
+        })
     }
 
     fn fit(&mut self, lanes: u16, memory_bytes: impl Fn() -> u64) {

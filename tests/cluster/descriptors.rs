@@ -9,6 +9,7 @@ use streambus_client::blocking::{Acks, Client, ClientConfig};
 use streambus_client::consumer::{ConsumerConfig, Start};
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::{LeaderEpoch, Offset};
+use streambus_proto::messages::ApiVersionsRequest;
 use streambus_proto::partition::LogEnds;
 use streambus_proto::records::{BatchBuilder, BatchView, Codec, NewRecord};
 use streambus_shards::{run_alone, wall_ms, yield_now};
@@ -16,7 +17,8 @@ use streambus_storage::{
     AppendError, Lane, LaneConfig, LaneObserver, PartitionKey, Snapshot, StorageError,
 };
 
-use crate::process::Broker;
+use crate::process::{Broker, eventually};
+use crate::wire::Wire;
 
 const TOPIC: &str = "wide";
 /// More tables than the lowest open-file limit that a node accepts (256). Each table is smaller
@@ -136,4 +138,45 @@ fn a_node_with_more_tables_than_descriptors_starts_and_serves() {
         polled.unwrap();
         assert!(Instant::now() < deadline, "read {next} of {end}");
     }
+}
+
+#[test]
+fn clients_of_many_cores_leave_storage_its_descriptors() {
+    // Proves that a node refuses connections while each lane can still open new logs and tables.
+    const CORES: i32 = 32;
+    let home = tempfile::tempdir().unwrap();
+    let settings = format!(
+        "ulimit -n 1024 && export STREAMBUS_NODE__CORES={CORES} STREAMBUS_NODE__PIN=false \
+        STREAMBUS_NODE__SPIN_US=0 STREAMBUS_STORAGE__WAL_FILE_BYTES=4MiB STREAMBUS_STORAGE__MEMTABLE_BYTES=1MiB"
+    );
+    let broker = Broker::start_under(&settings, home.path()).expect("the node starts");
+    let mut client = Client::connect(&broker.core.to_string(), ClientConfig::default()).unwrap();
+    client.create_topic(TOPIC, CORES, 1).unwrap();
+    client.wait_for_topic(TOPIC).unwrap();
+    let mut write = |round| {
+        for index in 0..CORES {
+            let produced = client.produce_batch(
+                &TopicPartition::new(TOPIC, index),
+                &record(round),
+                Acks::All,
+            );
+            assert_eq!(produced.unwrap().unwrap().base_offset, Offset(round));
+        }
+    };
+    write(0);
+    let served = || {
+        let mut wire = Wire::connect(broker.core);
+        wire.send(&ApiVersionsRequest::default(), 0).ok()?;
+        wire.receive().map(|_| wire)
+    };
+    let crowd: Vec<_> = std::iter::from_fn(served).collect();
+    assert!(crowd.len() > 100, "only {} are served", crowd.len());
+    // More than a memtable for each lane.
+    (1..100).for_each(write);
+    let open = std::fs::read_dir(format!("/proc/{}/fd", broker.id()))
+        .unwrap()
+        .count();
+    assert!(open < 900, "{open} files are open");
+    drop(crowd);
+    eventually("a new client is served", || served().is_some());
 }

@@ -365,6 +365,8 @@ async fn begin(
         reporter: None,
         queries: None,
         guard: streambus::kafka::Guard::default(),
+        open_files: None,
+        sockets: Arc::default(),
         began: now(),
         ready: Box::new(|_| {}),
         metadata: Box::new(move |image: &Image| {

@@ -4,8 +4,10 @@
 //! connection opens or closes, never while a request is served.
 
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use crate::peers::{SocketBudget, SocketPermit};
 
 /// The number of counters for addresses, 256 KiB in total. Addresses with the same hash share a
 /// counter, so one may be refused because of the other's connections. With 1,000 busy addresses,
@@ -28,6 +30,9 @@ pub struct ConnectionLimits {
     by_address: Box<[AtomicU32]>,
     connections_max: usize,
     per_address_max: u32,
+    /// The sockets of clients, and those of the whole node. Services of this node need none.
+    sockets: Arc<SocketBudget>,
+    node_sockets: OnceLock<Arc<SocketBudget>>,
 }
 
 impl ConnectionLimits {
@@ -38,6 +43,30 @@ impl ConnectionLimits {
             by_address: (0..SLOTS).map(|_| AtomicU32::new(0)).collect(),
             connections_max,
             per_address_max,
+            sockets: Arc::default(),
+            node_sockets: OnceLock::new(),
+        })
+    }
+
+    /// Gives clients at most this many of the node's sockets. Call this before the first connects.
+    pub fn limit_sockets(&self, most: usize, of_node: &Arc<SocketBudget>) {
+        self.sockets.limit(most);
+        self.node_sockets.get_or_init(|| Arc::clone(of_node));
+    }
+
+    /// Counts the socket of a new connection.
+    ///
+    /// # Errors
+    /// As [`ConnectionLimits::admit`].
+    pub fn admit_socket(&self) -> Result<[SocketPermit; 2], ConnectionRefusal> {
+        let of_node = self.node_sockets.get_or_init(Arc::default);
+        let taken = self
+            .sockets
+            .take(0)
+            .and_then(|own| Ok([own, of_node.take(0)?]));
+        taken.map_err(|error| {
+            tracing::warn!(%error, "a connection was refused");
+            ConnectionRefusal::Node
         })
     }
 

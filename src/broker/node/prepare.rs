@@ -27,7 +27,7 @@ use crate::control::log::{LogError, MetadataLog, OpenedLog};
 use crate::control::new_address;
 use crate::control::quorum::OwnNode;
 use crate::kafka::{ConnectionLimits, Guard};
-use crate::peers::Network;
+use crate::peers::{Network, SocketBudget};
 use streambus_metadata::{
     Endpoint, Identity, Image, JoinRequest, Member, NodeId, Registration, Versions,
 };
@@ -66,6 +66,10 @@ pub struct Surroundings {
     pub versions: Versions,
     /// How its connections are secured.
     pub guard: Guard,
+    /// The limit on open files. A simulated node has none.
+    pub open_files: Option<u64>,
+    /// Counts the connections of clients and of other nodes.
+    pub sockets: Arc<SocketBudget>,
     /// What checks records against their schemas.
     pub validators: Option<Arc<dyn Validators>>,
     /// What answers the services of other nodes.
@@ -77,12 +81,14 @@ pub struct Surroundings {
 impl Surroundings {
     /// A way to the other nodes, for the calling thread. Its metrics are those of `core`.
     pub(super) fn network(&self, config: &Config, core: usize) -> Rc<Network> {
-        Network::new(
+        let network = Network::new(
             self.versions,
             &config.cluster,
             self.guard.security.cluster.clone(),
             BreakerMetrics::new(&self.registry, core),
-        )
+        );
+        network.count_in(&self.sockets);
+        network
     }
 }
 
@@ -215,13 +221,12 @@ async fn lock_and_check(
         disks.accept_repair().await.map_err(failed)?;
         None
     };
+    let connections = limit_connections(&mut config, &around, (cores, lanes.into()))?;
     config
         .storage
         .settle(lanes, memory_bytes, probe::open_files);
-    let limits = &config.limits;
-    let per_address = u32::try_from(limits.connections_per_ip_max).unwrap_or(u32::MAX);
     let start = Start {
-        connections: ConnectionLimits::new(limits.connections_max, per_address),
+        connections,
         config: Arc::new(config),
         identity,
         lanes,
@@ -235,6 +240,35 @@ async fn lock_and_check(
         start: Arc::new(start),
         locks,
     })
+}
+
+/// Gives sockets the open files that these cores and lanes leave.
+fn limit_connections(
+    config: &mut Config,
+    around: &Surroundings,
+    size: (usize, usize),
+) -> Result<Arc<ConnectionLimits>, NodeError> {
+    let limits = &config.limits;
+    let per_address = u32::try_from(limits.connections_per_ip_max).unwrap_or(u32::MAX);
+    let connections = ConnectionLimits::new(limits.connections_max, per_address);
+    let Some(open_files) = around.open_files else {
+        return Ok(connections);
+    };
+    let room = super::open_files::divide(config, size, open_files)?;
+    around.sockets.limit(room.all);
+    connections.limit_sockets(room.clients, &around.sockets);
+    if room.clients < config.limits.connections_max {
+        tracing::warn!(
+            open_files,
+            connections_max = room.clients,
+            wal_files_max = config.storage.wal_files_max,
+            "the node accepts fewer connections than limits.connections_max={}, because the process may not open enough files; raise the limit with `ulimit -n` or LimitNOFILE",
+            config.limits.connections_max
+        );
+        config.limits.connections_max = room.clients;
+        around.registry.limit_connections(room.clients);
+    }
+    Ok(connections)
 }
 
 /// Opens the metadata before the cores do, and checks that it belongs to this node. Creates the

@@ -24,6 +24,7 @@ use streambus_telemetry::BreakerMetrics;
 use super::encryption;
 use super::handshake::{self, CalledCore, Greeting};
 use super::outages::Outages;
+use super::socket_budget::{CONTROL_SOCKETS, SocketBudget, SocketPermit};
 
 /// How long to wait if the process has no file descriptor left for a connection.
 const OUT_OF_DESCRIPTORS_PAUSE: Duration = Duration::from_millis(100);
@@ -82,6 +83,7 @@ pub struct Network {
     to_services: OnceCell<WayToServices>,
     /// Each connection from [`Network::adopt`] has a reference.
     adopted: Rc<()>,
+    sockets: OnceCell<Arc<SocketBudget>>,
     metrics: BreakerMetrics,
 }
 
@@ -134,6 +136,7 @@ struct Failure {
 pub struct PeerStream {
     stream: Stream,
     network: Rc<Network>,
+    _permit: Rc<SocketPermit>,
 }
 
 impl PeerStream {
@@ -176,8 +179,19 @@ impl Network {
             outages: RefCell::default(),
             to_cores: OnceCell::new(),
             adopted: Rc::default(),
+            sockets: OnceCell::new(),
             metrics,
         })
+    }
+
+    /// Counts its connections in the node's budget. Call this before the first one.
+    pub fn count_in(&self, sockets: &Arc<SocketBudget>) {
+        self.sockets.get_or_init(|| Arc::clone(sockets));
+    }
+
+    pub(super) fn permit(&self, beyond: usize) -> io::Result<SocketPermit> {
+        let taken = self.sockets.get_or_init(Arc::default).take(beyond);
+        taken.inspect_err(|error| tracing::warn!(%error, "no further connection to another node"))
     }
 
     /// Uses other settings from now on, also for open connections.
@@ -231,8 +245,9 @@ impl Network {
     async fn open(self: &Rc<Self>, to: &str, core: Option<CalledCore>) -> io::Result<PeerStream> {
         use io::ErrorKind::{ConnectionRefused, TimedOut, UnexpectedEof};
         let (within, versions) = (self.timeouts().connect, self.versions);
-        let stream =
-            self.peer(Box::pin(encryption::connect(to, within, self.tls.as_deref())).await?);
+        let permit = self.permit(if core.is_some() { 0 } else { CONTROL_SOCKETS })?;
+        let stream = Box::pin(encryption::connect(to, within, self.tls.as_deref())).await?;
+        let stream = self.peer(stream, permit);
         let greeted = timeout(
             within,
             handshake::call(&stream, Greeting { versions, core }),
@@ -293,9 +308,12 @@ impl Network {
                     );
                 }
                 Ok(stream) => {
+                    let Ok(permit) = self.permit(CONTROL_SOCKETS) else {
+                        continue;
+                    };
                     let (network, serve) = (Rc::clone(&self), Rc::clone(&serve));
                     spawn(async move {
-                        if let Some(stream) = network.welcome(stream).await {
+                        if let Some(stream) = network.welcome(stream, permit).await {
                             serve(stream).await;
                         }
                     })
@@ -311,7 +329,7 @@ impl Network {
 
     /// The handshake of an accepted connection. Returns it if this thread serves it. The caller
     /// logs why it was refused.
-    async fn welcome(self: &Rc<Self>, stream: Stream) -> Option<PeerStream> {
+    async fn welcome(self: &Rc<Self>, stream: Stream, permit: SocketPermit) -> Option<PeerStream> {
         let (stream, begun) = match &self.tls {
             None => (stream, None),
             Some(tls) => {
@@ -327,7 +345,7 @@ impl Network {
                     .ok()?
             }
         };
-        let stream = self.peer(stream);
+        let stream = self.peer(stream, permit);
         let Greeting { versions, core } = handshake::greeting(&stream, begun).await.ok()?;
         let Some(called) = core else {
             let greeted = handshake::answer(&stream, self.versions, versions).await;
@@ -372,10 +390,10 @@ impl Network {
             return;
         }
         // After an error the caller connects again.
-        let Ok(stream) = connection.stream.attach() else {
+        let (Ok(permit), Ok(stream)) = (self.permit(0), connection.stream.attach()) else {
             return;
         };
-        let (stream, counted) = (self.peer(stream), Rc::clone(&self.adopted));
+        let (stream, counted) = (self.peer(stream, permit), Rc::clone(&self.adopted));
         let (own, other) = (self.versions, connection.versions);
         spawn(async move {
             if handshake::answer(&stream, own, other).await.is_ok() {
@@ -386,10 +404,11 @@ impl Network {
         .detach();
     }
 
-    pub(super) fn peer(self: &Rc<Self>, stream: Stream) -> PeerStream {
+    pub(super) fn peer(self: &Rc<Self>, stream: Stream, permit: SocketPermit) -> PeerStream {
         PeerStream {
             stream,
             network: Rc::clone(self),
+            _permit: Rc::new(permit),
         }
     }
 

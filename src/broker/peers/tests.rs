@@ -23,7 +23,8 @@ pub(crate) fn network() -> Rc<Network> {
 
 /// A connection without its handshake.
 pub(crate) fn peer(stream: Stream) -> PeerStream {
-    network().peer(stream)
+    let network = network();
+    network.peer(stream, network.permit(0).unwrap())
 }
 
 /// The address of [`listen`].

@@ -26,9 +26,15 @@ impl Registry {
             .set(now.as_secs_f64());
         self.gauge(families::MEMORY_LIMIT, &[])
             .set(limits.memory_bytes as f64);
-        self.readable_gauge(families::CONNECTIONS_MAX, &[])
-            .set(limits.connections_max as f64);
+        self.limit_connections(limits.connections_max);
         self.groups().limit_partitions(limits.lag_partitions_max);
+    }
+
+    /// Shows how many connections the node accepts.
+    pub fn limit_connections(&self, most: usize) {
+        self.forget_readable(families::CONNECTIONS_MAX);
+        self.readable_gauge(families::CONNECTIONS_MAX, &[])
+            .set(u32::try_from(most).unwrap_or(u32::MAX));
     }
 }
 

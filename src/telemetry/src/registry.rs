@@ -112,6 +112,11 @@ impl Registry {
         Gauge::from_arc(gauge)
     }
 
+    /// Leaves the present gauges of a family out of its total, so that a new one replaces them.
+    pub(crate) fn forget_readable(&self, family: Family) {
+        locked(&self.shared.readable).retain(|(name, _)| *name != family.name);
+    }
+
     /// The sum of the readable gauges of a family.
     #[expect(
         clippy::cast_possible_truncation,

@@ -100,7 +100,11 @@ pub(super) fn admit(
     security: Option<Arc<ListenerSecurity>>,
 ) {
     let peer = conn.peer;
-    let admitted = match broker.connections.admit(peer.ip()) {
+    let limits = &broker.connections;
+    let socket = (!conn.is_in_process)
+        .then(|| limits.admit_socket())
+        .transpose();
+    let admitted = match socket.and_then(|socket| Ok((socket, limits.admit(peer.ip())?))) {
         Ok(admitted) => admitted,
         Err(refused) => {
             broker.shard.metrics().connections.refused(match refused {

@@ -12,7 +12,7 @@ use rustix::process::{Resource, getrlimit};
 use streambus_runtime::{StopSignal, Stopper, TurnLimits, Turns, lock, stop_pair};
 use tokio::time::{Instant, sleep};
 
-/// A server takes at most this part of the process's open files. The broker leaves a quarter.
+/// A server takes at most this part of the process's open files. The broker leaves it free.
 const OPEN_FILES_PER_CONNECTION: u64 = 16;
 /// It takes this many connections also if that part is smaller.
 const CONNECTIONS_MIN: usize = 64;
