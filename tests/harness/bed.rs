@@ -34,6 +34,8 @@ use crate::wire::{TlsWire, Wire};
 /// The id of the bed's tenant.
 pub const TENANT: &str = "shop";
 
+/// Gives each node of each bed this many cores. Some faults show only on many.
+const CORES: &str = "STREAMBUS_TEST_BED_CORES";
 /// What the bed adds to [`SECURED`] and [`NODE_TLS`]. The long session keeps a busy machine from
 /// looking like a failed node. Few internal partitions and small files make the start quick.
 const SETTINGS: &str = "node.cores=1 node.pin=false node.spin_us=0 \
@@ -63,10 +65,16 @@ impl Bed {
 
     /// A bed without nodes and tenants, for a test that brings its own data or binaries.
     pub fn stopped(program: impl AsRef<Path>, settings: &str) -> Bed {
+        let mut site = Site::with_certificates(program);
+        let mut settings = format!("{SECURED} {NODE_TLS} {SETTINGS} {settings}");
+        if let Ok(cores) = std::env::var(CORES) {
+            site = site.with_cores(cores.parse().expect("a number of cores"));
+            settings = format!("{settings} node.cores={cores}");
+        }
         Bed {
             running: Mutex::default(),
-            site: Site::with_certificates(program),
-            settings: format!("{SECURED} {NODE_TLS} {SETTINGS} {settings}"),
+            site,
+            settings,
         }
     }
 

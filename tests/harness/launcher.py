@@ -38,8 +38,9 @@ STOP_S = 30
 COMMAND_S = 180
 # As in ports.rs: below the kernel's own range, in blocks that a process claims by listening on the first port.
 PORT_BLOCKS = range(20_000, 32_000, 100)
+BED_CORES = int(os.environ.get("STREAMBUS_TEST_BED_CORES", 1))
 # Two listeners, HTTP, other nodes, and one for each core.
-NODE_PORTS = 4 + min(max(os.cpu_count() or 1, 4), 95)
+NODE_PORTS = 4 + min(max(os.cpu_count() or 1, BED_CORES, 4), 95)
 # The nodes share the machine's cores with each other and with the clients.
 SHARED_CORES: Settings = {"node.cores": 2, "node.pin": False, "node.spin_us": 0}
 # Small files are written sooner.
@@ -153,10 +154,12 @@ class Node:
 
     # A suite sets one of BACKENDS here to run all its nodes on it.
     backend: str | None = None
+    # And a number here to give all its nodes that many cores, which share the machine's.
+    cores: int | None = None
 
     def __init__(self, binary: Place, logs: Place | None = None, name: str = "node", settings: Settings | None = None,
                  host: str = "127.0.0.1", prefix: Sequence[str] = (), directory: Place | None = None) -> None:
-        first = free_ports(NODE_PORTS)
+        first = free_ports(max(NODE_PORTS, 4 + (self.cores or 0)))
         self.binary, self._prefix = pathlib.Path(binary).resolve(), prefix
         self.address, self.admin = f"{host}:{first}", f"{host}:{first + 1}"
         self.bootstrap = {"core": f"{host}:{first + 3}", "node": f"{host}:{first + 2}"}
@@ -173,6 +176,8 @@ class Node:
         if self.backend:
             self.configure({"node.io": self.backend})
         self.configure(settings or {})
+        if self.cores:
+            self.configure({**SHARED_CORES, "node.cores": self.cores})
 
     def __enter__(self) -> Self:
         with contextlib.ExitStack() as on_failure:
@@ -518,7 +523,8 @@ class Bed(Cluster):
                  *, is_empty: bool = False) -> None:
         self.files, self._is_empty = Certificates(binary), is_empty
         base = {**SHARED_CORES, **SMALL_FILES, **self.files.settings(), **self.files.identity("admin"),
-                "node.cores": 1, "audit.output": "file", "cluster.session_timeout_ms": 5_000,
+                "node.cores": BED_CORES,
+                "audit.output": "file", "cluster.session_timeout_ms": 5_000,
                 "groups.offsets_topic_num_partitions": 6, "transactions.state_log_num_partitions": 6}
         super().__init__(binary, logs, name, settings, base=base)
         self._exits.push(self.files)

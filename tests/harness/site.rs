@@ -31,7 +31,7 @@ pub const NODE_TLS: &str = "cluster.tls_cert_file=@node-localhost.pem \
     cluster.tls_key_file=@node-localhost.key cluster.tls_ca_file=@ca.pem \
     cluster.tls_node_subjects=CN=localhost,OU=StreamBus.nodes";
 
-/// The most cores of a node: each needs a port.
+/// The most cores of a node, unless [`Site::with_cores`] allows more: each needs a port.
 const CORES_MAX: u16 = 4;
 /// How much of each log a failed test shows.
 const SHOWN_LOG_LINES: usize = 15;
@@ -54,6 +54,7 @@ pub struct Site {
     home: TempDir,
     /// `None` stands for the broker in the test's own binary.
     program: Option<OsString>,
+    cores_max: u16,
     first_ports: Mutex<BTreeMap<usize, u16>>,
     logs: Mutex<Vec<PathBuf>>,
 }
@@ -77,10 +78,18 @@ impl Site {
         site
     }
 
+    /// The same site, with ports for nodes of this many cores.
+    #[must_use]
+    pub fn with_cores(mut self, cores: u16) -> Site {
+        self.cores_max = cores;
+        self
+    }
+
     fn running(program: Option<OsString>) -> Site {
         Site {
             home: tempfile::tempdir().unwrap(),
             program,
+            cores_max: CORES_MAX,
             first_ports: Mutex::default(),
             logs: Mutex::default(),
         }
@@ -99,7 +108,9 @@ impl Site {
     /// Where a node listens, whether it runs or not.
     pub fn addresses(&self, node: usize) -> Addresses {
         let mut all = self.first_ports.lock().unwrap();
-        let first = *all.entry(node).or_insert_with(|| free_range(4 + CORES_MAX));
+        let first = *all
+            .entry(node)
+            .or_insert_with(|| free_range(4 + self.cores_max));
         let at = |index: u16| ([127, 0, 0, 1], first + index).into();
         Addresses {
             peers: at(0),

@@ -153,7 +153,9 @@ async fn serve(
     conn: Rc<Conn>,
     begun: Option<BufMut>,
 ) -> ConnectionEnd {
-    let is_client = !conn.is_in_process && !conn.principal.is_service();
+    // A service of another node may connect to each core for one call. That counts once.
+    let is_repeat = conn.service_number.is_some() && broker.shard.core().0 != 0;
+    let is_client = !conn.is_in_process && !conn.principal.is_service() && !is_repeat;
     let _counted = match conn.principal.tenant().filter(|_| is_client) {
         Some(tenant) => {
             let Ok(counted) = Box::pin(broker.admit_connection(tenant)).await else {
