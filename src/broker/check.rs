@@ -24,6 +24,8 @@ const KERNEL_MIN: (u32, u32) = (5, 15);
 /// The default limits allow 10,000 connections, and tables are open files too.
 const OPEN_FILES_MIN: u64 = 1_024;
 const OPEN_FILES_GOOD: u64 = 16_384;
+/// From here on, librdkafka runs a hundred threads for three nodes.
+const LARGE_NODE_CORES: usize = 16;
 /// Durable writes of the probe. At 10 ms each, a slow disk's, it takes a second.
 const PROBE_WRITES: u32 = 100;
 /// Above this a durable write is slower than clients of an ordinary broker expect.
@@ -150,6 +152,18 @@ pub fn listeners(config: &Config) -> Vec<Finding> {
     shown
         .map(|(name, listener)| listener_addresses(name, listener))
         .collect()
+}
+
+/// What a client pays for the brokers of a large node, if no listener shows it as one.
+pub fn brokers(config: &Config, cores: usize) -> Option<Finding> {
+    let mut listeners = config.listeners.values();
+    let is_costly =
+        cores >= LARGE_NODE_CORES && listeners.all(|it| it.advertise == Advertise::Core);
+    let remedy = "add a listener with advertise = \"node\" for librdkafka, share groups, and many small clients";
+    is_costly.then(|| {
+        let found = format!("a client needs up to {cores} connections and logins for this node");
+        Finding::new("brokers", found, Some((Verdict::Warn, remedy)))
+    })
 }
 
 /// Whether certificates and passwords can be loaded, and which combinations of settings are unsafe.
@@ -555,6 +569,19 @@ mod tests {
         assert!(file_system(Path::new("/dev/shm")).is_vital);
         assert!(!file_system(Path::new("/proc")).is_vital);
         assert!(!governor(Some("powersave")).is_vital);
+    }
+
+    #[test]
+    fn a_large_node_is_advised_to_show_itself_as_one_broker_too() {
+        let mut config = Config::default();
+        assert!(brokers(&config, 15).is_none());
+        assert!(brokers(&config, 16).is_some_and(|it| it.verdict == Verdict::Warn && !it.is_vital));
+        let node = ListenerConfig {
+            advertise: Advertise::Node,
+            ..ListenerConfig::default()
+        };
+        config.listeners.insert("node".to_owned(), node);
+        assert!(brokers(&config, 16).is_none());
     }
 
     #[test]

@@ -60,6 +60,7 @@ pub(crate) fn run(check: &Check) -> ExitCode {
     findings.extend(check::resources(&plan));
     findings.extend(check::host(&plan));
     findings.extend(check::listeners(config));
+    findings.extend(check::brokers(config, plan.cores));
     findings.extend(check::security(config));
     findings.extend(check::settings(&loaded));
     if check.production {

@@ -61,6 +61,8 @@ pub struct ClientConfig {
     pub replication_factor: i16,
     /// How many of them must be in sync.
     pub in_sync_min: usize,
+    /// Whether it says that it wraps librdkafka, whose fetches a broker treats differently.
+    pub is_librdkafka: bool,
 }
 
 impl Default for ClientConfig {
@@ -71,6 +73,7 @@ impl Default for ClientConfig {
             retry_pause: Duration::from_millis(100),
             replication_factor: 1,
             in_sync_min: 1,
+            is_librdkafka: false,
         }
     }
 }
@@ -259,7 +262,7 @@ impl Client {
         };
         let opened = timeout(
             self.config.connect_timeout,
-            Link::open(address, connection, self.config.request_timeout),
+            Link::open(address, connection, &self.config),
         );
         let link = match opened.await {
             Ok(Ok(link)) => Rc::new(link),

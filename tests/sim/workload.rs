@@ -95,7 +95,10 @@ impl Scene {
 
     /// As [`Scene::connections`], to the listener with this port.
     fn connections_to(&self, port: u16) -> Rc<Client> {
-        let mut config = ClientConfig::default();
+        let mut config = ClientConfig {
+            is_librdkafka: self.hosts.get().is_multiple_of(3),
+            ..ClientConfig::default()
+        };
         if let Some(cluster) = self.mix.cluster {
             config.replication_factor = cluster.replicas;
             config.in_sync_min = cluster.in_sync_min;

@@ -1,4 +1,4 @@
-//! Reminds leaders of records that wait for their dead letters.
+//! Reminds leaders of records that wait for their dead letters, and of deferred starts.
 //!
 //! A new leader loads a share group's progress only when somebody asks for it, and the group may
 //! have no member.
@@ -7,6 +7,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_metadata::tables::MirrorTopic;
 use streambus_shards::{now, spawn, yield_if_needed};
 use streambus_storage::PartitionKey;
 
@@ -29,7 +30,7 @@ impl LetterReminder {
         for runtime in coordinator.runtimes_in_order() {
             // A partition that is still loading has no groups.
             let _ = runtime.look(|rules| {
-                for (group, partitions) in rules.groups.dead_records() {
+                for (group, partitions) in rules.groups.awaiting_leaders() {
                     let keys = partitions.map(|(topic, index)| PartitionKey { topic, index });
                     due.push((Rc::clone(group), keys.collect()));
                 }
@@ -41,7 +42,11 @@ impl LetterReminder {
         let (shard, next) = (Rc::clone(&coordinator.shard), Rc::clone(&self.0));
         let later = next.replace(Duration::MAX);
         spawn(async move {
-            for (group, keys) in due {
+            for (group, mut keys) in due {
+                // The letters of a mirror are left to its source.
+                shard.image(|image| {
+                    keys.retain(|key| !MirrorTopic::state_of(image, key.topic).is_mirror());
+                });
                 remote_asks::open_shares(&shard, &group, keys).await;
                 yield_if_needed().await;
             }

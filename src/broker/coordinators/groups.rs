@@ -1,6 +1,7 @@
 //! The group coordinator. A core has the groups whose partitions of `__consumer_offsets` it leads.
 
 use std::cell::{Cell, RefCell};
+use std::pin::Pin;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -28,8 +29,10 @@ use super::dead_letters::LetterReminder;
 use super::requests::{self, Event, GroupRequest};
 use super::runtime::{CoordinatorRuntime, Effects, Place, Rules};
 use super::settings::{group_settings, own_settings};
+use super::share_members::AdvisedMembers;
 use super::topics::{ImageTopics, OFFSETS_TOPIC, partition_of};
 use crate::shard::asks::{Coordinate, CoordinatorRequest};
+use crate::shard::remote_asks::{AboutMember, SessionAdvice};
 use crate::shard::{AnswerFuture, LeaderLog, LeadershipObserver, Shard, verify};
 
 /// The sender of a request, according to its connection.
@@ -87,6 +90,7 @@ pub struct GroupCoordinator {
     memory: CoreMemory,
     census: RefCell<GroupCensus>,
     reminder: LetterReminder,
+    pub(super) advised: AdvisedMembers,
 }
 
 /// A partition that this core leads, with the task that serves it.
@@ -105,6 +109,7 @@ impl GroupCoordinator {
             memory: CoreMemory::default(),
             census: RefCell::default(),
             reminder: LetterReminder::default(),
+            advised: AdvisedMembers::default(),
         });
         let observer: Rc<dyn LeadershipObserver> = Rc::clone(&coordinator) as _;
         shard
@@ -183,7 +188,11 @@ impl GroupCoordinator {
                 context,
             })
         };
-        handle(&self.runtime_of(group)?, group, client, event).await
+        let answer = handle(&self.runtime_of(group)?, group, client, event).await?;
+        if matches!(&answer, Answer::ShareHeartbeat(response) if response.assignment.is_some()) {
+            Box::pin(self.fix_share_starts(group)).await?;
+        }
+        Ok(answer)
     }
 
     /// Lists the groups of these cores that match the request.
@@ -342,6 +351,10 @@ impl LeadershipObserver for GroupCoordinator {
         self.partition_of(group).ok()
     }
 
+    fn advise(self: Rc<Self>, about: AboutMember) -> Pin<Box<dyn Future<Output = SessionAdvice>>> {
+        Box::pin(async move { self.advise_session(about).await })
+    }
+
     fn became_leader(&self, log: LeaderLog) {
         let key = log.key();
         let runtime = CoordinatorRuntime::new(log);
@@ -375,6 +388,7 @@ impl LeadershipObserver for GroupCoordinator {
 
     fn report(&self) {
         self.reminder.step(self);
+        self.sweep_advised();
         let metrics = &self.shard.metrics().coordinators;
         self.census
             .borrow_mut()
@@ -449,7 +463,7 @@ impl GroupRules {
     }
 
     /// Passes on an event. `group` is empty if it is not about one group.
-    fn turn(
+    pub(super) fn turn(
         &mut self,
         group: &str,
         event: impl FnOnce(&mut Groups, &Context<'_>) -> Outcome,

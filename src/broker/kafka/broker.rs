@@ -65,6 +65,8 @@ pub struct Broker {
     producer_ids: Rc<ProducerIds>,
     /// The number of partitions that waiting fetches of this core watch, at least one per fetch.
     pub(super) parked: Cell<usize>,
+    /// The number of quiet partitions that are watched between fetches.
+    pub(super) watched: Rc<Cell<usize>>,
     /// Requests of this core that are read but not answered.
     pub(super) in_flight: Rc<InFlight>,
     /// Bytes of records that fetch responses of this core hold.
@@ -114,6 +116,7 @@ impl Broker {
             share_sessions,
             producer_ids,
             parked: Cell::new(0),
+            watched: Rc::default(),
             in_flight: InFlight::new(limits.in_flight_bytes_per_core_max),
             fetch_bytes: Cell::new(0),
             draining: Cell::new(false),

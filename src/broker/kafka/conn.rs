@@ -15,6 +15,7 @@ use streambus_telemetry::audit::AuditQueue;
 
 use super::access::Access;
 use super::listener::View;
+use super::quiet_partitions::QuietPartitions;
 use super::quotas::ConnQuotas;
 use super::session::SaslSession;
 use super::tenancy::TenantScope;
@@ -49,6 +50,8 @@ pub(crate) struct Conn {
     pub(crate) session: Option<Rc<SaslSession>>,
     /// What its requests pay to.
     pub(crate) quotas: ConnQuotas,
+    /// What its next fetch without a session may skip.
+    pub(crate) quiet: RefCell<Option<QuietPartitions>>,
     client_id: RefCell<Rc<str>>,
     software: RefCell<Option<Software>>,
 }
@@ -75,6 +78,7 @@ impl ConnAudit {
 pub(crate) struct Software {
     pub(crate) name: Rc<str>,
     pub(crate) version: Rc<str>,
+    is_librdkafka: bool,
 }
 
 impl Conn {
@@ -92,6 +96,7 @@ impl Conn {
             audit: None,
             session: None,
             quotas: ConnQuotas::default(),
+            quiet: RefCell::new(None),
             client_id: RefCell::new("".into()),
             software: RefCell::new(None),
         }
@@ -143,11 +148,24 @@ impl Conn {
         { software.as_ref() }.map_or_else(|| "".into(), |software| Rc::clone(&software.name))
     }
 
+    /// Whether the client says that it is librdkafka, or a wrapper of it.
+    pub(crate) fn is_librdkafka(&self) -> bool {
+        self.software
+            .borrow()
+            .as_ref()
+            .is_some_and(|it| it.is_librdkafka)
+    }
+
     /// Stores the name and version of the client library.
     pub(crate) fn set_software(&self, name: &str, version: &str) {
         self.software.replace(Some(Software {
             name: kept(name).into(),
             version: kept(version).into(),
+            // Wrappers send their own names.
+            is_librdkafka: name.starts_with("confluent-kafka")
+                || [name, version]
+                    .iter()
+                    .any(|it| kept(it).contains("rdkafka")),
         }));
     }
 }
@@ -160,7 +178,7 @@ impl fmt::Display for Conn {
         if !client_id.is_empty() {
             write!(f, " ({})", client_id.escape_default())?;
         }
-        if let Some(Software { name, version }) = &*self.software.borrow() {
+        if let Some(Software { name, version, .. }) = &*self.software.borrow() {
             write!(f, " {name} {version}")?;
         }
         Ok(())

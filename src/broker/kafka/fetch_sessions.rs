@@ -3,7 +3,7 @@
 //!
 //! A session lives on the core of its connection. Its id is unknown on other cores.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -12,6 +12,7 @@ use streambus_proto::principal::Principal;
 use streambus_rules::partition::refusals::TopicRef;
 use streambus_shards::Instant;
 
+use super::quiet_partitions::{FetchedAt, FetchedName, QuietPartitions};
 use streambus_metadata::topic_name::NAME_BYTES_MAX;
 
 /// The epoch of a request that wants no session, or that ends one.
@@ -37,6 +38,16 @@ pub(crate) struct ReadPosition {
     pub current_leader_epoch: i32,
     /// The epoch of the last record the client has, -1 if it does not say.
     pub last_fetched_epoch: i32,
+}
+
+impl ReadPosition {
+    pub(crate) fn name(&self) -> FetchedName {
+        (self.topic.clone(), self.index)
+    }
+
+    pub(crate) fn at(&self) -> FetchedAt {
+        (self.fetch_offset, self.current_leader_epoch)
+    }
 }
 
 /// What the last response said about a partition.
@@ -68,6 +79,10 @@ struct Session {
     order: BTreeMap<u64, SessionPartition>,
     places: FxHashMap<(TopicRef, i32), u64>,
     next_place: u64,
+    /// The places of the partitions that a fetch reads. `quiet` watches the others.
+    active: BTreeSet<u64>,
+    /// A fetch takes this, and gives it back. If it does not, the next one reads all partitions.
+    quiet: Option<QuietPartitions>,
 }
 
 impl Session {
@@ -80,16 +95,16 @@ impl Session {
             order: BTreeMap::new(),
             places: FxHashMap::default(),
             next_place: 0,
+            active: BTreeSet::new(),
+            quiet: None,
         }
     }
 
     fn follow(&mut self, wanted: ReadPosition) {
-        let key = (wanted.topic.clone(), wanted.index);
-        if let Some(followed) = self
-            .places
-            .get(&key)
-            .and_then(|place| self.order.get_mut(place))
-        {
+        let key = wanted.name();
+        let place = self.places.get(&key).copied().unwrap_or(self.next_place);
+        self.active.insert(place);
+        if let Some(followed) = self.order.get_mut(&place) {
             followed.wanted = wanted;
             return;
         }
@@ -107,6 +122,7 @@ impl Session {
     fn forget(&mut self, topic: &TopicRef, index: i32) {
         if let Some(place) = self.places.remove(&(topic.clone(), index)) {
             self.order.remove(&place);
+            self.active.remove(&place);
         }
     }
 
@@ -125,9 +141,12 @@ impl Session {
     }
 
     fn wanted(&self) -> Vec<ReadPosition> {
-        self.order
-            .values()
-            .map(|followed| followed.wanted.clone())
+        if self.active.len() == self.order.len() {
+            return self.order.values().map(|it| it.wanted.clone()).collect();
+        }
+        let active = self.active.iter();
+        active
+            .map(|place| self.order[place].wanted.clone())
             .collect()
     }
 }
@@ -261,22 +280,59 @@ impl FetchSessions {
         let Some(session) = self.sessions.get_mut(&plan.session_id) else {
             return true;
         };
-        let key = (wanted.topic.clone(), wanted.index);
-        let Some(place) = session.places.get_mut(&key) else {
+        let Some(place) = session.places.get_mut(&wanted.name()) else {
             return true;
         };
-        let Some(mut followed) = session.order.remove(place) else {
-            return true;
-        };
-        let changed =
-            !plan.incremental || has_records || now.failed || followed.last_sent != Some(now);
-        followed.last_sent = Some(now);
-        if has_records {
+        let followed = session
+            .order
+            .get_mut(place)
+            .expect("each place has a partition");
+        let before = followed.last_sent.replace(now);
+        if has_records && let Some(followed) = session.order.remove(place) {
+            session.active.remove(place);
             *place = session.next_place;
             session.next_place += 1;
+            session.active.insert(*place);
+            session.order.insert(*place, followed);
         }
-        session.order.insert(*place, followed);
-        changed
+        !plan.incremental || has_records || now.failed || before != Some(now)
+    }
+
+    /// Exchanges the quiet partitions of a plan's session.
+    pub(crate) fn swap_quiet(
+        &mut self,
+        plan: &Plan,
+        quiet: Option<QuietPartitions>,
+    ) -> Option<QuietPartitions> {
+        std::mem::replace(&mut self.sessions.get_mut(&plan.session_id)?.quiet, quiet)
+    }
+
+    /// Leaves a partition out of later plans, until it is woken or a request names it.
+    pub(crate) fn skip(&mut self, plan: &Plan, wanted: &ReadPosition) {
+        if let Some(session) = self.sessions.get_mut(&plan.session_id)
+            && let Some(place) = session.places.get(&wanted.name())
+        {
+            session.active.remove(place);
+        }
+    }
+
+    /// Adds skipped partitions to this plan, and to later ones.
+    pub(crate) fn wake(&mut self, plan: &mut Plan, names: &[FetchedName]) {
+        if let Some(session) = self.sessions.get_mut(&plan.session_id) {
+            let places = names.iter().filter_map(|name| session.places.get(name));
+            session.active.extend(places);
+            plan.wanted = session.wanted();
+        }
+    }
+
+    /// The same for all of them.
+    pub(crate) fn wake_all(&mut self, plan: &mut Plan) {
+        if let Some(session) = self.sessions.get_mut(&plan.session_id)
+            && plan.wanted.len() < session.order.len()
+        {
+            session.active = session.order.keys().copied().collect();
+            plan.wanted = session.wanted();
+        }
     }
 
     fn begin(&mut self, request: SessionRequest, now: Instant) -> Plan {
@@ -337,7 +393,7 @@ impl FetchSessions {
             request.epoch + 1
         };
         let wanted = session.wanted();
-        self.partitions = self.partitions + wanted.len() - before;
+        self.partitions = self.partitions + session.order.len() - before;
         Ok(Plan {
             session_id: id,
             incremental: true,

@@ -16,6 +16,7 @@ use streambus_rules::shares::{Allowance, Holder};
 use streambus_shards::{Instant, now, rng_u64, spawn};
 use streambus_storage::PartitionKey;
 
+use super::share_loans::{MemberKey, SessionLoans};
 use crate::shard::asks::{ConnectionKey, ShareItem, ShareTerms};
 use crate::shard::{Shard, asks, gauge};
 
@@ -27,9 +28,6 @@ const PARTITIONS_MAX: usize = 10_000;
 const CORE_PARTITIONS_MAX: usize = 1_000_000;
 /// At the limit, a new session replaces those that were unused for this long.
 const IDLE_MAX: Duration = Duration::from_mins(10);
-
-/// The stored id of a group, and the id of a member.
-pub(super) type MemberKey = (Arc<str>, Box<str>);
 
 /// A partition as a client has named it. Each request resolves it again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -74,6 +72,9 @@ pub(crate) struct ShareSession {
     pub(super) fetches: Cell<usize>,
     /// The duration of locks, and the index of the image that it comes from.
     lock_ms: Cell<(i32, u64)>,
+    pub(super) loans: SessionLoans,
+    /// Since when a quota keeps records from the member.
+    pub(super) held_back_since: Cell<Option<Instant>>,
 }
 
 impl ShareSession {
@@ -99,6 +100,7 @@ impl ShareSession {
             },
             bytes_max: 0,
             is_final: self.is_closed(),
+            pause: Duration::ZERO,
         }
     }
 }
@@ -175,10 +177,13 @@ impl ShareSessions {
                 return Err(ErrorCode::ShareSessionLimitReached);
             }
         }
+        let holder = Holder(rng_u64());
         let session = Rc::new(ShareSession {
             key: key.clone(),
             owner: owner.clone(),
-            holder: Holder(rng_u64()),
+            holder,
+            loans: SessionLoans::new(Rc::clone(&self.shard), key.clone(), holder),
+            held_back_since: Cell::new(None),
             connection: Cell::default(),
             epoch: Cell::new(OPEN),
             used: Cell::new(now()),
@@ -279,6 +284,7 @@ impl ShareSessions {
 
     fn remove(&self, session: &ShareSession) {
         session.epoch.set(CLOSE);
+        session.loans.reacted(0);
         self.partitions
             .update(|all| all - session.partitions.borrow().len());
         self.by_member.borrow_mut().remove(&session.key);

@@ -57,6 +57,15 @@ impl CoreImage {
         })
     }
 
+    /// The core that leads a partition on any node, if one does.
+    pub(crate) fn leader(&self, key: PartitionKey) -> Option<RemoteCore> {
+        self.with(|image| {
+            let place = image.place(key).filter(|place| image.is_led(place))?;
+            let cores = image.registration(place.leader)?.cores.max(1);
+            Some((place.leader, place.leader_lane() % cores))
+        })
+    }
+
     /// The cores of other nodes in service that have a replica of a partition.
     pub(crate) fn other_replicas(&self, key: PartitionKey) -> Vec<RemoteCore> {
         self.with(|image| {

@@ -1,6 +1,7 @@
 //! Asks to cores of other nodes, with a derived encoding. CONTRIBUTING.md has the steps to add one.
 
 mod log_starts;
+mod share_members;
 mod shares;
 mod tenant_connections;
 #[cfg(test)]
@@ -15,6 +16,8 @@ use super::Shard;
 use super::quotas::messages;
 use super::remote::RemoteCore;
 pub(crate) use log_starts::log_starts;
+pub(crate) use share_members::SessionEvent;
+pub use share_members::{BacklogMark, SessionAdvice};
 pub(super) use shares::append_dead_letters;
 pub(crate) use shares::{open_shares, sync_share_progress};
 pub(crate) use tenant_connections::tenant_connections;
@@ -98,6 +101,8 @@ remote_asks! {
     210 => shares::SyncShares since 3;
     211 => shares::AppendDeadLetters since 3;
     212 => shares::OpenShares since 3;
+    213 => share_members::AboutMember since 4;
+    214 => share_members::WatchShares since 4;
     220 => usage::WeighNode since 4;
     #[cfg(test)]
     65_535 => tests::CountPartitions since 2;

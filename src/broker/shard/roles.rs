@@ -22,6 +22,7 @@ use super::hosted::Partitions;
 use super::image::CoreImage;
 use super::leader_log::LeaderLog;
 use super::parts::BaseParts;
+use super::remote_asks::{AboutMember, SessionAdvice};
 use streambus_metadata::{Delta, NodeId, PartitionPlace, Topic};
 
 /// The role of a core for a partition that it hosts.
@@ -103,6 +104,11 @@ pub trait LeadershipObserver {
     /// The partition that keeps the state of a group, if this coordinates groups.
     fn partition_of_group(&self, _group: &str) -> Option<PartitionKey> {
         None
+    }
+
+    /// Answers a session of a share group's member, if this coordinates groups.
+    fn advise(self: Rc<Self>, _about: AboutMember) -> Pin<Box<dyn Future<Output = SessionAdvice>>> {
+        Box::pin(std::future::ready(SessionAdvice::None))
     }
 
     /// The core's image has absorbed this delta. `deleted` are the topics that it deleted.

@@ -91,8 +91,8 @@ pub struct Groups {
     last_batch: BatchNumber,
     /// The groups with offsets that become valid when a producer's transaction ends.
     transactions: BTreeMap<ProducerId, BTreeSet<Box<str>>>,
-    /// The share groups that may have records which wait for their dead letters.
-    with_dead_records: BTreeSet<Rc<str>>,
+    /// The share groups that may have dead letters or deferred starts which wait for a leader.
+    awaiting_leaders: BTreeSet<Rc<str>>,
     upkeep: Upkeep,
 }
 
@@ -410,7 +410,7 @@ impl Groups {
         self.set_alarm(id, None);
         if let Some(removed) = self.by_id.remove(id) {
             self.memory.resize(removed.bytes, 0);
-            self.with_dead_records.remove(id);
+            self.awaiting_leaders.remove(id);
         }
     }
 

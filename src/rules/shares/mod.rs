@@ -3,12 +3,14 @@
 //! A [`SharePartition`] lives on the core that leads the partition. It knows ranges of offsets, and
 //! no records. Its driver asks for [`SharePartition::next_offset`], finds the batch there, and
 //! acquires or skips it. After a change, the driver stores [`SharePartition::progress`] with the
-//! group's coordinator. Locks and delays are not stored.
+//! group's coordinator. Locks are not stored.
 //!
 //! Finished records take no memory and count towards no limit. So one record that is held for long
 //! stops no others.
 
+pub mod loans;
 mod spans;
+pub mod stored;
 #[cfg(test)]
 mod tests;
 
@@ -117,7 +119,7 @@ pub struct SharePartition {
 }
 
 impl SharePartition {
-    /// Continues from stored progress. Delays begin again.
+    /// Continues from stored progress. Delays begin again, unless they are resumed.
     pub fn new(
         progress: &ShareProgress,
         settings: DeliverySettings,
@@ -146,6 +148,43 @@ impl SharePartition {
             });
         }
         partition
+    }
+
+    /// Replaces all delays by those that another leader has stored. None gets longer than a new
+    /// one, whatever that leader's clock said.
+    pub fn resume_delays(&mut self, delays: impl Iterator<Item = (Range<i64>, Duration)>) {
+        let is_delayed = |span: &Span| matches!(span.state, Delayed(_));
+        let mut resumed = Vec::new();
+        for (offsets, until) in delays {
+            for span in self.spans.take(offsets, is_delayed) {
+                let state = Delayed(until.min(span.deadline()));
+                resumed.push(Span { state, ..span });
+            }
+        }
+        for span in self.spans.take(EVERYTHING, is_delayed) {
+            resumed.push(Span {
+                state: Available,
+                ..span
+            });
+        }
+        for span in resumed {
+            self.put(span);
+        }
+    }
+
+    /// Whether [`SharePartition::new`] would delay some of these records.
+    pub fn has_delays(&self) -> bool {
+        !self.settings.delay.is_zero() && self.spans.starting_at(0).any(|span| span.deliveries > 0)
+    }
+
+    /// The delays that still run, with their ends.
+    pub fn delays(&self) -> impl Iterator<Item = (Range<i64>, Duration)> {
+        self.spans
+            .starting_at(0)
+            .filter_map(|span| match span.state {
+                Delayed(until) => Some((span.start..span.end, until)),
+                _ => None,
+            })
     }
 
     /// Changes the settings. Locks keep their ends. No record waits longer than its new delay.
@@ -238,6 +277,16 @@ impl SharePartition {
             return Some(span.start.max(from));
         }
         (totals.all < UNFINISHED_MAX).then_some(self.end)
+    }
+
+    /// The offsets that wait for a member, in a log that ends here. 0 at a limit.
+    pub fn waiting(&self, log_end: i64) -> i64 {
+        match self.next_offset(0, false) {
+            Some(next) if next < log_end => {
+                self.spans.totals().available + (log_end - self.end).max(0)
+            }
+            _ => 0,
+        }
     }
 
     /// Acquires the first of these offsets, which reach from [`SharePartition::next_offset`] to the

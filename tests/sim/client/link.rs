@@ -13,7 +13,7 @@ use streambus_proto::messages::api_versions_request::ApiVersionsRequest;
 use streambus_shards::sync::{Notify, Slot};
 use streambus_shards::{Buf, BufMut, Stream, Task, spawn, timeout};
 
-use super::{CallError, clock_ms};
+use super::{CallError, ClientConfig, clock_ms};
 
 const CLIENT_ID: &str = "streambus-sim";
 /// Known to brokers since 2.4, and the first version that says who asks.
@@ -128,8 +128,9 @@ impl Link {
     pub(super) async fn open(
         address: SocketAddr,
         config: ConnectionConfig,
-        request_timeout: Duration,
+        client: &ClientConfig,
     ) -> Result<Link, CallError> {
+        let request_timeout = client.request_timeout;
         let stream = Stream::connect(address).await;
         let shared = Rc::new(Shared {
             stream: stream.map_err(|error| CallError::Lost(error.to_string()))?,
@@ -149,15 +150,20 @@ impl Link {
             request_timeout,
             _tasks: tasks,
         };
-        link.ask_versions().await?;
+        link.ask_versions(client.is_librdkafka).await?;
         Ok(link)
     }
 
-    async fn ask_versions(&self) -> Result<(), CallError> {
+    async fn ask_versions(&self, is_librdkafka: bool) -> Result<(), CallError> {
+        let version = if is_librdkafka {
+            "1-rdkafka"
+        } else {
+            env!("CARGO_PKG_VERSION")
+        };
         let request = ApiVersionsRequest {
             // Brokers let known clients send heartbeats more often.
             client_software_name: "streambus-client".into(),
-            client_software_version: env!("CARGO_PKG_VERSION").into(),
+            client_software_version: version.into(),
         };
         let awaited = self.send_in(&request, API_VERSIONS, &[])?;
         let reply: Reply<ApiVersionsRequest<'_>> = Reply::new(awaited.answer().await?);

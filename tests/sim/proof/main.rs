@@ -21,6 +21,7 @@ mod mirror;
 mod node;
 mod operators;
 mod placement;
+mod quiet_partitions;
 mod quotas;
 mod reassignments;
 mod restore;

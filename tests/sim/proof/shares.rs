@@ -1,5 +1,6 @@
 //! Share groups, one rule at a time. Virtual time lets locks, delays and retention run out.
 
+mod cores;
 mod failures;
 mod logs;
 
@@ -98,7 +99,7 @@ impl Rig {
     }
 
     /// Writes one compressed batch with these keys. Key `n` has a value of `n` bytes.
-    async fn put(&self, index: i32, keys: impl IntoIterator<Item = u16>) {
+    pub(crate) async fn put(&self, index: i32, keys: impl IntoIterator<Item = u16>) {
         let (client, name) = (self.connect(CORE_PORT), TopicPartition::new(TOPIC, index));
         client.refresh(&[TOPIC]).await.unwrap();
         let mut batch = BatchBuilder::new(Codec::Lz4);

@@ -65,6 +65,8 @@ pub(super) async fn run(scene: Rc<Scene>, client: Rc<Client>, id: &str) {
     let mut member = ShareMember::new(client, id, TOPIC);
     member.fetch.share_acquire_mode = scene.work.percent(50).into();
     let partitions: Vec<i32> = (0..scene.mix.topics[0].partitions).collect();
+    // The coordinator bounds the loans only of those that it knows. The others work too.
+    let _ = member.heartbeat(0).await;
     while !scene.over.get() {
         scene.pause(PAUSE).await;
         work(&scene, &mut member, *scene.work.one_of(&partitions)).await;

@@ -1,5 +1,6 @@
 //! `Fetch`.
 
+mod scope;
 mod wait;
 
 use std::cell::Cell;
@@ -28,8 +29,9 @@ use crate::kafka::fetch_sessions::{LastResponse, Plan, ReadPosition, SessionRequ
 use crate::kafka::host::Host;
 use crate::kafka::request_memory::Steps;
 use crate::kafka::response::{ReplyTo, Slices, pinned_bytes_max};
-use crate::shard::asks::{AwaitItem, ReadFrom, ReadItem, ReadOutcome};
+use crate::shard::asks::{AwaitItem, ReadEnd, ReadFrom, ReadItem, ReadOutcome};
 use crate::shard::nanos;
+use scope::FetchScope;
 use streambus_rules::partition::Isolation;
 use streambus_rules::partition::refusals::TopicRef;
 use wait::{PartitionRead, Readiness, judge};
@@ -68,6 +70,17 @@ impl FetchOptions {
             return ReadFrom::Here;
         }
         call.closest_replica(key, &self.rack)
+    }
+
+    /// The wait for any committed record after those that a read has seen.
+    fn next_record(&self, call: &Call, key: PartitionKey, seen: &ReadOutcome) -> AwaitItem {
+        AwaitItem {
+            key,
+            seen: Offset(seen.high_watermark),
+            isolation: Isolation::ReadUncommitted,
+            bytes_max: 1,
+            replica: self.replica(call, key),
+        }
     }
 }
 
@@ -118,8 +131,8 @@ pub(crate) async fn fetch(
     let OwnedFetch { asked, session } = wish;
     let owner = &call.conn.principal;
     let planned = call.sessions().borrow_mut().plan_for(owner, session, began);
-    let plan = match planned {
-        Ok(plan) => plan,
+    let mut scope = match planned {
+        Ok(plan) => FetchScope::new(call, plan),
         Err(code) => {
             let refused = FetchResponse {
                 error_code: code.into(),
@@ -131,7 +144,7 @@ pub(crate) async fn fetch(
     let figures = &call.metrics().fetch;
     let (parse, mut waited) = (began.elapsed(), Duration::ZERO);
     figures.parse_ns.record(nanos(parse));
-    let mut outcomes = read_enough(call, &plan.wanted, &asked, &mut waited).await;
+    let (keys, mut outcomes) = read_enough(call, &mut scope, &asked, &mut waited).await;
     for outcome in &mut outcomes {
         if outcome.error == ErrorCode::OffsetNotAvailable {
             // All clients know this code, look for the leader, and ask again.
@@ -148,14 +161,15 @@ pub(crate) async fn fetch(
             let read = found.since(began).saturating_sub(parse + waited);
             span.stages = vec![("parse", parse), ("wait", waited), ("read", read)];
             span.number("kafka.response.bytes", bytes);
-            if let Some(first) = plan.wanted.first() {
-                call.name_in_span(span, (&first.topic).into(), plan.wanted.len());
+            if let Some(first) = scope.plan.wanted.first() {
+                call.name_in_span(span, (&first.topic).into(), scope.plan.wanted.len());
             }
         }
     }
     // From here the response goes to the socket without another wait. The socket's side counts it
     // from then on.
     let _held = Tally::new(call.fetch_bytes(), pinned_bytes_max(bytes));
+    let plan = scope.finish(call, &asked, &keys, &outcomes).await;
     count_by_topic(call, &plan.wanted, &outcomes).await;
     let slices = answer(call, &plan, outcomes, asked.isolation, reply_to).await;
     figures.respond_ns.record(nanos(found.elapsed()));
@@ -246,45 +260,43 @@ async fn session_request(request: &FetchRequest<'_>, version: i16) -> SessionReq
 /// Reads until there is enough, an error occurs, or the time is up. Adds its waits to `idle`.
 async fn read_enough(
     call: &Call,
-    wanted: &[ReadPosition],
+    scope: &mut FetchScope,
     asked: &FetchOptions,
     idle: &mut Duration,
-) -> Vec<ReadOutcome> {
+) -> (Keys, Vec<ReadOutcome>) {
     let deadline = now() + asked.wait;
     let limits = &call.config().limits;
     let figures = &call.metrics().fetch;
     loop {
         let crowded = either(call.in_flight().crowded(), call.rights_changed());
+        scope.refresh(call);
+        let wanted = &scope.plan.wanted;
         let (keys, items) = reads(call, wanted, asked).await;
         let bytes_max = asked.bytes_max.min(answer_bytes_max(call));
-        let reading = now();
-        let read = {
-            // Reserve the room before reading, so that concurrent reads do not count on the same
-            // room.
-            let _held = Tally::new(call.fetch_bytes(), pinned_bytes_max(bytes_max));
-            call.read(items, bytes_max).await
-        };
-        figures.read_ns.record(nanos(reading.elapsed()));
-        let mut read = read.into_iter();
-        let outcomes: Vec<ReadOutcome> = keys
-            .iter()
-            .map(|key| match key {
-                Ok(_) => read.next().unwrap_or_default(),
-                Err(code) => ReadOutcome::failed(*code),
-            })
-            .collect();
+        let outcomes = read_once(call, &keys, items, bytes_max).await;
         let failed = outcomes.iter().any(ends_the_wait);
         let left = deadline.since(now());
         let full =
             call.parked().get() + wanted.len() > limits.parked_fetches_max * PARKED_PARTITIONS_EACH;
         // Later requests of this connection hold room that other connections are waiting for.
         let stops = call.is_draining() || call.in_flight().is_crowded();
-        if failed || wanted.is_empty() || left.is_zero() || full || stops {
-            return outcomes;
-        }
+        let is_empty = wanted.is_empty() && !scope.is_narrow();
         let found = wanted.iter().zip(&outcomes).map(found);
-        let Readiness::Wait { missing } = judge(asked.bytes_min, bytes_max, found.clone()) else {
-            return outcomes;
+        let may_wait = !(failed || is_empty || left.is_zero() || full || stops);
+        // The quiet partitions may still bring what is missing.
+        let skipped = scope.is_narrow().then_some(PartitionRead {
+            bytes: 0,
+            bytes_max,
+            end: ReadEnd::NoMore,
+        });
+        let readiness =
+            may_wait.then(|| judge(asked.bytes_min, bytes_max, found.clone().chain(skipped)));
+        let Some(Readiness::Wait { missing }) = readiness else {
+            if scope.is_narrow() && outcomes.iter().all(|it| it.records.is_empty()) {
+                scope.widen(call);
+                continue;
+            }
+            return (keys, outcomes);
         };
         let waits = keys.into_iter().zip(&outcomes).zip(found);
         let waits = waits.filter_map(|((key, outcome), found)| {
@@ -304,19 +316,41 @@ async fn read_enough(
         drop(outcomes);
         let _parked = Tally::new(call.parked(), wanted.len());
         let waiting = now();
-        let more = call.await_records(waits, missing);
+        let more = either(call.await_records(waits, missing), scope.woken());
         // The result does not matter: the loop reads again either way.
         let _ = timeout(left, either(more, crowded)).await;
         let wait = waiting.elapsed();
         figures.wait_ns.record(nanos(wait));
         *idle += wait;
         if call.is_draining() {
-            return wanted
-                .iter()
-                .map(|_| ReadOutcome::failed(ErrorCode::NotLeaderOrFollower))
-                .collect();
+            scope.widen(call);
+            let code = ErrorCode::NotLeaderOrFollower;
+            let refused = |_| (Err(code), ReadOutcome::failed(code));
+            return scope.plan.wanted.iter().map(refused).unzip();
         }
     }
+}
+
+/// Reads each partition, without a wait for records.
+async fn read_once(
+    call: &Call,
+    keys: &Keys,
+    items: Vec<ReadItem>,
+    bytes_max: usize,
+) -> Vec<ReadOutcome> {
+    let reading = now();
+    // Reserve the room before reading, so that concurrent reads do not count on the same room.
+    let _held = Tally::new(call.fetch_bytes(), pinned_bytes_max(bytes_max));
+    let mut read = call.read(items, bytes_max).await.into_iter();
+    call.metrics()
+        .fetch
+        .read_ns
+        .record(nanos(reading.elapsed()));
+    let outcomes = keys.iter().map(|key| match key {
+        Ok(_) => read.next().unwrap_or_default(),
+        Err(code) => ReadOutcome::failed(*code),
+    });
+    outcomes.collect()
 }
 
 /// Whether the client must get this result at once. A replica that is not sure where its log ends

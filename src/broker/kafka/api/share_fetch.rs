@@ -1,5 +1,6 @@
 //! `ShareFetch` and `ShareAcknowledge`: the requests of a share session (KIP-932).
 
+mod lending;
 mod request;
 mod response;
 
@@ -21,15 +22,13 @@ use crate::kafka::request_memory::Steps;
 use crate::kafka::response::{ReplyTo, Slices, pinned_bytes_max};
 use crate::kafka::share_sessions::{NamedPartition, ShareSession};
 use crate::shard::asks::{ShareItem, ShareOutcome};
+use lending::Holdback;
 use request::ShareDemand;
 pub(crate) use request::ShareRequest;
 use response::ShareResult;
 
 /// How often a waiting fetch tries a partition whose leader is not ready.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
-/// With `record_limit`, a client fetches from one broker at a time. It waits only this long here
-/// while another broker has records for it.
-const WAIT_BESIDE_BACKLOG: Duration = Duration::from_millis(2);
 /// The most record bytes of a response.
 const RESPONSE_BYTES_MAX: usize = 4 << 20;
 /// What it reserves until its size is known, which is after the commit of its acknowledgements.
@@ -80,58 +79,16 @@ pub(crate) async fn serve(
 }
 
 async fn handle(call: &Call, mut request: ShareRequest, waited: &mut Duration) -> ShareResult {
-    let demand = request.demand;
-    if demand.records_max > 0 {
-        call.earlier_fetches_paid().await;
-    }
-    let mut deadline = now() + demand.wait;
     let session = enter(call, &request).await?;
+    let wants_records = request.demand.records_max > 0;
+    if wants_records || request.finished > 0 {
+        session.loans.reacted(request.finished);
+    }
     let mut entries = entries(&session, &mut request).await;
-    // Records that are acquired can't wait for more.
-    let mut may_lend = demand.bytes_min <= 1;
-    loop {
-        let disturbed = either(call.in_flight().crowded(), call.rights_changed());
-        exchange(
-            call,
-            &session,
-            &mut entries,
-            if may_lend {
-                demand
-            } else {
-                ShareDemand::default()
-            },
-        )
-        .await;
-        let is_full = call.parked().get() + entries.len()
-            > call.config().limits.parked_fetches_max * PARKED_PARTITIONS_EACH;
-        let is_over = now() >= deadline
-            || is_full
-            || call.is_draining()
-            || call.in_flight().is_crowded()
-            || entries.iter().any(ShareEntry::ends_the_wait);
-        if !entries.iter().any(|entry| entry.item.is_wanted)
-            || demand.records_max == 0
-            || (is_over && may_lend)
-        {
-            break;
-        }
-        may_lend = true;
-        if !is_over {
-            let began = now();
-            either(
-                Box::pin(wait(call, &session, &entries, demand, &mut deadline)),
-                disturbed,
-            )
-            .await;
-            *waited += began.elapsed();
-        }
-        // The results of the acknowledgements still hold, so only the next request is refused.
-        if call.is_draining()
-            || session.is_closed()
-            || !call.may(Operation::Read, ResourceName::Group(&request.group))
-        {
-            break;
-        }
+    if wants_records && entries.iter().any(|entry| entry.item.is_wanted) {
+        *waited = acquire(call, &session, &mut entries, &request).await;
+    } else {
+        exchange(call, &session, &mut entries, ShareDemand::default()).await;
     }
     let mut known = session.partitions.borrow_mut();
     for entry in entries.iter_mut().filter(|entry| entry.item.is_wanted) {
@@ -147,6 +104,67 @@ async fn handle(call: &Call, mut request: ShareRequest, waited: &mut Duration) -
     });
     entries.sort_by_key(|entry| entry.key);
     Ok((entries, call.share_sessions().lock_ms(&session)))
+}
+
+/// Tries until there are records, or the wait is over. Returns how long it has waited.
+async fn acquire(
+    call: &Call,
+    session: &ShareSession,
+    entries: &mut [ShareEntry],
+    request: &ShareRequest,
+) -> Duration {
+    let (demand, mut waited) = (request.demand, Duration::ZERO);
+    let mut deadline = now() + demand.wait;
+    // Records that are acquired can't wait for more.
+    let mut may_lend = demand.bytes_min <= 1;
+    loop {
+        let disturbed = either(call.in_flight().crowded(), call.rights_changed());
+        let mut holdback = None;
+        if may_lend {
+            holdback = lending::attempt(call, session, entries, request, deadline).await;
+        } else {
+            exchange(call, session, entries, ShareDemand::default()).await;
+        }
+        if let Some(Holdback::Member(wait)) = holdback {
+            waited += wait;
+        }
+        let is_full = call.parked().get() + entries.len()
+            > call.config().limits.parked_fetches_max * PARKED_PARTITIONS_EACH;
+        let is_over = now() >= deadline
+            || is_full
+            || call.is_draining()
+            || call.in_flight().is_crowded()
+            // The member may wait for the results of its acknowledgements before it works on.
+            || (holdback.is_some() && request.finished > 0)
+            || entries.iter().any(ShareEntry::ends_the_wait);
+        if is_over && may_lend {
+            return waited;
+        }
+        may_lend = true;
+        if !is_over {
+            let began = now();
+            let pause = async {
+                match holdback {
+                    None => Box::pin(wait(call, session, entries, demand, &mut deadline)).await,
+                    Some(Holdback::Quota(pause)) => sleep(pause.min(deadline.since(began))).await,
+                    Some(Holdback::Member(_)) => {}
+                }
+            };
+            either(pause, disturbed).await;
+            waited += began.elapsed();
+        }
+        // The results of the acknowledgements still hold, so only the next request is refused.
+        if !may_go_on(call, session, request) {
+            return waited;
+        }
+    }
+}
+
+/// Whether a fetch may still get records after a wait.
+fn may_go_on(call: &Call, session: &ShareSession, request: &ShareRequest) -> bool {
+    !call.is_draining()
+        && !session.is_closed()
+        && call.may(Operation::Read, ResourceName::Group(&request.group))
 }
 
 /// Finds the request's session, and changes its partitions.
@@ -241,6 +259,7 @@ async fn exchange(
 ) {
     let mut terms = session.terms();
     (terms.allowance.records, terms.allowance.is_strict) = (demand.records_max, demand.is_strict);
+    terms.pause = call.pause_left();
     terms.bytes_max = demand
         .bytes_max
         .min(answer_bytes_max(call))
@@ -309,12 +328,12 @@ async fn wait(
         demand.bytes_min,
     );
     let backlog = async {
-        if demand.is_strict {
-            sleep(WAIT_BESIDE_BACKLOG).await;
-            if call.has_backlog_elsewhere(session).await {
-                *deadline = now();
-                return;
-            }
+        if demand.takes_turns
+            && demand.brokers > 1
+            && call.await_backlog_elsewhere(session, *deadline).await
+        {
+            *deadline = now();
+            return;
         }
         pending::<()>().await;
     };

@@ -9,6 +9,7 @@ use streambus_storage::PartitionKey;
 
 use super::topics::TopicName;
 use super::{Call, racks};
+use crate::kafka::quiet_partitions::{FetchedAt, FetchedName, QuietPartitions};
 use crate::shard::asks;
 use crate::shard::asks::{
     AppendItem, Ask, AwaitItem, MarkerOutcome, MeshAsk, PartitionSize, PartitionSizes,
@@ -67,6 +68,17 @@ impl Call {
         missing: usize,
     ) -> impl Future<Output = ()> {
         asks::await_records(&self.broker.shard, items, missing)
+    }
+
+    /// Adds partitions to the quiet ones of a consumer.
+    pub(crate) async fn watch(
+        &self,
+        quiet: &QuietPartitions,
+        partitions: Vec<(FetchedName, FetchedAt, AwaitItem)>,
+    ) {
+        quiet
+            .watch(&self.broker.shard, &self.broker.watched, partitions)
+            .await;
     }
 
     /// The replica that serves a consumer in this rack.

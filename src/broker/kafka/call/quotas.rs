@@ -16,7 +16,7 @@ use streambus_proto::messages::{ProduceRequest, Response};
 use streambus_proto::principal::Principal;
 use streambus_proto::records::BatchView;
 use streambus_proto::tenant::Quota;
-use streambus_rules::quota::{Count, Rate};
+use streambus_rules::quota::{Count, EXCHANGE_EVERY, Rate};
 use streambus_shards::now;
 use streambus_telemetry::QuotaFigure;
 
@@ -24,12 +24,17 @@ use super::Call;
 use crate::kafka::host::Host;
 use crate::kafka::quotas::MILLI_PARTITIONS;
 use crate::kafka::session::SaslSession;
+use crate::kafka::share_sessions::ShareSession;
 use crate::shard::asks::AppendItem;
 use crate::shard::quotas::figures_of;
 use crate::shard::quotas::messages::ClusterUse;
 
 /// A fetch gets at most this fraction of a second's quota, so that pauses stay short.
 const FETCHES_A_SECOND: u64 = 4;
+/// A share session passes a debt of this fraction of its wait, up to a bound. So the longest wait
+/// ends first, and consumers that always keep up a small debt do not starve a queue.
+const PASSED_DEBT_FRACTION: u32 = 4;
+const PASSED_DEBT_MAX: Duration = Duration::from_secs(10);
 /// How long a connection that is no admitted producer is refused without asking the home again.
 const REFUSAL_LASTS: Duration = Duration::from_secs(1);
 
@@ -288,6 +293,38 @@ impl Call {
                 metering.fetches_paused_until = Some(until);
             });
         }
+    }
+
+    /// When a share session should look again, if the byte quota has no room for its records.
+    pub(crate) fn share_quota_pause(&self, session: &ShareSession) -> Option<Duration> {
+        let debt = self
+            .conn
+            .quotas
+            .with(|it| it.delay(&[Rate::BytesOut], now()));
+        let debt = debt.filter(|debt| !debt.is_zero())?;
+        let since = session.held_back_since.get().unwrap_or_else(now);
+        session.held_back_since.set(Some(since));
+        let left =
+            debt.checked_sub((since.elapsed() / PASSED_DEBT_FRACTION).min(PASSED_DEBT_MAX))?;
+        Some(left.clamp(Duration::from_millis(1), EXCHANGE_EVERY))
+    }
+
+    /// Pays for records that are lent. The connection does not pause, because it must carry their
+    /// acknowledgements before the locks end.
+    pub(crate) fn pay_shares(&self, session: &ShareSession, bytes: usize) {
+        let held_back = session.held_back_since.take();
+        self.conn.quotas.with(|metering| {
+            metering.pay(Rate::BytesOut, bytes as u64, now());
+            if let Some((since, (account, _))) = held_back.zip(metering.tenant.as_ref()) {
+                account.paused(since.elapsed());
+            }
+        });
+    }
+
+    /// How long the connection still pauses.
+    pub(crate) fn pause_left(&self) -> Duration {
+        let until = self.conn.quotas.paused_until();
+        until.map_or(Duration::ZERO, |until| until.since(now()))
     }
 
     /// What a tenant uses, and of each quota. The API's gate has checked the right.

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 
-use streambus_metadata::{Alteration, Refusal, THIRD_VERSION};
+use streambus_metadata::{Alteration, FOURTH_VERSION, NodeView, Refusal, THIRD_VERSION};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::SyncShareProgressRequest;
 use streambus_proto::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
@@ -14,6 +15,7 @@ use streambus_proto::messages::import_share_progress_response::{
 };
 use streambus_rules::groups::Answer;
 use streambus_settings::shares::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC, OffsetReset, ShareOptions};
+use streambus_shards::{Instant, now, sleep};
 use streambus_storage::PartitionKey;
 
 use super::Call;
@@ -24,9 +26,12 @@ use crate::kafka::access::ResourceName::{Group, Topic};
 use crate::kafka::host::Host;
 use crate::kafka::share_sessions::{NamedPartition, ShareSession, ShareSessions};
 use crate::shard::asks::{ShareItem, ShareOutcome, ShareTerms};
+use crate::shard::remote_asks::{AboutMember, SessionAdvice, SessionEvent};
 use crate::shard::{asks, remote, remote_asks};
 
 const DENIED: ErrorCode = ErrorCode::TopicAuthorizationFailed;
+/// Before cluster version 4, the coordinator is asked for backlogs once, after this time.
+const BACKLOG_AFTER: Duration = Duration::from_millis(2);
 
 impl Call {
     /// Opens, continues or closes the session of a member.
@@ -91,8 +96,33 @@ impl Call {
         asks::await_shares(&self.broker.shard, &session.key.0, keys, bytes_min).await;
     }
 
-    /// Whether records wait for a member in partitions that it reads from other brokers.
-    pub(crate) async fn has_backlog_elsewhere(&self, session: &ShareSession) -> bool {
+    /// Waits until another broker has records for a member. `false` if that is not known to happen
+    /// before the deadline.
+    pub(crate) async fn await_backlog_elsewhere(
+        &self,
+        session: &ShareSession,
+        deadline: Instant,
+    ) -> bool {
+        let shard = &self.broker.shard;
+        if shard.image(|image| image.version()) < FOURTH_VERSION {
+            sleep(BACKLOG_AFTER).await;
+            return self.has_backlog_elsewhere(session).await;
+        }
+        let idle = SessionEvent::Idle {
+            node: shard.image(NodeView::node).0,
+            core: self.conn.view.shown_core(),
+        };
+        let mut advice = SessionAdvice::NotYet;
+        while advice == SessionAdvice::NotYet && now() < deadline {
+            let about =
+                AboutMember::new(&session.key.0, &session.key.1, idle, deadline.since(now()));
+            advice = about.ask(shard).await;
+        }
+        advice == SessionAdvice::Elsewhere
+    }
+
+    /// Whether other brokers have reported a backlog with their last progress.
+    async fn has_backlog_elsewhere(&self, session: &ShareSession) -> bool {
         let request = SyncShareProgressRequest {
             group_id: (&*session.key.0).into(),
             idle_member_id: (&*session.key.1).into(),

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use streambus_metadata::NodeId;
+use streambus_metadata::{MetadataIndex, NodeId};
 use streambus_proto::in_process::Reporter;
 use streambus_settings::Config;
 use streambus_shards::CoreId;
@@ -94,6 +94,16 @@ impl Call {
     /// The number of partitions that waiting fetches of this core watch.
     pub(crate) fn parked(&self) -> &Cell<usize> {
         &self.broker.parked
+    }
+
+    /// The number of quiet partitions that are watched for the consumers of this core.
+    pub(crate) fn watched_partitions(&self) -> usize {
+        self.broker.watched.get()
+    }
+
+    /// Changes with each change of the metadata.
+    pub(crate) fn metadata_index(&self) -> MetadataIndex {
+        self.broker.shard.image(|image| image.index())
     }
 
     /// The fetch sessions. They hold names, which each fetch resolves again.

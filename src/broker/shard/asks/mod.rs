@@ -44,6 +44,7 @@ use streambus_shards::{CoreId, CoreStopped, Reply, Traffic, spawn};
 
 use super::Shard;
 use super::quotas::messages::ExchangeQuotas;
+use super::remote_asks::{AboutMember, WatchShares};
 pub use absorb::Absorb;
 pub(crate) use append::append;
 pub use append::{
@@ -152,6 +153,7 @@ macro_rules! asks {
 }
 
 asks! {
+    AboutMember(Box<AboutMember>),
     Absorb(Absorb),
     Append(Append),
     AppendMirrored(AppendMirrored),
@@ -183,6 +185,7 @@ asks! {
     ShareExchange(Box<ShareExchange>),
     Submit(SubmitCommand),
     Transact(Transact),
+    WatchShares(Box<WatchShares>),
     WriteMarkers(WriteMarkers),
 }
 

@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_rules::shares::{Acknowledgement, Allowance, Holder};
@@ -28,6 +29,8 @@ pub struct ShareTerms {
     pub bytes_max: usize,
     /// Whether the session ends, and so releases what it still holds.
     pub is_final: bool,
+    /// How long a quota keeps the member from acknowledging. Its locks last longer by this.
+    pub pause: Duration,
 }
 
 /// One partition of a request.
@@ -66,12 +69,22 @@ pub struct ShareOutcome {
     pub records: Vec<Buf>,
     /// The offsets in them that the member now holds, with their delivery counts.
     pub acquired: Vec<(Range<i64>, i16)>,
+    /// About how many records the member could have got, if it asked for none.
+    pub waiting: i64,
 }
 
 impl ShareOutcome {
     /// The size of the records.
     pub fn bytes(&self) -> usize {
         self.records.iter().map(|slice| slice.len()).sum()
+    }
+
+    /// The number of offsets that the member now holds.
+    pub fn count(&self) -> i64 {
+        self.acquired
+            .iter()
+            .map(|(offsets, _)| offsets.end - offsets.start)
+            .sum()
     }
 
     /// Takes over the result of a later attempt to get records.
@@ -166,6 +179,9 @@ pub(crate) async fn exchange_shares(
         .ask_owners(by_owner, |items| ask(&without_records, items), ended)
         .await;
     for (places, core, items) in turns {
+        if places.iter().all(|place| outcomes[*place].waiting == 0) {
+            continue;
+        }
         let lent = shard.ask(core, ask(terms, items)).await.unwrap_or_default();
         let has_records = lent.iter().any(|one| !one.acquired.is_empty());
         for (place, outcome) in places.into_iter().zip(lent) {

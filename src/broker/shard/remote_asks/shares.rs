@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 
 use rkyv::{Archive, Deserialize, Serialize};
-use streambus_metadata::tables::MirrorTopic;
 use streambus_proto::api::ApiKey;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
@@ -14,7 +14,7 @@ use streambus_proto::partition::PartitionKey;
 use streambus_proto::recovery::InternalTopic;
 use streambus_proto::wire::{Reader, Writer};
 use streambus_rules::shares::{Allowance, Holder};
-use streambus_shards::now;
+use streambus_shards::{now, spawn};
 
 use super::RemoteAsk;
 use crate::shard::asks::{
@@ -41,24 +41,25 @@ impl RemoteAsk for SyncShares {
     }
 }
 
-impl SyncShares {
-    fn partition(&self, shard: &Shard) -> Result<PartitionKey, ErrorCode> {
-        let coordinator = shard
-            .coordinators
-            .observers
-            .of(InternalTopic::OFFSETS.name())
-            .pop();
-        let coordinator = coordinator.ok_or(ErrorCode::CoordinatorNotAvailable)?;
-        coordinator
-            .partition_of_group(&self.0)
-            .ok_or(ErrorCode::GroupIdNotFound)
-    }
+/// The partition whose leader coordinates a group.
+pub(super) fn partition_of_group(shard: &Shard, group: &str) -> Result<PartitionKey, ErrorCode> {
+    let coordinator = shard
+        .coordinators
+        .observers
+        .of(InternalTopic::OFFSETS.name())
+        .pop();
+    let coordinator = coordinator.ok_or(ErrorCode::CoordinatorNotAvailable)?;
+    coordinator
+        .partition_of_group(group)
+        .ok_or(ErrorCode::GroupIdNotFound)
+}
 
+impl SyncShares {
     async fn ask_here(
         self,
         shard: &Rc<Shard>,
     ) -> Result<SyncShareProgressResponse<'static>, ErrorCode> {
-        let core = shard.owner(self.partition(shard)?);
+        let core = shard.owner(partition_of_group(shard, &self.0)?);
         let request = CoordinatorRequest {
             topic: InternalTopic::OFFSETS.name(),
             subject: self.0.into(),
@@ -164,6 +165,7 @@ impl RemoteAsk for OpenShares {
             },
             bytes_max: 0,
             is_final: false,
+            pause: Duration::ZERO,
         };
         let items = self.1.into_iter().map(|(id, index)| {
             ShareItem::plain(
@@ -179,26 +181,30 @@ impl RemoteAsk for OpenShares {
     }
 }
 
-/// Has the leaders of these partitions load a group's progress, and so write its dead letters.
-/// Those of a mirror are left to its source.
+/// Has the leaders of these partitions load a group's progress. So they store its start, and write
+/// its dead letters.
 pub(crate) async fn open_shares(shard: &Rc<Shard>, group: &str, keys: Vec<PartitionKey>) {
-    let mut by_core = BTreeMap::<_, Vec<_>>::new();
+    // One core of each node asks the others, which saves a link to each.
+    let mut by_node = BTreeMap::<_, (_, Vec<_>)>::new();
     for key in keys {
-        if !shard.image(|image| MirrorTopic::state_of(image, key.topic).is_mirror()) {
-            by_core
-                .entry(shard.image.remote_leader(key))
-                .or_default()
-                .push((key.topic.0, key.index));
-        }
+        let core = shard.image.remote_leader(key);
+        let of_node = by_node
+            .entry(core.map(|(node, _)| node))
+            .or_insert((core, Vec::new()));
+        of_node.1.push((key.topic.0, key.index));
     }
-    for (core, partitions) in by_core {
-        let ask = OpenShares(group.to_owned(), partitions);
-        let answer = match core {
-            Some(core) => shard.ask_core(core, ask).await,
-            None => Some(ask.answer(Rc::clone(shard)).await),
-        };
-        if answer != Some(OpenedShares(true)) {
-            tracing::debug!(?group, "dead letters wait for the leader of their records");
+    let asked = by_node.into_values().map(|(core, partitions)| {
+        let (shard, ask) = (Rc::clone(shard), OpenShares(group.to_owned(), partitions));
+        spawn(async move {
+            match core {
+                Some(core) => shard.ask_core(core, ask).await,
+                None => Some(ask.answer(shard).await),
+            }
+        })
+    });
+    for answer in asked.collect::<Vec<_>>() {
+        if answer.await != Some(OpenedShares(true)) {
+            tracing::debug!(?group, "a share group waits for the leader of a partition");
         }
     }
 }
@@ -209,8 +215,7 @@ pub(crate) async fn sync_share_progress(
     request: &SyncShareProgressRequest<'_>,
 ) -> SyncShareProgressResponse<'static> {
     let ask = SyncShares(request.group_id.to_string(), encoded(request));
-    let response = match ask
-        .partition(shard)
+    let response = match partition_of_group(shard, &ask.0)
         .ok()
         .and_then(|key| shard.image.remote_leader(key))
     {

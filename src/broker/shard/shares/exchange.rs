@@ -52,7 +52,11 @@ impl LedGroup {
                     self.lend(&share, &mut terms, &mut outcome).await
                 }
                 Some(Err(code)) => Err(code),
-                _ => Ok(()),
+                Some(Ok(share)) => {
+                    outcome.waiting = self.waiting(&share);
+                    Ok(())
+                }
+                None => Ok(()),
             };
             outcome.error = lent
                 .err()
@@ -100,7 +104,11 @@ impl LedGroup {
     }
 
     /// The group's state in a partition, and whether the coordinator is now asked about it.
-    fn open(&self, key: PartitionKey, is_new: bool) -> Result<(Rc<LedShare>, bool), ErrorCode> {
+    pub(super) fn open(
+        &self,
+        key: PartitionKey,
+        is_new: bool,
+    ) -> Result<(Rc<LedShare>, bool), ErrorCode> {
         if let Some(share) = self.find(key) {
             if is_new && share.state.borrow().is_some() {
                 self.store(&share);

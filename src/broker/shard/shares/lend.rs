@@ -71,7 +71,7 @@ impl Loan<'_> {
                 next..end,
                 self.terms.holder,
                 &mut self.terms.allowance,
-                self.began,
+                self.began + self.terms.pause,
             );
             self.from = offsets.end;
             match self.outcome.acquired.last_mut() {

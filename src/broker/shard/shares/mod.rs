@@ -9,8 +9,10 @@
 //! | what a request does, and what it waits for | `exchange.rs` |
 //! | which batches a member gets | `lend.rs`, `window.rs` |
 //! | how progress is loaded, fitted to the log, and stored | `store.rs` |
+//! | how the coordinator learns where records wait | `backlog.rs` |
 //! | how dead letters are written | `letters.rs` |
 
+mod backlog;
 mod exchange;
 mod lend;
 mod letters;
@@ -20,10 +22,12 @@ mod store;
 mod window;
 
 use std::cell::{Cell, Ref, RefCell};
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
+use streambus_metadata::FOURTH_VERSION;
 use streambus_metadata::tables::MirrorTopic;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::tenant::{joined, split_marked};
@@ -137,7 +141,7 @@ impl LedGroup {
             }
             let is_at_rest = self.change(&share, |state| {
                 state.elapsed(now().since_start());
-                state.is_at_rest()
+                state.is_at_rest() && (self.stores_delays() || !state.has_delays())
             });
             let idle = share.used.get().elapsed();
             if idle >= TEND_EVERY {
@@ -149,6 +153,11 @@ impl LedGroup {
                 self.store(&share);
             }
         }
+    }
+
+    /// Whether the cluster's version keeps the ends of delays. If not, only the memory has them.
+    fn stores_delays(&self) -> bool {
+        self.shard.image(|image| image.version()) >= FOURTH_VERSION
     }
 
     /// The id as operators write it: `tenant/group` for a tenant's.
@@ -201,6 +210,7 @@ impl LedGroup {
         if share.writes.check().is_ok() {
             share.writes.end(code);
             share.state.take();
+            share.advanced.notify_all();
             share.waiters.wake_all();
             self.partitions.borrow_mut().remove(&share.key);
         }
@@ -219,8 +229,10 @@ impl LedGroup {
         let before = next(state);
         state.configure(self.settings().delivery, || now().since_start());
         let result = event(state);
-        if next(state) < before {
-            share.waiters.wake_all();
+        match next(state).cmp(&before) {
+            Ordering::Less => share.waiters.wake_all(),
+            Ordering::Equal => {}
+            Ordering::Greater => share.advanced.notify_all(),
         }
         if state.has_dead_records() {
             self.letters_are_due.notify_one();

@@ -2,12 +2,13 @@
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::time::Duration;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::LeaderEpoch;
 use streambus_rules::shares::SharePartition;
 use streambus_shards::sync::{Line, Notify};
-use streambus_shards::{Instant, now, rng_u64};
+use streambus_shards::{Instant, now, rng_u64, wall_ms};
 use streambus_storage::PartitionKey;
 
 use super::window::BatchWindow;
@@ -29,6 +30,11 @@ pub(super) struct LedShare {
     pub(super) writes: ProgressWrites,
     /// The fetches that wait for a change of the state.
     pub(super) waiters: Rc<Waiters>,
+    /// Notified when its first waiting record waits no more.
+    pub(super) advanced: Notify,
+    /// The wall clock at the monotonic clock's zero. It is read once, so that the same delays have
+    /// the same bytes, which the coordinator does not write again.
+    pub(super) zero_ms: i64,
     /// Members take turns, so that they do not read the same batches from the disk.
     pub(super) readers: Rc<Line>,
     /// The next batches that were never delivered.
@@ -58,6 +64,8 @@ impl LedShare {
                 moved: Notify::new(),
             },
             waiters: Rc::default(),
+            advanced: Notify::new(),
+            zero_ms: wall_ms() - millis(now().since_start()),
             readers: Rc::default(),
             window: Cell::new(None),
             used: Cell::new(now()),
@@ -78,6 +86,10 @@ impl LedShare {
     pub(super) fn next_offset(&self) -> Option<i64> {
         self.state.borrow().as_ref()?.next_offset(0, false)
     }
+}
+
+pub(super) fn millis(time: Duration) -> i64 {
+    i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
 }
 
 /// Numbers the changes of a partition, and knows which of them are durable. Number 0 opens it.

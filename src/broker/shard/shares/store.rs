@@ -13,11 +13,12 @@ use streambus_proto::messages::sync_share_progress_request::SyncedPartition;
 use streambus_proto::messages::sync_share_progress_response::SyncResult;
 use streambus_proto::share::ShareProgress;
 use streambus_rules::shares::SharePartition;
+use streambus_rules::shares::stored::StoredProgress;
 use streambus_settings::shares::OffsetReset;
 use streambus_shards::{now, sleep, wall_ms};
 
 use super::LedGroup;
-use super::partition::LedShare;
+use super::partition::{LedShare, millis};
 use crate::shard::asks::{EARLIEST, FindOffset, LATEST, Question};
 use crate::shard::remote_asks;
 use crate::shard::waiters::End;
@@ -119,7 +120,12 @@ impl LedGroup {
         let progress = share.state.borrow().as_ref().map(|state| {
             let mut progress = state.progress();
             progress.identify(&led.lane().leader_epochs(share.key), leader_epoch);
-            progress.encode()
+            let delays = (state.has_delays() && self.stores_delays()).then(|| {
+                let on_the_wall =
+                    |(offsets, end)| (offsets, share.zero_ms.saturating_add(millis(end)));
+                state.delays().map(on_the_wall).collect()
+            });
+            StoredProgress::Begun(progress, delays).encode()
         });
         Ok(SyncedPartition {
             topic_id: share.key.topic,
@@ -155,10 +161,17 @@ impl LedGroup {
 
     /// Continues from what the coordinator has. Nothing is lent before that start is durable.
     async fn load(&self, share: &Rc<LedShare>, opened: &SyncResult<'_>) -> Result<(), ErrorCode> {
-        let mut progress = if opened.progress.is_empty() {
-            ShareProgress::at(self.first_offset(share, opened.is_added).await?)
+        let stored = StoredProgress::decode(&opened.progress).ok_or(ErrorCode::CorruptMessage)?;
+        let (mut progress, delays) = if let StoredProgress::Begun(progress, delays) = stored {
+            (progress, delays)
         } else {
-            ShareProgress::decode(&opened.progress).ok_or(ErrorCode::CorruptMessage)?
+            let mut start = self.first_offset(share, opened.is_added).await?;
+            if let StoredProgress::Deferred(first_new) = stored {
+                let epochs = self.led(share)?.lane().leader_epochs(share.key);
+                let new = epochs.iter().find(|(epoch, _)| *epoch >= first_new);
+                start = new.map_or(start, |(_, offset)| start.min(offset.0));
+            }
+            (ShareProgress::at(start), None)
         };
         let led = self.led(share)?;
         let mut end = progress.shared_end(
@@ -177,7 +190,16 @@ impl LedGroup {
             self.settings().delivery,
             now().since_start(),
         )));
-        self.change(share, |state| state.skip(0..led.partition.log_start().0));
+        self.change(share, |state| {
+            if let Some(delays) = delays {
+                state.resume_delays(delays.into_iter().map(|(offsets, end_ms)| {
+                    let end_ms = end_ms.saturating_sub(share.zero_ms).try_into();
+                    (offsets, Duration::from_millis(end_ms.unwrap_or(0)))
+                }));
+                state.elapsed(now().since_start());
+            }
+            state.skip(0..led.partition.log_start().0);
+        });
         self.store(share);
         Ok(())
     }
@@ -198,8 +220,7 @@ impl LedGroup {
             OffsetReset::Latest if !is_added => find(LATEST).await,
             OffsetReset::Latest | OffsetReset::Earliest => find(EARLIEST).await,
             OffsetReset::ByDuration(age) => {
-                let since =
-                    wall_ms().saturating_sub(i64::try_from(age.as_millis()).unwrap_or(i64::MAX));
+                let since = wall_ms().saturating_sub(millis(age));
                 // The end comes first, or a record that arrives during the search would be skipped.
                 let (end, found) = (find(LATEST).await?, find(since.max(0)).await?);
                 Ok(if found < 0 { end } else { found })

@@ -39,8 +39,8 @@ pub(crate) struct ShareGroup {
     /// Each topic as it was when the group first subscribed to it.
     topics: BTreeMap<Rc<str>, ShareTopicValue>,
     partitions: BTreeMap<(TopicId, i32), StoredPartition>,
-    /// Those of them with records that wait for their dead letters.
-    with_dead_records: BTreeSet<(TopicId, i32)>,
+    /// Those of them that a leader must open, for their dead letters or for a deferred start.
+    awaiting_leaders: BTreeSet<(TopicId, i32)>,
     basis: AssignmentBasis,
     /// The memory of `members` and `partitions`.
     bytes: usize,

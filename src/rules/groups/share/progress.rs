@@ -10,7 +10,7 @@ use std::time::Duration;
 use streambus_planted as planted;
 use streambus_proto::coordinators::{SharePartitionKey, SharePartitionValue};
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::TopicId;
+use streambus_proto::ids::{LeaderEpoch, TopicId};
 use streambus_proto::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic;
 use streambus_proto::messages::export_share_progress_response::{ExportedPartition, ExportedTopic};
 use streambus_proto::messages::import_share_progress_request::{ImportedPartition, ImportedTopic};
@@ -19,10 +19,12 @@ use streambus_proto::messages::import_share_progress_response::{
 };
 use streambus_proto::messages::sync_share_progress_request::SyncedPartition;
 use streambus_proto::messages::sync_share_progress_response::{Backlog, SyncResult};
+use streambus_proto::partition::PartitionKey;
 use streambus_proto::share::{Fate, ShareProgress};
 
 use super::{ShareGroup, topic_key};
 use crate::groups::{Position, Topic, Turn};
+use crate::shares::stored::StoredProgress;
 
 /// No leader has this number.
 const NO_WRITER: i64 = 0;
@@ -35,7 +37,7 @@ const ORDINARY_BYTES: usize = 256;
 
 #[derive(Debug, Clone)]
 pub(super) struct StoredPartition {
-    /// Its progress is empty until a leader has chosen where the group begins.
+    /// Its progress is a [`StoredProgress`].
     value: SharePartitionValue<'static>,
     backlog_until: Duration,
 }
@@ -74,7 +76,7 @@ impl ShareGroup {
         self.partitions
             .iter()
             .filter_map(|((_, partition), stored)| {
-                let progress = ShareProgress::decode(&stored.value.progress)?;
+                let progress = StoredProgress::progress_in(&stored.value.progress)?;
                 let offset = progress.end - progress.lag(0, progress.end);
                 Some(Position {
                     topic: &stored.value.topic,
@@ -96,7 +98,38 @@ impl ShareGroup {
     pub(super) fn has_begun(&self, partition: (TopicId, i32)) -> bool {
         self.partitions
             .get(&partition)
-            .is_some_and(|stored| !stored.value.progress.is_empty())
+            .is_some_and(|stored| StoredProgress::is_begun(&stored.value.progress))
+    }
+
+    /// Whether the group has begun in a partition, or its start is deferred.
+    pub(super) fn has_start(&self, key: PartitionKey) -> bool {
+        let stored = self.partitions.get(&(key.topic, key.index));
+        stored.is_some_and(|stored| !stored.value.progress.is_empty())
+    }
+
+    /// Stores that all records from an epoch on are new, unless the partition has a start. A leader
+    /// that is choosing one must open the partition again.
+    pub(super) fn defer_start(
+        &mut self,
+        key: PartitionKey,
+        epoch: LeaderEpoch,
+        turn: &mut Turn<'_>,
+    ) {
+        let topic = turn.context.topics.by_id(key.topic);
+        let Some(topic) =
+            topic.filter(|it| self.topics.contains_key(it.name) && !self.has_start(key))
+        else {
+            return;
+        };
+        let value = SharePartitionValue {
+            topic: topic.name.into(),
+            leader_epoch: 0,
+            writer: NO_WRITER,
+            sequence: 0,
+            progress: StoredProgress::Deferred(epoch).encode().into(),
+        };
+        // A coordinator that is full opens no partition either, and its leaders log that.
+        let _ = self.store((key.topic, key.index), value, turn);
     }
 
     fn remove_partitions(&mut self, partitions: Vec<(TopicId, i32)>, turn: &mut Turn<'_>) {
@@ -113,11 +146,18 @@ impl ShareGroup {
     ) {
         let progress = stored
             .as_ref()
-            .and_then(|stored| ShareProgress::decode(&stored.value.progress));
-        if progress.is_some_and(|it| it.unfinished.iter().any(|one| one.fate != Fate::Deliver)) {
-            self.with_dead_records.insert(partition);
+            .and_then(|stored| StoredProgress::decode(&stored.value.progress));
+        let awaits_leader = progress.is_some_and(|progress| match progress {
+            StoredProgress::Unbegun => false,
+            StoredProgress::Deferred(_) => true,
+            StoredProgress::Begun(it, _) => {
+                it.unfinished.iter().any(|one| one.fate != Fate::Deliver)
+            }
+        });
+        if awaits_leader {
+            self.awaiting_leaders.insert(partition);
         } else {
-            self.with_dead_records.remove(&partition);
+            self.awaiting_leaders.remove(&partition);
         }
         self.bytes += stored.as_ref().map_or(0, StoredPartition::bytes);
         let before = match stored {
@@ -193,7 +233,7 @@ impl ShareGroup {
         }
         let own = own.ok_or(ErrorCode::FencedStateEpoch)?;
         if asked.sequence > own.sequence && own.progress != asked.progress {
-            ShareProgress::decode(&asked.progress).ok_or(ErrorCode::InvalidRequest)?;
+            StoredProgress::progress_in(&asked.progress).ok_or(ErrorCode::InvalidRequest)?;
             self.store(partition, value, turn)?;
         }
         if let Some(stored) = self.partitions.get_mut(&partition) {
@@ -225,10 +265,13 @@ impl ShareGroup {
     pub(super) fn export(&self, name: &str, turn: &Turn<'_>) -> Option<ExportedTopic<'static>> {
         let topic = turn.context.topics.by_name(name)?;
         let stored = self.partitions.range((topic.id, 0)..=(topic.id, i32::MAX));
-        let begun = stored.filter(|(_, stored)| !stored.value.progress.is_empty());
-        let partitions = begun.map(|((_, index), stored)| ExportedPartition {
-            partition_index: *index,
-            progress: stored.value.progress.clone(),
+        let partitions = stored.filter_map(|((_, index), stored)| {
+            Some(ExportedPartition {
+                partition_index: *index,
+                progress: StoredProgress::progress_in(&stored.value.progress)?
+                    .encode()
+                    .into(),
+            })
         });
         Some(ExportedTopic {
             name: name.to_owned().into(),

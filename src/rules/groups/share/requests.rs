@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use streambus_proto::coordinators::ShareRecord;
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::TopicId;
+use streambus_proto::ids::{LeaderEpoch, TopicId};
 use streambus_proto::messages::share_group_describe_response::DescribedGroup;
 use streambus_proto::messages::sync_share_progress_response::SyncResult;
 use streambus_proto::messages::{
@@ -12,6 +12,7 @@ use streambus_proto::messages::{
     ImportShareProgressRequest, ImportShareProgressResponse, ShareGroupHeartbeatRequest,
     ShareGroupHeartbeatResponse, SyncShareProgressRequest, SyncShareProgressResponse,
 };
+use streambus_proto::partition::PartitionKey;
 use streambus_proto::wire::DecodeError;
 
 use super::ShareGroup;
@@ -191,23 +192,84 @@ impl Groups {
         unbegun.collect()
     }
 
-    /// The share groups with records that wait for their dead letters, and those partitions.
-    pub fn dead_records(
-        &self,
-    ) -> impl Iterator<Item = (&Rc<str>, impl Iterator<Item = (TopicId, i32)>)> {
-        self.with_dead_records
-            .iter()
-            .filter_map(|id| Some((id, self.share_group(id)?.with_dead_records.iter().copied())))
+    /// The partitions that a share group subscribes to, and in which its start still depends on the
+    /// time of the first fetch.
+    pub fn unfixed_share_starts(&self, id: &str, topics: &dyn Topics) -> Vec<PartitionKey> {
+        let Some(group) = self.share_group(id) else {
+            return Vec::new();
+        };
+        let is_read = |name: &&Rc<str>| group.members.values().any(|member| member.reads(name));
+        let read = group
+            .topics
+            .keys()
+            .filter(is_read)
+            .filter_map(|name| topics.by_name(name));
+        let keys = read.flat_map(|topic| {
+            let initial = group.initial_partitions(&topic).unwrap_or(0);
+            (0..initial.min(topic.partitions.cast_signed())).map(move |index| PartitionKey {
+                topic: topic.id,
+                index,
+            })
+        });
+        keys.filter(|key| !group.has_start(*key)).collect()
     }
 
-    fn index_dead_records(&mut self, id: &str) {
+    /// Stores for each of these partitions that its records are new from an epoch on.
+    pub fn defer_share_starts(
+        &mut self,
+        id: &str,
+        starts: &[(PartitionKey, LeaderEpoch)],
+        context: &Context<'_>,
+    ) -> Outcome {
+        let outcome = self.turn(id, context, |entry, turn| {
+            if let Group::Share(group) = &mut entry.group {
+                for (key, epoch) in starts {
+                    group.defer_start(*key, *epoch, turn);
+                }
+            }
+        });
+        self.index_awaiting_leaders(id);
+        outcome.unwrap_or_default()
+    }
+
+    /// The epoch of a share group, and the partitions of one of its members.
+    pub fn share_assignment<'a>(
+        &'a self,
+        id: &str,
+        member: &str,
+    ) -> Option<(i32, impl Iterator<Item = PartitionKey> + use<'a>)> {
+        let group = self.share_group(id)?;
+        let keys = group
+            .members
+            .get(member)?
+            .assigned
+            .iter()
+            .flat_map(|(topic, own)| {
+                own.iter().map(|index| PartitionKey {
+                    topic: *topic,
+                    index: index.cast_signed(),
+                })
+            });
+        Some((group.epoch, keys))
+    }
+
+    /// The share groups with dead letters or deferred starts that wait for a leader, and where.
+    pub fn awaiting_leaders(
+        &self,
+    ) -> impl Iterator<Item = (&Rc<str>, impl Iterator<Item = (TopicId, i32)>)> {
+        self.awaiting_leaders
+            .iter()
+            .filter_map(|id| Some((id, self.share_group(id)?.awaiting_leaders.iter().copied())))
+    }
+
+    fn index_awaiting_leaders(&mut self, id: &str) {
         if self
             .share_group(id)
-            .is_none_or(|group| group.with_dead_records.is_empty())
+            .is_none_or(|group| group.awaiting_leaders.is_empty())
         {
-            self.with_dead_records.remove(id);
+            self.awaiting_leaders.remove(id);
         } else {
-            self.with_dead_records.insert(id.into());
+            self.awaiting_leaders.insert(id.into());
         }
     }
 
@@ -264,7 +326,7 @@ impl Groups {
             }
             turn.answer(caller.ticket, answer(result));
         });
-        self.index_dead_records(id);
+        self.index_awaiting_leaders(id);
         outcome.expect("the group exists, or was inserted above")
     }
 
@@ -297,7 +359,7 @@ impl Groups {
             }
             _ => {}
         }
-        self.index_dead_records(&id);
+        self.index_awaiting_leaders(&id);
         Ok(())
     }
 }

@@ -88,7 +88,11 @@ fn a_moved_partition_that_stays_in_a_session_does_not_end_its_waits() {
         one.take(1).await;
         change_cores(&rig).await;
         rig.put(0, 0..1).await;
-        one.member.fetch.max_wait_ms = 1_000;
+        // A member that asks one broker at a time would be sent to the new leader's record.
+        (
+            one.member.fetch.max_wait_ms,
+            one.member.fetch.share_acquire_mode,
+        ) = (1_000, 0);
         for waits in [false, true, true] {
             let began = now();
             let reply = one.member.exchange(2, &[], 1).await.unwrap();

@@ -17,7 +17,7 @@ fn only_records_from_before_the_subscription_are_skipped() {
         rig.tune(GROUP, "share.auto.offset.reset=latest").await;
         rig.put(0, 0..5).await;
         let mut one = rig.worker("one").await;
-        assert_eq!(one.position().await, (-1, -1));
+        assert_eq!(one.position().await, (5, 0));
         assert_eq!((one.take(9).await, one.position().await), (vec![], (5, 0)));
         let topic = CreatePartitionsTopic {
             name: TOPIC.into(),

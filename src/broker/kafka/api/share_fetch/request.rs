@@ -11,6 +11,7 @@ use streambus_rules::shares::{AcknowledgeType, Acknowledgement};
 
 use crate::kafka::call::Call;
 use crate::kafka::request_memory::Steps;
+use crate::kafka::routing::Routing;
 use crate::kafka::share_sessions::{CLOSE, NamedPartition, OPEN};
 
 /// The longest id of a group or a member.
@@ -23,6 +24,10 @@ const RECORD_LIMIT: i8 = 1;
 pub(super) struct ShareDemand {
     pub(super) records_max: i64,
     pub(super) is_strict: bool,
+    /// Whether the client asks one broker at a time.
+    pub(super) takes_turns: bool,
+    /// The number of brokers that the client sees.
+    pub(super) brokers: i64,
     pub(super) bytes_min: usize,
     pub(super) bytes_max: usize,
     pub(super) wait: Duration,
@@ -37,6 +42,8 @@ pub(crate) struct ShareRequest {
     pub(super) epoch: i32,
     /// The partitions that it names, with their acknowledgements. `None` if those are malformed.
     pub(super) named: BTreeMap<NamedPartition, Option<Vec<Acknowledgement>>>,
+    /// The offsets that it acknowledges, without renewals.
+    pub(super) finished: i64,
     pub(super) forgotten: Vec<NamedPartition>,
     pub(super) demand: ShareDemand,
 }
@@ -68,6 +75,7 @@ macro_rules! common_fields {
             group: $request.group_id.as_deref().unwrap_or_default().to_owned(),
             member: $request.member_id.as_deref().unwrap_or_default().to_owned(),
             epoch: $request.share_session_epoch,
+            finished: finished(named.values().flatten().flatten()),
             named,
             ..ShareRequest::default()
         }
@@ -100,6 +108,12 @@ impl ShareRequest {
             own.demand = ShareDemand {
                 records_max: request.max_records.max(0).into(),
                 is_strict: request.share_acquire_mode == RECORD_LIMIT,
+                takes_turns: request.share_acquire_mode == RECORD_LIMIT
+                    || call.conn.is_librdkafka(),
+                brokers: call
+                    .routing(|shown| shown.broker_count())
+                    .try_into()
+                    .unwrap_or(i64::MAX),
                 bytes_min: number(request.min_bytes.min(request.max_bytes)).max(1),
                 bytes_max: number(request.max_bytes).min(limits.fetch_response_bytes_max),
                 wait: Duration::from_millis(
@@ -140,6 +154,13 @@ impl ShareRequest {
         };
         Err(Refusal::new(code, message))
     }
+}
+
+fn finished<'a>(all: impl Iterator<Item = &'a Acknowledgement>) -> i64 {
+    let finished = all.filter(|(_, kind)| *kind != AcknowledgeType::Renew);
+    finished
+        .map(|(offsets, _)| offsets.end - offsets.start)
+        .fold(0, i64::saturating_add)
 }
 
 /// Adds a batch with one type, or with one for each offset. `None` if it is malformed.

@@ -81,16 +81,12 @@ pub(super) async fn to_fetch(
         let outcome = std::mem::take(&mut entry.outcome);
         let bytes = outcome.bytes();
         if bytes > 0 {
-            let count: i64 = outcome
-                .acquired
-                .iter()
-                .map(|(offsets, _)| offsets.end - offsets.start)
-                .sum();
-            call.metrics()
-                .topics
-                .sent(entry.key.topic, bytes as u64, count.unsigned_abs());
+            call.metrics().topics.sent(
+                entry.key.topic,
+                bytes as u64,
+                outcome.count().unsigned_abs(),
+            );
             call.metrics().fetch.bytes.increment(bytes as u64);
-            call.pay_fetch(bytes);
             records.push(outcome.records);
         }
         let acquired = outcome

@@ -1,0 +1,152 @@
+//! Decides which partitions a fetch reads: all but the quiet ones, whose watches have seen nothing.
+//!
+//! A response with records leaves those out. Sessions allow that (KIP-227). librdkafka has no
+//! sessions, but it accepts such a response too. A response without records says that there is
+//! nothing to read, so it comes from a read of all partitions.
+
+use std::future::pending;
+
+use streambus_metadata::MetadataIndex;
+use streambus_proto::error_code::ErrorCode;
+
+use super::{FetchOptions, Keys, PARKED_PARTITIONS_EACH};
+use crate::kafka::call::Call;
+use crate::kafka::fetch_sessions::{Plan, ReadPosition};
+use crate::kafka::quiet_partitions::QuietPartitions;
+use crate::kafka::request_memory::Steps;
+use crate::shard::asks::ReadOutcome;
+
+/// The most partitions of a request without a session that are filtered. That is one step.
+const NAMED_MAX: usize = 16_384;
+
+/// See the module.
+pub(super) struct FetchScope {
+    /// Its partitions are those to read.
+    pub(super) plan: Plan,
+    /// All partitions of a request without a session, while `plan` lacks some.
+    named: Vec<ReadPosition>,
+    /// `None` if `plan` has all partitions.
+    quiet: Option<QuietPartitions>,
+    /// The metadata before the last read.
+    index: MetadataIndex,
+    may_skip: bool,
+}
+
+impl FetchScope {
+    pub(super) fn new(call: &Call, plan: Plan) -> FetchScope {
+        let has_session = plan.session_id != 0;
+        let may_skip = has_session || (call.conn.is_librdkafka() && plan.wanted.len() <= NAMED_MAX);
+        let quiet = if has_session {
+            call.sessions().borrow_mut().swap_quiet(&plan, None)
+        } else {
+            call.conn.quiet.take()
+        };
+        let mut scope = FetchScope {
+            plan,
+            named: Vec::new(),
+            quiet: quiet.filter(|quiet| may_skip && quiet.is_trusted()),
+            index: call.metadata_index(),
+            may_skip,
+        };
+        if scope.quiet.is_none() {
+            scope.widen(call);
+        } else if !has_session {
+            scope.named = std::mem::take(&mut scope.plan.wanted);
+            scope.select_named();
+        }
+        scope
+    }
+
+    /// Whether some partitions may be left out.
+    pub(super) fn is_narrow(&self) -> bool {
+        self.quiet.is_some()
+    }
+
+    /// Has all partitions read.
+    pub(super) fn widen(&mut self, call: &Call) {
+        self.quiet = None;
+        if self.plan.session_id != 0 {
+            call.sessions().borrow_mut().wake_all(&mut self.plan);
+        } else if !self.named.is_empty() {
+            self.plan.wanted = std::mem::take(&mut self.named);
+        }
+    }
+
+    /// Adds the partitions that may have changed. Call this before each read.
+    pub(super) fn refresh(&mut self, call: &Call) {
+        self.index = call.metadata_index();
+        let Some(quiet) = &self.quiet else {
+            return;
+        };
+        match quiet.take_woken() {
+            _ if quiet.index() != self.index => self.widen(call),
+            woken if woken.is_empty() => {}
+            _ if self.plan.session_id == 0 => self.select_named(),
+            woken => call.sessions().borrow_mut().wake(&mut self.plan, &woken),
+        }
+    }
+
+    fn select_named(&mut self) {
+        let is_read = |one: &&ReadPosition| !self.is_watched_at(one).unwrap_or(false);
+        self.plan.wanted = self.named.iter().filter(is_read).cloned().collect();
+    }
+
+    /// Whether a partition's watch is for this position. `None` if it has none.
+    fn is_watched_at(&self, one: &ReadPosition) -> Option<bool> {
+        Some(self.quiet.as_ref()?.position(&one.name())? == one.at())
+    }
+
+    /// Waits until a quiet partition may have changed.
+    pub(super) async fn woken(&self) {
+        match &self.quiet {
+            Some(quiet) => quiet.woken().await,
+            None => pending().await,
+        }
+    }
+
+    /// Lets the next fetch skip the partitions that this one has found at their end.
+    pub(super) async fn finish(
+        mut self,
+        call: &Call,
+        asked: &FetchOptions,
+        keys: &Keys,
+        outcomes: &[ReadOutcome],
+    ) -> Plan {
+        // A client that never waits would end the watches with each empty response.
+        let waits = !asked.wait.is_zero() && asked.bytes_min > 0;
+        if !self.may_skip || !waits || (!self.is_narrow() && outcomes.len() < 2) {
+            return self.plan;
+        }
+        let most = call.config().limits.parked_fetches_max * PARKED_PARTITIONS_EACH;
+        let (mut watched, mut steps) = (Vec::new(), Steps::default());
+        for ((one, key), outcome) in self.plan.wanted.iter().zip(keys).zip(outcomes) {
+            steps.next().await;
+            let ends = [outcome.high_watermark, outcome.last_stable_offset];
+            let is_quiet = outcome.error == ErrorCode::None
+                && outcome.closer.is_none()
+                && ends == [one.fetch_offset; 2];
+            match (key, is_quiet.then(|| self.is_watched_at(one))) {
+                (_, Some(Some(true))) => {}
+                (Ok(key), Some(None)) if call.watched_partitions() + watched.len() < most => {
+                    watched.push((one.name(), one.at(), asked.next_record(call, *key, outcome)));
+                }
+                _ => continue,
+            }
+            call.sessions().borrow_mut().skip(&self.plan, one);
+        }
+        if !watched.is_empty() {
+            let quiet = self
+                .quiet
+                .get_or_insert_with(|| QuietPartitions::new(self.index));
+            call.watch(quiet, watched).await;
+        }
+        if self.plan.session_id == 0 {
+            call.conn.quiet.replace(self.quiet);
+        } else {
+            call.sessions()
+                .borrow_mut()
+                .swap_quiet(&self.plan, self.quiet);
+        }
+        self.plan
+    }
+}

@@ -1,0 +1,144 @@
+//! Watches the partitions that a consumer has read to their end, so that its fetches can skip them.
+//!
+//! A watch is the wait of a fetch that outlasts its request. It ends with new records, or with a
+//! change of role. A partition with an open transaction is not quiet.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use rustc_hash::FxHashMap;
+use streambus_metadata::MetadataIndex;
+use streambus_rules::partition::refusals::TopicRef;
+use streambus_shards::sync::{Notify, either};
+use streambus_shards::{Instant, now, spawn, timeout, yield_if_needed};
+
+use crate::shard::asks::AwaitItem;
+use crate::shard::{Shard, asks};
+
+/// The partitions of one watch, which wake together. Reading them costs about as much as its task.
+const WATCHED_TOGETHER: usize = 8;
+/// After this time a fetch reads all partitions. So it sees what ends no watch: a new log start, or
+/// a lost lease.
+const TRUSTED_FOR: Duration = Duration::from_secs(1);
+/// The watches of a session that nobody uses end after this time.
+const WATCH_MAX: Duration = Duration::from_secs(3);
+
+/// A partition as the client has named it.
+pub(crate) type FetchedName = (TopicRef, i32);
+/// The offset and the leader epoch that the client has asked for.
+pub(crate) type FetchedAt = (i64, i32);
+
+/// The quiet partitions of one consumer. Dropping this ends their watches.
+#[derive(Debug)]
+pub(crate) struct QuietPartitions {
+    watches: Rc<Watches>,
+    /// The metadata with which they were read. Leaders, racks and rights come from there.
+    index: MetadataIndex,
+    since: Instant,
+}
+
+#[derive(Debug, Default)]
+struct Watches {
+    quiet: RefCell<FxHashMap<FetchedName, FetchedAt>>,
+    /// Those that have left `quiet` since the last look.
+    woken: RefCell<Vec<FetchedName>>,
+    has_woken: Notify,
+    is_dropped: Cell<bool>,
+    dropped: Notify,
+}
+
+impl QuietPartitions {
+    pub(crate) fn new(index: MetadataIndex) -> QuietPartitions {
+        QuietPartitions {
+            watches: Rc::default(),
+            index,
+            since: now(),
+        }
+    }
+
+    pub(crate) fn index(&self) -> MetadataIndex {
+        self.index
+    }
+
+    pub(crate) fn is_trusted(&self) -> bool {
+        self.since.elapsed() < TRUSTED_FOR
+    }
+
+    /// Where a partition is watched, if it is.
+    pub(crate) fn position(&self, name: &FetchedName) -> Option<FetchedAt> {
+        self.watches.quiet.borrow().get(name).copied()
+    }
+
+    /// The partitions that may have changed since the last call.
+    pub(crate) fn take_woken(&self) -> Vec<FetchedName> {
+        self.watches.woken.take()
+    }
+
+    /// Waits until there are some.
+    pub(crate) async fn woken(&self) {
+        while self.watches.woken.borrow().is_empty() {
+            self.watches.has_woken.notified().await;
+        }
+    }
+
+    /// Watches further partitions. `total` counts them for as long as that lasts.
+    pub(crate) async fn watch(
+        &self,
+        shard: &Rc<Shard>,
+        total: &Rc<Cell<usize>>,
+        partitions: Vec<(FetchedName, FetchedAt, AwaitItem)>,
+    ) {
+        let mut by_owner = BTreeMap::<_, Vec<_>>::new();
+        for (name, at, item) in partitions {
+            let before = self.watches.quiet.borrow_mut().insert(name.clone(), at);
+            assert!(before.is_none(), "{name:?} is watched twice");
+            let together = by_owner.entry(shard.owner(item.key)).or_default();
+            together.push((name, item));
+            if together.len() == WATCHED_TOGETHER {
+                self.begin(shard, total, std::mem::take(together));
+                yield_if_needed().await;
+            }
+        }
+        for together in by_owner.into_values().filter(|rest| !rest.is_empty()) {
+            self.begin(shard, total, together);
+        }
+    }
+
+    fn begin(
+        &self,
+        shard: &Rc<Shard>,
+        total: &Rc<Cell<usize>>,
+        together: Vec<(FetchedName, AwaitItem)>,
+    ) {
+        let (names, items): (Vec<_>, Vec<_>) = together.into_iter().unzip();
+        let (shard, total, watches) =
+            (Rc::clone(shard), Rc::clone(total), Rc::clone(&self.watches));
+        total.update(|total| total + names.len());
+        let watching = async move {
+            if !watches.is_dropped.get() {
+                let changed = either(
+                    watches.dropped.notified(),
+                    asks::await_records(&shard, items, 1),
+                );
+                // The next fetch reads them either way.
+                let _ = timeout(WATCH_MAX, changed).await;
+            }
+            total.update(|total| total - names.len());
+            for name in names {
+                watches.quiet.borrow_mut().remove(&name);
+                watches.woken.borrow_mut().push(name);
+            }
+            watches.has_woken.notify_all();
+        };
+        spawn(watching).detach();
+    }
+}
+
+impl Drop for QuietPartitions {
+    fn drop(&mut self) {
+        self.watches.is_dropped.set(true);
+        self.watches.dropped.notify_all();
+    }
+}

@@ -1,0 +1,239 @@
+//! What the brokers of a share group's member ask its coordinator, and what that asks them.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use rkyv::{Archive, Deserialize, Serialize};
+use streambus_proto::ids::TopicId;
+use streambus_proto::partition::PartitionKey;
+use streambus_proto::recovery::InternalTopic;
+use streambus_shards::{Traffic, timeout};
+
+use super::RemoteAsk;
+use super::shares::partition_of_group;
+use crate::shard::Shard;
+use crate::shard::asks::Ask;
+use crate::shard::remote::RemoteCore;
+use crate::shard::shares::LedGroup;
+
+/// The longest wait of one [`AboutMember`]. Another node does not learn that an ask was dropped.
+const MEMBER_WAIT_MAX: Duration = Duration::from_millis(500);
+/// After its wait and this time, a fetch goes on without the coordinator.
+const ANSWER_WITHIN: Duration = Duration::from_millis(500);
+/// The longest wait of one [`WatchShares`].
+const WATCH_MAX: Duration = Duration::from_secs(5);
+
+/// A message from one of a member's sessions.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct AboutMember {
+    pub(crate) group: String,
+    pub(crate) member: String,
+    pub(crate) event: SessionEvent,
+    wait_ms: u16,
+}
+
+/// What has happened in a session. A loan is its session's holder, and the number of its claim.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub(crate) enum SessionEvent {
+    /// It has `waiting` records for a fetch that wants `poll`.
+    Claim {
+        loan: (u64, u64),
+        waiting: i64,
+        poll: i64,
+    },
+    /// The member has not reacted to this many records.
+    Confirm { loan: (u64, u64), records: i64 },
+    /// A fetch finds nothing at this broker, and its client asks no other meanwhile.
+    Idle { node: u16, core: Option<u16> },
+}
+
+/// The answer to [`AboutMember`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub enum SessionAdvice {
+    /// The session acts as if it were the member's only one.
+    #[default]
+    None,
+    /// The wait is over, and nothing has changed.
+    NotYet,
+    /// It may lend this many records.
+    Lend(i64),
+    /// Another broker has records for the member.
+    Elsewhere,
+}
+
+impl AboutMember {
+    pub(crate) fn new(
+        group: &str,
+        member: &str,
+        event: SessionEvent,
+        wait: Duration,
+    ) -> AboutMember {
+        let wait_ms = wait.min(MEMBER_WAIT_MAX).as_nanos().div_ceil(1_000_000);
+        AboutMember {
+            group: group.to_owned(),
+            member: member.to_owned(),
+            event,
+            wait_ms: wait_ms.try_into().expect("at most MEMBER_WAIT_MAX"),
+        }
+    }
+
+    /// How long the coordinator may wait for a change.
+    pub(crate) fn wait(&self) -> Duration {
+        Duration::from_millis(self.wait_ms.into()).min(MEMBER_WAIT_MAX)
+    }
+
+    /// Asks the coordinator, on any node.
+    pub(crate) async fn ask(self, shard: &Rc<Shard>) -> SessionAdvice {
+        let within = self.wait() + ANSWER_WITHIN;
+        let key = partition_of_group(shard, &self.group).ok();
+        let asked = async {
+            match key.and_then(|key| shard.image.remote_leader(key)) {
+                Some(core) => shard.ask_core(core, self).await.unwrap_or_default(),
+                None => self.answer(Rc::clone(shard)).await,
+            }
+        };
+        timeout(within, asked).await.unwrap_or_default()
+    }
+}
+
+impl RemoteAsk for AboutMember {
+    type Answer = SessionAdvice;
+
+    async fn answer(self, shard: Rc<Shard>) -> SessionAdvice {
+        let Ok(key) = partition_of_group(&shard, &self.group) else {
+            return SessionAdvice::None;
+        };
+        shard
+            .ask(shard.owner(key), Box::new(self))
+            .await
+            .unwrap_or_default()
+    }
+}
+
+impl Ask for Box<AboutMember> {
+    type Answer = SessionAdvice;
+
+    const TRAFFIC: Traffic = Traffic::Wait;
+
+    async fn run(self, shard: Rc<Shard>) -> SessionAdvice {
+        let mut coordinators = shard
+            .coordinators
+            .observers
+            .of(InternalTopic::OFFSETS.name());
+        match coordinators.pop() {
+            Some(coordinator) => coordinator.advise(*self).await,
+            None => SessionAdvice::None,
+        }
+    }
+}
+
+/// Waits until a group's backlog in some partitions of one core differs from the one that was seen.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct WatchShares {
+    group: String,
+    partitions: Vec<([u8; 16], i32)>,
+    seen: BacklogMark,
+}
+
+/// `None` if no record waits. The number changes when some are lent.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct BacklogMark(pub(crate) Option<i64>);
+
+impl WatchShares {
+    pub(crate) fn new(group: &str, keys: &[PartitionKey], seen: BacklogMark) -> WatchShares {
+        WatchShares {
+            group: group.to_owned(),
+            partitions: keys.iter().map(|key| (key.topic.0, key.index)).collect(),
+            seen,
+        }
+    }
+
+    /// Asks a core of any node. `None` if it does not answer.
+    pub(crate) async fn ask(
+        self,
+        shard: &Rc<Shard>,
+        (node, core): RemoteCore,
+    ) -> Option<BacklogMark> {
+        if shard.image(streambus_metadata::NodeView::node) == node {
+            // The registration may still be that of a start with more cores.
+            shard.ask(shard.core_of(core), Box::new(self)).await.ok()
+        } else {
+            shard.ask_core((node, core), self).await
+        }
+    }
+}
+
+impl RemoteAsk for WatchShares {
+    type Answer = BacklogMark;
+
+    async fn answer(self, shard: Rc<Shard>) -> BacklogMark {
+        Box::new(self).run(shard).await
+    }
+}
+
+impl Ask for Box<WatchShares> {
+    type Answer = BacklogMark;
+
+    const TRAFFIC: Traffic = Traffic::Wait;
+
+    async fn run(self, shard: Rc<Shard>) -> BacklogMark {
+        let keys = self.partitions.iter().map(|(id, index)| PartitionKey {
+            topic: TopicId(*id),
+            index: *index,
+        });
+        let wait = WATCH_MAX.min(shard.image.request_timeout() / 2);
+        let group = LedGroup::of(&shard, &self.group);
+        BacklogMark(group.watch_backlog(keys.collect(), self.seen.0, wait).await)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use streambus_metadata::derived::Golden;
+
+    use super::*;
+
+    impl Golden for AboutMember {
+        const BYTES: &'static [u8] = b"\xd5\0\x33\0\0\0g\xff\xff\xff\xff\xff\xff\xff\
+            m\xff\xff\xff\xff\xff\xff\xff\0\x01\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\
+            \x03\0\0\0\0\0\0\0\x04\0\0\0\0\0\0\0\x05\0";
+
+        fn sample() -> AboutMember {
+            let event = SessionEvent::Claim {
+                loan: (1, 2),
+                waiting: 3,
+                poll: 4,
+            };
+            AboutMember::new("g", "m", event, Duration::from_millis(5))
+        }
+    }
+
+    impl Golden for SessionAdvice {
+        const BYTES: &'static [u8] = b"\x02\x07\0\0\0\0\0\0\0";
+
+        fn sample() -> SessionAdvice {
+            SessionAdvice::Lend(7)
+        }
+    }
+
+    impl Golden for WatchShares {
+        const BYTES: &'static [u8] = b"\xd6\0\x2d\0\0\0tttttttttttttttt\x02\0\0\0\
+            g\xff\xff\xff\xff\xff\xff\xff\xe4\xff\xff\xff\x01\0\0\0\x01\x07\0\0\0\0\0\0\0";
+
+        fn sample() -> WatchShares {
+            let key = PartitionKey {
+                topic: TopicId([b't'; 16]),
+                index: 2,
+            };
+            WatchShares::new("g", &[key], BacklogMark::sample())
+        }
+    }
+
+    impl Golden for BacklogMark {
+        const BYTES: &'static [u8] = b"\x01\x07\0\0\0\0\0\0\0";
+
+        fn sample() -> BacklogMark {
+            BacklogMark(Some(7))
+        }
+    }
+}
