@@ -13,8 +13,8 @@ use crate::digest::{is_sha256, sha256};
 use crate::repository::PARTIAL;
 
 const MAGIC: &str = "streambus-backup";
-/// The newest format. A manifest without its fields is written in format 1.
-const VERSION: u32 = 2;
+/// The newest format. A manifest is written in the oldest format that has its fields.
+const VERSION: u32 = 3;
 /// The header and the summary end within this many bytes, so that a list need not read more.
 pub(crate) const HEAD_BYTES_MAX: u64 = 64 << 10;
 /// About six million chunks.
@@ -179,6 +179,9 @@ pub(crate) struct SavedOffset {
     pub(crate) partition: i32,
     pub(crate) offset: i64,
     pub(crate) metadata: String,
+    /// That of the record before the offset, as the group has committed it. From format 3 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) leader_epoch: Option<i32>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -220,6 +223,29 @@ pub(crate) struct SavedQuota {
     pub(crate) values: BTreeMap<String, f64>,
 }
 
+impl Contents {
+    /// The oldest format that has its fields.
+    fn version(&self) -> u32 {
+        let of_tenants = self.tenants.iter().flat_map(|one| &one.groups);
+        let mut offsets = of_tenants.chain(&self.groups).flat_map(|one| &one.offsets);
+        if offsets.any(|one| one.leader_epoch.is_some()) {
+            3
+        } else {
+            self.offsets_ms.map_or(1, |_| 2)
+        }
+    }
+
+    pub(crate) fn forget_leader_epochs(&mut self) {
+        let of_tenants = self.tenants.iter_mut().flat_map(|one| &mut one.groups);
+        for one in of_tenants
+            .chain(&mut self.groups)
+            .flat_map(|one| &mut one.offsets)
+        {
+            one.leader_epoch = None;
+        }
+    }
+}
+
 impl SavedTopic {
     pub(crate) fn chunks(&self) -> impl Iterator<Item = &Chunk> {
         self.partitions
@@ -259,7 +285,7 @@ impl Manifest {
         let summary = serde_json::to_string(&self.summary).map_err(|error| error.to_string())?;
         let contents = serde_json::to_string(&self.contents).map_err(|error| error.to_string())?;
         let sums = [&summary, &contents].map(|line| sha256(line.as_bytes()));
-        let version = self.contents.offsets_ms.map_or(1, |_| VERSION);
+        let version = self.contents.version();
         let head = format!("{MAGIC} {version} {} {}\n{summary}\n", sums[0], sums[1]);
         if head.len() as u64 > HEAD_BYTES_MAX {
             return Err("its summary is over 64 KiB; shorten --topics".to_owned());
@@ -275,9 +301,9 @@ impl Manifest {
     /// # Errors
     /// What is wrong with the bytes.
     pub(crate) fn decode(bytes: &[u8]) -> Result<Manifest, String> {
-        let (summary, is_first_format, sum, rest) = decode_head(bytes)?;
+        let (summary, version, sum, rest) = decode_head(bytes)?;
         let (contents, rest): (Contents, _) = decode_line(rest, sum)?;
-        if is_first_format != contents.offsets_ms.is_none() {
+        if version != contents.version().to_string() {
             return Err("its contents do not fit its format".to_owned());
         }
         if !rest.is_empty() {
@@ -308,14 +334,14 @@ impl Summary {
     }
 }
 
-/// Returns the summary, whether the format is 1, the checksum of the contents, and their bytes.
-fn decode_head(bytes: &[u8]) -> Result<(Summary, bool, &str, &[u8]), String> {
+/// Returns the summary, the format, the checksum of the contents, and their bytes.
+fn decode_head(bytes: &[u8]) -> Result<(Summary, &str, &str, &[u8]), String> {
     let (header, rest) = split_line(bytes)?;
     let words = str::from_utf8(header).unwrap_or_default().splitn(5, ' ');
     match words.collect::<Vec<_>>()[..] {
-        [MAGIC, version @ ("1" | "2"), of_summary, of_contents] => {
+        [MAGIC, version @ ("1" | "2" | "3"), of_summary, of_contents] => {
             let (summary, rest) = decode_line(rest, of_summary)?;
-            Ok((summary, version == "1", of_contents, rest))
+            Ok((summary, version, of_contents, rest))
         }
         [MAGIC, version, ..] if version.parse().is_ok_and(|found: u32| found > VERSION) => {
             Err(format!(

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use streambus_client::blocking::{Client, CommittedOffset};
+use streambus_client::blocking::{Client, CommittedOffset, GroupPosition};
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
-use streambus_proto::ids::Offset;
+use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::tenant::{joined, split};
 
 use crate::manifest::SavedOffset;
@@ -22,7 +22,7 @@ pub(crate) fn offsets(
     topics: &TopicNames,
 ) -> Result<Vec<SavedOffset>, ClientError> {
     let commits = client
-        .group_commits(group, false)
+        .group_positions(group, false)
         .map_err(|error| of_group(group, error))?;
     let saved = commits.into_iter().map(|(partition, one)| SavedOffset {
         topic: tenant.map_or_else(
@@ -30,13 +30,14 @@ pub(crate) fn offsets(
             |id| joined(id, &partition.topic),
         ),
         partition: partition.index,
-        offset: one.offset.0,
-        metadata: one.metadata,
+        offset: one.commit.offset.0,
+        metadata: one.commit.metadata,
+        leader_epoch: one.leader_epoch.map(|epoch| epoch.0),
     });
     Ok(saved.filter(|one| topics.contains(&one.topic)).collect())
 }
 
-/// Commits offsets for a group without members.
+/// Commits offsets for a group without members, with leader epochs that fit the restored logs.
 pub(crate) fn commit(
     client: &mut Client,
     tenant: Option<&str>,
@@ -44,17 +45,22 @@ pub(crate) fn commit(
     offsets: &[SavedOffset],
 ) -> Result<(), ClientError> {
     let commits = offsets.iter().map(|one| {
-        let committed = CommittedOffset {
-            offset: Offset(one.offset),
-            metadata: one.metadata.clone(),
+        let position = GroupPosition {
+            commit: CommittedOffset {
+                offset: Offset(one.offset),
+                metadata: one.metadata.clone(),
+            },
+            leader_epoch: one.leader_epoch.map(LeaderEpoch),
         };
         let topic = tenant
             .and(split(&one.topic))
             .map_or(&*one.topic, |(_, own)| own);
-        (TopicPartition::new(topic, one.partition), committed)
+        (TopicPartition::new(topic, one.partition), position)
     });
+    let mut positions = commits.collect();
     client
-        .set_group_commits(group, &commits.collect::<Vec<_>>())
+        .fit_epochs(&mut positions)
+        .and_then(|()| client.set_group_positions(group, &positions))
         .map_err(|error| of_group(group, error))
 }
 

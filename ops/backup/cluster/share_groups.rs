@@ -36,6 +36,7 @@ pub(crate) fn save(
                         partition: *index,
                         offset: progress.start(),
                         metadata: BASE64_STANDARD.encode(progress.encode()),
+                        leader_epoch: None,
                     }),
             );
             topics.insert(name, topic.initial_partitions);

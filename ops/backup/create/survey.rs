@@ -83,6 +83,10 @@ impl Survey {
                 }
             }
         }
+        // The cluster may still go back to a release that does not read format 3.
+        if version.is_some_and(|version| version < 4) {
+            survey.contents.forget_leader_epochs();
+        }
         survey.contents.offsets_ms = Some(now_ms());
         survey.omissions.drain(..).for_each(|one| notes.omit(one));
         if pattern.is_some() && version < Some(3) && !has_topic(client, InternalTopic::OFFSETS)? {

@@ -60,6 +60,7 @@ fn sample() -> Manifest {
         partition: 0,
         offset: 6,
         metadata: text("a\nü"),
+        leader_epoch: None,
     };
     let credential = SavedCredential {
         mechanism: 1,
@@ -146,9 +147,9 @@ fn any_damage_is_noticed() {
 
 #[test]
 fn a_later_format_asks_for_a_newer_release() {
-    let error = Manifest::decode(b"streambus-backup 3 anything\n").unwrap_err();
+    let error = Manifest::decode(b"streambus-backup 4 anything\n").unwrap_err();
     assert!(
-        error.contains("format 3") && error.contains("newer release"),
+        error.contains("format 4") && error.contains("newer release"),
         "{error}"
     );
 }
@@ -187,6 +188,20 @@ fn format_2_has_golden_bytes() {
     });
     assert_eq!(manifest.encode().unwrap(), golden);
     assert_eq!(Manifest::decode(golden), Ok(manifest));
+}
+
+#[test]
+fn format_3_has_golden_bytes() {
+    let (older, golden) = (
+        include_bytes!("golden/2.manifest"),
+        include_bytes!("golden/3.manifest"),
+    );
+    let mut manifest = Manifest::decode(older).unwrap();
+    manifest.contents.groups[0].offsets[0].leader_epoch = Some(2);
+    assert_eq!(manifest.encode().unwrap(), golden);
+    assert_eq!(Manifest::decode(golden).as_ref(), Ok(&manifest));
+    manifest.contents.forget_leader_epochs();
+    assert_eq!(manifest.encode().unwrap(), older);
 }
 
 #[test]

@@ -157,7 +157,7 @@ impl SeekPlan {
         let set = if self.is_share {
             Client::set_share_offsets
         } else {
-            Client::set_committed_offsets
+            Client::seek_group
         };
         set(client, group, &self.offsets()).map_err(|error| groups::explain(group, error))
     }

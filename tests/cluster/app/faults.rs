@@ -9,7 +9,7 @@ use std::time::Instant;
 use streambus_client::blocking::{Client, ClientConfig, FetchBounds, NewTopic};
 use streambus_client::consumer::{ConsumerConfig, Isolation};
 use streambus_harness::metrics::{counter, scrape};
-use streambus_proto::ids::BrokerId;
+use streambus_proto::ids::{BrokerId, LeaderEpoch};
 
 use super::*;
 use crate::process::{Broker, signal, within};
@@ -255,6 +255,54 @@ fn offsets(runtime: &Runtime, consumer: &mut StreamConsumer, count: usize) -> Ve
     records.map(|it| it.unwrap().unwrap().offset().0).collect()
 }
 
+/// The group `g` is at offset 150 of a log that was cut at 100, and has grown to 180 since.
+fn copies_of_the_groups_go_back_too(source: &mut Client, address: &str) {
+    let (site, partition) = (Site::new(PROGRAM), TopicPartition::new("t", 0));
+    let position = |client: &mut Client, group| {
+        within(PATIENCE, || {
+            let mut all = client
+                .group_positions(group, false)
+                .map_err(|error| error.to_string())?;
+            all.remove(&partition)
+                .ok_or(format!("{group} has no position"))
+        })
+    };
+    let end = [(partition.clone(), Offset(180))].into();
+    source.seek_group("last", &end).unwrap();
+    source.set_committed_offsets("bare", &end).unwrap();
+    let (last, mut ahead) = (position(source, "last"), position(source, "last"));
+    (ahead.commit.offset, ahead.leader_epoch) = (Offset(999), Some(LeaderEpoch(999)));
+    source
+        .set_group_positions("ahead", &[(partition.clone(), ahead)].into())
+        .unwrap();
+    site.good(&format!("backup create --to b --topics t -b {address}"));
+    let lines = [
+        "backup restore --from b --replication-factor 1".to_owned(),
+        format!("mirror create east --source {address} --topics t"),
+    ];
+    for (number, line) in lines.iter().enumerate() {
+        let node = site.start(number, &format!("{SMALL} node.cores=1"));
+        let good = |line: &str| site.good(&format!("{line} -b {}", node.core));
+        good(line);
+        let mut copy = connect(&node);
+        for (group, wanted) in [
+            ("g", &position(source, "g")),
+            ("bare", &last),
+            ("ahead", &last),
+        ] {
+            within(PATIENCE, || {
+                let offset = position(&mut copy, group).commit.offset;
+                (offset == wanted.commit.offset)
+                    .then_some(())
+                    .ok_or(format!("{group} is at {offset}"))
+            });
+            assert!(wanted.leader_epoch.is_some());
+            assert_eq!(position(&mut copy, group), *wanted, "{group}: {line}");
+        }
+        assert_eq!(good("topic consume t --group g").out.lines().count(), 80);
+    }
+}
+
 #[test]
 fn no_reader_skips_the_records_that_replace_lost_ones() {
     let (site, settings) = (Site::new(PROGRAM), format!("{SMALL} {NODES}"));
@@ -284,6 +332,7 @@ fn no_reader_skips_the_records_that_replace_lost_ones() {
     shows(&sink("sums"), "149");
     // The group and this query will know only what they have stored.
     assert_eq!(good("topic consume t --group g").out.lines().count(), 150);
+    good("group seek moved --topic t --to end");
     good("query pause copy");
     shows("query describe copy", "paused");
     fourth.kill();
@@ -305,7 +354,9 @@ fn no_reader_skips_the_records_that_replace_lost_ones() {
         panic!("it names the cut, and nothing else");
     };
     assert_eq!(cut.offsets, Offset(100)..Offset(150));
-    for reader in [follower, follow("topic consume t --group g")] {
+    copies_of_the_groups_go_back_too(&mut client, &address);
+    let member = |group| follow(&format!("topic consume t --group {group}"));
+    for reader in [follower, member("g"), member("moved")] {
         assert_eq!(reader.until("{\"v\":1079}").len(), 80);
     }
     good("query resume copy");

@@ -178,6 +178,10 @@ fn a_tenant_above_its_quotas_follows_whole_and_keeps_them() {
                 .unwrap(),
             offsets
         );
+        let positions = named(&mirror, "__all_tenants@a")
+            .group_positions(group, false)
+            .unwrap();
+        assert!(positions.values().all(|one| one.leader_epoch.is_some()));
     }
     let [theirs, ours] =
         [&source, &mirror].map(|side| side.client().describe_tenants(Some("a")).unwrap());

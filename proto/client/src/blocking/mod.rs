@@ -60,9 +60,10 @@ pub use crate::driver::{
 };
 pub use crate::driver::{
     CommittedOffset, ConfigOwner, ConfigSet, CreatedTopic, EpochEnds, EpochQuery, FetchOutcome,
-    FetchPosition, FetchedBatches, HealthProblem, KeyRecord, LogRanges, Offsets, QuotaEntity,
-    QuotaUse, QuotaValues, RangeCursor, RightDecision, RightQuery, SharePosition, SharePositions,
-    ShareTopic, ShareTopics, StoredCredential, TenantChange, TenantDescription, TenantUse,
+    FetchPosition, FetchedBatches, GroupPosition, GroupPositions, HealthProblem, KeyRecord,
+    LogRanges, Offsets, QuotaEntity, QuotaUse, QuotaValues, RangeCursor, RightDecision, RightQuery,
+    SharePosition, SharePositions, ShareTopic, ShareTopics, StoredCredential, TenantChange,
+    TenantDescription, TenantUse,
 };
 pub use consumers::{BlockingConsumer, GroupConsumer};
 pub use producers::{BlockingProducer, TransactionalProducer};
@@ -308,6 +309,14 @@ impl Client {
         wait fn group_commits(
             group: &str, require_stable: bool
         ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError>;
+        wait fn group_positions(
+            group: &str, require_stable: bool
+        ) -> Result<GroupPositions, ClientError>;
+        wait fn fit_epochs(positions: &mut GroupPositions) -> Result<(), ClientError>;
+        wait fn set_group_positions(
+            group: &str, positions: &GroupPositions
+        ) -> Result<(), ClientError>;
+        wait fn seek_group(group: &str, offsets: &Offsets) -> Result<(), ClientError>;
         wait fn set_group_commits(
             group: &str, commits: &[(TopicPartition, CommittedOffset)]
         ) -> Result<(), ClientError>;

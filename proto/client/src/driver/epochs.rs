@@ -9,7 +9,7 @@ use streambus_proto::messages::offset_for_leader_epoch_request::{
 };
 
 use super::AsyncClient;
-use super::leaders::{by_topic, gather};
+use super::leaders::{PartitionAnswers, by_topic, gather};
 use crate::error::{ClientError, refusal};
 use crate::gathered::Gathered;
 use crate::partition::TopicPartition;
@@ -38,6 +38,16 @@ impl AsyncClient {
         broker: Option<BrokerId>,
         queries: &[EpochQuery],
     ) -> Result<Gathered<EpochEnds>, ClientError> {
+        let answers = self.look_up_epochs(broker, queries).await?;
+        let asked: Vec<_> = queries.iter().map(|one| one.partition.clone()).collect();
+        Ok(gather(&asked, Ok(answers)))
+    }
+
+    pub(super) async fn look_up_epochs(
+        &mut self,
+        broker: Option<BrokerId>,
+        queries: &[EpochQuery],
+    ) -> Result<PartitionAnswers<(LeaderEpoch, Offset)>, ClientError> {
         let reply = self.call(broker, &request(queries)).await?;
         let mut answers = Vec::new();
         for topic in &reply.read()?.topics {
@@ -50,8 +60,7 @@ impl AsyncClient {
                 ));
             }
         }
-        let asked: Vec<_> = queries.iter().map(|one| one.partition.clone()).collect();
-        Ok(gather(&asked, Ok(answers)))
+        Ok(answers)
     }
 }
 

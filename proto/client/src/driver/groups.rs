@@ -13,9 +13,9 @@ use streambus_proto::messages::{
     consumer_group_describe_response,
 };
 
-use super::AsyncClient;
 use super::leaders::by_topic;
 use super::listings::Listing;
+use super::{AsyncClient, GroupPosition, GroupPositions};
 use crate::consumer::Bookmark;
 use crate::error::{ClientError, refusal};
 use crate::gathered::Gathered;
@@ -94,6 +94,8 @@ pub struct CommittedOffset {
     /// The consumer's own text. Kafka Streams keeps its time here.
     pub metadata: String,
 }
+
+type CommitEntry<'a> = (&'a TopicPartition, &'a CommittedOffset, Option<LeaderEpoch>);
 
 impl AsyncClient {
     /// The groups of all brokers, by id.
@@ -252,10 +254,10 @@ impl AsyncClient {
         &mut self,
         group: &str,
     ) -> Result<BTreeMap<TopicPartition, Bookmark>, ClientError> {
-        let commits = self.commits_with_epochs(group, true).await?.into_iter();
-        let bookmark = |one: CommittedOffset, epoch| Bookmark::new(one.offset, Some(epoch));
+        let commits = self.group_positions(group, true).await?.into_iter();
+        let bookmark = |one: GroupPosition| Bookmark::new(one.commit.offset, one.leader_epoch);
         Ok(commits
-            .map(|(partition, (one, epoch))| (partition, bookmark(one, epoch)))
+            .map(|(partition, one)| (partition, bookmark(one)))
             .collect())
     }
 
@@ -284,18 +286,22 @@ impl AsyncClient {
         group: &str,
         require_stable: bool,
     ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
-        let commits = self.commits_with_epochs(group, require_stable).await?;
+        let commits = self.group_positions(group, require_stable).await?;
         let commits = commits.into_iter();
         Ok(commits
-            .map(|(partition, (one, _))| (partition, one))
+            .map(|(partition, one)| (partition, one.commit))
             .collect())
     }
 
-    async fn commits_with_epochs(
+    /// As [`AsyncClient::group_commits`], with the leader epochs.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`].
+    pub async fn group_positions(
         &mut self,
         group: &str,
         require_stable: bool,
-    ) -> Result<BTreeMap<TopicPartition, (CommittedOffset, LeaderEpoch)>, ClientError> {
+    ) -> Result<GroupPositions, ClientError> {
         let request = OffsetFetchRequest {
             group_id: group.into(),
             topics: None,
@@ -317,7 +323,11 @@ impl AsyncClient {
                         let offset = Offset(partition.committed_offset);
                         let metadata = partition.metadata.unwrap_or_default().into_owned();
                         let epoch = LeaderEpoch(partition.committed_leader_epoch);
-                        offsets.insert(name, (CommittedOffset { offset, metadata }, epoch));
+                        let position = GroupPosition {
+                            commit: CommittedOffset { offset, metadata },
+                            leader_epoch: (epoch.0 >= 0).then_some(epoch),
+                        };
+                        offsets.insert(name, position);
                     }
                 }
             }
@@ -341,7 +351,7 @@ impl AsyncClient {
     }
 
     /// As [`AsyncClient::set_committed_offsets`], with each offset's metadata. The offsets get no
-    /// leader epoch: a Java consumer waits forever for a higher epoch than the cluster has.
+    /// leader epoch.
     ///
     /// # Errors
     /// As [`AsyncClient::set_committed_offsets`].
@@ -350,14 +360,44 @@ impl AsyncClient {
         group: &str,
         commits: &[(TopicPartition, CommittedOffset)],
     ) -> Result<(), ClientError> {
-        for some in commits.chunks(COMMITTED_AT_ONCE) {
+        let entries: Vec<_> = commits
+            .iter()
+            .map(|(partition, one)| (partition, one, None))
+            .collect();
+        self.commit_entries(group, &entries).await
+    }
+
+    /// As [`AsyncClient::set_group_commits`], with leader epochs. Pass positions of another cluster
+    /// through [`AsyncClient::fit_epochs`] first: a Java consumer waits forever for a higher epoch
+    /// than its partition has.
+    ///
+    /// # Errors
+    /// As [`AsyncClient::set_committed_offsets`].
+    pub async fn set_group_positions(
+        &mut self,
+        group: &str,
+        positions: &GroupPositions,
+    ) -> Result<(), ClientError> {
+        let entries: Vec<_> = positions
+            .iter()
+            .map(|(partition, one)| (partition, &one.commit, one.leader_epoch))
+            .collect();
+        self.commit_entries(group, &entries).await
+    }
+
+    async fn commit_entries(
+        &mut self,
+        group: &str,
+        entries: &[CommitEntry<'_>],
+    ) -> Result<(), ClientError> {
+        for some in entries.chunks(COMMITTED_AT_ONCE) {
             self.commit_for(group, &commit_with_metadata(group, some))
                 .await?;
         }
         Ok(())
     }
 
-    async fn commit_for(
+    pub(super) async fn commit_for(
         &mut self,
         group: &str,
         request: &OffsetCommitRequest<'_>,
@@ -436,13 +476,13 @@ fn read_groups(
 
 fn commit_with_metadata<'a>(
     group: &'a str,
-    commits: &'a [(TopicPartition, CommittedOffset)],
+    commits: &[CommitEntry<'a>],
 ) -> OffsetCommitRequest<'a> {
-    let entries = commits.iter().map(|(partition, one)| {
+    let entries = commits.iter().map(|&(partition, one, leader_epoch)| {
         let entry = OffsetCommitRequestPartition {
             partition_index: partition.index,
             committed_offset: one.offset.0,
-            committed_leader_epoch: -1,
+            committed_leader_epoch: leader_epoch.map_or(-1, |epoch| epoch.0),
             committed_metadata: Some(one.metadata.as_str().into()),
         };
         (partition, entry)

@@ -95,7 +95,7 @@ pub(crate) fn move_back(
             cut_progress(local, group, cuts)
                 .and_then(|cut| local.import_share_progress(group, &cut))
         } else {
-            local.set_committed_offsets(group, cuts)
+            local.seek_group(group, cuts)
         };
         let why = match outcome.map_err(MirrorError::from) {
             Ok(()) => return Ok(()),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
-use streambus_client::blocking::{Client, CommittedOffset, ListedGroup, Offsets, ShareTopics};
+use streambus_client::blocking::{Client, GroupPositions, ListedGroup, Offsets, ShareTopics};
 use streambus_client::gathered::Gathered;
 use streambus_client::mirror::MirrorState;
 use streambus_client::partition::TopicPartition;
@@ -24,11 +24,10 @@ const ROUND_TIME: Duration = Duration::from_secs(1);
 
 /// A group at the source, and its tenant.
 pub(super) type SourceGroup = (Option<String>, ListedGroup);
-type Commits = Vec<(TopicPartition, CommittedOffset)>;
 
 /// What a group lacks here.
 enum GroupUpdate {
-    Offsets(Commits),
+    Offsets(GroupPositions),
     Progress(ShareTopics),
 }
 
@@ -124,7 +123,7 @@ impl Follower {
         {
             let commits = self
                 .lacking_commits(&group, &survey.local_ends, false)
-                .map(|found| found.unwrap_or(GroupUpdate::Offsets(Vec::new())));
+                .map(|found| found.unwrap_or(GroupUpdate::Offsets(GroupPositions::new())));
             if commits.as_ref().is_ok_and(|commits| !commits.is_empty()) {
                 has_new_risk |= self
                     .status
@@ -216,25 +215,34 @@ impl Follower {
         }
         let (source, local) = self.visit(tenant.as_deref())?;
         let clamped = source
-            .group_commits(&group.id, is_stable)?
+            .group_positions(&group.id, is_stable)?
             .into_iter()
-            .filter_map(|(partition, mut commit)| {
+            .filter_map(|(partition, mut one)| {
                 let stored = TopicPartition::new(
                     full_name(tenant.as_deref(), &partition.topic),
                     partition.index,
                 );
-                commit.offset = commit.offset.min(*ends.get(&stored)?);
-                Some((partition, commit))
+                one.commit.offset = one.commit.offset.min(*ends.get(&stored)?);
+                Some((partition, one))
             });
-        let mut wanted: Commits = clamped.collect();
+        let mut wanted: GroupPositions = clamped.collect();
         if wanted.is_empty() {
             return Ok(None);
         }
-        let known = match local.group_commits(&group.id, false) {
+        let known = match local.group_positions(&group.id, false) {
             Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => BTreeMap::new(),
             known => known?,
         };
-        wanted.retain(|(partition, commit)| known.get(partition) != Some(commit));
+        // A group that stands still costs no question to the leaders.
+        wanted.retain(|partition, one| {
+            known.get(partition).is_none_or(|here| {
+                let has_other_epoch =
+                    one.leader_epoch.is_some() && one.leader_epoch != here.leader_epoch;
+                here.commit != one.commit || has_other_epoch
+            })
+        });
+        local.fit_epochs(&mut wanted)?;
+        wanted.retain(|partition, one| known.get(partition) != Some(one));
         Ok(Some(GroupUpdate::Offsets(wanted)))
     }
 
@@ -250,7 +258,7 @@ impl Follower {
             })
         };
         match &mut update {
-            GroupUpdate::Offsets(commits) => commits.retain(|(one, _)| follows(&one.topic)),
+            GroupUpdate::Offsets(commits) => commits.retain(|one, _| follows(&one.topic)),
             GroupUpdate::Progress(progress) => progress.retain(|name, _| follows(name)),
         }
         let note = match update {
@@ -264,7 +272,7 @@ impl Follower {
             return Err(MirrorError::Conflict("the link has changed".to_owned()));
         }
         let commit = |local: &mut Client| match &update {
-            GroupUpdate::Offsets(commits) => local.set_group_commits(&group.1.id, commits),
+            GroupUpdate::Offsets(commits) => local.set_group_positions(&group.1.id, commits),
             GroupUpdate::Progress(progress) => local.import_share_progress(&group.1.id, progress),
         };
         match above_quotas(self.visit(tenant)?.1, (tenant, &[Quota::Groups]), commit) {
