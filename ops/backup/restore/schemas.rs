@@ -70,10 +70,8 @@ impl SchemaVersions {
     fn of_cluster(client: &mut Client, topic: &str) -> Result<Self, BackupError> {
         let (mut versions, partition) = (Self::default(), TopicPartition::new(topic, 0));
         let range = client.log_range(&partition, Isolation::ReadCommitted)?;
-        let mut cursor = RangeCursor::new(partition, range, Isolation::ReadCommitted);
-        while let Some(fetched) = client.read_next(&mut cursor)? {
-            fetched.records(|_, record| versions.apply(record))?;
-        }
+        let cursor = RangeCursor::new(partition, range, Isolation::ReadCommitted);
+        client.read_range(cursor, |_, record| versions.apply(record))?;
         Ok(versions)
     }
 }
