@@ -25,7 +25,7 @@ use streambus_client::app::{
     Cluster, ConsumedRecord, ConsumerEvent, ConsumerOptions, OutgoingRecord, StreamConsumer,
 };
 use streambus_client::consumer::Start;
-use streambus_client::driver::{ConfigChange, ConfigOperation, ConfigOwner};
+use streambus_client::driver::{ConfigChange, ConfigOperation, ConfigOwner, NewTopic};
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
 use streambus_client::partitioner::Partitioner;
@@ -275,17 +275,52 @@ fn a_producer_says_what_it_cannot_send_and_goes_on() {
             .send(record.value(&large[..3 << 20]))
             .await
             .unwrap();
-        let failed = producer.flush().await;
-        assert!(matches!(
-            failed,
-            Err(ClientError::Delivery(DeliveryError::Refused(
-                ErrorCode::MessageTooLarge
-            )))
-        ));
+        let failed = producer.flush().await.unwrap_err();
+        assert_eq!(failed.code(), Some(ErrorCode::MessageTooLarge));
         let delivery = producer.send(record).await.unwrap();
         producer.clone().close().await.unwrap();
         assert!(delivery.result().unwrap().is_ok());
         assert!(producer.send(record).await.is_err());
+    });
+}
+
+#[test]
+fn a_refused_record_has_the_words_of_the_broker() {
+    on_a_node("words", async |cluster, topic| {
+        let (mut client, name) = (cluster.client(), format!("{topic}-keys"));
+        let compacted = NewTopic {
+            name: name.clone(),
+            partitions: Some(2),
+            replication_factor: Some(1),
+            configs: [("cleanup.policy".to_owned(), "compact".to_owned())].into(),
+            ..NewTopic::default()
+        };
+        client.add_topic(&compacted, false).await.unwrap();
+        client.wait_for_topic(&name).await.unwrap();
+        let partition = TopicPartition::new(name.as_str(), 1);
+        let producer = cluster.producer(ProducerConfig::default());
+        let record = OutgoingRecord::to(&name).value("1");
+        let good = producer.send(record.partition(0).key("k")).await.unwrap();
+        let bad = producer.send(record.partition(1)).await.unwrap();
+        good.await.unwrap();
+        let mut direct = client.producer(ProducerConfig::default());
+        direct.send(&partition, None, b"1").await.unwrap();
+        let failed = direct.flush().await;
+        assert!(matches!(
+            failed,
+            Err(ClientError::Delivery(DeliveryError::Refused(_)))
+        ));
+        let (place, refusal) = direct.refusal().unwrap().clone();
+        for error in [
+            bad.await.unwrap_err(),
+            producer.flush().await.unwrap_err(),
+            refusal.of(place.to_string()),
+        ] {
+            let text = error.to_string();
+            assert_eq!(error.code(), Some(ErrorCode::InvalidRecord));
+            assert!(text.starts_with(&partition.to_string()), "{text}");
+            assert!(text.contains("without key"), "{text}");
+        }
     });
 }
 

@@ -9,6 +9,7 @@ use streambus_proto::messages::produce_request::{PartitionProduceData, TopicProd
 use streambus_proto::messages::produce_response::TopicProduceResponse;
 use streambus_proto::wire::{DecodeError, Records};
 
+use crate::error::Refusal;
 use crate::partition::TopicPartition;
 use crate::producer::{BatchId, BatchResult, ReadyBatch};
 use crate::request::Reply;
@@ -110,6 +111,32 @@ pub(crate) fn invalid_reason(reply: &Reply<ProduceRequest<'_>>) -> Option<String
         let reason = record.and_then(|record| record.batch_index_error_message);
         Some(reason.or(result.error_message)?.into_owned())
     })
+}
+
+/// The refusal of a batch, with the broker's words for the batch and for its first bad record.
+pub(crate) fn refusal_of(
+    reply: &Reply<ProduceRequest<'_>>,
+    batch: &(BatchId, TopicPartition, TopicId),
+    code: ErrorCode,
+) -> Refusal {
+    let words = |topic: TopicProduceResponse<'_>| {
+        let mut results = topic.partition_responses.iter();
+        let result = results
+            .find(|one| find_batch(std::slice::from_ref(batch), &topic, one.index).is_some())?;
+        let record = result.record_errors.iter().next();
+        match (
+            result.error_message,
+            record.and_then(|it| it.batch_index_error_message),
+        ) {
+            (Some(all), Some(one)) if !all.contains(&*one) => Some(format!("{all} ({one})")),
+            (all, one) => Some(all.or(one)?.into_owned()),
+        }
+    };
+    let message = reply
+        .read()
+        .ok()
+        .and_then(|answer| answer.responses.iter().find_map(words));
+    Refusal { code, message }
 }
 
 /// Returns the result of each batch in a produce answer. A batch that the answer omits gets no

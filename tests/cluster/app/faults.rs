@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Instant;
 
-use streambus_client::blocking::{Client, ClientConfig, FetchBounds, NewTopic};
+use streambus_client::blocking::{Client, ClientConfig, FetchBounds};
 use streambus_client::consumer::{ConsumerConfig, Isolation};
 use streambus_harness::metrics::{counter, scrape};
 use streambus_proto::ids::{BrokerId, LeaderEpoch};

@@ -168,7 +168,10 @@ impl ExactlyOnceProducer {
     /// Fails the transaction if a batch was given up.
     fn check_batches(&mut self) -> Result<(), ClientError> {
         self.note_dropped_call();
-        let failure = lock(&self.batches.hub().outbox).failure;
+        let failure = lock(&self.batches.hub().outbox)
+            .failure
+            .as_ref()
+            .map(|it| it.error);
         failure.map(failure_code).map_or(Ok(()), |code| {
             self.core.batch_failed(code);
             Err(TransactionError::Abortable(code).into())

@@ -209,8 +209,8 @@ impl SharedProducer {
     /// Waits until each record that was taken before is stored or given up.
     ///
     /// # Errors
-    /// [`ClientError::Delivery`] for the first record that was given up since the last flush of
-    /// any clone.
+    /// As the [`DeliveryFuture`] of the first record that was given up since the last flush of any
+    /// clone.
     pub async fn flush(&self) -> Result<(), ClientError> {
         self.drain().await;
         let failure = lock(&self.hub().outbox).failure.take();

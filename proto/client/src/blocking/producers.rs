@@ -9,7 +9,7 @@ use streambus_proto::records::NewRecord;
 use super::{Acks, Client, finish};
 use crate::consumer::Bookmark;
 use crate::driver::{AsyncProducer, AsyncTransactionalProducer};
-use crate::error::ClientError;
+use crate::error::{ClientError, Refusal};
 use crate::member::GroupMetadata;
 use crate::partition::TopicPartition;
 use crate::producer::{Delivery, ProducerConfig, Ticket};
@@ -66,6 +66,7 @@ impl BlockingProducer<'_> {
         wait fn turn_within(flush: bool, wait: Duration) -> Result<(), ClientError>;
         look fn is_idle() -> bool;
         look fn trouble() -> Option<&str>;
+        look fn refusal() -> Option<&(TopicPartition, Refusal)>;
         look fn first_invalid() -> Option<&str>;
         change fn give_up();
         wait fn poll() -> Result<(), ClientError>;

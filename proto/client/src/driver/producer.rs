@@ -10,9 +10,9 @@ use streambus_proto::records::NewRecord;
 use super::fencing::SILENCE_MS;
 use super::link::await_any;
 use super::{AsyncClient, RETRY_PAUSE};
-use crate::error::ClientError;
+use crate::error::{ClientError, Refusal};
 use crate::partition::TopicPartition;
-use crate::produce::{Acks, invalid_reason, produce_request, results_of};
+use crate::produce::{Acks, invalid_reason, produce_request, refusal_of, results_of};
 use crate::producer::{
     AppendError, BatchId, BatchResult, Delivery, DeliveryError, Producer, ProducerConfig,
     ReadyBatch, Ticket,
@@ -57,6 +57,8 @@ pub struct AsyncProducer<'c> {
     trouble: Option<String>,
     /// What the broker said of the first record that it found invalid.
     first_invalid: Option<String>,
+    /// The details of the last `failure` that was a refusal.
+    refusal: Option<(TopicPartition, Refusal)>,
 }
 
 /// Requests under way to all brokers together, at most.
@@ -81,6 +83,7 @@ impl AsyncClient {
             failure: None,
             trouble: None,
             first_invalid: None,
+            refusal: None,
         }
     }
 }
@@ -220,6 +223,12 @@ impl AsyncProducer<'_> {
     /// The broker's reason for the first `INVALID_RECORD` or `POLICY_VIOLATION`, if it gave one.
     pub fn first_invalid(&self) -> Option<&str> {
         self.first_invalid.as_deref()
+    }
+
+    /// The partition and the broker's words, after a flush has failed with
+    /// [`DeliveryError::Refused`].
+    pub fn refusal(&self) -> Option<&(TopicPartition, Refusal)> {
+        self.refusal.as_ref()
     }
 
     /// Gives up everything that is not stored, sent or not.
@@ -498,9 +507,9 @@ impl AsyncProducer<'_> {
         if let (Ok(reply), None) = (&reply, &self.first_invalid) {
             self.first_invalid = invalid_reason(reply);
         }
-        let answered = reply.and_then(|reply| Ok(results_of(&reply, &batches)?));
-        let results = match answered {
-            Ok(results) => results,
+        let answered = reply.and_then(|reply| Ok((results_of(&reply, &batches)?, reply)));
+        let (results, reply) = match answered {
+            Ok(answered) => answered,
             Err(error) => {
                 self.trouble = Some(error.to_string());
                 self.finish(&batches, BatchResult::Lost);
@@ -511,7 +520,8 @@ impl AsyncProducer<'_> {
         let mut unanswered = batches.clone();
         for result in results {
             unanswered.retain(|(id, _, _)| *id != result.batch);
-            let Some((_, partition, _)) = batches.iter().find(|(id, _, _)| *id == result.batch)
+            let Some(batch @ (_, partition, _)) =
+                batches.iter().find(|(id, _, _)| *id == result.batch)
             else {
                 continue;
             };
@@ -528,6 +538,11 @@ impl AsyncProducer<'_> {
             }
             let now_ms = self.client.now_ms();
             let ended = self.core.finished(result.batch, result.outcome, now_ms);
+            if let Some(Err(DeliveryError::Refused(code))) = ended.as_ref().map(|it| it.result)
+                && self.failure.is_none()
+            {
+                self.refusal = Some((partition.clone(), refusal_of(&reply, batch, code)));
+            }
             self.delivered(ended);
         }
         // A broker that leaves a partition out of its answer has not answered for it.

@@ -9,7 +9,7 @@ use streambus_proto::ids::Offset;
 use streambus_proto::records::Header;
 
 use crate::app::lock;
-use crate::error::ClientError;
+use crate::error::{ClientError, Refusal};
 use crate::partition::TopicPartition;
 use crate::producer::DeliveryError;
 use crate::trace::{TraceContext, is_of_trace};
@@ -91,11 +91,32 @@ pub struct Receipt {
     pub offset: Option<Offset>,
 }
 
+/// Why a batch was given up, with what [`DeliveryError`] has no room for.
+#[derive(Debug, Clone)]
+pub(in crate::app) struct BatchFailure {
+    pub(super) partition: TopicPartition,
+    pub(in crate::app) error: DeliveryError,
+    /// The broker's words for a refusal.
+    pub(super) message: Option<String>,
+}
+
+impl From<BatchFailure> for ClientError {
+    fn from(failure: BatchFailure) -> ClientError {
+        let message = failure.message;
+        match failure.error {
+            DeliveryError::Refused(code) => {
+                Refusal { code, message }.of(failure.partition.to_string())
+            }
+            other => other.into(),
+        }
+    }
+}
+
 /// The end of one batch, which all its records wait for.
 #[derive(Debug)]
 pub(super) struct BatchEnd {
-    partition: TopicPartition,
-    result: OnceLock<Result<Option<Offset>, DeliveryError>>,
+    pub(super) partition: TopicPartition,
+    result: OnceLock<Result<Option<Offset>, BatchFailure>>,
     /// At most one for each record.
     wakers: Mutex<Vec<Waker>>,
 }
@@ -109,15 +130,18 @@ impl BatchEnd {
         }
     }
 
-    pub(super) fn resolve(&self, result: Result<Option<Offset>, DeliveryError>) {
+    pub(super) fn resolve(&self, result: Result<Option<Offset>, BatchFailure>) {
         self.result.get_or_init(|| result);
         let wakers = std::mem::take(&mut *lock(&self.wakers));
         wakers.into_iter().for_each(Waker::wake);
     }
 }
 
-/// Ends when a record is stored, or given up with [`ClientError::Delivery`]. You may drop it: the
-/// record is sent anyway, and a flush reports its failure.
+/// Ends when a record is stored, or given up. You may drop it: the record is sent anyway, and a
+/// flush reports its failure.
+///
+/// After [`ClientError::Refused`], which has the partition and the broker's words, the record is
+/// not stored. [`ClientError::Delivery`] says whether it may be.
 #[derive(Debug)]
 pub struct DeliveryFuture {
     batch: Arc<BatchEnd>,
@@ -141,7 +165,14 @@ impl DeliveryFuture {
             partition: self.batch.partition.clone(),
             offset: base.map(|base| Offset(base.0 + i64::from(self.offset_delta))),
         };
-        Some(self.batch.result.get()?.map(receipt).map_err(Into::into))
+        Some(
+            self.batch
+                .result
+                .get()?
+                .clone()
+                .map(receipt)
+                .map_err(Into::into),
+        )
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::records::NewRecord;
 
-use super::outgoing::{BatchEnd, DeliveryFuture, OutgoingRecord};
+use super::outgoing::{BatchEnd, BatchFailure, DeliveryFuture, OutgoingRecord};
 use crate::app::leaders::{LeaderPosts, TopicNews};
 use crate::error::{ClientError, Refusal};
 use crate::partition::TopicPartition;
@@ -75,7 +75,7 @@ pub(in crate::app) struct Outbox {
     searches: BTreeMap<Arc<str>, TopicSearch>,
     ends: BTreeMap<BatchId, Arc<BatchEnd>>,
     /// The first batch that was given up since the last flush.
-    pub(in crate::app) failure: Option<DeliveryError>,
+    pub(in crate::app) failure: Option<BatchFailure>,
     pub(super) stats: ProducerStats,
     pub(super) is_closed: bool,
     /// When the last look at the cluster began.
@@ -242,22 +242,27 @@ impl Outbox {
 
     /// Ends the futures of these batches.
     pub(in crate::app) fn end(&mut self, ended: impl IntoIterator<Item = Delivery>) {
-        for Delivery {
-            batch,
-            record_count,
-            result,
-            ..
-        } in ended
-        {
-            let counter = match result {
-                Ok(_) => &mut self.stats.stored_records,
-                Err(_) => &mut self.stats.failed_records,
-            };
-            *counter += u64::from(record_count.unsigned_abs());
-            self.failure = self.failure.or(result.err());
-            if let Some(end) = self.ends.remove(&batch) {
-                end.resolve(result);
-            }
+        for delivery in ended {
+            self.end_with(delivery, None);
+        }
+    }
+
+    /// Ends the futures of one batch, with the broker's words if it has refused the batch.
+    pub(super) fn end_with(&mut self, delivery: Delivery, message: Option<String>) {
+        let result = delivery.result.map_err(|error| BatchFailure {
+            partition: delivery.partition,
+            error,
+            message,
+        });
+        let records = u64::from(delivery.record_count.unsigned_abs());
+        if let Err(failure) = &result {
+            self.stats.failed_records += records;
+            self.failure.get_or_insert_with(|| failure.clone());
+        } else {
+            self.stats.stored_records += records;
+        }
+        if let Some(end) = self.ends.remove(&delivery.batch) {
+            end.resolve(result);
         }
     }
 
@@ -270,8 +275,13 @@ impl Outbox {
     pub(super) fn stop(&mut self) {
         self.is_closed = true;
         for end in std::mem::take(&mut self.ends).into_values() {
-            self.failure = self.failure.or(Some(DeliveryError::Unknown));
-            end.resolve(Err(DeliveryError::Unknown));
+            let failure = BatchFailure {
+                partition: end.partition.clone(),
+                error: DeliveryError::Unknown,
+                message: None,
+            };
+            self.failure.get_or_insert_with(|| failure.clone());
+            end.resolve(Err(failure));
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::driver::AsyncClient;
 use crate::driver::link::Link;
 use crate::error::ClientError;
 use crate::partition::TopicPartition;
-use crate::produce::{Acks, invalid_reason, produce_request, results_of};
+use crate::produce::{Acks, produce_request, refusal_of, results_of};
 use crate::producer::{BatchId, BatchResult, Delivery, DeliveryError, ReadyBatch};
 use crate::reaction::{Reaction, reaction};
 use crate::request::Reply;
@@ -289,12 +289,12 @@ impl LeaderSender {
         for result in &results {
             let end = outbox.core.finished(result.batch, result.outcome, now_ms);
             outbox.stats.retries += u64::from(end.is_none());
-            ended.extend(end);
             let BatchResult::Refused(code) = result.outcome else {
+                ended.extend(end);
                 continue;
             };
             let mut batches = sent.batches.iter();
-            let (_, partition, _) = batches
+            let batch @ (_, partition, _) = batches
                 .find(|it| it.0 == result.batch)
                 .expect("it was sent");
             if reaction(code) == Reaction::RefreshAndRetry {
@@ -302,8 +302,11 @@ impl LeaderSender {
                     .router
                     .heed(partition, result.leader, result.leader_epoch);
             }
-            let why = invalid_reason(reply).unwrap_or_else(|| code.to_string());
+            let why = refusal_of(reply, batch, code);
             (outbox.stats.trouble, has_failed) = (Some(format!("{partition}: {why}")), true);
+            if let Some(end) = end {
+                outbox.end_with(end, why.message);
+            }
         }
         // The core ignores this for the batches that the answer has.
         for (batch, ..) in &sent.batches {
