@@ -429,19 +429,22 @@ fn a_thread_without_a_runtime_sends_and_polls() {
     });
 }
 
+async fn share_from_the_start(cluster: &Cluster, group: &str) {
+    let change = ConfigChange {
+        name: "share.auto.offset.reset".to_owned(),
+        operation: ConfigOperation::Set("earliest".to_owned()),
+    };
+    cluster
+        .client()
+        .alter_configs_of(ConfigOwner::Group, group, &[change], false)
+        .await
+        .unwrap();
+}
+
 #[test]
 fn a_job_that_is_dropped_comes_again() {
     on_a_node("jobs", async |cluster, topic| {
-        let name = "share.auto.offset.reset".to_owned();
-        let change = ConfigChange {
-            name,
-            operation: ConfigOperation::Set("earliest".to_owned()),
-        };
-        cluster
-            .client()
-            .alter_configs_of(ConfigOwner::Group, topic, &[change], false)
-            .await
-            .unwrap();
+        share_from_the_start(&cluster, topic).await;
         write(&cluster, topic, 0..300).await;
         let (mut jobs, mut dice) = (
             cluster.jobs(topic, &[topic], ShareConfig::default()),

@@ -411,3 +411,31 @@ fn a_mirror_leaves_a_frozen_node_of_its_source() {
     println!("the copy has all after {:?}", began.elapsed());
     assert!(began.elapsed() < PAUSE_MAX);
 }
+
+#[test]
+fn a_job_stream_tells_an_outage_from_an_empty_queue() {
+    let (site, settings) = (Site::new(PROGRAM), format!("{SMALL} node.cores=1"));
+    let node = site.start(0, &settings);
+    create(&mut connect(&node), "t", &[&[0]], &[]);
+    run(async {
+        let cluster = Cluster::connect(&node.core.to_string()).await.unwrap();
+        share_from_the_start(&cluster, "g").await;
+        write(&cluster, "t", 0..1).await;
+        let mut jobs = cluster.jobs("g", &["t"], ShareConfig::default());
+        jobs.recv().await.unwrap().accept();
+        jobs.commit().await.unwrap();
+        let mut trouble = || {
+            assert!(jobs.try_recv().unwrap().is_none());
+            jobs.trouble().unwrap_or_default()
+        };
+        until(async || trouble().is_empty()).await;
+        signal(node.id(), "STOP");
+        until(async || trouble().contains("does not answer")).await;
+        signal(node.id(), "CONT");
+        until(async || trouble().is_empty()).await;
+        node.kill();
+        until(async || trouble().contains("cannot connect")).await;
+        let _node = site.start(0, &settings);
+        until(async || trouble().is_empty()).await;
+    });
+}

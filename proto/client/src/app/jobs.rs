@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
+use std::time::{Duration, Instant};
 
 use streambus_proto::ids::Offset;
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -12,6 +13,7 @@ use super::leaders::TICK;
 use super::record::{Chunk, ConsumedRecord};
 use super::{Cluster, lock, stopped, try_lock};
 use crate::driver::AsyncShareConsumer;
+use crate::driver::fencing::SILENCE_MS;
 use crate::error::ClientError;
 use crate::partition::TopicPartition;
 use crate::share::{Acknowledgement, ShareConfig};
@@ -29,8 +31,16 @@ struct JobQueue {
     waker: Option<Waker>,
 }
 
+/// What the task knew when it began its present round.
+#[derive(Debug)]
+struct JobRound {
+    began: Instant,
+    trouble: Option<String>,
+}
+
 #[derive(Debug, Default)]
 struct JobHub {
+    round: Mutex<Option<JobRound>>,
     queue: Mutex<JobQueue>,
     /// What became of jobs. The task takes them between its requests.
     verdicts: Mutex<Vec<(TopicPartition, Offset, Acknowledgement)>>,
@@ -93,6 +103,8 @@ impl Drop for Job {
 #[derive(Debug)]
 pub struct JobStream {
     hub: Arc<JobHub>,
+    /// A longer round of the task waits for a silent broker.
+    round_time_max: Duration,
     commits: mpsc::Sender<CommitReply>,
     left: oneshot::Receiver<Result<(), ClientError>>,
 }
@@ -118,7 +130,14 @@ impl Cluster {
             // The stream may have been dropped.
             let _ = has_left.send(outcome);
         });
-        JobStream { hub, commits, left }
+        // Acknowledgements may wait for the open fetch, before the next fetch waits too.
+        let waits_ms = 2 * u64::try_from(config.wait_ms_max).unwrap_or(0);
+        JobStream {
+            hub,
+            round_time_max: Duration::from_millis(waits_ms + SILENCE_MS),
+            commits,
+            left,
+        }
     }
 }
 
@@ -170,6 +189,18 @@ impl JobStream {
         failure.map(Err)
     }
 
+    /// Why jobs may be missing now, such as a broker that is away. `None`: the topics are only
+    /// quiet. The member hears from the leaders only while you ask for jobs.
+    pub fn trouble(&self) -> Option<String> {
+        let round = lock(&self.hub.round);
+        let round = round.as_ref()?;
+        let is_stuck = round.began.elapsed() > self.round_time_max;
+        round
+            .trouble
+            .clone()
+            .or_else(|| is_stuck.then(|| "a broker does not answer".to_owned()))
+    }
+
     /// Waits until all acknowledgements so far are durable.
     ///
     /// # Errors
@@ -211,6 +242,10 @@ struct JobTask {
 impl JobTask {
     async fn run(&mut self, mut member: AsyncShareConsumer<'_>) -> Result<(), ClientError> {
         loop {
+            *lock(&self.hub.round) = Some(JobRound {
+                began: Instant::now(),
+                trouble: member.trouble(),
+            });
             self.take_verdicts(&mut member);
             let is_wanted = lock(&self.hub.queue).is_wanted;
             if is_wanted {

@@ -53,6 +53,7 @@ impl ShareConsumer<'_> {
     blocking! { AsyncShareConsumer:
         change fn set_config(config: ShareConfig);
         look fn partitions() -> Vec<TopicPartition>;
+        look fn trouble() -> Option<String>;
         look fn accepted() -> u64;
         wait fn heartbeat() -> Result<(), ClientError>;
         change fn acknowledge(

@@ -31,6 +31,8 @@ pub struct AsyncShareConsumer<'c> {
     last_source: Option<BrokerId>,
     /// A failure makes the next poll pause, unless it has records.
     has_failed: bool,
+    /// What went wrong with each leader since its last answer to a fetch, or in that answer.
+    troubles: BTreeMap<BrokerId, String>,
     scratch: Vec<u8>,
 }
 
@@ -63,6 +65,7 @@ impl AsyncClient {
             receipts: Receipts::default(),
             last_source: None,
             has_failed: false,
+            troubles: BTreeMap::new(),
             scratch: Vec::new(),
         }
     }
@@ -86,6 +89,25 @@ impl AsyncShareConsumer<'_> {
     /// The number of its accepted records that leaders have confirmed.
     pub fn accepted(&self) -> u64 {
         self.receipts.accepted
+    }
+
+    /// Why the last poll may have missed records, such as a broker that is away. `None`: the
+    /// partitions are only quiet.
+    pub fn trouble(&self) -> Option<String> {
+        let (router, member) = (&self.client.router, &self.member);
+        let why = |key: &PartitionKey| {
+            let partition = member.name(router, *key)?;
+            let Some(broker) = router.leader(&partition) else {
+                return Some(format!("no leader of {partition} is known"));
+            };
+            let why = self.troubles.get(&broker)?;
+            Some(format!("broker {broker} of {partition}: {why}"))
+        };
+        member
+            .assigned
+            .iter()
+            .find_map(why)
+            .or_else(|| member.failure.clone())
     }
 
     /// Joins the group or stays in it, and acquires nothing. Polls do this when it is due.
@@ -300,6 +322,8 @@ impl AsyncShareConsumer<'_> {
         };
         one.receive(&mut self.receipts)?;
         if one.fetch.is_some() && one.doubted_ms <= self.client.now_ms() {
+            self.troubles
+                .insert(broker, "it does not answer".to_owned());
             if self.client.has_left(broker).await {
                 return Err(super::TransportError::TimedOut.into());
             }
@@ -387,6 +411,7 @@ impl AsyncShareConsumer<'_> {
         if let Some(one) = self.sessions.remove(&broker) {
             one.session.lose(error.to_string(), &mut self.receipts);
         }
+        self.troubles.insert(broker, error.to_string());
         self.has_failed = true;
         self.client.router.suspect();
         if is_passing(&error) {
@@ -405,6 +430,7 @@ impl AsyncShareConsumer<'_> {
             let Some(reply) = one.unread.take() else {
                 continue;
             };
+            self.troubles.remove(broker);
             for topic in &reply.read()?.responses {
                 for data in &topic.partitions {
                     let key = (topic.topic_id, data.partition_index);
@@ -416,6 +442,7 @@ impl AsyncShareConsumer<'_> {
                         self.client.router.suspect();
                         self.has_failed = true;
                         let error = refusal.of(partition.to_string());
+                        self.troubles.insert(*broker, error.to_string());
                         failure = failure.or((!is_passing(&error)).then_some(error));
                         continue;
                     }

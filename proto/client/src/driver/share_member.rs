@@ -24,8 +24,8 @@ pub(super) struct ShareMember {
     topics: Vec<String>,
     epoch: i32,
     pub(super) due_ms: u64,
-    /// An answer was lost, and perhaps an assignment with it.
-    is_in_doubt: bool,
+    /// Why the last heartbeat has failed. An assignment may be lost with its answer.
+    pub(super) failure: Option<String>,
     pub(super) assigned: Vec<PartitionKey>,
 }
 
@@ -37,7 +37,7 @@ impl ShareMember {
             topics: topics.iter().map(|name| (*name).to_owned()).collect(),
             epoch: 0,
             due_ms: 0,
-            is_in_doubt: false,
+            failure: None,
             assigned: Vec::new(),
         }
     }
@@ -45,7 +45,7 @@ impl ShareMember {
     /// Fails only if another heartbeat would not help.
     pub(super) async fn heartbeat(&mut self, client: &mut AsyncClient) -> Result<(), ClientError> {
         let outcome = self.send(client).await;
-        self.is_in_doubt = outcome.is_err();
+        self.failure = outcome.as_ref().err().map(ToString::to_string);
         let interval_ms = match outcome {
             Ok(_) if self.assigned.is_empty() => SOON_MS,
             Ok(interval_ms) => interval_ms,
@@ -82,7 +82,7 @@ impl ShareMember {
             member_id: self.id.clone().into(),
             member_epoch: self.epoch,
             rack_id: None,
-            subscribed_topic_names: (self.epoch == 0 || self.is_in_doubt)
+            subscribed_topic_names: (self.epoch == 0 || self.failure.is_some())
                 .then(|| self.topics.iter().map(|name| name.clone().into()).collect()),
         };
         let reply = client.call(Some(coordinator), &request).await?;
