@@ -131,15 +131,102 @@ fn keep_writing(mut client: Client, is_done: &AtomicBool) {
     }
 }
 
+/// Three nodes, of which a test freezes the first. Dropping it thaws that node.
+struct Trio {
+    address: String,
+    process: u32,
+    _nodes: Vec<Broker>,
+}
+
+impl Trio {
+    /// Each node leads one partition of each topic. The client knows only the first node.
+    fn with_topics(site: &Site, topics: &[&str]) -> (Trio, Client) {
+        let (address, process, nodes) =
+            if let Ok(process) = std::env::var("STREAMBUS_TEST_KAFKA_PID") {
+                let address = std::env::var("STREAMBUS_TEST_KAFKA").unwrap();
+                (address, process.parse().unwrap(), Vec::new())
+            } else {
+                let nodes = site.cluster(&format!("{SMALL} {NODES}"));
+                (nodes[0].core.to_string(), nodes[0].id(), nodes)
+            };
+        let mut client = Client::connect(&address, ClientConfig::default()).unwrap();
+        let places: [&[i32]; 3] = [&[0, 1000, 2000], &[1000, 2000, 0], &[2000, 0, 1000]];
+        for topic in topics {
+            create(&mut client, topic, &places, &[]);
+        }
+        (
+            Trio {
+                address,
+                process,
+                _nodes: nodes,
+            },
+            client,
+        )
+    }
+}
+
+impl Drop for Trio {
+    fn drop(&mut self) {
+        signal(self.process, "CONT");
+    }
+}
+
+#[test]
+fn transactions_and_jobs_leave_a_frozen_node() {
+    /// The frozen node coordinates some of these ids.
+    const IDS: [&str; 4] = ["k", "l", "m", "n"];
+    let site = Site::new(PROGRAM);
+    let (trio, _) = Trio::with_topics(&site, &IDS);
+    run(async {
+        let cluster = Cluster::connect(&trio.address).await.unwrap();
+        let mut pairs = Vec::new();
+        for id in IDS {
+            share_from_the_start(&cluster, id).await;
+            let producer = cluster.exactly_once_producer(id, PATIENCE, ProducerConfig::default());
+            pairs.push((
+                id,
+                producer.await.unwrap(),
+                cluster.jobs(id, &[id], ShareConfig::default()),
+            ));
+        }
+        for round in 0..2 {
+            if round == 1 {
+                signal(trio.process, "STOP");
+            }
+            let (began, mut tasks) = (Instant::now(), tokio::task::JoinSet::new());
+            for (id, mut producer, mut jobs) in pairs {
+                tasks.spawn(async move {
+                    let value = round.to_string();
+                    producer.begin().await.unwrap();
+                    for partition in 0..3 {
+                        let record = OutgoingRecord::to(id).partition(partition).value(&value);
+                        producer.send(record).await.unwrap();
+                    }
+                    producer.commit().await.unwrap();
+                    println!("{id} has committed after {:?}", began.elapsed());
+                    for _ in 0..3 {
+                        let job = jobs.recv().await.unwrap();
+                        assert_eq!(number(job.record()), round);
+                        job.accept();
+                    }
+                    jobs.commit().await.unwrap();
+                    println!("{id} has done its jobs after {:?}", began.elapsed());
+                    (id, producer, jobs)
+                });
+            }
+            pairs = tasks.join_all().await;
+            assert!(round == 0 || began.elapsed() < PAUSE_MAX);
+        }
+        let mut consumer = cluster.consumer(ConsumerOptions::of_topics(&IDS)).unwrap();
+        assert_eq!(read(&mut consumer, 24).await, [[0; 12], [1; 12]].concat());
+    });
+}
+
 #[test]
 fn all_clients_leave_a_frozen_node() {
     let site = Site::new(PROGRAM);
-    let nodes = site.cluster(&format!("{SMALL} {NODES}"));
-    let (mut client, address) = (connect(&nodes[0]), nodes[0].core.to_string());
-    let places: [&[i32]; 3] = [&[0, 1000, 2000], &[1000, 2000, 0], &[2000, 0, 1000]];
-    for topic in ["t", "own"] {
-        create(&mut client, topic, &places, &[]);
-    }
+    let (trio, client) = Trio::with_topics(&site, &["t", "own"]);
+    let address = trio.address.clone();
     // Everybody knows only the node that freezes, and it coordinates some of the groups.
     let flags = [
         "--follow",
@@ -180,7 +267,7 @@ fn all_clients_leave_a_frozen_node() {
             for follower in &followers {
                 follower.until("1");
             }
-            signal(nodes[0].id(), "STOP");
+            signal(trio.process, "STOP");
             let began = Instant::now();
             println!("the frozen leader's partition took {:?}", pass(0).await);
             pass(1).await;
