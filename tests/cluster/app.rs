@@ -10,6 +10,7 @@ mod metrics;
 #[path = "../../proto/client/examples/orders.rs"]
 #[expect(dead_code, reason = "its `main` reads the command line")]
 mod orders;
+mod silent_leader;
 #[path = "../../proto/client/examples/tracing.rs"]
 #[expect(dead_code, reason = "its `main` reads the command line")]
 mod tracing;

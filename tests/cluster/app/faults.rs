@@ -18,11 +18,11 @@ const NODES: &str = "node.cores=1 cluster.session_timeout_ms=4000 cluster.auto_r
 /// Well below one request's timeout of 30 s, and far above a failover.
 const PAUSE_MAX: Duration = Duration::from_secs(25);
 
-fn connect(node: &Broker) -> Client {
+pub(super) fn connect(node: &Broker) -> Client {
     Client::connect(&node.core.to_string(), ClientConfig::default()).unwrap()
 }
 
-fn create(client: &mut Client, name: &str, places: &[&[i32]], configs: &[(&str, &str)]) {
+pub(super) fn create(client: &mut Client, name: &str, places: &[&[i32]], configs: &[(&str, &str)]) {
     let brokers = |ids: &&[i32]| ids.iter().copied().map(BrokerId).collect();
     let topic = NewTopic {
         name: name.to_owned(),

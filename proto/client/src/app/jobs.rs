@@ -118,7 +118,6 @@ impl Cluster {
             hub: Arc::clone(&hub),
             calls,
             failure: None,
-            has_unsent: false,
         };
         let (mut client, group) = (self.client(), group.to_owned());
         let topics: Vec<String> = topics.iter().map(|name| (*name).to_owned()).collect();
@@ -236,7 +235,6 @@ struct JobTask {
     calls: mpsc::Receiver<CommitReply>,
     /// The first acknowledgement that has failed since the last commit.
     failure: Option<ClientError>,
-    has_unsent: bool,
 }
 
 impl JobTask {
@@ -248,11 +246,15 @@ impl JobTask {
             });
             self.take_verdicts(&mut member);
             let is_wanted = lock(&self.hub.queue).is_wanted;
+            let mut awaits_receipts = false;
             if is_wanted {
                 // The fetch carries the acknowledgements.
                 self.acquire(&mut member).await;
             } else {
-                self.commit(&mut member).await;
+                match member.advance_acknowledgements().await {
+                    Ok(are_left) => awaits_receipts = are_left,
+                    Err(error) => self.failure = self.failure.take().or(Some(error)),
+                }
                 // The next poll reports a refusal.
                 let _ = member.stay().await;
             }
@@ -262,11 +264,12 @@ impl JobTask {
                 call = self.calls.recv() => call,
                 () = std::future::ready(()), if goes_on => continue,
                 () = self.hub.wake.notified() => continue,
+                () = member.await_receipts(), if awaits_receipts => continue,
                 () = tokio::time::sleep(TICK) => continue,
             };
             self.take_verdicts(&mut member);
-            self.commit(&mut member).await;
-            let outcome = self.failure.take().map_or(Ok(()), Err);
+            let committed = member.commit().await;
+            let outcome = self.failure.take().map_or(committed, Err);
             let Some(reply) = call else {
                 return outcome.and(member.leave().await);
             };
@@ -280,14 +283,6 @@ impl JobTask {
         for (partition, offset, how) in lock(&self.hub.verdicts).drain(..) {
             let said = member.acknowledge(&partition, offset, how);
             self.failure = self.failure.take().or(said.err());
-            self.has_unsent = true;
-        }
-    }
-
-    async fn commit(&mut self, member: &mut AsyncShareConsumer<'_>) {
-        if std::mem::take(&mut self.has_unsent) {
-            let committed = member.commit().await;
-            self.failure = self.failure.take().or(committed.err());
         }
     }
 

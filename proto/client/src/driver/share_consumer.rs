@@ -36,13 +36,19 @@ pub struct AsyncShareConsumer<'c> {
     scratch: Vec<u8>,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum SessionRequest {
+    Fetch,
+    Acknowledge,
+}
+
 /// A session ends with its connection, so it has its own.
 #[derive(Debug)]
 struct LinkedSession {
     link: Link,
     session: ShareSession,
-    /// The correlation id of the fetch in flight.
-    fetch: Option<i32>,
+    /// The one request in flight, with its correlation id.
+    awaited: Option<(SessionRequest, i32)>,
     /// When to ask whether its leader is still in the cluster.
     doubted_ms: u64,
     /// An answer whose records the caller has not seen.
@@ -206,9 +212,8 @@ impl AsyncShareConsumer<'_> {
     /// [`ClientError::Refused`] if one has failed since the last commit, for example after its lock
     /// expired. Such a record may be delivered again. The member can go on.
     pub async fn commit(&mut self) -> Result<(), ClientError> {
-        for broker in self.brokers() {
-            let outcome = self.flush(broker).await;
-            self.judge(broker, outcome)?;
+        while self.advance_acknowledgements().await? {
+            self.await_receipts().await;
         }
         self.receipts
             .failure
@@ -218,6 +223,28 @@ impl AsyncShareConsumer<'_> {
                 let name = name.map_or_else(|| "a deleted topic".to_owned(), |it| it.to_string());
                 Err(refusal.of(format!("acknowledgements for {name}")))
             })
+    }
+
+    /// Sends the acknowledgements that can leave, and takes the receipts that have come. It waits
+    /// for no leader, or the locks at the others would expire. Returns whether any are left.
+    pub(crate) async fn advance_acknowledgements(&mut self) -> Result<bool, ClientError> {
+        for broker in self.brokers() {
+            if self.sessions[&broker].is_unsettled() {
+                let mut outcome = self.look_for_answer(broker).await;
+                if outcome.is_ok() {
+                    outcome = self.send_acknowledgements(broker).await;
+                }
+                self.judge(broker, outcome)?;
+            }
+        }
+        Ok(self.sessions.values().any(LinkedSession::owes_answer))
+    }
+
+    /// Waits until the acknowledgements may advance. Dropping the future loses nothing.
+    pub(crate) async fn await_receipts(&mut self) {
+        let owing = self.sessions.values_mut().filter(|one| one.owes_answer());
+        let links = owing.map(|one| &mut one.link).collect();
+        await_any(links, Duration::from_millis(SILENCE_MS / 4)).await;
     }
 
     /// Commits, releases the records that it still holds, and leaves the group.
@@ -278,7 +305,7 @@ impl AsyncShareConsumer<'_> {
                 LinkedSession {
                     link,
                     session: ShareSession::default(),
-                    fetch: None,
+                    awaited: None,
                     doubted_ms: 0,
                     unread: None,
                 },
@@ -288,7 +315,7 @@ impl AsyncShareConsumer<'_> {
             let mut request = one.session.fetch(partitions, config);
             request.group_id = Some(self.member.group.clone().into());
             request.member_id = Some(self.member.id.clone().into());
-            one.fetch = Some(one.link.send(&request, &[]).await?);
+            one.awaited = Some((SessionRequest::Fetch, one.link.send(&request, &[]).await?));
             let wait_ms = u64::try_from(config.wait_ms_max).unwrap_or(0);
             one.doubted_ms = self.client.now_ms() + wait_ms + one.link.silence_ms();
         }
@@ -299,14 +326,19 @@ impl AsyncShareConsumer<'_> {
     async fn await_any(&mut self) -> Result<(), ClientError> {
         let wait_ms = u64::try_from(self.config.wait_ms_max).unwrap_or(0);
         let end_ms = self.client.now_ms() + wait_ms.max(2);
+        let acknowledging = self.acknowledging();
         loop {
             for broker in self.brokers() {
                 let outcome = self.look_for_answer(broker).await;
                 self.judge(broker, outcome)?;
             }
             let left_ms = end_ms.saturating_sub(self.client.now_ms());
-            let is_done = self.has_unread() || left_ms == 0;
-            let busy = self.sessions.values_mut().filter(|one| one.fetch.is_some());
+            // A session that has got its receipts needs a fetch.
+            let is_done = self.has_unread() || self.acknowledging() < acknowledging || left_ms == 0;
+            let busy = self
+                .sessions
+                .values_mut()
+                .filter(|one| one.awaited.is_some());
             let links: Vec<_> = busy.map(|one| &mut one.link).collect();
             if is_done || links.is_empty() {
                 return Ok(());
@@ -315,13 +347,13 @@ impl AsyncShareConsumer<'_> {
         }
     }
 
-    /// Takes the answer to a fetch if it has come. Fails if a silent leader has left the cluster.
+    /// Takes an answer if it has come. Fails if a silent leader has left the cluster.
     async fn look_for_answer(&mut self, broker: BrokerId) -> Result<(), ClientError> {
         let Some(one) = self.sessions.get_mut(&broker) else {
             return Ok(());
         };
         one.receive(&mut self.receipts)?;
-        if one.fetch.is_some() && one.doubted_ms <= self.client.now_ms() {
+        if one.awaited.is_some() && one.doubted_ms <= self.client.now_ms() {
             self.troubles
                 .insert(broker, "it does not answer".to_owned());
             if self.client.has_left(broker).await {
@@ -332,16 +364,23 @@ impl AsyncShareConsumer<'_> {
         Ok(())
     }
 
+    fn acknowledging(&self) -> usize {
+        let awaited = self.sessions.values().filter_map(|one| one.awaited);
+        awaited
+            .filter(|(request, _)| *request == SessionRequest::Acknowledge)
+            .count()
+    }
+
     fn has_unread(&self) -> bool {
         self.sessions.values().any(|one| one.unread.is_some())
     }
 
-    /// Waits for the answer to the fetch in flight.
+    /// Waits for the answer to the request in flight.
     async fn receive(&mut self, broker: BrokerId) -> Result<(), ClientError> {
         let Some(one) = self.sessions.get_mut(&broker) else {
             return Ok(());
         };
-        if let Some(id) = one.fetch {
+        if let Some((_, id)) = one.awaited {
             let wait_ms = u64::try_from(self.config.wait_ms_max).unwrap_or(0);
             let client = &mut *self.client;
             client
@@ -352,38 +391,21 @@ impl AsyncShareConsumer<'_> {
     }
 
     async fn flush(&mut self, broker: BrokerId) -> Result<(), ClientError> {
-        let Some(one) = self.sessions.get(&broker) else {
-            return Ok(());
-        };
-        let has_unsent = one.session.must_acknowledge(&BTreeSet::new());
-        if has_unsent || one.session.awaits_receipts() {
-            self.receive(broker).await?;
-        }
-        if let Some(one) = self.sessions.get_mut(&broker).filter(|_| has_unsent) {
+        self.receive(broker).await?;
+        self.send_acknowledgements(broker).await?;
+        self.receive(broker).await
+    }
+
+    /// Does nothing while a request is in flight.
+    async fn send_acknowledgements(&mut self, broker: BrokerId) -> Result<(), ClientError> {
+        if let Some(one) = self.sessions.get_mut(&broker)
+            && one.awaited.is_none()
+            && one.has_unsent()
+        {
             let request = one.acknowledgements(&self.member);
             let id = one.link.send(&request, &[]).await?;
-            let client = &mut *self.client;
-            client
-                .await_unless_fenced(broker, &mut one.link, id, 0)
-                .await?;
-            let reply: Reply<ShareAcknowledgeRequest<'_>> = one.link.wait(id).await?;
-            let answer = reply.read()?;
-            one.link.throttled(answer.throttle_time_ms);
-            ClientError::check(
-                "acknowledge",
-                answer.error_code,
-                answer.error_message.as_deref(),
-            )?;
-            let mut results = BTreeMap::new();
-            for topic in &answer.responses {
-                for data in &topic.partitions {
-                    results.insert(
-                        (topic.topic_id, data.partition_index),
-                        refusal(data.error_code, data.error_message.as_deref()),
-                    );
-                }
-            }
-            one.session.answered(results, &mut self.receipts);
+            one.awaited = Some((SessionRequest::Acknowledge, id));
+            one.doubted_ms = self.client.now_ms() + one.link.silence_ms();
         }
         Ok(())
     }
@@ -393,7 +415,7 @@ impl AsyncShareConsumer<'_> {
         if let Some(mut one) = self
             .sessions
             .remove(&broker)
-            .filter(|one| one.fetch.is_none())
+            .filter(|one| one.awaited.is_none())
         {
             let mut request = one.acknowledgements(&self.member);
             request.share_session_epoch = CLOSING_EPOCH;
@@ -477,7 +499,20 @@ impl AsyncShareConsumer<'_> {
 
 impl LinkedSession {
     fn is_idle(&self) -> bool {
-        self.fetch.is_none() && self.unread.is_none()
+        self.awaited.is_none() && self.unread.is_none()
+    }
+
+    fn has_unsent(&self) -> bool {
+        self.session.must_acknowledge(&BTreeSet::new())
+    }
+
+    fn is_unsettled(&self) -> bool {
+        self.has_unsent() || self.session.awaits_receipts()
+    }
+
+    /// Whether acknowledgements wait for the answer to the request in flight.
+    fn owes_answer(&self) -> bool {
+        self.awaited.is_some() && self.is_unsettled()
     }
 
     fn acknowledgements(&mut self, member: &ShareMember) -> ShareAcknowledgeRequest<'static> {
@@ -488,14 +523,49 @@ impl LinkedSession {
         }
     }
 
-    /// Takes the answer to the fetch in flight, if it has come.
+    /// Takes the answer to the request in flight, if it has come.
     fn receive(&mut self, receipts: &mut Receipts) -> Result<(), ClientError> {
-        let Some(id) = self.fetch else { return Ok(()) };
+        match self.awaited {
+            Some((SessionRequest::Fetch, id)) => self.receive_records(id, receipts),
+            Some((SessionRequest::Acknowledge, id)) => self.receive_receipts(id, receipts),
+            None => Ok(()),
+        }
+    }
+
+    fn receive_receipts(&mut self, id: i32, receipts: &mut Receipts) -> Result<(), ClientError> {
+        let Some(reply) = self
+            .link
+            .wait_no_longer::<ShareAcknowledgeRequest<'_>>(id)?
+        else {
+            return Ok(());
+        };
+        self.awaited = None;
+        let answer = reply.read()?;
+        self.link.throttled(answer.throttle_time_ms);
+        ClientError::check(
+            "acknowledge",
+            answer.error_code,
+            answer.error_message.as_deref(),
+        )?;
+        let mut results = BTreeMap::new();
+        for topic in &answer.responses {
+            for data in &topic.partitions {
+                results.insert(
+                    (topic.topic_id, data.partition_index),
+                    refusal(data.error_code, data.error_message.as_deref()),
+                );
+            }
+        }
+        self.session.answered(results, receipts);
+        Ok(())
+    }
+
+    fn receive_records(&mut self, id: i32, receipts: &mut Receipts) -> Result<(), ClientError> {
         self.unread = self.link.wait_no_longer(id)?;
         let Some(reply) = &self.unread else {
             return Ok(());
         };
-        self.fetch = None;
+        self.awaited = None;
         let answer = reply.read()?;
         self.link.throttled(answer.throttle_time_ms);
         ClientError::check(
