@@ -213,16 +213,6 @@ impl Link {
         self.versions.transactions()
     }
 
-    /// Sends in no later version than `last`, and waits for the answer.
-    pub(super) async fn call_up_to<R: Request>(
-        &mut self,
-        last: i16,
-        request: &R,
-    ) -> Result<Reply<R>, ClientError> {
-        let id = self.send_up_to(last, request, &[]).await?;
-        self.wait(id).await
-    }
-
     /// Sends and returns at once, with the id to wait for. `spliced` are the bytes of the
     /// request's `Records::Splice`, in order.
     pub(crate) async fn send<R: Request>(

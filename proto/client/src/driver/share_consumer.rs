@@ -419,7 +419,13 @@ impl AsyncShareConsumer<'_> {
         {
             let mut request = one.acknowledgements(&self.member);
             request.share_session_epoch = CLOSING_EPOCH;
-            drop(one.link.call_up_to(i16::MAX, &request).await);
+            // Its partitions may have moved because it is frozen.
+            if let Ok(id) = one.link.send(&request, &[]).await {
+                let closed = self
+                    .client
+                    .await_unless_fenced(broker, &mut one.link, id, 0);
+                drop(closed.await);
+            }
         }
     }
 
