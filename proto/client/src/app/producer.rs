@@ -31,7 +31,8 @@ pub(super) struct ProducerHub {
     changed: Notify,
     /// Wakes the manager.
     manage: Notify,
-    /// A sender on the caller's thread needs a turn.
+    /// A sender on the caller's thread needs a turn. Its turn clears this, so a record after a
+    /// pause does not wait for a round of the runtime.
     should_yield: AtomicBool,
     in_flight_max: usize,
     transactional: Option<(String, TransactionVersion)>,

@@ -3,6 +3,7 @@
 use std::io::{ErrorKind, IoSlice};
 use std::time::Duration;
 
+use tokio::io::AsyncReadExt;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
@@ -95,12 +96,11 @@ impl Stream for TokioStream {
         wait: Duration,
     ) -> Pending<'a, Result<usize, TransportError>> {
         Box::pin(async move {
-            let began = tokio::time::Instant::now();
-            loop {
-                within(wait.saturating_sub(began.elapsed()), self.stream.readable()).await?;
-                if let Some(count) = self.read_arrived(space)? {
-                    return Ok(count);
-                }
+            // Unlike `try_read`, this takes a short read as proof that the socket is empty. That
+            // saves a system call after each answer.
+            match within(wait, self.stream.read(space)).await? {
+                0 => Err(TransportError::Closed),
+                count => Ok(count),
             }
         })
     }

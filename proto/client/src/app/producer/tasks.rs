@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use streambus_proto::ids::TopicId;
@@ -204,6 +205,7 @@ impl LeaderSender {
             .cloned();
         let mut link = self.post.connect(&self.hub.cluster, address).await?;
         loop {
+            self.hub.should_yield.store(false, Relaxed);
             while let Some(oldest) = self.awaited.front()
                 && let Some(reply) = link.wait_no_longer(oldest.correlation_id)?
             {
