@@ -73,7 +73,10 @@ fn consume(address: &str, topic: &str) -> Outcome<usize> {
     Ok(bytes)
 }
 
-fn echo(address: &str, topic: &str) -> Outcome<Vec<Duration>> {
+/// It pauses on the same timer as the other client. Tokio rounds a pause up to about 2 ms, and the
+/// length of the pause changes how fast the machine wakes up.
+#[tokio::main(flavor = "current_thread")]
+async fn echo(address: &str, topic: &str) -> Outcome<Vec<Duration>> {
     let (producer, consumer) = (producer(address, "0")?, consumer(address, topic, 1)?);
     let mut times = Vec::new();
     for _ in 0..UNTIMED + TIMED {
@@ -83,7 +86,7 @@ fn echo(address: &str, topic: &str) -> Outcome<Vec<Duration>> {
             .map_err(|(error, _)| error)?;
         consumer.poll(WAIT).ok_or("no record came")??;
         times.push(began.elapsed());
-        std::thread::sleep(PAUSE);
+        tokio::time::sleep(PAUSE).await;
     }
     Ok(times)
 }
