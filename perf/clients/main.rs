@@ -12,7 +12,9 @@ use streambus_client::blocking::{Client, ClientConfig};
 
 type Outcome<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
-const PAIRS: usize = 5;
+const BULK_PAIRS: usize = 5;
+/// A tail scatters more than a rate.
+const ECHO_PAIRS: usize = 11;
 const PARTITIONS: i32 = 6;
 const RECORDS: u64 = 3_000_000;
 const VALUE: [u8; 100] = [7; 100];
@@ -20,12 +22,6 @@ const VALUE: [u8; 100] = [7; 100];
 const TIMED: usize = 2_000;
 const UNTIMED: usize = 200;
 const PAUSE: Duration = Duration::from_millis(1);
-const FIGURES: [&str; 4] = [
-    "produced records for each CPU second",
-    "consumed records for each CPU second",
-    "end-to-end p50 in µs",
-    "end-to-end p99 in µs",
-];
 
 /// What a client has to do. Each call gets a broker's address and a topic.
 struct Contender {
@@ -47,48 +43,59 @@ fn cpu_seconds() -> Outcome<f64> {
     Ok(ticks? / 100.0)
 }
 
-fn measure(contender: &Contender, address: &str) -> Outcome<[f64; 4]> {
-    let mut admin = Client::connect(address, ClientConfig::default())?;
-    let stamp = std::time::UNIX_EPOCH.elapsed()?.as_millis();
-    let (bulk, echo) = (
-        format!("clients-bulk-{stamp}"),
-        format!("clients-echo-{stamp}"),
-    );
-    admin.create_topic(&bulk, PARTITIONS, 1)?;
-    admin.create_topic(&echo, 1, 1)?;
-    // The latency comes first, while the disk is quiet.
-    let mut times = (contender.echo)(address, &echo)?.split_off(UNTIMED);
+fn latencies(contender: &Contender, address: &str, topic: &str) -> Outcome<[f64; 2]> {
+    let mut times = (contender.echo)(address, topic)?.split_off(UNTIMED);
     times.sort_unstable();
-    let micros = |percent: usize| times[times.len() * percent / 100].as_secs_f64() * 1e6;
+    Ok([50, 99].map(|percent| times[times.len() * percent / 100].as_secs_f64() * 1e6))
+}
+
+fn rates(contender: &Contender, address: &str, topic: &str) -> Outcome<[f64; 2]> {
     let began = cpu_seconds()?;
-    (contender.produce)(address, &bulk)?;
+    (contender.produce)(address, topic)?;
     let produced = cpu_seconds()?;
-    let bytes = (contender.consume)(address, &bulk)?;
+    let bytes = (contender.consume)(address, topic)?;
     let consumed = cpu_seconds()?;
     assert_eq!(bytes as u64, RECORDS * VALUE.len() as u64);
-    admin.delete_topics(&[&bulk, &echo])?;
-    std::thread::sleep(Duration::from_secs(1));
     let records = f64::from(u32::try_from(RECORDS)?);
     Ok([
         records / (produced - began),
         records / (consumed - produced),
-        micros(50),
-        micros(99),
     ])
 }
 
 fn main() -> Outcome<()> {
     let address = std::env::args().skip(1).find(|word| !word.starts_with('-'));
     let address = address.ok_or("give the address of a broker: HOST:PORT")?;
+    // All latencies come first. After bulk work, flushes and deletions would set their tails.
+    let names = ["end-to-end p50 in µs", "end-to-end p99 in µs"];
+    compare(&address, (ECHO_PAIRS, 1), names, latencies)?;
+    let names = [
+        "produced records for each CPU second",
+        "consumed records for each CPU second",
+    ];
+    compare(&address, (BULK_PAIRS, PARTITIONS), names, rates)
+}
+
+/// Measures both clients in turn, each time on a new topic, and prints two figures.
+fn compare(
+    address: &str,
+    (count, partitions): (usize, i32),
+    names: [&str; 2],
+    measure: fn(&Contender, &str, &str) -> Outcome<[f64; 2]>,
+) -> Outcome<()> {
+    let mut admin = Client::connect(address, ClientConfig::default())?;
     let mut pairs = Vec::new();
-    for pair in 0..PAIRS {
-        let mut both = [[0.0; 4]; 2];
+    for pair in 0..count {
+        let mut both = [[0.0; 2]; 2];
         for side in [pair % 2, 1 - pair % 2] {
-            both[side] = measure(&[ours::CLIENT, theirs::CLIENT][side], &address)?;
+            let topic = format!("clients-{}", std::time::UNIX_EPOCH.elapsed()?.as_millis());
+            admin.create_topic(&topic, partitions, 1)?;
+            both[side] = measure(&[ours::CLIENT, theirs::CLIENT][side], address, &topic)?;
+            admin.delete_topics(&[&topic])?;
         }
         pairs.push(both);
     }
-    for (place, name) in FIGURES.iter().enumerate() {
+    for (place, name) in names.iter().enumerate() {
         let sorted = |of: &dyn Fn(f64, f64) -> f64| {
             let mut all: Vec<f64> = pairs
                 .iter()
@@ -98,14 +105,14 @@ fn main() -> Outcome<()> {
             all
         };
         let (ours, theirs) = (sorted(&|ours, _| ours), sorted(&|_, theirs| theirs));
-        let (ratios, middle) = (sorted(&|ours, theirs| ours / theirs), PAIRS / 2);
+        let (ratios, middle) = (sorted(&|ours, theirs| ours / theirs), count / 2);
         println!(
             "{name}: {:.0} to {:.0}, ratio {:.2} (range {:.2} to {:.2})",
             ours[middle],
             theirs[middle],
             ratios[middle],
             ratios[0],
-            ratios[PAIRS - 1]
+            ratios[count - 1]
         );
     }
     Ok(())
