@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use streambus_metadata::FOURTH_VERSION;
 use streambus_rules::shares::Holder;
 use streambus_rules::shares::loans::{CONFIRM_EVERY, WorkPace};
 use streambus_shards::sync::Notify;
@@ -13,6 +14,9 @@ use streambus_storage::PartitionKey;
 
 use crate::shard::Shard;
 use crate::shard::remote_asks::{AboutMember, SessionAdvice, SessionEvent};
+
+/// Up to here, a fast member needs no claims. If its jobs turn slow, it holds this many polls.
+const FEW_BROKERS: i64 = 3;
 
 /// The stored id of a group, and the id of a member.
 pub(super) type MemberKey = (Arc<str>, Box<str>);
@@ -43,9 +47,11 @@ impl SessionLoans {
         }
     }
 
-    /// Whether the member could get this many records without a claim.
-    pub(super) fn easily_finishes(&self, records: i64, lock: Duration) -> bool {
-        self.pace.borrow().easily_finishes(records, lock)
+    /// Whether a poll from each broker may be too much for the member, and the cluster has claims.
+    pub(super) fn must_claim(&self, poll: i64, brokers: i64, lock: Duration) -> bool {
+        let is_easy =
+            brokers <= FEW_BROKERS && self.pace.borrow().easily_finishes(poll * brokers, lock);
+        brokers > 1 && !is_easy && self.shard.image(|image| image.version()) >= FOURTH_VERSION
     }
 
     /// The member has finished this many records, or asks for more, or is gone. Its loan ends.
@@ -59,7 +65,8 @@ impl SessionLoans {
     }
 
     /// How many of the `waiting` records may be lent. 0 if that has not changed within `wait`.
-    pub(super) async fn claim(&self, waiting: i64, poll: i64, wait: Duration) -> i64 {
+    /// `None` if the coordinator does not answer, or does not know the member.
+    pub(super) async fn claim(&self, waiting: i64, poll: i64, wait: Duration) -> Option<i64> {
         self.claims.update(|count| count + 1);
         let loan = (self.holder.0, self.claims.get());
         let event = SessionEvent::Claim {
@@ -71,10 +78,10 @@ impl SessionLoans {
         match about.ask(&self.shard).await {
             SessionAdvice::Lend(records) => {
                 self.is_granted.set(true);
-                records.clamp(1, poll)
+                Some(records.clamp(1, poll))
             }
-            SessionAdvice::NotYet => 0,
-            SessionAdvice::None | SessionAdvice::Elsewhere => poll,
+            SessionAdvice::NotYet => Some(0),
+            SessionAdvice::None | SessionAdvice::Elsewhere => None,
         }
     }
 

@@ -68,11 +68,13 @@ pub(crate) struct ShareSession {
     used: Cell<Instant>,
     /// Only [`ShareSessions::update`] adds and removes some.
     pub(super) partitions: RefCell<BTreeMap<NamedPartition, SharedPartition>>,
-    /// Counts the fetches, so that the partitions take turns at coming first.
-    pub(super) fetches: Cell<usize>,
+    /// The first partition of the last response with records. A fetch begins behind it.
+    pub(super) served_last: Cell<Option<NamedPartition>>,
     /// The duration of locks, and the index of the image that it comes from.
     lock_ms: Cell<(i32, u64)>,
     pub(super) loans: SessionLoans,
+    /// When it last asked what the cluster has spent of its byte quota.
+    pub(super) quota_learnt: Cell<Option<Instant>>,
     /// Since when a quota keeps records from the member.
     pub(super) held_back_since: Cell<Option<Instant>>,
 }
@@ -188,7 +190,8 @@ impl ShareSessions {
             epoch: Cell::new(OPEN),
             used: Cell::new(now()),
             partitions: RefCell::default(),
-            fetches: Cell::new(0),
+            served_last: Cell::new(None),
+            quota_learnt: Cell::new(None),
             lock_ms: Cell::new((0, u64::MAX)),
         });
         self.by_member.borrow_mut().insert(key, Rc::clone(&session));

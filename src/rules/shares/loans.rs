@@ -2,8 +2,8 @@
 //!
 //! Some clients ask every broker for a whole poll at once, and then work through the responses one
 //! by one. With many cores, the last locks would end before their turn. So a session claims its
-//! records from the member's [`MemberLoans`] first, unless its [`WorkPace`] shows that the member
-//! is fast enough for all.
+//! records from the member's [`MemberLoans`] first, unless there are few brokers, and its
+//! [`WorkPace`] shows that the member is fast enough for all.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -206,7 +206,9 @@ impl NodeFacts<'_> {
         }
         let open = (self.total)(families::CONNECTIONS_OPEN);
         let limit = (self.total)(families::CONNECTIONS_MAX);
-        let usage = format!("{open} connections are open, and limits.connections_max is {limit}");
+        let usage = format!(
+            "{open} connections are open, and limits.connections_max and `ulimit -n` allow {limit}"
+        );
         if limit > 0 && open >= limit {
             return unhealthy(format!("new connections are refused: {usage}"));
         }

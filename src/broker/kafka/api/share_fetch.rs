@@ -242,10 +242,13 @@ async fn entries(session: &ShareSession, request: &mut ShareRequest) -> Vec<Shar
         entries[place].item.is_new = std::mem::take(&mut known.is_new);
         entries[place].last_error = known.last_error;
     }
-    session
-        .fetches
-        .update(|count| count.wrapping_add(usize::from(request.demand.records_max > 0)));
-    let first = session.fetches.get() % entries.len().max(1);
+    // The turns must not depend on which partitions a request names for its acknowledgements.
+    entries.sort_by_key(|entry| entry.key);
+    let first = match session.served_last.get() {
+        Some(last) => entries.partition_point(|entry| entry.key <= last),
+        // So members that take one poll and leave starve no partition either.
+        None => usize::try_from(session.terms().holder.0).unwrap_or(0) % entries.len().max(1),
+    };
     entries.rotate_left(first);
     entries
 }

@@ -17,7 +17,7 @@ use streambus_proto::principal::Principal;
 use streambus_proto::records::BatchView;
 use streambus_proto::tenant::Quota;
 use streambus_rules::quota::{Count, EXCHANGE_EVERY, Rate};
-use streambus_shards::now;
+use streambus_shards::{now, timeout};
 use streambus_telemetry::QuotaFigure;
 
 use super::Call;
@@ -311,14 +311,41 @@ impl Call {
 
     /// Pays for records that are lent. The connection does not pause, because it must carry their
     /// acknowledgements before the locks end.
-    pub(crate) fn pay_shares(&self, session: &ShareSession, bytes: usize) {
+    pub(crate) async fn pay_shares(&self, session: &ShareSession, bytes: usize) {
         let held_back = session.held_back_since.take();
-        self.conn.quotas.with(|metering| {
-            metering.pay(Rate::BytesOut, bytes as u64, now());
+        let debt = self.conn.quotas.with(|metering| {
             if let Some((since, (account, _))) = held_back.zip(metering.tenant.as_ref()) {
                 account.paused(since.elapsed());
             }
+            metering.pay(Rate::BytesOut, bytes as u64, now())
         });
+        if debt > Some(Duration::ZERO) {
+            Box::pin(self.report_bytes_out()).await;
+        }
+    }
+
+    /// Learns the debts of other cores. A core that spends nothing hears nothing of them, so each
+    /// would lend a whole batch.
+    pub(crate) async fn learn_share_quota(&self, session: &ShareSession) {
+        if session
+            .quota_learnt
+            .replace(Some(now()))
+            .is_none_or(|at| at.elapsed() >= EXCHANGE_EVERY)
+        {
+            Box::pin(self.report_bytes_out()).await;
+        }
+    }
+
+    /// Exchanges with the homes of the connection's byte quotas now.
+    async fn report_bytes_out(&self) {
+        let payers = self
+            .conn
+            .quotas
+            .with(|it| it.payers(Rate::BytesOut).cloned().collect::<Vec<_>>());
+        for account in payers.unwrap_or_default() {
+            // The periodic report finds out whether the home is away.
+            let _ = timeout(EXCHANGE_EVERY, quotas::inform(&self.broker.shard, &account)).await;
+        }
     }
 
     /// How long the connection still pauses.

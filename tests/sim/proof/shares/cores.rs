@@ -85,7 +85,7 @@ fn a_slow_member_gets_one_poll_at_a_time_and_each_broker_has_its_turn() {
 }
 
 #[test]
-fn a_fast_member_gets_a_poll_from_each_broker() {
+fn a_fast_member_gets_a_poll_from_each_broker_only_of_few() {
     on_many_brokers(async |rig| {
         rig.fill(9).await;
         let (mut sessions, mut served) = (rig.sessions().await, Vec::new());
@@ -95,7 +95,8 @@ fn a_fast_member_gets_a_poll_from_each_broker() {
         for _ in 0..4 {
             served.push(poll_all(&mut sessions, Duration::ZERO).await.len());
         }
-        assert_eq!(served, [1, 2, 3, 3]);
+        let has_many = rig.others.is_empty();
+        assert_eq!(served, if has_many { [1; 4] } else { [1, 2, 3, 3] });
     });
 }
 
@@ -112,7 +113,7 @@ fn the_loan_of_a_dead_node_holds_up_no_other() {
                 assert_eq!(other.take(10).await, []);
                 rig.nth(first.node()).kill(Kill::Power);
                 sleep(4 * SECOND).await;
-                assert_eq!(other.take(10).await.len(), 10);
+                assert_ne!(other.take(10).await, []);
             })
         });
     }
@@ -239,7 +240,20 @@ fn a_byte_quota_holds_records_back_and_no_acknowledgement() {
             validate_only: false,
         };
         rig.client.call(None, &request).await.unwrap();
-        let (mut one, began) = (rig.worker("one").await, now());
+        let (mut sessions, began) = (rig.sessions().await, now());
+        for one in &mut sessions {
+            one.take(0).await;
+        }
+        let mut served = Vec::new();
+        for _ in 0..3 {
+            served.extend(poll_all(&mut sessions, Duration::ZERO).await);
+        }
+        assert_eq!(
+            served.len(),
+            1,
+            "one batch uses up the quota of all brokers"
+        );
+        let mut one = sessions.remove(0);
         one.member.fetch.max_wait_ms = 2_000;
         while began.elapsed() < 200 * SECOND {
             if let Some((first, _)) = one.take(10).await.first() {
@@ -292,5 +306,38 @@ fn a_delay_keeps_its_end_over_a_restart() {
         assert_eq!(two.take(9).await, []);
         sleep(SECOND).await;
         assert_eq!(two.take(9).await, [(1, 2)]);
+    });
+}
+
+#[test]
+fn without_advice_each_broker_lends_its_part_of_a_poll() {
+    on_many_brokers(async |rig| {
+        rig.fill(1).await;
+        let sessions = rig.sessions().await;
+        sessions[0].member.heartbeat(-1).await.unwrap();
+        for mut one in sessions {
+            assert!((1..=3).contains(&one.take(10).await.len()));
+        }
+    });
+}
+
+#[test]
+fn fetches_that_carry_acknowledgements_starve_no_partition() {
+    queue(async |rig| {
+        rig.fill(1).await;
+        let mut member = rig.worker("one").await.member;
+        member.client = rig.connect(NODE_PORT);
+        for partition in 0..PARTITIONS {
+            member.exchange(partition, &[], 0).await.unwrap();
+        }
+        let (mut held, mut served) = (None, [0; 3]);
+        for _ in 0..12 {
+            let said = Vec::from_iter(held.map(|place| (place, ACCEPT)));
+            let reply = member.exchange(held.unwrap_or((0, 0)).0, &said, 1).await;
+            let place = reply.unwrap().acquired[0].place;
+            served[usize::try_from(place.0).unwrap()] += 1;
+            held = Some(place);
+        }
+        assert_eq!(served, [4; 3]);
     });
 }

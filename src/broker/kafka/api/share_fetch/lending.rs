@@ -28,50 +28,81 @@ pub(super) async fn attempt(
     request: &ShareRequest,
     deadline: Instant,
 ) -> Option<Holdback> {
-    let mut demand = request.demand;
-    let pause = call.share_quota_pause(session);
     let lock = Duration::from_millis(call.share_sessions().lock_ms(session).unsigned_abs().into());
-    let from_all = demand.records_max.saturating_mul(demand.brokers);
-    let must_claim =
-        demand.brokers > 1 && !demand.takes_turns && !session.loans.easily_finishes(from_all, lock);
-    if must_claim || pause.is_some() {
-        exchange(call, session, entries, ShareDemand::default()).await;
-        let waiting = entries
-            .iter()
-            .map(|entry| entry.outcome.waiting)
-            .fold(0, i64::saturating_add);
-        if waiting == 0 {
-            session.held_back_since.set(None);
-            return None;
-        } else if let Some(pause) = pause {
-            return Some(Holdback::Quota(pause));
-        }
-        let is_urgent = request.finished > 0 || entries.iter().any(ShareEntry::ends_the_wait);
-        let began = now();
-        let wait = if is_urgent {
-            Duration::ZERO
-        } else {
-            deadline.since(began)
-        };
-        demand.records_max = Box::pin(session.loans.claim(waiting, demand.records_max, wait)).await;
-        if demand.records_max == 0 || !may_go_on(call, session, request) {
+    let demand = match allowed(call, session, entries, request, (deadline, lock)).await {
+        Ok(demand) => demand,
+        Err(holdback) => {
             session.loans.lent(0, NOWHERE, lock);
-            return Some(Holdback::Member(began.elapsed()));
+            return holdback;
         }
-    }
+    };
     exchange(call, session, entries, demand).await;
-    let mut lent = entries
+    let lent = entries
         .iter()
         .filter(|entry| !entry.outcome.acquired.is_empty());
-    call.pay_shares(
-        session,
-        lent.clone().map(|entry| entry.outcome.bytes()).sum(),
+    let (first, records) = (
+        lent.clone().next(),
+        lent.clone().map(|entry| entry.outcome.count()).sum(),
     );
-    let records = lent.clone().map(|entry| entry.outcome.count()).sum();
-    session.loans.lent(
-        records,
-        lent.next().map_or(NOWHERE, |entry| entry.item.key),
-        lock,
-    );
+    session
+        .served_last
+        .update(|last| first.map(|entry| entry.key).or(last));
+    session
+        .loans
+        .lent(records, first.map_or(NOWHERE, |entry| entry.item.key), lock);
+    call.pay_shares(session, lent.map(|entry| entry.outcome.bytes()).sum())
+        .await;
     None
+}
+
+/// What the member may get now.
+///
+/// # Errors
+/// Why it gets nothing, or `None` if no record waits. Its acknowledgements are then applied.
+async fn allowed(
+    call: &Call,
+    session: &ShareSession,
+    entries: &mut [ShareEntry],
+    request: &ShareRequest,
+    (deadline, lock): (Instant, Duration),
+) -> Result<ShareDemand, Option<Holdback>> {
+    let (mut demand, has_quota) = (request.demand, call.fetch_bytes_max() < usize::MAX);
+    let (poll, brokers) = (demand.records_max, demand.brokers);
+    let must_claim = !demand.takes_turns && session.loans.must_claim(poll, brokers, lock);
+    if !must_claim && !has_quota {
+        return Ok(demand);
+    }
+    exchange(call, session, entries, ShareDemand::default()).await;
+    let waiting = entries
+        .iter()
+        .map(|entry| entry.outcome.waiting)
+        .fold(0, i64::saturating_add);
+    if waiting == 0 {
+        session.held_back_since.set(None);
+        return Err(None);
+    }
+    let check_quota = || {
+        call.share_quota_pause(session)
+            .map_or(Ok(()), |pause| Err(Some(Holdback::Quota(pause))))
+    };
+    check_quota()?;
+    let began = now();
+    if must_claim {
+        let is_urgent = request.finished > 0 || entries.iter().any(ShareEntry::ends_the_wait);
+        let wait = deadline.since(began) * u32::from(!is_urgent);
+        // Under a quota, brokers lend one after the other, so each sees what the last has spent.
+        let waiting = if has_quota { poll } else { waiting };
+        let granted = Box::pin(session.loans.claim(waiting, poll, wait)).await;
+        // Without the coordinator, each broker lends exactly its part.
+        demand.is_strict |= granted.is_none();
+        demand.records_max = granted.unwrap_or((poll / brokers).max(1));
+    }
+    if has_quota && demand.records_max > 0 {
+        call.learn_share_quota(session).await;
+        check_quota()?;
+    }
+    if demand.records_max == 0 || !may_go_on(call, session, request) {
+        return Err(Some(Holdback::Member(began.elapsed())));
+    }
+    Ok(demand)
 }
