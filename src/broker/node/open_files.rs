@@ -11,7 +11,7 @@ use crate::peers::CONTROL_SOCKETS;
 const LIMIT_MIN: usize = 256;
 /// Standard streams, locks, the metadata, the control thread, and the runtimes of services.
 const OF_THE_NODE: usize = 32;
-/// A core's ring, epoll sets, doorbell, timer and statistics, and a connection that it is just refusing.
+/// A core's ring, epoll sets, doorbell, timer and statistics, and a connection that it refuses.
 const OF_A_CORE: usize = 7;
 /// Besides its logs and tables, a lane has a manifest, a flush, a merge, and a file or directory
 /// that it prepares, syncs or deletes.

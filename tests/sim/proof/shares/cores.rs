@@ -254,7 +254,10 @@ fn a_byte_quota_holds_records_back_and_no_acknowledgement() {
             "one batch uses up the quota of all brokers"
         );
         let mut one = sessions.remove(0);
-        one.member.fetch.max_wait_ms = 2_000;
+        (
+            one.member.fetch.max_wait_ms,
+            one.member.fetch.share_acquire_mode,
+        ) = (2_000, 1);
         while began.elapsed() < 200 * SECOND {
             if let Some((first, _)) = one.take(10).await.first() {
                 let lent = now();
