@@ -5,6 +5,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -118,10 +119,8 @@ impl QuietPartitions {
         total.update(|total| total + names.len());
         let watching = async move {
             if !watches.is_dropped.get() {
-                let changed = either(
-                    watches.dropped.notified(),
-                    asks::await_records(&shard, items, 1),
-                );
+                let records = pin!(asks::await_records(&shard, items, 1));
+                let changed = either(watches.dropped.notified(), records);
                 // The next fetch reads them either way.
                 let _ = timeout(WATCH_MAX, changed).await;
             }

@@ -4,6 +4,7 @@ mod scope;
 mod wait;
 
 use std::cell::Cell;
+use std::pin::pin;
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
@@ -316,9 +317,13 @@ async fn read_enough(
         drop(outcomes);
         let _parked = Tally::new(call.parked(), wanted.len());
         let waiting = now();
-        let more = either(call.await_records(waits, missing), scope.woken());
-        // The result does not matter: the loop reads again either way.
-        let _ = timeout(left, either(more, crowded)).await;
+        {
+            // Each future that takes this one by value would have room for it twice.
+            let more = pin!(call.await_records(waits, missing));
+            let woken = pin!(either(more, scope.woken()));
+            // The result does not matter: the loop reads again either way.
+            let _ = timeout(left, either(woken, crowded)).await;
+        }
         let wait = waiting.elapsed();
         figures.wait_ns.record(nanos(wait));
         *idle += wait;
