@@ -15,6 +15,7 @@ use streambus_rules::partition::refusals::TopicRef;
 use streambus_shards::sync::{Notify, either};
 use streambus_shards::{Instant, now, spawn, timeout, yield_if_needed};
 
+use super::fetch_sessions::ReadPosition;
 use crate::shard::asks::AwaitItem;
 use crate::shard::{Shard, asks};
 
@@ -42,7 +43,7 @@ pub(crate) struct QuietPartitions {
 
 #[derive(Debug, Default)]
 struct Watches {
-    quiet: RefCell<FxHashMap<FetchedName, FetchedAt>>,
+    quiet: RefCell<FxHashMap<TopicRef, FxHashMap<i32, FetchedAt>>>,
     /// Those that have left `quiet` since the last look.
     woken: RefCell<Vec<FetchedName>>,
     has_woken: Notify,
@@ -69,7 +70,26 @@ impl QuietPartitions {
 
     /// Where a partition is watched, if it is.
     pub(crate) fn position(&self, name: &FetchedName) -> Option<FetchedAt> {
-        self.watches.quiet.borrow().get(name).copied()
+        self.watches
+            .quiet
+            .borrow()
+            .get(&name.0)?
+            .get(&name.1)
+            .copied()
+    }
+
+    /// Those of `named` that are not watched at their positions.
+    pub(crate) fn others(&self, named: &[ReadPosition]) -> Vec<ReadPosition> {
+        let (quiet, mut others) = (self.watches.quiet.borrow(), Vec::new());
+        for run in named.chunk_by(|one, other| one.topic == other.topic) {
+            let Some(watched) = quiet.get(&run[0].topic) else {
+                others.extend_from_slice(run);
+                continue;
+            };
+            let is_other = |one: &&ReadPosition| watched.get(&one.index) != Some(&one.at());
+            others.extend(run.iter().filter(is_other).cloned());
+        }
+        others
     }
 
     /// The partitions that may have changed since the last call.
@@ -93,7 +113,13 @@ impl QuietPartitions {
     ) {
         let mut by_owner = BTreeMap::<_, Vec<_>>::new();
         for (name, at, item) in partitions {
-            let before = self.watches.quiet.borrow_mut().insert(name.clone(), at);
+            let before = self
+                .watches
+                .quiet
+                .borrow_mut()
+                .entry(name.0.clone())
+                .or_default()
+                .insert(name.1, at);
             assert!(before.is_none(), "{name:?} is watched twice");
             let together = by_owner.entry(shard.owner(item.key)).or_default();
             together.push((name, item));
@@ -126,7 +152,9 @@ impl QuietPartitions {
             }
             total.update(|total| total - names.len());
             for name in names {
-                watches.quiet.borrow_mut().remove(&name);
+                if let Some(topic) = watches.quiet.borrow_mut().get_mut(&name.0) {
+                    topic.remove(&name.1);
+                }
                 watches.woken.borrow_mut().push(name);
             }
             watches.has_woken.notify_all();

@@ -1,5 +1,6 @@
 //! `Fetch`.
 
+mod named;
 mod scope;
 mod wait;
 
@@ -9,7 +10,7 @@ use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::{Offset, TopicId};
+use streambus_proto::ids::Offset;
 use streambus_proto::messages::Message;
 use streambus_proto::messages::fetch_request::FetchRequest;
 use streambus_proto::messages::fetch_response::{
@@ -37,8 +38,6 @@ use streambus_rules::partition::Isolation;
 use streambus_rules::partition::refusals::TopicRef;
 use wait::{PartitionRead, Readiness, judge};
 
-/// The first version that names topics by id.
-const TOPIC_IDS_FROM: i16 = 13;
 /// The first version that names the leader of a partition that is led elsewhere.
 const LEADERS_FROM: i16 = 16;
 
@@ -113,7 +112,7 @@ impl OwnedFetch {
                 _ => Isolation::ReadCommitted,
             },
         };
-        let session = session_request(request, call.version).await;
+        let session = named::session_request(request, call.version).await;
         OwnedFetch { asked, session }
     }
 }
@@ -193,68 +192,6 @@ async fn count_by_topic(call: &Call, wanted: &[ReadPosition], outcomes: &[ReadOu
             figures.sent(topic.id, outcome.bytes() as u64, records.unsigned_abs());
         }
         steps.next().await;
-    }
-}
-
-/// The partitions of a request, each once. If one is named twice, the last entry counts, as in
-/// Kafka.
-async fn session_request(request: &FetchRequest<'_>, version: i16) -> SessionRequest {
-    let by_id = version >= TOPIC_IDS_FROM;
-    let name = |name: &str, id: TopicId| {
-        if by_id {
-            TopicRef::Id(id)
-        } else {
-            TopicRef::Name(name.into())
-        }
-    };
-    let mut steps = Steps::default();
-    let mut wanted: Vec<ReadPosition> = Vec::new();
-    let mut places: FxHashMap<(TopicRef, i32), usize> = FxHashMap::default();
-    for topic in &request.topics {
-        steps.next().await;
-        let topic_ref = name(&topic.topic, topic.topic_id);
-        for partition in &topic.partitions {
-            steps.next().await;
-            let place = match wanted.as_slice() {
-                // Most requests name one partition and need no map.
-                [] => 0,
-                [first, ..] => {
-                    if places.is_empty() {
-                        places.insert((first.topic.clone(), first.index), 0);
-                    }
-                    let key = (topic_ref.clone(), partition.partition);
-                    *places.entry(key).or_insert(wanted.len())
-                }
-            };
-            let partition = ReadPosition {
-                topic: topic_ref.clone(),
-                index: partition.partition,
-                fetch_offset: partition.fetch_offset,
-                bytes_max: partition.partition_max_bytes,
-                current_leader_epoch: partition.current_leader_epoch,
-                last_fetched_epoch: partition.last_fetched_epoch,
-            };
-            match wanted.get_mut(place) {
-                Some(earlier) => *earlier = partition,
-                None => wanted.push(partition),
-            }
-        }
-    }
-    let mut forgotten = Vec::new();
-    for topic in &request.forgotten_topics_data {
-        steps.next().await;
-        let topic_ref = name(&topic.topic, topic.topic_id);
-        for index in &topic.partitions {
-            steps.next().await;
-            forgotten.push((topic_ref.clone(), index));
-        }
-    }
-    SessionRequest {
-        session_id: request.session_id,
-        epoch: request.session_epoch,
-        by_id,
-        wanted,
-        forgotten,
     }
 }
 

@@ -87,8 +87,9 @@ impl FetchScope {
     }
 
     fn select_named(&mut self) {
-        let is_read = |one: &&ReadPosition| !self.is_watched_at(one).unwrap_or(false);
-        self.plan.wanted = self.named.iter().filter(is_read).cloned().collect();
+        if let Some(quiet) = &self.quiet {
+            self.plan.wanted = quiet.others(&self.named);
+        }
     }
 
     /// Whether a partition's watch is for this position. `None` if it has none.
