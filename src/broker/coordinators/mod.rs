@@ -12,7 +12,7 @@
 //! | which core has a transaction, and how its markers are written | [`transactions`] |
 //! | how the state is read from the log | `load.rs` |
 //! | the lag of groups, and their number in each state | `lag.rs`, `census.rs` |
-//! | where a share group begins, and what its members get where | `share_starts.rs`, `share_members.rs` |
+//! | starts and loans of share groups | `share_starts.rs`, `share_members.rs` |
 //! | how many groups and consumers a tenant may have | `quotas.rs` |
 
 mod batches;

@@ -70,6 +70,8 @@ pub(crate) struct ShareSession {
     pub(super) partitions: RefCell<BTreeMap<NamedPartition, SharedPartition>>,
     /// The first partition of the last response with records. A fetch begins behind it.
     pub(super) served_last: Cell<Option<NamedPartition>>,
+    /// How many empty fetches may end at once, without a word with the coordinator.
+    pub(super) passes: Cell<u64>,
     /// The duration of locks, and the index of the image that it comes from.
     lock_ms: Cell<(i32, u64)>,
     pub(super) loans: SessionLoans,
@@ -191,6 +193,7 @@ impl ShareSessions {
             used: Cell::new(now()),
             partitions: RefCell::default(),
             served_last: Cell::new(None),
+            passes: Cell::new(0),
             quota_learnt: Cell::new(None),
             lock_ms: Cell::new((0, u64::MAX)),
         });

@@ -11,7 +11,7 @@ use std::time::Duration;
 use streambus_metadata::Refusal;
 use streambus_proto::error_code::ErrorCode;
 use streambus_shards::sync::either;
-use streambus_shards::{Instant, now, sleep, timeout};
+use streambus_shards::{Instant, now, rng_u64, sleep, timeout};
 
 use super::fetch::{PARKED_PARTITIONS_EACH, Tally, answer_bytes_max};
 use crate::kafka::access::{Operation, ResourceName};
@@ -34,6 +34,12 @@ const RESPONSE_BYTES_MAX: usize = 4 << 20;
 /// What it reserves until its size is known, which is after the commit of its acknowledgements.
 /// Most have a few hundred records. With the maximum, 50 members would take the room of a core.
 const RESERVED_BYTES: usize = 256 << 10;
+/// librdkafka goes from broker to broker. With more than this many, the questions to the
+/// coordinator are much of a job's wait.
+const SHORT_ROUND: i64 = 8;
+/// So a session whose member was sent on lets it pass fewer than this many times unasked. The
+/// number is random, so that some sessions of each round ask, and an idle member waits there.
+const PASSES: u64 = 12;
 
 /// One partition, from the request to the response.
 struct ShareEntry {
@@ -138,6 +144,10 @@ async fn acquire(
             || (holdback.is_some() && request.finished > 0)
             || entries.iter().any(ShareEntry::ends_the_wait);
         if is_over && may_lend {
+            return waited;
+        }
+        if may_lend && holdback.is_none() && session.passes.get() > 0 {
+            session.passes.update(|left| left - 1);
             return waited;
         }
         may_lend = true;
@@ -335,6 +345,9 @@ async fn wait(
             && demand.brokers > 1
             && call.await_backlog_elsewhere(session, *deadline).await
         {
+            if demand.brokers > SHORT_ROUND && !demand.is_strict {
+                session.passes.set(rng_u64() % PASSES);
+            }
             *deadline = now();
             return;
         }

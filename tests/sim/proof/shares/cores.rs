@@ -12,15 +12,19 @@ use crate::rig::{PARTITIONS, clustered, of_releases};
 
 /// Runs a scenario with each partition on a core of its own, and then on a node of its own.
 fn on_many_brokers(body: impl AsyncFnOnce(Rc<Rig>) + Copy + 'static) {
-    let nodes = |world: &World| {
+    on_cores(8, body);
+    clustered(0, 3, move |rig| from_the_start(rig, body));
+}
+
+fn on_cores(cores: usize, body: impl AsyncFnOnce(Rc<Rig>) + Copy + 'static) {
+    let nodes = move |world: &World| {
         let node = Node::new(world, small_config, 0);
-        node.configure(|config| config.node.cores = 8);
+        node.configure(move |config| config.node.cores = cores);
         vec![node]
     };
     run_rig(0, nodes, 1, Vec::new(), move |rig| {
         from_the_start(rig, body)
     });
-    clustered(0, 3, move |rig| from_the_start(rig, body));
 }
 
 impl Rig {
@@ -33,6 +37,18 @@ impl Rig {
             all.push(Worker { member, partition });
         }
         all
+    }
+
+    async fn librdkafka_worker(&self) -> Worker {
+        let mut one = self.worker("one").await;
+        let config = ClientConfig {
+            is_librdkafka: true,
+            ..ClientConfig::default()
+        };
+        one.member.client = Client::new(vec![self.node.bootstrap(CORE_PORT)], config);
+        one.member.fetch.share_acquire_mode = 0;
+        one.member.fetch.max_wait_ms = 4_000;
+        one
     }
 
     async fn fill(&self, batches: usize) {
@@ -130,31 +146,48 @@ impl Worker {
     }
 }
 
+/// Asks one broker after the other until it has a record. Returns the number of empty responses.
+async fn go_round(one: &mut Worker) -> i32 {
+    let mut empty = 0;
+    while one.take(9).await.is_empty() {
+        (one.partition, empty) = ((one.partition + 1) % PARTITIONS, empty + 1);
+    }
+    empty
+}
+
+async fn put_later(rig: Rc<Rig>, partition: i32) -> streambus_shards::Instant {
+    sleep(3 * SECOND).await;
+    rig.put(partition, [1]).await;
+    now()
+}
+
+#[test]
+fn a_member_passes_many_brokers_at_once_and_still_comes_to_rest() {
+    on_cores(12, async |rig| {
+        let (mut one, mut rounds) = (rig.librdkafka_worker().await, Vec::new());
+        for job in 0..18 {
+            one.member.heartbeat(0).await.unwrap();
+            let written = spawn(put_later(Rc::clone(&rig), job * 2 % PARTITIONS));
+            rounds.push(go_round(&mut one).await / PARTITIONS);
+            assert!(written.await.elapsed() < SECOND / 10);
+            let offset = i64::from(job / PARTITIONS);
+            assert_eq!(one.says(offset..offset + 1, ACCEPT).await, DONE);
+        }
+        assert!(
+            (1..=12).contains(rounds.iter().max().unwrap()),
+            "{rounds:?}"
+        );
+    });
+}
+
 #[test]
 fn a_job_at_any_broker_ends_the_wait_of_a_member_that_asks_them_in_turn() {
     on_many_brokers(async |rig| {
-        let mut one = rig.worker("one").await;
-        let config = ClientConfig {
-            is_librdkafka: true,
-            ..ClientConfig::default()
-        };
-        one.member.client = Client::new(vec![rig.node.bootstrap(CORE_PORT)], config);
-        (
-            one.member.fetch.share_acquire_mode,
-            one.member.fetch.max_wait_ms,
-        ) = (0, 4_000);
+        let mut one = rig.librdkafka_worker().await;
         for (busy, offset) in [(2, 0), (2, 1), (1, 0)] {
-            let shared = Rc::clone(&rig);
-            let written = spawn(async move {
-                sleep(3 * SECOND).await;
-                shared.put(busy, [1]).await;
-                now()
-            });
-            let mut empty = 0;
+            let written = spawn(put_later(Rc::clone(&rig), busy));
             one.partition = 0;
-            while one.take(9).await.is_empty() {
-                (one.partition, empty) = ((one.partition + 1) % PARTITIONS, empty + 1);
-            }
+            let empty = go_round(&mut one).await;
             assert!(written.await.elapsed() < SECOND / 10);
             assert_eq!(
                 (empty, one.says(offset..offset + 1, ACCEPT).await),
