@@ -71,7 +71,7 @@ fn connect_within(
             "{bootstrap} speaks TLS, or is no Kafka broker; for TLS, give a --profile: see `streambus profile create --help`"
         )),
         ClientError::Transport(TransportError::Closed) | ClientError::Protocol(_) => CliError::Refused(format!(
-            "{error}; if {bootstrap} needs {lacks}, give a --profile with that: see `streambus profile create --help`; a broker also closes the connections of a tenant that is suspended or does not exist, or is at its quota of connections"
+            "{error}; if {bootstrap} needs {lacks}, give a --profile with that: see `streambus profile create --help`; a broker also closes the connections of a tenant that is suspended or does not exist, or is at its quota of connections; a node at its own limit of connections or open files says so in its log"
         )),
         error => error.into(),
     })

@@ -33,6 +33,8 @@ pub struct ConnectionLimits {
     /// The sockets of clients, and those of the whole node. Services of this node need none.
     sockets: Arc<SocketBudget>,
     node_sockets: OnceLock<Arc<SocketBudget>>,
+    /// Those that other nodes never get, so that an operator can still connect.
+    reserved: Arc<SocketBudget>,
 }
 
 impl ConnectionLimits {
@@ -45,12 +47,15 @@ impl ConnectionLimits {
             per_address_max,
             sockets: Arc::default(),
             node_sockets: OnceLock::new(),
+            reserved: Arc::default(),
         })
     }
 
-    /// Gives clients at most this many of the node's sockets. Call this before the first connects.
-    pub fn limit_sockets(&self, most: usize, of_node: &Arc<SocketBudget>) {
+    /// Gives clients at most this many sockets: the reserved ones, and then the node's. Call this
+    /// before the first connects.
+    pub fn limit_sockets(&self, most: usize, reserved: usize, of_node: &Arc<SocketBudget>) {
         self.sockets.limit(most);
+        self.reserved.limit(reserved);
         self.node_sockets.get_or_init(|| Arc::clone(of_node));
     }
 
@@ -60,10 +65,8 @@ impl ConnectionLimits {
     /// As [`ConnectionLimits::admit`].
     pub fn admit_socket(&self) -> Result<[SocketPermit; 2], ConnectionRefusal> {
         let of_node = self.node_sockets.get_or_init(Arc::default);
-        let taken = self
-            .sockets
-            .take(0)
-            .and_then(|own| Ok([own, of_node.take(0)?]));
+        let any = || self.reserved.take(0).or_else(|_| of_node.take(0));
+        let taken = self.sockets.take(0).and_then(|own| Ok([own, any()?]));
         taken.map_err(|error| {
             tracing::warn!(%error, "a connection was refused");
             ConnectionRefusal::Node
@@ -137,6 +140,18 @@ fn slot_of(address: IpAddr) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn other_nodes_cannot_take_the_last_sockets_of_clients() {
+        let (limits, of_node) = (ConnectionLimits::new(9, 9), Arc::<SocketBudget>::default());
+        of_node.limit(1);
+        limits.limit_sockets(2, 1, &of_node);
+        let link = of_node.take(0).unwrap();
+        let _first = limits.admit_socket().unwrap();
+        assert!(limits.admit_socket().is_err());
+        drop(link);
+        assert!(limits.admit_socket().is_ok());
+    }
 
     #[test]
     fn both_limits_hold_and_places_come_back() {

@@ -32,6 +32,10 @@ pub(super) struct SocketRoom {
     pub(super) all: usize,
     /// Clients leave the rest to other nodes, which may also use what clients do not.
     pub(super) clients: usize,
+    /// But not these: enough for two clients.
+    pub(super) reserved: usize,
+    /// What other nodes may need.
+    pub(super) links: usize,
 }
 
 /// Refuses a limit before anything is written. A new node gets a lane for each core.
@@ -66,7 +70,8 @@ pub(super) fn divide(
             storage.wal_files_max = FEW_LOG_FILES;
         }
     }
-    let needed = LIMIT_MIN.max(taken(config) + 2 * (cores + 2));
+    let two_clients = 2 * (cores + 2);
+    let needed = LIMIT_MIN.max(taken(config) + two_clients);
     if limit < needed {
         return Err(NodeError::Machine(format!(
             "this process may open only {limit} files, and a node with {cores} cores and {lanes} lanes needs at least {needed}; raise the limit with `ulimit -n 65536` or LimitNOFILE=65536"
@@ -78,9 +83,12 @@ pub(super) fn divide(
         .address
         .as_ref()
         .map_or(0, |_| LINKS_OF_A_PAIR * cores.max(4).pow(2));
+    let clients = all - links.min(all / 2);
     Ok(SocketRoom {
         all,
-        clients: all - links.min(all / 2),
+        clients,
+        reserved: two_clients.min(clients),
+        links,
     })
 }
 

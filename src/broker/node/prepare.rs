@@ -255,8 +255,15 @@ fn limit_connections(
         return Ok(connections);
     };
     let room = super::open_files::divide(config, size, open_files)?;
-    around.sockets.limit(room.all);
-    connections.limit_sockets(room.clients, &around.sockets);
+    around.sockets.limit(room.all - room.reserved);
+    connections.limit_sockets(room.clients, room.reserved, &around.sockets);
+    if room.all - room.reserved < room.links {
+        tracing::warn!(
+            open_files,
+            links_max = room.links,
+            "replication may stall, because the process may not open a socket for each link to the cores of other nodes; raise the limit with `ulimit -n` or LimitNOFILE"
+        );
+    }
     if room.clients < config.limits.connections_max {
         tracing::warn!(
             open_files,
