@@ -85,6 +85,7 @@ pub(crate) fn cut_out(shard: &Rc<Shard>, Holes { path, mut first }: Holes) {
     }
     let shard = Rc::clone(shard);
     let removing = async move {
+        remove_unfinished(&path).await;
         let mut written = first.len();
         while written > 0 {
             sleep(LOOK_EVERY).await;
@@ -105,8 +106,18 @@ pub(crate) fn cut_out(shard: &Rc<Shard>, Holes { path, mut first }: Holes) {
                 }
             }
         }
+        remove_unfinished(&path).await;
     };
     spawn_in(Queue::Background, removing).detach();
+}
+
+/// A crash or a failed write leaves half a list, and no later one may replace it.
+async fn remove_unfinished(path: &Path) {
+    let unfinished = path.with_extension("new");
+    if disk::exists(&unfinished) {
+        // The next start tries again.
+        let _ = disk::remove_file(&unfinished).await;
+    }
 }
 
 fn encode(first: &BTreeMap<PartitionKey, Offset>) -> Vec<u8> {
