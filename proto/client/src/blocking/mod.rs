@@ -303,6 +303,7 @@ impl Client {
             partition: &TopicPartition, expected_end: Offset, log_start: Option<Offset>,
             batches: &[u8]
         ) -> Result<MirrorPosition, ClientError>;
+        wait fn trim_mirror(partition: &TopicPartition, before: Offset) -> Result<(), ClientError>;
         wait fn mirror_position(partition: &TopicPartition) -> Result<MirrorPosition, ClientError>;
         wait fn abort_in_partition(open: &OpenTransaction) -> Result<(), ClientError>;
         wait fn gather_groups() -> Result<Gathered<Vec<ListedGroup>>, ClientError>;

@@ -208,6 +208,26 @@ impl AsyncClient {
             .await)
     }
 
+    /// Removes the records of a mirror before an offset, also if the topic is compacted.
+    ///
+    /// # Errors
+    /// As [`AsyncClient::delete_records`].
+    pub async fn trim_mirror(
+        &mut self,
+        partition: &TopicPartition,
+        before: Offset,
+    ) -> Result<(), ClientError> {
+        let refused = match self.delete_records(partition, before).await {
+            Err(error) if error.code() == Some(ErrorCode::PolicyViolation) => error,
+            deleted => return deleted.map(drop),
+        };
+        let position = patiently!(self, |client| client
+            .append_once(partition, None, Some(before), &[])
+            .await)?;
+        // A node of release 0.3 only tells its position.
+        (position.log_start >= before).then_some(()).ok_or(refused)
+    }
+
     /// The most bytes of batches that fit one request. A broker closes the connection of a larger
     /// one, and says nothing. Nodes are taken to have the same limit.
     ///

@@ -18,8 +18,8 @@ use streambus_shards::{Buf, Instant};
 use streambus_storage::{AppendError, Lane, PartitionKey};
 use streambus_telemetry::CoreMetrics;
 
-use super::owners::{AboutPartition, CORE_ENDED};
-use super::{AppendRefusal, Ask};
+use super::owners::{AboutPartition, CORE_ENDED, Question};
+use super::{AppendRefusal, Ask, DeleteRecords};
 use crate::control::Submit;
 use crate::error;
 use crate::shard::append::{Appender, Goal};
@@ -44,7 +44,8 @@ pub struct MirroredBatches {
     pub key: PartitionKey,
     /// Where its log must end. `None` only asks for its position.
     pub expected_end: Option<Offset>,
-    /// Where an empty log begins from now on, unless the first batch begins earlier.
+    /// Where an empty log begins from now on, unless the first batch begins earlier. Without an
+    /// expected end, the records before it are deleted.
     pub log_start: Option<Offset>,
     /// Whole batches.
     pub records: Buf,
@@ -111,6 +112,10 @@ impl Ask for AppendMirrored {
                 Ok(goal) if item.deadline.is_some() => shard.writers.mirrors.committed(goal).await,
                 other => other.map(drop),
             };
+            let result = match result {
+                Ok(()) => trim(&shard, item).await,
+                refused => refused,
+            };
             let led = shard.partitions.led(item.key);
             outcomes.push(match led.map(|led| position(&led, item.key)) {
                 None => (result.and(Err(ErrorCode::NotLeaderOrFollower.into())), None),
@@ -120,6 +125,27 @@ impl Ask for AppendMirrored {
         }
         outcomes
     }
+}
+
+/// Moves a mirror's log start to that of its source, if the request asks for that. `DeleteRecords`
+/// refuses a compacted topic, but the source may have had another policy when it lost its front.
+async fn trim(shard: &Rc<Shard>, item: &MirroredBatches) -> Result<(), AppendRefusal> {
+    let (None, Some(start), Some(deadline)) = (item.expected_end, item.log_start, item.deadline)
+    else {
+        return Ok(());
+    };
+    let (key, before) = (item.key, start.0);
+    let state = shard.partitions.led(key).map(|led| led.mirror.state);
+    if state.is_some_and(|state| !state.is_mirror()) {
+        return Err(ErrorCode::PolicyViolation.into());
+    }
+    let deletion = DeleteRecords {
+        key,
+        before,
+        deadline,
+    };
+    deletion.answer(shard).await?;
+    Ok(())
 }
 
 /// What the controller must prepare before some batches are appended.
