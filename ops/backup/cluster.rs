@@ -10,6 +10,7 @@ pub(crate) mod tenants;
 use std::time::Duration;
 
 use streambus_client::blocking::Client;
+use streambus_client::error::ClientError;
 use streambus_proto::recovery::InternalTopic;
 use streambus_proto::tenant::{ALL_TENANTS_CLIENT, joined, split};
 
@@ -41,6 +42,11 @@ pub(crate) fn connect_as(
     let mut client = connector.connect(client_id)?;
     client.set_patience(PATIENCE);
     Ok(client)
+}
+
+/// Whether the cluster has refused something, and would do so again.
+pub(crate) fn is_final(error: &ClientError) -> bool {
+    matches!(error, ClientError::Refused { .. }) && !error.may_pass()
 }
 
 /// The tenant in the name of a topic or a user. `None` for the default tenant.

@@ -237,7 +237,8 @@ impl Copier {
 
     fn push(&mut self, batch: &BatchView<'_>, bounds: Bounds) {
         if self.has_gap(batch) {
-            // The records that have replaced the missing ones may lie beyond the goal.
+            // The records that have replaced the missing ones may lie beyond the goal. The other
+            // partitions then follow to a later cut.
             self.goal = bounds.high_watermark;
         }
         let found = mark(batch);

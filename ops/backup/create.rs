@@ -1,6 +1,7 @@
 //! Backs up a running cluster.
 
 mod copies;
+mod cut;
 mod queries;
 mod survey;
 
@@ -9,6 +10,7 @@ use regex::Regex;
 use crate::clock::{id_prefix, now_ms};
 use crate::cluster::{connect, holds_schemas};
 use crate::create::copies::{Copies, CopyContext};
+use crate::create::cut::CutSearch;
 use crate::lease::{Holder, Lease};
 use crate::manifest::{Manifest, SavedTenant, SavedTopic, Summary};
 use crate::notes::{Notes, Omission, Warning, summarized};
@@ -109,12 +111,7 @@ pub fn create(
         } else {
             repository.inventory()?
         };
-        let previous = request.previous(
-            repository,
-            (&ids, &inventory),
-            &survey.cluster_id,
-            &mut notes,
-        );
+        let previous = request.previous(repository, (&ids, &inventory), &survey, &mut notes);
         let context = CopyContext {
             repository,
             connector,
@@ -126,10 +123,13 @@ pub fn create(
         let mut copies = Copies::new(context, &survey.contents.topics, previous.as_ref())?;
         let (mut queries, outputs) =
             queries::copy_outputs(&mut client, &mut copies, &survey.queries)?;
+        let search = CutSearch {
+            connector,
+            pattern: request.topics.as_ref(),
+            outputs,
+        };
+        search.copy(&mut client, &mut survey, &mut copies, &mut notes)?;
         // The schemas come last, so that each record has its schema.
-        copies.advance(&mut client, |topic| {
-            !outputs.contains(topic) && !holds_schemas(topic)
-        })?;
         copies.advance(&mut client, holds_schemas)?;
         queries::check_topics(&mut queries, &survey.queries, &copies, &mut notes);
         survey.contents.queries = queries;
@@ -139,13 +139,8 @@ pub fn create(
             lease.renew()?;
             lease.await_prunes(&mut notes)?;
             let inventory = repository.inventory()?;
-            if !manifest
-                .contents
-                .topics
-                .iter()
-                .flat_map(SavedTopic::chunks)
-                .all(|chunk| inventory.has(chunk))
-            {
+            let mut chunks = manifest.contents.topics.iter().flat_map(SavedTopic::chunks);
+            if !chunks.all(|chunk| inventory.has(chunk)) {
                 return Err(BackupError::LeaseLost);
             }
         }
@@ -173,7 +168,7 @@ impl CreateRequest {
         &self,
         repository: &Repository,
         (ids, inventory): (&[String], &Inventory),
-        cluster_id: &str,
+        survey: &Survey,
         notes: &mut Notes<'_>,
     ) -> Option<Manifest> {
         if self.full {
@@ -188,7 +183,7 @@ impl CreateRequest {
         {
             match repository.summary(id) {
                 Err(error) => notes.warn(Warning::UnreadableBackup(error)),
-                Ok(summary) if summary.cluster_id != cluster_id => {
+                Ok(summary) if summary.cluster_id != survey.cluster_id => {
                     other_cluster = Some(summary.cluster_id);
                 }
                 Ok(summary)
@@ -212,6 +207,12 @@ impl CreateRequest {
                 .map_err(|error| notes.warn(Warning::UnreadableBackup(error)))
         });
         let mut previous = read?.ok()?;
+        let recreated = survey.contents.recreated_since(&previous.contents);
+        let names: Vec<_> = recreated.map(|topic| topic.name.clone()).collect();
+        notes.warn_of_all(&names, |topics| Warning::Recreated {
+            id: previous.summary.id.clone(),
+            topics,
+        });
         for topic in &mut previous.contents.topics {
             if !topic.chunks().all(|chunk| inventory.has(chunk)) {
                 notes.warn(Warning::FilesMissing {

@@ -54,6 +54,26 @@ pub enum BackupError {
         /// The id.
         id: String,
     },
+    /// The place has no backup of this cluster.
+    #[error("{place} has no such backup of cluster {cluster:?}")]
+    UnknownCluster {
+        /// The place.
+        place: String,
+        /// The cluster's id.
+        cluster: String,
+    },
+    /// The newest backup may be of a cluster that has started empty in the place of another.
+    #[error("the newest backup is of cluster {newest}, and lacks records of {} that backup {id} of cluster {other} has; nothing was restored", some_of(.topics))]
+    SeveralClusters {
+        /// The cluster of the newest backup.
+        newest: String,
+        /// The other cluster.
+        other: String,
+        /// Its last backup.
+        id: String,
+        /// The topics.
+        topics: Vec<String>,
+    },
     /// No backup has all of the chosen topics.
     #[error("no {}backup in {place} has {}", if *.is_by_id { "such " } else { "" }, some_of(.topics))]
     UnknownTopics {
@@ -104,6 +124,9 @@ pub enum BackupError {
     /// These topics lack files.
     #[error("files of {} are missing or damaged, and nothing was restored", some_of(.0))]
     FilesMissing(Vec<String>),
+    /// One topic lacks files.
+    #[error("files of it are missing or damaged")]
+    LacksFiles,
     /// A restored partition does not end where its backup does.
     #[error("{partition} ends at offset {found} instead of {expected}; delete the topic")]
     WrongEnd {

@@ -7,6 +7,7 @@
 //! | how a backup resumes, and keeps a prune away | `lease` |
 //! | what a result says besides | `notes`, `error` |
 //! | the format | `manifest`, and `repository` for the names of files |
+//! | where the partitions of a backup end | `create::cut` |
 //! | what an incremental backup keeps | `copier` |
 //! | the requests to the cluster | `cluster` |
 //! | the folder and the bucket | `store` |

@@ -235,6 +235,22 @@ impl Contents {
         }
     }
 
+    pub(crate) fn topics_by_name(&self) -> BTreeMap<&str, &SavedTopic> {
+        self.topics.iter().map(|one| (&*one.name, one)).collect()
+    }
+
+    /// The topics with records in an earlier backup whose names other topics have here.
+    pub(crate) fn recreated_since<'a>(
+        &'a self,
+        earlier: &'a Contents,
+    ) -> impl Iterator<Item = &'a SavedTopic> {
+        let now = self.topics_by_name();
+        earlier.topics.iter().filter(move |then| {
+            then.chunks().next().is_some()
+                && now.get(&*then.name).is_some_and(|it| it.id != then.id)
+        })
+    }
+
     pub(crate) fn forget_leader_epochs(&mut self) {
         let of_tenants = self.tenants.iter_mut().flat_map(|one| &mut one.groups);
         for one in of_tenants

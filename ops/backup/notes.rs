@@ -80,6 +80,37 @@ pub enum Warning {
         /// The topics.
         topics: Vec<String>,
     },
+    /// Other topics have taken these names.
+    #[error("created anew since backup {id}, which has the earlier records: {}", some_of(.topics))]
+    Recreated {
+        /// The earlier backup.
+        id: String,
+        /// The topics.
+        topics: Vec<String>,
+    },
+    /// The cluster does not take a setting that decides about no record.
+    #[error("a setting is left out: {0}")]
+    SettingLeftOut(ClientError),
+    /// Records from before the time to restore to come after a later one.
+    #[error("{partition} ends at offset {end}, which has a later timestamp; that leaves out at least {} with earlier timestamps", count(*.records, "record"))]
+    Disordered {
+        /// The partition.
+        partition: TopicPartition,
+        /// Its first late record.
+        end: i64,
+        /// The records after it that are not late.
+        records: u64,
+    },
+    /// A producer's clock was wrong.
+    #[error(
+        "offset {offset} of {partition} has a timestamp in the future of the backup; it is restored, because earlier timestamps follow"
+    )]
+    FutureTimestamp {
+        /// The partition.
+        partition: TopicPartition,
+        /// The first such record.
+        offset: i64,
+    },
     /// A prune holds the lease in this file.
     #[error(
         "waiting for the prune that holds {0}; if that was killed, this takes up to 15 minutes"
@@ -174,12 +205,14 @@ pub enum Warning {
     #[error("records of {} are older than retention.ms, so the cluster will soon remove them", some_of(.0))]
     Expired(Vec<String>),
     /// Transactions were open where a topic's backup ends.
-    #[error("aborted {} at the ends of the partitions of {topic}; other partitions may have them as committed", count(*.transactions, "open transaction"))]
+    #[error("aborted {} at the ends of the partitions of {topic}; other partitions may have them as committed: {}", count(*.transactions, "open transaction"), some_of(.places))]
     Aborted {
         /// The topic.
         topic: String,
         /// How many.
         transactions: u64,
+        /// Their producers and partitions.
+        places: Vec<String>,
     },
 }
 
@@ -191,6 +224,19 @@ pub enum Omission {
         "the users are not in the backup, because this broker does not hand out their credentials"
     )]
     Users,
+    /// All quotas of clients.
+    #[error("the quotas of clients are not in the backup, because this broker does not list them")]
+    Quotas,
+    /// An instant between commits.
+    #[error(
+        "transactions kept committing, so the backup may have the last one of a producer in only some partitions, and groups may repeat it"
+    )]
+    BusyCut,
+    /// The state of this topic at the instant at which the others end.
+    #[error(
+        "topic {0} ends later than the other topics, because compaction or retention kept overtaking the backup; positions that it holds may be ahead of their records"
+    )]
+    BeyondCut(String),
     /// All stored queries, on request or before cluster version 3.
     #[error(
         "stored queries are not in the backup, which needs cluster version 3 and no --no-queries; create them again after a restore"
@@ -261,7 +307,7 @@ pub enum RestoreFailure {
         /// The refusal, which names it.
         cause: ClientError,
     },
-    /// The cluster refuses what a topic had inherited from the other one.
+    /// The cluster refuses a setting that decides which records a topic takes and keeps.
     #[error("a topic has this cluster's defaults instead of those in the backup: {0}")]
     Defaults(ClientError),
     /// The service has refused a query.
@@ -271,6 +317,14 @@ pub enum RestoreFailure {
         name: String,
         /// The refusal.
         cause: streambus_streams::QueryError,
+    },
+    /// The cluster does not create a topic, or files of the topic are missing.
+    #[error("topic {topic} is not restored: {cause}")]
+    Uncreated {
+        /// Its name in the cluster.
+        topic: String,
+        /// Why not.
+        cause: BackupError,
     },
     /// A file of a topic is bad, or the cluster does not take one of its batches.
     #[error("topic {topic} is incomplete and read-only: {cause}")]

@@ -8,13 +8,16 @@ use serde::Serialize;
 use crate::clock::now_ms;
 use crate::digest::is_sha256;
 use crate::lease::{Holder, LEASES, Lease};
-use crate::manifest::SavedTopic;
+use crate::manifest::{Manifest, SavedTopic};
+use crate::notes::some_of;
 use crate::repository::{CHUNKS, Repository};
 use crate::{BackupError, Parallelism, lease, workers};
 
 /// What to keep. A backup stays if either rule keeps it.
 #[derive(Debug, Clone)]
 pub struct PruneRequest {
+    /// Only backups of the cluster with this id are removed.
+    pub cluster: Option<String>,
     /// How many whole backups stay of each cluster and pattern. The newest always does.
     pub keep_last: usize,
     /// Younger backups stay.
@@ -40,6 +43,8 @@ pub struct PruneReport {
     pub deferred_bytes: u64,
     /// The leases of running backups. While there is one, no chunk is deleted.
     pub running: Vec<String>,
+    /// What the user should know about the backups that go and stay.
+    pub notes: Vec<String>,
 }
 
 /// Prunes a repository. It needs no cluster.
@@ -125,13 +130,24 @@ impl PruneRequest {
         let (ids, inventory) = (repository.ids()?, repository.inventory()?);
         let (mut whole, mut needed) = (BTreeMap::new(), BTreeSet::new());
         let unreadable = |error| BackupError::Unprunable(Box::new(error));
-        for id in ids.into_iter().rev() {
-            let summary = repository.summary(&id).map_err(unreadable)?;
+        let summaries = ids
+            .iter()
+            .map(|id| repository.summary(id).map_err(unreadable));
+        let summaries = summaries.collect::<Result<Vec<_>, _>>()?;
+        if let Some(cluster) = &self.cluster {
+            repository.require_cluster(summaries.iter(), cluster)?;
+        }
+        let mut kept = KeptTopics::default();
+        for (id, summary) in ids.into_iter().zip(&summaries).rev() {
             let newer: &mut usize = whole
-                .entry((summary.cluster_id, summary.pattern))
+                .entry((&summary.cluster_id, &summary.pattern))
                 .or_default();
             if *newer >= self.keep_last.max(1)
                 && !is_within(now_ms() - summary.started_ms, self.keep_within)
+                && self
+                    .cluster
+                    .as_ref()
+                    .is_none_or(|id| *id == summary.cluster_id)
             {
                 report.removed.push(id);
                 continue;
@@ -142,8 +158,53 @@ impl PruneRequest {
                 !manifest.summary.is_partial() && chunks().all(|chunk| inventory.has(chunk)),
             );
             needed.extend(chunks().map(|chunk| chunk.sha256.clone()));
+            kept.add(manifest);
             report.kept.push(id);
         }
+        let clusters: BTreeSet<_> = summaries.iter().map(|one| one.cluster_id.clone()).collect();
+        if clusters.len() > 1 && self.cluster.is_none() {
+            let clusters = some_of(&Vec::from_iter(clusters));
+            report.notes.push(format!(
+                "the backups are of the clusters {clusters}; each keeps its own"
+            ));
+        }
+        for removed in report
+            .removed
+            .iter()
+            .filter_map(|id| repository.manifest(id).ok())
+        {
+            report.notes.extend(kept.losses(&removed));
+        }
         Ok(needed)
+    }
+}
+
+/// The ids of the topics in the backups that stay, by cluster and name.
+#[derive(Default)]
+struct KeptTopics(BTreeMap<(String, String), BTreeSet<String>>);
+
+impl KeptTopics {
+    fn add(&mut self, Manifest { summary, contents }: Manifest) {
+        for topic in contents.topics {
+            let ids = self.0.entry((summary.cluster_id.clone(), topic.name));
+            ids.or_default().insert(topic.id);
+        }
+    }
+
+    /// A note for each topic that only seems to stay, because another one has its name.
+    fn losses(&mut self, Manifest { summary, contents }: &Manifest) -> Vec<String> {
+        let lost = contents.topics.iter().filter(|topic| {
+            let ids = self
+                .0
+                .get_mut(&(summary.cluster_id.clone(), topic.name.clone()));
+            topic.chunks().next().is_some() && ids.is_some_and(|ids| ids.insert(topic.id.clone()))
+        });
+        lost.map(|topic| {
+            format!(
+                "topic {} was created anew, and its earlier records go with backup {}",
+                topic.name, summary.id
+            )
+        })
+        .collect()
     }
 }

@@ -89,6 +89,21 @@ impl Repository {
         Ok(ids)
     }
 
+    /// Fails unless one of these backups is of the cluster.
+    pub(crate) fn require_cluster<'s>(
+        &self,
+        mut backups: impl Iterator<Item = &'s Summary>,
+        cluster: &str,
+    ) -> Result<(), BackupError> {
+        if backups.any(|one| one.cluster_id == cluster) {
+            return Ok(());
+        }
+        Err(BackupError::UnknownCluster {
+            place: self.place.clone(),
+            cluster: cluster.to_owned(),
+        })
+    }
+
     pub(crate) fn summary(&self, id: &str) -> Result<Summary, BackupError> {
         self.read(&manifest_name(id), HEAD_BYTES_MAX, Summary::decode)
     }

@@ -7,7 +7,9 @@
 //! A restore only adds. It replaces no topic, user, setting or committed offset.
 
 mod conflicts;
+mod creation;
 mod cut;
+mod lineage;
 mod plan;
 mod request;
 mod rewind;
@@ -17,7 +19,8 @@ mod topics;
 use std::collections::BTreeMap;
 
 use streambus_client::blocking::{Client, ConfigOwner};
-use streambus_client::error::ClientError;
+use streambus_client::error::{ClientError, Refusal};
+use streambus_settings::table::changeable_broker;
 use streambus_streams::{QueryError, RefusalKind, recovery};
 
 use crate::cluster::groups::TopicNames;
@@ -148,18 +151,18 @@ impl Restore<'_> {
     ) -> Result<(), BackupError> {
         // First, because they are the defaults of the topics.
         if self.has(Part::Settings) {
-            tally.count(
-                Part::Settings,
-                settings::add(client, ConfigOwner::Cluster, "", &contents.settings),
-            )?;
+            let added = add_cluster_settings(client, contents, &mut tally.notes);
+            tally.count(Part::Settings, added)?;
         }
         // An error ends the restore: without its tenant, a user would belong to the default one.
         if self.request.topics.is_empty() {
             tally.tenants = tenants::add(client, &contents.tenants)?;
         }
         for target in targets.iter_mut() {
-            if self.waits_for_tenant(target) {
-                self.validate(client, target, &mut tally.notes)?;
+            if self.waits_for_tenant(target)
+                && let Some(cause) = self.validate(client, target, &mut tally.notes)?
+            {
+                target.refuse(cause, &mut tally.notes);
             }
         }
         if self.has(Part::Users) {
@@ -375,6 +378,7 @@ impl Restore<'_> {
             target.is_filled(),
         ) {
             (true, ..) => TopicState::RestoredEarlier,
+            _ if target.is_refused => TopicState::Refused,
             (_, true, _) => TopicState::Planned,
             (.., true) => TopicState::Restored,
             _ => TopicState::Incomplete,
@@ -389,34 +393,47 @@ impl Restore<'_> {
     }
 }
 
-/// A setting that this cluster refuses does not cost the group its others.
+fn add_cluster_settings(
+    client: &mut Client,
+    contents: &Contents,
+    notes: &mut Notes<'_>,
+) -> Result<usize, ClientError> {
+    let refused = |name: &str, refusal: Refusal| {
+        let (part, cause) = (Part::Settings, refusal.of(format!("{name} of the cluster")));
+        // Kafka has settings that mean nothing here.
+        if changeable_broker(name).is_err() {
+            notes.warn(Warning::SettingLeftOut(cause));
+        } else {
+            notes.fail(RestoreFailure::Refused { part, cause });
+        }
+    };
+    settings::add(
+        client,
+        (ConfigOwner::Cluster, ""),
+        &contents.settings,
+        refused,
+    )
+}
+
 fn add_group_settings(
     client: &mut Client,
     tenant: Option<&str>,
     group: &SavedGroup,
     notes: &mut Notes<'_>,
 ) -> Result<usize, ClientError> {
-    match settings::add(client, ConfigOwner::Group, &group.id, &group.settings) {
-        Err(ClientError::Refused { .. }) => {}
-        added => return added,
-    }
-    let mut added = 0;
-    for (name, value) in &group.settings {
-        match settings::add(
-            client,
-            ConfigOwner::Group,
-            &group.id,
-            &[(name.clone(), value.clone())].into(),
-        ) {
-            Err(ClientError::Refused { refusal, .. }) => notes.fail(RestoreFailure::Refused {
-                part: Part::Groups,
-                cause: refusal.of(format!(
-                    "{name} of group {:?}",
-                    group_name(tenant, &group.id)
-                )),
-            }),
-            one => added += one?,
-        }
-    }
-    Ok(added)
+    let refused = |name: &str, refusal: Refusal| {
+        notes.fail(RestoreFailure::Refused {
+            part: Part::Groups,
+            cause: refusal.of(format!(
+                "{name} of group {:?}",
+                group_name(tenant, &group.id)
+            )),
+        });
+    };
+    settings::add(
+        client,
+        (ConfigOwner::Group, &group.id),
+        &group.settings,
+        refused,
+    )
 }

@@ -1,7 +1,9 @@
 //! `streambus backup` with a folder. `tests/backup/run` has S3, and `security/backup.rs` has users.
 
 mod changes;
+mod cuts;
 mod damage;
+mod origins;
 mod prune;
 mod wholeness;
 

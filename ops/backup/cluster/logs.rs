@@ -63,6 +63,27 @@ pub(crate) fn await_markers(client: &mut Client, bounds: &AllBounds) -> Vec<Topi
     }
 }
 
+/// Whether it is proved by the deadline that no transaction has a marker between two bounds.
+pub(crate) fn lacks_markers(
+    client: &mut Client,
+    [from, until]: [&AllBounds; 2],
+    deadline: Instant,
+) -> bool {
+    until.iter().all(|(partition, bounds)| {
+        let range = Offset(from[partition].high_watermark)..Offset(bounds.high_watermark);
+        let mut cursor = RangeCursor::new(partition.clone(), range, ALL);
+        loop {
+            match client.impatiently(|client| client.read_next(&mut cursor)) {
+                Ok(None) => return true,
+                Ok(Some(fetched))
+                    if Instant::now() < deadline
+                        && !fetched.batches().any(|one| one.attributes().is_control()) => {}
+                _ => return false,
+            }
+        }
+    })
+}
+
 /// Whether the user lacks the right to read a topic.
 pub(crate) fn is_denied(client: &mut Client, topic: &str) -> bool {
     let mut cursor = RangeCursor::new(TopicPartition::new(topic, 0), Offset(0)..Offset(1), ALL);
@@ -133,7 +154,7 @@ impl LogReader {
             client
                 .router()
                 .topic(&partition.topic)
-                .is_some_and(|topic| topic.id == id)
+                .is_some_and(|topic| [id, TopicId::ZERO].contains(&topic.id))
         };
         if is_doubtful || !is_known(client) {
             client.metadata(Some(&[&partition.topic]))?;

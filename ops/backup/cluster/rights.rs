@@ -7,6 +7,7 @@ use streambus_client::error::ClientError;
 use streambus_proto::acl::{Acl, AclFilter, AclOperation, PatternType, Permission, ResourceType};
 use streambus_proto::error_code::ErrorCode;
 
+use super::is_final;
 use crate::manifest::{SavedAcl, SavedCredential, SavedQuota, SavedUser};
 
 /// All users with their stored credentials. Only a super user gets them.
@@ -96,8 +97,10 @@ pub(crate) fn acl_of(acl: &SavedAcl) -> Acl {
 /// Creates ACLs, those that deny first: a restore that stops halfway must not allow too much.
 pub(crate) fn add_acls(client: &mut Client, saved: &[SavedAcl]) -> Result<usize, ClientError> {
     let acls = saved.iter().map(acl_of);
-    let (denying, allowing): (Vec<_>, Vec<_>) =
+    let (denying, mut allowing): (Vec<_>, Vec<_>) =
         acls.partition(|acl| acl.permission == Permission::Deny);
+    // Kafka has ACLs that this cluster refuses. They come last, and so keep no other out.
+    allowing.sort_by_key(|acl| acl.check().is_err());
     client.create_acls(&denying)?;
     client.create_acls(&allowing)?;
     Ok(saved.len())
@@ -117,6 +120,7 @@ pub(crate) fn add_quotas(client: &mut Client, saved: &[SavedQuota]) -> Result<us
         return Ok(0);
     }
     let (present, mut count) = (client.client_quotas()?, 0);
+    let mut refused = None;
     for quota in saved
         .iter()
         .filter(|one| !present.contains_key(&one.entity))
@@ -126,8 +130,11 @@ pub(crate) fn add_quotas(client: &mut Client, saved: &[SavedQuota]) -> Result<us
             .iter()
             .map(|(key, value)| (&**key, Some(*value)))
             .collect();
-        client.retrying(|client| client.alter_client_quotas(&quota.entity, &changes))?;
-        count += 1;
+        match client.retrying(|client| client.alter_client_quotas(&quota.entity, &changes)) {
+            Ok(()) => count += 1,
+            Err(error) if is_final(&error) => refused = refused.or(Some(error)),
+            Err(error) => return Err(error),
+        }
     }
-    Ok(count)
+    refused.map_or(Ok(count), Err)
 }

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use streambus_client::blocking::{Client, ConfigChange, ConfigOperation, ConfigOwner, ConfigSet};
-use streambus_client::error::ClientError;
+use streambus_client::error::{ClientError, Refusal};
 use streambus_settings::recovery::EFFECTIVE;
 
+use super::is_final;
 use crate::manifest::Settings;
 
 /// The settings of each of these owners, by its name.
@@ -51,8 +52,34 @@ pub(crate) fn configured_groups(client: &mut Client) -> Result<Vec<String>, Clie
     }
 }
 
-/// Sets those of the settings that the owner has no value of its own for. Returns their count.
+/// Sets those of the settings that the owner has no value of its own for. Returns their count. One
+/// that the cluster refuses goes to `refused`, and does not cost the owner its others.
 pub(crate) fn add(
+    client: &mut Client,
+    (owner, name): (ConfigOwner, &str),
+    settings: &Settings,
+    mut refused: impl FnMut(&str, Refusal),
+) -> Result<usize, ClientError> {
+    match add_together(client, owner, name, settings) {
+        Err(error) if is_final(&error) => {}
+        added => return added,
+    }
+    let mut added = 0;
+    for (setting, value) in settings {
+        match add_together(
+            client,
+            owner,
+            name,
+            &[(setting.clone(), value.clone())].into(),
+        ) {
+            Err(ClientError::Refused { refusal, .. }) => refused(setting, refusal),
+            one => added += one?,
+        }
+    }
+    Ok(added)
+}
+
+fn add_together(
     client: &mut Client,
     owner: ConfigOwner,
     name: &str,

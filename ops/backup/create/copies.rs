@@ -54,6 +54,8 @@ struct PartitionCopy {
     incidents: Vec<Incident>,
     new_bytes: u64,
     absence: Option<Absence>,
+    /// Whether this backup has read the partition.
+    is_read: bool,
 }
 
 pub(super) struct Copies<'a> {
@@ -94,14 +96,10 @@ impl<'a> Copies<'a> {
             for (index, place) in (0..).zip(0..topic.partitions.len()) {
                 let resumed = progress.remove(&format!("{}/{index}", topic.id));
                 let copy = PartitionCopy {
-                    topic_id: TopicId::parse(&topic.id).unwrap_or_default(),
                     saved: resumed.or_else(|| earlier?.partitions.get(place).cloned()),
-                    delete_retention_ms: topic.delete_retention_ms,
                     tombstones_stay_until_ms: previous_ms
                         .map_or(0, |ms| stay_until_ms(ms, retention_ms)),
-                    incidents: Vec::new(),
-                    new_bytes: 0,
-                    absence: None,
+                    ..PartitionCopy::of(topic)
                 };
                 partitions.insert(TopicPartition::new(&*topic.name, index), copy);
             }
@@ -110,6 +108,23 @@ impl<'a> Copies<'a> {
             context,
             partitions,
         })
+    }
+
+    /// Takes in the partitions that are new since the start of the backup.
+    pub(super) fn include(&mut self, topics: &[SavedTopic]) {
+        for topic in topics {
+            for (index, _) in (0..).zip(&topic.partitions) {
+                let entry = self
+                    .partitions
+                    .entry(TopicPartition::new(&*topic.name, index));
+                entry.or_insert_with(|| PartitionCopy::of(topic));
+            }
+        }
+    }
+
+    /// The offsets that are copied of a partition, unless it is missing.
+    pub(super) fn copied(&self, partition: &TopicPartition) -> Option<Bounds> {
+        self.partitions.get(partition)?.bounds()
     }
 
     /// The id of a topic, if none of its partitions is missing.
@@ -173,8 +188,26 @@ impl<'a> Copies<'a> {
             return Ok(Vec::new());
         }
         let open = logs::await_markers(client, &before);
-        let jobs: Vec<_> = self.bounds(client, &is_chosen)?.into_iter().collect();
+        let bounds = self.bounds(client, &is_chosen)?;
+        self.advance_to(&bounds, began_ms)?;
+        Ok(open)
+    }
+
+    /// Copies partitions up to bounds that were read after `began_ms`. One that compaction or
+    /// retention overtakes is copied further.
+    pub(super) fn advance_to(
+        &mut self,
+        bounds: &AllBounds,
+        began_ms: i64,
+    ) -> Result<(), BackupError> {
         let (context, partitions) = (&self.context, &self.partitions);
+        let mut jobs = Vec::from_iter(bounds.clone());
+        jobs.retain(|(one, bounds)| partitions[one].bounds() != Some(*bounds));
+        if jobs.is_empty() {
+            return Ok(());
+        }
+        // Compacted partitions come first, which leaves compaction the least time.
+        jobs.sort_by_key(|(one, _)| partitions[one].delete_retention_ms.is_none());
         let lacking = jobs.iter().map(|(one, bounds)| {
             bounds
                 .high_watermark
@@ -197,7 +230,7 @@ impl<'a> Copies<'a> {
             },
         )?;
         self.partitions.extend(copied);
-        Ok(open)
+        Ok(())
     }
 
     /// Puts the copies into their topics, and reports what happened. Returns the new bytes.
@@ -242,6 +275,31 @@ impl<'a> Copies<'a> {
 }
 
 impl PartitionCopy {
+    fn of(topic: &SavedTopic) -> PartitionCopy {
+        PartitionCopy {
+            topic_id: TopicId::parse(&topic.id).unwrap_or_default(),
+            saved: None,
+            delete_retention_ms: topic.delete_retention_ms,
+            tombstones_stay_until_ms: 0,
+            incidents: Vec::new(),
+            new_bytes: 0,
+            absence: None,
+            is_read: false,
+        }
+    }
+
+    /// The offsets that this backup has read or confirmed.
+    fn bounds(&self) -> Option<Bounds> {
+        let saved = self
+            .saved
+            .as_ref()
+            .filter(|_| self.is_read && self.absence.is_none())?;
+        Some(Bounds {
+            log_start: saved.log_start,
+            high_watermark: saved.log_end,
+        })
+    }
+
     fn copier(&self, bounds: Bounds) -> Copier {
         let rules = CopyRules {
             is_compacted: self.delete_retention_ms.is_some(),
@@ -307,8 +365,9 @@ impl CopyContext<'_> {
         }
         let (saved, incidents) = copier.finish();
         write(&mut copier)?;
-        copy.saved = Some(saved);
+        (copy.saved, copy.is_read) = (Some(saved), true);
         copy.incidents.extend(incidents);
+        copy.incidents.dedup();
         Ok(())
     }
 }

@@ -23,11 +23,11 @@ const PASSES_MAX: u32 = 16;
 const HOLD_TAKES: Duration = Duration::from_secs(1);
 
 /// Returns the queries, and the topics that must not be advanced any more.
-pub(super) fn copy_outputs<'q>(
+pub(super) fn copy_outputs(
     client: &mut Client,
     copies: &mut Copies<'_>,
-    queries: &'q [ExportedQuery],
-) -> Result<(Vec<SavedQuery>, BTreeSet<&'q str>), BackupError> {
+    queries: &[ExportedQuery],
+) -> Result<(Vec<SavedQuery>, BTreeSet<String>), BackupError> {
     let outputs = queries
         .iter()
         .flat_map(|query| &query.outputs)
@@ -49,7 +49,8 @@ pub(super) fn copy_outputs<'q>(
             .contains(&query.name)
             .then(|| "transactions in its topics did not end".to_owned()),
     });
-    Ok((saved.collect(), outputs))
+    let outputs = outputs.into_iter().map(str::to_owned);
+    Ok((saved.collect(), outputs.collect()))
 }
 
 /// Returns the queries whose copies may have a part of a commit.

@@ -1,5 +1,7 @@
 //! Reads everything of a backup except the records.
 
+mod updates;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -9,6 +11,7 @@ use streambus_client::mirror::MirrorQuery;
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::TopicId;
 use streambus_proto::queries::{CATALOGUE_TOPIC, is_reserved_topic};
 use streambus_proto::recovery::{
     Carriage, InternalTopic, has_only_offsets, is_query_state, is_share_group,
@@ -24,9 +27,12 @@ use crate::cluster::{
     share_groups, tenant_of, tenants,
 };
 use crate::create::CreateRequest;
+use crate::digest::sha256;
 use crate::manifest::{Contents, SavedGroup, SavedPartition, SavedTopic};
 use crate::notes::{Notes, Omission};
 use crate::{BackupError, Connector, Warning};
+
+pub(super) use updates::Commits;
 
 /// How often the topics are listed, if one is deleted meanwhile.
 const TRIES_MAX: u32 = 3;
@@ -37,6 +43,7 @@ const DELETED: [ErrorCode; 2] = [
 ];
 
 /// A cluster at the start of a backup.
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(super) struct Survey {
     pub(super) cluster_id: String,
     /// Its partitions are still empty.
@@ -44,6 +51,10 @@ pub(super) struct Survey {
     pub(super) queries: Vec<ExportedQuery>,
     /// Whether the cluster can still go back to a release that reads only format 1.
     pub(super) needs_first_format: bool,
+    /// Whether the cluster can still go back to a release that does not read format 3.
+    forgets_epochs: bool,
+    /// Whether a coordinator was away.
+    lacks_groups: bool,
     allows_partial: bool,
     /// What the last reading of the groups has left out.
     omissions: Vec<Omission>,
@@ -58,11 +69,15 @@ impl Survey {
     ) -> Result<Survey, BackupError> {
         catch_up(client)?;
         let (pattern, version) = (request.topics.as_ref(), client.cluster_version()?);
+        // Kafka before 2.8 has no `DescribeCluster`.
+        let view = client.retrying(|client| client.metadata(Some(&[])))?;
         let mut survey = Survey {
-            cluster_id: client.describe_cluster()?.id,
+            cluster_id: view.cluster_id.unwrap_or_default(),
             contents: Contents::default(),
             queries: Vec::new(),
             needs_first_format: version.is_some_and(|version| version < 3),
+            forgets_epochs: version.is_some_and(|version| version < 4),
+            lacks_groups: false,
             allows_partial: request.allow_partial,
             omissions: Vec::new(),
         };
@@ -83,11 +98,7 @@ impl Survey {
                 }
             }
         }
-        // The cluster may still go back to a release that does not read format 3.
-        if version.is_some_and(|version| version < 4) {
-            survey.contents.forget_leader_epochs();
-        }
-        survey.contents.offsets_ms = Some(now_ms());
+        survey.seal_groups();
         survey.omissions.drain(..).for_each(|one| notes.omit(one));
         if pattern.is_some() && version < Some(3) && !has_topic(client, InternalTopic::OFFSETS)? {
             notes.warn(Warning::UnprovedGroups);
@@ -102,6 +113,18 @@ impl Survey {
                 Ok(survey)
             }
         }
+    }
+
+    /// Ends a reading of the groups.
+    fn seal_groups(&mut self) {
+        if self.forgets_epochs {
+            self.contents.forget_leader_epochs();
+        }
+        self.contents.offsets_ms = Some(now_ms());
+        self.lacks_groups = self
+            .omissions
+            .iter()
+            .any(|one| matches!(one, Omission::Groups(_)));
     }
 
     /// Names the topics that were asked for and are absent, and those that a restore still fills.
@@ -157,7 +180,10 @@ impl Survey {
                 .for_each(|link| notes.omit(Omission::Link(link.name))),
         }
         self.contents.acls = rights::acls(client)?;
-        self.contents.quotas = rights::quotas(client)?;
+        match rights::quotas(client) {
+            Err(ClientError::Unsupported(_)) => notes.omit(Omission::Quotas),
+            quotas => self.contents.quotas = quotas?,
+        }
         let described = settings::describe(client, ConfigOwner::Cluster, &[""])?;
         for hidden in described[""].own().filter(|one| one.value.is_none()) {
             notes.omit(Omission::Secret(hidden.name.clone()));
@@ -225,7 +251,8 @@ impl Survey {
         }
         self.read_tenants(client, connector, &mut topics, pattern.is_none())?;
         self.contents.topics = saved_topics(client, &topics, self.needs_first_format)?;
-        self.contents.groups = self.saved_groups(client, None, &topics, pattern.is_none())?;
+        let names = topics.iter().map(|topic| topic.name.to_string()).collect();
+        self.contents.groups = self.saved_groups(client, None, &names, pattern.is_none())?;
         Ok(())
     }
 
@@ -238,10 +265,12 @@ impl Survey {
         topics: &mut Vec<Topic>,
         is_whole: bool,
     ) -> Result<(), BackupError> {
-        let mut own: BTreeMap<String, Vec<Topic>> = BTreeMap::new();
+        let mut own: BTreeMap<String, TopicNames> = BTreeMap::new();
         for topic in topics.iter() {
             if let Some(id) = tenant_of(&topic.name) {
-                own.entry(id.to_owned()).or_default().push(topic.clone());
+                own.entry(id.to_owned())
+                    .or_default()
+                    .insert(topic.name.to_string());
             }
         }
         if !is_whole && own.is_empty() {
@@ -268,10 +297,9 @@ impl Survey {
         &mut self,
         client: &mut Client,
         tenant: Option<&str>,
-        topics: &[Topic],
+        names: &TopicNames,
         with_settings: bool,
     ) -> Result<Vec<SavedGroup>, ClientError> {
-        let names: TopicNames = topics.iter().map(|topic| topic.name.to_string()).collect();
         let listed = if self.allows_partial {
             // A coordinator that was waited for once is not waited for in each tenant.
             let has_waited = self
@@ -296,9 +324,9 @@ impl Survey {
         let mut saved: BTreeMap<String, SavedGroup> = BTreeMap::new();
         for group in listed {
             let found = if is_share_group(&group.kind) && !self.needs_first_format {
-                share_groups::save(client, tenant, &group.id, &names)
+                share_groups::save(client, tenant, &group.id, names)
             } else if has_only_offsets(&group.kind) {
-                groups::offsets(client, tenant, &group.id, &names).map(|offsets| SavedGroup {
+                groups::offsets(client, tenant, &group.id, names).map(|offsets| SavedGroup {
                     offsets,
                     ..SavedGroup::default()
                 })
@@ -386,6 +414,17 @@ pub(super) fn catch_up(client: &mut Client) -> Result<(), ClientError> {
     }
 }
 
+/// Kafka before 2.8 has no ids, so the name stands for one. The copier notices a topic that was
+/// created anew there, because it lacks the last batch.
+fn id_of(topic: &Topic, cluster: Option<&str>) -> TopicId {
+    if topic.id != TopicId::ZERO {
+        return topic.id;
+    }
+    let sum = sha256(format!("{} {}", cluster.unwrap_or_default(), topic.name).as_bytes());
+    let bits = u128::from_str_radix(&sum[..32], 16).expect("a checksum has hex digits");
+    TopicId(bits.to_be_bytes())
+}
+
 fn saved_topics(
     client: &mut Client,
     topics: &[Topic],
@@ -412,7 +451,7 @@ fn saved_topics(
         }
         SavedTopic {
             name: topic.name.to_string(),
-            id: topic.id.to_string(),
+            id: id_of(topic, client.router().cluster_id()).to_string(),
             replication_factor: i16::try_from(factor.max(1)).unwrap_or(i16::MAX),
             settings,
             inherited,

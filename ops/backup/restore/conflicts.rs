@@ -10,7 +10,7 @@ use streambus_proto::tenant::split;
 
 use super::Restore;
 use crate::Warning;
-use crate::cluster::{rights, settings, tenant_of, tenants};
+use crate::cluster::{is_final, rights, settings, tenant_of, tenants};
 use crate::manifest::{Contents, SavedTenant};
 use crate::notes::Notes;
 use crate::restore::plan::Target;
@@ -19,7 +19,7 @@ use crate::restore::request::Part;
 /// What a user may not read, that user cannot restore either. The restore reports it then.
 fn readable<T: Default>(read: Result<T, ClientError>) -> Result<T, ClientError> {
     match read {
-        Err(error @ ClientError::Refused { .. }) if !error.may_pass() => Ok(T::default()),
+        Err(error) if is_final(&error) => Ok(T::default()),
         read => read,
     }
 }

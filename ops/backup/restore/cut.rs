@@ -2,35 +2,77 @@
 
 use streambus_proto::records::{BatchBuilder, BatchView, Batches, DecompressLimits, RecordsError};
 
-/// The offset at which a partition ends if it has only the records up to `until_ms`. `None` if
-/// these batches have no later record.
+/// The time to restore to.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct TimeLimit {
+    pub(super) until_ms: i64,
+    /// No record of the backup was written after this time.
+    pub(super) backup_ms: i64,
+}
+
+/// Finds where a partition ends if it has only the records up to a time.
 ///
 /// The log ends at the first late record, also if earlier timestamps follow. So it is a log that
-/// has once existed. Records before `log_start` are deleted, and do not count.
-pub(super) fn end_at(
-    batches: &[u8],
-    log_start: i64,
-    until_ms: i64,
-) -> Result<Option<i64>, RecordsError> {
-    let mut scratch = Vec::new();
+/// has once existed. A timestamp after the backup is wrong, and the next record decides for it.
+#[derive(Debug, Default)]
+pub(super) struct EndSearch {
+    /// `None` if no record is late so far.
+    pub(super) end: Option<i64>,
+    /// Whether later records cannot change the end.
+    pub(super) is_over: bool,
+    /// The first record with a wrong timestamp that stays.
+    pub(super) future: Option<i64>,
+}
+
+impl EndSearch {
+    /// Takes the next batches. Records before `log_start` are deleted, and do not count.
+    pub(super) fn read(
+        &mut self,
+        batches: &[u8],
+        log_start: i64,
+        limit: TimeLimit,
+    ) -> Result<(), RecordsError> {
+        let mut scratch = Vec::new();
+        for batch in Batches::new(batches) {
+            let batch = batch?;
+            if batch.max_timestamp() <= limit.until_ms && self.end.is_none() {
+                continue;
+            }
+            for (place, record) in batch.records(&mut scratch, limits())?.enumerate() {
+                let record = record?;
+                if record.timestamp <= limit.until_ms {
+                    self.future = self.future.or(self.end.take());
+                } else if record.offset.0 >= log_start {
+                    let end = if place == 0 {
+                        batch.base_offset()
+                    } else {
+                        record.offset
+                    };
+                    self.end.get_or_insert(end.0.max(log_start));
+                    if record.timestamp <= limit.backup_ms {
+                        self.is_over = true;
+                        return Ok(());
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// How many records from this offset on are not late. Markers do not count.
+pub(super) fn early_records(batches: &[u8], from: i64, until_ms: i64) -> Result<u64, RecordsError> {
+    let (mut scratch, mut count) = (Vec::new(), 0);
     for batch in Batches::new(batches) {
         let batch = batch?;
-        if batch.max_timestamp() <= until_ms {
-            continue;
-        }
-        for (place, record) in batch.records(&mut scratch, limits())?.enumerate() {
-            let record = record?;
-            if record.timestamp > until_ms && record.offset.0 >= log_start {
-                let end = if place == 0 {
-                    batch.base_offset()
-                } else {
-                    record.offset
-                };
-                return Ok(Some(end.0.max(log_start)));
+        if batch.next_offset().0 > from && !batch.attributes().is_control() {
+            for record in batch.records(&mut scratch, limits())? {
+                let record = record?;
+                count += u64::from(record.offset.0 >= from && record.timestamp <= until_ms);
             }
         }
     }
-    Ok(None)
+    Ok(count)
 }
 
 /// The batches that a log lacks if it ends at `from` and should end at `end`. Only the batch that

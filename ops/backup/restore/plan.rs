@@ -10,20 +10,18 @@ use streambus_client::mirror::{
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
 use streambus_proto::recovery::{InternalTopic, is_query_state};
-use streambus_settings::cluster::{FOLLOWER_REPLICAS, LEADER_REPLICAS};
-use streambus_settings::quorum::COMMIT_QUORUM;
 
-use super::Restore;
+use super::{Restore, lineage};
 use crate::BackupError;
-use crate::clock::id_prefix;
-use crate::cluster::{RESTORE_LABEL, holds_schemas, tenant_of};
+use crate::cluster::{RESTORE_LABEL, tenant_of};
 use crate::manifest::{Manifest, SavedTopic};
-use crate::notes::{Notes, Omission, Warning};
+use crate::notes::{Notes, Omission, RestoreFailure, Warning};
 use crate::repository::{PARTIAL, Repository};
 use crate::restore::request::Part;
 
 /// The topics of the audit log and of mirror links. A new cluster may have made its own.
-const OWN_TOPICS: [&str; 2] = [InternalTopic::AUDIT.name(), InternalTopic::MIRRORS.name()];
+pub(super) const OWN_TOPICS: [&str; 2] =
+    [InternalTopic::AUDIT.name(), InternalTopic::MIRRORS.name()];
 
 /// A topic to restore.
 pub(super) struct Target<'a> {
@@ -36,6 +34,8 @@ pub(super) struct Target<'a> {
     pub(super) was_filled: bool,
     /// Whether that run has also made it writable.
     pub(super) was_complete: bool,
+    /// Whether this run leaves it out, with a failure.
+    pub(super) is_refused: bool,
     /// Where the restored records of each partition end. Empty until the topic has them all.
     pub(super) ends: Vec<i64>,
     /// The transactions that were open at those ends.
@@ -43,6 +43,19 @@ pub(super) struct Target<'a> {
 }
 
 impl Target<'_> {
+    pub(super) fn refuse(&mut self, cause: BackupError, notes: &mut Notes<'_>) {
+        (self.is_refused, self.creation) = (true, None);
+        notes.fail(RestoreFailure::Uncreated {
+            topic: self.name.clone(),
+            cause,
+        });
+    }
+
+    /// Whether this run has work to do on it.
+    pub(super) fn is_due(&self) -> bool {
+        !self.was_complete && !self.is_refused
+    }
+
     pub(super) fn is_filled(&self) -> bool {
         !self.ends.is_empty()
     }
@@ -55,6 +68,12 @@ impl Restore<'_> {
         notes: &mut Notes<'_>,
     ) -> Result<Manifest, BackupError> {
         let mut ids = repository.select(self.request.id.as_deref())?;
+        let summaries = lineage::summaries(repository, &ids)?;
+        if let Some(cluster) = &self.request.cluster {
+            repository.require_cluster(summaries.values(), cluster)?;
+            // One that cannot be read may be of that cluster, and must not be passed over.
+            ids.retain(|id| summaries.get(id).is_none_or(|it| it.cluster_id == *cluster));
+        }
         if self.request.id.is_none() {
             if let Some(newest) = ids.last().filter(|id| id.ends_with(PARTIAL)) {
                 notes.warn(Warning::NewerPartial(newest.clone()));
@@ -79,7 +98,12 @@ impl Restore<'_> {
                 continue;
             }
             if self.request.id.is_none() {
-                self.compare_with_earlier(repository, &manifest, &ids[..place], notes);
+                let earlier = ids[..place].iter().rev().filter_map(|id| summaries.get(id));
+                let (own, others): (Vec<_>, Vec<_>) =
+                    earlier.partition(|it| it.cluster_id == manifest.summary.cluster_id);
+                self.check_succession(repository, &manifest, &others)?;
+                self.compare_with_earlier(repository, &manifest, &own, notes);
+                self.name_recreated(repository, &manifest, &own, notes);
             }
             if let Some(until_ms) = self.request.until_ms {
                 self.rewind(repository, &mut manifest, until_ms, notes)?;
@@ -113,11 +137,11 @@ impl Restore<'_> {
                 });
             }
         } else {
-            let own = self
-                .request
-                .topics
-                .iter()
-                .map(|name| Omission::Unrestored(name.clone()).to_string());
+            let own = self.request.topics.iter().flat_map(|name| {
+                [Omission::Unrestored, Omission::BeyondCut]
+                    .map(|kind| kind(name.clone()).to_string())
+            });
+            let own = own.chain([Omission::BusyCut.to_string()]);
             for omission in own.filter(|one| all.contains(one)) {
                 notes.warn(Warning::Omitted(omission));
             }
@@ -129,58 +153,6 @@ impl Restore<'_> {
         {
             notes.warn(Warning::EndsEarly(summary.started_ms));
         }
-    }
-
-    /// The newest backup may already contain the mistake that the user wants to undo. So it is
-    /// compared with the one before it, or with the last one before `until_ms`.
-    fn compare_with_earlier(
-        &self,
-        repository: &Repository,
-        chosen: &Manifest,
-        ids: &[String],
-        notes: &mut Notes<'_>,
-    ) {
-        // An id begins with its time.
-        let is_before = |id: &&String| self.request.until_ms.is_none_or(|ms| **id < id_prefix(ms));
-        // A backup of a few topics says nothing of the others.
-        let is_comparable = |id: &&String| {
-            repository
-                .summary(id)
-                .is_ok_and(|it| it.pattern.is_none() || it.pattern == chosen.summary.pattern)
-        };
-        let before = || ids.iter().rev().filter(is_before);
-        let Some(Ok(earlier)) = before()
-            .find(is_comparable)
-            .or_else(|| before().next())
-            .map(|id| repository.manifest(id))
-        else {
-            return;
-        };
-        let now: BTreeMap<&str, &SavedTopic> = chosen
-            .contents
-            .topics
-            .iter()
-            .map(|one| (&*one.id, one))
-            .collect();
-        let is_reduced = |then: &&SavedTopic| {
-            now.get(&*then.id).is_none_or(|topic| {
-                let mut pairs = topic.partitions.iter().zip(&then.partitions);
-                pairs.any(|(now, then)| now.log_end < then.log_end)
-            })
-        };
-        let topics = earlier
-            .contents
-            .topics
-            .iter()
-            .filter(|topic| self.selects(topic));
-        let names: Vec<String> = topics
-            .filter(is_reduced)
-            .map(|topic| topic.name.clone())
-            .collect();
-        notes.warn_of_all(&names, |topics| Warning::EarlierHasMore {
-            id: earlier.summary.id.clone(),
-            topics,
-        });
     }
 
     pub(super) fn selects(&self, topic: &SavedTopic) -> bool {
@@ -230,16 +202,20 @@ impl Restore<'_> {
                 creation: earlier.is_none().then(|| self.creation(saved, source)),
                 was_filled: was_complete || state.is_some_and(MirrorState::is_unsettled),
                 was_complete,
+                is_refused: false,
                 ends: Vec::new(),
                 aborted: 0,
             });
         }
         refuse_taken(&taken, &mirrors)?;
         targets.sort_by(|one, other| one.saved.name.cmp(&other.saved.name));
-        check_files(repository, &targets)?;
-        for target in &mut targets {
-            if !self.waits_for_tenant(target) {
-                self.validate(client, target, notes)?;
+        check_files(repository, &mut targets, notes)?;
+        let is_alone = targets.len() == 1 && !self.request.topics.is_empty();
+        for target in targets.iter_mut().filter(|it| !self.waits_for_tenant(it)) {
+            match self.validate(client, target, notes)? {
+                Some(cause) if is_alone => return Err(cause),
+                Some(cause) => target.refuse(cause, notes),
+                None => {}
             }
         }
         Ok(targets)
@@ -258,60 +234,6 @@ impl Restore<'_> {
     /// Whether the topic can only be validated once the restore has created the tenants.
     pub(super) fn waits_for_tenant(&self, target: &Target<'_>) -> bool {
         self.request.topics.is_empty() && tenant_of(&target.name).is_some()
-    }
-
-    fn creation(&self, saved: &SavedTopic, source: MirrorSource) -> MirrorChange {
-        let mut settings = saved.settings.clone();
-        // They name brokers of the other cluster.
-        settings.retain(|name, _| ![LEADER_REPLICAS, FOLLOWER_REPLICAS].contains(&&**name));
-        if !(holds_schemas(&saved.name) || is_query_state(&saved.name))
-            || !self.request.topics.is_empty()
-        {
-            settings.extend(self.request.settings.iter().cloned());
-        }
-        MirrorChange::Create {
-            source,
-            partitions: i32::try_from(saved.partitions.len()).unwrap_or(i32::MAX),
-            replication_factor: self
-                .request
-                .replication_factor
-                .or(Some(saved.replication_factor)),
-            configs: settings.into_iter().collect(),
-        }
-    }
-
-    /// Asks whether the cluster would create the topic. A smaller cluster chooses the replicas.
-    pub(super) fn validate(
-        &self,
-        client: &mut Client,
-        target: &mut Target<'_>,
-        notes: &mut Notes<'_>,
-    ) -> Result<(), BackupError> {
-        let Some(creation) = &mut target.creation else {
-            return Ok(());
-        };
-        let refused = match client.alter_mirror(&target.name, creation, true) {
-            Err(error) if !self.is_taken_by_cluster(&target.name, &error) => error,
-            _ => return Ok(()),
-        };
-        let may_shrink = self.request.replication_factor.is_none()
-            && refused.code() == Some(ErrorCode::InvalidReplicationFactor);
-        match creation {
-            MirrorChange::Create {
-                replication_factor,
-                configs,
-                ..
-            } if may_shrink => {
-                *replication_factor = None;
-                configs.retain(|(name, _)| name != COMMIT_QUORUM);
-            }
-            _ => return Err(refused.into()),
-        }
-        notes.warn(Warning::FewerReplicas {
-            topic: target.name.clone(),
-            had: target.saved.replication_factor,
-        });
-        Ok(client.alter_mirror(&target.name, creation, true)?)
     }
 }
 
@@ -364,17 +286,22 @@ fn refuse_taken(
     })
 }
 
-fn check_files(repository: &Repository, targets: &[Target<'_>]) -> Result<(), BackupError> {
+/// Refuses the topics that lack files. Fails if that leaves none.
+fn check_files(
+    repository: &Repository,
+    targets: &mut [Target<'_>],
+    notes: &mut Notes<'_>,
+) -> Result<(), BackupError> {
     let inventory = repository.inventory()?;
-    let lacks_files =
-        |target: &&Target<'_>| !target.saved.chunks().all(|chunk| inventory.has(chunk));
-    let broken: Vec<String> = targets
-        .iter()
-        .filter(lacks_files)
-        .map(|target| target.saved.name.clone())
-        .collect();
-    if broken.is_empty() {
-        return Ok(());
+    let lacks_files = |target: &Target<'_>| {
+        !target.was_filled && !target.saved.chunks().all(|chunk| inventory.has(chunk))
+    };
+    if !targets.is_empty() && targets.iter().all(lacks_files) {
+        let names = targets.iter().map(|target| target.saved.name.clone());
+        return Err(BackupError::FilesMissing(names.collect()));
     }
-    Err(BackupError::FilesMissing(broken))
+    for target in targets.iter_mut().filter(|target| lacks_files(target)) {
+        target.refuse(BackupError::LacksFiles, notes);
+    }
+    Ok(())
 }

@@ -9,6 +9,8 @@ use crate::{Parallelism, RestoreFailure, Warning};
 pub struct RestoreRequest {
     /// The backup. `None` is the newest one that has the topics.
     pub id: Option<String>,
+    /// Only the backups of the cluster with this id count.
+    pub cluster: Option<String>,
     /// If there are any: only these topics, with their group offsets.
     pub topics: Vec<String>,
     /// Another name for the one topic. Groups get no offsets for it.
@@ -109,4 +111,6 @@ pub enum TopicState {
     Restored,
     /// It lacks records, and is read-only.
     Incomplete,
+    /// The cluster does not create it, or its files are missing.
+    Refused,
 }

@@ -10,6 +10,7 @@ use streambus_client::partition::TopicPartition;
 use streambus_proto::records::Batches;
 use streambus_proto::recovery::is_query_state;
 
+use super::cut::{EndSearch, TimeLimit};
 use super::{Restore, cut};
 use crate::clock::id_prefix;
 use crate::cluster::{group_name, holds_schemas, tenant_of, tenants};
@@ -21,6 +22,10 @@ use crate::{BackupError, Warning, workers};
 
 /// Format 1 does not say when it had read the groups. This is ample after its start.
 const SURVEY_MS: i64 = 60_000;
+/// A backup ends within seconds of reading its groups. The rest is for clocks that differ.
+const CLOCKS_MS: i64 = 60_000;
+/// The chunks after the end that are searched for records with earlier timestamps.
+const SEARCHED_CHUNKS_MAX: usize = 2;
 
 /// A partition up to a time.
 struct Rewound {
@@ -29,6 +34,36 @@ struct Rewound {
     is_cut: bool,
     /// From where how many offsets are missing that may have been there at the time.
     thinned: Option<(i64, u64)>,
+    /// The first record that stays although its timestamp is in the future.
+    future: Option<i64>,
+    /// At least this many records after the end are not late.
+    left_out: u64,
+}
+
+impl Rewound {
+    fn warn(&self, topic: &str, index: i32, notes: &mut Notes<'_>) {
+        let partition = || TopicPartition::new(topic, index);
+        if let Some((from, offsets)) = self.thinned {
+            notes.warn(Warning::Thinned {
+                partition: partition(),
+                from,
+                offsets,
+            });
+        }
+        if let Some(offset) = self.future {
+            notes.warn(Warning::FutureTimestamp {
+                partition: partition(),
+                offset,
+            });
+        }
+        if self.left_out > 0 {
+            notes.warn(Warning::Disordered {
+                partition: partition(),
+                end: self.partition.log_end,
+                records: self.left_out,
+            });
+        }
+    }
 }
 
 impl Restore<'_> {
@@ -47,6 +82,10 @@ impl Restore<'_> {
         notes: &mut Notes<'_>,
     ) -> Result<(), BackupError> {
         let (before, after) = neighbours(repository, manifest, until_ms, notes)?;
+        let limit = TimeLimit {
+            until_ms,
+            backup_ms: offsets_ms(manifest).saturating_add(CLOCKS_MS),
+        };
         let inventory = repository.inventory()?;
         let by_id = [&before, &after].map(|one| {
             one.iter()
@@ -76,16 +115,12 @@ impl Restore<'_> {
                             .partitions
                             .get(*place)
                     });
-                    rewound(repository, earlier, newest, until_ms)
+                    rewound(repository, earlier, newest, limit)
                 },
             )?;
             for ((index, one), saved) in (0..).zip(rewound).zip(&mut topic.partitions) {
-                if let Some((from, offsets)) = one.thinned.filter(|_| !is_state) {
-                    notes.warn(Warning::Thinned {
-                        partition: TopicPartition::new(&*topic.name, index),
-                        from,
-                        offsets,
-                    });
+                if !is_state {
+                    one.warn(&topic.name, index, notes);
                 }
                 cut_topics.extend(one.is_cut.then(|| topic.name.clone()));
                 *saved = one.partition;
@@ -240,6 +275,14 @@ fn revive_offsets(contents: &mut Contents, before: &Contents) {
     }
 }
 
+/// When a backup had read its groups.
+fn offsets_ms(backup: &Manifest) -> i64 {
+    backup
+        .contents
+        .offsets_ms
+        .unwrap_or(backup.summary.started_ms + SURVEY_MS)
+}
+
 /// The last backup that had read its groups by that time, and the next one before the chosen one.
 fn neighbours(
     repository: &Repository,
@@ -247,12 +290,7 @@ fn neighbours(
     until_ms: i64,
     notes: &mut Notes<'_>,
 ) -> Result<(Option<Manifest>, Option<Manifest>), BackupError> {
-    let is_before = |one: &Manifest| {
-        one.contents
-            .offsets_ms
-            .unwrap_or(one.summary.started_ms + SURVEY_MS)
-            <= until_ms
-    };
+    let is_before = |one: &Manifest| offsets_ms(one) <= until_ms;
     if is_before(chosen) {
         return Ok((Some(chosen.clone()), None));
     }
@@ -285,13 +323,13 @@ fn rewound(
     repository: &Repository,
     [before, after]: [Option<&SavedPartition>; 2],
     newest: &SavedPartition,
-    until_ms: i64,
+    limit: TimeLimit,
 ) -> Result<Rewound, BackupError> {
     let mut joined = before.or(after).unwrap_or(newest).clone();
     let mut exact_end = before.map(|one| one.log_end);
-    let mut end = late_offset(repository, &joined, until_ms)?;
+    let mut search = search_end(repository, &joined, limit)?;
     for later in after.into_iter().chain([newest]) {
-        if end.is_some() {
+        if search.is_over {
             break;
         }
         if continues(repository, &joined, later)? {
@@ -306,7 +344,14 @@ fn rewound(
         } else {
             (joined, exact_end) = (later.clone(), None);
         }
-        end = late_offset(repository, &joined, until_ms)?;
+        search = search_end(repository, &joined, limit)?;
+    }
+    let (end, mut left_out) = (search.end, 0);
+    if let Some(end) = end {
+        left_out = early_after(repository, newest, end, limit.until_ms)?;
+        if left_out == 0 && !newest.chunks.starts_with(&joined.chunks) {
+            left_out = early_after(repository, &joined, end, limit.until_ms)?;
+        }
     }
     // A gap in a single copy that is restored whole has its replacement in that copy.
     let is_whole = end.is_none() && joined.chunks == newest.chunks;
@@ -327,29 +372,52 @@ fn rewound(
         partition: joined,
         is_cut: end.is_some(),
         thinned: (missing > 0).then_some((from, missing)),
+        future: search.future,
+        left_out,
     })
 }
 
-/// The offset of the first record after the time.
-fn late_offset(
+fn search_end(
     repository: &Repository,
     saved: &SavedPartition,
-    until_ms: i64,
-) -> Result<Option<i64>, BackupError> {
-    for chunk in saved
-        .chunks
-        .iter()
-        .filter(|chunk| chunk.max_timestamp > until_ms)
-    {
-        if let Some(end) = cut::end_at(&repository.chunk(chunk)?, saved.log_start, until_ms)? {
-            return Ok(Some(end));
+    limit: TimeLimit,
+) -> Result<EndSearch, BackupError> {
+    let (mut search, mut from) = (EndSearch::default(), saved.log_start);
+    for chunk in &saved.chunks {
+        if !search.is_over && (chunk.max_timestamp > limit.until_ms || search.end.is_some()) {
+            // The chunks of two backups may overlap.
+            let batches = cut::between(&repository.chunk(chunk)?, from, i64::MAX)?;
+            search.read(&batches, saved.log_start, limit)?;
         }
+        from = chunk.next_offset;
     }
-    Ok(None)
+    Ok(search)
+}
+
+/// At least this many records from `end` on are not late.
+fn early_after(
+    repository: &Repository,
+    saved: &SavedPartition,
+    mut end: i64,
+    until_ms: i64,
+) -> Result<u64, BackupError> {
+    let (mut count, mut reads) = (0, 0..SEARCHED_CHUNKS_MAX);
+    for chunk in &saved.chunks {
+        if chunk.base_offset >= end && chunk.max_timestamp <= until_ms {
+            count += chunk.records;
+        } else if chunk.next_offset > end && reads.next().is_some()
+            // The restore does not need this file, and must not fail for it.
+            && let Ok(batches) = repository.chunk(chunk)
+        {
+            count += cut::early_records(&batches, end, until_ms)?;
+        }
+        end = end.max(chunk.next_offset);
+    }
+    Ok(count)
 }
 
 /// Whether a later copy is of the same log. It is not if the log was cut in between.
-fn continues(
+pub(super) fn continues(
     repository: &Repository,
     earlier: &SavedPartition,
     later: &SavedPartition,

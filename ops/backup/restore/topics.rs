@@ -3,7 +3,8 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use streambus_client::blocking::{Client, ConfigOwner};
-use streambus_client::mirror::{MirrorChange, batch_runs};
+use streambus_client::error::ClientError;
+use streambus_client::mirror::{Fork, MirrorChange, batch_runs};
 use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset};
@@ -12,7 +13,7 @@ use streambus_proto::records::RecordsError;
 use super::plan::Target;
 use super::{Restore, Tally, cut};
 use crate::clock::now_ms;
-use crate::cluster::{connect, settings};
+use crate::cluster::{connect, is_final, settings};
 use crate::manifest::SavedPartition;
 use crate::notes::{Notes, RestoreFailure, Warning};
 use crate::repository::Repository;
@@ -21,7 +22,7 @@ use crate::{Advance, BackupError, Stage, workers};
 
 /// The most bytes in one request, unless one batch has more.
 const APPEND_BYTES: usize = 2 << 20;
-/// After this many partitions with bad files, the whole store is probably away.
+/// After this many partitions with unreadable files, the whole store is probably away.
 const BAD_PARTITIONS_MAX: usize = 16;
 
 /// One partition to restore.
@@ -35,20 +36,26 @@ struct FillJob<'a> {
 
 /// Why a partition lacks batches.
 enum FillError {
-    /// A file is bad, or a batch is too large. Other topics can go on.
-    File(BackupError),
+    /// A file is bad, or the cluster refuses. Other topics can go on.
+    Topic(BackupError),
     /// The restore ends.
     Fatal(BackupError),
 }
 
 impl From<RecordsError> for FillError {
     fn from(error: RecordsError) -> Self {
-        FillError::File(error.into())
+        FillError::Topic(error.into())
     }
 }
 
-fn fatal(error: impl Into<BackupError>) -> FillError {
-    FillError::Fatal(error.into())
+impl From<ClientError> for FillError {
+    fn from(error: ClientError) -> Self {
+        if is_final(&error) {
+            FillError::Topic(error.into())
+        } else {
+            FillError::Fatal(error.into())
+        }
+    }
 }
 
 /// Waits for the leaders of the topics, and gives them the settings that they had inherited.
@@ -57,10 +64,10 @@ pub(super) fn prepare(
     targets: &[Target<'_>],
     notes: &mut Notes<'_>,
 ) -> Result<(), BackupError> {
-    for target in targets {
+    for target in targets.iter().filter(|target| !target.is_refused) {
         client.wait_for_topic(&target.name)?;
     }
-    let unfinished = || targets.iter().filter(|target| !target.was_complete);
+    let unfinished = || targets.iter().filter(|target| target.is_due());
     let names: Vec<&str> = unfinished().map(|target| &*target.name).collect();
     client.catch_up()?;
     let described = settings::describe(client, ConfigOwner::Topic, &names)?;
@@ -68,10 +75,11 @@ pub(super) fn prepare(
         // Only what differs, so that the topic follows later changes of the other defaults.
         let mut lacking = target.saved.inherited.clone();
         lacking.retain(|name, value| described[&target.name].value(name) != Some(value));
-        match settings::add(client, ConfigOwner::Topic, &target.name, &lacking) {
-            Err(cause) if !cause.may_pass() => notes.fail(RestoreFailure::Defaults(cause)),
-            added => drop(added?),
-        }
+        let owner = (ConfigOwner::Topic, &*target.name);
+        settings::add(client, owner, &lacking, |name, refusal| {
+            let cause = refusal.of(format!("{name} of topic {}", target.name));
+            notes.fail(RestoreFailure::Defaults(cause));
+        })?;
     }
     let described = settings::describe(client, ConfigOwner::Topic, &names)?;
     warn_of_expiry(
@@ -98,7 +106,7 @@ pub(super) fn warn_of_expiry(
     };
     let expired: Vec<_> = targets
         .iter()
-        .filter(|target| !target.was_complete)
+        .filter(|target| target.is_due())
         .filter(has_expired)
         .map(|target| target.name.clone())
         .collect();
@@ -125,11 +133,15 @@ impl Restore<'_> {
         targets: &mut Vec<Target<'_>>,
         notes: &mut Notes<'_>,
     ) -> Result<(), BackupError> {
-        for target in std::mem::take(targets) {
+        for mut target in std::mem::take(targets) {
             let creation = target.creation.as_ref();
             match creation.map(|change| client.alter_mirror(&target.name, change, false)) {
                 Some(Err(error)) if self.is_taken_by_cluster(&target.name, &error) => {
                     notes.warn(Warning::TopicKept(target.name));
+                }
+                Some(Err(error)) if is_final(&error) => {
+                    target.refuse(error.into(), notes);
+                    targets.push(target);
                 }
                 Some(Err(error)) => return Err(error.into()),
                 Some(Ok(())) | None => targets.push(target),
@@ -147,7 +159,7 @@ impl Restore<'_> {
         tally: &mut Tally<'_>,
     ) -> Result<(), BackupError> {
         let mut jobs = Vec::new();
-        for target in targets.iter() {
+        for target in targets.iter().filter(|target| !target.is_refused) {
             jobs.extend(
                 (0..)
                     .zip(&target.saved.partitions)
@@ -168,12 +180,13 @@ impl Restore<'_> {
             .run(client, repository, &advance, stop)
         {
             Ok(end) => Ok(Ok(end)),
-            Err(FillError::File(reason))
-                if bad.fetch_add(1, Ordering::Relaxed) < BAD_PARTITIONS_MAX =>
+            Err(FillError::Topic(reason))
+                if !matches!(reason, BackupError::Store { .. })
+                    || bad.fetch_add(1, Ordering::Relaxed) < BAD_PARTITIONS_MAX =>
             {
                 Ok(Err(reason))
             }
-            Err(FillError::File(error) | FillError::Fatal(error)) => Err(error),
+            Err(FillError::Topic(error) | FillError::Fatal(error)) => Err(error),
         };
         let mut ends = workers::run(
             &jobs,
@@ -183,7 +196,7 @@ impl Restore<'_> {
         )?
         .into_iter();
         drop(advance);
-        for target in targets {
+        for target in targets.iter_mut().filter(|target| !target.is_refused) {
             let own: Vec<_> = ends.by_ref().take(target.saved.partitions.len()).collect();
             match own.into_iter().collect() {
                 Ok(own) => target.ends = own,
@@ -204,7 +217,7 @@ impl Restore<'_> {
     ) -> Result<(), BackupError> {
         let work = |client: &mut Client, target: &Target<'_>, _: &Stop| {
             if !target.is_filled() {
-                return Ok(0);
+                return Ok(Vec::new());
             }
             // Consumers that have outlived the old cluster know its epochs, and ignore lower ones.
             let last_batches = target
@@ -217,30 +230,35 @@ impl Restore<'_> {
             if !target.was_complete {
                 client.alter_mirror(&target.name, &MirrorChange::Switch { source_epoch }, false)?;
             }
-            let settled = client.settle_mirror(&target.name)?;
-            Ok(settled
-                .forks
-                .iter()
-                .map(|fork| i64::from(fork.aborted_count))
-                .sum())
+            Ok(client.settle_mirror(&target.name)?.forks)
         };
-        let aborted = workers::run(
+        let forks = workers::run(
             targets,
             self.request.parallel,
             || connect(self.connector),
             work,
         )?;
-        for (target, aborted) in targets.iter_mut().zip(aborted) {
-            target.aborted = aborted;
-            if aborted > 0 {
+        for (target, forks) in targets.iter_mut().zip(forks) {
+            target.aborted = forks.iter().map(|fork| i64::from(fork.aborted_count)).sum();
+            if target.aborted > 0 {
                 notes.warn(Warning::Aborted {
                     topic: target.name.clone(),
-                    transactions: aborted.unsigned_abs(),
+                    transactions: target.aborted.unsigned_abs(),
+                    places: forks.iter().flat_map(aborted_places).collect(),
                 });
             }
         }
         Ok(())
     }
+}
+
+fn aborted_places(fork: &Fork) -> impl Iterator<Item = String> {
+    fork.aborted.iter().map(|(producer, first)| {
+        format!(
+            "producer {} in partition {} from offset {first}",
+            producer.0, fork.partition
+        )
+    })
 }
 
 impl FillJob<'_> {
@@ -257,11 +275,11 @@ impl FillJob<'_> {
             return Ok(end);
         }
         let position = client.mirror_position(&self.partition);
-        let mut log_end = position.map_err(fatal)?.log_end.0;
+        let mut log_end = position?.log_end.0;
         for chunk in &self.saved.chunks {
-            stop.check().map_err(fatal)?;
+            stop.check().map_err(FillError::Fatal)?;
             if end > log_start && chunk.base_offset < end && chunk.next_offset.min(end) > log_end {
-                let bytes = repository.chunk(chunk).map_err(FillError::File)?;
+                let bytes = repository.chunk(chunk).map_err(FillError::Topic)?;
                 let batches = cut::between(&bytes, log_end.max(log_start), end)?;
                 drop(bytes);
                 for request in batch_runs(&batches, APPEND_BYTES.min(self.bytes_max)) {
@@ -283,7 +301,7 @@ impl FillJob<'_> {
                     .last()
                     .is_some_and(|last| last.next_offset == end))
         {
-            return Err(fatal(BackupError::WrongEnd {
+            return Err(FillError::Topic(BackupError::WrongEnd {
                 partition: self.partition.clone(),
                 found: log_end,
                 expected: end,
@@ -295,7 +313,7 @@ impl FillJob<'_> {
     fn append(&self, client: &mut Client, log_end: i64, batches: &[u8]) -> Result<i64, FillError> {
         let log_start = Some(Offset(self.saved.log_start));
         let too_large = || {
-            FillError::File(BackupError::TooLarge {
+            FillError::Topic(BackupError::TooLarge {
                 partition: self.partition.clone(),
                 bytes: batches.len(),
             })
@@ -312,23 +330,15 @@ impl FillJob<'_> {
             {
                 Err(too_large())
             }
-            position => Ok(position.map_err(fatal)?.log_end.0),
+            position => Ok(position?.log_end.0),
         }
     }
 
     /// Hides the deleted records of a first batch that begins before the log start.
     fn move_log_start(&self, client: &mut Client) -> Result<(), FillError> {
         let log_start = Offset(self.saved.log_start);
-        if log_start.0 > 0
-            && client
-                .mirror_position(&self.partition)
-                .map_err(fatal)?
-                .log_start
-                < log_start
-        {
-            client
-                .delete_records(&self.partition, log_start)
-                .map_err(fatal)?;
+        if log_start.0 > 0 && client.mirror_position(&self.partition)?.log_start < log_start {
+            client.trim_mirror(&self.partition, log_start)?;
         }
         Ok(())
     }

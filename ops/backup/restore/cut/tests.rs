@@ -54,9 +54,18 @@ fn a_cut_keeps_exactly_the_records_before_the_first_late_one() {
                 .filter(|one| one.0 >= log_start)
         };
         let expected: Vec<_> = visible(&log).take_while(|one| one.1 <= until_ms).collect();
-        let end = end_at(&log, log_start, until_ms)
-            .unwrap()
-            .unwrap_or(i64::MAX);
+        let (mut search, backup_ms) = (EndSearch::default(), i64::MAX);
+        search
+            .read(
+                &log,
+                log_start,
+                TimeLimit {
+                    until_ms,
+                    backup_ms,
+                },
+            )
+            .unwrap();
+        let end = search.end.unwrap_or(i64::MAX);
         let kept = between(&log, 0, end).unwrap();
         assert_eq!(visible(&kept).collect::<Vec<_>>(), expected, "seed {seed}");
         // A restore that stops after any batch continues with the rest.
@@ -69,5 +78,37 @@ fn a_cut_keeps_exactly_the_records_before_the_first_late_one() {
                 "seed {seed}"
             );
         }
+    }
+}
+
+#[test]
+fn a_timestamp_after_the_backup_ends_no_log_that_goes_on_in_time() {
+    let limit = TimeLimit {
+        until_ms: 5,
+        backup_ms: 9,
+    };
+    // The timestamps, the end, the wrong one that stays, and the early records that are left out.
+    for (timestamps, expected) in [
+        (&[1, 99, 2, 7][..], (Some(3), Some(1), 0)),
+        (&[1, 99, 99, 2], (None, Some(1), 0)),
+        (&[1, 99, 7, 2], (Some(1), None, 1)),
+        (&[1, 7, 2, 3], (Some(1), None, 2)),
+        (&[1, 99], (Some(1), None, 0)),
+    ] {
+        let mut builder = BatchBuilder::new(Codec::None);
+        for &timestamp in timestamps {
+            builder.push(&NewRecord {
+                timestamp,
+                ..NewRecord::default()
+            });
+        }
+        let (log, mut search) = (builder.build(), EndSearch::default());
+        search.read(&log, 0, limit).unwrap();
+        let early = early_records(&log, search.end.unwrap_or(i64::MAX), limit.until_ms).unwrap();
+        assert_eq!(
+            (search.end, search.future, early),
+            expected,
+            "{timestamps:?}"
+        );
     }
 }

@@ -20,7 +20,12 @@ fn for_error(error: &BackupError) -> String {
             ", or give --instance-credentials to use the role of this instance or container"
         }
         BackupError::NoBackups(_) => "; name the place that `streambus backup create --to` had",
-        BackupError::UnknownBackup { .. } => "; `streambus backup list` shows those that it has",
+        BackupError::SeveralClusters { other, newest, .. } => {
+            &format!("; choose with --cluster {other} or --cluster {newest}, or with --id")
+        }
+        BackupError::UnknownBackup { .. } | BackupError::UnknownCluster { .. } => {
+            "; `streambus backup list` shows those that it has"
+        }
         BackupError::UnknownTopics { .. } => {
             "; `streambus backup list --id` shows the topics of one"
         }
@@ -36,6 +41,9 @@ fn for_error(error: &BackupError) -> String {
         }
         BackupError::FilesMissing(_) => {
             "; `streambus backup verify` lists them; choose another backup with --id, or other topics with --topic"
+        }
+        BackupError::LacksFiles => {
+            "; `streambus backup verify` lists them, and --topic with --id takes the topic from another backup"
         }
         BackupError::OtherRestore { id, until_ms, .. } => {
             let until = until_ms.map_or_else(String::new, |ms| format!(" --until {ms}"));
@@ -59,9 +67,14 @@ fn for_error(error: &BackupError) -> String {
 
 pub(super) fn for_warning(warning: &Warning) -> String {
     let advice = match warning {
-        Warning::OtherCluster { .. } => "; to restore one of them from now on, name it with --id",
+        Warning::OtherCluster { .. } => {
+            "; to restore one of them from now on, give --cluster or --id"
+        }
         Warning::EndsEarly(_) => ", before --until",
-        Warning::EarlierHasMore { .. } | Warning::NewerPartial(_) => "; --id chooses it",
+        Warning::Disordered { .. } => "; a later --until brings them",
+        Warning::EarlierHasMore { .. } | Warning::Recreated { .. } | Warning::NewerPartial(_) => {
+            "; --id chooses it"
+        }
         Warning::TopicKept(_) => "; --topic and --as restore it under another name",
         Warning::OtherSchemas(..) => {
             "; import the backup's schemas into a context, and name it in each topic's schema.context"
@@ -96,6 +109,17 @@ pub(super) fn for_failure(failure: &RestoreFailure) -> String {
         RestoreFailure::Defaults(_) => {
             format!("{failure}; `streambus topic alter` sets other values")
         }
+        RestoreFailure::Uncreated { topic, cause } => {
+            format!("topic {topic} is not restored: {}", for_error(cause))
+        }
+        RestoreFailure::Topic {
+            cause: BackupError::Client(cause),
+            ..
+        } => format!("{failure}{}", remedy(cause)),
+        RestoreFailure::Topic {
+            cause: BackupError::WrongEnd { .. },
+            ..
+        } => failure.to_string(),
         RestoreFailure::Topic {
             cause: BackupError::TooLarge { .. },
             ..

@@ -6,6 +6,7 @@ use argh::{ArgsInfo, FromArgs};
 use streambus_backup::{PruneRequest, prune};
 use streambus_settings::units::{bytes, count, parse_duration};
 use streambus_terminal::Format;
+use streambus_terminal::output::plain;
 
 use super::{open, print};
 use crate::CliError;
@@ -18,6 +19,9 @@ pub(super) struct PruneBackups {
     /// a folder, or `s3://BUCKET/PREFIX`
     #[argh(option)]
     from: String,
+    /// remove only backups of the cluster with this id
+    #[argh(option)]
+    cluster: Option<String>,
     /// keep this many whole backups of each cluster and each --topics
     #[argh(option)]
     keep_last: Option<usize>,
@@ -53,12 +57,16 @@ impl PruneBackups {
             ));
         }
         let request = PruneRequest {
+            cluster: self.cluster.clone(),
             keep_last: self.keep_last.unwrap_or(1),
             keep_within: self.keep_within.unwrap_or_default(),
             grace: self.grace,
             dry_run: self.dry_run,
         };
         let report = prune(&open(&self.from, self.instance_credentials)?, &request)?;
+        for note in &report.notes {
+            eprintln!("note: {}", plain(note));
+        }
         if report.deferred_bytes > 0 {
             let why = if report.running.is_empty() {
                 "they are younger than --grace"

@@ -25,6 +25,9 @@ pub(super) struct RestoreBackup {
     /// the backup (default: the newest; with --topic, the newest that has the topic)
     #[argh(option)]
     id: Option<String>,
+    /// only backups of the cluster with this id, if the place has those of several
+    #[argh(option)]
+    cluster: Option<String>,
     /// only this topic, with its group offsets; may be repeated
     #[argh(option)]
     topic: Vec<String>,
@@ -103,6 +106,7 @@ impl RestoreBackup {
         );
         let request = RestoreRequest {
             id: self.id.clone(),
+            cluster: self.cluster.clone(),
             topics: self.topic.clone(),
             new_name: self.new_name.clone(),
             until_ms: self.until,
@@ -143,6 +147,7 @@ fn words(state: TopicState) -> &'static str {
         TopicState::Planned => "would be restored",
         TopicState::Restored => "restored",
         TopicState::Incomplete => "incomplete",
+        TopicState::Refused => "not restored",
     }
 }
 

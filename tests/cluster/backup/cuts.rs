@@ -1,0 +1,122 @@
+//! Where the partitions of a backup and of a restore end.
+
+use std::fs::File;
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
+
+use super::*;
+
+fn last_number(node: &mut Node, topic: &str) -> u32 {
+    node.read(topic)
+        .rsplit(':')
+        .next()
+        .unwrap()
+        .parse()
+        .unwrap()
+}
+
+#[test]
+fn a_position_in_a_compacted_topic_is_never_ahead_of_its_rows() {
+    let site = Site::new(PROGRAM);
+    let mut old = Node::start_with(&site, 0, "topics.retention_check_interval_ms=100");
+    old.good("topic create rows -p 1");
+    old.good("topic create positions -p 1 --set cleanup.policy=compact --set max.compaction.lag.ms=1 --set min.cleanable.dirty.ratio=0");
+    // The connector goes on while this one is copied.
+    streambus_harness::topics::fill(old.broker.node, "archive", 1, 8);
+    old.good("topic alter archive --set cleanup.policy=compact --set min.compaction.lag.ms=1h");
+    let (mut writer, mut rows) = (client(old.broker.core), 0_u32);
+    let mut connector = writer.producer(ProducerConfig::default());
+    let mut copy_a_row = || {
+        rows += 1;
+        for topic in ["rows", "positions"] {
+            connector
+                .send(&first(topic), Some(b"k"), rows.to_string().as_bytes())
+                .unwrap();
+            connector.flush().unwrap();
+        }
+    };
+    eventually("compaction leaves a gap", || {
+        copy_a_row();
+        !old.read("positions").starts_with("0:")
+    });
+    old.good("topic alter positions --unset max.compaction.lag.ms --set min.compaction.lag.ms=1h");
+    let mut backup = old
+        .command("backup create --to b --parallel 1")
+        .stdout(Stdio::null())
+        .spawn()
+        .unwrap();
+    while backup.try_wait().unwrap().is_none() {
+        copy_a_row();
+    }
+    assert!(backup.wait().unwrap().success());
+    let mut new = Node::start(&site, 1);
+    assert_eq!(
+        new.json("backup restore --from b --topic rows --topic positions")["warnings"],
+        json!([])
+    );
+    let [position, row] = ["positions", "rows"].map(|topic| last_number(&mut new, topic));
+    assert!(position <= row, "position {position}, row {row}");
+}
+
+#[test]
+fn groups_topics_and_partitions_are_those_of_the_cut() {
+    let site = Site::new(PROGRAM);
+    let mut old = Node::start(&site, 0);
+    old.good("topic create input -p 1");
+    old.write("input", "a b");
+    old.commit("job", "input", 1);
+    // This holds the backup between its survey and its cut.
+    std::fs::create_dir_all(site.path("b/leases")).unwrap();
+    File::create(site.path("b/leases/other.prune")).unwrap();
+    let mut backup = old
+        .command("backup create --to b")
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut errors = BufReader::new(backup.stderr.take().unwrap()).lines();
+    assert!(errors.any(|line| line.unwrap().contains("waiting for the prune")));
+    old.good("topic create output -p 1");
+    old.good("topic alter input --partitions 2");
+    old.write("output", "B");
+    old.commit("job", "input", 2);
+    std::fs::remove_file(site.path("b/leases/other.prune")).unwrap();
+    assert!(backup.wait().unwrap().success());
+
+    let mut new = Node::start(&site, 1);
+    assert_eq!(
+        new.json("backup restore --from b")["topics"][0]["log_ends"],
+        json!([2, 0])
+    );
+    assert_eq!(new.committed("job"), ["input-0:2"]);
+    assert_eq!(new.read("output"), "0:B");
+}
+
+#[test]
+fn a_timestamp_out_of_order_is_passed_or_named() {
+    const NOON: i64 = 1_700_000_000_000;
+    let site = Site::new(PROGRAM);
+    let mut node = Node::start(&site, 0);
+    node.good(&format!(
+        "topic create t -p 1 --set retention.ms=-1 --set message.timestamp.after.max.ms={}",
+        i64::MAX
+    ));
+    node.write_at("t", &[(NOON, "a"), (9 * NOON, "future")]);
+    node.back_up();
+    node.write_at("t", &[(NOON, "b"), (NOON + 1, "late"), (NOON, "c")]);
+    node.back_up();
+    for flag in [" --dry-run", ""] {
+        let said = node
+            .good(&format!(
+                "backup restore --from b --topic t --as copy --until {NOON}{flag}"
+            ))
+            .errors;
+        for words in [
+            "offset 1 of t-0 has a timestamp in the future",
+            "leaves out at least 1 record",
+        ] {
+            assert!(said.contains(words), "{said}");
+        }
+    }
+    assert_eq!(node.read("copy"), "0:a 1:future 2:b");
+}
