@@ -2,6 +2,7 @@
 
 mod crashes;
 mod failbacks;
+mod fronts;
 mod guards;
 mod nodes;
 mod reports;
@@ -134,6 +135,22 @@ impl Side {
     fn write(&self, topic: &str, words: &str) {
         let ran = self.run(&format!("topic produce {topic}"), &words.replace(' ', "\n"));
         assert_eq!(ran.code, Some(0), "{ran:?}");
+    }
+
+    /// Writes batches of which a link with `--bandwidth 100kB` copies five a second.
+    fn write_bulk(&self, topic: &str, batches: usize) {
+        let (mut client, partition) = (self.client(), TopicPartition::new(topic, 0));
+        let mut producer = client.producer(ProducerConfig::default());
+        for number in 0..batches {
+            producer
+                .send(
+                    &partition,
+                    Some(number.to_string().as_bytes()),
+                    &vec![b'x'; 20_000],
+                )
+                .unwrap();
+            producer.flush().unwrap();
+        }
     }
 
     fn is_writable(&self, topic: &str) -> bool {
@@ -312,14 +329,7 @@ fn a_link_pauses_keeps_its_limit_and_outlasts_its_source() {
     mirror.link("dr", &source, "");
     mirror.await_records("t", &source);
     mirror.good("mirror pause dr");
-    let (mut client, partition) = (source.client(), TopicPartition::new("t", 0));
-    let mut producer = client.producer(ProducerConfig::default());
-    for _ in 0..11 {
-        producer
-            .send(&partition, None, &vec![b'x'; 20_000])
-            .unwrap();
-        producer.flush().unwrap();
-    }
+    source.write_bulk("t", 11);
     eventually("the lag shows", || {
         mirror.json("mirror describe dr")["lag_records"] == 11
     });

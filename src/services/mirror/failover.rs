@@ -1,5 +1,7 @@
 //! Makes mirrors writable without their source, and says how far each partition came.
 
+use std::collections::BTreeSet;
+
 use serde::Serialize;
 use streambus_client::blocking::Client;
 use streambus_client::mirror::{Fork, MirrorChange, MirrorState, MirroredTopic, Mirrors};
@@ -15,7 +17,8 @@ use crate::read::aborted_by;
 use crate::requests::across_tenants;
 use crate::settings::{LinkSettings, holds_schemas};
 use crate::status;
-use crate::status::LinkStatus;
+use crate::status::{LinkStatus, TopicStatus};
+use crate::torn::{ProducerAtRisk, name_risks};
 
 /// What a switch has brought, and what not.
 #[derive(Debug, Clone, Serialize)]
@@ -26,6 +29,10 @@ pub struct SwitchReport {
     pub notes: Vec<String>,
     /// The groups whose offsets may be ahead of the records that they wrote.
     pub groups_at_risk: Vec<String>,
+    /// The producers whose last transactions may be torn.
+    pub producers_at_risk: Vec<ProducerAtRisk>,
+    /// The partitions that are known to be behind those, as `TOPIC-NUMBER`.
+    pub partitions_at_risk: Vec<String>,
     /// The kinds of state that the link never copies.
     pub not_carried: Vec<String>,
 }
@@ -41,10 +48,25 @@ pub struct PartitionSwitch {
     pub offset: i64,
     /// The source's end, as last heard. The source may have gone on after that. `None` if unknown.
     pub source_end: Option<i64>,
+    /// The number of offsets at the front that the source still had, and the mirror no longer.
+    pub removed: i64,
     /// The number of transactions that were open, and are aborted.
     pub aborted_count: i32,
     /// All of them, while the log has their markers.
     pub aborted: Vec<AbortedTransaction>,
+}
+
+impl PartitionSwitch {
+    fn compare_with(&mut self, known: &TopicStatus) {
+        // A stopped topic's source may have other records at the same offsets.
+        let end = known
+            .source_ends
+            .get(&self.partition)
+            .filter(|end| known.stop.is_none() || **end > self.offset);
+        self.source_end = end.map(|end| self.offset.max(*end));
+        let removed = known.removed.get(&self.partition);
+        self.removed = removed.map_or(0, |range| range.end - range.start);
+    }
 }
 
 /// A transaction that a switch aborts in one partition.
@@ -201,6 +223,8 @@ fn report(
         partitions: Vec::new(),
         notes: losses(status, &topics),
         groups_at_risk: Vec::new(),
+        producers_at_risk: Vec::new(),
+        partitions_at_risk: Vec::new(),
         not_carried: not_carried((client, &mirrors), name, &settings).0,
     };
     report.notes.extend(
@@ -227,15 +251,10 @@ fn report(
         } else {
             forks(client, topic)
         };
-        for one in &mut own {
-            one.source_end = status.topics.get(&topic.name).and_then(|known| {
-                // A stopped topic's source may have other records at the same offsets.
-                let end = known
-                    .source_ends
-                    .get(&one.partition)
-                    .filter(|end| known.stop.is_none() || **end > one.offset)?;
-                Some(one.offset.max(*end))
-            });
+        if let Some(known) = status.topics.get(&topic.name) {
+            for one in &mut own {
+                one.compare_with(known);
+            }
         }
         if is_forced && holds_schemas(&topic.name) {
             let skips_ids = client.cluster_version()? >= Some(3);
@@ -245,6 +264,11 @@ fn report(
         }
         report.partitions.extend(own);
     }
+    if is_forced {
+        name_risks(client, status, topics_of(&mirrors, name), &mut report);
+    }
+    let mut seen = BTreeSet::new();
+    report.notes.retain(|note| seen.insert(note.clone()));
     Ok(report)
 }
 
@@ -275,6 +299,7 @@ fn switch(
         partition,
         offset,
         source_end: None,
+        removed: 0,
         aborted_count: i32::try_from(aborted.len()).unwrap_or(i32::MAX),
         aborted,
     }

@@ -4,6 +4,7 @@
 //! the difference, so the next leader can take over at any point.
 
 mod acls;
+mod fronts;
 mod groups;
 mod promote;
 mod quotas;
@@ -19,6 +20,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use streambus_client::blocking::Offsets;
+use streambus_client::gathered::Gap;
 use streambus_client::mirror::{MirrorState, MirroredTopic, Mirrors};
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::{ClusterView, Topic};
@@ -29,8 +31,8 @@ use crate::link::{ActiveLink, Local};
 use crate::options::{Ending, Job, JobKind, LinkOptions, edit, find, latest, topics_of};
 use crate::requests::{ends_now, now_ms, partitions_of};
 use crate::source::Source;
-use crate::status;
 use crate::status::{JobState, JobStatus, LinkStatus};
+use crate::{identity, status};
 
 pub(crate) use schemas::{hidden_schemas, not_carried};
 pub(crate) use topics::{create, mirrors_of, plan};
@@ -56,6 +58,9 @@ struct Follower {
     missing: BTreeMap<String, Instant>,
     /// Whether the source had topics to create in this round.
     has_new_topics: bool,
+    /// Whether the status may have the fields of cluster version 4.
+    has_fourth_version: bool,
+    fronts: fronts::Fronts,
     groups: groups::GroupPass,
     tenants: tenants::Tenants,
     names: acls::KnownNames,
@@ -101,6 +106,15 @@ impl Survey {
     }
 }
 
+fn lag_notes(there: &[Gap], here: &[Gap]) -> Vec<String> {
+    let there = there
+        .iter()
+        .map(|gap| format!("the lag leaves out, at the source, {gap}"));
+    there
+        .chain(here.iter().map(|gap| format!("the lag leaves out {gap}")))
+        .collect()
+}
+
 /// The follower's thread. It runs on every node, and mostly waits.
 pub(crate) fn run(link: &Arc<ActiveLink>) {
     let (mut local, mut follower) = (Local::new(&link.entry), None::<Follower>);
@@ -138,6 +152,8 @@ impl Follower {
             targets: BTreeMap::new(),
             missing: BTreeMap::new(),
             has_new_topics: false,
+            has_fourth_version: false,
+            fronts: fronts::Fronts::default(),
             groups: groups::GroupPass::default(),
             tenants: tenants::Tenants::default(),
             names: acls::KnownNames::new(),
@@ -181,7 +197,10 @@ impl Follower {
             return self.close(&job);
         }
         self.note_stops(&mirrors);
-        let view = self.source.ask(|client| Ok(client.metadata(None)?));
+        if !self.has_fourth_version {
+            self.has_fourth_version = self.local.client()?.cluster_version()? >= Some(4);
+        }
+        let view = self.view_source(&mirrors);
         self.status.is_source_down = view.is_err();
         let survey = view.and_then(|view| self.follow(view, &mirrors, options.is_paused));
         let failure = survey.as_ref().err().map(ToString::to_string);
@@ -204,6 +223,20 @@ impl Follower {
             .collect();
         status::write(self.local.client()?, &self.link.name, &self.status)?;
         options.job.map_or(Ok(()), |job| self.close(&job))
+    }
+
+    /// Another cluster at the source's address counts as a source that is down.
+    fn view_source(&mut self, mirrors: &Mirrors) -> Result<ClusterView> {
+        let pinned = self
+            .status
+            .source
+            .as_ref()
+            .filter(|(address, _)| *address == self.link.settings.source);
+        self.source.ask(|client| {
+            let (view, topics) = (client.metadata(None)?, topics_of(mirrors, &self.link.name));
+            identity::check(&view, topics, pinned.map(|(_, id)| &**id))?;
+            Ok(view)
+        })
     }
 
     fn note_stops(&mut self, mirrors: &Mirrors) {
@@ -240,6 +273,9 @@ impl Follower {
         view.topics
             .sort_unstable_by(|one, other| one.name.cmp(&other.name));
         let has_changed = self.follow_topics(&view, mirrors, is_paused)?;
+        if let Some(id) = view.cluster_id.clone().filter(|_| self.has_fourth_version) {
+            self.status.source = Some((self.link.settings.source.clone(), id));
+        }
         self.note_hidden_schemas(&view)?;
         let newer = has_changed
             .then(|| latest(self.local.client()?, false))
@@ -307,9 +343,10 @@ impl Follower {
     /// Reads the ends of both sides, the source first, and works out the lag.
     fn measure(&mut self, survey: &mut Survey) -> Result<()> {
         let (partitions, now_ms) = (survey.partitions(&survey.topics), now_ms());
-        let (source_ends, source_gaps) = self
-            .source
-            .ask(|client| Ok(schemas::covered_ends(client, &partitions)))?;
+        let (source_ends, source_gaps) = self.source.ask(|client| {
+            let ends = schemas::covered_ends(client, &partitions);
+            identity::confirm(client, &survey.view).map(|()| ends)
+        })?;
         let local = self.local.client()?;
         let names: Vec<&str> = survey
             .topics
@@ -319,13 +356,8 @@ impl Follower {
         local.metadata(Some(&names))?;
         let (local_ends, local_gaps) = ends_now(local, &partitions).partial();
         (survey.source_ends, survey.local_ends) = (source_ends, local_ends);
-        let there = source_gaps
-            .iter()
-            .map(|gap| format!("the lag leaves out, at the source, {gap}"));
-        let here = local_gaps
-            .iter()
-            .map(|gap| format!("the lag leaves out {gap}"));
-        self.note("lag", there.chain(here).collect());
+        self.note("lag", lag_notes(&source_gaps, &local_gaps));
+        self.follow_fronts(survey)?;
         let mut targets = std::mem::take(&mut self.targets);
         for topic in &survey.topics {
             let Some(source) = survey.source_of(topic) else {

@@ -14,6 +14,8 @@
 //! | what else follows, and how a promotion works | `follow` |
 //! | what is stored | `options`, `settings`, `secret`, `status` |
 //! | what a command or a route does | `operations`, `report`, `failover`, `failback`, `compare` |
+//! | which cluster a link accepts as its source | `identity` |
+//! | which transactions a failover may tear | `torn` |
 //! | what other services learn about copied schemas | `origin` |
 #![forbid(unsafe_code)]
 
@@ -22,6 +24,7 @@ mod error;
 mod failback;
 mod failover;
 mod follow;
+mod identity;
 mod link;
 mod operations;
 mod options;
@@ -36,6 +39,7 @@ mod service;
 mod settings;
 mod source;
 mod status;
+mod torn;
 
 pub use error::MirrorError;
 pub use failback::{
@@ -54,3 +58,4 @@ pub use secret::SourceSecurity;
 pub use service::MirrorService;
 pub use settings::LinkSettings;
 pub use status::{JobState, JobStatus, TopicVerdict};
+pub use torn::{CommitsAtRisk, ProducerAtRisk};

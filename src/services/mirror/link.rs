@@ -151,6 +151,11 @@ impl ActiveLink {
         Arc::clone(&lock(&self.topics))
     }
 
+    /// Whether it has topics of a deleted link.
+    pub(crate) fn inherits_topics(&self) -> bool {
+        self.followed_ms < self.created_ms
+    }
+
     pub(crate) fn is_paused(&self) -> bool {
         self.is_paused.load(Ordering::Relaxed)
     }

@@ -11,11 +11,11 @@ use crate::error::{MirrorError, Result};
 use crate::follow::{hidden_schemas, plan};
 use crate::options::{Ending, Job, JobKind, LinkOptions, edit, find, latest, retrying, topics_of};
 use crate::pattern::Pattern;
-use crate::requests::{across_tenants, now_ms, require_third_version};
+use crate::requests::{across_tenants, now_ms, require_version};
 use crate::secret::{LinkSecret, SourceSecurity};
 use crate::settings::{LinkSettings, check_name, tenant_of};
-use crate::status;
 use crate::status::JobStatus;
+use crate::{identity, status};
 
 /// The most that the broker stores.
 const SECRET_BYTES_MAX: usize = 64 << 10;
@@ -43,7 +43,10 @@ pub fn put(client: &mut Client, name: &str, spec: &LinkSpec, dry_run: bool) -> R
         .map(|it| secret_of(&spec.settings, it))
         .transpose()?;
     if spec.settings.deletions || !spec.settings.tenants.is_empty() {
-        require_third_version(client, "a link with tenants or deletions")?;
+        require_version(client, 3, "a link with tenants or deletions")?;
+    }
+    if spec.settings.all_acls {
+        require_version(client, 4, "a link with all ACLs")?;
     }
     let client = &mut across_tenants(client)?;
     retrying(|| {
@@ -263,7 +266,7 @@ pub fn begin(
     if is_promotion {
         check_promotion(name, &running(&mirrors, name)?, &topics)?;
     } else if ending.is_some() {
-        require_third_version(client, "a comparison after a switch")?;
+        require_version(client, 3, "a comparison after a switch")?;
     }
     edit(client, name, |options, revision| {
         let topics = request.topics.map(str::to_owned);
@@ -364,6 +367,7 @@ pub fn preview(
     let (selection, mirrors) = (settings.selection()?, latest(client, false)?);
     let mut source = crate::source::connect(settings, &security.for_client()?)?;
     let view = source.metadata(None)?;
+    identity::check(&view, topics_of(&mirrors, name), None)?;
     let found = plan((client, &mirrors), (&mut source, &view), (name, &selection))?;
     let hidden = Vec::from_iter(hidden_schemas(&mut source, &view, settings)?);
     Ok(LinkPreview {

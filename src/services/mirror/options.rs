@@ -16,6 +16,7 @@ const KEY: &str = "link";
 /// Release 0.2 would drop these from the options when it edits a link, so each has its own key.
 const TENANTS_KEY: &str = "tenants";
 const DELETIONS_KEY: &str = "deletions";
+const ALL_ACLS_KEY: &str = "all_acls";
 const INHERITS_KEY: &str = "inherits";
 /// How often a change is decided again, because somebody else changed the link first.
 const ATTEMPTS_MAX: usize = 20;
@@ -83,6 +84,7 @@ impl LinkOptions {
         let read = serde_json::from_str(text).map(|mut options: LinkOptions| {
             options.settings.tenants = link.options.get(TENANTS_KEY).cloned().unwrap_or_default();
             options.settings.deletions = link.options.contains_key(DELETIONS_KEY);
+            options.settings.all_acls = link.options.contains_key(ALL_ACLS_KEY);
             options.inherits_topics = link.options.contains_key(INHERITS_KEY);
             options
         });
@@ -104,6 +106,10 @@ impl LinkOptions {
             (
                 DELETIONS_KEY,
                 flag(std::mem::take(&mut rest.settings.deletions)),
+            ),
+            (
+                ALL_ACLS_KEY,
+                flag(std::mem::take(&mut rest.settings.all_acls)),
             ),
             (INHERITS_KEY, flag(self.inherits_topics)),
         ] {
@@ -213,5 +219,9 @@ mod tests {
             serde_json::json!(map).to_string(),
             r#"{"deletions":"true","inherits":"true","tenants":"a"}"#
         );
+        later.settings.all_acls = true;
+        later.store(&mut map);
+        assert_eq!(map[KEY], serde_json::json!(options).to_string());
+        assert_eq!(map["all_acls"], "true");
     }
 }

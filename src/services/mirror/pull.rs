@@ -6,6 +6,7 @@
 
 mod appender;
 mod fetcher;
+mod overtaken;
 mod slot;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +28,7 @@ use crate::link::{ActiveLink, Local, lock};
 use crate::read::BatchReader;
 use crate::requests::now_ms;
 use crate::source::Source;
-use crate::status;
+use crate::{identity, status};
 use fetcher::{Bandwidth, Fetcher};
 
 pub(crate) use slot::Slot;
@@ -72,6 +73,9 @@ pub(crate) fn dispatch(link: &Arc<ActiveLink>) {
 
 impl Dispatcher {
     fn round(&mut self) -> Result<()> {
+        if let Err(error) = self.settle_overtaken() {
+            self.link.failed(&error);
+        }
         self.stop_topics()?;
         let all = self.link.topics();
         let is_copied = |topic: &&MirroredTopic| {
@@ -97,9 +101,10 @@ impl Dispatcher {
         let names: BTreeSet<&str> = slots.iter().map(|slot| &*slot.partition.topic).collect();
         let names: Vec<&str> = names.into_iter().collect();
         self.read_configs(&names, &slots)?;
-        let view = self
-            .source
-            .ask(|client| Ok(client.metadata(Some(&names))?))?;
+        let view = self.source.ask(|client| {
+            let view = client.metadata(Some(&names))?;
+            identity::check(&view, all.iter(), None).map(|()| view)
+        })?;
         self.route(&slots, &view)
     }
 

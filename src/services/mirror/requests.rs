@@ -30,6 +30,12 @@ pub(crate) fn ends_now(client: &mut Client, partitions: &[TopicPartition]) -> Ga
     })
 }
 
+/// The log starts, without those that no leader knows now.
+pub(crate) fn starts_now(client: &mut Client, partitions: &[TopicPartition]) -> Offsets {
+    let starts = client.with_patience(Duration::ZERO, |client| client.start_offsets(partitions));
+    starts.partial().0
+}
+
 pub(crate) fn id_for_all_tenants() -> String {
     format!("{ALL_TENANTS_CLIENT}-mirror")
 }
@@ -53,11 +59,11 @@ pub(crate) fn full_name(tenant: Option<&str>, name: &str) -> String {
 }
 
 /// Nodes of an earlier version would ignore what is asked.
-pub(crate) fn require_third_version(client: &mut Client, what: &str) -> Result<()> {
-    if client.cluster_version()? >= Some(3) {
+pub(crate) fn require_version(client: &mut Client, version: i16, what: &str) -> Result<()> {
+    if client.cluster_version()? >= Some(version) {
         return Ok(());
     }
     Err(MirrorError::Conflict(format!(
-        "{what} needs cluster version 3; run `streambus cluster upgrade finalize` once all nodes are upgraded"
+        "{what} needs cluster version {version}; run `streambus cluster upgrade finalize` once all nodes are upgraded"
     )))
 }

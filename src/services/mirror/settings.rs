@@ -17,6 +17,7 @@ const BYTES_PER_SECOND_MIN: u64 = 1_024;
 
 /// The settings of a link. The metadata holds them as JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[expect(clippy::struct_excessive_bools, reason = "flags")]
 pub struct LinkSettings {
     /// Brokers of the source, as `HOST:PORT` with commas between them.
     pub source: String,
@@ -38,6 +39,9 @@ pub struct LinkSettings {
     /// Whether records go here when the source deletes them. Absent for false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deletions: bool,
+    /// Whether all ACLs follow unchanged, and are not narrowed to the link. Absent for false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub all_acls: bool,
 }
 
 impl LinkSettings {
@@ -53,7 +57,22 @@ impl LinkSettings {
             bytes_per_second: None,
             tenants: String::new(),
             deletions: false,
+            all_acls: false,
         }
+    }
+
+    /// Chooses which ACLs follow. What is `None` stays, as far as the other allows.
+    ///
+    /// # Errors
+    /// If all are to follow, and none.
+    pub fn choose_acls(&mut self, acls: Option<bool>, all: Option<bool>) -> Result<()> {
+        if (acls, all) == (Some(false), Some(true)) {
+            let message = "a link cannot copy all ACLs and no ACLs; choose one";
+            return Err(MirrorError::Invalid(message.to_owned()));
+        }
+        self.acls = all == Some(true) || acls.unwrap_or(self.acls);
+        self.all_acls = self.acls && all.unwrap_or(self.all_acls);
+        Ok(())
     }
 
     /// A note for each topic that the link names and its source does not list.

@@ -2,6 +2,7 @@
 //! topic, so that every client and the next node to follow the link can read it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -37,6 +38,9 @@ pub(crate) struct LinkStatus {
     pub(crate) job: Option<JobStatus>,
     /// The groups that may have written what the mirror lacks, and when their offsets were read.
     pub(crate) groups_ahead: BTreeMap<String, i64>,
+    /// The source's address, and the id of the cluster there. From cluster version 4 on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) source: Option<(String, String)>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -55,6 +59,38 @@ pub(crate) struct TopicStatus {
     pub(crate) awaited: BTreeSet<i32>,
     /// Why it has stopped. A switch removes that from the metadata.
     pub(crate) stop: Option<String>,
+    /// The partitions that have never caught up. This and the rest need cluster version 4.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) first_copies: BTreeSet<i32>,
+    /// What those have skipped.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) skipped: BTreeMap<i32, Range<i64>>,
+    /// The offsets at the front that the source still has, and the mirror no longer.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) removed: BTreeMap<i32, Range<i64>>,
+    /// The source's ends at the last time up to which the link has all its partitions.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) whole_ends: BTreeMap<i32, i64>,
+}
+
+/// What the first copy of a partition has skipped. Its leader stores this before it goes on.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Skip {
+    /// The id of the topic here.
+    pub(crate) id: String,
+    pub(crate) offsets: Range<i64>,
+}
+
+impl Skip {
+    pub(crate) fn key(link: &str, partition: &TopicPartition) -> String {
+        format!("{link}/skipped/{}/{}", partition.topic, partition.index)
+    }
+
+    /// The skipped offsets of a partition whose topic has this id.
+    pub(crate) fn read(client: &mut Client, key: &str, id: &str) -> Result<Option<Range<i64>>> {
+        let own = read::<Skip>(client, key)?.filter(|skip| skip.id == id);
+        Ok(own.map(|skip| skip.offsets))
+    }
 }
 
 /// How far a job is.
@@ -177,4 +213,35 @@ pub(crate) fn write(client: &mut Client, key: &str, value: &impl Serialize) -> R
     });
     client.produce_batch(&partition(), &batch.build(), Acks::All)?;
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn assert_kept<T: Serialize + DeserializeOwned>(golden: &str) {
+        let read: T = serde_json::from_str(golden).unwrap();
+        assert_eq!(serde_json::to_string(&read).unwrap(), golden);
+    }
+
+    #[test]
+    fn a_status_keeps_its_bytes_with_and_without_the_fields_of_version_4() {
+        let front = concat!(
+            r#"{"created_ms":1,"revision":2,"checked_ms":3,"is_source_down":false,"error":null,"#,
+            r#""notes":[],"topics":{"t":{"source_ends":{"0":9},"source_epoch":0,"lag_records":1,"#,
+            r#""reached_ms":3,"id":"i","awaited":[],"stop":null"#
+        );
+        let of_topic = concat!(
+            r#","first_copies":[0],"skipped":{"0":{"start":1,"end":2}},"#,
+            r#""removed":{"0":{"start":2,"end":4}},"whole_ends":{"0":5}"#
+        );
+        let back = r#"}},"job":null,"groups_ahead":{}"#;
+        assert_kept::<LinkStatus>(&[front, back, "}"].concat());
+        assert_kept::<LinkStatus>(&[front, of_topic, back, r#","source":["a:1","c"]}"#].concat());
+        assert_kept::<Skip>(r#"{"id":"i","offsets":{"start":1,"end":2}}"#);
+        assert_eq!(
+            Skip::key("dr", &TopicPartition::new("t", 0)),
+            "dr/skipped/t/0"
+        );
+    }
 }

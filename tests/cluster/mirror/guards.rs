@@ -187,3 +187,50 @@ fn a_tenant_above_its_quotas_follows_whole_and_keeps_them() {
         [&source, &mirror].map(|side| side.client().describe_tenants(Some("a")).unwrap());
     assert_eq!(theirs, ours);
 }
+
+#[test]
+fn all_acls_follow_unchanged_and_can_be_narrowed_again() {
+    let (source, mirror) = (Side::with(WITH_ACLS), Side::with(WITH_ACLS));
+    source.good("topic create app-input -p 1");
+    mirror.good("topic create app-own -p 1");
+    source.good("acl create --user=app --operation=all --topic=app- --prefix");
+    source.good("acl create --user=app --operation=create --cluster");
+    mirror.link("dr", &source, "--all-acls --exclude .*-repartition");
+    mirror.await_note("own topics, such as app-own");
+    assert_eq!(mirror.json("acl list"), source.json("acl list"));
+    mirror.refuses(
+        "mirror update dr --acls false --all-acls true",
+        "choose one",
+    );
+    mirror.good("mirror update dr --all-acls false");
+    mirror.await_note("cannot be narrowed");
+    let listed = mirror.good("acl list").out;
+    assert!(
+        listed.contains("app-input") && listed.lines().count() == 2,
+        "{listed}"
+    );
+}
+
+#[test]
+fn a_source_that_starts_empty_takes_no_acl_away() {
+    const SAME_ID: &str =
+        "security.authorize=true security.super_users=User:ANONYMOUS node.cluster_id=east";
+    for (settings, topics, words) in [
+        (WITH_ACLS, "t", "another cluster answers"),
+        (WITH_ACLS, "none", "another cluster answers"),
+        (SAME_ID, "t", "may have started empty"),
+    ] {
+        let (mut source, mirror) = (Side::with(settings), Side::with(WITH_ACLS));
+        source.good("topic create t -p 1");
+        source.good("acl create --user=reader --operation=read --group=*");
+        mirror.link("dr", &source, &format!("--acls --topics {topics}"));
+        let acls = source.json("acl list");
+        eventually("the ACL follows", || mirror.json("acl list") == acls);
+        source.kill();
+        std::fs::remove_dir_all(source.site.data(0)).unwrap();
+        source.start();
+        mirror.await_note(words);
+        mirror.good("mirror failover dr");
+        assert_eq!(mirror.json("acl list"), acls);
+    }
+}

@@ -113,3 +113,59 @@ fn what_the_source_hides_from_a_link_is_named() {
         assert!(report["notes"].to_string().contains(words), "{report}");
     }
 }
+
+#[test]
+fn a_failover_names_the_transactions_that_a_lagging_partition_tears() {
+    let (mut source, mirror) = (Side::new(), Side::new());
+    source.good("topic create positions -p 1 -c cleanup.policy=compact");
+    source.good("topic create rows -p 1");
+    let mut client = source.client();
+    let mut commit = |id: &str, count: usize| {
+        let mut producer = client
+            .transactional_producer(id, Duration::from_mins(10), ProducerConfig::default())
+            .unwrap();
+        for _ in 0..count {
+            producer.begin().unwrap();
+            for topic in ["positions", "rows"] {
+                producer
+                    .send(&TopicPartition::new(topic, 0), Some(b"k"), b"v")
+                    .unwrap();
+            }
+            producer.commit().unwrap();
+        }
+    };
+    commit("whole", 1);
+    mirror.link("dr", &source, "--bandwidth 100kB");
+    eventually("both arrive", || {
+        ["positions", "rows"].map(|topic| mirror.end(topic)) == [Some(2); 2]
+    });
+    // The link looks at both sides while it runs a job.
+    mirror.good("mirror verify dr");
+    assert_eq!(
+        mirror.json("mirror failover dr --dry-run")["producers_at_risk"],
+        json!([])
+    );
+    source.write_bulk("rows", 300);
+    commit("torn", 3);
+    let id = client.describe_transaction("torn").unwrap().producer.0;
+    eventually("one partition has the commits", || {
+        mirror.end("positions") == Some(8)
+    });
+    mirror.await_source_end("rows", 308);
+    source.kill();
+    let committed = json!([{"topic": "positions", "partition": 0, "first_marker": 3, "count": 3}]);
+    for report in [
+        Http::to("http", mirror.broker()).bare(200, "POST /mirrors/dr/failover?dry_run=true"),
+        mirror.json("mirror failover dr"),
+        mirror.json("mirror failover dr"),
+    ] {
+        assert_eq!(
+            report["producers_at_risk"],
+            json!([{"producer_id": id, "committed": committed}])
+        );
+        assert_eq!(report["partitions_at_risk"], json!(["rows-0"]));
+        for words in ["rows-0 may lack their records", "positions may be ahead"] {
+            assert!(report["notes"].to_string().contains(words), "{report}");
+        }
+    }
+}

@@ -9,7 +9,7 @@ use streambus_client::blocking::Client;
 use streambus_mirror as mirror;
 use streambus_mirror::{
     JobKind, JobRequest, JobStatus, LinkReport, LinkSettings, LinkSpec, LinkState, MirrorError,
-    PartitionSwitch, SourceSecurity,
+    PartitionSwitch, ProducerAtRisk, SourceSecurity,
 };
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
@@ -138,6 +138,8 @@ struct NewMirror {
     schemas: Option<bool>,
     /// Whether ACLs follow. The default is false.
     acls: Option<bool>,
+    /// Whether all ACLs follow unchanged. With `acls`, the default leaves it as it is.
+    all_acls: Option<bool>,
     /// The tenants that follow whole. The default leaves it as it is: none for a new link.
     tenants: Option<String>,
     /// Whether deletions of records follow. The default leaves it as it is: false for a new link.
@@ -152,27 +154,29 @@ struct NewMirror {
 }
 
 impl NewMirror {
-    fn spec(self, before: Option<LinkSettings>) -> LinkSpec {
-        let (tenants, deletions) = before
-            .map(|it| (it.tenants, it.deletions))
+    fn spec(self, before: Option<LinkSettings>) -> Result<LinkSpec, MirrorError> {
+        let (tenants, deletions, all_acls) = before
+            .map(|it| (it.tenants, it.deletions, it.all_acls))
             .unwrap_or_default();
         let usual = LinkSettings::new(self.source);
-        let settings = LinkSettings {
+        let mut settings = LinkSettings {
             source: usual.source,
             topics: self.topics.unwrap_or(usual.topics),
             exclude: self.exclude.unwrap_or(usual.exclude),
             groups: self.groups.unwrap_or(usual.groups),
             schemas: self.schemas.unwrap_or(usual.schemas),
-            acls: self.acls.unwrap_or(usual.acls),
+            acls: usual.acls,
+            all_acls,
             bytes_per_second: self.bytes_per_second,
             tenants: self.tenants.unwrap_or(tenants),
             deletions: self.deletions.unwrap_or(deletions),
         };
-        LinkSpec {
+        settings.choose_acls(self.acls, self.all_acls)?;
+        Ok(LinkSpec {
             settings,
             security: self.security,
             is_paused: self.paused,
-        }
+        })
     }
 }
 
@@ -209,7 +213,7 @@ async fn put_mirror(
             Err(MirrorError::NotFound(_)) => None,
             found => Some(found?),
         };
-        mirror::put(client, name, &new.spec(before), dry_run)
+        mirror::put(client, name, &new.spec(before)?, dry_run)
     };
     change(session, name, put).await
 }
@@ -308,6 +312,10 @@ struct Failover {
     notes: Vec<String>,
     /// The groups whose offsets may be ahead of the records that they wrote.
     groups_at_risk: Vec<String>,
+    /// The producers whose last transactions may be torn.
+    producers_at_risk: Vec<MirrorProducer>,
+    /// The partitions that are known to be behind those, as `TOPIC-NUMBER`.
+    partitions_at_risk: Vec<String>,
     /// The kinds of state that the link never copies.
     not_carried: Vec<String>,
 }
@@ -320,6 +328,8 @@ struct MirrorFork {
     offset: Int64,
     /// The source's end, as last heard.
     source_end: Option<Int64>,
+    /// The number of offsets at the front that the source still had, and the mirror no longer.
+    removed: Int64,
     /// The number of open transactions, which the failover aborts.
     aborted_count: i32,
     /// All of them, while the log has their markers.
@@ -330,6 +340,37 @@ struct MirrorFork {
 struct MirrorAbort {
     producer_id: Int64,
     first_offset: Int64,
+}
+
+#[derive(Serialize, ToSchema)]
+struct MirrorProducer {
+    producer_id: Int64,
+    /// Where its last transactions are committed.
+    committed: Vec<MirrorCommits>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct MirrorCommits {
+    topic: String,
+    partition: i32,
+    /// The offset of the first one's marker.
+    first_marker: Int64,
+    count: u32,
+}
+
+impl MirrorProducer {
+    fn of(producer: ProducerAtRisk) -> MirrorProducer {
+        let committed = producer.committed.into_iter().map(|one| MirrorCommits {
+            topic: one.topic,
+            partition: one.partition,
+            first_marker: Int64(one.first_marker),
+            count: one.count,
+        });
+        MirrorProducer {
+            producer_id: Int64(producer.producer_id),
+            committed: committed.collect(),
+        }
+    }
 }
 
 impl MirrorFork {
@@ -344,6 +385,7 @@ impl MirrorFork {
             partition: switch.partition,
             offset: Int64(switch.offset),
             source_end: switch.source_end.map(Int64),
+            removed: Int64(switch.removed),
             aborted_count: switch.aborted_count,
         }
     }
@@ -367,6 +409,12 @@ async fn fail_mirror_over(
             partitions,
             notes: all.notes,
             groups_at_risk: all.groups_at_risk,
+            producers_at_risk: all
+                .producers_at_risk
+                .into_iter()
+                .map(MirrorProducer::of)
+                .collect(),
+            partitions_at_risk: all.partitions_at_risk,
             not_carried: all.not_carried,
         })
     };

@@ -48,9 +48,12 @@ pub(super) struct CreateLink {
     /// do not copy the schemas
     #[argh(switch)]
     no_schemas: bool,
-    /// copy the ACLs too
+    /// copy the ACLs too, narrowed to what the link covers
     #[argh(switch)]
     acls: bool,
+    /// copy all ACLs unchanged, also those of the cluster
+    #[argh(switch)]
+    all_acls: bool,
     /// the tenants to copy whole, with their users and ACLs: ids or regular expressions
     #[argh(option)]
     tenants: Vec<String>,
@@ -99,6 +102,9 @@ pub(super) struct UpdateLink {
     /// whether to copy the ACLs: true or false
     #[argh(option)]
     acls: Option<bool>,
+    /// whether to copy all ACLs unchanged: true, or false to narrow them
+    #[argh(option)]
+    all_acls: Option<bool>,
     /// the tenants to copy whole, with their users and ACLs: ids or regular expressions
     #[argh(option)]
     tenants: Vec<String>,
@@ -186,7 +192,8 @@ impl CreateLink {
         replace(&mut settings.exclude, &self.exclude);
         replace(&mut settings.groups, &self.groups);
         replace(&mut settings.tenants, &self.tenants);
-        (settings.schemas, settings.acls) = (!self.no_schemas, self.acls);
+        settings.schemas = !self.no_schemas;
+        settings.choose_acls(self.acls.then_some(true), self.all_acls.then_some(true))?;
         settings.bytes_per_second = self.bandwidth.filter(|rate| *rate > 0);
         settings.deletions = self.deletions;
         settings.check(name)?;
@@ -251,7 +258,7 @@ impl UpdateLink {
         replace(&mut settings.tenants, &self.tenants);
         settings.schemas = self.schemas.unwrap_or(settings.schemas);
         settings.deletions = self.deletions.unwrap_or(settings.deletions);
-        settings.acls = self.acls.unwrap_or(settings.acls);
+        settings.choose_acls(self.acls, self.all_acls)?;
         settings.bytes_per_second = self
             .bandwidth
             .or(settings.bytes_per_second)

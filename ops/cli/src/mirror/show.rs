@@ -92,6 +92,7 @@ fn text(link: &LinkReport) -> String {
             job.message
         )
     });
+    let unchanged = settings.all_acls.then(|| "follow unchanged".to_owned());
     let facts = [
         ("link", Some(link.name.clone())),
         ("state", Some(word(link.state))),
@@ -101,7 +102,7 @@ fn text(link: &LinkReport) -> String {
         ("exclude", Some(settings.exclude.clone())),
         ("groups", Some(settings.groups.clone())),
         ("schemas", follows(link.copies_schemas)),
-        ("acls", follows(settings.acls)),
+        ("acls", unchanged.or(follows(settings.acls))),
         ("tenants", Some(settings.tenants.clone())),
         ("deletions", follows(settings.deletions)),
         (

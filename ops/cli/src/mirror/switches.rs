@@ -85,7 +85,7 @@ pub(super) struct FailOver {
     /// only these topics; the link goes on with the others
     #[argh(option)]
     topics: Option<String>,
-    /// only show how far each partition has come, and which transactions are open
+    /// only show how far each partition has come, and which transactions are open or at risk
     #[argh(switch)]
     dry_run: bool,
     /// any broker of this cluster as HOST:PORT (default: 127.0.0.1:9092)
@@ -99,6 +99,7 @@ pub(super) struct FailOver {
 /// On the old source: save what was never mirrored, remove it, and mirror the other cluster.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "failback")]
+#[expect(clippy::struct_excessive_bools, reason = "flags")]
 pub(super) struct FailBack {
     /// the name of the link to create here
     #[argh(positional)]
@@ -115,9 +116,12 @@ pub(super) struct FailBack {
     /// the topics to leave out
     #[argh(option)]
     exclude: Vec<String>,
-    /// copy the ACLs too
+    /// copy the ACLs too, narrowed to what the link covers
     #[argh(switch)]
     acls: bool,
+    /// copy all ACLs unchanged, also those of the cluster
+    #[argh(switch)]
+    all_acls: bool,
     /// the tenants to copy whole, with their users and ACLs: ids or regular expressions
     #[argh(option)]
     tenants: Vec<String>,
@@ -265,7 +269,7 @@ fn show_switches(report: &SwitchReport, format: Format, dry_run: bool) -> Result
             .unwrap_or(0)
             .saturating_sub(aborted.len());
         aborted.extend((more > 0).then(|| format!("{more} more")));
-        let missing = or_dash(one.source_end.map(|end| end - one.offset));
+        let missing = or_dash(one.source_end.map(|end| end - one.offset + one.removed));
         vec![
             one.topic.clone(),
             one.partition.to_string(),
@@ -362,7 +366,7 @@ impl FailBack {
         replace(&mut settings.topics, &self.topics);
         replace(&mut settings.exclude, &self.exclude);
         replace(&mut settings.tenants, &self.tenants);
-        settings.acls |= self.acls;
+        settings.choose_acls(self.acls.then_some(true), self.all_acls.then_some(true))?;
         settings.deletions |= self.deletions;
         let spec = LinkSpec {
             settings,

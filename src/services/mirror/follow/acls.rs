@@ -7,9 +7,12 @@ use std::sync::Arc;
 
 use streambus_client::blocking::Client;
 use streambus_client::driver::TransactionFilter;
+use streambus_client::error::ClientError;
+use streambus_client::mirror::MirroredTopic;
 use streambus_client::router::ClusterView;
 use streambus_proto::acl::{Acl, AclFilter, Permission, ResourceType};
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::messages::ListTransactionsRequest;
 use streambus_proto::recovery::InternalTopic;
 use streambus_proto::tenant::MARK;
 
@@ -20,7 +23,7 @@ use crate::options::{latest, topics_of};
 use crate::pattern::scopes;
 use crate::requests::full_name;
 use crate::settings::{SCHEMAS_TOPIC, holds_schemas, tenant_of};
-use crate::status;
+use crate::{identity, status};
 
 const KINDS: [ResourceType; 4] = [
     ResourceType::Topic,
@@ -68,6 +71,33 @@ impl AclSides {
         self.copied.contains(&key(acl)) || self.verbatim.contains(&key(acl))
     }
 
+    /// All ACLs of the source that this cluster takes.
+    fn unchanged(&self, topics: &Coverage, notes: &mut Vec<String>) -> BTreeSet<Acl> {
+        let mut wanted = BTreeSet::new();
+        for acl in &self.theirs {
+            if let Err(why) = acl.check() {
+                notes.push(format!("the ACL to {acl} is left out: {why}"));
+                continue;
+            }
+            if acl.resource_type == ResourceType::Cluster {
+                notes.push(format!("the ACL to {acl} holds for this cluster too"));
+            } else if acl.resource_type == ResourceType::Topic
+                && let Some(own) = within(&topics.foreign, &scope_of(acl)).next()
+            {
+                notes.push(format!(
+                    "the ACL to {acl} also reaches this cluster's own topics, such as {own}"
+                ));
+            }
+            wanted.insert(acl.clone());
+        }
+        let own = self
+            .ours
+            .difference(&self.theirs)
+            .filter(|acl| !self.is_of_link(acl));
+        notes.extend(own.map(|acl| format!("the ACL to {acl} exists only here")));
+        wanted
+    }
+
     /// The ACLs of one kind that the link should have here.
     fn wanted(
         &self,
@@ -94,7 +124,7 @@ impl AclSides {
                     continue;
                 }
                 if narrowed.lacks_future {
-                    notes.push(format!("the ACL to {acl} cannot be narrowed to the link's pattern: it holds for the names that the link has ({count}), and for none that come after a switch"));
+                    notes.push(format!("the ACL to {acl} cannot be narrowed to the link's pattern: it holds for the names that the link has ({count}), and for none that come after a switch; --all-acls copies it unchanged"));
                 } else if count > 0 {
                     notes.push(format!(
                         "the ACL to {acl} is narrowed to what the link covers"
@@ -197,14 +227,19 @@ impl Follower {
                 .unwrap_or_default();
             // One tenant's failure must not keep another's revoked rights.
             let followed = self
-                .follow_acls_of(tenant, &topics)
+                .follow_acls_of(view, tenant, &topics)
                 .map(|own| notes.extend(own.iter().map(|note| format!("{whose}{note}"))));
             outcome = outcome.and(followed);
         }
         outcome.map(|()| notes)
     }
 
-    fn follow_acls_of(&mut self, tenant: Option<&str>, topics: &Coverage) -> Result<Vec<String>> {
+    fn follow_acls_of(
+        &mut self,
+        view: &ClusterView,
+        tenant: Option<&str>,
+        topics: &Coverage,
+    ) -> Result<Vec<String>> {
         let records = ["narrowed-acls", "acls"]
             .map(|list| format!("{}/{}", self.link.name, full_name(tenant, list)));
         let (source, local) = self.visit(tenant)?;
@@ -214,6 +249,7 @@ impl Follower {
             }
             theirs => theirs?,
         };
+        identity::confirm(source, view)?;
         let sides = AclSides {
             theirs: theirs.into_iter().collect(),
             ours: local
@@ -223,6 +259,34 @@ impl Follower {
             copied: status::read(self.local.client()?, &records[0])?.unwrap_or_default(),
             verbatim: status::read(self.local.client()?, &records[1])?.unwrap_or_default(),
         };
+        // A cluster whose id is configured keeps it when it starts empty.
+        if tenant.is_none()
+            && sides.theirs.is_empty()
+            && sides.ours.iter().any(|acl| sides.is_of_link(acl))
+            && let Some(lost) = lost_topic(&self.link.topics(), view)
+        {
+            return Ok(vec![format!(
+                "the copied ACLs stay: the source has none, and has lost topic {lost}, so it may have started empty; they go once that topic is deleted or switched here"
+            )]);
+        }
+        let mut notes = Vec::new();
+        let wanted = if self.link.settings.all_acls {
+            sides.unchanged(topics, &mut notes)
+        } else {
+            self.narrowed(tenant, &sides, topics, &mut notes)?
+        };
+        self.make_acls(tenant, &sides, &wanted, &records)?;
+        Ok(notes)
+    }
+
+    /// The ACLs of the source, as far as the link covers their resources.
+    fn narrowed(
+        &mut self,
+        tenant: Option<&str>,
+        sides: &AclSides,
+        topics: &Coverage,
+        notes: &mut Vec<String>,
+    ) -> Result<BTreeSet<Acl>> {
         // The source does not choose our admins. Within a tenant, "cluster" means the tenant.
         let mut wanted: BTreeSet<Acl> = sides
             .theirs
@@ -230,7 +294,6 @@ impl Follower {
             .filter(|acl| !KINDS.contains(&acl.resource_type))
             .cloned()
             .collect();
-        let mut notes = Vec::new();
         if tenant.is_none() {
             notes.extend(
                 std::mem::take(&mut wanted)
@@ -252,10 +315,9 @@ impl Follower {
             } else {
                 &self.coverage(tenant, kind, topics)?
             };
-            wanted.append(&mut sides.wanted(kind, coverage, &mut notes));
+            wanted.append(&mut sides.wanted(kind, coverage, notes));
         }
-        self.make_acls(tenant, &sides, &wanted, &records)?;
-        Ok(notes)
+        Ok(wanted)
     }
 
     /// `records` has the keys of the two lists in the status topic.
@@ -340,6 +402,15 @@ impl Follower {
     }
 }
 
+/// A mirror whose topic the source no longer has.
+fn lost_topic(topics: &[MirroredTopic], view: &ClusterView) -> Option<String> {
+    let present: BTreeSet<_> = view.topics.iter().map(|it| (&*it.name, it.id)).collect();
+    let lost = topics
+        .iter()
+        .find(|it| it.state.is_mirror() && !present.contains(&(&*it.name, it.source.topic_id)));
+    lost.map(|it| it.name.clone())
+}
+
 /// The groups or the transactional ids of a cluster.
 fn names(client: &mut Client, kind: ResourceType, with_idle: bool) -> Result<BTreeSet<String>> {
     if kind == ResourceType::Group {
@@ -351,6 +422,11 @@ fn names(client: &mut Client, kind: ResourceType, with_idle: bool) -> Result<BTr
             .filter(|it| with_idle || it.state != "Empty")
             .map(|it| it.id)
             .collect());
+    }
+    // Kafka before 3.0 cannot list them. Its ACLs then follow unless they reach an id of ours.
+    if let Err(ClientError::Unsupported(_)) = client.version_of::<ListTransactionsRequest<'_>>(None)
+    {
+        return Ok(BTreeSet::new());
     }
     let ids = client
         .impatiently(|client| client.gather_transactions(&TransactionFilter::default()))?

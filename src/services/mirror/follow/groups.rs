@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use streambus_client::blocking::{Client, GroupPositions, ListedGroup, Offsets, ShareTopics};
+use streambus_client::error::ClientError;
 use streambus_client::gathered::Gathered;
 use streambus_client::mirror::MirrorState;
 use streambus_client::partition::TopicPartition;
-use streambus_proto::acl::AclOperation;
+use streambus_proto::acl::{AclFilter, AclOperation};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::DescribeClusterRequest;
 use streambus_proto::recovery::{InternalTopic, has_only_offsets, is_query_state, is_share_group};
@@ -46,6 +47,8 @@ pub(super) struct GroupPass {
     unvisited: VecDeque<SourceGroup>,
     /// By group, from its last visit.
     notes: BTreeMap<String, String>,
+    /// For each group that has not read what was removed here, a note.
+    unread: BTreeMap<String, String>,
     /// The ends of all partitions of the source at one time, until the mirror has reached them.
     target: Option<(i64, Offsets)>,
 }
@@ -102,9 +105,18 @@ impl Follower {
             include_cluster_authorized_operations: true,
             ..Default::default()
         };
-        let reply = self.source.client()?.call(None, &request)?;
-        let rights = reply.read()?.cluster_authorized_operations;
-        if rights & (1 << AclOperation::Describe.code()) != 0 {
+        let source = self.source.client()?;
+        let may_describe = match source.call(None, &request) {
+            // Kafka before 2.8. Its ACLs need the same right.
+            Err(ClientError::Unsupported(_)) => !source
+                .describe_acls(&AclFilter::default())
+                .is_err_and(|error| error.code() == Some(ErrorCode::ClusterAuthorizationFailed)),
+            reply => {
+                reply?.read()?.cluster_authorized_operations & (1 << AclOperation::Describe.code())
+                    != 0
+            }
+        };
+        if may_describe {
             return Ok(Vec::new());
         }
         Ok(vec!["groups that the link's user may not describe are missing unnoticed; with describe on the source's cluster, notes name them".to_owned()])
@@ -116,6 +128,7 @@ impl Follower {
             self.groups.unvisited = self.source_groups()?.partial().0.into();
             let names: BTreeSet<_> = self.groups.unvisited.iter().map(name_of).collect();
             self.groups.notes.retain(|name, _| names.contains(name));
+            self.groups.unread.retain(|name, _| names.contains(name));
         }
         let (began, mut visited, mut has_new_risk) = (Instant::now(), Vec::new(), false);
         while began.elapsed() < ROUND_TIME
@@ -150,10 +163,12 @@ impl Follower {
             self.groups.notes.remove(&name);
             self.groups.notes.extend(note.map(|note| (name, note)));
         }
-        Ok(self.groups.notes.values().cloned().collect())
+        let GroupPass { notes, unread, .. } = &self.groups;
+        Ok(notes.values().chain(unread.values()).cloned().collect())
     }
 
     /// A group is no risk once the mirror has all that the source had when its offsets were read.
+    /// The same holds for a transaction and its markers.
     pub(super) fn clear_groups(&mut self, survey: &Survey, surveyed_ms: i64) {
         let names: BTreeSet<&str> = survey.topics.iter().map(|it| &*it.name).collect();
         // A topic that the source no longer lists may only be hidden, and take records.
@@ -170,6 +185,11 @@ impl Follower {
                 self.status
                     .groups_ahead
                     .retain(|_, read_ms| *read_ms >= at_ms);
+                for (partition, end) in ends.iter().filter(|_| self.has_fourth_version) {
+                    if let Some(topic) = self.status.topics.get_mut(&*partition.topic) {
+                        topic.whole_ends.insert(partition.index, end.0);
+                    }
+                }
             } else {
                 self.groups.target.get_or_insert((at_ms, ends));
             }
@@ -186,6 +206,7 @@ impl Follower {
             };
             let active = is_active.then(|| format!("group {:?} still has members at the source; what they commit from now on is not copied", name_of(&group)));
             notes.extend(self.commit(&group, commits)?.or(active));
+            notes.extend(self.groups.unread.get(&name_of(&group)).cloned());
         }
         let source = self.source.client()?;
         if source
@@ -213,18 +234,20 @@ impl Follower {
                 .lacking_progress(tenant.as_deref(), &group.id, ends)?
                 .map(GroupUpdate::Progress));
         }
-        let (source, local) = self.visit(tenant.as_deref())?;
-        let clamped = source
-            .group_positions(&group.id, is_stable)?
-            .into_iter()
-            .filter_map(|(partition, mut one)| {
-                let stored = TopicPartition::new(
-                    full_name(tenant.as_deref(), &partition.topic),
-                    partition.index,
-                );
-                one.commit.offset = one.commit.offset.min(*ends.get(&stored)?);
-                Some((partition, one))
-            });
+        let positions = self
+            .visit(tenant.as_deref())?
+            .0
+            .group_positions(&group.id, is_stable)?;
+        self.note_unread(tenant.as_deref(), &group.id, &positions);
+        let local = self.visit(tenant.as_deref())?.1;
+        let clamped = positions.into_iter().filter_map(|(partition, mut one)| {
+            let stored = TopicPartition::new(
+                full_name(tenant.as_deref(), &partition.topic),
+                partition.index,
+            );
+            one.commit.offset = one.commit.offset.min(*ends.get(&stored)?);
+            Some((partition, one))
+        });
         let mut wanted: GroupPositions = clamped.collect();
         if wanted.is_empty() {
             return Ok(None);
@@ -244,6 +267,24 @@ impl Follower {
         local.fit_epochs(&mut wanted)?;
         wanted.retain(|partition, one| known.get(partition) != Some(one));
         Ok(Some(GroupUpdate::Offsets(wanted)))
+    }
+
+    fn note_unread(&mut self, tenant: Option<&str>, group: &str, positions: &GroupPositions) {
+        let (name, mut unread) = (full_name(tenant, group), 0);
+        for (partition, one) in positions {
+            let stored = TopicPartition::new(full_name(tenant, &partition.topic), partition.index);
+            if let Some(removed) = self.fronts.removed.get(&stored) {
+                unread += (removed.end - removed.start.max(one.commit.offset.0)).max(0);
+            }
+        }
+        if unread == 0 {
+            self.groups.unread.remove(&name);
+        } else {
+            let note = format!(
+                "group {name:?} has not read {unread} of the offsets that only the source still has; let it read them there"
+            );
+            self.groups.unread.insert(name, note);
+        }
     }
 
     /// Returns a note if the group has members here, because only they may commit.

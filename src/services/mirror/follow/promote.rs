@@ -13,7 +13,7 @@ use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::LeaderEpoch;
 
-use super::{Follower, Survey};
+use super::{Follower, NOTES_MAX, Survey};
 use crate::error::{MirrorError, Result};
 use crate::options::{Job, latest, topics_of};
 use crate::pattern::Pattern;
@@ -168,6 +168,10 @@ impl Follower {
         let partitions = survey.partitions(&topics);
         if !topics.is_empty() {
             status.notes = self.copy_the_rest(survey, &topics, promotion)?;
+            // The link forgets the topics that have switched.
+            status
+                .notes
+                .extend(self.front_notes(&topics).into_iter().take(NOTES_MAX));
         }
         let local = self.local.client()?;
         for topic in &topics {
@@ -178,10 +182,15 @@ impl Follower {
         for topic in topics.iter().chain(&begun) {
             local.settle_mirror(&topic.name)?;
         }
-        (status.state, status.message) = (
-            JobState::Done,
-            "the mirror has every record of the source".to_owned(),
-        );
+        let result = if partitions
+            .iter()
+            .any(|it| self.fronts.removed.contains_key(it))
+        {
+            "the mirror has reached the end of the source, and lacks some of its oldest records"
+        } else {
+            "the mirror has every record of the source"
+        };
+        (status.state, status.message) = (JobState::Done, result.to_owned());
         if !promotion.is_frozen && !topics.is_empty() {
             self.look_for_late_records(survey, &partitions, status)?;
         }

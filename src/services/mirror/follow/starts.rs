@@ -1,12 +1,10 @@
 //! Follows where the source's logs begin.
 
-use std::time::Duration;
-
 use streambus_client::mirror::MirrorState;
 
 use super::{Follower, Survey};
 use crate::error::Result;
-use crate::requests::partitions_of;
+use crate::requests::{partitions_of, starts_now};
 
 impl Follower {
     /// Remembers which empty partitions must get offset 0. After a restart, nothing else tells one
@@ -20,9 +18,6 @@ impl Follower {
             ) else {
                 continue;
             };
-            if std::mem::replace(&mut status.id, topic.id.to_string()) != status.id {
-                status.awaited.clear();
-            }
             for partition in partitions_of(source) {
                 if survey
                     .local_ends
@@ -35,12 +30,7 @@ impl Follower {
                 }
             }
         }
-        // The next round asks again for those without a leader.
-        let (starts, _) = self
-            .source
-            .client()?
-            .with_patience(Duration::ZERO, |client| client.start_offsets(&unknown))
-            .partial();
+        let starts = starts_now(self.source.client()?, &unknown);
         for (partition, _) in starts.into_iter().filter(|(_, start)| start.0 == 0) {
             self.status
                 .topics
@@ -76,7 +66,7 @@ impl Follower {
             {
                 notes.extend(
                     local
-                        .delete_records(&partition, start)
+                        .trim_mirror(&partition, start)
                         .err()
                         .map(|error| format!("deletions do not follow in {error}")),
                 );

@@ -15,7 +15,7 @@ use crate::error::Result;
 use crate::options::{latest, topics_of};
 use crate::requests::{across_tenants, within_tenant};
 use crate::settings::tenant_of;
-use crate::status;
+use crate::{identity, status};
 
 /// It takes a connection of its own, and tenants are seldom created.
 const COUNTED_EVERY: Duration = Duration::from_mins(5);
@@ -149,7 +149,7 @@ impl Follower {
                 .users_compared
                 .is_none_or(|at| at.elapsed() > USERS_EVERY)
         {
-            self.follow_users(&carried, (&key, after))?;
+            self.follow_users(view, &carried, (&key, after))?;
             (self.tenants.carried, self.tenants.users_compared) = (carried, Some(Instant::now()));
         }
         Ok(notes)
@@ -157,6 +157,7 @@ impl Follower {
 
     fn follow_users(
         &mut self,
+        view: &ClusterView,
         tenants: &BTreeSet<String>,
         (key, mut copied): (&str, CopiedTenants),
     ) -> Result<()> {
@@ -165,6 +166,7 @@ impl Follower {
             self.source.client()?.export_credentials()?,
             local.export_credentials()?,
         );
+        identity::confirm(self.source.client()?, view)?;
         let is_carried = |name: &str| tenant_of(name).is_some_and(|id| tenants.contains(id));
         for side in [&mut theirs, &mut ours] {
             side.retain(|name, _| is_carried(name));

@@ -175,6 +175,8 @@ impl Follower {
                 || room.next().is_none()
         });
         notes.extend(waiting.map(|topic| format!("topic {} is not mirrored yet", topic.name)));
+        let names = new.iter().map(|topic| topic.name.to_string());
+        self.fronts.created.extend(names);
         let local = self.local.client()?;
         let mut has_changed = create_all(
             local,
@@ -183,11 +185,29 @@ impl Follower {
             &new,
             &mut notes,
         )?;
+        if is_paused {
+            self.missing.clear();
+        } else {
+            has_changed |= self.follow_known_topics(view, mirrors, &mut notes)?;
+        }
+        notes.extend(link.settings.unlisted_topics(view));
+        self.note("topics", notes);
+        Ok(has_changed)
+    }
+
+    /// Stops or grows the mirrors. Returns whether it changed any.
+    fn follow_known_topics(
+        &mut self,
+        view: &ClusterView,
+        mirrors: &Mirrors,
+        notes: &mut Vec<String>,
+    ) -> Result<bool> {
+        let (link, local, mut has_changed) = (&self.link, self.local.client()?, false);
         let mut missing = std::mem::take(&mut self.missing);
         let sources: BTreeMap<&str, &Topic> =
             view.topics.iter().map(|it| (&*it.name, it)).collect();
         for topic in topics_of(mirrors, &link.name) {
-            if topic.state != MirrorState::Mirroring || is_paused {
+            if topic.state != MirrorState::Mirroring {
                 continue;
             }
             let mut stop = |reason: String| {
@@ -224,8 +244,6 @@ impl Follower {
                 notes.push(format!("topic {} does not follow: {error}", topic.name));
             }
         }
-        notes.extend(link.settings.unlisted_topics(view));
-        self.note("topics", notes);
         Ok(has_changed)
     }
 

@@ -77,7 +77,7 @@ impl Piece {
         };
         link.metrics.bytes.increment(self.bytes.len() as u64);
         if let Some(start) = self.log_start.filter(|_| self.begins_early)
-            && let Err(error) = client.delete_records(partition, start)
+            && let Err(error) = client.trim_mirror(partition, start)
         {
             tracing::warn!(%partition, %error, "a mirror begins with records that its source has deleted");
         }

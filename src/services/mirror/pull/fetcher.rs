@@ -239,7 +239,12 @@ impl FetchLoop {
             slot.state().known_end = range.map(|range| range.end);
             match range {
                 Some(range) => {
-                    slot.answer(*ticket, |it| it.pull.bounded(range.start, range.end));
+                    if slot
+                        .answer(*ticket, |it| it.pull.bounded(range.start, range.end))
+                        .is_none()
+                    {
+                        self.link.wake();
+                    }
                 }
                 None => slot.state().pull.doubt(),
             }

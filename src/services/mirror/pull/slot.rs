@@ -1,5 +1,6 @@
 //! One mirrored partition, as the dispatcher, a fetcher and an appender share it.
 
+use std::ops::Range;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Instant;
 
@@ -37,6 +38,8 @@ pub(crate) struct SlotState {
     pub(super) rests_until: Instant,
     /// Why the topic must stop.
     pub(super) stop: Option<String>,
+    /// The next offsets, if the source has deleted them. The dispatcher skips them, or stops.
+    pub(super) overtaken: Option<Range<Offset>>,
 }
 
 /// A request for a slot. Its answer counts only if the slot still waits for it: when the source's
@@ -75,6 +78,7 @@ impl Slot {
                 needs_position: false,
                 rests_until: Instant::now(),
                 stop: None,
+                overtaken: None,
             }),
         }
     }
@@ -95,7 +99,10 @@ impl Slot {
         }
         let outcome = apply(&mut state);
         outcome
-            .map_err(|stop| state.stop = Some(stop.to_string()))
+            .map_err(|stop| match stop {
+                PullStop::Overtaken(lost) => state.overtaken = Some(lost),
+                stop => state.stop = Some(stop.to_string()),
+            })
             .ok()
     }
 }
@@ -104,7 +111,10 @@ impl SlotState {
     /// The next request. `None` while the slot waits for the dispatcher.
     pub(super) fn ticket(&self) -> Option<Ticket> {
         let (generation, step) = (self.generation, self.pull.step());
-        let waits = self.needs_position || self.stop.is_some() || step == PullStep::Locate;
+        let waits = self.needs_position
+            || self.stop.is_some()
+            || self.overtaken.is_some()
+            || step == PullStep::Locate;
         (!waits).then_some(Ticket { generation, step })
     }
 
@@ -113,6 +123,6 @@ impl SlotState {
         self.pull.restart(tail(position));
         self.generation += 1;
         (self.queued_end, self.appended_end) = (position.log_end, position.log_end);
-        self.needs_position = false;
+        (self.needs_position, self.overtaken) = (false, None);
     }
 }

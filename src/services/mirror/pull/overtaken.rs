@@ -1,0 +1,171 @@
+//! Decides about a partition whose next records the source has deleted.
+//!
+//! A first copy begins with the records that are about to expire, so it may skip. It drops what it
+//! has, which the source has deleted too, and so its log has no hole. Later, a skip is a loss.
+
+use std::ops::Range;
+
+use streambus_client::blocking::ConfigOwner;
+use streambus_client::mirror::{MirrorPosition, MirrorState};
+use streambus_proto::ids::Offset;
+use streambus_rules::mirror_pull::{PullPosition, PullStop};
+
+use super::{Dispatcher, Slot};
+use crate::error::Result;
+use crate::link::lock;
+use crate::status;
+use crate::status::{Skip, TopicStatus};
+
+#[derive(Debug, PartialEq, Eq)]
+enum Reaction {
+    /// The status does not know the partition yet.
+    Wait,
+    Skip,
+    /// With an addition to the reason.
+    Stop(&'static str),
+}
+
+/// What a log holds that later records may have been about.
+#[derive(Debug, Clone, Copy)]
+enum Dependents {
+    Nothing,
+    Keys,
+    OpenTransaction,
+}
+
+fn reaction(known: &TopicStatus, (index, end): (i32, Offset), held: Dependents) -> Reaction {
+    let Some(heard) = known.source_ends.get(&index) else {
+        return Reaction::Wait;
+    };
+    match held {
+        // The status may not know yet that the partition has caught up.
+        _ if !known.first_copies.contains(&index) || end.0 >= *heard => Reaction::Stop(""),
+        Dependents::Keys => Reaction::Stop(", and tombstones may be among them"),
+        Dependents::OpenTransaction => Reaction::Stop(", and markers may be among them"),
+        Dependents::Nothing => Reaction::Skip,
+    }
+}
+
+impl Dispatcher {
+    pub(super) fn settle_overtaken(&mut self) -> Result<()> {
+        let topics = self.link.topics();
+        let mut slots: Vec<_> = lock(&self.link.slots).values().cloned().collect();
+        slots.retain(|slot| {
+            slot.state().overtaken.is_some()
+                && topics
+                    .iter()
+                    .any(|it| it.id == slot.local_id && it.state == MirrorState::Mirroring)
+        });
+        if slots.is_empty() {
+            return Ok(());
+        }
+        let status = status::of_link(self.local.client()?, &self.link.name, self.link.created_ms)?;
+        let (status, mut outcome) = (status.unwrap_or_default(), Ok(()));
+        for slot in slots {
+            let known = status.topics.get(&*slot.partition.topic);
+            // Release 0.2 stores no id.
+            if let Some(known) =
+                known.filter(|it| it.id.is_empty() || it.id == slot.local_id.to_string())
+            {
+                outcome = outcome.and(self.settle(&slot, known));
+            }
+        }
+        outcome
+    }
+
+    fn settle(&mut self, slot: &Slot, known: &TopicStatus) -> Result<()> {
+        let lost = {
+            let state = slot.state();
+            state
+                .overtaken
+                .clone()
+                .filter(|_| state.appended_end == state.queued_end)
+        };
+        let Some(lost) = lost else {
+            return Ok(());
+        };
+        let position = self.local.client()?.mirror_position(&slot.partition)?;
+        let held = self.dependents(slot, position)?;
+        match reaction(known, (slot.partition.index, position.log_end), held) {
+            Reaction::Wait => {}
+            Reaction::Skip => self.skip(slot, position, lost)?,
+            Reaction::Stop(more) => {
+                slot.state().stop = Some(format!("{}{more}", PullStop::Overtaken(lost)));
+            }
+        }
+        Ok(())
+    }
+
+    fn dependents(&mut self, slot: &Slot, position: MirrorPosition) -> Result<Dependents> {
+        // An empty log forgets its producers when it moves.
+        if position.log_start == position.log_end {
+            return Ok(Dependents::Nothing);
+        }
+        if position.last_stable_offset < position.log_end {
+            return Ok(Dependents::OpenTransaction);
+        }
+        let name = &*slot.partition.topic;
+        let configs = self
+            .local
+            .client()?
+            .gather_configs(ConfigOwner::Topic, &[name], None)?
+            .whole()?;
+        Ok(configs[name]
+            .delete_retention_ms()
+            .map_or(Dependents::Nothing, |_| Dependents::Keys))
+    }
+
+    fn skip(&mut self, slot: &Slot, position: MirrorPosition, lost: Range<Offset>) -> Result<()> {
+        let (local, partition) = (self.local.client()?, &slot.partition);
+        let (key, id) = (
+            Skip::key(&self.link.name, partition),
+            slot.local_id.to_string(),
+        );
+        let first = Skip::read(local, &key, &id)?.map_or(lost.start.0, |earlier| earlier.start);
+        status::write(
+            local,
+            &key,
+            &Skip {
+                id,
+                offsets: first..lost.end.0,
+            },
+        )?;
+        if position.log_start < position.log_end {
+            local.trim_mirror(partition, position.log_end)?;
+        }
+        tracing::info!(link = self.link.name, %partition, offset = lost.end.0, "a first copy skips to its source's log start");
+        // The next append moves the empty log, because only its first batch tells how far.
+        let mut state = slot.state();
+        state.restart(position);
+        state.pull.restart(PullPosition {
+            end: lost.end,
+            epoch: None,
+        });
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_first_copy_skips_and_only_what_no_record_here_depends_on() {
+        let known = TopicStatus {
+            source_ends: [(0, 10), (1, 10)].into(),
+            first_copies: [0].into(),
+            ..TopicStatus::default()
+        };
+        for (index, end, held, expected) in [
+            (0, 5, Dependents::Nothing, "Skip"),
+            (0, 5, Dependents::Keys, "tombstones"),
+            (0, 5, Dependents::OpenTransaction, "markers"),
+            (0, 10, Dependents::Nothing, "Stop"),
+            (1, 5, Dependents::Nothing, "Stop"),
+            (2, 0, Dependents::Nothing, "Wait"),
+        ] {
+            let found = format!("{:?}", reaction(&known, (index, Offset(end)), held));
+            assert!(found.contains(expected), "{index} {end} {held:?}: {found}");
+        }
+    }
+}

@@ -1,0 +1,308 @@
+//! Finds the transactions that a failover may tear, and the positions that may be ahead.
+//!
+//! Partitions lag unevenly. One may have a commit of which another has no record yet, and so
+//! nothing to abort. A marker does not name its other partitions. So each commit is at risk that is
+//! newer than the last time up to which the link has everything.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use serde::Serialize;
+use streambus_client::blocking::{Client, ConfigOwner, RangeCursor};
+use streambus_client::consumer::Isolation;
+use streambus_client::mirror::MirroredTopic;
+use streambus_client::partition::TopicPartition;
+use streambus_proto::ids::Offset;
+use streambus_proto::records::{ControlKind, EndTransactionMarker};
+
+use crate::failover::SwitchReport;
+use crate::settings::{holds_schemas, tenant_of};
+use crate::status::LinkStatus;
+
+/// The search delays only the report: the topics are writable before it.
+const SEARCH_TIME: Duration = Duration::from_secs(10);
+/// The newest offsets of a partition that are searched, so that a long one leaves time for others.
+const OFFSETS_MAX: i64 = 200_000;
+const PRODUCERS_MAX: usize = 1_000;
+/// The most names in one note.
+const SHOWN: usize = 10;
+
+/// A producer whose last transactions may be committed in only some of their partitions.
+#[derive(Debug, Clone, Serialize)]
+pub struct ProducerAtRisk {
+    /// Its id at the source.
+    pub producer_id: i64,
+    /// Where these transactions are committed.
+    pub committed: Vec<CommitsAtRisk>,
+}
+
+/// The last commits of a producer in one partition.
+#[derive(Debug, Clone, Serialize)]
+pub struct CommitsAtRisk {
+    /// The topic.
+    pub topic: String,
+    /// The partition.
+    pub partition: i32,
+    /// The offset of the first one's marker.
+    pub first_marker: i64,
+    /// Their number.
+    pub count: u32,
+}
+
+/// The end of one mirrored partition.
+struct LogEnd {
+    partition: TopicPartition,
+    /// The records that are newer than the last time up to which the link has everything.
+    recent: Range<i64>,
+    /// The source's end, as last heard.
+    heard: Option<i64>,
+}
+
+impl LogEnd {
+    fn lags(&self) -> bool {
+        self.heard.is_none_or(|heard| self.recent.end < heard)
+    }
+
+    /// The records that may belong with some that another partition lacks. `lagging` counts the
+    /// partitions of its tenant that lag.
+    fn at_risk(&self, lagging: usize) -> Range<i64> {
+        let Range { start, end } = self.recent;
+        if lagging > usize::from(self.lags()) {
+            start..end
+        } else {
+            self.heard.map_or(start, |heard| heard.max(start))..end
+        }
+    }
+}
+
+#[derive(Default)]
+struct Findings {
+    commits: BTreeMap<i64, Vec<CommitsAtRisk>>,
+    unsearched: Vec<TopicPartition>,
+}
+
+impl Findings {
+    /// The ends of these topics. A partition that only the source has is an empty one.
+    fn ends(
+        &mut self,
+        client: &mut Client,
+        status: &LinkStatus,
+        topics: &[&MirroredTopic],
+    ) -> Vec<LogEnd> {
+        let own = topics.iter().flat_map(|topic| {
+            (0..topic.partition_count).map(|index| TopicPartition::new(&*topic.name, index))
+        });
+        let own: Vec<_> = own.collect();
+        let (ranges, _) = client
+            .with_patience(SEARCH_TIME, |client| {
+                client.log_ranges(&own, Isolation::ReadUncommitted)
+            })
+            .partial();
+        self.unsearched
+            .extend(own.into_iter().filter(|it| !ranges.contains_key(it)));
+        let mut ends = Vec::new();
+        for topic in topics {
+            let known = status.topics.get(&topic.name).cloned().unwrap_or_default();
+            let forks = topic.forks.iter().filter(|_| !topic.state.is_mirror());
+            let forks: BTreeMap<_, _> = forks.map(|it| (it.partition, it.offset)).collect();
+            let more = known.source_ends.range(topic.partition_count..);
+            for index in (0..topic.partition_count).chain(more.map(|(index, _)| *index)) {
+                let partition = TopicPartition::new(&*topic.name, index);
+                let log = ranges.get(&partition).cloned().unwrap_or_default();
+                let whole = known.whole_ends.get(&index).copied().unwrap_or(0);
+                ends.push(LogEnd {
+                    partition,
+                    recent: whole.max(log.start.0)..forks.get(&index).unwrap_or(&log.end).0,
+                    heard: known
+                        .source_ends
+                        .get(&index)
+                        .copied()
+                        .filter(|_| known.stop.is_none()),
+                });
+            }
+        }
+        ends
+    }
+
+    /// Notes the commits in a range. Returns whether it has seen all of them.
+    fn search(
+        &mut self,
+        client: &mut Client,
+        (partition, range): (&TopicPartition, Range<i64>),
+        deadline: Instant,
+    ) -> bool {
+        let from = range.start.max(range.end - OFFSETS_MAX);
+        let mut cursor = RangeCursor::new(
+            partition.clone(),
+            Offset(from)..Offset(range.end),
+            Isolation::ReadUncommitted,
+        );
+        while Instant::now() < deadline
+            && self.commits.len() < PRODUCERS_MAX
+            && let Ok(Some(fetched)) = client.impatiently(|client| client.read_next(&mut cursor))
+        {
+            for batch in fetched.batches() {
+                if let (Some(producer), Ok(Some(marker))) =
+                    (batch.producer_id(), EndTransactionMarker::of_batch(&batch))
+                    && marker.kind == ControlKind::Commit
+                {
+                    self.count(producer.0, partition, batch.base_offset().0);
+                }
+            }
+        }
+        from == range.start && cursor.left().is_empty()
+    }
+
+    fn count(&mut self, producer: i64, partition: &TopicPartition, marker: i64) {
+        let all = self.commits.entry(producer).or_default();
+        match all.last_mut() {
+            Some(last)
+                if (&*last.topic, last.partition) == (&*partition.topic, partition.index) =>
+            {
+                last.count += 1;
+            }
+            _ => all.push(CommitsAtRisk {
+                topic: partition.topic.to_string(),
+                partition: partition.index,
+                first_marker: marker,
+                count: 1,
+            }),
+        }
+    }
+
+    fn tell(self, lagging: &[String], report: &mut SwitchReport) {
+        let others = if lagging.is_empty() {
+            "its other partitions".to_owned()
+        } else {
+            some_of(lagging.iter())
+        };
+        for (producer_id, committed) in self.commits {
+            let places = some_of(committed.iter().map(|it| {
+                format!(
+                    "{} in {}-{} from offset {}",
+                    it.count, it.topic, it.partition, it.first_marker
+                )
+            }));
+            report.notes.push(format!("transactions of producer {producer_id} may be torn: it has committed {places}, and {others} may lack their records"));
+            report.producers_at_risk.push(ProducerAtRisk {
+                producer_id,
+                committed,
+            });
+        }
+        if !self.unsearched.is_empty() {
+            let names = some_of(self.unsearched.iter());
+            report.notes.push(format!("the search for torn transactions leaves out records of {names}: they are too many, or cannot be read"));
+        }
+    }
+}
+
+fn some_of(names: impl ExactSizeIterator<Item = impl ToString>) -> String {
+    let more = names.len().saturating_sub(SHOWN);
+    let shown = names.take(SHOWN).map(|name| name.to_string());
+    let all: Vec<_> = shown
+        .chain((more > 0).then(|| format!("{more} more")))
+        .collect();
+    all.join(", ")
+}
+
+/// Adds the risks in these topics of a link to the report of a failover.
+pub(crate) fn name_risks(
+    client: &mut Client,
+    status: &LinkStatus,
+    mut topics: Vec<&MirroredTopic>,
+    report: &mut SwitchReport,
+) {
+    // The status forgets the topics of an earlier switch.
+    topics.retain(|it| {
+        !holds_schemas(&it.name)
+            && (it.state.is_mirror()
+                || status.topics.is_empty()
+                || status.topics.contains_key(&it.name))
+    });
+    let mut findings = Findings::default();
+    let ends = findings.ends(client, status, &topics);
+    // No transaction reaches across tenants.
+    let mut by_tenant: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for end in &ends {
+        by_tenant
+            .entry(tenant_of(&end.partition.topic))
+            .or_default()
+            .push(end);
+    }
+    let (deadline, mut ahead) = (Instant::now() + SEARCH_TIME, BTreeSet::new());
+    for own in by_tenant.values().filter(|own| own.len() > 1) {
+        let lagging = own.iter().filter(|end| end.lags()).count();
+        for end in own.iter().filter(|end| !end.at_risk(lagging).is_empty()) {
+            ahead.insert(&*end.partition.topic);
+            if !findings.search(client, (&end.partition, end.at_risk(lagging)), deadline) {
+                findings.unsearched.push(end.partition.clone());
+            }
+        }
+    }
+    let lagging = ends
+        .iter()
+        .filter(|end| end.lags())
+        .map(|end| end.partition.to_string());
+    let open = report.partitions.iter().filter(|one| {
+        one.aborted
+            .iter()
+            .any(|it| findings.commits.contains_key(&it.producer_id))
+    });
+    let lacking: BTreeSet<_> = lagging
+        .chain(open.map(|one| format!("{}-{}", one.topic, one.partition)))
+        .collect();
+    let lacking = Vec::from_iter(lacking);
+    findings.tell(&lacking, report);
+    if !report.producers_at_risk.is_empty() {
+        report.partitions_at_risk = lacking;
+    }
+    report
+        .notes
+        .extend(positions_ahead(client, Vec::from_iter(ahead)));
+}
+
+/// A connector keeps its position in a compacted topic, also without transactions.
+fn positions_ahead(client: &mut Client, mut topics: Vec<&str>) -> Option<String> {
+    if let Ok(found) =
+        client.impatiently(|client| client.gather_configs(ConfigOwner::Topic, &topics, None))
+    {
+        let (configs, _) = found.partial();
+        topics.retain(|name| {
+            configs
+                .get(*name)
+                .is_none_or(|it| it.delete_retention_ms().is_some())
+        });
+    }
+    let names = some_of(topics.iter());
+    (!topics.is_empty()).then(|| format!("{names} may be ahead of other partitions; if an application keeps its position or state there, as Connect and Streams do, move it back"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn records_are_at_risk_unless_all_other_partitions_have_their_time() {
+        // The source's end, the partitions that lag, and how many of ten records are at risk.
+        for (heard, lagging, expected) in [
+            (Some(20), 0, 0),
+            (Some(20), 1, 10),
+            (Some(17), 0, 3),
+            (Some(25), 1, 0),
+            (Some(25), 2, 10),
+            (None, 1, 10),
+        ] {
+            let end = LogEnd {
+                partition: TopicPartition::new("t", 0),
+                recent: 10..20,
+                heard,
+            };
+            assert_eq!(
+                end.at_risk(lagging).count(),
+                expected,
+                "{heard:?} {lagging}"
+            );
+        }
+    }
+}
