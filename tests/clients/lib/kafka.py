@@ -36,14 +36,14 @@ share.coordinator.state.topic.num.partitions=1
 """
 
 
-def classpath():
-    """The class path of Kafka and its tools, fetched by name through Maven."""
+def classpath(version: str = "") -> str:
+    """The class path of Kafka and its tools, fetched by name through Maven. The pom has the usual version."""
     tools.need("java", "mvn")
-    place, source = tools.WORK / "kafka", tools.HERE / "kafka" / "pom.xml"
+    place, source = tools.WORK / f"kafka{version}", tools.HERE / "kafka" / "pom.xml"
     if not tools.fresh(place, source):
         shutil.rmtree(place, ignore_errors=True)
         tools.run(["mvn", "-B", "-q", "-f", source, "dependency:copy-dependencies", "-DincludeScope=runtime",
-                   f"-DoutputDirectory={place}/lib"])
+                   f"-DoutputDirectory={place}/lib", *([f"-Dkafka.version={version}"] if version else [])])
         tools.built(place, source)
     return f"{place}/lib/*"
 
