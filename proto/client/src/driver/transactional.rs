@@ -32,6 +32,8 @@ use crate::versions::TransactionVersion;
 pub struct AsyncTransactionalProducer<'c> {
     batches: AsyncProducer<'c>,
     core: Transactions,
+    /// By partition, the last acknowledged record since the latest transaction began.
+    last_offsets: BTreeMap<TopicPartition, Offset>,
 }
 
 impl AsyncClient {
@@ -52,6 +54,7 @@ impl AsyncClient {
         let mut producer = AsyncTransactionalProducer {
             batches: self.producer(config).in_transactions(config, &core),
             core,
+            last_offsets: BTreeMap::new(),
         };
         producer.coordinate().await?;
         Ok(producer)
@@ -81,6 +84,7 @@ impl AsyncTransactionalProducer<'_> {
     /// [`ClientError::Transaction`].
     pub async fn begin(&mut self) -> Result<(), ClientError> {
         self.core.begin()?;
+        self.last_offsets.clear();
         self.coordinate().await?;
         if let Some((id, epoch)) = self.core.identity()
             && self.batches.core.identity() != Some((id, epoch))
@@ -202,9 +206,20 @@ impl AsyncTransactionalProducer<'_> {
         self.core.is_in_doubt()
     }
 
+    /// The offset of the latest transaction's last acknowledged record in a partition.
+    pub fn last_offset(&self, partition: &TopicPartition) -> Option<Offset> {
+        self.last_offsets.get(partition).copied()
+    }
+
     /// Fails the transaction if a batch was given up.
     fn check_batches(&mut self) -> Result<(), ClientError> {
-        let mut ends = self.batches.take_delivered().map(|end| end.result);
+        let mut ends = self.batches.take_delivered().map(|end| {
+            if let Ok(Some(first)) = end.result {
+                let last = Offset(first.0.saturating_add(i64::from(end.record_count) - 1));
+                self.last_offsets.insert(end.partition, last);
+            }
+            end.result
+        });
         let Some(error) = ends.find_map(Result::err) else {
             return Ok(());
         };
