@@ -30,8 +30,8 @@ pub enum Datum<'a> {
     Bytes(Cow<'a, [u8]>, Spelling),
     /// A date or a time.
     Time(Moment),
-    /// A length of time: its number, and its nanoseconds, which only a field of time takes. It is
-    /// written, never read.
+    /// A length of time: its number, and its nanoseconds, which only a field of time takes. One
+    /// that was read counts microseconds.
     Duration(Box<Datum<'a>>, i128),
     /// An array.
     List(Vec<Datum<'a>>),

@@ -30,11 +30,13 @@ pub enum TimeForm {
     MillisOfDay = 7,
     /// Microseconds since midnight.
     MicrosOfDay = 8,
+    /// Nanoseconds since midnight.
+    NanosOfDay = 9,
 }
 
 impl TimeForm {
     /// Each form at the index of its number.
-    pub const ALL: [TimeForm; 9] = [
+    pub const ALL: [TimeForm; 10] = [
         Self::Iso,
         Self::Protobuf,
         Self::IsoDate,
@@ -44,6 +46,7 @@ impl TimeForm {
         Self::Nanos,
         Self::MillisOfDay,
         Self::MicrosOfDay,
+        Self::NanosOfDay,
     ];
 
     /// The nanoseconds of the unit, if the form is a number.
@@ -53,13 +56,16 @@ impl TimeForm {
             Self::Days => Some(DAY),
             Self::Millis | Self::MillisOfDay => Some(1_000_000),
             Self::Micros | Self::MicrosOfDay => Some(1000),
-            Self::Nanos => Some(1),
+            Self::Nanos | Self::NanosOfDay => Some(1),
         }
     }
 
     /// Whether it is a time of day, without a date.
     pub fn is_of_day(self) -> bool {
-        matches!(self, Self::MillisOfDay | Self::MicrosOfDay)
+        matches!(
+            self,
+            Self::MillisOfDay | Self::MicrosOfDay | Self::NanosOfDay
+        )
     }
 }
 

@@ -345,20 +345,20 @@ impl Schema {
         }
     }
 
-    /// Encodes Avro, or the first message of Protobuf, with the schema id in front.
+    /// Encodes Avro or Protobuf, with the schema id in front.
     ///
     /// # Errors
     /// If a field can't hold its value exactly. JSON has no types: use [`Schema::encode_framed`].
-    pub fn write(&self, id: i32, datum: &Datum<'_>) -> Result<Vec<u8>, DataError> {
+    pub fn write(&self, id: i32, message: &[i32], datum: &Datum<'_>) -> Result<Vec<u8>, DataError> {
         let body = match &self.0.model {
             Model::Avro(schema) => {
                 schema.write(datum, &mut Budget::of_units(crate::PAYLOAD_BYTES_MAX))
             }
             Model::Json(_) => Err(DataError::new("a JSON Schema takes only JSON")),
-            Model::Protobuf(schema) => schema.write(datum),
+            Model::Protobuf(schema) => schema.write(message, datum),
         }?;
         Budget::of_message(body.len())?;
-        Ok([framing::prefix(id, self.format(), &[]), body].concat())
+        Ok([framing::prefix(id, self.format(), message), body].concat())
     }
 
     /// The fields at the top, and whether it takes no others. `None` if it is no plain record.
@@ -381,6 +381,41 @@ impl Schema {
             (Model::Avro(own), Model::Avro(other)) => own.learn_names(other),
             (Model::Protobuf(own), Model::Protobuf(other)) => own.learn_names(other),
             _ => {}
+        }
+    }
+
+    /// Whether [`Schema::with_connect_types`] would give a value another meaning.
+    pub fn has_connect_types(&self) -> bool {
+        matches!(&self.0.model, Model::Avro(schema) if schema.has_connect_types())
+    }
+
+    /// Reads and writes Avro with the logical types of Kafka Connect and Debezium.
+    ///
+    /// # Panics
+    /// If the schema has a clone.
+    #[must_use]
+    pub fn with_connect_types(mut self) -> Schema {
+        let own = Arc::get_mut(&mut self.0).expect("the schema has no clone yet");
+        if let Model::Avro(schema) = &mut own.model {
+            schema.apply_connect_types();
+        }
+        self
+    }
+
+    /// The full name of the Protobuf message that a key or a value is.
+    pub fn message_of(&self, framed: &Framed<'_>) -> Option<String> {
+        let Model::Protobuf(schema) = &self.0.model else {
+            return None;
+        };
+        let (message, body) = framed.parts(Format::Protobuf).ok()?;
+        Some(schema.name_of(schema.meant(&message, body).ok()?))
+    }
+
+    /// The full names of the messages at the top of a Protobuf schema.
+    pub fn top_messages(&self) -> Vec<&str> {
+        match &self.0.model {
+            Model::Protobuf(schema) => schema.top_messages(),
+            _ => Vec::new(),
         }
     }
 

@@ -108,6 +108,9 @@ impl Plan {
                     Operator::Lookup(_) => {
                         format!("look each row of stage {left} up in stage {right}, as of its time")
                     }
+                    _ if self.stages()[left].timing().is_none() => {
+                        format!("join all rows of stages {left} and {right}")
+                    }
                     _ if join.is_by_window => {
                         format!("join stages {left} and {right} in equal windows")
                     }
@@ -152,19 +155,22 @@ impl Plan {
                 lines.extend(self.waiting(index, &own, statuses));
             }
         }
+        lines.extend(self.mask_warnings(statuses));
         lines.dedup();
         lines
     }
 
-    /// A sentence for each field that no record has had. These are also part of [`Plan::explain`].
-    pub fn absent_fields(&self, statuses: &[TaskStatus]) -> Vec<String> {
+    /// A sentence for each field that no record has had, and for skipped tombstones. These are also
+    /// part of [`Plan::explain`].
+    pub fn warnings(&self, statuses: &[TaskStatus]) -> Vec<String> {
         let mut lines = Vec::new();
         for (index, stage) in self.stages().iter().enumerate() {
             if let Some(topic) = stage.topic() {
                 let own: Vec<_> = statuses.iter().filter(|it| it.stage == index).collect();
-                lines.extend(absent_fields(&format!("topic {topic}"), &own));
+                lines.extend(warnings(&format!("topic {topic}"), &own));
             }
         }
+        lines.extend(self.mask_warnings(statuses));
         lines.dedup();
         lines
     }
@@ -221,6 +227,11 @@ impl Plan {
         let timeout = duration_words(options.idle_timeout());
         let is_empty = |one: &TaskStatus| one.stage != status.stage || one.watermark_ms.is_none();
         match (status.watermark_ms, status.is_idle) {
+            (_, false) if status.follows_writers => {
+                "it follows the queries that write this topic; see whether one of them is \
+                 paused, is behind or has open windows"
+                    .to_owned()
+            }
             (None, true) if all.iter().all(is_empty) => {
                 "it has had no record, and a join waits for both sides".to_owned()
             }
@@ -283,7 +294,7 @@ fn losses(name: &str, stage: &Stage, own: &[&TaskStatus]) -> Vec<String> {
             aside.join(", ")
         ));
     }
-    lines.extend(absent_fields(name, own));
+    lines.extend(warnings(name, own));
     if passed == 0 && read > 0 {
         lines.extend(match stage.operator {
             Operator::Lookup(_) if filtered > 0 => Some(format!(
@@ -342,8 +353,20 @@ fn disorder(name: &str, own: &[&TaskStatus]) -> Vec<String> {
     lines.into_iter().flatten().collect()
 }
 
-fn absent_fields(name: &str, own: &[&TaskStatus]) -> Vec<String> {
+fn warnings(name: &str, own: &[&TaskStatus]) -> Vec<String> {
     let mut lines = Vec::new();
+    if let skipped @ 1.. = own
+        .iter()
+        .map(|it| it.skipped_tombstones)
+        .fold(0, u64::saturating_add)
+    {
+        lines.push(format!(
+            "The query skipped {} of {name}, so rows of deleted keys still count. A tombstone \
+             reaches a sink with the same key, and removes the row of QUALIFY row_number() OVER \
+             (PARTITION BY _key ORDER BY _offset DESC) = 1.",
+            counted(skipped, "tombstone")
+        ));
+    }
     let readers: Vec<_> = own
         .iter()
         .filter(|status| status.records_in > status.undecodable)

@@ -33,6 +33,12 @@ pub(crate) enum Leaf {
     Object,
     RawValue,
     Key,
+    /// The bytes of the key. If a header names its schema, a list of the bytes of both.
+    RawKey,
+    /// The full name of the value's Protobuf message.
+    MessageType,
+    /// A list of that name, and those of the messages at the top of its file.
+    MessageFamily,
     Timestamp,
     Headers,
     Partition,
@@ -93,6 +99,8 @@ pub(crate) enum Op {
     Try,
     /// A member of an object, or an item of an array counted from 1.
     Get,
+    /// The first argument, or the second if the first is a place in a sequence.
+    TimeOfSequence,
     Call(&'static Function),
     Pattern(Box<Pattern>),
     Zone(Box<Zone>),
@@ -228,6 +236,10 @@ impl Op {
             Op::Get => match arg(0)? {
                 whole if whole.is_nested() => whole.get(&arg(1)?),
                 _ => Value::Null,
+            },
+            Op::TimeOfSequence => match arg(0)? {
+                place if place.sequence_number().is_some() => arg(1)?,
+                time => time,
             },
             Op::Call(function) => call(function, args, row)?,
             Op::Pattern(pattern) => pattern.apply(&arg(0)?)?,

@@ -50,6 +50,15 @@ impl Plan {
         else {
             return Ok(());
         };
+        // Those are the fields of the first message, and a row may be another.
+        let may_choose = |message: &Expr| {
+            last.leaf(message).is_none() || sources.iter().any(|it| !it.1.top_messages().is_empty())
+        };
+        if schema.top_messages().len() > 1
+            && self.result().1.message.as_ref().is_some_and(may_choose)
+        {
+            return Ok(());
+        }
         let kinds = Kinds::new(self, sources);
         let (columns, is_complete) = kinds.columns(last);
         for (name, kind) in &columns {

@@ -123,6 +123,7 @@ fn ambiguity(kinds: &Kinds<'_>, (stage, expr): StageExpr<'_>) -> Option<Ambiguou
         TimeForm::Micros => ("microseconds", as_time),
         TimeForm::Nanos => ("nanoseconds", as_time),
         TimeForm::MicrosOfDay => ("microseconds", ""),
+        TimeForm::NanosOfDay => ("nanoseconds", ""),
         _ => return None,
     };
     Some(AmbiguousKey {

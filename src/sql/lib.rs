@@ -10,12 +10,16 @@
 mod describe;
 mod error;
 mod expr;
+mod faults;
 mod fit;
 mod functions;
 mod join_keys;
+mod lineage;
 mod local;
+mod masks;
 mod plan;
 mod planner;
+mod shape;
 mod succession;
 mod task;
 #[cfg(test)]
@@ -26,9 +30,16 @@ mod work;
 pub use error::{Halt, SqlError};
 pub use fit::SinkMismatch;
 pub use join_keys::AmbiguousKey;
+pub use lineage::{Lineage, TimeField};
 pub use local::Local;
+pub use masks::UnknownMask;
 pub use plan::{PLAN_VERSION, Plan, Stage};
-pub use planner::{STACK_BYTES, TEXT_BYTES_MAX, compile, compile_here, split_statements};
+pub use planner::{
+    STACK_BYTES, TEXT_BYTES_MAX, compile, compile_here, compile_once, split_statements,
+};
 pub use succession::PlanDifference;
-pub use task::{Destination, Emitted, Output, Record, Task, TaskConfig, TaskStatus, TypedRow};
+pub use task::{
+    Destination, Emitted, Output, Probe, Record, RecordTimes, Task, TaskConfig, TaskStatus,
+    TimeHold, TypedRow,
+};
 pub use work::ROW_BYTES_MAX;

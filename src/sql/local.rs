@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use streambus_schemas::{Schema, SchemaId};
 
 use crate::plan::Plan;
+use crate::shape::RowShape;
 use crate::task::Mode;
 use crate::values::Value;
 use crate::values::codec::Reader;
@@ -62,6 +63,8 @@ struct Page {
     /// The rows that have been skipped or returned.
     passed: usize,
     rows: Vec<SortedRow>,
+    /// For `DESCRIBE`: it takes the rows, and becomes the result.
+    shape: Option<RowShape>,
     bytes: usize,
     bytes_max: usize,
 }
@@ -115,6 +118,7 @@ impl Local {
             chores: Vec::new(),
             page: Page {
                 bytes_max: state_bytes_max,
+                shape: plan.0.describes.map(|_| RowShape::default()),
                 ..Page::default()
             },
         })
@@ -130,6 +134,18 @@ impl Local {
         let reading = stages.filter(|(stage, _)| stage.topic() == Some(topic));
         for task in reading.flat_map(|(_, tasks)| tasks) {
             task.add_schema(id, schema.clone());
+        }
+    }
+
+    /// The task of a stage that reads a topic.
+    pub fn task(&mut self, stage: usize, partition: u32) -> &mut Task {
+        &mut self.tasks[stage][partition as usize]
+    }
+
+    /// Lets `DESCRIBE` list the fields of this schema, also if no record has them.
+    pub fn declare_fields(&mut self, schema: &Schema) {
+        if let Some(shape) = &mut self.page.shape {
+            shape.declare(schema);
         }
     }
 
@@ -305,6 +321,13 @@ impl Local {
             Chore::Sort => {
                 self.page.sort(&self.plan);
                 self.page.rows.reverse();
+                if let Some(shape) = self.page.shape.take() {
+                    self.page.rows = shape
+                        .into_rows()
+                        .rev()
+                        .map(|row| (Vec::new(), row))
+                        .collect();
+                }
                 self.chores.push(Chore::PassSorted);
             }
             Chore::PassSorted => {
@@ -385,6 +408,15 @@ fn sorted_bytes((values, row): &SortedRow) -> usize {
 
 impl Page {
     fn add(&mut self, plan: &Plan, key: Option<&[u8]>, value: Option<&[u8]>, out: &mut Output) {
+        if let Some(shape) = &mut self.shape {
+            shape.add(
+                "",
+                0,
+                &value.and_then(|it| Reader(it).value()).unwrap_or_default(),
+            );
+            self.bytes = shape.bytes;
+            return;
+        }
         if plan.0.paging.order.is_empty() {
             return self.pass(plan, key, value, out);
         }

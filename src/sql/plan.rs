@@ -9,7 +9,10 @@
 
 use std::sync::Arc;
 
-use crate::expr::{Expr, Leaf};
+use streambus_schemas::Schema;
+
+use crate::expr::{Expr, Leaf, Op};
+use crate::masks::Mask;
 use crate::task::KeyFormat;
 use crate::values::collation::Collation;
 use crate::values::compare::Direction;
@@ -19,7 +22,8 @@ use crate::values::time::{DAY, MINUTE, SECOND};
 /// The version of the rules that turn a text into a plan. Store it with the text.
 ///
 /// Version 2 has typed values, event times with nanoseconds, and idle marks that can be verified.
-pub const PLAN_VERSION: u32 = 2;
+/// Version 3 [is faithful](Plan::is_faithful).
+pub const PLAN_VERSION: u32 = 3;
 
 /// A compiled query. Clones share it.
 #[derive(Debug, Clone)]
@@ -32,6 +36,17 @@ pub(crate) struct Compiled {
     pub(crate) stages: Vec<Stage>,
     pub(crate) options: Options,
     pub(crate) paging: Paging,
+    pub(crate) masks: Vec<Mask>,
+    /// The columns that follow the watermark of the last stage, and how far behind.
+    pub(crate) result_times: Vec<(String, i64)>,
+    pub(crate) describes: Option<DescribeTarget>,
+}
+
+/// What `DESCRIBE` is about.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum DescribeTarget {
+    Topic,
+    Query,
 }
 
 /// The options of `WITH (...)`. Durations are microseconds.
@@ -145,6 +160,13 @@ pub(crate) enum Fold {
         interpolates: bool,
         collation: Collation,
     },
+    /// Of lists with two doubles.
+    Correlation,
+    /// Of lists that hold values to sort by, a separator and a text, all texts in this order.
+    Concatenation {
+        order: PickOrder,
+        skips_repeats: bool,
+    },
 }
 
 /// The directions of `Fold::Pick`. Beyond those of the query they ascend, so that the result
@@ -162,6 +184,8 @@ pub(crate) struct Over {
     pub(crate) calls: Vec<Analytic>,
     /// The only call is a rank, and rows beyond this one are dropped.
     pub(crate) top: Option<usize>,
+    /// The calls see the last row first, which makes a `lag` a `lead`.
+    pub(crate) is_reversed: bool,
 }
 
 /// When the rows before a row are known.
@@ -198,7 +222,11 @@ impl Analytic {
 impl Aggregate {
     /// Whether each different value is an entry of the state.
     pub(crate) fn keeps_values(&self) -> bool {
-        self.is_distinct || matches!(self.fold, Fold::Quantile { .. })
+        self.is_distinct
+            || matches!(
+                self.fold,
+                Fold::Quantile { .. } | Fold::Concatenation { .. }
+            )
     }
 }
 
@@ -240,6 +268,10 @@ pub(crate) enum Exit {
 pub(crate) struct Sink {
     pub(crate) columns: Vec<Column>,
     pub(crate) key: Option<Expr>,
+    /// Whether `key` comes from [`Leaf::RawKey`].
+    pub(crate) has_raw_key: bool,
+    /// The name of a Protobuf message, or a [`Leaf::MessageFamily`].
+    pub(crate) message: Option<Expr>,
     pub(crate) value: Option<Expr>,
     pub(crate) timestamp: Option<Expr>,
     pub(crate) headers: Option<Expr>,
@@ -289,6 +321,36 @@ impl Plan {
         self.0.version > 1
     }
 
+    /// Whether it has version 3 or later. Keys, headers, message types and deletes then pass
+    /// intact. It knows the types of connectors, sequences, and the progress of other queries.
+    pub fn is_faithful(&self) -> bool {
+        self.0.version > 2
+    }
+
+    /// A newly parsed schema, with the logical types that this plan knows.
+    pub fn adopt(&self, schema: Schema) -> Schema {
+        if self.is_faithful() {
+            schema.with_connect_types()
+        } else {
+            schema
+        }
+    }
+
+    /// The topic of `DESCRIBE topic`.
+    pub fn described_topic(&self) -> Option<&str> {
+        self.stages()[0]
+            .topic()
+            .filter(|_| self.0.describes == Some(DescribeTarget::Topic))
+    }
+
+    /// The last stage, and its exit.
+    pub(crate) fn result(&self) -> (&Stage, &Sink) {
+        match self.stages().last().map(|it| (it, &it.exit)) {
+            Some((stage, Exit::Sink(sink))) => (stage, sink),
+            _ => unreachable!("the last stage writes the result"),
+        }
+    }
+
     pub(crate) fn ahead_max(&self) -> i64 {
         self.0
             .options
@@ -324,14 +386,14 @@ impl Plan {
 
     /// The names of the result's columns. `*` stands for all fields of a record.
     pub fn columns(&self) -> Vec<String> {
-        let Some(Exit::Sink(sink)) = self.stages().last().map(|stage| &stage.exit) else {
-            return Vec::new();
-        };
+        if self.0.describes.is_some() {
+            return crate::shape::COLUMNS.map(str::to_owned).into();
+        }
         let name = |column: &Column| match &column.label {
             Label::Name(name) => name.clone(),
             _ => "*".to_owned(),
         };
-        sink.columns.iter().map(name).collect()
+        self.result().1.columns.iter().map(name).collect()
     }
 
     /// Each stage comes after those that feed it. The last one writes the result.
@@ -372,6 +434,33 @@ impl Stage {
             Exit::Shuffle(shuffle) => Some(shuffle.stage),
             Exit::Sink(_) => None,
         }
+    }
+
+    /// Whether a lowered expression reads a leaf that passes `test`.
+    pub(crate) fn reads(&self, expr: &Expr, test: &impl Fn(&Leaf) -> bool) -> bool {
+        self.leaf(expr).is_some_and(test) || expr.children().iter().any(|it| self.reads(it, test))
+    }
+
+    /// The leaf that a lowered expression is.
+    pub(crate) fn leaf(&self, expr: &Expr) -> Option<&Leaf> {
+        match expr {
+            Expr::Slot(slot) => self.leaves.get(*slot),
+            _ => None,
+        }
+    }
+
+    /// The keys that it shuffles its rows by.
+    pub(crate) fn keys(&self) -> &[Expr] {
+        match &self.exit {
+            Exit::Shuffle(shuffle) => &shuffle.keys,
+            Exit::Sink(_) => &[],
+        }
+    }
+
+    /// Whether a sequence may order the rows that it sends.
+    pub(crate) fn sends_sequences(&self) -> bool {
+        self.timing()
+            .is_some_and(|it| matches!(it.clock, Expr::Node(Op::TimeOfSequence, _)))
     }
 
     pub(crate) fn timing(&self) -> Option<&Timing> {

@@ -6,12 +6,14 @@ import random
 import sys
 
 import backends
+import chains
 import flink
 import generate
 import mirrored
 import nexmark
 import shell
 import stored
+import tables
 import tutorial
 from oracle import Oracle, difference
 
@@ -79,6 +81,8 @@ def main():
     cases |= {"trading": tutorial.trading, "shell": shell.check, "flink": flink.check}
     cases |= {"stored": stored.in_each_mode, "evolution": stored.evolution, "backlog": stored.backlog}
     cases |= {"burst": stored.burst, "units": stored.units, "mirrored": mirrored.check}
+    cases |= {"chains": chains.check, "paused-chains": chains.with_pauses}
+    cases |= {"one-off": tables.one_off, "tables": tables.copies}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("case", choices=cases)
     parser.add_argument("--broker")

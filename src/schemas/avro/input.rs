@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use super::{AvroType, Shape};
 use crate::datum::decimal_text;
 use crate::json::Json;
-use crate::{Datum, Moment, Spelling, TimeForm};
+use crate::{ConnectType, Datum, Moment, Spelling, TimeForm};
 
 pub(super) trait Input: Sized {
     /// Whether a field that it lacks is null, as in a row of a query.
@@ -64,6 +64,11 @@ impl Input for Datum<'_> {
     fn scalar(&self, kind: &AvroType) -> Option<Json<'_>> {
         if let Some(epoch) = kind.epoch {
             return Some(Json::Number(count(self, epoch.form)?.to_string().into()));
+        }
+        if let (Some(ConnectType::Duration), Datum::Duration(..)) = (kind.connect, self) {
+            return Some(Json::Number(
+                count(self, TimeForm::Micros)?.to_string().into(),
+            ));
         }
         if kind.decimal.is_some() {
             let (units, scale) = self.decimal()?;

@@ -2,6 +2,7 @@
 //! need no special case.
 
 mod compare;
+mod connect;
 mod fields;
 mod input;
 mod parse;
@@ -11,8 +12,8 @@ mod write;
 
 use std::collections::HashMap;
 
-use crate::Moment;
 use crate::json::{Json, Member};
+use crate::{ConnectType, Moment};
 
 /// The place of a type in [`AvroSchema::types`].
 type TypeIndex = usize;
@@ -36,6 +37,8 @@ struct AvroType {
     decimal: Option<(u32, u32)>,
     /// The time that 0 stands for, if the logical type is a date or a time.
     epoch: Option<Moment>,
+    /// A connector's type that Avro has no logical type for.
+    connect: Option<ConnectType>,
 }
 
 #[derive(Debug)]

@@ -93,6 +93,7 @@ impl AvroParser {
         let has_bytes = matches!(shape, Shape::Bytes | Shape::Fixed(_));
         self.types.push(AvroType {
             epoch: epoch(&shape, &properties),
+            connect: None,
             shape,
             name: None,
             decimal: decimal(&properties).filter(|_| has_bytes),

@@ -280,7 +280,11 @@ fn looks_like_number(text: &str) -> bool {
 }
 
 pub(super) fn expectation(kind: &AvroType) -> String {
-    if let Some(name) = kind.epoch.and(super::logical_type(&kind.properties)) {
+    let of_connect = || kind.property("connect.name")?.as_str();
+    if let Some(name) = kind
+        .epoch
+        .and(super::logical_type(&kind.properties).or_else(of_connect))
+    {
         return format!("a {name} ({})", kind.shape.keyword());
     }
     match (&kind.shape, kind.decimal) {

@@ -157,6 +157,14 @@ impl ProtobufSchema {
             .map(|message| message.full_name.as_str())
     }
 
+    pub(crate) fn name_of(&self, table: usize) -> String {
+        self.tables.descriptor(table).full_name().to_owned()
+    }
+
+    pub(crate) fn top_messages(&self) -> Vec<&str> {
+        self.declared.iter().map(|it| &*it.full_name).collect()
+    }
+
     pub(crate) fn message_indexes(&self, name: &str) -> Result<Vec<i32>, DataError> {
         let mut all = Vec::new();
         list(&self.declared, &[], &mut all);

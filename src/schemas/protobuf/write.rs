@@ -12,14 +12,14 @@ use crate::json::Json;
 use crate::{DataError, Datum, FieldOutline, Moment, Named, Spelling, TimeForm, ValueKind};
 
 impl ProtobufSchema {
-    pub(crate) fn write(&self, datum: &Datum<'_>) -> Result<Vec<u8>, DataError> {
-        let kind = self.tables.descriptor(self.table(&[])?);
+    pub(crate) fn write(&self, message: &[i32], datum: &Datum<'_>) -> Result<Vec<u8>, DataError> {
+        let kind = self.tables.descriptor(self.table(message)?);
         let fitted = fit(datum, &Kind::Message(kind.clone()))?;
         let body = DynamicMessage::deserialize(kind, fitted)
             .map_err(data_error)?
             .encode_to_vec();
         // The library does not look for required fields.
-        self.validate(&[], &body, &mut Budget::of_message(body.len())?)?;
+        self.validate(message, &body, &mut Budget::of_message(body.len())?)?;
         Ok(body)
     }
 

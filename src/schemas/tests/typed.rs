@@ -86,7 +86,7 @@ fn any_bytes_that_are_read_with_types_are_valid_and_survive_a_copy() {
                 "seed {seed}"
             );
             if let Ok(datum) = schema.read(&framed, &|_| true) {
-                let copy = schema.write(1, &datum).unwrap();
+                let copy = schema.write(1, &[], &datum).unwrap();
                 assert_eq!(
                     schema.read(&Framed::split(&copy, None).unwrap(), &|_| true),
                     Ok(datum),

@@ -53,7 +53,7 @@ pub enum QueryState {
     Starting,
     /// All tasks run.
     Running,
-    /// A task has an error, and tries again.
+    /// A task has an error and tries again, or rejects nearly all its rows.
     Failing,
     /// No task runs until somebody resumes the query, or activates its tenant.
     Paused,
@@ -80,6 +80,12 @@ pub struct QuerySummary {
     pub written_per_second: u64,
     /// The memory for the state of all tasks.
     pub state_bytes: u64,
+    /// Records of the side topic since its creation. It counts only tasks that run.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub rejected: u64,
+    /// The lag of all tasks. Null if one is not known.
+    pub lag: Option<u64>,
 }
 
 /// Everything about a query.
@@ -104,14 +110,13 @@ pub struct QueryDescription {
     pub commit_interval_ms: u64,
     /// Whether only workers of `streambus query worker` run it.
     pub external: bool,
-    /// Records of the sources since its creation. Like the next two, it counts only tasks that run.
+    /// Records of the sources since its creation. Like the next, it counts only tasks that run.
     pub read: u64,
     /// Rows of the sink.
     pub written: u64,
-    /// Records of the side topic.
-    pub rejected: u64,
-    /// The lag of all tasks. Null if one is not known.
-    pub lag: Option<u64>,
+    /// What it may get wrong because of its plan version.
+    #[serde(default)]
+    pub faults: Vec<String>,
     /// By stage and partition.
     pub tasks: Vec<TaskDescription>,
 }
@@ -197,6 +202,7 @@ pub(crate) enum ServiceCall {
     /// The definitions of the caller's own queries, for a worker.
     Owned,
     Report(WorkerReport),
+    Survey(crate::upstream::survey::SurveyRequest),
     Recovery(crate::recovery::RecoveryCall),
     /// A worker pauses a query, unless that has changed since this revision.
     Halt {

@@ -8,10 +8,13 @@
 
 use serde::{Deserialize, Serialize};
 use streambus_client::consumer::Isolation;
-use streambus_client::driver::{AsyncClient, RangeCursor};
+use streambus_client::driver::{AsyncClient, OffsetSpec, RangeCursor};
 use streambus_client::partition::TopicPartition;
+use streambus_client::router::Topic;
+use streambus_proto::ids::Offset;
 use streambus_sql::{Halt, Task};
 
+use crate::connector::offsets_of;
 use crate::error::{QueryError, RefusalKind, Result};
 use crate::reports::Totals;
 
@@ -24,15 +27,23 @@ pub(crate) struct Checkpoint {
     /// The next offset to read.
     pub(crate) offset: i64,
     pub(crate) totals: Totals,
-    /// For the sources on other workers, from plan version 2 on.
+    /// For the sources on other workers, from plan version 2 on. From cluster version 4 on, the
+    /// last stage has it too, for the readers of the sink.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) time: Option<SourceTime>,
     /// That of the record before the offset, from cluster version 4 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) leader_epoch: Option<i32>,
+    /// For a query without state, the partition and the offset of a row of an earlier transaction.
+    /// From cluster version 4 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) last_row: Option<(i32, i64)>,
+    /// The latest event time of an input that other queries write. From plan version 3 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) newest_us: Option<i64>,
 }
 
-/// How far a source has come in event time.
+/// How far a task has come in event time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SourceTime {
     pub(crate) watermark_ms: Option<i64>,
@@ -101,6 +112,43 @@ pub(crate) async fn restore(
     })
 }
 
+/// The last committed checkpoint of each task of a stage. They share `partitions` of its changelog.
+pub(crate) async fn last_checkpoints(
+    client: &mut AsyncClient,
+    changelog: &Topic,
+    partitions: u32,
+    tasks: usize,
+) -> Result<Vec<Option<Checkpoint>>> {
+    let committed = Isolation::ReadCommitted;
+    let starts = offsets_of(client, changelog, OffsetSpec::Earliest, committed).await?;
+    let ends = offsets_of(client, changelog, OffsetSpec::Latest, committed).await?;
+    let mut all = vec![None; tasks];
+    for (task, last) in (0..).zip(&mut all) {
+        let partition =
+            TopicPartition::new(changelog.name.clone(), task % partitions.cast_signed());
+        let at = |offsets: &[i64]| {
+            offsets
+                .get(partition.index.unsigned_abs() as usize)
+                .copied()
+                .unwrap_or(0)
+        };
+        // Usually only its marker follows it.
+        let (mut end, mut length) = (at(&ends), 2_i64);
+        while last.is_none() && end > at(&starts) {
+            let start = (end - length).max(at(&starts));
+            let cursor = RangeCursor::new(partition.clone(), Offset(start)..Offset(end), committed);
+            Box::pin(client.read_range(cursor, |_, record| {
+                if record.key == Some(&checkpoint_key(task)[..]) {
+                    *last = serde_json::from_slice(record.value.unwrap_or_default()).ok();
+                }
+            }))
+            .await?;
+            (end, length) = (start, length.saturating_mul(16));
+        }
+    }
+    Ok(all)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -119,6 +167,9 @@ mod tests {
         let checkpoint: Checkpoint = serde_json::from_str(&newest).unwrap();
         assert_eq!(checkpoint.leader_epoch, Some(4));
         assert_eq!(serde_json::to_string(&checkpoint).unwrap(), newest);
+        let chained = golden.replace("}}", r#"},"last_row":[1,8],"newest_us":9}"#);
+        let checkpoint: Checkpoint = serde_json::from_str(&chained).unwrap();
+        assert_eq!(serde_json::to_string(&checkpoint).unwrap(), chained);
         assert_eq!(checkpoint_key(258), [0, 0, 1, 2, 0]);
         let mut key = vec![9];
         write_state_key(258, b"k", &mut key);

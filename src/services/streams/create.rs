@@ -34,9 +34,21 @@ const QUERIES_OF_TENANT_MAX: usize = 256;
 const TASKS_MAX: u32 = 512;
 pub(crate) const STATE_BYTES: RangeInclusive<u64> = 1 << 10..=1 << 40;
 
-pub(crate) const OLD_PLAN: &str = "it has plan version 1, whose values pass through JSON; a query \
-    that is created in cluster version 3 keeps decimals and times \
-    exact";
+/// What the owner of a query with an earlier plan version should know.
+pub(crate) fn old_plan_note(version: u32) -> Option<String> {
+    let note = match version {
+        1 => {
+            "it has plan version 1, whose values pass through JSON; a query that is created in \
+             cluster version 3 keeps decimals and times exact"
+        }
+        2 => {
+            "it has plan version 2, and `streambus query describe` names its faults; a query that \
+             is created in cluster version 4 has none of them"
+        }
+        _ => return None,
+    };
+    Some(note.to_owned())
+}
 
 /// The value, if it is in the range.
 pub(crate) fn within<T: PartialOrd + std::fmt::Display>(
@@ -65,19 +77,15 @@ pub(crate) async fn create(
         .await?;
     let sink = sink_of(&plan)?;
     visitor.require_name(&new.name).await?;
-    let mut sources = Vec::new();
-    for name in plan.sources.iter().map(String::as_str) {
-        let right = (AclOperation::Read, ResourceType::Topic, name);
-        visitor.require(&new.name, right).await?;
-        sources.push(existing_topic(&mut visitor.client, name).await?);
-    }
+    let sources = readable_sources(visitor, &new.name, &plan).await?;
     let mut query = define(visitor, &new, version, &sources).await?;
     let retention_ms = retention_ms_max(service, &query.owner).await?;
     let topics = own_topics(&query, &plan, retention_ms)?;
     check_rights(visitor, &query, &plan, sink).await?;
     let key = key(&query.owner, &query.name);
     check_room(&*service.catalogue.current().await?, &key, &query)?;
-    let mut notes = Vec::from_iter((version < PLAN_VERSION).then(|| OLD_PLAN.to_owned()));
+    let mut notes = Vec::from_iter(old_plan_note(version));
+    notes.extend(Box::pin(crate::masks::check(service, visitor, &query, &plan)).await?);
     if let Some(ms) = retention_ms.filter(|_| plan.stages.len() > 1) {
         notes.push(format!(
             "rows between its stages stay for {ms} ms, the tenant's quota retention_ms; after a longer pause, the query may have to be created again"
@@ -89,6 +97,8 @@ pub(crate) async fn create(
     .await?;
     if !new.plain {
         query.sink_schema = sink_schema(service, visitor, sink, &mut notes).await?;
+        query.key_schema =
+            Box::pin(key_schema(service, visitor, (&plan, version), &mut notes)).await?;
         Box::pin(check_sink(service, visitor, &query, sink)).await?;
     }
     notes.extend(Box::pin(read_only_outputs(service, &query, sink)).await?);
@@ -97,13 +107,13 @@ pub(crate) async fn create(
         1,
         &[("cleanup.policy", "delete"), LARGE],
     )];
+    let policy = Box::pin(sink_policy(service, &query, &plan, &mut notes)).await?;
     if let Some(topic) = find_topic(&mut visitor.client, sink).await? {
         notes.extend(Box::pin(repeated_rows(&mut visitor.client, &topic, &new)).await);
     } else {
-        let policy = [("cleanup.policy", "compact")];
-        let configs = if plan.is_updating { &policy[..] } else { &[] };
-        wanted.push(new_topic(sink, query.partitions, configs));
-        let kind = if plan.is_updating {
+        let config = policy.as_deref().map(|it| ("cleanup.policy", it));
+        wanted.push(new_topic(sink, query.partitions, config.as_slice()));
+        let kind = if policy.is_some() {
             " and compacted"
         } else {
             ""
@@ -126,6 +136,77 @@ pub(crate) async fn create(
         name: new.name,
         notes,
     })
+}
+
+async fn readable_sources(
+    visitor: &mut Visitor,
+    query: &str,
+    plan: &Outline,
+) -> Result<Vec<Topic>> {
+    let mut sources = Vec::new();
+    for name in plan.sources.iter().map(String::as_str) {
+        visitor
+            .require(query, (AclOperation::Read, ResourceType::Topic, name))
+            .await?;
+        sources.push(existing_topic(&mut visitor.client, name).await?);
+    }
+    Ok(sources)
+}
+
+/// The `cleanup.policy` of a new sink that must be compacted. Warns of tables whose deletes stop.
+pub(crate) async fn sink_policy(
+    service: &Service,
+    query: &Definition,
+    plan: &Outline,
+    notes: &mut Vec<String>,
+) -> Result<Option<String>> {
+    for topic in &plan.sources {
+        let policy = service
+            .topic_setting(&query.owner, topic, "cleanup.policy")
+            .await?;
+        if !policy.split(',').any(|it| it.trim() == "compact") {
+            continue;
+        }
+        if plan.lineage.copies_table {
+            return Ok(Some(policy));
+        }
+        if plan.lineage.ignores_deletes_of.contains(topic) {
+            notes.push(format!(
+                "topic {topic} is compacted, but this query skips its tombstones, so rows of \
+                 deleted keys stay; the manual's page on SQL says where deletes travel"
+            ));
+        }
+    }
+    Ok(plan.is_updating.then(|| "compact".to_owned()))
+}
+
+/// The schema for keys that the query computes. It never changes, or keys would move.
+pub(crate) async fn key_schema(
+    service: &Service,
+    visitor: &mut Visitor,
+    (plan, version): (&Outline, u32),
+    notes: &mut Vec<String>,
+) -> Result<Option<i32>> {
+    let (Some(parts), Some(sink), 3..) = (plan.lineage.key_parts, &plan.sink, version) else {
+        return Ok(None);
+    };
+    let schemas = TopicSchemas::of(service, visitor, sink).await?.of_keys();
+    let subject = &schemas.subject;
+    match schemas.latest().await {
+        Ok(Some(_)) if parts != 1 => Err(RefusalKind::Invalid.because(format!(
+            "subject {subject} has a schema, and the query's key has {parts} values; name its \
+             fields with a column such as {{'a': a, 'b': b}} AS _key"
+        ))),
+        Err(error) if error.kind == RefusalKind::Forbidden => {
+            notes.push(format!(
+                "keys are text: the user may not read subject {subject}"
+            ));
+            Ok(None)
+        }
+        found => found.inspect(|id| {
+            notes.extend(id.map(|id| format!("keys are written with schema {id} of {subject}")));
+        }),
+    }
 }
 
 /// Warns of a sink or a side topic that takes no records. Such a query may wait for a switch.
@@ -193,6 +274,7 @@ pub(crate) async fn plan_version(visitor: &mut Visitor) -> Result<u32> {
         ..2 => Err(RefusalKind::Conflict
             .because("stored queries need cluster version 2; see `streambus cluster upgrade`")),
         2 => Ok(1),
+        3 => Ok(2),
         _ => Ok(PLAN_VERSION),
     }
 }
@@ -239,6 +321,7 @@ async fn define(
         owner_has_password: false,
         sources,
         sink_schema: None,
+        key_schema: None,
         partitions: within("the number of partitions", partitions, &(1..=256))?,
         state_bytes_max: within("the limit of state in bytes", state_bytes_max, &STATE_BYTES)?,
         commit_interval_ms: within("the commit interval in ms", interval_ms, &(10..=60_000))?,

@@ -44,6 +44,9 @@ pub(crate) struct Definition {
     pub(crate) sources: Vec<Source>,
     /// The schema that rows are written with. Without one, they are plain JSON.
     pub(crate) sink_schema: Option<i32>,
+    /// The same for keys that the query computes, from plan version 3 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) key_schema: Option<i32>,
     /// The partitions of each shuffle topic.
     pub(crate) partitions: u32,
     /// For each task.
@@ -221,6 +224,13 @@ pub(crate) mod tests {
         let golden = GOLDEN.replace(r#""why""#, marks);
         let query = Definition::read(golden.as_bytes()).unwrap();
         assert!(query.is_paused_by_operator && query.owner_has_password);
+        assert_eq!(serde_json::to_string(&query).unwrap(), golden);
+    }
+
+    #[test]
+    fn the_schema_of_keys_has_golden_bytes() {
+        let golden = GOLDEN.replace(":7,", r#":7,"key_schema":8,"#);
+        let query = Definition::read(golden.as_bytes()).unwrap();
         assert_eq!(serde_json::to_string(&query).unwrap(), golden);
     }
 

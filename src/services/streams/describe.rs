@@ -9,18 +9,23 @@ use streambus_client::driver::OffsetSpec::{Earliest, Latest};
 use streambus_client::router::Topic;
 use streambus_proto::tenant::{ALL_TENANTS_CLIENT, joined};
 use streambus_settings::units::count;
+use tokio::time::{Instant, timeout_at};
 
 use crate::calls::{QueryDescription, QueryState, QuerySummary, TaskDescription};
 use crate::connector::{existing_topic, find_topic, offsets_of, partitions_of};
 use crate::definition::Definition;
 use crate::error::Result;
-use crate::outline::{Explanation, Outline};
+use crate::outline::{Explanation, Outline, SourceFacts};
 use crate::reports::{RecentReports, ReportedTasks, TaskPhase, TaskReport};
 use crate::rights::Visitor;
 use crate::service::Service;
+use crate::sink_format::latest_schemas;
+use crate::upstream::survey::writers_of;
 
 /// A description without lags is better than none.
 const PATIENCE: Duration = Duration::from_secs(3);
+/// The time that a list takes for the lag of one query, and for those of all.
+const LAGS_WITHIN: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(5)];
 /// The most reasons of one kind.
 const ERRORS_SHOWN_MAX: usize = 3;
 
@@ -51,7 +56,7 @@ pub(crate) async fn list(
         .itself
         .connect_as(ALL_TENANTS_CLIENT, PATIENCE)
         .await?;
-    let mut summaries = Vec::new();
+    let (mut summaries, deadline) = (Vec::new(), Instant::now() + LAGS_WITHIN[1]);
     for query in queries {
         // One query that can't be planned must not hide the others. Its description says why.
         let plan = service.sql.outline(&query).await.unwrap_or_default();
@@ -66,10 +71,90 @@ pub(crate) async fn list(
                 None => query.partitions as usize,
             };
         }
-        summaries.push(summary((service, visitor), &query, &plan, &reports, tasks));
+        let lag = Box::pin(lag_before(service, &query, &plan, deadline)).await;
+        summaries.push(summary(
+            (service, visitor),
+            &query,
+            &plan,
+            &reports,
+            (tasks, lag),
+        ));
     }
     summaries.sort_by(|one, two| one.name.cmp(&two.name));
     Ok(summaries)
+}
+
+async fn lag_before(
+    service: &Service,
+    query: &Definition,
+    plan: &Outline,
+    deadline: Instant,
+) -> Option<u64> {
+    if plan.stages.is_empty() || service.is_suspended(query) || Instant::now() >= deadline {
+        return None;
+    }
+    let (reported, mut notes) = (ReportedTasks::new(), Vec::new());
+    let asking = tasks(service, query, plan, &reported, &mut notes);
+    timeout_at(deadline.min(Instant::now() + LAGS_WITHIN[0]), asking)
+        .await
+        .ok()?
+        .ok()?
+        .1
+}
+
+/// Only a query of an earlier plan version needs them.
+async fn source_facts(service: &Service, query: &Definition) -> Result<SourceFacts> {
+    let mut facts = SourceFacts::default();
+    if query.plan_version < streambus_sql::PLAN_VERSION && !service.is_suspended(query) {
+        let (stored, topics) = (
+            service.catalogue.current().await?,
+            query
+                .sources
+                .iter()
+                .map(|it| &*it.topic)
+                .collect::<Vec<_>>(),
+        );
+        for topic in &topics {
+            if !writers_of(service, &stored, &query.owner, topic)
+                .await?
+                .is_empty()
+            {
+                facts.sinks.push((*topic).to_owned());
+            }
+        }
+        facts.schemas = latest_schemas(
+            service,
+            &mut service.visitor(&query.owner.caller()).await?,
+            topics,
+        )
+        .await?;
+    }
+    Ok(facts)
+}
+
+async fn explanation(
+    service: &Service,
+    query: &Definition,
+    statuses: Option<Vec<streambus_sql::TaskStatus>>,
+    notes: &mut Vec<String>,
+) -> Result<Explanation> {
+    let sources = Box::pin(source_facts(service, query))
+        .await
+        .unwrap_or_else(|error| {
+            notes.push(format!(
+                "not all faults of its plan version are known: {error}"
+            ));
+            SourceFacts::default()
+        });
+    service.sql.explain(query, statuses, sources).await
+}
+
+/// A task judges only by many rows, so this also counts a query that has rejected its first few.
+fn is_rejecting(tasks: &ReportedTasks<'_>) -> bool {
+    let rejected = sum(tasks, |task| task.totals.rejected);
+    tasks.values().any(|(_, task)| task.is_rejecting)
+        || sum(tasks, |task| task.totals.written) == 0
+            && (1..=rejected).contains(&sum(tasks, |task| task.totals.read))
 }
 
 async fn recent_reports(service: &Service) -> Result<RecentReports> {
@@ -87,7 +172,7 @@ fn summary(
     query: &Definition,
     plan: &Outline,
     reports: &RecentReports,
-    task_count: usize,
+    (task_count, lag): (usize, Option<u64>),
 ) -> QuerySummary {
     let tasks = reports.tasks_of(query);
     let in_phase = |phase| {
@@ -98,7 +183,10 @@ fn summary(
     };
     let state = if query.paused.is_some() || service.is_suspended(query) {
         QueryState::Paused
-    } else if in_phase(TaskPhase::Failing) > 0 || reports.of(query).any(|one| one.error.is_some()) {
+    } else if in_phase(TaskPhase::Failing) > 0
+        || is_rejecting(&tasks)
+        || reports.of(query).any(|one| one.error.is_some())
+    {
         QueryState::Failing
     } else if in_phase(TaskPhase::Running) < task_count.max(1) {
         QueryState::Starting
@@ -115,6 +203,8 @@ fn summary(
         read_per_second: sum(&tasks, |task| task.read_per_second),
         written_per_second: sum(&tasks, |task| task.written_per_second),
         state_bytes: sum(&tasks, |task| task.status.state_bytes),
+        rejected: sum(&tasks, |task| task.totals.rejected),
+        lag,
     }
 }
 
@@ -148,7 +238,7 @@ pub(crate) async fn describe(
     let statuses = reported.values().map(|(_, task)| task.status.clone());
     let statuses = (reported.len() >= tasks.len() && !is_failing).then(|| statuses.collect());
     let explained = match &plan {
-        Ok(_) => service.sql.explain(&query, statuses).await,
+        Ok(_) => explanation(service, &query, statuses, &mut notes).await,
         Err(error) => Err(error.clone()),
     };
     let explained = explained.unwrap_or_else(|error| {
@@ -177,7 +267,7 @@ pub(crate) async fn describe(
             &query,
             &plan.unwrap_or_default(),
             &reports,
-            tasks.len(),
+            (tasks.len(), lag),
         ),
         why: reasons,
         plan: explained.plan,
@@ -189,8 +279,7 @@ pub(crate) async fn describe(
         external: query.is_external,
         read: sum(&reported, |task| task.totals.read),
         written: sum(&reported, |task| task.totals.written),
-        rejected: sum(&reported, |task| task.totals.rejected),
-        lag,
+        faults: explained.faults,
         tasks,
     })
 }
@@ -358,7 +447,7 @@ fn why(
         ));
     }
     let reported = reports.tasks_of(query);
-    if reported.values().any(|(_, task)| task.is_rejecting) {
+    if is_rejecting(&reported) {
         why.push("it rejects nearly all rows of a task".to_owned());
     }
     why.extend(notes);

@@ -2,14 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 use streambus_client::driver::AsyncClient;
-use streambus_schemas::{Schema, SchemaId};
+use streambus_schemas::Schema;
 use streambus_sql::Plan;
 
 use crate::definition::Definition;
 use crate::error::{RefusalKind, Result};
 use crate::outline::Outline;
 use crate::rights::Visitor;
-use crate::schemas::{SchemaTexts, fetch_versions, parsed};
+use crate::schemas::{TopicSchema, fetch_versions, parsed_all};
 use crate::service::Service;
 use crate::sink_format::latest_schemas;
 
@@ -17,16 +17,13 @@ use crate::sink_format::latest_schemas;
 #[derive(Serialize, Deserialize)]
 pub(crate) struct JoinCheck {
     query: Box<Definition>,
-    /// Each with its topic and its id.
-    schemas: Vec<(String, i32, SchemaTexts)>,
+    schemas: Vec<TopicSchema>,
 }
 
 impl JoinCheck {
     pub(crate) fn run(self) -> Result<()> {
-        let parse =
-            |(topic, id, texts)| Some((topic, parsed(SchemaId::Number(id), Some(texts)).ok()?));
-        let sources: Vec<_> = self.schemas.into_iter().filter_map(parse).collect();
-        check(&self.query.plan()?, &sources)
+        let plan = self.query.plan()?;
+        check(&plan, &parsed_all(&plan, self.schemas))
     }
 }
 
@@ -58,7 +55,7 @@ pub(crate) async fn check_one_off(client: &mut AsyncClient, plan: &Plan) -> Resu
             .await?
             .into_iter()
             .next();
-        sources.extend(latest.map(|(_, schema)| (topic.to_owned(), schema)));
+        sources.extend(latest.map(|(_, schema)| (topic.to_owned(), plan.adopt(schema))));
     }
     check(plan, &sources)
 }

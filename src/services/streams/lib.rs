@@ -20,6 +20,7 @@
 //! | which tasks run where | `duties.rs`, `worker.rs`, `runner.rs`, `board.rs` |
 //! | what a task reads, restores and commits | `task.rs`, `changelog.rs`, `outlets.rs` |
 //! | when a source waits for another | `task/pace.rs` |
+//! | how a query keeps time in the sink of another | `upstream.rs` |
 //! | which schemas rows are read and written with | `schemas.rs`, `sink_format.rs` |
 //! | how a `SELECT` runs once | `select.rs` |
 //! | what backups and failbacks do with queries | `recovery.rs` |
@@ -44,6 +45,7 @@ mod external;
 mod external_failures;
 mod inbox;
 mod join_keys;
+mod masks;
 mod orphans;
 mod outlets;
 mod outline;
@@ -54,6 +56,7 @@ mod replace;
 mod reports;
 mod rights;
 mod runner;
+mod sampling;
 mod schemas;
 pub mod select;
 mod service;
@@ -61,6 +64,7 @@ mod sink_format;
 mod slices;
 mod task;
 mod tenants;
+mod upstream;
 mod worker;
 
 pub use child::{

@@ -11,6 +11,7 @@ use streambus_client::partitioner::Partitioner;
 use streambus_client::producer::ProducerConfig;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::{Header, NewRecord};
+use streambus_schemas::Schema;
 use streambus_sql::{Destination, Emitted, Output, TypedRow};
 
 use crate::changelog::{Checkpoint, checkpoint_key, write_state_key};
@@ -18,7 +19,7 @@ use crate::connector::{existing_topic, now_ms};
 use crate::error::{QueryError, RefusalKind, Result};
 use crate::outline::Outline;
 use crate::reports::Totals;
-use crate::sink_format::SinkFormat;
+use crate::sink_format::{SinkFormat, fixed_schema};
 use crate::slices::Slice;
 use crate::task::TaskSpec;
 
@@ -38,7 +39,14 @@ struct SinkOutlet {
     /// Its `max.message.bytes`.
     bytes_max: usize,
     format: Option<SinkFormat>,
+    /// For keys that the query computes, with its id.
+    key_schema: Option<(i32, Schema)>,
+    /// Where the last row of the open transaction went.
+    last_partition: Option<i32>,
 }
+
+/// The key and the value of a row, where a schema has encoded them.
+type EncodedParts = [Option<Vec<u8>>; 2];
 
 pub(crate) struct Outlets {
     input: TopicPartition,
@@ -52,6 +60,8 @@ pub(crate) struct Outlets {
     pub(crate) notices: Vec<String>,
     /// The rows that the sink did not take, since the task began.
     pub(crate) unwritable: u64,
+    /// The partition and the offset of the last row that it has committed.
+    pub(crate) last_row: Option<(i32, i64)>,
     /// The output in the open transaction, if one is open.
     pub(crate) written_bytes: Option<usize>,
 }
@@ -75,7 +85,12 @@ impl SinkOutlet {
             topic: topic.name,
             bytes_max: limit.unwrap_or(1 << 20).min(OWN_RECORD_BYTES_MAX),
             format: None,
+            key_schema: None,
+            last_partition: None,
         };
+        if let Some(id) = spec.plan.lineage().key_parts.and(spec.run.query.key_schema) {
+            sink.key_schema = Some((id, fixed_schema(client, &spec.plan, id).await?));
+        }
         if let Some(id) = spec.run.query.sink_schema {
             sink.format =
                 Some(SinkFormat::open(client, spec.run.connector.clone(), &spec.plan, id).await?);
@@ -83,13 +98,19 @@ impl SinkOutlet {
         Ok(sink)
     }
 
-    /// Passes the row's encoded value on, if the sink takes a record of that size.
-    fn check_size(
-        &self,
-        row: &Emitted<'_>,
-        encoded: Option<Vec<u8>>,
-    ) -> Result<Option<Vec<u8>>, String> {
-        let parts = [row.key, encoded.as_deref().or(row.value)];
+    /// Adds the encoded key to the encoded value, if the sink takes a record of that size.
+    fn complete(&self, row: &Emitted<'_>, value: Option<Vec<u8>>) -> Result<EncodedParts, String> {
+        let key = self
+            .key_schema
+            .as_ref()
+            .zip(row.key)
+            .map(|((id, schema), key)| {
+                TypedRow(key)
+                    .encode_key(*id, schema)
+                    .map_err(|why| format!("the key does not fit schema {id}: {why}"))
+            });
+        let key = key.transpose()?;
+        let parts = [key.as_deref().or(row.key), value.as_deref().or(row.value)];
         let of_headers = row.headers.iter().map(|(name, value)| {
             name.len() + value.as_ref().map_or(0, Vec::len) + 2 * size_of::<i32>()
         });
@@ -105,7 +126,7 @@ impl SinkOutlet {
                 self.topic
             ));
         }
-        Ok(encoded)
+        Ok([key, value])
     }
 
     /// Rows without a key keep the order of their task.
@@ -114,7 +135,10 @@ impl SinkOutlet {
             Some(_) => self.partitioner.choose(key),
             None => of_task.unsigned_abs() as usize % self.partitions,
         };
-        TopicPartition::new(Arc::clone(&self.topic), i32::try_from(index).unwrap_or(0))
+        let index = self
+            .last_partition
+            .insert(i32::try_from(index).unwrap_or(0));
+        TopicPartition::new(Arc::clone(&self.topic), *index)
     }
 }
 
@@ -141,6 +165,7 @@ impl Outlets {
             sink,
             notices: Vec::new(),
             unwritable: 0,
+            last_row: None,
             written_bytes: None,
         })
     }
@@ -150,6 +175,21 @@ impl Outlets {
             .as_ref()
             .and_then(|sink| sink.format.as_ref())
             .is_some_and(|it| it.is_typed)
+    }
+
+    pub(crate) fn takes_typed_keys(&self) -> bool {
+        self.sink.as_ref().is_some_and(|it| it.key_schema.is_some())
+    }
+
+    /// Commits a side record alone. It fails if another owner has fenced the task.
+    pub(crate) async fn commit_notice(
+        &self,
+        producer: &mut AsyncTransactionalProducer<'_>,
+        notice: &str,
+    ) -> Result<()> {
+        producer.begin().await?;
+        producer.send(&self.side, None, notice.as_bytes()).await?;
+        Ok(producer.commit().await?)
     }
 
     pub(crate) fn producer_config(&self) -> ProducerConfig {
@@ -204,17 +244,18 @@ impl Outlets {
                         Some((format, row)) => format.encode(row).await?.map(Some),
                         None => Ok(None),
                     };
-                    encoded = match value.and_then(|value| sink.check_size(&emitted, value)) {
+                    encoded = match value.and_then(|value| sink.complete(&emitted, value)) {
                         Ok(encoded) => encoded,
                         Err(why) => {
                             self.reject(&why, emitted);
                             continue;
                         }
                     };
-                    record.value = encoded.as_deref().or(emitted.value);
+                    record.key = encoded[0].as_deref().or(emitted.key);
+                    record.value = encoded[1].as_deref().or(emitted.value);
                     record.timestamp = emitted.timestamp_ms.filter(|it| *it >= 0).unwrap_or(now);
                     totals.written += 1;
-                    sink.partition(emitted.key, self.input.index)
+                    sink.partition(record.key, self.input.index)
                 }
                 (Destination::Shuffle { stage, partition }, _) => {
                     TopicPartition::new(Arc::clone(&self.shuffles[stage]), partition.cast_signed())
@@ -247,9 +288,14 @@ impl Outlets {
             .value
             .filter(|_| self.takes_typed_rows())
             .map(|it| TypedRow(it).json());
+        let key = row
+            .key
+            .filter(|_| self.takes_typed_keys())
+            .map(|it| TypedRow(it).json());
         self.notices.push(unwritable(
             why,
             &Emitted {
+                key: key.as_deref().or(row.key),
                 value: json.as_deref().or(row.value),
                 ..row
             },
@@ -272,6 +318,13 @@ impl Outlets {
         producer.send_offsets(group, offsets).await?;
         producer.commit().await?;
         self.written_bytes = None;
+        if let Some(sink) = &mut self.sink
+            && let Some(index) = sink.last_partition.take()
+            && let Some(offset) =
+                producer.last_offset(&TopicPartition::new(Arc::clone(&sink.topic), index))
+        {
+            self.last_row = Some((index, offset.0));
+        }
         Ok(())
     }
 }

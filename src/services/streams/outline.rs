@@ -1,7 +1,11 @@
 //! What a node knows of a plan. The plan itself stays in the SQL process.
 
 use serde::{Deserialize, Serialize};
-use streambus_sql::{Plan, TaskStatus};
+use streambus_sql::{Lineage, PLAN_VERSION, Plan, TaskStatus, compile_here};
+
+use crate::definition::Definition;
+use crate::error::Result;
+use crate::schemas::{TopicSchema, parsed_all};
 
 /// The topics and stages of a query.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -12,6 +16,9 @@ pub(crate) struct Outline {
     pub(crate) sources: Vec<String>,
     /// The source of each. `None` for one behind a shuffle.
     pub(crate) stages: Vec<Option<String>>,
+    pub(crate) lineage: Lineage,
+    /// Whether a `*` leaves out a field.
+    pub(crate) has_masks: bool,
 }
 
 impl Outline {
@@ -20,6 +27,8 @@ impl Outline {
         Outline {
             sink: plan.sink().map(str::to_owned),
             is_updating: plan.is_updating(),
+            lineage: plan.lineage(),
+            has_masks: (0..stages.len()).any(|it| plan.has_masks(it)),
             sources: plan.topics().into_iter().map(str::to_owned).collect(),
             stages: stages
                 .map(|stage| stage.topic().map(str::to_owned))
@@ -33,13 +42,47 @@ impl Outline {
 pub(crate) struct Explanation {
     pub(crate) plan: Vec<String>,
     pub(crate) why: Vec<String>,
+    pub(crate) faults: Vec<String>,
+}
+
+/// What tells whether a fault of an earlier plan version concerns a query.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct SourceFacts {
+    pub(crate) schemas: Vec<TopicSchema>,
+    /// The sources that other queries write.
+    pub(crate) sinks: Vec<String>,
 }
 
 impl Explanation {
-    pub(crate) fn of(plan: &Plan, statuses: Option<&[TaskStatus]>) -> Explanation {
-        Explanation {
+    pub(crate) fn of(
+        query: &Definition,
+        statuses: Option<&[TaskStatus]>,
+        sources: SourceFacts,
+    ) -> Result<Explanation> {
+        let (plan, mut faults) = (query.plan()?, Vec::new());
+        if query.plan_version < PLAN_VERSION {
+            faults = match compile_here(&query.sql, PLAN_VERSION) {
+                Ok(newest) => {
+                    plan.faults(&newest, &parsed_all(&plan, sources.schemas), &sources.sinks)
+                }
+                Err(refusal) => vec![refusal.to_string()],
+            };
+        }
+        if !faults.is_empty() {
+            let remedy = if plan.is_stateful() {
+                "create it again"
+            } else {
+                "replace it with the same text"
+            };
+            faults.push(format!(
+                "it has plan version {}; in cluster version 4, {remedy}",
+                query.plan_version
+            ));
+        }
+        Ok(Explanation {
             plan: plan.describe(),
             why: statuses.map(|all| plan.explain(all)).unwrap_or_default(),
-        }
+            faults,
+        })
     }
 }

@@ -13,7 +13,7 @@ use crate::audit::AskedChange;
 use crate::calls::{ServiceCall, ask};
 use crate::catalogue::{Decision, Stored};
 use crate::connector::{PATIENCE, existing_topic, now_ms};
-use crate::create::check_room;
+use crate::create::{check_room, plan_version};
 use crate::definition::{BEGIN_AGAIN, Definition, key};
 use crate::error::{RefusalKind, Result};
 use crate::rights::{SUPER_USER, Visitor};
@@ -232,6 +232,12 @@ async fn imported(
     let query = Definition::read(definition.to_string().as_bytes());
     let mut query =
         query.ok_or_else(|| RefusalKind::Invalid.because("it is of a later release"))?;
+    if query.plan_version > 2 && query.plan_version > plan_version(visitor).await? {
+        return Err(RefusalKind::Conflict.because(format!(
+            "its plan version {} needs a later cluster version; see `streambus cluster upgrade`",
+            query.plan_version
+        )));
+    }
     query.held_until_ms = None;
     if let Some(reason) = void {
         make_void(&mut query, &reason);

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::create::{OLD_PLAN, plan_version};
+use crate::create::{key_schema, old_plan_note, plan_version, sink_policy};
 use crate::definition::Definition;
 use crate::error::{RefusalKind, Result};
 use crate::ownership::may_act_for_others;
@@ -53,14 +53,14 @@ impl Replacement {
                 .await?
                 .or(old.sink_schema);
         }
-        notes.extend((new.plan_version == 1).then(|| OLD_PLAN.to_owned()));
+        notes.extend(old_plan_note(new.plan_version));
         notes.extend(old.paused.as_ref().map(|_| {
             format!(
                 "it stays paused until `streambus query resume {}`",
                 old.name
             )
         }));
-        let replacement = Box::new(Replacement {
+        let mut replacement = Box::new(Replacement {
             old: old.clone(),
             new,
         });
@@ -69,7 +69,28 @@ impl Replacement {
             .check_replacement(&visitor.who, replacement.clone())
             .await?;
         Box::pin(check_sink(service, visitor, &replacement.new, sink)).await?;
+        Box::pin(replacement.check_columns(service, visitor, notes)).await?;
         Ok(replacement)
+    }
+
+    async fn check_columns(
+        &mut self,
+        service: &Service,
+        visitor: &mut Visitor,
+        notes: &mut Vec<String>,
+    ) -> Result<()> {
+        let new = &mut self.new;
+        let plan = service
+            .sql
+            .outline_of_text(&visitor.who, &new.sql, new.plan_version)
+            .await?;
+        notes.extend(crate::masks::check(service, visitor, new, &plan).await?);
+        sink_policy(service, new, &plan, notes).await?;
+        // Updated rows must keep their keys.
+        if new.sink_schema.is_some() && new.key_schema.is_none() && !plan.is_updating {
+            new.key_schema = key_schema(service, visitor, (&plan, new.plan_version), notes).await?;
+        }
+        Ok(())
     }
 
     /// Only for the SQL process.
@@ -89,6 +110,7 @@ impl Replacement {
     /// A replacement that came in between has kept all that was checked, so the last one wins.
     pub(crate) fn apply(&self, query: &mut Definition) {
         query.sql.clone_from(&self.new.sql);
+        query.key_schema = self.new.key_schema;
         (query.plan_version, query.sink_schema) = (self.new.plan_version, self.new.sink_schema);
     }
 }

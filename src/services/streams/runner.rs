@@ -25,6 +25,7 @@ use crate::error::{MET_A_BUG, Result};
 use crate::outline::Outline;
 use crate::reports::{REPORT_EVERY, TaskPhase, TaskReport, Totals, WorkerReport};
 use crate::task::{self, TaskSpec, check_source};
+use crate::upstream::{SharedSurveyor, Surveyor};
 use crate::worker::Workshop;
 
 /// How often a member looks whether a heartbeat is due. The group asks for one every 500 ms.
@@ -121,6 +122,7 @@ async fn be_member(
     let mut member = client.group_member(config, Start::Earliest, ConsumerConfig::default())?;
     let mut stoppers: BTreeMap<TopicPartition, Stopper> = BTreeMap::new();
     let mut tasks = JoinSet::new();
+    let surveyor = Surveyor::shared(plan, stage, Some(&run.query.id));
     let staying = async {
         loop {
             let assigned = match member.stay().await {
@@ -131,7 +133,9 @@ async fn be_member(
             // The next owner need not wait for the old task: its transactional id fences that.
             stoppers.retain(|partition, _| assigned.contains(partition));
             for input in assigned {
-                let start = |input: &TopicPartition| start(run, plan, stage, input, &mut tasks);
+                let start = |input: &TopicPartition| {
+                    start(run, plan, stage, input, surveyor.clone(), &mut tasks)
+                };
                 stoppers.entry(input).or_insert_with_key(start);
             }
             while tasks.try_join_next().is_some() {}
@@ -152,6 +156,7 @@ fn start(
     plan: &Plan,
     stage: usize,
     input: &TopicPartition,
+    surveyor: Option<SharedSurveyor>,
     tasks: &mut JoinSet<()>,
 ) -> Stopper {
     let (number, (stopper, stop)) = (run.board.add(stage, input.index), stop_pair());
@@ -160,6 +165,7 @@ fn start(
         plan: plan.clone(),
         stage,
         input: input.clone(),
+        surveyor,
         number,
     };
     run.workshop.tasks.fetch_add(1, Ordering::Relaxed);

@@ -8,17 +8,16 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use streambus_client::driver::{AsyncClient, ConfigResource};
+use streambus_client::driver::AsyncClient;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::in_process::Caller;
-use streambus_proto::tenant::ALL_TENANTS_CLIENT;
 use streambus_schemas::subjects::{context_of, escaped, references};
 use streambus_schemas::{
     Dependency, Format, Reference, Schema, SchemaError, SchemaId, dependencies,
 };
+use streambus_sql::Plan;
 
 use crate::calls::{ServiceCall, ask_async};
-use crate::connector::PATIENCE;
 use crate::error::{RefusalKind, Result};
 use crate::rights::Visitor;
 use crate::service::Service;
@@ -44,6 +43,20 @@ pub(crate) struct SchemaTexts {
     text: String,
     /// The name and the text of each.
     dependencies: Vec<(String, String)>,
+}
+
+/// A topic, and the id and the texts of its latest schema.
+pub(crate) type TopicSchema = (String, i32, SchemaTexts);
+
+/// Those that can be used, as this plan reads them.
+pub(crate) fn parsed_all(plan: &Plan, schemas: Vec<TopicSchema>) -> Vec<(String, Schema)> {
+    let parse = |(topic, id, texts)| {
+        Some((
+            topic,
+            plan.adopt(parsed(SchemaId::Number(id), Some(texts)).ok()?),
+        ))
+    };
+    schemas.into_iter().filter_map(parse).collect()
 }
 
 impl SchemaTexts {
@@ -76,6 +89,7 @@ pub(crate) async fn fetch_schema(
 /// It waits for a schema that a mirror brings later than this record.
 pub(crate) async fn reading_schema(
     client: &mut AsyncClient,
+    plan: &Plan,
     (partition, offset): (&TopicPartition, i64),
     id: SchemaId,
 ) -> Result<Result<Schema, String>> {
@@ -98,7 +112,7 @@ pub(crate) async fn reading_schema(
             schema.learn_names(version);
         }
     }
-    Ok(found)
+    Ok(found.map(|it| plan.adopt(it)))
 }
 
 /// The recent versions of a topic's subject with their ids, the latest first. Empty if that one is
@@ -172,14 +186,8 @@ impl<'a> TopicSchemas<'a> {
             .is_some()
         {
             // A reader needs no right to see the setting, and gets wrong values without it.
-            let mut client = service
-                .itself
-                .connect_as(ALL_TENANTS_CLIENT, PATIENCE)
-                .await?;
-            let resource = ConfigResource::Topic(visitor.who.stored_name(topic));
-            let configs = Box::pin(client.describe_configs(&resource, false)).await?;
-            let setting = configs.into_iter().find(|one| one.name == "schema.context");
-            context = setting.and_then(|one| one.value).unwrap_or_default();
+            context =
+                Box::pin(service.topic_setting(&visitor.who, topic, "schema.context")).await?;
         }
         let subject = match context.trim_matches(':').trim_start_matches('.') {
             "" => format!("{topic}-value"),
@@ -190,6 +198,13 @@ impl<'a> TopicSchemas<'a> {
             caller: visitor.who.caller(),
             subject,
         })
+    }
+
+    /// The same for the topic's keys.
+    pub(crate) fn of_keys(mut self) -> TopicSchemas<'a> {
+        self.subject
+            .replace_range(self.subject.len() - "value".len().., "key");
+        self
     }
 
     async fn get(&self, path: String) -> Result<Option<Value>> {

@@ -11,6 +11,7 @@ use streambus_client::consumer::{ConsumerConfig, Isolation, Start};
 use streambus_client::driver::{AsyncClient, AsyncConsumer, FetchBounds, OffsetSpec};
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
+use streambus_client::router::Topic;
 use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_proto::ids::Offset;
 use streambus_sql::{Destination, Halt, Local, Output, Plan};
@@ -21,7 +22,8 @@ use crate::contexts::ContextWatch;
 use crate::error::{RefusalKind, Result};
 use crate::inbox::Inbox;
 use crate::rights::question;
-use crate::schemas::reading_schema;
+use crate::schemas::{fetch_versions, reading_schema};
+use crate::upstream::{Follower, Surveyor};
 
 /// A round waits for all leaders, so this is the most that a quiet one delays the others' records.
 const TAIL_WAIT_MS: i32 = 50;
@@ -31,6 +33,8 @@ const STUCK_AFTER: Duration = Duration::from_secs(30);
 const OUTPUT_BYTES_MAX: usize = 1 << 20;
 const FETCH_BYTES_MAX: i32 = 8 << 20;
 const INBOX_BYTES_MAX: usize = 16 << 20;
+/// `DESCRIBE` reads this many of the last offsets of each partition.
+const DESCRIBED_OFFSETS: i64 = 1_000;
 /// How soon a command notices Ctrl-C.
 const COMMAND_SLICE: Duration = Duration::from_millis(200);
 
@@ -73,6 +77,8 @@ pub struct Select {
     next: NextMove,
     /// Since when fetches have brought nothing.
     stuck_since: Option<Instant>,
+    /// On a live tail, for each stage and partition that stored queries write.
+    followers: Vec<(usize, TopicPartition, Follower)>,
 }
 
 /// What follows when the engine has taken the inbox.
@@ -109,7 +115,7 @@ impl Select {
         extent: Extent,
         state_bytes_max: usize,
     ) -> Result<Select> {
-        let plan = streambus_sql::compile_here(text, streambus_sql::PLAN_VERSION)?;
+        let plan = streambus_sql::compile_once(text, now_ms())?;
         if plan.sink().is_some() {
             return Err(RefusalKind::Invalid.because(
                 "INSERT INTO keeps running, so it needs a name: use `streambus query create NAME --sql TEXT`",
@@ -123,20 +129,7 @@ impl Select {
             counts.push((name, partition_count(&topic)));
             let committed = Isolation::ReadCommitted;
             let firsts = offsets_of(client, &topic, OffsetSpec::Earliest, committed).await?;
-            // In this order, records that arrive in between do not count as held back.
-            let written = offsets_of(
-                client,
-                &topic,
-                OffsetSpec::Latest,
-                Isolation::ReadUncommitted,
-            )
-            .await?;
-            let ends = offsets_of(client, &topic, OffsetSpec::Latest, committed).await?;
-            let held: i64 = written
-                .iter()
-                .zip(&ends)
-                .map(|(end, stable)| (end - stable).max(0))
-                .sum();
+            let (ends, held) = committed_ends(client, &topic).await?;
             if held > 0 && extent == Extent::Stored {
                 held_back.push(format!(
                     "an open transaction holds back up to {held} records of {name}"
@@ -146,6 +139,9 @@ impl Select {
                 let (first, end) = (Offset(firsts[place]), Offset(ends[place]));
                 let range = match extent {
                     Extent::Stored if first >= end => continue,
+                    Extent::Stored if plan.described_topic().is_some() => {
+                        (first.max(Offset(end.0 - DESCRIBED_OFFSETS)), Some(end))
+                    }
                     Extent::Stored => (first, Some(end)),
                     Extent::Tail => (end, None),
                     Extent::StoredAndTail => (first, None),
@@ -154,7 +150,8 @@ impl Select {
             }
         }
         Box::pin(crate::join_keys::check_one_off(client, &plan)).await?;
-        Ok(Select {
+        let mut select = Select {
+            followers: Vec::new(),
             engine: Local::new(&plan, &counts, extent == Extent::Stored, state_bytes_max)?,
             plan,
             open,
@@ -167,7 +164,72 @@ impl Select {
             contexts: ContextWatch::default(),
             next: NextMove::Fetch,
             stuck_since: None,
-        })
+        };
+        if let Some(topic) = select.plan.described_topic()
+            && let Some((_, schema)) = fetch_versions(client, topic, None)
+                .await?
+                .into_iter()
+                .next()
+        {
+            select.engine.declare_fields(&select.plan.adopt(schema));
+        }
+        if extent != Extent::Stored {
+            Box::pin(select.find_writers(client)).await?;
+        }
+        Ok(select)
+    }
+
+    async fn find_writers(&mut self, client: &mut AsyncClient) -> Result<()> {
+        let (plan, began) = (&self.plan, Instant::now());
+        for (stage, spec) in plan.stages().iter().enumerate() {
+            let Some(surveyor) = Surveyor::shared(plan, stage, None) else {
+                continue;
+            };
+            for (input, (next, _)) in self
+                .open
+                .iter()
+                .filter(|it| spec.topic() == Some(&it.0.topic))
+            {
+                match Follower::begin(
+                    client,
+                    (&surveyor, began),
+                    (plan, stage),
+                    (input, next.0),
+                    None,
+                )
+                .await
+                {
+                    // Another kind of broker, or a node of an earlier release, lacks the call.
+                    Err(error) if error.kind == RefusalKind::Invalid => return Ok(()),
+                    found => self
+                        .followers
+                        .extend(found?.map(|it| (stage, input.clone(), it))),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether a look-ahead has more work, which comes before the next fetch.
+    async fn follow_writers(&mut self, client: &mut AsyncClient) -> Result<bool> {
+        let mut has_more = false;
+        for (stage, input, follower) in &mut self.followers {
+            let position = self.open[input].0.0;
+            has_more |= follower.advance(client, position).await? && follower.is_far_behind();
+            follower.hold(
+                self.engine.task(*stage, input.index.unsigned_abs()),
+                position,
+            );
+        }
+        let ended = self
+            .followers
+            .extract_if(.., |it| it.2.has_ended(self.open[&it.1].0.0));
+        for (stage, input, _) in ended {
+            self.engine
+                .task(stage, input.index.unsigned_abs())
+                .hold_time(None);
+        }
+        Ok(has_more)
     }
 
     /// The names of the columns. `*` stands for all fields of a record.
@@ -190,10 +252,10 @@ impl Select {
         self.plan.explain(&self.engine.statuses())
     }
 
-    /// A line for each field that no record has had, and for what open transactions hide.
+    /// A line for each absent field, for skipped tombstones, and for what open transactions hide.
     pub fn warnings(&self) -> Vec<String> {
         [
-            self.plan.absent_fields(&self.engine.statuses()),
+            self.plan.warnings(&self.engine.statuses()),
             self.held_back.clone(),
         ]
         .concat()
@@ -252,7 +314,7 @@ impl Select {
         asker: &mut AsyncClient,
         slice: Duration,
     ) -> Result<Vec<String>> {
-        if self.needs_input() {
+        if self.needs_input() && !Box::pin(self.follow_writers(asker)).await? {
             self.fetch(consumer).await?;
             self.engine.forget_missing_schemas();
             if !self.inbox.is_empty() && self.contexts.has_changed(asker).await {
@@ -267,7 +329,7 @@ impl Select {
                 (Ok(()), _) => {}
                 (Err(Halt::NeedsSchema(id)), Some(record)) => {
                     self.contexts.add(asker, &record.0.topic).await;
-                    let schema = reading_schema(asker, record, id).await?;
+                    let schema = reading_schema(asker, &self.plan, record, id).await?;
                     self.engine.add_schema(&record.0.topic, id, schema);
                 }
                 (Err(halt), _) => return Err(RefusalKind::Conflict.because(halt.to_string())),
@@ -398,6 +460,25 @@ impl Select {
         self.output.clear();
         rows
     }
+}
+
+/// Also counts the records that open transactions hold back.
+async fn committed_ends(client: &mut AsyncClient, topic: &Topic) -> Result<(Vec<i64>, i64)> {
+    // In this order, records that arrive in between do not count as held back.
+    let written = offsets_of(
+        client,
+        topic,
+        OffsetSpec::Latest,
+        Isolation::ReadUncommitted,
+    )
+    .await?;
+    let ends = offsets_of(client, topic, OffsetSpec::Latest, Isolation::ReadCommitted).await?;
+    let held = written
+        .iter()
+        .zip(&ends)
+        .map(|(end, stable)| (end - stable).max(0))
+        .sum();
+    Ok((ends, held))
 }
 
 /// A view of the cluster leaves out a topic that is denied, like one that does not exist.

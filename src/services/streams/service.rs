@@ -10,10 +10,12 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::{Value, json};
+use streambus_client::driver::ConfigResource;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
 use streambus_proto::in_process::{Caller, Entry};
 use streambus_proto::queries::QueryService;
+use streambus_proto::tenant::ALL_TENANTS_CLIENT;
 use streambus_runtime::{Executor, SchemaOrigin, ThreadRefused, TurnLimits, Turns, lock};
 use streambus_settings::Config;
 use streambus_telemetry::Registry;
@@ -23,7 +25,7 @@ use tokio::time::{Instant, timeout};
 use crate::calls::ServiceCall;
 use crate::catalogue::Catalogue;
 use crate::child::{ChildLimits, SqlProcess};
-use crate::connector::{Connector, existing_topic};
+use crate::connector::{Connector, PATIENCE, existing_topic};
 use crate::definition::{Definition, key};
 use crate::error::{MET_A_BUG, RefusalKind, Result};
 use crate::external_failures::ExternalFailures;
@@ -183,6 +185,20 @@ impl Service {
         Connector::in_process(&self.entry, owner.caller())
     }
 
+    /// A setting of a user's topic. The user needs no right to see it.
+    pub(crate) async fn topic_setting(
+        &self,
+        who: &Owner,
+        topic: &str,
+        name: &str,
+    ) -> Result<String> {
+        let mut client = self.itself.connect_as(ALL_TENANTS_CLIENT, PATIENCE).await?;
+        let resource = ConfigResource::Topic(who.stored_name(topic));
+        let configs = Box::pin(client.describe_configs(&resource, false)).await?;
+        let setting = configs.into_iter().find(|one| one.name == name);
+        Ok(setting.and_then(|one| one.value).unwrap_or_default())
+    }
+
     pub(crate) fn is_suspended(&self, query: &Definition) -> bool {
         let tenant = query.owner.tenant.as_ref();
         tenant.is_some_and(|tenant| self.suspended.borrow().contains(tenant))
@@ -226,6 +242,7 @@ Err(_) => Err(RefusalKind::Unavailable.because(
                     | ServiceCall::Schema { .. }
                     | ServiceCall::Subject { .. }
                     | ServiceCall::Versions { .. }
+                    | ServiceCall::Survey(_)
             )
         {
             Box::pin(orphans::sweep(self, who.tenant.as_deref())).await?;
@@ -282,6 +299,9 @@ Err(_) => Err(RefusalKind::Unavailable.because(
             }
             ServiceCall::Describe { name } => {
                 as_json(Box::pin(describe::describe(self, visitor, &name)).await)
+            }
+            ServiceCall::Survey(request) => {
+                as_json(Box::pin(crate::upstream::survey::answer(self, visitor, request)).await)
             }
             ServiceCall::Recovery(call) => {
                 Box::pin(crate::recovery::answer(self, visitor, call)).await

@@ -9,7 +9,7 @@ use crate::connector::Connector;
 use crate::definition::Definition;
 use crate::error::{RefusalKind, Result};
 use crate::rights::Visitor;
-use crate::schemas::{SchemaTexts, TopicSchemas, fetch_schema, fetch_versions, parsed};
+use crate::schemas::{TopicSchema, TopicSchemas, fetch_schema, fetch_versions, parsed};
 use crate::service::Service;
 
 /// Larger schemas are checked only by the rows. With escapes, these fit a message to the child.
@@ -18,7 +18,7 @@ const CHECKED_BYTES_MAX: usize = 1 << 20;
 /// Encodes the rows of one task. A row gets the query's own version if it fits that, and else the
 /// latest of the later versions that it fits.
 pub(crate) struct SinkFormat {
-    topic: String,
+    plan: Plan,
     /// In the order in which they are tried.
     versions: Vec<(i32, Schema)>,
     latest: i32,
@@ -37,12 +37,10 @@ impl SinkFormat {
         plan: &Plan,
         id: i32,
     ) -> Result<SinkFormat> {
-        let topic = plan.sink().unwrap_or_default().to_owned();
-        let found = fetch_schema(client, &topic, SchemaId::Number(id), None).await?;
-        let schema = found.map_err(|why| RefusalKind::Conflict.because(why))?;
+        let schema = fixed_schema(client, plan, id).await?;
         let is_typed = plan.is_typed() && schema.format() != Format::Json;
         Ok(SinkFormat {
-            topic,
+            plan: plan.clone(),
             versions: vec![(id, schema)],
             latest: id,
             is_typed,
@@ -67,14 +65,23 @@ impl SinkFormat {
             Some(client) => client,
             None => self.connector.connect().await?,
         };
-        let recent = fetch_versions(&mut client, &self.topic, Some(self.latest)).await?;
+        let recent = fetch_versions(
+            &mut client,
+            self.plan.sink().unwrap_or_default(),
+            Some(self.latest),
+        )
+        .await?;
         self.client = Some(client);
         if let Some((latest, _)) = recent.first() {
             self.latest = *latest;
             self.versions.truncate(1);
             let own = self.versions[0].0;
-            self.versions
-                .extend(recent.into_iter().take_while(|one| one.0 != own));
+            self.versions.extend(
+                recent
+                    .into_iter()
+                    .take_while(|one| one.0 != own)
+                    .map(|(id, it)| (id, self.plan.adopt(it))),
+            );
         }
         Ok(())
     }
@@ -99,31 +106,46 @@ impl SinkFormat {
     }
 }
 
+/// A schema of the sink that the query's definition names.
+pub(crate) async fn fixed_schema(client: &mut AsyncClient, plan: &Plan, id: i32) -> Result<Schema> {
+    let found = fetch_schema(
+        client,
+        plan.sink().unwrap_or_default(),
+        SchemaId::Number(id),
+        None,
+    )
+    .await?;
+    Ok(plan.adopt(found.map_err(|why| RefusalKind::Conflict.because(why))?))
+}
+
 /// Asks the SQL process whether a sink can take the rows of a text.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct SinkCheck {
     query: Box<Definition>,
-    /// Each with its topic and its id. The first is the sink's.
-    schemas: Vec<(String, i32, SchemaTexts)>,
+    /// The first is the sink's.
+    schemas: Vec<TopicSchema>,
 }
 
 impl SinkCheck {
     pub(crate) fn run(self) -> Result<()> {
-        let parse = |(topic, id, texts)| Ok((topic, parsed(SchemaId::Number(id), Some(texts))?));
+        let plan = self.query.plan()?;
+        let parse = |(topic, id, texts)| {
+            Ok((
+                topic,
+                plan.adopt(parsed(SchemaId::Number(id), Some(texts))?),
+            ))
+        };
         let mut all = self.schemas.into_iter().map(parse);
         let sink: Result<_, String> = all.next().transpose();
         let Some((topic, sink)) = sink.map_err(|why| RefusalKind::Invalid.because(why))? else {
             return Ok(());
         };
         let sources: Vec<_> = all.flatten().collect();
-        self.query
-            .plan()?
-            .check_sink(&sink, &sources)
-            .map_err(|why| {
-                RefusalKind::Invalid.because(format!(
-                    "the schema of topic {topic} can't take the rows: {why}"
-                ))
-            })
+        plan.check_sink(&sink, &sources).map_err(|why| {
+            RefusalKind::Invalid.because(format!(
+                "the schema of topic {topic} can't take the rows: {why}"
+            ))
+        })
     }
 }
 
@@ -155,12 +177,12 @@ pub(crate) async fn check_sink(
         .await
 }
 
-/// Each with its topic and its id, as far as the visitor may read them and they fit a check.
+/// As far as the visitor may read them and they fit a check.
 pub(crate) async fn latest_schemas(
     service: &Service,
     visitor: &mut Visitor,
     topics: Vec<&str>,
-) -> Result<Vec<(String, i32, SchemaTexts)>> {
+) -> Result<Vec<TopicSchema>> {
     let (mut schemas, mut bytes) = (Vec::new(), 0);
     for topic in topics {
         let subject = TopicSchemas::of(service, visitor, topic).await?;

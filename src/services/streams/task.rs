@@ -8,12 +8,13 @@ mod pace;
 mod position;
 mod rejections;
 mod running;
+mod writers;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::json;
-use streambus_client::driver::{AsyncClient, OffsetSpec};
+use streambus_client::driver::{AsyncClient, AsyncTransactionalProducer, OffsetSpec};
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_runtime::StopSignal;
@@ -27,6 +28,7 @@ use crate::error::{RefusalKind, Result};
 use crate::outlets::Outlets;
 use crate::reports::{TaskPhase, Totals};
 use crate::runner::QueryRun;
+use crate::upstream::SharedSurveyor;
 use running::RunningTask;
 
 /// Readers of the sink wait this long for a dead task that nobody takes over.
@@ -43,6 +45,8 @@ pub(crate) struct TaskSpec {
     pub(crate) input: TopicPartition,
     /// Its place on the board.
     pub(crate) number: u64,
+    /// If other queries could put its input out of order.
+    pub(crate) surveyor: Option<SharedSurveyor>,
 }
 
 impl TaskSpec {
@@ -140,16 +144,24 @@ async fn attempt(spec: &TaskSpec, stop: &StopSignal) -> Result<()> {
     if outlets.takes_typed_rows() {
         engine.write_typed_rows();
     }
+    if outlets.takes_typed_keys() {
+        engine.write_typed_keys();
+    }
     let (id, config) = (
         query.transactional_id(spec.stage, spec.input.index),
         outlets.producer_config(),
     );
     // A task that has lost its partition must not fence the next owner.
     let initializing = Box::pin(writer.transactional_producer(&id, TRANSACTION_TIMEOUT, config));
-    let Some(producer) = stop.unless_set(initializing).await.transpose()? else {
+    let Some(mut producer) = stop.unless_set(initializing).await.transpose()? else {
         return Ok(());
     };
-    let restoring = Box::pin(find_position(&mut reader, spec, &mut outlets, &mut engine));
+    let restoring = Box::pin(find_position(
+        &mut reader,
+        spec,
+        (&mut outlets, &mut producer),
+        &mut engine,
+    ));
     let Some(committed) = stop.unless_set(restoring).await.transpose()? else {
         return Ok(());
     };
@@ -161,7 +173,7 @@ async fn attempt(spec: &TaskSpec, stop: &StopSignal) -> Result<()> {
 async fn find_position(
     client: &mut AsyncClient,
     spec: &TaskSpec,
-    outlets: &mut Outlets,
+    (outlets, producer): (&mut Outlets, &mut AsyncTransactionalProducer<'_>),
     engine: &mut Task,
 ) -> Result<Checkpoint> {
     let TopicPartition { topic, index } = &spec.input;
@@ -182,6 +194,8 @@ async fn find_position(
         totals: Totals::default(),
         time: None,
         leader_epoch: None,
+        last_row: None,
+        newest_us: None,
     });
     if checkpoint.offset < first {
         let (from, to) = (checkpoint.offset, first - 1);
@@ -189,10 +203,12 @@ async fn find_position(
             "offsets {from} to {to} of {} were deleted before the query read them",
             spec.input
         );
+        let notice = json!({"reason": "expired", "detail": lost, "topic": &**topic, "partition": index, "offset": from});
         if !spec.is_source(spec.stage) {
+            // While this task was frozen, another owner may have read and deleted those offsets.
+            outlets.commit_notice(producer, &notice.to_string()).await?;
             return Err(RefusalKind::Conflict.because(lost + BEGIN_AGAIN));
         }
-        let notice = json!({"reason": "expired", "detail": lost, "topic": &**topic, "partition": index, "offset": from});
         outlets.notices.push(notice.to_string());
         (checkpoint.offset, checkpoint.leader_epoch) = (first, None);
     }

@@ -4,13 +4,14 @@ use sqlparser::ast::Expr as Ast;
 
 use super::bind::{Aliases, Binder, call};
 use super::calls::Call;
-use super::{Planned, refuse, require_typed};
+use super::{FLINK, Planned, refuse, require_one_off, require_typed};
 use crate::expr::{Expr, Leaf, Op};
 use crate::plan::{Aggregate, Fold, PickOrder};
-use crate::values::Value;
+use crate::values::cast::Type;
 use crate::values::collation::Collation;
 use crate::values::compare::Direction;
 use crate::values::decimal::Decimal;
+use crate::values::{Value, edition};
 
 /// With the tie-breakers and the result, they fit a [`PickOrder`].
 const ORDER_KEYS_MAX: usize = 5;
@@ -25,7 +26,15 @@ pub(super) fn fold_named(name: &str) -> Option<(Fold, usize)> {
     };
     Some(match name {
         "count" => (Fold::Count, 1),
-        "sum" => (Fold::Sum, 1),
+        "sum" | "count_if" => (Fold::Sum, 1),
+        "corr" => (Fold::Correlation, 2),
+        "string_agg" => (
+            Fold::Concatenation {
+                order: PickOrder::default(),
+                skips_repeats: false,
+            },
+            2,
+        ),
         "min" | "bool_and" => (Fold::Min(Collation::Text), 1),
         "max" | "bool_or" => (Fold::Max(Collation::Text), 1),
         "avg" => (Fold::Avg, 1),
@@ -90,17 +99,24 @@ impl Binder<'_> {
         let aliases = std::mem::replace(&mut self.aliases, Aliases::Hidden);
         let (fold, arg) = self.folded(called, named, &self.ties.clone())?;
         (self.allows_aggregates, self.aliases) = (true, aliases);
+        let joins_texts = matches!(fold, Fold::Concatenation { .. });
         let entry = (
             Aggregate {
                 fold,
-                is_distinct: called.is_distinct,
+                is_distinct: called.is_distinct && !joins_texts,
             },
             arg,
         );
-        Ok(Expr::Leaf(Leaf::NewAggregate(place_in(
+        let result = Expr::Leaf(Leaf::NewAggregate(place_in(
             &mut self.found.aggregates,
             entry,
-        ))))
+        )));
+        // The call rejects a text that has outgrown its bound.
+        Ok(if joins_texts {
+            call("||", vec![result, Expr::text("")])
+        } else {
+            result
+        })
     }
 
     /// The complete fold and its argument, which is NULL for a row that does not count.
@@ -111,24 +127,8 @@ impl Binder<'_> {
         ties: &[Expr],
     ) -> Planned<(Fold, Expr)> {
         let Call { name, args, .. } = called;
-        let least = if fold == Fold::Count && !called.is_distinct {
-            0
-        } else {
-            arity
-        };
-        self.check_arity(name, args.len(), (least, arity))?;
-        if !matches!(
-            fold,
-            Fold::Count | Fold::Sum | Fold::Min(_) | Fold::Max(_) | Fold::Avg
-        ) {
-            require_typed(self.at, name)?;
-            if called.is_distinct {
-                return refuse(
-                    self.at,
-                    "DISTINCT works only in count, sum, min, max and avg",
-                );
-            }
-        }
+        self.check_call(called, fold, arity)?;
+        let cast = |to, value| Expr::Node(Op::Cast(to), vec![value]);
         let mut arg = args
             .first()
             .map_or(Ok(Expr::Const(Value::Int(1))), |ast| self.bind(ast))?;
@@ -136,8 +136,16 @@ impl Binder<'_> {
             Fold::Edge { .. } | Fold::Pick(_) => {
                 (fold, arg) = self.picked(called, fold, arg, ties)?;
             }
+            Fold::Concatenation { .. } => {
+                (fold, arg) = self.concatenated(called, cast(Type::Text, arg), ties)?;
+            }
             _ if !called.order.is_empty() => {
                 return refuse(self.at, format!("{name} takes no ORDER BY"));
+            }
+            Fold::Sum if name == "count_if" => arg = cast(Type::Boolean, arg),
+            Fold::Correlation => {
+                let pair = [arg, self.bind(args[1])?];
+                arg = call("json_array", pair.map(|it| cast(Type::Double, it)).into());
             }
             Fold::Quantile { fraction, .. } if arity == 2 => {
                 let given = self.constant(args[1])?.decimal().ok();
@@ -157,6 +165,59 @@ impl Binder<'_> {
             arg = Expr::Node(Op::Case, vec![self.bind(filter)?, arg, Expr::NULL]);
         }
         Ok((fold, arg))
+    }
+
+    fn check_call(&self, called: &Call<'_>, fold: Fold, arity: usize) -> Planned<()> {
+        let name = &called.name;
+        let least = match fold {
+            Fold::Count if !called.is_distinct => 0,
+            Fold::Concatenation { .. } => 1,
+            _ => arity,
+        };
+        self.check_arity(name, called.args.len(), (least, arity))?;
+        match fold {
+            Fold::Sum if name == "count_if" && !edition::is_faithful() => refuse(
+                self.at,
+                "count_if needs plan version 3; write count(*) FILTER (WHERE ...)",
+            ),
+            Fold::Count | Fold::Sum | Fold::Min(_) | Fold::Max(_) | Fold::Avg => Ok(()),
+            _ if called.is_distinct && name != "string_agg" => refuse(
+                self.at,
+                "DISTINCT works only in count, sum, min, max, avg and string_agg",
+            ),
+            Fold::Correlation | Fold::Concatenation { .. } => {
+                require_one_off(self.at, name, FLINK).map(drop)
+            }
+            _ => require_typed(self.at, name),
+        }
+    }
+
+    fn concatenated(
+        &mut self,
+        called: &Call<'_>,
+        text: Expr,
+        ties: &[Expr],
+    ) -> Planned<(Fold, Expr)> {
+        let separator = called
+            .args
+            .get(1)
+            .map(|ast| self.constant_text(ast))
+            .transpose()?;
+        // Without them, the state has each different text only once.
+        let ties = if called.is_distinct { &[] } else { ties };
+        let by = self.order(called.order)?;
+        let (order, mut items) = self.sorted_by(by, ties, false)?;
+        items.extend([
+            Expr::text(separator.as_deref().unwrap_or(",")),
+            self.copy(&text)?,
+        ]);
+        Ok((
+            Fold::Concatenation {
+                order,
+                skips_repeats: called.is_distinct,
+            },
+            unless_null(text, call("json_array", items)),
+        ))
     }
 
     fn picked(
@@ -184,6 +245,28 @@ impl Binder<'_> {
         if called.ignores_nulls || !needed.is_empty() {
             needed.push(self.copy(&value)?);
         }
+        let (directions, mut items) =
+            self.sorted_by(order, ties, fold == Fold::Edge { is_last: true })?;
+        let fold = if items.is_empty() {
+            fold
+        } else {
+            Fold::Pick(directions)
+        };
+        items.push(value);
+        let guarded = |list, test| unless_null(test, list);
+        Ok((
+            fold,
+            needed.into_iter().fold(call("json_array", items), guarded),
+        ))
+    }
+
+    /// The directions and the values that order the rows of an aggregate.
+    fn sorted_by(
+        &self,
+        mut order: Vec<(Expr, Direction)>,
+        ties: &[Expr],
+        is_last: bool,
+    ) -> Planned<(PickOrder, Vec<Expr>)> {
         if order.len() > ORDER_KEYS_MAX {
             return refuse(
                 self.at,
@@ -194,8 +277,7 @@ impl Binder<'_> {
             );
         }
         order.extend(ties.iter().map(|tie| (tie.clone(), Direction::default())));
-        let (mut directions, is_last) =
-            (PickOrder::default(), fold == Fold::Edge { is_last: true });
+        let mut directions = PickOrder::default();
         for (direction, (_, by)) in directions.iter_mut().zip(&order) {
             *direction = Direction {
                 is_descending: by.is_descending ^ is_last,
@@ -203,21 +285,7 @@ impl Binder<'_> {
                 ..*by
             };
         }
-        let fold = if order.is_empty() {
-            fold
-        } else {
-            Fold::Pick(directions)
-        };
-        let list = call(
-            "json_array",
-            order.into_iter().map(|by| by.0).chain([value]).collect(),
-        );
-        Ok((
-            fold,
-            needed
-                .into_iter()
-                .fold(list, |list, test| unless_null(test, list)),
-        ))
+        Ok((directions, order.into_iter().map(|by| by.0).collect()))
     }
 }
 

@@ -58,6 +58,8 @@ pub(super) struct Findings {
     pub(super) aggregates: Vec<(Aggregate, Expr)>,
     pub(super) analytics: Vec<super::over::OverCall>,
     pub(super) unnest: Option<Expr>,
+    /// Each name that a `*` leaves out, with the objects that may have it.
+    pub(super) masks: Vec<(String, Vec<Expr>)>,
 }
 
 impl<'a> Binder<'a> {

@@ -4,18 +4,19 @@ use sqlparser::ast::{self, Expr as Ast, FunctionArg, FunctionArgExpr, FunctionAr
 
 use super::aggregates::fold_named;
 use super::bind::{Binder, call};
-use super::{FLINK, Planned, refuse, require_typed};
+use super::{FLINK, Planned, refuse, require_one_off, require_typed};
 use crate::expr::{Expr, Op};
 use crate::functions::Function;
 use crate::functions::pattern::Action;
 use crate::functions::zone::Zone;
-use crate::values::{Value, brief};
+use crate::values::{Value, brief, time};
 
 /// The functions that are not in a table, because they are lazy or take a constant.
 pub(crate) const BUILT_IN: &str = "coalesce ifnull if try regexp_matches regexp_full_match \
     regexp_extract regexp_replace count sum min max avg bool_and bool_or first last first_value \
     last_value arg_min arg_max min_by max_by stddev stddev_samp stddev_pop variance var_samp \
-    var_pop median quantile quantile_cont quantile_disc lag row_number rank dense_rank unnest";
+    var_pop median quantile quantile_cont quantile_disc lag row_number rank dense_rank unnest \
+    lead corr count_if string_agg now current_timestamp current_date";
 
 /// A call with its clauses. `count(*)` has no argument.
 #[derive(Clone)]
@@ -139,6 +140,14 @@ impl Binder<'_> {
             "ifnull" => (Op::Coalesce, (2, 2)),
             "if" => (Op::Case, (3, 3)),
             "try" => (Op::Try, (1, 1)),
+            "now" | "current_timestamp" | "current_date" => {
+                self.check_arity(name, args.len(), (0, 0))?;
+                let now = require_one_off(self.at, name, "use _timestamp")?.saturating_mul(1000);
+                return Ok(Expr::Const(match name {
+                    "current_date" => Value::Date(time::floor(now, time::DAY)),
+                    _ => Value::Timestamp(now),
+                }));
+            }
             "regexp_matches" | "regexp_full_match" | "regexp_extract" | "regexp_replace" => {
                 return self.regexp(name, args);
             }
@@ -350,12 +359,12 @@ fn is_without_zone(ast: &Ast) -> Option<bool> {
 
 fn unknown(name: &str) -> String {
     let remedy = match name {
-        "now" | "current_timestamp" | "current_date" | "random" | "uuid" | "proctime" => {
+        "random" | "uuid" | "proctime" => {
             return format!(
                 "{name} would differ each time a record is read again; use _timestamp or _offset"
             );
         }
-        "lag" | "row_number" | "rank" | "dense_rank" => {
+        "lag" | "lead" | "row_number" | "rank" | "dense_rank" => {
             return format!("{name} needs OVER (PARTITION BY key ORDER BY time)");
         }
         "unnest" => return super::unnest::USAGE.to_owned(),

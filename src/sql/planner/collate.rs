@@ -105,7 +105,7 @@ impl SlotCollations {
             Fold::Min(collation) | Fold::Max(collation) | Fold::Quantile { collation, .. } => {
                 *collation = self.of(arg);
             }
-            Fold::Pick(order) => {
+            Fold::Pick(order) | Fold::Concatenation { order, .. } => {
                 if let Some((result, keys)) = picked_list(arg).and_then(<[Expr]>::split_last) {
                     self.set_order(order, keys);
                     return self.of(result);

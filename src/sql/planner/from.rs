@@ -8,7 +8,7 @@ use super::relation::{Relation, Table, Window, named};
 use super::{FLINK, Planned, Planner, refuse, topic_name};
 use crate::expr::{Expr, Leaf};
 use crate::plan::{Column, Label, Operator, Windows};
-use crate::values::{Value, time};
+use crate::values::{Value, edition, time};
 
 /// Each window of a row is work for every row.
 const WINDOWS_A_ROW_MAX: i64 = 1000;
@@ -110,6 +110,7 @@ impl Planner {
             ("_partition", Leaf::Partition),
             ("_offset", Leaf::Offset),
         ];
+        let message = edition::is_faithful().then_some(("_message_type", Leaf::MessageType));
         let table = Table {
             alias: name.to_owned(),
             columns: vec![Column {
@@ -117,8 +118,10 @@ impl Planner {
                 expr: Expr::Leaf(Leaf::Object),
             }],
             hidden: hidden
+                .into_iter()
+                .chain(message)
                 .map(|(name, leaf)| named(name, Expr::Leaf(leaf)))
-                .into(),
+                .collect(),
         };
         let stage = self.add_stage(Operator::Read(name.to_owned()), at)?;
         Ok(Relation {

@@ -244,7 +244,7 @@ fn regroup(expr: &mut Expr, keys: &[Expr], window: Option<&Window>, at: Location
     Ok(())
 }
 
-fn field_of(leaf: &Leaf) -> Option<&str> {
+pub(super) fn field_of(leaf: &Leaf) -> Option<&str> {
     match leaf {
         Leaf::Field(name) => Some(name),
         Leaf::Upstream(_, inner) => match &**inner {

@@ -22,8 +22,10 @@ struct TimeBound {
 }
 
 /// How the rows of both sides meet in time.
+#[derive(Default)]
 struct Alignment {
-    timings: [Timing; 2],
+    /// Without them, all rows have the time 0, and stay until the input ends.
+    timings: Option<[Timing; 2]>,
     bounds: (i128, i128),
     times: Vec<(Expr, i64)>,
     window: Option<Window>,
@@ -81,9 +83,13 @@ impl Planner {
             Operator::Join(spec)
         };
         joined.stage = self.add_stage(operator, at)?;
-        for (side, timing) in timings.into_iter().enumerate() {
+        for (side, timing) in timings
+            .map_or([None, None], |it| it.map(Some))
+            .into_iter()
+            .enumerate()
+        {
             let keys = keys.iter().map(|pair| pair[side].clone()).collect();
-            self.connect(sides[side].stage, keys, Vec::new(), Some(timing), at)?;
+            self.connect(sides[side].stage, keys, Vec::new(), timing, at)?;
         }
         if let Some(window) = window.as_ref().filter(|_| is_by_window) {
             joined
@@ -178,7 +184,7 @@ impl Planner {
             bounds: (bound.limit, bound.limit),
             times: vec![(bound.times[0].clone(), delay(bound.limit))],
             window: window.map(|window| shuffled(window, 0)),
-            timings,
+            timings: Some(timings),
         })
     }
 
@@ -215,10 +221,10 @@ impl Planner {
             .iter()
             .map(|start| (start.clone(), window.length));
         Ok(Some(Alignment {
-            timings: [
+            timings: Some([
                 self.window_timing(&sides[0], left, at)?,
                 self.window_timing(&sides[1], right, at)?,
-            ],
+            ]),
             bounds: (0, 0),
             times: ends.chain(starts).collect(),
             window: Some(window),
@@ -247,13 +253,14 @@ impl Planner {
                 Some((&first.times, limits(false).max()?, limits(true).min()?))
             });
         let Some((times, low, high)) = found else {
-            return refuse(
+            self.require_end(
                 at,
                 "this join would keep every row forever; add AND b.ts BETWEEN a.ts \
                  AND a.ts + INTERVAL '1 minute' to ON, join equal windows, or look a \
                  table up with ASOF JOIN t ON a.k = t.k AND a._timestamp >= \
                  t._timestamp",
-            );
+            )?;
+            return Ok(Alignment::default());
         };
         if low > high {
             return refuse(at, "no two rows can meet these bounds of time; swap them");
@@ -261,7 +268,7 @@ impl Planner {
         conditions.retain(|condition| time_bound(condition).is_none_or(|one| one.times != *times));
         let mut followers = vec![(times[0].clone(), delay(high))];
         followers.extend((!is_outer).then(|| (times[1].clone(), delay(-low))));
-        let timings = self.timings(sides, times, at)?;
+        let timings = Some(self.timings(sides, times, at)?);
         Ok(Alignment {
             timings,
             bounds: (low, high),

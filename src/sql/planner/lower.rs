@@ -52,6 +52,7 @@ pub(super) fn expressions(stage: &mut Stage) -> Vec<&mut Expr> {
                 &mut sink.value,
                 &mut sink.timestamp,
                 &mut sink.headers,
+                &mut sink.message,
             ];
             all.extend(parts.into_iter().flatten().chain(&mut sink.order));
         }

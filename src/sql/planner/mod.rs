@@ -14,11 +14,14 @@ mod join;
 mod lower;
 mod over;
 mod parse;
+mod passage;
 mod relation;
 mod select;
+mod sequence;
 mod union;
 mod unnest;
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -32,6 +35,7 @@ use relation::Relation;
 
 use crate::SqlError;
 use crate::expr::{Expr, Leaf};
+use crate::masks::Mask;
 use crate::plan::{
     Column, Compiled, Exit, Grouping, Label, Operator, Options, PLAN_VERSION, Paging, Plan,
     Shuffle, Sink, Stage, Timing,
@@ -47,6 +51,11 @@ const STAGES_MAX: usize = 16;
 pub const STACK_BYTES: usize = 32 << 20;
 const FLINK: &str = "run this job on Flink";
 
+thread_local! {
+    /// When the statement that is being planned began, in milliseconds. `None` for an `INSERT`.
+    static BEGAN_MS: Cell<Option<i64>> = const { Cell::new(None) };
+}
+
 /// Compiles `SELECT ...` or `INSERT INTO topic SELECT ...`, on a thread of its own.
 ///
 /// # Errors
@@ -56,7 +65,7 @@ pub fn compile(text: &str) -> Result<Plan, SqlError> {
         let thread = std::thread::Builder::new()
             .name("sql-planner".to_owned())
             .stack_size(STACK_BYTES);
-        match thread.spawn_scoped(scope, || plan(text, PLAN_VERSION)) {
+        match thread.spawn_scoped(scope, || plan(text, PLAN_VERSION, 0)) {
             Ok(thread) => thread
                 .join()
                 .unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
@@ -68,11 +77,20 @@ pub fn compile(text: &str) -> Result<Plan, SqlError> {
     })
 }
 
-fn plan(text: &str, version: u32) -> Planned<Plan> {
+/// As [`compile_here`], for a statement that runs once. `now()` is `now_ms`.
+///
+/// # Errors
+/// As [`compile`].
+pub fn compile_once(text: &str, now_ms: i64) -> Result<Plan, SqlError> {
+    plan(text, PLAN_VERSION, now_ms)
+}
+
+fn plan(text: &str, version: u32, now_ms: i64) -> Planned<Plan> {
     edition::enter(version);
     // All constants of a query share the bounds of one row.
     crate::work::begin_row(0);
     let statement = parse::parse(text)?;
+    BEGAN_MS.set(statement.sink.is_none().then_some(now_ms));
     let mut planner = Planner {
         options: statement.options.clone(),
         is_stored: statement.sink.is_some(),
@@ -80,8 +98,40 @@ fn plan(text: &str, version: u32) -> Planned<Plan> {
     };
     let relation = planner.query(&statement.query, &[])?;
     let columns = relation.tables.into_iter().flat_map(|table| table.columns);
-    let sink = planner.sink(&statement, columns.collect())?;
+    let mut sink = planner.sink(&statement, columns.collect())?;
+    let mut result_times = passage::result_times(&sink, &relation.times);
+    if edition::is_faithful() && planner.allow_sequences() {
+        result_times.clear();
+    }
+    if edition::is_faithful() && planner.is_stored {
+        planner.pass_parts(relation.stage, &mut sink);
+    }
     planner.stages[relation.stage].exit = Exit::Sink(sink);
+    check_options(&planner, &statement)?;
+    lower::lower(&mut planner.stages);
+    if edition::is_typed() {
+        collate::collate(&mut planner.stages, &mut planner.paging);
+    }
+    if statement.describes.is_some() {
+        planner.paging = Paging::default();
+        planner.require_end(
+            parse::START,
+            "DESCRIBE reads stored records; run it without the live tail",
+        )?;
+    }
+    Ok(Plan(Arc::new(Compiled {
+        version,
+        sink: statement.sink.map(|(topic, _)| topic),
+        stages: planner.stages,
+        options: planner.options,
+        paging: planner.paging,
+        masks: planner.masks,
+        result_times,
+        describes: statement.describes,
+    })))
+}
+
+fn check_options(planner: &Planner, statement: &parse::Statement) -> Planned<()> {
     if planner.options.expiry.is_some() && !planner.uses_expiry {
         return refuse(
             statement.options_at,
@@ -115,24 +165,7 @@ fn plan(text: &str, version: u32) -> Planned<Plan> {
             );
         }
     }
-    lower::lower(&mut planner.stages);
-    if edition::is_typed() {
-        collate::collate(&mut planner.stages, &mut planner.paging);
-    }
-    let Planner {
-        stages,
-        options,
-        paging,
-        ..
-    } = planner;
-    let sink = statement.sink.map(|(topic, _)| topic);
-    Ok(Plan(Arc::new(Compiled {
-        version,
-        sink,
-        stages,
-        options,
-        paging,
-    })))
+    Ok(())
 }
 
 /// Compiles a query by the rules of a [`PLAN_VERSION`], on the calling thread. That must have
@@ -150,7 +183,18 @@ pub fn compile_here(text: &str, version: u32) -> Result<Plan, SqlError> {
             ),
         );
     }
-    plan(text, version)
+    plan(text, version, 0)
+}
+
+/// Refuses what a stored query cannot do. Returns when the statement began.
+fn require_one_off(at: Location, name: &str, remedy: &str) -> Planned<i64> {
+    let refusal = || {
+        SqlError::new(
+            at,
+            format!("{name} works only in a one-off SELECT; {remedy}"),
+        )
+    };
+    BEGAN_MS.get().ok_or_else(refusal)
 }
 
 fn refuse<T>(at: Location, message: impl Into<String>) -> Planned<T> {
@@ -199,6 +243,7 @@ struct Planner {
     options: Options,
     paging: Paging,
     paging_at: Option<Location>,
+    masks: Vec<Mask>,
     uses_expiry: bool,
     is_stored: bool,
     /// The sides of each union, by its stage. They learn their event time from a later stage.
@@ -409,6 +454,9 @@ impl Planner {
                 Label::Name(name) if name == "_value" => sink.value = Some(column.expr),
                 Label::Name(name) if name == "_timestamp" => sink.timestamp = Some(column.expr),
                 Label::Name(name) if name == "_headers" => sink.headers = Some(column.expr),
+                Label::Name(name) if name == "_message_type" && edition::is_faithful() => {
+                    sink.message = Some(column.expr);
+                }
                 _ => sink.columns.push(column),
             }
         }

@@ -17,6 +17,8 @@ use crate::values::collation::Collation;
 use crate::values::compare::Direction;
 use crate::values::{Value, brief, time};
 
+const CALLS: &str = "OVER takes row_number(), rank(), dense_rank(), a plain lag or lead, and \
+    aggregates without DISTINCT, except quantiles and string_agg";
 const FRAMES: &str = "write ROWS BETWEEN 9 PRECEDING AND CURRENT ROW, or with one ascending time \
     RANGE BETWEEN INTERVAL '1 minute' PRECEDING AND CURRENT ROW; a frame cannot reach ahead";
 
@@ -26,6 +28,7 @@ pub(super) struct OverCall {
     order: Vec<(Expr, Direction)>,
     analytic: Analytic,
     arg: Expr,
+    is_reversed: bool,
 }
 
 impl OverCall {
@@ -65,7 +68,7 @@ impl Binder<'_> {
             ("dense_rank", _) if args.is_empty() && called.is_plain() => {
                 (Analytic::DenseRank, Expr::NULL)
             }
-            ("lag", _) if called.is_plain() => {
+            ("lag" | "lead", _) if called.is_plain() => {
                 self.check_arity(name, args.len(), (1, 3))?;
                 let rows = args.get(1).map_or(Ok(1), |ast| self.count(ast))? as u64;
                 default = args.get(2).map(|ast| self.bind(ast)).transpose()?;
@@ -80,26 +83,20 @@ impl Binder<'_> {
                 )
             }
             (_, Some(named))
-                if !called.is_distinct && !matches!(named.0, Fold::Quantile { .. }) =>
+                if !called.is_distinct
+                    && !matches!(named.0, Fold::Quantile { .. } | Fold::Concatenation { .. }) =>
             {
                 let (fold, arg) = self.folded(called, named, &[])?;
                 (self.frame(fold, spec.window_frame.as_ref(), &order)?, arg)
             }
-            _ => {
-                return refuse(
-                    at,
-                    format!(
-                        "OVER takes row_number(), rank(), dense_rank(), a plain lag, and \
-                         aggregates without DISTINCT or quantiles; for others, {FLINK}"
-                    ),
-                );
-            }
+            _ => return refuse(at, format!("{CALLS}; for others, {FLINK}")),
         };
         let mut new = OverCall {
             keys,
             order,
             analytic,
             arg,
+            is_reversed: name == "lead",
         };
         if new.exprs().any(|expr| has_analytic(expr)) {
             return refuse(at, "OVER cannot stand inside another; use a subquery");
@@ -206,12 +203,19 @@ impl Planner {
         while let Some(first) = open.first() {
             let all = &selection.found.analytics;
             let OverCall {
-                mut keys, order, ..
+                mut keys,
+                order,
+                is_reversed,
+                ..
             } = all[*first].clone();
             let own: Vec<_> = open
-                .extract_if(.., |it| all[*it].keys == keys && all[*it].order == order)
+                .extract_if(.., |it| {
+                    all[*it].keys == keys
+                        && all[*it].order == order
+                        && all[*it].is_reversed == is_reversed
+                })
                 .collect();
-            let (scope, timing) = self.scope(&input, &mut keys, &order, at)?;
+            let (scope, timing) = self.scope(&input, &mut keys, &all[own[0]], at)?;
             let (peers, broken) = (
                 order.len(),
                 ties.iter().map(|tie| (tie.clone(), Direction::default())),
@@ -226,6 +230,7 @@ impl Planner {
                     peers,
                     calls,
                     top,
+                    is_reversed,
                 }),
                 at,
             )?;
@@ -263,15 +268,19 @@ impl Planner {
         &mut self,
         input: &Relation,
         keys: &mut Vec<Expr>,
-        order: &[(Expr, Direction)],
+        call: &OverCall,
         at: Location,
     ) -> Planned<(Scope, Option<Timing>)> {
+        if call.is_reversed {
+            self.require_end(at, "lead needs the end of its input; on a stream, use lag")?;
+            return Ok((Scope::Input, None));
+        }
         if let Some(window) = &input.window
             && keys.extract_if(.., |key| window.is_bound(key)).count() > 0
         {
             return Ok((Scope::Window, Some(self.window_timing(input, window, at)?)));
         }
-        if let Some((time, _)) = order.first().filter(|by| !by.1.is_descending)
+        if let Some((time, _)) = call.order.first().filter(|by| !by.1.is_descending)
             && let Ok(timing) = self.timing(input, time.clone(), at)
         {
             self.uses_expiry = true;

@@ -10,7 +10,7 @@ use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer};
 
 use super::{Planned, refuse, topic_name};
 use crate::SqlError;
-use crate::plan::Options;
+use crate::plan::{DescribeTarget, Options};
 use crate::task::KeyFormat;
 use crate::values::{brief, time};
 
@@ -67,11 +67,13 @@ pub(super) struct Statement {
     pub(super) query: Box<Query>,
     pub(super) options: Options,
     pub(super) options_at: Location,
+    pub(super) describes: Option<DescribeTarget>,
 }
 
 pub(super) fn parse(text: &str) -> Planned<Statement> {
     let mut tokens = tokenize(text)?;
     let end = tokens.last().map_or(START, |token| token.span.end);
+    let describes = take_describe(&mut tokens);
     refuse_other_statements(&tokens)?;
     let (options, options_at) = take_options(&mut tokens)?;
     rewrite(&mut tokens)?;
@@ -132,6 +134,7 @@ pub(super) fn parse(text: &str) -> Planned<Statement> {
         query,
         options,
         options_at,
+        describes,
     })
 }
 
@@ -174,6 +177,26 @@ fn keyword(token: &TokenWithSpan) -> Keyword {
     }
 }
 
+/// Leaves the query whose rows are described. That of a topic is `SELECT * FROM topic`.
+fn take_describe(tokens: &mut Vec<TokenWithSpan>) -> Option<DescribeTarget> {
+    tokens
+        .first()
+        .filter(|it| matches!(keyword(it), Keyword::DESCRIBE | Keyword::DESC))?;
+    let span = tokens.remove(0).span;
+    match tokens.first().map(keyword) {
+        Some(Keyword::SELECT | Keyword::WITH) => return Some(DescribeTarget::Query),
+        Some(Keyword::TABLE) if tokens.len() > 1 => drop(tokens.remove(0)),
+        _ => {}
+    }
+    let select = [
+        Token::make_keyword("SELECT"),
+        Token::Mul,
+        Token::make_keyword("FROM"),
+    ];
+    tokens.splice(..0, select.map(|token| TokenWithSpan { token, span }));
+    Some(DescribeTarget::Topic)
+}
+
 /// Names what does the job of a statement that other systems have.
 fn refuse_other_statements(tokens: &[TokenWithSpan]) -> Planned<()> {
     let Some(first) = tokens.first() else {
@@ -181,9 +204,7 @@ fn refuse_other_statements(tokens: &[TokenWithSpan]) -> Planned<()> {
     };
     let remedy = match &*first.token.to_string().to_ascii_uppercase() {
         "SHOW" | "LIST" => "`streambus topic list` and `streambus query list` show what exists",
-        "DESCRIBE" | "DESC" | "PRINT" | "FROM" => {
-            "SELECT * FROM topic LIMIT 10 shows a topic's records and their fields"
-        }
+        "PRINT" | "FROM" => "SELECT * FROM topic LIMIT 10 shows a topic's records and their fields",
         "CREATE" => {
             "topics need no declaration, and `streambus query create NAME --sql \"INSERT INTO \
              topic SELECT ...\"` keeps one running"

@@ -16,6 +16,9 @@ use crate::values::{Value, brief, edition};
 /// A chain of `WITH` queries nests without nesting in the text.
 const QUERY_DEPTH_MAX: usize = 16;
 const COLUMNS_MAX: usize = 1000;
+/// Each hidden name copies the objects of its `*`. No join or path in a record needs more.
+const MASKED_STARS_MAX: usize = 8;
+const MASKED_NODES_MAX: usize = 32;
 
 impl Planner {
     pub(super) fn query(&mut self, query: &ast::Query, ctes: &[&Cte]) -> Planned<Relation> {
@@ -196,6 +199,9 @@ impl Planner {
                 at,
                 "OVER comes after WHERE, GROUP BY and HAVING; test its result in QUALIFY",
             );
+        }
+        for (name, objects) in selection.found.masks.drain(..) {
+            self.add_mask(relation.stage, name, &objects);
         }
         if let Some(list) = selection.found.unnest.take() {
             // These clauses would have to see the rows before they are repeated.
@@ -434,6 +440,7 @@ impl Binder<'_> {
             .iter()
             .flat_map(|replace| &replace.items);
         except.extend(replaced.clone().map(|item| item.column_name.value.clone()));
+        self.check_masks(&columns, &except)?;
         for column in &columns {
             let expr = self.copy(&column.expr)?;
             match &column.label {
@@ -448,6 +455,37 @@ impl Binder<'_> {
         }
         for item in replaced {
             push_unique(out, &item.column_name.value, self.bind(&item.expr)?);
+        }
+        Ok(())
+    }
+
+    /// Only the records can tell whether a `*` has a name.
+    fn check_masks(&mut self, columns: &[Column], names: &[String]) -> Planned<()> {
+        let stars = columns
+            .iter()
+            .filter(|it| matches!(it.label, Label::Star(_)));
+        for name in names.iter().filter(|it| find(columns, it).is_none()) {
+            let objects: Vec<_> = stars.clone().take(MASKED_STARS_MAX + 1).collect();
+            if objects.is_empty() && edition::is_faithful() {
+                return refuse(
+                    self.at,
+                    format!(
+                        "* has no column {:?} to hide; check its spelling",
+                        brief(name)
+                    ),
+                );
+            }
+            if (1..=MASKED_STARS_MAX).contains(&objects.len())
+                && self.found.masks.len() < COLUMNS_MAX
+                && objects
+                    .iter()
+                    .all(|it| it.expr.measure().0 <= MASKED_NODES_MAX)
+            {
+                self.found.masks.push((
+                    name.clone(),
+                    objects.iter().map(|it| it.expr.clone()).collect(),
+                ));
+            }
         }
         Ok(())
     }

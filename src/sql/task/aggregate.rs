@@ -174,6 +174,12 @@ impl Keyed<'_> {
             } = aggregate.fold
             {
                 results[index] = self.quantile((name, index), fraction, interpolates, collation)?;
+            } else if let Fold::Concatenation {
+                order,
+                skips_repeats,
+            } = &aggregate.fold
+            {
+                results[index] = self.concatenation((name, index), order, *skips_repeats)?;
             }
         }
         let with_forms = keys.iter_mut().filter(|_| self.store.has_distinct());

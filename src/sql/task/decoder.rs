@@ -1,7 +1,7 @@
 //! Turns a record into a row. It builds only what the stage reads.
 
 use std::borrow::Cow;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 
 use streambus_schemas::{
@@ -12,8 +12,9 @@ use super::Record;
 use crate::Halt;
 use crate::expr::{Expr, Leaf, Op};
 use crate::plan::{Exit, Operator, Plan, Stage};
-use crate::values::nested::Likeness;
-use crate::values::{Failure, Value, edition, json};
+use crate::values::connect::TypedParts;
+use crate::values::nested::{self, Likeness};
+use crate::values::{Failure, Value, codec, edition, json};
 
 /// Records can name any id, so the cache starts again at this size.
 const SCHEMAS_MAX: usize = 1000;
@@ -89,8 +90,16 @@ pub(super) struct Decoder {
     fields: Vec<FieldSlot>,
     key: KeyUse,
     /// `_value`, which may be any text.
-    pub(super) reads_raw_value: bool,
+    reads_raw_value: bool,
     reads_all_fields: bool,
+    /// The leaves that name the value's message.
+    message_leaves: Vec<Leaf>,
+    /// Those of the JSON Schemas that have any.
+    typed_parts: HashMap<SchemaId, TypedParts>,
+    /// The `schema` of the last record that had one beside its `payload`.
+    envelope: RefCell<(String, Option<TypedParts>)>,
+    /// Whether `*` has the types of such a payload. Otherwise a copy keeps its text.
+    types_envelopes: bool,
 }
 
 /// What a row borrows from.
@@ -99,6 +108,9 @@ pub(super) struct Contents<'a> {
     key: Value<'a>,
     text: Option<Cow<'a, str>>,
     typed: Option<Datum<'a>>,
+    typed_parts: Option<&'a TypedParts>,
+    /// As [`Leaf::MessageFamily`].
+    family: Value<'a>,
 }
 
 impl Decoder {
@@ -137,22 +149,46 @@ impl Decoder {
             },
             reads_raw_value: stage.leaves.contains(&Leaf::RawValue),
             reads_all_fields: stage.leaves.contains(&Leaf::Object),
+            message_leaves: [Leaf::MessageType, Leaf::MessageFamily]
+                .into_iter()
+                .filter(|it| stage.leaves.contains(it))
+                .collect(),
+            typed_parts: HashMap::new(),
+            envelope: RefCell::default(),
+            types_envelopes: plan.0.describes.is_some(),
         }
     }
 
     fn reads_fields(&self) -> bool {
-        self.reads_all_fields || !self.fields.is_empty()
+        self.reads_all_fields
+            || !self.fields.is_empty()
+            || self.message_leaves.contains(&Leaf::MessageType)
+    }
+
+    /// Reads only this field, which the records have under another name.
+    pub(super) fn read_only(&mut self, field: &str, name: &str) {
+        self.key = KeyUse::Unread;
+        self.fields.retain(|it| it.name == field);
+        for field in &mut self.fields {
+            name.clone_into(&mut field.name);
+        }
     }
 
     pub(super) fn add_schema(&mut self, id: SchemaId, schema: Result<Schema, String>) {
         if self.schemas.len() >= SCHEMAS_MAX {
-            self.schemas.clear();
+            self.forget_schemas();
         }
+        self.typed_parts.extend(
+            schema
+                .iter()
+                .filter_map(|it| Some((id, TypedParts::of_schema(it)?))),
+        );
         self.schemas.insert(id, schema);
     }
 
     pub(super) fn forget_schemas(&mut self) {
         self.schemas.clear();
+        self.typed_parts.clear();
     }
 
     pub(super) fn forget_missing_schemas(&mut self) {
@@ -232,6 +268,18 @@ impl Decoder {
                 contents.typed = Some(schema.read(&framed, &wanted)?)
                     .filter(|it| matches!(it, Datum::Record(_)));
             }
+            if !self.message_leaves.is_empty()
+                && let Some(own) = schema.message_of(&framed)
+            {
+                let names = std::iter::once(&*own)
+                    .chain(schema.top_messages().into_iter().filter(|it| *it != own));
+                contents.family =
+                    nested::list(&names.map(|it| Value::Text(it.into())).collect::<Vec<_>>());
+            }
+            contents.typed_parts = self
+                .typed_parts
+                .get(&framed.id)
+                .filter(|_| edition::is_faithful());
             if contents.typed.is_none() || self.reads_raw_value {
                 contents.text = Some(schema.decode_with_numbers(&framed)?.into());
             }
@@ -270,7 +318,7 @@ impl Decoder {
     pub(super) fn fill<'a>(
         &self,
         stage: &Stage,
-        (record, partition): (&Record<'_>, u32),
+        (record, partition): (&Record<'a>, u32),
         contents: &'a Contents<'a>,
         row: &mut Vec<Value<'a>>,
     ) -> Result<(), Failure> {
@@ -293,15 +341,60 @@ impl Decoder {
                 self.offer(name, synonyms, || value.into(), row);
             }
         } else if let Some(text) = contents.text.as_ref().filter(|_| self.reads_fields()) {
+            let mut schema = None;
             let read = json::members(object(text), |name, value| {
+                if name == "schema" {
+                    schema = Some(value);
+                }
                 self.offer(name, &[], || json::parse(value), row);
             });
             read.map_err(|why| format!("value: {why}"))?;
+            if let Some(parts) = contents.typed_parts {
+                self.convert(stage, (parts, true), object(text), row);
+            } else if let Some(schema) = schema.filter(|_| edition::is_faithful()) {
+                let mut envelope = self.envelope.borrow_mut();
+                if envelope.0 != schema {
+                    *envelope = (schema.to_owned(), TypedParts::of_envelope(schema));
+                }
+                if let Some(parts) = &envelope.1 {
+                    self.convert(stage, (parts, self.types_envelopes), object(text), row);
+                }
+            }
             if matches!(text, Cow::Owned(_)) {
                 self.fill_renamed(record, text, row);
             }
         }
         Ok(())
+    }
+
+    /// Reads the fields again with their logical types, and the whole object if that is wanted.
+    fn convert<'a>(
+        &self,
+        stage: &Stage,
+        (parts, wants_whole): (&TypedParts, bool),
+        text: &'a str,
+        row: &mut [Value<'a>],
+    ) {
+        for field in &self.fields {
+            field.found.set(Likeness::None);
+        }
+        // The first reading has checked the text.
+        let _ = json::members(text, |name, value| {
+            self.offer(
+                name,
+                &[],
+                || parts.apply_to_member(name, json::parse(value)),
+                row,
+            );
+        });
+        if let Some(slot) = stage
+            .leaves
+            .iter()
+            .position(|it| wants_whole && *it == Leaf::Object)
+            && let Some(whole) = parts.converted(&row[slot])
+        {
+            row[slot] = whole;
+        }
     }
 
     /// Plan version 1 reads the JSON of a message, which lacks the other names of its fields.
@@ -369,11 +462,7 @@ fn has_fallback(expr: &Expr, slot: usize) -> bool {
 /// JSON never begins with the bytes of a schema id.
 #[inline]
 fn framed<'a>(data: &'a [u8], header: &str, record: &Record<'a>) -> Option<Framed<'a>> {
-    let found = record
-        .headers
-        .iter()
-        .rfind(|(name, _)| *name == header.as_bytes());
-    let id = found.and_then(|(_, id)| *id);
+    let id = header_of(record, header);
     if id.is_none() && !matches!(data, [0 | 1, ..]) {
         return None;
     }
@@ -387,7 +476,7 @@ fn object(text: &str) -> &str {
 #[inline]
 fn of_record<'a>(
     leaf: &Leaf,
-    record: &Record<'_>,
+    record: &Record<'a>,
     partition: u32,
     contents: &'a Contents<'a>,
 ) -> Value<'a> {
@@ -399,28 +488,48 @@ fn of_record<'a>(
         },
         Leaf::RawValue => value.map_or(Value::Null, |text| Value::Text(text.into())),
         Leaf::Key => contents.key.view(),
+        Leaf::RawKey => match (record.key.map(bytes), header_of(record, KEY_HEADER)) {
+            (Some(key), Some(id)) => nested::list(&[key, bytes(id)]),
+            (key, _) => key.unwrap_or_default(),
+        },
+        Leaf::MessageType => contents.family.get(&Value::Int(1)),
+        Leaf::MessageFamily => contents.family.view(),
         Leaf::Timestamp if record.timestamp_ms >= 0 => Value::Int(record.timestamp_ms)
             .timestamp()
             .map_or(Value::Null, Value::Timestamp),
         Leaf::Partition => Value::Int(partition.into()),
         Leaf::Offset => Value::Int(record.offset),
-        Leaf::Headers => {
-            let mut out = vec![b'{'];
-            // These name the schemas of this record, and would be wrong on a result.
-            let is_own =
-                |name: &[u8]| name != KEY_HEADER.as_bytes() && name != VALUE_HEADER.as_bytes();
-            for (name, value) in record.headers.iter().filter(|header| is_own(header.0)) {
-                json::write_name(&String::from_utf8_lossy(name), &mut out);
-                json::write(
-                    &value.map_or(Value::Null, |bytes| {
-                        Value::Text(String::from_utf8_lossy(bytes))
-                    }),
-                    &mut out,
-                );
-            }
-            out.push(b'}');
-            json::built(&out)
-        }
+        Leaf::Headers => headers(record),
         _ => Value::Null,
+    }
+}
+
+fn bytes(bytes: &[u8]) -> Value<'_> {
+    Value::Bytes(bytes.into(), Spelling::Latin1)
+}
+
+#[inline]
+fn header_of<'a>(record: &Record<'a>, name: &str) -> Option<&'a [u8]> {
+    record.headers.iter().rfind(|it| it.0 == name.as_bytes())?.1
+}
+
+fn headers(record: &Record<'_>) -> Value<'static> {
+    let mut packed = Vec::new();
+    codec::put_value(&Value::Null, &mut packed);
+    // These name the schemas of this record, and would be wrong on a result.
+    let is_own = |name: &[u8]| name != KEY_HEADER.as_bytes() && name != VALUE_HEADER.as_bytes();
+    for (name, value) in record.headers.iter().filter(|header| is_own(header.0)) {
+        let value = value.map(|given| match String::from_utf8_lossy(given) {
+            Cow::Owned(_) if edition::is_faithful() => bytes(given),
+            text => Value::Text(text),
+        });
+        nested::put_name(&String::from_utf8_lossy(name), &[], &mut packed);
+        codec::put_value(&value.unwrap_or_default(), &mut packed);
+    }
+    let all = Value::Struct(packed.into());
+    if edition::is_faithful() {
+        all
+    } else {
+        json::built(all.text().as_bytes())
     }
 }

@@ -18,12 +18,15 @@ impl Keyed<'_> {
         let Parcel {
             key, time, payload, ..
         } = parcel;
+        if parcel.is_deletion {
+            return (keep == Keep::Latest).then(|| self.delete_latest(order, key))?;
+        }
         Reader(payload).after(order.len())?;
         match keep {
             Keep::FirstToArrive => self.pass_once(order, key, time, payload),
             Keep::Latest => self.keep_latest(order, key, time, payload),
             Keep::Earliest => {
-                let name = Shelf::Waiting.key(&[key, &ordered(time)]);
+                let name = Shelf::Waiting.key(&[key, &ordered(self.place_of(&parcel).micros)]);
                 if self.is_known(key, time) {
                     return self.pass_once(order, key, time, payload);
                 }
@@ -107,6 +110,23 @@ impl Keyed<'_> {
         Some(())
     }
 
+    fn delete_latest(&mut self, order: &[Direction], key: &[u8]) -> Option<()> {
+        let name = Shelf::Group.key(&[key]);
+        self.changed.remove(&name);
+        if let Some(entry) = self.store.remove(&name) {
+            let mut kept = Reader(&entry.value);
+            let (was_visible, _) = (kept.byte()? == 1, kept.time()?);
+            if was_visible {
+                let mut row = self.joined_row([Some(kept.after(order.len())?), None])?;
+                self.emit(key, &mut row, true);
+            }
+        } else if self.plan.0.options.expiry.is_some() {
+            // The sink may have a row of this key, which the state has forgotten.
+            self.emitter.status.skipped_tombstones += 1;
+        }
+        Some(())
+    }
+
     /// When all input is idle, no earlier row is expected, so the waiting ones need not stay.
     pub(super) fn release_rows(&mut self, order: &[Direction], watermark: i64) -> Option<()> {
         let complete = if self.clock.side(0).is_idle {
@@ -114,7 +134,7 @@ impl Keyed<'_> {
         } else {
             watermark
         };
-        while let Some((name, row)) = self.pop_due(Shelf::Waiting, complete) {
+        while let Some((name, row)) = self.pop_waiting(complete, 8) {
             self.pass_once(order, values_of(&name, 8)?, row.due, &row.value)?;
         }
         while let Some((name, entry)) = self.pop_due(Shelf::Group, watermark) {

@@ -24,7 +24,7 @@ pub(super) struct Origin<'a> {
     /// The encoded values that it was grouped or joined by.
     pub(super) group: Option<&'a [u8]>,
     pub(super) timestamp_ms: Option<i64>,
-    /// It removes its key: from a table that is looked up, or from an updating result.
+    /// It removes its key: from a table that is looked up, from the latest rows, or from the sink.
     pub(super) is_deletion: bool,
     /// Its event time, if that is known already.
     pub(super) time: Option<ExactTime>,
@@ -34,8 +34,7 @@ pub(super) struct Emitter {
     pub(super) status: TaskStatus,
     /// The watermark of the input partition, if the stage reads a topic.
     pub(super) late_before: i64,
-    /// Whether rows for the sink keep their types.
-    pub(super) writes_typed: bool,
+    pub(super) typed: sink::TypedOutput,
     /// Without watermarks no row is late, and windows close only at the end of the input.
     pub(super) has_watermarks: bool,
     shuffle_partitions: u32,
@@ -62,7 +61,7 @@ impl Emitter {
         has_watermarks: bool,
     ) -> Emitter {
         Emitter {
-            writes_typed: false,
+            typed: sink::TypedOutput::default(),
             has_watermarks,
             status,
             late_before: UNKNOWN,
@@ -89,7 +88,8 @@ impl Emitter {
         out: &mut Output,
     ) -> Result<bool, Problem> {
         let stage = &plan.stages()[self.status.stage];
-        let Some(windows) = &stage.windows else {
+        let is_tombstone = origin.is_deletion && stage.target().is_none();
+        let Some(windows) = stage.windows.as_ref().filter(|_| !is_tombstone) else {
             return self.pass(plan, stage, row, origin, out);
         };
         let at = match event_time(&windows.time, row) {
@@ -136,7 +136,7 @@ impl Emitter {
                     sink,
                     row,
                     origin,
-                    (stage.operator.is_updating(), self.writes_typed),
+                    (stage.operator.is_updating(), self.typed),
                     buffers,
                     out,
                 )?;
@@ -443,7 +443,7 @@ fn send(
 }
 
 /// Whether a stage's rows are the table of a look-up.
-pub(super) fn feeds_table(plan: &Plan, stage: &Stage) -> bool {
+pub(crate) fn feeds_table(plan: &Plan, stage: &Stage) -> bool {
     let Exit::Shuffle(shuffle) = &stage.exit else {
         return false;
     };

@@ -16,24 +16,31 @@ mod key;
 mod key_kinds;
 mod keyed;
 mod lookup;
+mod mask_watch;
 mod output;
 mod over;
 mod partial;
+mod probe;
 mod quantile;
+mod sequence;
 mod shuffle;
 mod sink;
 mod source;
 mod status;
 mod store;
+mod typed_row;
 mod unnest;
 
 use std::collections::BTreeSet;
 
 pub(crate) use decoder::KeyFormat;
+pub(crate) use emit::feeds_table;
 pub use output::{Destination, Emitted, Output};
-pub use sink::TypedRow;
+pub use probe::{Probe, RecordTimes};
+pub use source::TimeHold;
 pub use status::TaskStatus;
 use streambus_schemas::{Schema, SchemaId};
+pub use typed_row::TypedRow;
 
 use crate::Halt;
 use crate::plan::{Exit, Grouping, Operator, Plan, Stage};
@@ -147,16 +154,18 @@ impl Task {
             partition: config.partition,
             ..TaskStatus::default()
         };
+        let mut emitter = Emitter::new(status, config.shuffle_partitions, has_watermarks);
+        emitter.typed.values = plan.0.describes.is_some();
         Task {
             plan: plan.clone(),
             config,
             mode,
-            source: stage.topic().map(|_| Source::new(plan, stage)),
+            source: stage.topic().map(|_| Source::new(plan, config.stage)),
             clock: Clock::new(),
             key_kinds: KeyKinds::default(),
             store: Store::new(mode == Mode::Stored),
             changed: BTreeSet::new(),
-            emitter: Emitter::new(status, config.shuffle_partitions, has_watermarks),
+            emitter,
             sent: None,
             is_corrupt: false,
             backlog: Backlog::Empty,
@@ -195,7 +204,25 @@ impl Task {
 
     /// Makes each value for the sink a [`TypedRow`], and not JSON.
     pub fn write_typed_rows(&mut self) {
-        self.emitter.writes_typed = true;
+        self.emitter.typed.values = true;
+    }
+
+    /// Makes each key that the query computes a [`TypedRow`], and not text.
+    pub fn write_typed_keys(&mut self) {
+        self.emitter.typed.keys = true;
+    }
+
+    /// With a hold, only the caller moves the time of a task that reads a topic.
+    pub fn hold_time(&mut self, hold: Option<TimeHold>) {
+        self.emitter.status.follows_writers = hold.is_some();
+        if let Some(source) = &mut self.source {
+            source.hold_time(hold);
+        }
+    }
+
+    /// The latest event time among the records since its start, in microseconds.
+    pub fn newest_read(&self) -> i64 {
+        self.source.as_ref().map_or(UNKNOWN, |it| it.newest_read)
     }
 
     /// Supplies a schema, or the reason why the registry has none with this id.
@@ -477,6 +504,11 @@ impl Task {
                 .as_ref()
                 .map(|source| source.decoder.absent_fields())
                 .unwrap_or_default(),
+            unmatched_masks: self
+                .source
+                .iter()
+                .flat_map(|it| it.masks.unmatched())
+                .collect(),
             ..self.emitter.status.clone()
         }
     }

@@ -1,4 +1,4 @@
-//! Ranks, `lag` and moving aggregates.
+//! Ranks, `lag`, `lead` and moving aggregates.
 //!
 //! A row waits until no row before it can come. The rows of one key and one time or window are
 //! then sorted, get their results, and move to the left shelf. From there they leave in steps.
@@ -14,14 +14,20 @@ use crate::values::compare::order_rows;
 
 /// Each new row is sorted among those that are kept, so a larger top keeps all rows instead.
 const PRUNED_ROWS_MAX: usize = 256;
+/// The microseconds, the nanoseconds and the offset in the name of a waiting row.
+const NAME_TAIL_BYTES: usize = 8 + 2 + 8;
 
 impl Keyed<'_> {
     pub(super) fn hold_row(&mut self, over: &Over, parcel: Parcel<'_>, offset: i64) -> Option<()> {
         Reader(parcel.payload).after(over.order.len() + over.calls.len())?;
+        if let Some(problem) = self.overtaken(&parcel) {
+            self.set_aside(problem, parcel.key, &Reader(parcel.payload).values()?);
+            return Some(());
+        }
         let name = self.timed_key(
             Shelf::Waiting,
             parcel.key,
-            parcel.exact_time(),
+            self.place_of(&parcel),
             &ordered(offset),
         );
         self.store.put(&name, parcel.time, parcel.payload.to_vec());
@@ -53,7 +59,7 @@ impl Keyed<'_> {
 
     pub(super) fn analyze_rows(&mut self, over: &Over, watermark: i64) -> Option<()> {
         loop {
-            while let Some((name, ready)) = self.pop_due(Shelf::Left, watermark) {
+            while let Some((name, ready)) = self.pop_due(Shelf::Left, NEVER) {
                 let mut reader = Reader(&ready.value);
                 let mut results: Vec<_> = over
                     .calls
@@ -68,7 +74,7 @@ impl Keyed<'_> {
                 }
                 self.emit(self.split_key(&name, 8)?.0, &mut row, false);
             }
-            let Some((name, first)) = self.pop_due(Shelf::Waiting, watermark) else {
+            let Some((name, first)) = self.pop_waiting(watermark, NAME_TAIL_BYTES) else {
                 break;
             };
             self.analyze_batch(over, &name, first)?;
@@ -76,6 +82,7 @@ impl Keyed<'_> {
         while let Some((name, _)) = self.pop_due(Shelf::Group, watermark) {
             Series::forget(self.store, &name[1..]);
         }
+        while self.pop_due(Shelf::Distinct, watermark).is_some() {}
         Some(())
     }
 
@@ -85,7 +92,12 @@ impl Keyed<'_> {
             rows.push(self.store.remove(&next)?.value);
         }
         rows.sort_by(|one, two| order_rows(&over.order, one, two));
-        let (mut series, mut places) = (Series::load(self.store, over, key, first.due)?, 0..);
+        self.pass_number(key, &rows[0], first.due);
+        if over.is_reversed {
+            rows.reverse();
+        }
+        let mut series = Series::load(self.store, over, key, first.due)?;
+        let mut places = (0..).map(|it: i64| if over.is_reversed { -it } else { it });
         for peers in rows.chunk_by(|one, two| are_peers(over, one, two)) {
             for (row, results) in peers.iter().zip(series.add(self.store, peers)?) {
                 let mut ready = Vec::new();

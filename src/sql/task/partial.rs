@@ -25,7 +25,7 @@ impl Accumulator {
         self.count = self.count.saturating_add(count);
         let replaces = match fold {
             _ if value.is_null() => false,
-            Fold::Count | Fold::Quantile { .. } => false,
+            Fold::Count | Fold::Quantile { .. } | Fold::Concatenation { .. } => false,
             _ if self.value.is_null() => true,
             Fold::Min(collation) => collation.strict_order(value, &self.value).is_lt(),
             Fold::Max(collation) => collation.strict_order(value, &self.value).is_gt(),
@@ -36,6 +36,9 @@ impl Accumulator {
             },
             Fold::Spread { .. } => {
                 return self.value = pooled((before, &self.value), (count, value));
+            }
+            Fold::Correlation => {
+                return self.value = pooled_pairs((before, &self.value), (count, value));
             }
             Fold::Sum | Fold::Avg => return self.value = sum(&self.value, value),
         };
@@ -51,7 +54,16 @@ impl Accumulator {
                 let mean = Arithmetic::Divide.apply(&amount(&self.value), &Value::Int(self.count));
                 in_unit(self.value.elapsed_unit(), mean.unwrap_or_default())
             }
-            Fold::Sum | Fold::Min(_) | Fold::Max(_) | Fold::Quantile { .. } => self.value.view(),
+            Fold::Sum
+            | Fold::Min(_)
+            | Fold::Max(_)
+            | Fold::Quantile { .. }
+            | Fold::Concatenation { .. } => self.value.view(),
+            Fold::Correlation if self.count == 0 => Value::Null,
+            Fold::Correlation => {
+                let [_, _, of_x, of_y, of_both] = pair_moments(&self.value);
+                Value::Double((of_both / (of_x.sqrt() * of_y.sqrt())).clamp(-1.0, 1.0))
+            }
             Fold::Pick(_) | Fold::Edge { .. } => self.value.view().get(&Value::Int(-1)),
             Fold::Spread { is_sample, .. } if self.count <= i64::from(is_sample) => Value::Null,
             Fold::Spread { is_sample, is_root } => {
@@ -129,6 +141,35 @@ fn pooled(one: (i64, &Value<'_>), two: (i64, &Value<'_>)) -> Value<'static> {
     ])
 }
 
+/// The means of x and y, the sums of their squared distances, and the sum of the products of those
+/// distances. One pair is its own means.
+fn pair_moments(list: &Value<'_>) -> [f64; 5] {
+    [1, 2, 3, 4, 5].map(|place| match list.get(&Value::Int(place)) {
+        Value::Double(number) => number,
+        _ => 0.0,
+    })
+}
+
+/// As [`pooled`], for pairs.
+fn pooled_pairs(one: (i64, &Value<'_>), two: (i64, &Value<'_>)) -> Value<'static> {
+    let [count, added] = [one.0, two.0].map(|it| double(&Value::Int(it)));
+    let (old, new, share) = (
+        pair_moments(one.1),
+        pair_moments(two.1),
+        added / (count + added),
+    );
+    let (x, y) = (new[0] - old[0], new[1] - old[1]);
+    let sum = |place: usize, product: f64| old[place] + new[place] + product * count * share;
+    let all = [
+        old[0] + x * share,
+        old[1] + y * share,
+        sum(2, x * x),
+        sum(3, y * y),
+        sum(4, x * y),
+    ];
+    nested::list(&all.map(Value::Double))
+}
+
 /// A sum of integers grows to 38 digits, as in DuckDB. Beyond that it becomes a double.
 #[inline]
 fn sum(one: &Value<'_>, two: &Value<'_>) -> Value<'static> {
@@ -153,6 +194,9 @@ fn sum(one: &Value<'_>, two: &Value<'_>) -> Value<'static> {
 pub(super) fn check(fold: Fold, value: Value<'_>) -> Result<Value<'_>, Failure> {
     match (fold, &value) {
         (_, Value::Elapsed(_)) => Ok(value),
+        (Fold::Correlation, Value::List(pair)) if nested::items(pair).any(|it| it.is_null()) => {
+            Ok(Value::Null)
+        }
         (Fold::Sum | Fold::Avg, Value::Bool(_) | Value::Moment(_) | Value::Struct(_)) => {
             value.number()
         }

@@ -1,9 +1,14 @@
-//! Exact quantiles. The state has each different value of a group once, with the count of its rows.
+//! Exact quantiles, and `string_agg`. The state has each different value of a group once, with the
+//! count of its rows.
+
+use std::collections::HashSet;
 
 use super::keyed::Keyed;
 use super::store::{NEVER, Shelf};
+use crate::expr::VALUE_BYTES_MAX;
 use crate::values::codec::{self, Reader};
 use crate::values::collation::Collation;
+use crate::values::compare::{Direction, order_rows};
 use crate::values::decimal::Decimal;
 use crate::values::{Value, elapsed};
 
@@ -19,6 +24,51 @@ impl Keyed<'_> {
         Some(())
     }
 
+    fn counted_values(&self, group: &[u8], index: usize) -> Option<Vec<(Value<'static>, i128)>> {
+        let (mut prefix, mut values) = (Shelf::Distinct.key(&[group]), Vec::new());
+        codec::put_count(index as u64, &mut prefix);
+        for (key, entry) in self.store.under(&prefix) {
+            values.push((
+                Reader(&key[prefix.len()..]).value()?.into_owned(),
+                i128::from(Reader(&entry.value).count()?),
+            ));
+        }
+        crate::work::begin_row(size_of_val(&values[..]));
+        Some(values)
+    }
+
+    /// It stops just beyond the bound of a text, where the next expression rejects the row.
+    pub(super) fn concatenation(
+        &self,
+        (group, index): (&[u8], usize),
+        order: &[Direction],
+        skips_repeats: bool,
+    ) -> Option<Value<'static>> {
+        let mut lists = self.counted_values(group, index)?;
+        lists.sort_by(|one, two| match (&one.0, &two.0) {
+            (Value::List(one), Value::List(two)) => order_rows(order, one, two),
+            (one, two) => one.order(two),
+        });
+        let (mut all, mut seen) = (None::<String>, HashSet::new());
+        for (list, rows) in &lists {
+            let [separator, text] =
+                [-2, -1].map(|it| list.get(&Value::Int(it)).text().into_owned());
+            let rows = if skips_repeats {
+                seen.insert(text.clone()).into()
+            } else {
+                *rows
+            };
+            for _ in 0..rows {
+                match &mut all {
+                    Some(all) if all.len() > VALUE_BYTES_MAX => break,
+                    Some(all) => all.extend([&*separator, &*text]),
+                    None => all = Some(text.clone()),
+                }
+            }
+        }
+        Some(all.map_or(Value::Null, Value::from))
+    }
+
     /// The result of the aggregate with this index in a group.
     pub(super) fn quantile(
         &self,
@@ -27,15 +77,7 @@ impl Keyed<'_> {
         interpolates: bool,
         collation: Collation,
     ) -> Option<Value<'static>> {
-        let (mut prefix, mut values, mut rows) = (Shelf::Distinct.key(&[group]), Vec::new(), 0);
-        codec::put_count(index as u64, &mut prefix);
-        for (key, entry) in self.store.under(&prefix) {
-            values.push((
-                Reader(&key[prefix.len()..]).value()?,
-                i128::from(Reader(&entry.value).count()?),
-            ));
-        }
-        crate::work::begin_row(size_of_val(&values[..]));
+        let (mut values, mut rows) = (self.counted_values(group, index)?, 0);
         values.sort_by(|one, two| collation.order(&one.0, &two.0));
         for (_, count) in &mut values {
             rows += *count;

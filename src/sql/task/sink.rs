@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use streambus_schemas::{DataError, Format, Schema};
+use streambus_schemas::{KEY_HEADER, Spelling};
 
 use super::emit::Origin;
 use super::output::{Headers, header_bytes};
@@ -10,62 +10,55 @@ use super::{Destination, Output};
 use crate::plan::{Column, Label, Sink};
 use crate::values::codec::{self, Reader};
 use crate::values::nested::{self, Likeness};
-use crate::values::{Failure, Value, json};
+use crate::values::{Failure, Value, edition, json};
 use crate::work::{self, ROW_BYTES_MAX, check_row};
 
-/// The value of a row with its types, for a sink that has a schema. It is never stored.
-#[derive(Debug, Clone, Copy)]
-pub struct TypedRow<'a>(pub &'a [u8]);
-
-impl TypedRow<'_> {
-    /// The row in a schema, with the id in front.
-    ///
-    /// # Errors
-    /// Which field can't take its value, and the remedy.
-    pub fn encode(self, id: i32, schema: &Schema) -> Result<Vec<u8>, DataError> {
-        crate::values::edition::enter(crate::PLAN_VERSION);
-        match Reader(self.0).value() {
-            Some(row)
-                if schema.format() != Format::Json
-                    && !matches!(row, Value::Text(_))
-                    && self.0.len() <= streambus_schemas::PAYLOAD_BYTES_MAX =>
-            {
-                schema.write(id, &row.datum())
-            }
-            // A text for `_value` is the JSON of the whole message.
-            _ => schema.encode_framed(id, &[], &String::from_utf8_lossy(&self.json())),
-        }
-    }
-
-    /// What a sink without a schema would get.
-    pub fn json(self) -> Vec<u8> {
-        let mut out = Vec::new();
-        write_plain(&Reader(self.0).value().unwrap_or_default(), &mut out);
-        out
-    }
+/// The parts of a record that leave as a [`super::TypedRow`].
+#[derive(Clone, Copy, Default)]
+pub(super) struct TypedOutput {
+    pub(super) keys: bool,
+    pub(super) values: bool,
 }
 
 pub(super) fn write(
     sink: &Sink,
     row: &[Value<'_>],
     origin: Origin<'_>,
-    (is_updating, is_typed): (bool, bool),
+    (is_updating, typed): (bool, TypedOutput),
     (key, value): (&mut Vec<u8>, &mut Vec<u8>),
     out: &mut Output,
 ) -> Result<(), Failure> {
     key.clear();
     value.clear();
-    let has_key = write_key(sink, row, origin, is_updating, key)?;
+    let headers = sink.headers.as_ref().map(|expr| headers(&expr.eval(row)?));
+    let mut headers = headers.transpose()?.unwrap_or_default();
+    let has_key = match sink
+        .key
+        .as_ref()
+        .filter(|_| sink.has_raw_key)
+        .map(|it| it.eval(row))
+        .transpose()?
+    {
+        Some(Value::Null) if !is_updating => false,
+        None | Some(Value::Null) => write_key(sink, row, origin, (is_updating, typed.keys), key)?,
+        Some(raw @ Value::List(_)) => {
+            let mut id = Vec::new();
+            write_plain(&raw.get(&Value::Int(2)), &mut id);
+            headers.push((KEY_HEADER.to_owned(), Some(id)));
+            write_plain(&raw.get(&Value::Int(1)), key)
+        }
+        Some(raw) => write_plain(&raw, key),
+    };
     let has_value = match &sink.value {
         _ if origin.is_deletion => false,
         Some(expr) => match expr.eval(row)? {
-            whole if is_typed => {
+            whole if typed.values => {
                 codec::put_value(&whole, value);
                 !whole.is_null()
             }
             whole => write_plain(&whole, value),
         },
-        None if is_typed => {
+        None if typed.values => {
             let mut packed = Vec::new();
             codec::put_value(&Value::Null, &mut packed);
             write_members::<true>(&sink.columns, row, &mut packed)?;
@@ -79,20 +72,10 @@ pub(super) fn write(
             true
         }
     };
-    let timestamp_ms = match sink
-        .timestamp
-        .as_ref()
-        .map(|expr| expr.eval(row))
-        .transpose()?
-    {
-        None | Some(Value::Null) => origin.timestamp_ms,
-        Some(time) => match time.timestamp()?.div_euclid(1000) {
-            ..0 => return Err("_timestamp cannot be before 1970".to_owned()),
-            millis => Some(millis),
-        },
-    };
-    let headers = sink.headers.as_ref().map(|expr| headers(&expr.eval(row)?));
-    let headers = headers.transpose()?.unwrap_or_default();
+    if let Some(message) = sink.message.as_ref().filter(|_| has_value && typed.values) {
+        codec::put_value(&message.eval(row)?, value);
+    }
+    let timestamp_ms = timestamp_ms(sink, row)?.or(origin.timestamp_ms);
     let bytes = key.len() + value.len() + headers.iter().map(header_bytes).sum::<usize>();
     check_row(bytes)?;
     work::build(bytes)?;
@@ -105,12 +88,22 @@ pub(super) fn write(
     Ok(())
 }
 
+fn timestamp_ms(sink: &Sink, row: &[Value<'_>]) -> Result<Option<i64>, Failure> {
+    match sink.timestamp.as_ref().map(|it| it.eval(row)).transpose()? {
+        None | Some(Value::Null) => Ok(None),
+        Some(time) => match time.timestamp()?.div_euclid(1000) {
+            ..0 => Err("_timestamp cannot be before 1970".to_owned()),
+            millis => Ok(Some(millis)),
+        },
+    }
+}
+
 /// Returns whether there is a key. A compacted topic needs one.
 fn write_key(
     sink: &Sink,
     row: &[Value<'_>],
     origin: Origin<'_>,
-    is_updating: bool,
+    (is_updating, is_typed): (bool, bool),
     out: &mut Vec<u8>,
 ) -> Result<bool, Failure> {
     for expr in &sink.order {
@@ -128,6 +121,7 @@ fn write_key(
     };
     match &values[..] {
         [] | [Value::Null] if !is_updating => return Ok(false),
+        [only] if is_typed => codec::put_value(only, out),
         [Value::Null] => json::write(&Value::Null, out),
         [only] => return Ok(write_plain(only, out)),
         several => json::write_array(several, out),
@@ -135,10 +129,13 @@ fn write_key(
     Ok(true)
 }
 
-/// Writes text without quotes, and anything else as JSON. Returns false for NULL.
-fn write_plain(value: &Value<'_>, out: &mut Vec<u8>) -> bool {
+/// Writes text and bytes as they are, and anything else as JSON. Returns false for NULL.
+pub(super) fn write_plain(value: &Value<'_>, out: &mut Vec<u8>) -> bool {
     match value {
         Value::Null => return false,
+        Value::Bytes(bytes, Spelling::Latin1 | Spelling::Base64) if edition::is_faithful() => {
+            out.extend_from_slice(bytes);
+        }
         Value::Elapsed(length) => return write_plain(&length.plain(), out),
         Value::Moment(time) => out.extend_from_slice(time.to_string().as_bytes()),
         Value::Text(_) | Value::Bytes(..) | Value::Date(_) | Value::Interval(_) => {
@@ -228,14 +225,17 @@ fn write_members<const IS_TYPED: bool>(
 
 fn headers(object: &Value<'_>) -> Result<Headers, Failure> {
     let (mut headers, mut size) = (Vec::new(), 0);
-    if !object.is_null() {
-        let read = json::members(&object.text(), |name, value| {
-            let mut bytes = Vec::new();
-            let has_value = write_plain(&json::parse(value), &mut bytes);
-            let header = (name.to_owned(), has_value.then_some(bytes));
-            size += header_bytes(&header);
-            headers.extend((size <= ROW_BYTES_MAX).then_some(header));
-        });
+    let mut add = |name: &str, value: Value<'_>| {
+        let mut bytes = Vec::new();
+        let has_value = write_plain(&value, &mut bytes);
+        let header = (name.to_owned(), has_value.then_some(bytes));
+        size += header_bytes(&header);
+        headers.extend((size <= ROW_BYTES_MAX).then_some(header));
+    };
+    if matches!(object, Value::Struct(_)) && edition::is_faithful() {
+        object.each_member(add);
+    } else if !object.is_null() {
+        let read = json::members(&object.text(), |name, value| add(name, json::parse(value)));
         read.map_err(|_| format!("_headers takes an object, not {}", object.described()))?;
     }
     check_row(size).map(|()| headers)

@@ -54,6 +54,12 @@ pub struct TaskStatus {
     pub made_late: Option<(i64, i64)>,
     /// The versions of a table that came after a later row had been answered.
     pub overtaken: u64,
+    /// The tombstones that had no effect.
+    pub skipped_tombstones: u64,
+    /// The indexes of the names in `EXCLUDE` and `REPLACE` that none of its records has had.
+    pub unmatched_masks: Vec<usize>,
+    /// Whether the queries that write its topic set its time.
+    pub follows_writers: bool,
 }
 
 #[derive(Debug, Clone, Copy)]

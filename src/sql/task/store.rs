@@ -25,7 +25,7 @@ pub(super) enum Shelf {
     Clock = 0,
     /// A key's aggregates, or its kept row.
     Group = 1,
-    /// A value that `DISTINCT` has counted.
+    /// A value that `DISTINCT` has counted, or the last sequence number of a key.
     Distinct = 2,
     /// A row that waits for its time.
     Waiting = 3,
@@ -182,6 +182,12 @@ impl Store {
 
     pub(super) fn first_due(&self, on: Shelf) -> Option<i64> {
         self.timers[on as usize].first().map(|(due, _)| *due)
+    }
+
+    /// The entry that is due first.
+    pub(super) fn peek_due(&self, on: Shelf) -> Option<(&Key, &Entry)> {
+        self.entries
+            .get_key_value(&self.timers[on as usize].first()?.1)
     }
 
     /// Removes the entry that is due first, if `watermark` has passed it.

@@ -68,7 +68,7 @@ fn a_top_and_a_frame_keep_only_the_rows_that_they_need() {
     for select in [
         "ts FROM TUMBLE(t, ts, INTERVAL 1 HOUR) QUALIFY rank() OVER \
          (PARTITION BY window_end ORDER BY -ts) <= 9",
-        "avg(ts) OVER (ORDER BY ts ROWS 9 PRECEDING) FROM t",
+        "avg(ts) OVER (ORDER BY ts::TIMESTAMP ROWS 9 PRECEDING) FROM t",
     ] {
         let mut cluster = Cluster::new(&format!("SELECT {select} WITH (lateness = 0)"));
         for ts in 0..500 {

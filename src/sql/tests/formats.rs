@@ -58,12 +58,15 @@ const GOLDEN: [(&str, &str); 7] = [
 
 /// Each text with its plan version and its bytes. The file has a text and its bytes in turn.
 pub(super) fn golden() -> Vec<(&'static str, u32, &'static str)> {
-    let lines: Vec<_> = include_str!("golden/plan-2.txt").lines().collect();
-    let first = GOLDEN.map(|(sql, bytes)| (sql, 1, bytes));
-    first
-        .into_iter()
-        .chain(lines.chunks(2).map(|pair| (pair[0], 2, pair[1])))
-        .collect()
+    let mut all = GOLDEN.map(|(sql, bytes)| (sql, 1, bytes)).to_vec();
+    for (version, file) in [
+        (2, include_str!("golden/plan-2.txt")),
+        (3, include_str!("golden/plan-3.txt")),
+    ] {
+        let lines: Vec<_> = file.lines().collect();
+        all.extend(lines.chunks(2).map(|pair| (pair[0], version, pair[1])));
+    }
+    all
 }
 
 type Logged = Vec<(Vec<u8>, Vec<u8>)>;
@@ -86,6 +89,7 @@ pub(super) fn stored(sql: &str, version: u32) -> (Plan, Vec<Vec<u8>>, Logged) {
     let (last, mut out) = (plan.stages().len() - 1, Output::default());
     for mut source in (0..last).map(task) {
         let record = Record {
+            key: Some(b"k"),
             value: Some(br#"{"k":"a","v":3,"ts":7,"o":[],"ns":"1970-01-01T00:00:00.007000123Z"}"#),
             ..Record::default()
         };
@@ -221,6 +225,11 @@ fn typed_values_and_keys_have_their_golden_bytes() {
     use streambus_schemas::{Datum, Moment, Named, Spelling, TimeForm};
     let synonyms = ["b".to_owned()];
     let cases = [
+        (
+            Datum::Time(Moment::new(500_000, TimeForm::NanosOfDay)),
+            "0b0900c0843d",
+            "073fe0000000000000",
+        ),
         (
             Datum::Time(Moment::new(2_000_000, TimeForm::Micros)),
             "0b0500a01f",

@@ -30,7 +30,17 @@ const REFUSALS: &[(&str, &str)] = &[
         "cannot reach ahead",
     ),
     ("^show topics", "topic list"),
-    ("^DESCRIBE t", "LIMIT 10"),
+    ("^PRINT t", "LIMIT 10"),
+    (
+        "SELECT ^* EXCLUDE (cardno) FROM (SELECT card FROM t)",
+        "spelling",
+    ),
+    ("INSERT INTO o SELECT ^corr(a, b) FROM t", "one-off"),
+    ("INSERT INTO o SELECT ^string_agg(a) FROM t", "one-off"),
+    (
+        "INSERT INTO o ^SELECT lead(v) OVER (ORDER BY ts) FROM t",
+        "use lag",
+    ),
     ("^EXPLAIN SELECT 1", "--explain"),
     ("^CREATE STREAM s WITH (kafka_topic = 't')", "query create"),
     ("SELECT k FROM t ^EMIT CHANGES", "--follow"),
@@ -43,7 +53,7 @@ const REFUSALS: &[(&str, &str)] = &[
     ("SELECT k FROM t; ^SELECT 1", "one statement"),
     ("SELECT k,\r\n  ^lenght(k) FROM t", "did you mean length?"),
     ("SELECT ^lower(k, 1) FROM t", "takes 1 argument, not 2"),
-    ("SELECT ^now() FROM t", "use _timestamp"),
+    ("INSERT INTO o SELECT ^now() FROM t", "use _timestamp"),
     ("SELECT ^k::BLOB FROM t", "choose from BOOLEAN"),
     ("SELECT ts + INTERVAL ^1 MONTH FROM t", "no fixed length"),
     ("SELECT regexp_matches(k, ^'(') FROM t", "unclosed group"),
@@ -55,7 +65,7 @@ const REFUSALS: &[(&str, &str)] = &[
         "add it to GROUP BY",
     ),
     ("SELECT k FROM t WHERE ^sum(v) > 1", "HAVING"),
-    ("SELECT ^lead(v) OVER (ORDER BY ts) FROM t", "Flink"),
+    ("SELECT ^ntile(v) OVER (ORDER BY ts) FROM t", "Flink"),
     (
         "INSERT INTO o ^SELECT k FROM t QUALIFY row_number() OVER (ORDER BY v DESC) <= 3",
         "top-N",
@@ -66,11 +76,11 @@ const REFUSALS: &[(&str, &str)] = &[
     ),
     ("SELECT k FROM t UNION ^SELECT k FROM u", "UNION ALL"),
     (
-        "SELECT t.k FROM t JOIN ^u ON t.k = u.k",
+        "INSERT INTO o SELECT t.k FROM t JOIN ^u ON t.k = u.k",
         "keep every row forever",
     ),
     (
-        "SELECT t.k FROM t JOIN ^u ON u.v BETWEEN t.v AND t.v + 5",
+        "INSERT INTO o SELECT t.k FROM t JOIN ^u ON u.v BETWEEN t.v AND t.v + 5",
         "INTERVAL",
     ),
     (

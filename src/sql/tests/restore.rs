@@ -51,7 +51,7 @@ fn queries() -> Vec<String> {
             .into(),
         grouped(&tumble("(SELECT * FROM a UNION ALL SELECT * FROM b)")),
         "SELECT ts, lag(v) OVER (ORDER BY ts), sum(v) OVER (PARTITION BY k \
-         ORDER BY ts) FROM a"
+         ORDER BY ts) FROM (SELECT k, v, ts::TIMESTAMP AS ts FROM a)"
             .into(),
         "SELECT x.ts, y.ts FROM a x ASOF JOIN sorted y ON x.k = y.k AND \
          x.ts + INTERVAL 2 SECOND >= y.ts"

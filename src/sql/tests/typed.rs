@@ -71,7 +71,12 @@ fn sources() -> [(Schema, &'static str); 2] {
 }
 
 /// The one row of a query as JSON, after it went through the sink's schema. Or why it did not.
-fn row(version: u32, list: &str, (schema, json): &(Schema, &str), sink: Option<&Schema>) -> String {
+pub(super) fn row(
+    version: u32,
+    list: &str,
+    (schema, json): &(Schema, &str),
+    sink: Option<&Schema>,
+) -> String {
     let config = TaskConfig {
         stage: 0,
         partition: 0,

@@ -114,6 +114,7 @@ fn common_time(given: Moment) -> Value<'static> {
     match given.form {
         _ if !time::RANGE.contains(&exact.micros) => Value::Moment(given),
         TimeForm::Days => Value::Date(exact.micros),
+        TimeForm::NanosOfDay if exact.nanos > 0 => Value::Moment(given),
         form if form.is_of_day() => Value::Moment(Moment::new(given.nanos, TimeForm::MicrosOfDay)),
         _ if given.is_local => Value::Moment(Moment {
             form: TimeForm::Iso,

@@ -3,6 +3,7 @@
 use streambus_schemas::{Datum, Moment, Named, TimeForm};
 
 use super::decimal::Decimal;
+use super::elapsed::ElapsedUnit;
 use super::{Value, codec, json, nested};
 
 impl<'a> From<&'a Datum<'_>> for Value<'a> {
@@ -19,7 +20,7 @@ impl<'a> From<&'a Datum<'_>> for Value<'a> {
                 Value::Date((time.nanos / 1000) as i64)
             }
             Datum::Time(time) => Value::Moment(*time),
-            Datum::Duration(number, _) => (&**number).into(),
+            Datum::Duration(number, _) => ElapsedUnit::Micros.of(&(&**number).into()),
             Datum::List(items) => {
                 let mut out = Vec::new();
                 for item in items {

@@ -7,16 +7,22 @@
 use std::cell::Cell;
 
 thread_local! {
-    static IS_TYPED: Cell<bool> = const { Cell::new(true) };
+    static VERSION: Cell<u32> = const { Cell::new(crate::PLAN_VERSION) };
 }
 
 #[inline]
 pub(crate) fn enter(plan_version: u32) {
-    IS_TYPED.set(plan_version > 1);
+    VERSION.set(plan_version);
 }
 
 /// Whether values keep nanoseconds, long fractions, and the types inside lists and objects.
 #[inline]
 pub(crate) fn is_typed() -> bool {
-    IS_TYPED.get()
+    VERSION.get() > 1
+}
+
+/// As [`crate::Plan::is_faithful`].
+#[inline]
+pub(crate) fn is_faithful() -> bool {
+    VERSION.get() > 2
 }

@@ -11,6 +11,7 @@ pub(crate) mod cast;
 pub(crate) mod codec;
 pub(crate) mod collation;
 pub(crate) mod compare;
+pub(crate) mod connect;
 mod datum;
 pub(crate) mod decimal;
 pub(crate) mod edition;
@@ -22,7 +23,7 @@ pub(crate) mod time;
 use std::borrow::Cow;
 
 use decimal::Decimal;
-use streambus_schemas::{Moment, Spelling};
+use streambus_schemas::{Moment, Spelling, TimeForm};
 
 /// Why an expression has no value for one row.
 pub(crate) type Failure = String;
@@ -104,22 +105,32 @@ impl Value<'_> {
         }
     }
 
+    /// The name of its type in SQL.
+    pub(crate) fn type_name(&self) -> &'static str {
+        match self {
+            Value::Null => "NULL",
+            Value::Bool(_) => "BOOLEAN",
+            Value::Int(_) => "BIGINT",
+            Value::Double(_) => "DOUBLE",
+            Value::Decimal(_) => "DECIMAL",
+            Value::Text(_) => "VARCHAR",
+            Value::Moment(time) if time.form == TimeForm::Days => "DATE",
+            Value::Moment(time) if time.form.is_of_day() => "TIME",
+            Value::Timestamp(_) | Value::Moment(_) => "TIMESTAMP",
+            Value::Bytes(..) => "BLOB",
+            Value::Date(_) => "DATE",
+            Value::Elapsed(_) | Value::Interval(_) => "INTERVAL",
+            Value::Json(_) | Value::List(_) | Value::Struct(_) => "JSON",
+        }
+    }
+
     /// The type and the beginning of the value, for a message.
     pub(crate) fn described(&self) -> String {
         let kind = match self {
             Value::Null => return "NULL".to_owned(),
             Value::Elapsed(length) => return length.plain().described(),
-            Value::Bool(_) => "BOOLEAN",
-            Value::Int(_) => "BIGINT",
-            Value::Double(_) => "DOUBLE",
-            Value::Decimal(_) => "DECIMAL",
             Value::Text(text) => return format!("VARCHAR {:?}", brief(text)),
-            Value::Moment(time) if time.form.is_of_day() => "TIME",
-            Value::Timestamp(_) | Value::Moment(_) => "TIMESTAMP",
-            Value::Bytes(..) => "BLOB",
-            Value::Date(_) => "DATE",
-            Value::Interval(_) => "INTERVAL",
-            Value::Json(_) | Value::List(_) | Value::Struct(_) => "JSON",
+            other => other.type_name(),
         };
         format!(
             "{kind} {}",
@@ -129,6 +140,15 @@ impl Value<'_> {
 
     pub(crate) fn is_number(&self) -> bool {
         matches!(self, Value::Int(_) | Value::Double(_) | Value::Decimal(_))
+    }
+
+    /// A whole number that would be a time before 1973, and so is a place in a sequence.
+    #[inline]
+    pub(crate) fn sequence_number(&self) -> Option<i64> {
+        match self {
+            Value::Int(number @ ..100_000_000_000) => Some(*number),
+            _ => None,
+        }
     }
 
     /// The number that Avro has for a time.

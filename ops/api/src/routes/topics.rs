@@ -82,6 +82,10 @@ fn is_protected(client: &mut Client, session: &Session, topic: &Topic) -> Result
     )
 }
 
+fn is_of_service(session: &Session, topic: &str) -> bool {
+    topic.starts_with("_query.") || Protection::of(topic, &session.api.audit.topic).is_some()
+}
+
 fn summary(topic: &Topic, protected: bool, sizes: &Sizes, loads: &Loads) -> TopicSummary {
     let load = loads.get(&*topic.name);
     let all = || topic.partitions.values();
@@ -111,6 +115,9 @@ struct TopicQuery {
     search: Option<String>,
     /// Whether to list the broker's own topics too.
     internal: Option<bool>,
+    /// Whether to list the topics of the registry, the audit log, mirrors and queries. The default
+    /// is true.
+    services: Option<bool>,
     /// Whether to ask the nodes for rates and lags. Sorting by them does that too.
     load: Option<bool>,
     #[param(inline)]
@@ -159,6 +166,7 @@ async fn list_topics(
         let search = query.search.unwrap_or_default().to_lowercase();
         let topics = all.iter().filter(|topic| {
             (query.internal == Some(true) || !topic.is_internal)
+                && (query.services != Some(false) || !is_of_service(session, &topic.name))
                 && (search.is_empty() || topic.name.to_lowercase().contains(&search))
         });
         let topics: Vec<&Topic> = topics.collect();

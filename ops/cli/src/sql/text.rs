@@ -25,6 +25,8 @@ pub(super) fn list(queries: &[QuerySummary]) -> String {
             query.read_per_second.to_string(),
             query.written_per_second.to_string(),
             bytes(query.state_bytes),
+            or_dash(query.lag),
+            or_dash((query.state != QueryState::Paused).then_some(query.rejected)),
         ];
         cells.iter().map(|cell| plain(cell)).collect()
     };
@@ -37,6 +39,8 @@ pub(super) fn list(queries: &[QuerySummary]) -> String {
         "READ/S",
         "WRITTEN/S",
         "MEMORY",
+        "LAG",
+        "REJECTED",
     ];
     table(&heads, &queries.iter().map(row).collect::<Vec<_>>())
 }
@@ -52,6 +56,7 @@ pub(super) fn description(query: &QueryDescription) -> String {
     section("query", &summary.name);
     section("state", &state(summary.state));
     section("why", &query.why.join("\n"));
+    section("faults", &query.faults.join("\n"));
     section("owner", &summary.owner);
     section("sql", summary.sql.trim());
     section("plan", &query.plan.join("\n"));
@@ -76,10 +81,10 @@ pub(super) fn description(query: &QueryDescription) -> String {
         );
         section(
             "rejected",
-            &format!("{} to {}", query.rejected, query.side_topic),
+            &format!("{} to {}", summary.rejected, query.side_topic),
         );
     }
-    section("lag", &or_dash(query.lag));
+    section("lag", &or_dash(summary.lag));
     let (used, limit) = (bytes(summary.state_bytes), bytes(query.state_bytes_max));
     section("memory", &format!("{used}; each task may have {limit}"));
     let row = |task: &TaskDescription| {

@@ -5,7 +5,7 @@ use crate::avro::fields::names;
 use crate::avro::{AvroSchema, AvroType, Fields, Shape, TypeIndex};
 use crate::budget::Budget;
 use crate::datum::units_of;
-use crate::{DataError, Datum, Named, Spelling, varint};
+use crate::{ConnectType, DataError, Datum, Named, Spelling, varint};
 
 impl AvroSchema {
     pub(crate) fn read<'a>(
@@ -58,7 +58,14 @@ impl<'a> AvroReader<'a, '_, false> {
         self.budget.build(0)?;
         let schema = self.schema;
         Ok(match &schema.types[index].shape {
-            Shape::Record(fields) => self.record(fields, &|_| true, depth)?,
+            Shape::Record(fields) => match self.record(fields, &|_| true, depth)? {
+                Datum::Record(members)
+                    if schema.types[index].connect == Some(ConnectType::VariableDecimal) =>
+                {
+                    variable_decimal(members)
+                }
+                record => record,
+            },
             Shape::Array(kind) => {
                 let mut items = Vec::new();
                 self.blocks(|reader, place| {
@@ -106,9 +113,11 @@ impl<'a> AvroReader<'a, '_, false> {
             Shape::Int | Shape::Long => {
                 self.scalar(kind)?;
                 let number = varint::take_signed(&mut start)?;
-                kind.epoch.map_or(Datum::Int(number), |epoch| {
-                    Datum::Time(epoch.with_count(number))
-                })
+                match (kind.epoch, kind.connect) {
+                    (Some(epoch), _) => Datum::Time(epoch.with_count(number)),
+                    (_, Some(connect)) => connect.of_number(number),
+                    _ => Datum::Int(number),
+                }
             }
             Shape::Float => Datum::of_float(f32::from_le_bytes(self.array()?)),
             Shape::Double => Datum::Double(f64::from_le_bytes(self.array()?)),
@@ -125,6 +134,17 @@ impl<'a> AvroReader<'a, '_, false> {
             _ => Datum::Null,
         })
     }
+}
+
+/// With more than 38 digits it stays a record, which no arithmetic takes.
+fn variable_decimal(members: Vec<Named<'_>>) -> Datum<'_> {
+    if let [scale, units] = &members[..]
+        && let (Datum::Int(scale), Datum::Bytes(units, _)) = (&scale.value, &units.value)
+        && let Some(decimal) = ConnectType::decimal(units, *scale)
+    {
+        return Datum::Known(Box::new(decimal), members);
+    }
+    Datum::Record(members)
 }
 
 fn of_bytes<'a>(bytes: &'a [u8], kind: &AvroType) -> Result<Datum<'a>, DataError> {

@@ -151,9 +151,12 @@ async fn carry_out(
         Job::Outline { sql, version } => {
             answer(node, Outline::of(&compile_here(&sql, version)?)).await
         }
-        Job::Explain { query, statuses } => {
-            answer(node, Explanation::of(&query.plan()?, statuses.as_deref())).await
-        }
+        Job::Explain {
+            query,
+            statuses,
+            sources,
+        } => answer(node, Explanation::of(&query, statuses.as_deref(), sources)?).await,
+        Job::CheckMasks(check) => answer(node, Box::pin(check.run(connector)).await?).await,
         Job::CheckSink(check) => {
             check.run()?;
             answer(node, ()).await

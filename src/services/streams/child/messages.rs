@@ -7,6 +7,8 @@ use super::Suspect;
 use super::rows::SelectJob;
 use crate::definition::Definition;
 use crate::join_keys::JoinCheck;
+use crate::masks::MaskCheck;
+use crate::outline::SourceFacts;
 use crate::owner::Owner;
 use crate::replace::Replacement;
 use crate::sink_format::SinkCheck;
@@ -31,12 +33,15 @@ pub(super) enum Job {
     CheckSink(SinkCheck),
     /// Answers with `()`.
     CheckJoins(JoinCheck),
+    /// Answers with warnings.
+    CheckMasks(MaskCheck),
     /// Answers with `()`.
     CheckReplacement(Box<Replacement>),
     /// Answers with an `Explanation`.
     Explain {
         query: Box<Definition>,
         statuses: Option<Vec<TaskStatus>>,
+        sources: SourceFacts,
     },
     /// Answers with `()` once it runs, and then with parts.
     Select(SelectJob),

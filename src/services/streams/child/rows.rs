@@ -67,7 +67,7 @@ pub struct SelectedRows {
     rejections: Vec<Rejection>,
     /// Why rows of a live tail are held back, or why the answer for stored records is not complete.
     why: Vec<String>,
-    /// At the end: fields that no record has had, and records behind open transactions.
+    /// At the end: absent fields, skipped tombstones, and records behind open transactions.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
 }

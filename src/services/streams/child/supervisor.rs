@@ -1,6 +1,7 @@
 //! The node's side of the SQL process: it starts one for the first job, and again after a crash.
 
 use std::collections::HashMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -24,7 +25,8 @@ use crate::create::QUERIES_MAX;
 use crate::definition::Definition;
 use crate::error::{QueryError, RefusalKind, Result};
 use crate::join_keys::JoinCheck;
-use crate::outline::{Explanation, Outline};
+use crate::masks::MaskCheck;
+use crate::outline::{Explanation, Outline, SourceFacts};
 use crate::owner::Owner;
 use crate::replace::Replacement;
 use crate::reports::TaskPhase;
@@ -53,7 +55,7 @@ struct Supervisor {
     /// As the last [`Figures`] say.
     largest: Mutex<Option<Suspect>>,
     /// By the query's id, so that a list needs no process.
-    outlines: Mutex<HashMap<String, Arc<Outline>>>,
+    outlines: Mutex<HashMap<(String, u64), Arc<Outline>>>,
     registry: Registry,
     /// Created with the first task.
     metrics: OnceLock<QueryMetrics>,
@@ -134,13 +136,22 @@ impl SqlProcess {
             .await
     }
 
+    pub(crate) async fn check_masks(&self, who: &Owner, check: MaskCheck) -> Result<Vec<String>> {
+        self.ask(who, Suspect::user(who), Job::CheckMasks(check))
+            .await
+    }
+
     pub(crate) async fn check_replacement(&self, who: &Owner, new: Box<Replacement>) -> Result<()> {
         self.ask(who, Suspect::user(who), Job::CheckReplacement(new))
             .await
     }
 
     pub(crate) async fn outline(&self, query: &Definition) -> Result<Arc<Outline>> {
-        if let Some(known) = lock(&self.0.outlines).get(&query.id) {
+        // A replaced text may have other columns.
+        let text =
+            BuildHasherDefault::<DefaultHasher>::new().hash_one((&query.sql, query.plan_version));
+        let key = (query.id.clone(), text);
+        if let Some(known) = lock(&self.0.outlines).get(&key) {
             return Ok(Arc::clone(known));
         }
         let (sql, version) = (query.sql.clone(), query.plan_version);
@@ -154,7 +165,7 @@ impl SqlProcess {
         if outlines.len() > QUERIES_MAX {
             outlines.clear();
         }
-        outlines.insert(query.id.clone(), Arc::clone(&outline));
+        outlines.insert(key, Arc::clone(&outline));
         Ok(outline)
     }
 
@@ -163,10 +174,12 @@ impl SqlProcess {
         &self,
         query: &Definition,
         statuses: Option<Vec<TaskStatus>>,
+        sources: SourceFacts,
     ) -> Result<Explanation> {
         let job = Job::Explain {
             query: Box::new(query.clone()),
             statuses,
+            sources,
         };
         self.ask(&query.owner, Suspect::plan_of(query), job).await
     }

@@ -43,12 +43,15 @@ impl InputEpochs {
         Ok(())
     }
 
+    /// Whether checkpoints may have the fields of cluster version 4.
+    pub(super) fn is_current(&self) -> bool {
+        self.asks_at.is_none()
+    }
+
     /// What a checkpoint at this offset stores.
     pub(super) fn stored(&self, offset: i64) -> Option<i32> {
         let epoch = self.fetched.epoch_before(Offset(offset));
-        epoch
-            .filter(|_| self.asks_at.is_none())
-            .map(|epoch| epoch.0)
+        epoch.filter(|_| self.is_current()).map(|epoch| epoch.0)
     }
 }
 

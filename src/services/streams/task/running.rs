@@ -8,12 +8,13 @@ use streambus_proto::ids::Offset;
 use streambus_runtime::StopSignal;
 use streambus_schemas::SchemaId;
 use streambus_settings::units::bytes;
-use streambus_sql::{Halt, Output, Task};
+use streambus_sql::{Halt, Output, Task, TaskStatus};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::pace::Lead;
 use super::position::{InputEpochs, judge};
 use super::rejections::RejectionWatch;
+use super::writers::{ReadingTurn, WriterWatch};
 use super::{STOP_WITHIN, TaskSpec};
 use crate::changelog::{Checkpoint, SourceTime, halted};
 use crate::connector::{existing_topic, now_ms, offsets_of};
@@ -39,6 +40,10 @@ const INBOX_BYTES_MIN: usize = 2 << 20;
 /// A transaction may hold this many times the limit of state, and at least the second.
 const TRANSACTION_STATES_MAX: u64 = 4;
 const TRANSACTION_BYTES: u64 = 128 << 20;
+
+/// The place of a row is known only after its commit. If no other follows in this time, one is
+/// made for that.
+const LAST_ROW_WITHIN: Duration = Duration::from_secs(1);
 
 /// Where the last fetch has ended.
 struct FetchEnd {
@@ -68,6 +73,9 @@ pub(super) struct RunningTask<'a> {
     /// For a source whose rows wait for the time of others.
     lead: Option<Lead>,
     rejections: RejectionWatch,
+    writers: WriterWatch,
+    /// When its last transaction ended.
+    wrote_at: Instant,
 }
 
 impl<'a> RunningTask<'a> {
@@ -101,6 +109,8 @@ impl<'a> RunningTask<'a> {
                 .filter(|_| spec.plan.is_paced(spec.stage))
                 .map(|source| Lead::new(spec.run.query.state_bytes_max, source.partitions)),
             rejections: RejectionWatch::default(),
+            writers: WriterWatch::default(),
+            wrote_at: Instant::now(),
         }
     }
 
@@ -120,6 +130,7 @@ impl<'a> RunningTask<'a> {
         // The first records after a quiet time are committed at once.
         let (mut commit_at, mut committed_at) = (Instant::now(), Instant::now());
         self.post(false);
+        let mut turn = ReadingTurn::Fetch;
         loop {
             let output_bytes_max = spec.run.workshop.output_bytes_max();
             if Box::pin(self.is_ahead(client)).await? {
@@ -130,7 +141,9 @@ impl<'a> RunningTask<'a> {
                 sleep(AHEAD_WAIT).await;
                 continue;
             }
-            if self.needs_input() {
+            if self.needs_input() && turn == ReadingTurn::Wait {
+                sleep(LEADER_WAIT).await;
+            } else if self.needs_input() && turn == ReadingTurn::Fetch {
                 let left = commit_at.saturating_duration_since(Instant::now());
                 let wait = if self.has_changes() {
                     left.min(IDLE_WAIT)
@@ -143,6 +156,10 @@ impl<'a> RunningTask<'a> {
                     self.engine.forget_schemas();
                 }
             }
+            turn = self
+                .writers
+                .advance(client, spec, &mut self.engine, self.next)
+                .await?;
             if self.engine.wants_ends() {
                 Box::pin(self.supply_ends(client)).await?;
             }
@@ -180,7 +197,8 @@ impl<'a> RunningTask<'a> {
         let spec = self.spec;
         let mut client = spec.run.connector.connect().await?;
         self.contexts.add(&mut client, &spec.input.topic).await;
-        let schema = reading_schema(&mut client, (&spec.input, self.next.offset), id).await;
+        let schema =
+            reading_schema(&mut client, &spec.plan, (&spec.input, self.next.offset), id).await;
         if schema.is_err() {
             // The rows of earlier records need not wait with it.
             Box::pin(self.commit(false)).await?;
@@ -194,6 +212,8 @@ impl<'a> RunningTask<'a> {
     fn go_back(&mut self, cut: &Truncation) -> Result<()> {
         let (notice, pause) = judge(self.spec, cut)?;
         self.outlets.notices.push(notice);
+        self.writers = WriterWatch::default();
+        self.next.offset = self.next.offset.min(cut.offsets.start.0);
         (self.pause, self.inbox) = (pause, Inbox::default());
         self.epochs.fetched = self.epochs.fetched.at(cut.offsets.start);
         self.fetched = FetchEnd {
@@ -270,7 +290,10 @@ impl<'a> RunningTask<'a> {
         let (inbox, input, mut again_at) = (&mut self.inbox, &self.spec.input, None);
         let from = Offset(self.next.offset);
         consumer.assign_at(input.clone(), self.epochs.fetched.at(from));
-        let polled = Box::pin(consumer.poll(&mut |_, _, record| {
+        let polled = Box::pin(consumer.poll(&mut |_, batch, record| {
+            if self.spec.surveyor.is_some() {
+                self.writers.notice(batch);
+            }
             if inbox.bytes() < bytes_max {
                 inbox.push(input, record);
             } else {
@@ -365,6 +388,7 @@ impl<'a> RunningTask<'a> {
     async fn commit(&mut self, is_at_end: bool) -> Result<bool> {
         let (mut slice, now) = (Slice::begin(), now_ms());
         self.engine.set_position(self.next.offset);
+        self.writers.hold(&mut self.engine, &mut self.next);
         while self.engine.flush(now, is_at_end, &mut self.output) == Err(Halt::Busy) {
             self.spill().await?;
             slice.yield_if_over().await;
@@ -384,6 +408,7 @@ impl<'a> RunningTask<'a> {
                 is_idle,
             });
         }
+        self.note_progress(&status);
         let is_needed = self.has_changes();
         if is_needed {
             self.write().await?;
@@ -394,7 +419,7 @@ impl<'a> RunningTask<'a> {
             counts.records.read += now.read - before.read;
             counts.records.written += now.written - before.written;
             counts.records.rejected += now.rejected - before.rejected;
-            self.committed = self.next;
+            (self.committed, self.wrote_at) = (self.next, Instant::now());
             drop(counts);
             let is_rejecting = self.rejections.judge(&status, self.outlets.unwritable);
             self.spec
@@ -404,6 +429,25 @@ impl<'a> RunningTask<'a> {
         }
         self.has_proved |= is_needed || is_at_end;
         Ok(is_needed)
+    }
+
+    /// Puts into the checkpoint what the readers of the sink need. See `upstream.rs`.
+    fn note_progress(&mut self, status: &TaskStatus) {
+        let plan = &self.spec.plan;
+        if !self.epochs.is_current() || self.spec.stage + 1 < plan.stages().len() {
+            return;
+        }
+        if plan.has_result_times() {
+            let before = self.next.time.and_then(|it| it.watermark_ms);
+            self.next.time = Some(SourceTime {
+                watermark_ms: status.watermark_ms.or(before),
+                is_idle: status.is_idle,
+            });
+        } else if !plan.is_stateful()
+            && (self.has_changes() || self.wrote_at.elapsed() >= LAST_ROW_WITHIN)
+        {
+            self.next.last_row = self.outlets.last_row.or(self.next.last_row);
+        }
     }
 
     /// Updates the board.

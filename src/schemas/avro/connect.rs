@@ -1,0 +1,41 @@
+//! Gives the types that a connector has named their meaning.
+
+use super::{AvroSchema, AvroType, Shape};
+use crate::json::Json;
+use crate::{ConnectType, Moment};
+
+impl AvroSchema {
+    pub(crate) fn has_connect_types(&self) -> bool {
+        self.types.iter().any(|it| it.named_by_connect().is_some())
+    }
+
+    pub(crate) fn apply_connect_types(&mut self) {
+        for kind in &mut self.types {
+            match (kind.named_by_connect(), &kind.shape) {
+                (Some(ConnectType::Time(form)), Shape::Int | Shape::Long) => {
+                    kind.epoch = Some(Moment::new(0, form));
+                }
+                (Some(ConnectType::Decimal), Shape::Bytes) => {
+                    let scale = kind
+                        .property("connect.parameters")
+                        .and_then(|it| it.get("scale")?.as_str()?.parse().ok());
+                    kind.decimal = scale.filter(|it| *it <= 38).map(|it| (38, it));
+                }
+                (other, _) => kind.connect = other,
+            }
+        }
+    }
+}
+
+impl AvroType {
+    pub(super) fn property(&self, name: &str) -> Option<&Json<'static>> {
+        Some(&self.properties.iter().find(|it| it.0 == name)?.1)
+    }
+
+    /// Avro's own logical types come first.
+    fn named_by_connect(&self) -> Option<ConnectType> {
+        let name = self.property("connect.name").and_then(Json::as_str);
+        ConnectType::named(name.unwrap_or(self.label()))
+            .filter(|_| self.epoch.is_none() && self.decimal.is_none())
+    }
+}
