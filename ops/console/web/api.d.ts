@@ -20,7 +20,7 @@ export type CorePartition = { leads: boolean; partition: number; records_in?: nu
 export type CorePartitions = { items: Array<CorePartition>; total: number; whole_node: boolean };
 export type CoreView = { broker: number; core: number; host: string; leaders?: number | null; port: number; replicas?: number | null };
 export type Credential = { iterations: number; mechanism: Mechanism };
-export type DecodedPart = { error?: string | null; format?: string | null; json?: string | null; schema_id?: number | null };
+export type DecodedPart = { error?: string | null; format?: string | null; json?: string | null; message?: string | null; schema_id?: number | null };
 export type Decommission = { dry_run?: boolean | null; error?: string | null; moves?: Array<PlannedMove> | null; node: number; replicas_left: number; running: boolean; state: DecommissionState };
 export type DecommissionState = "none" | "moving" | "done";
 export type Deleted = { dry_run: boolean; name: string };
@@ -94,7 +94,7 @@ export type Page_Hanging = { items: Array<{ last_write_ms: number; partition: nu
 export type Page_Mirror = { items: Array<{ error?: string | null; job?: JobStatus | null; lag_records?: Int64 | null; lag_seconds?: number | null; name: string; not_carried: Array<string>; notes: Array<string>; security?: string | null; settings: LinkSettings; state: LinkState; topics: Array<MirrorTopic> }>; missing?: Array<Missing>; next_cursor?: string | null; total: number };
 export type Page_NodeView = { items: Array<{ cores: Array<CoreView>; disks: Array<DiskView>; host?: string | null; leaders?: number | null; node: number; problems: Array<NodeProblem>; rack?: string | null; replicas?: number | null; role: string; state: string }>; missing?: Array<Missing>; next_cursor?: string | null; total: number };
 export type Page_PartitionView = { items: Array<{ end_offset?: Int64 | null; leader?: number | null; leader_epoch: number; partition: number; replicas: Array<ReplicaView>; size_bytes?: number | null; start_offset?: Int64 | null }>; missing?: Array<Missing>; next_cursor?: string | null; total: number };
-export type Page_QuerySummary = { items: Array<{ name: string; owner: string; read_per_second: number; sink: string; sources: Array<string>; sql: string; state: QueryState; state_bytes: number; written_per_second: number }>; missing?: Array<Missing>; next_cursor?: string | null; total: number };
+export type Page_QuerySummary = { items: Array<{ lag?: number | null; name: string; owner: string; read_per_second: number; rejected: number; sink: string; sources: Array<string>; sql: string; state: QueryState; state_bytes: number; written_per_second: number }>; missing?: Array<Missing>; next_cursor?: string | null; total: number };
 export type Page_Reassignment = { items: Array<{ adding: Array<number>; partition: number; removing: Array<number>; topic: string }>; missing?: Array<Missing>; next_cursor?: string | null; total: number };
 export type Page_Setting = { items: Array<{ default?: string | null; documentation?: string | null; name: string; read_only: boolean; sensitive: boolean; source: string; value?: string | null }>; missing?: Array<Missing>; next_cursor?: string | null; total: number };
 export type Page_Tenant = { items: Array<{ admins: Array<string>; dry_run?: boolean | null; id: string; metadata: Record<string, string>; name: string; quotas: TenantQuotas; status: string }>; missing?: Array<Missing>; next_cursor?: string | null; total: number };
@@ -109,9 +109,9 @@ export type PlannedDirectory = { broker: number; directory: string };
 export type PlannedMove = { bytes_to_copy?: number | null; directories: Array<PlannedDirectory>; from: Array<number>; partition: number; to: Array<number>; topic: string };
 export type Produced = { dry_run: boolean; records: Array<RecordPlace> };
 export type QueryChange = { dry_run: boolean; name: string; notes: Array<string> };
-export type QueryDescription = QuerySummary & { commit_interval_ms: number; created_ms: number; external: boolean; lag?: number | null; plan: Array<string>; read: number; rejected: number; side_topic: string; sink_schema?: number | null; state_bytes_max: number; tasks: Array<TaskDescription>; why: Array<string>; written: number };
+export type QueryDescription = QuerySummary & { commit_interval_ms: number; created_ms: number; external: boolean; faults?: Array<string>; plan: Array<string>; read: number; side_topic: string; sink_schema?: number | null; state_bytes_max: number; tasks: Array<TaskDescription>; why: Array<string>; written: number };
 export type QueryState = "starting" | "running" | "failing" | "paused";
-export type QuerySummary = { name: string; owner: string; read_per_second: number; sink: string; sources: Array<string>; sql: string; state: QueryState; state_bytes: number; written_per_second: number };
+export type QuerySummary = { lag?: number | null; name: string; owner: string; read_per_second: number; rejected: number; sink: string; sources: Array<string>; sql: string; state: QueryState; state_bytes: number; written_per_second: number };
 export type QuotaEdit = number | null;
 export type QuotaStats = { limit: number; share?: number | null; used: number };
 export type QuotasPatch = { quotas: Record<string, QuotaEdit> };
@@ -119,7 +119,7 @@ export type Reassignment = { adding: Array<number>; partition: number; removing:
 export type Rebalance = { dry_run: boolean; moves: Array<PlannedMove>; nodes: Array<NodeBalance>; notes: Array<string> };
 export type RebalanceProgress = { balanced: boolean; error?: string | null; moves_left: number; reassigning: number; running: boolean };
 export type RebalanceStop = { dry_run: boolean; was_running: boolean };
-export type RecordInput = { headers?: Array<HeaderView>; key?: string | null; key_encoding?: Encoding; key_schema_id?: number | null; partition?: number | null; timestamp_ms?: number | null; value: string | null; value_encoding?: Encoding; value_schema_id?: number | null };
+export type RecordInput = { headers?: Array<HeaderView>; key?: string | null; key_encoding?: Encoding; key_message?: string | null; key_schema_id?: number | null; partition?: number | null; timestamp_ms?: number | null; value: string | null; value_encoding?: Encoding; value_message?: string | null; value_schema_id?: number | null };
 export type RecordPage = { cursor: string; items: Array<RecordView>; missing?: Array<Missing>; next_cursor?: string | null; offsets_held_back?: Int64 | null; offsets_left?: Int64 | null; scanned_bytes: number; scanned_records: number };
 export type RecordPlace = { offset?: Int64 | null; partition: number };
 export type RecordView = { cut: boolean; headers: Array<HeaderView>; key?: string | null; key_bytes?: number | null; key_decoded?: DecodedPart | null; key_encoding: Encoding; offset: Int64; partition: number; timestamp_ms: number; value?: string | null; value_bytes?: number | null; value_decoded?: DecodedPart | null; value_encoding: Encoding };
@@ -242,7 +242,7 @@ export interface Routes {
   "GET /tenants/{id}": { params: { id: string }; body: undefined; answer: Tenant };
   "PUT /tenants/{id}": { params: { id: string; dry_run?: boolean }; body: TenantFields; answer: Tenant };
   "GET /tenants/{id}/stats": { params: { id: string }; body: undefined; answer: TenantStats };
-  "GET /topics": { params: { limit?: number; cursor?: string; search?: string; internal?: boolean; load?: boolean; sort?: "name" | "partitions" | "size" | "rate" | "lag"; order?: "asc" | "desc" }; body: undefined; answer: Page_TopicSummary };
+  "GET /topics": { params: { limit?: number; cursor?: string; search?: string; internal?: boolean; services?: boolean; load?: boolean; sort?: "name" | "partitions" | "size" | "rate" | "lag"; order?: "asc" | "desc" }; body: undefined; answer: Page_TopicSummary };
   "POST /topics": { params: { dry_run?: boolean }; body: NewTopic; answer: TopicChange };
   "DELETE /topics/{topic}": { params: { topic: string; dry_run?: boolean }; body: undefined; answer: Deleted };
   "GET /topics/{topic}": { params: { topic: string; load?: boolean }; body: undefined; answer: TopicDetails };

@@ -14,9 +14,9 @@ export async function a_select_shows_live_rows_and_becomes_a_query(visitor, clus
 
   await visitor.open("queries");
   await visitor.click("Both");
-  await visitor.fill({ SELECT: "SELECT who, cents FROM tips" });
+  await visitor.fill({ SELECT: "SELECT who, cents, {'all': [cents]} AS nested FROM tips" });
   await visitor.click("Run");
-  await visitor.row("Results", MARKUP, LARGE).waitFor();
+  await visitor.row("Results", MARKUP, `{"all":[${LARGE}]}`).waitFor();
   await tip("ann", 250);
   await visitor.row("Results", "ann", "250").waitFor();
   await visitor.check("queries");
@@ -31,6 +31,11 @@ export async function a_select_shows_live_rows_and_becomes_a_query(visitor, clus
   await visitor.submit("Pause query");
   await visitor.see("It is paused");
   assert.equal((await cluster.api("GET /queries/copy")).state, "paused");
+  await visitor.open("topics?search=copy");
+  await visitor.row("Topics", "tips-copy").waitFor();
+  assert.equal(await visitor.row("Topics", "_query.").count(), 0);
+  await visitor.open("topics?search=copy&internal=1");
+  await visitor.row("Topics", "_query.copy.rejected").waitFor();
   await cluster.api("DELETE /queries/copy");
   await visitor.open("queries");
   await visitor.see("No stored queries");

@@ -205,6 +205,24 @@ export async function a_record_is_sent_again_with_the_bytes_that_were_not_edited
   assert.deepEqual([copy.key, copy.value, copy.headers], [record.key, "second", headers]);
 }
 
+export async function an_edited_message_keeps_its_type(visitor, cluster) {
+  await cluster.api("POST /topics", { name: "sides", partitions: 1 });
+  const schema = 'syntax = "proto3"; message Buy { int32 qty = 1; } message Sell { int32 qty = 1; }';
+  const registered = await visitor.context.request.post(`${cluster.nodes[0].url}/registry/subjects/sides/versions`, {
+    headers: { Authorization: `Basic ${btoa(`admin:${cluster.password}`)}` },
+    data: { schema, schemaType: "PROTOBUF" },
+  });
+  const record = { value: '{"qty":5}', value_schema_id: (await registered.json()).id, value_message: "Sell" };
+  await cluster.api("POST /topics/sides/records", { records: [record] });
+  await visitor.open("topics/sides");
+  await visitor.row("Records", "qty").click();
+  await visitor.click("Edit and send again");
+  await visitor.fill({ Value: '{"qty":6}' });
+  await visitor.submit("Produce");
+  const { message, json } = (await cluster.api("GET /topics/sides/records")).items[1].value_decoded;
+  assert.deepEqual([message, json], ["Sell", '{"qty":6}']);
+}
+
 export async function an_edited_record_follows_its_key(visitor, cluster) {
   await cluster.api("POST /topics", { name: "rekeyed", partitions: 6 });
   const write = async (record) => (await cluster.api("POST /topics/rekeyed/records", { records: [record] })).records[0];

@@ -27,6 +27,9 @@ pub(super) struct DecodedPart {
     schema_id: Option<i32>,
     /// `AVRO`, `PROTOBUF` or `JSON`; `KAFKA` in `__consumer_offsets`.
     format: Option<String>,
+    /// For Protobuf, the full name of its message.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    message: Option<String>,
     /// JSON as text, so that large numbers stay exact.
     pub(super) json: Option<String>,
     /// Why there is no JSON.
@@ -106,6 +109,7 @@ impl SchemaCodec {
             return [key, value.flatten()].map(|json| {
                 Some(DecodedPart {
                     schema_id: None,
+                    message: None,
                     format: Some("KAFKA".to_owned()),
                     json: Some(json?.to_string()),
                     error: None,
@@ -124,6 +128,7 @@ impl SchemaCodec {
             };
             let schema = self.schema(framed.id);
             let format = schema.as_ref().ok().map(|it| it.format().to_string());
+            let message = schema.as_ref().ok().and_then(|it| it.message_of(&framed));
             let json = schema.and_then(|schema| {
                 let misfit = |why| format!("it does not fit schema {}: {why}", framed.id);
                 schema.decode_framed(&framed).map_err(misfit)
@@ -131,6 +136,7 @@ impl SchemaCodec {
             Some(DecodedPart {
                 schema_id,
                 format,
+                message,
                 error: json.as_ref().err().cloned(),
                 json: json.ok(),
             })
@@ -142,17 +148,22 @@ impl SchemaCodec {
     pub(super) fn sought_key(&mut self, typed: &[u8], like: &DecodedPart) -> Option<&[u8]> {
         let id = like.json.as_ref().and(like.schema_id)?;
         if !self.sought_key.contains_key(&id) {
-            let encoded = self.encode(id, str::from_utf8(typed).ok()?).ok();
+            let encoded = self.encode(id, None, str::from_utf8(typed).ok()?).ok();
             self.sought_key.insert(id, encoded);
         }
         self.sought_key[&id].as_deref()
     }
 
-    /// The message with its id in front. For Protobuf, it is the first message of the schema.
-    pub(super) fn encode(&mut self, id: i32, json: &str) -> Result<Vec<u8>, String> {
-        let encoded = self
-            .schema(SchemaId::Number(id))?
-            .encode_framed(id, &[], json);
+    /// The message with its id in front. For Protobuf, the default is the first of the schema.
+    pub(super) fn encode(
+        &mut self,
+        id: i32,
+        message: Option<&str>,
+        json: &str,
+    ) -> Result<Vec<u8>, String> {
+        let schema = self.schema(SchemaId::Number(id))?;
+        let indexes = message.map_or(Ok(Vec::new()), |it| schema.message_indexes(it));
+        let encoded = indexes.and_then(|it| schema.encode_framed(id, &it, json));
         encoded.map_err(|why| format!("it does not fit schema {id}: {why}"))
     }
 }

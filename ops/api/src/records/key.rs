@@ -125,7 +125,8 @@ async fn get_key(
         let Some(id) = query.key_schema_id else {
             return Ok((partitions, held, key));
         };
-        let encoded = SchemaCodec::new(session, &topic)?.encode(id, &String::from_utf8_lossy(&key));
+        let encoded =
+            SchemaCodec::new(session, &topic)?.encode(id, None, &String::from_utf8_lossy(&key));
         let wrong = |why| ApiError::bad_request(format!("the key is refused: {why}"));
         Ok((partitions, held, encoded.map_err(wrong)?))
     });

@@ -69,6 +69,10 @@ struct RecordInput {
     key_schema_id: Option<i32>,
     /// The same for the value.
     value_schema_id: Option<i32>,
+    /// With `key_schema_id`, the name of a Protobuf message. The default is the first.
+    key_message: Option<String>,
+    /// The same for the value.
+    value_message: Option<String>,
     #[serde(default)]
     headers: Vec<HeaderView>,
     /// By default, the key chooses it as in the Java client. Records without a key stay together.
@@ -76,6 +80,23 @@ struct RecordInput {
     /// Milliseconds since 1970. The default is now.
     #[schema(minimum = 0)]
     timestamp_ms: Option<i64>,
+}
+
+/// Encodes a key or a value, if it names a schema.
+fn encoded(
+    codec: Option<&mut SchemaCodec>,
+    (id, message): (Option<i32>, Option<&str>),
+    bytes: Option<Vec<u8>>,
+) -> Result<Option<Vec<u8>>, String> {
+    match (codec, id, bytes) {
+        (Some(codec), Some(id), Some(json)) => codec
+            .encode(id, message, &String::from_utf8_lossy(&json))
+            .map(Some),
+        (_, None, _) if message.is_some() => {
+            Err("it names a message; add its schema id".to_owned())
+        }
+        (_, _, bytes) => Ok(bytes),
+    }
 }
 
 #[derive(Serialize, ToSchema)]
@@ -196,20 +217,22 @@ fn batches(
                 .map(|text| encoding.decode(&field(), text))
                 .transpose()
         };
-        let mut encode = |field, id, bytes: Option<Vec<u8>>| match (&mut codec, id, bytes) {
-            (Some(codec), Some(id), Some(json)) => {
-                let wrong = |why| format!("the {field} of record {place} is refused: {why}");
-                let encoded = codec.encode(id, &String::from_utf8_lossy(&json));
-                encoded
-                    .map(Some)
-                    .map_err(|why| ApiError::bad_request(wrong(why)))
-            }
-            (_, _, bytes) => Ok(bytes),
+        let mut encode = |field, schema, bytes| {
+            let wrong = |why| format!("the {field} of record {place} is refused: {why}");
+            encoded(codec.as_mut(), schema, bytes).map_err(|why| ApiError::bad_request(wrong(why)))
         };
         let key = decode("key", input.key_encoding, &input.key)?;
-        let key = encode("key", input.key_schema_id, key)?;
+        let key = encode(
+            "key",
+            (input.key_schema_id, input.key_message.as_deref()),
+            key,
+        )?;
         let value = decode("value", input.value_encoding, &input.value)?;
-        let value = encode("value", input.value_schema_id, value)?;
+        let value = encode(
+            "value",
+            (input.value_schema_id, input.value_message.as_deref()),
+            value,
+        )?;
         let values = input
             .headers
             .iter()

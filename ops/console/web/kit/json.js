@@ -18,6 +18,32 @@ export function isJson(text) {
 }
 
 /**
+ * The text of each item of a valid array. For an object, that of each name and of its value in turn.
+ * @param {string} text
+ */
+export function partsOf(text) {
+  const parts = [];
+  let [depth, start] = [0, 0];
+  for (const { 0: token, index } of text.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]/g)) {
+    if (depth === 1 && ",:}]".includes(token)) {
+      parts.push(text.slice(start, index).trim());
+      start = index + 1;
+    }
+    if ("{[".includes(token) && depth++ === 0) start = index + 1;
+    if ("}]".includes(token)) depth--;
+  }
+  return parts.filter(Boolean);
+}
+
+/**
+ * The text of each member of a valid object, by its name.
+ * @param {string} text
+ * @returns {Map<string, string>}
+ */
+export const membersOf = (text) =>
+  new Map(partsOf(text).flatMap((part, at, all) => (at % 2 ? [] : [[JSON.parse(part), all[at + 1]]])));
+
+/**
  * JSON with one value a line. The text may be cut off.
  * @param {string} text
  */

@@ -50,9 +50,16 @@ export function produce({ name: topic, partitions, settings }, written, original
       return { [side]: original[side], [`${side}_encoding`]: original[`${side}_encoding`] };
     if (format === "null" || (side === "key" && text === "")) return { [side]: null };
     if ((format === "json" || format === "schema") && !isJson(text)) throw new Error(`The ${side} is not valid JSON.`);
-    if (format === "same") return { [side]: text, [`${side}_schema_id`]: original?.[`${side}_decoded`]?.schema_id };
-    if (format === "schema")
-      return { [side]: text, [`${side}_schema_id`]: (await versionOf(values[`${side}_subject`], "latest")).id };
+    if (format === "same" || format === "schema") {
+      const { schema_id, message } = original?.[`${side}_decoded`] ?? {};
+      const latest = format === "schema" ? await versionOf(values[`${side}_subject`], "latest") : undefined;
+      const keepsMessage = !latest || latest.schemaType === "PROTOBUF";
+      return {
+        [side]: text,
+        [`${side}_schema_id`]: latest?.id ?? schema_id,
+        [`${side}_message`]: keepsMessage ? message : undefined,
+      };
+    }
     return { [side]: text, [`${side}_encoding`]: format === "base64" ? "base64" : "text" };
   };
   const context = settings?.["schema.context"] ?? ".";
@@ -97,6 +104,8 @@ export function produce({ name: topic, partitions, settings }, written, original
         headers,
         partition: numberOf(values.partition) ?? (keepsKey ? original?.partition : undefined),
       };
+      // A part that is encoded again has its schema id in front, so its header must not name one.
+      record.headers = headers.filter(({ name }) => !(/^__(key|value)_schema_id$/.test(name) && name.slice(2) in record));
       const [{ partition, offset }] = (await api("POST /topics/{topic}/records", { topic }, { records: [record] }))
         .records;
       written();

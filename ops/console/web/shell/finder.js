@@ -21,7 +21,7 @@ async function find(search) {
   const params = { search, limit: FOUND_MAX };
   const none = (/** @type {unknown} */ error) => ({ items: [], missing: [{ message: messageOf(error) }] });
   const [topics, groups] = await Promise.all([
-    api("GET /topics", params).catch(none),
+    api("GET /topics", { ...params, services: search.startsWith("_") }).catch(none),
     api("GET /groups", { ...params, partial: true }).catch(none),
   ]);
   const places = [

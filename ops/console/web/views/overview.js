@@ -19,8 +19,9 @@ export default function Overview() {
   const cluster = useApi("GET /cluster", {}, LISTS_MS).data;
   const health = clusterHealth.use();
   const load = useApi("GET /cluster/load", {}, REFRESH_MS);
-  const busiest = useApi("GET /topics", { load: true, sort: "rate", order: "desc", limit: TOP }, LISTS_MS);
-  const slowest = useApi("GET /topics", { load: true, sort: "lag", order: "desc", limit: TOP }, LISTS_MS);
+  const top = /** @type {const} */ ({ load: true, services: false, order: "desc", limit: TOP });
+  const busiest = useApi("GET /topics", { ...top, sort: "rate" }, LISTS_MS);
+  const slowest = useApi("GET /topics", { ...top, sort: "lag" }, LISTS_MS);
   const minutes = param("minutes") || "5";
   const [cores, silent] = [load.data?.cores, load.data?.silent_nodes ?? []];
   const down = health.data?.nodes_down.length ?? 0;

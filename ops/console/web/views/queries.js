@@ -4,6 +4,7 @@ import { openForm } from "../kit/dialog.js";
 import { h, html, useEffect, useRef, useState } from "../kit/dom.js";
 import { input, submitted, textarea } from "../kit/form.js";
 import { bytes, count, cut, plural, time, words } from "../kit/format.js";
+import { membersOf, partsOf } from "../kit/json.js";
 import { useApi, useQuery } from "../kit/query.js";
 import { href, navigate, param, setParams } from "../kit/router.js";
 import { empty, loaded, sentence } from "../kit/states.js";
@@ -60,6 +61,8 @@ function Overview() {
             { title: "Sink", cell: ({ sink }) => link(sink, href`topics/${sink}`) },
             { title: "Read/s", number: true, cell: (query) => count(query.read_per_second) },
             { title: "Written/s", number: true, cell: (query) => count(query.written_per_second) },
+            { title: "Lag", number: true, cell: (query) => count(query.lag) },
+            { title: "Rejected", number: true, cell: (it) => count(it.state === "paused" ? null : it.rejected) },
             { title: "Memory", number: true, cell: (query) => bytes(query.state_bytes) },
           ],
         }),
@@ -69,22 +72,14 @@ function Overview() {
 }
 
 /**
- * Reads an event. The numbers of rows stay text, because JavaScript would round large ones.
- * @param {string} data
+ * The cells of a row. Numbers and nested values keep their text, because JavaScript would round large numbers.
+ * @param {string} json
  */
-const exactly = (data) =>
-  JSON.parse(data.replace(/"(?:[^"\\]|\\.)*"|-?\d[\d.eE+-]*/g, (token) => (token[0] === '"' ? token : `"${token}"`)));
-
-/**
- * The cells of a row. Nested values are shown as JSON.
- * @param {Record<string, unknown>} exact
- * @param {Record<string, unknown>} usual
- */
-const cellsOf = (exact, usual) =>
+const cellsOf = (json) =>
   new Map(
-    Object.entries(exact).map(([name, value]) => [
+    [...membersOf(json)].map(([name, text]) => [
       name,
-      value === null ? "NULL" : typeof value === "object" ? JSON.stringify(usual[name]) : String(value),
+      text === "null" ? "NULL" : text.startsWith('"') ? String(JSON.parse(text)) : text,
     ]),
   );
 
@@ -129,9 +124,7 @@ async function runSelect(sql, records, signal, show) {
 function takeEvent(data, records, results) {
   const event = JSON.parse(data);
   if (event.error) throw new Error(event.error.message);
-  /** @type {Record<string, unknown>[]} */
-  const exact = exactly(data).rows;
-  const rows = exact.map((one, at) => cellsOf(one, event.rows[at]));
+  const rows = partsOf(membersOf(data).get("rows") ?? "[]").map(cellsOf);
   results.rows =
     records === "stored" ? [...results.rows, ...rows] : [...rows.reverse(), ...results.rows].slice(0, ROWS_MAX);
   /** @type {{ reason: string, count: number, first: string }[]} */
@@ -232,6 +225,7 @@ function Details({ name }) {
     { title: name, parent: ["Queries", href`queries`], status: state && stateBadge(state), actions },
     loaded(described, (query) => [
       ...query.why.map((why) => notice(state === "failing" ? "bad" : "info", sentence(why))),
+      ...(query.faults ?? []).map((fault) => notice("warn", sentence(fault))),
       stats([
         { label: "Read", value: `${count(query.read_per_second)}/s`, note: `${count(query.read)} in all` },
         { label: "Written", value: `${count(query.written_per_second)}/s`, note: `${count(query.written)} in all` },

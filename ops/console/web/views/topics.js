@@ -17,11 +17,8 @@ export default function Topics() {
   const search = param("search");
   const sort = SORTS.find((name) => name === param("sort"));
   const order = param("order") === "desc" ? "desc" : "asc";
-  const topics = usePages(
-    "GET /topics",
-    { search, sort, order, internal: Boolean(param("internal")), load: true },
-    5000,
-  );
+  const internal = Boolean(param("internal"));
+  const topics = usePages("GET /topics", { search, sort, order, internal, services: internal, load: true }, 5000);
   const total = topics.data?.total;
   return page(
     {
