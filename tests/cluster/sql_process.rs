@@ -120,7 +120,7 @@ fn it_starts_at_first_use_within_limits_and_ends_with_the_node() {
     );
     let large = http.bare(200, &select("SELECT repeat('x', 8000000) AS x"));
     assert_eq!(large["rows"][0]["x"].as_str().unwrap().len(), 8_000_000);
-    assert!(figure(node.id(), "status", "VmHWM:") - before_kib < 7 << 10);
+    assert!(figure(node.id(), "status", "VmHWM:").saturating_sub(before_kib) < 7 << 10);
 
     add_topics(&http, &["t"]);
     store(&http, "sums", "SELECT sum(v) AS s FROM t");
