@@ -219,7 +219,7 @@ export async function an_edited_message_keeps_its_type(visitor, cluster) {
   await visitor.click("Edit and send again");
   await visitor.fill({ Value: '{"qty":6}' });
   await visitor.submit("Produce");
-  const { message, json } = (await cluster.api("GET /topics/sides/records")).items[1].value_decoded;
+  const { message, json } = (await cluster.api("GET /topics/sides/records?decode=true")).items[1].value_decoded;
   assert.deepEqual([message, json], ["Sell", '{"qty":6}']);
 }
 

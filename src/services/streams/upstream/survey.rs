@@ -171,7 +171,7 @@ pub(crate) async fn answer(
             Some(TimeSource::Copied) => survey.has_copiers = true,
             Some(TimeSource::Untimed) => survey.has_untimed = true,
             Some(_) if last.iter().flatten().any(is_of_earlier_version) => {
-                survey.has_untimed = true
+                survey.has_untimed = true;
             }
             Some(source) => survey
                 .writers
