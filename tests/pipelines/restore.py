@@ -25,18 +25,22 @@ def check(journey):
     with journey.shop.working():
         apps.await_progress()
         begun = {source: position_of(apps.site.operator, source) for source in apps.sources}
-        is_busy = all(BUSY in back_up_slowly(apps, folder) for _ in range(BACKUPS_MAX))
+        # A backup without that warning promises more, so it is the better one to check.
+        for _ in range(BACKUPS_MAX):
+            if BUSY not in back_up_slowly(apps, folder):
+                break
         journey.report(apps.site, "backup", "verify", "--from", folder)
         # Now the slot, the sink's file and the local state get ahead of the backup.
         apps.await_progress()
         last = apps.lose_cluster()
         warnings = journey.report(bed, "backup", "restore", "--from", folder)["warnings"]
+        is_busy = any(BUSY in warning for warning in warnings)
         repeating = {apps.copy, apps.statements} if is_busy else {apps.copy}
         for source in apps.sources:
             position, torn = position_of(bed.operator, source), torn_steps(bed.operator, source)
             journey.check(f"the position of {source.name} is not older than the backup",
                           position < begun[source] and f"{position} is below {begun[source]}")
-            journey.check(f"it fits its records{', or the backup has warned' if is_busy else ''}",
+            journey.check(f"it fits its records{', or the restore has warned' if is_busy else ''}",
                           torn and not is_busy and f"{len(torn)} steps are torn; the restore warns of {warnings}")
             if torn:
                 rewind_source(bed.operator, source, savepoint)
