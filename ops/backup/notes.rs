@@ -201,6 +201,9 @@ pub enum Warning {
         /// Its replication factor in the backup.
         had: i16,
     },
+    /// These topics keep their replication factor, and wait for nodes.
+    #[error("the cluster lacks replicas of {} until more nodes join, because it has too few nodes", some_of(.0))]
+    AwaitNodes(Vec<String>),
     /// Retention is about to remove restored records of these topics.
     #[error("records of {} are older than retention.ms, so the cluster will soon remove them", some_of(.0))]
     Expired(Vec<String>),

@@ -147,6 +147,13 @@ impl Restore<'_> {
                 Some(Ok(())) | None => targets.push(target),
             }
         }
+        // Each core counts as a broker, so a node of many takes any usual factor without a refusal.
+        let created = targets
+            .iter()
+            .filter(|it| it.creation.is_some() && !it.is_refused);
+        let names: Vec<&str> = created.map(|it| it.name.as_str()).collect();
+        let waiting: Vec<String> = client.wanted_replicas(&names)?.into_keys().collect();
+        notes.warn_of_all(&waiting, Warning::AwaitNodes);
         Ok(())
     }
 
