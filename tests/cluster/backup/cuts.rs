@@ -59,6 +59,51 @@ fn a_position_in_a_compacted_topic_is_never_ahead_of_its_rows() {
 }
 
 #[test]
+fn a_cut_tears_no_transaction_unless_the_restore_says_so() {
+    let site = Site::new(PROGRAM);
+    let (old, topics) = (Node::start(&site, 0), ["positions", "rows"]);
+    old.good("topic create positions -p 1 --set cleanup.policy=compact");
+    old.good("topic create rows -p 1");
+    let mut writer = client(old.broker.core);
+    let mut connector = writer
+        .transactional_producer("x", Duration::from_mins(5), ProducerConfig::default())
+        .unwrap();
+    let mut backup = None;
+    for row in 1_u64.. {
+        connector.begin().unwrap();
+        for topic in topics {
+            connector
+                .send(&first(topic), Some(b"k"), row.to_string().as_bytes())
+                .unwrap();
+        }
+        connector.commit().unwrap();
+        let start = || {
+            old.command("backup create --to b")
+                .stdout(Stdio::null())
+                .spawn()
+                .unwrap()
+        };
+        if backup
+            .get_or_insert_with(start)
+            .try_wait()
+            .unwrap()
+            .is_some()
+        {
+            break;
+        }
+        // The pauses grow, so the first attempts at a cut meet commits.
+        std::thread::sleep(Duration::from_millis((row * row).min(500)));
+    }
+    let mut new = Node::start(&site, 1);
+    let said = new.good("backup restore --from b").errors;
+    let [position, row] = topics.map(|topic| last_number(&mut new, topic));
+    assert!(
+        position == row || said.contains("transactions kept committing"),
+        "{position} {row}"
+    );
+}
+
+#[test]
 fn groups_topics_and_partitions_are_those_of_the_cut() {
     let site = Site::new(PROGRAM);
     let mut old = Node::start(&site, 0);

@@ -11,25 +11,23 @@ fn the_other_nodes_take_over_the_partitions_and_the_status_of_a_dead_one() {
     source.good("topic create t -p 6");
     let write = |word: &str| (0..6).for_each(|index| source.write(&format!("t -p {index}"), word));
     write("a");
+    source.good("topic create expiring -p 1");
+    source.write_bulk("expiring", 300);
     let first = nodes[0].as_ref().unwrap();
     eventually("all nodes run", || {
         run(first.core, &["cluster", "health"], b"").code == Some(0)
     });
+    let from = format!("--source=127.0.0.1:{}", source.port);
     good(
         first.core,
-        &[
-            "mirror",
-            "create",
-            "dr",
-            "--source",
-            &format!("127.0.0.1:{}", source.port),
-        ],
+        &["mirror", "create", "dr", &from, "--bandwidth=200kB"],
         b"",
     );
     let wanted = records(source.broker(), "t");
     eventually("all partitions are copied", || {
         records(first, "t") == wanted
     });
+    overtake_the_first_copy(&source, first);
     let mut follower = None;
     eventually("each partition has three replicas in sync", || {
         let topics = client(first.core)
@@ -56,4 +54,19 @@ fn the_other_nodes_take_over_the_partitions_and_the_status_of_a_dead_one() {
         run(other.core, &["mirror", "promote", "dr"], b"").code == Some(0)
     });
     good(other.core, &["topic", "produce", "t"], b"c");
+    assert_eq!(
+        records(other, "expiring"),
+        records(source.broker(), "expiring")
+    );
+}
+
+/// The replicas must follow a log that begins again, within a batch.
+fn overtake_the_first_copy(source: &Side, mirror: &Broker) {
+    eventually("the copy has begun", || {
+        records(mirror, "expiring").is_some_and(|all| !all.is_empty())
+    });
+    source.write("expiring", "expired kept");
+    source.delete_before("expiring", 301);
+    let wanted = records(source.broker(), "expiring");
+    eventually("it begins again", || records(mirror, "expiring") == wanted);
 }
