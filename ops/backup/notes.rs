@@ -55,7 +55,7 @@ pub enum Warning {
     Truncated(TopicPartition),
     /// Earlier chunks could bring deleted keys back.
     #[error(
-        "{0} was copied again, because compaction may have removed tombstones since the last backup"
+        "{0} was copied again, because compaction may have removed tombstones since it was last read"
     )]
     Compacted(TopicPartition),
     /// An [`Omission`] of the backup that is restored, as its manifest has it.

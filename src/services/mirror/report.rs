@@ -154,6 +154,8 @@ fn link_report(client: &mut Client, link: &MirrorLink, mirrors: &Mirrors) -> Res
     });
     let last_job = status.and_then(|status| status.job.clone());
     let job = match &options.job {
+        // An earlier promotion of some topics says nothing about the failover of the others.
+        None if options.ending == Some(Ending::FailedOver) => None,
         None => last_job.filter(|job| job.state != JobState::Running),
         Some(job) => last_job
             .filter(|last| last.id == job.id)

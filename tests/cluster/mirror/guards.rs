@@ -229,6 +229,7 @@ fn a_source_that_starts_empty_takes_no_acl_away() {
         source.kill();
         std::fs::remove_dir_all(source.site.data(0)).unwrap();
         source.start();
+        source.good("acl create --user=other --operation=read --group=*");
         mirror.await_note(words);
         mirror.good("mirror failover dr");
         assert_eq!(mirror.json("acl list"), acls);

@@ -261,12 +261,12 @@ impl Follower {
         };
         // A cluster whose id is configured keeps it when it starts empty.
         if tenant.is_none()
-            && sides.theirs.is_empty()
+            && !sides.theirs.iter().any(|acl| sides.is_of_link(acl))
             && sides.ours.iter().any(|acl| sides.is_of_link(acl))
-            && let Some(lost) = lost_topic(&self.link.topics(), view)
+            && let Some(lost) = lost_topic(&self.link.topics(), view, sides.theirs.is_empty())
         {
             return Ok(vec![format!(
-                "the copied ACLs stay: the source has none, and has lost topic {lost}, so it may have started empty; they go once that topic is deleted or switched here"
+                "the copied ACLs stay: the source has none of them, and has lost topic {lost}, so it may have started empty; they go once that topic is deleted or switched here"
             )]);
         }
         let mut notes = Vec::new();
@@ -402,13 +402,14 @@ impl Follower {
     }
 }
 
-/// A mirror whose topic the source no longer has.
-fn lost_topic(topics: &[MirroredTopic], view: &ClusterView) -> Option<String> {
+/// A mirror whose topic the source no longer has. Unless `one_is_enough`, it must lack all.
+fn lost_topic(topics: &[MirroredTopic], view: &ClusterView, one_is_enough: bool) -> Option<String> {
     let present: BTreeSet<_> = view.topics.iter().map(|it| (&*it.name, it.id)).collect();
-    let lost = topics
-        .iter()
-        .find(|it| it.state.is_mirror() && !present.contains(&(&*it.name, it.source.topic_id)));
-    lost.map(|it| it.name.clone())
+    let mirrors = topics.iter().filter(|it| it.state.is_mirror());
+    let (kept, lost): (Vec<_>, Vec<_>) =
+        mirrors.partition(|it| present.contains(&(&*it.name, it.source.topic_id)));
+    let first = lost.first().filter(|_| one_is_enough || kept.is_empty());
+    first.map(|it| it.name.clone())
 }
 
 /// The groups or the transactional ids of a cluster.
