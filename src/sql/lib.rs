@@ -16,6 +16,7 @@ mod functions;
 mod join_keys;
 mod lineage;
 mod local;
+mod lost_units;
 mod masks;
 mod plan;
 mod planner;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::expr::{Expr, Leaf, Op};
-use crate::plan::{Keep, Label, Operator, Plan, Stage};
+use crate::plan::{Exit, Keep, Label, Operator, Plan, Stage};
 use crate::values::cast::Type;
 
 const TIMESTAMP: &str = "_timestamp";
@@ -17,6 +17,8 @@ pub struct Lineage {
     /// Each named column, with the field that it copies.
     columns: Vec<(String, Option<String>)>,
     copies_other_fields: bool,
+    /// See [`Plan::drops_only_repeats`].
+    pub drops_only_repeats: bool,
     /// Whether each row has the key of its record, and a tombstone removes it.
     pub copies_table: bool,
     /// The number of values in a key, if the query computes its keys.
@@ -44,7 +46,7 @@ impl Lineage {
         own.map(|it| it.1).min()
     }
 
-    /// The same time in the source of a query without state.
+    /// The same time in the source of a query that has no state, or drops only repeats.
     pub fn origin_of(&self, field: &TimeField) -> Option<TimeField> {
         let name = match self
             .columns
@@ -81,10 +83,17 @@ impl Plan {
         let ((last, sink), first) = (self.result(), &self.stages()[0]);
         let mut lineage = Lineage {
             times: self.0.result_times.clone(),
+            drops_only_repeats: self.drops_only_repeats(),
             ..Lineage::default()
         };
+        let origin = |expr| match (last.leaf(expr)?, &first.exit) {
+            (Leaf::Column(0, index), Exit::Shuffle(sent)) if self.drops_only_repeats() => {
+                first.leaf(&sent.columns[*index])
+            }
+            (leaf, _) => Some(leaf),
+        };
         for column in &sink.columns {
-            match (&column.label, last.leaf(&column.expr)) {
+            match (&column.label, origin(&column.expr)) {
                 (Label::Name(name), Some(Leaf::Field(own))) => {
                     lineage.columns.push((name.clone(), Some(own.clone())));
                 }
@@ -92,9 +101,9 @@ impl Plan {
                 (_, leaf) => lineage.copies_other_fields |= leaf == Some(&Leaf::Object),
             }
         }
-        lineage
-            .columns
-            .extend(sink.timestamp.iter().map(|_| (TIMESTAMP.to_owned(), None)));
+        if sink.timestamp.is_some() || self.is_stateful() {
+            lineage.columns.push((TIMESTAMP.to_owned(), None));
+        }
         lineage.copies_table = !self.is_stateful()
             && first.unnests.is_empty()
             && first.windows.is_none()
@@ -107,16 +116,23 @@ impl Plan {
                 .map(|it| self.stages()[*it].keys().len())
                 .filter(|parts| *parts > 0 || self.is_updating()),
         };
-        let ignoring = self
-            .stages()
-            .iter()
-            .filter(|it| self.tombstones(it) == Tombstones::Skipped);
+        let ignoring = self.stages().iter().filter(|it| match self.tombstones(it) {
+            // Only a `_value` that is NULL makes a tombstone again.
+            Tombstones::Read => sink.value.is_none(),
+            other => other == Tombstones::Skipped,
+        });
         lineage.ignores_deletes_of = ignoring
             .filter_map(Stage::topic)
             .map(str::to_owned)
             .collect();
         lineage.ignores_deletes_of.dedup();
         lineage
+    }
+
+    /// Whether it passes the first row of each key as that arrives. Its sink is then as far in time
+    /// as the records that it has read.
+    pub fn drops_only_repeats(&self) -> bool {
+        matches!(self.stages(), [_, last] if matches!(last.operator, Operator::Deduplicate(Keep::FirstToArrive, _)))
     }
 
     /// Whether a column of the result follows the watermark of the last stage.

@@ -16,6 +16,7 @@ WRITERS = {
     "clean": "SELECT sym AS _key, * FROM trades WHERE qty > 0",
     "minutes": BARS.format("window_start", "trades, ts", 1),
     "renamed": "SELECT sym, qty, ts AS seen FROM clean",
+    "once": "SELECT DISTINCT ON (_partition, _offset) * FROM trades",
 }
 
 
@@ -44,7 +45,7 @@ def check(backend: Any, *_: object) -> list[str]:
         user.run("topic", "create", topic, "--partitions=3")
     for partition in range(3):
         topics.write(trades(partition, range(12)))
-    readers = {"of_clean": "clean, ts", "of_minutes": "minutes, ts", "of_renamed": "renamed, seen"}
+    readers = {"of_clean": "clean, ts", "of_minutes": "minutes, ts", "of_renamed": "renamed, seen", "of_once": "once, ts"}
     # The first reader runs before its writer exists.
     store(user, "of_clean", bars("clean, ts"))
     wait_until("it runs", lambda: user.call("GET /queries/of_clean")["state"] == "running", PATIENCE_SECONDS)
@@ -76,7 +77,7 @@ def with_pauses(backend: Any, *_: object) -> list[str]:
     for minute in range(202):
         topics.write({"trades": [row for one in range(3) for row in trades(one, range(minute, minute + 1))["trades"]]})
     store(user, "clean", WRITERS["clean"])
-    store(user, "unique", "SELECT DISTINCT ON (_partition, _offset) * FROM trades")
+    store(user, "unique", "SELECT DISTINCT ON (_partition, _offset) sym, qty, ts + 0 AS ts FROM trades")
     store(user, "minutes", WRITERS["minutes"], idle="1 second")
     readers = ["clean", "unique", "minutes"]
     for name in readers:

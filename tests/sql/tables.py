@@ -59,7 +59,9 @@ def copies(backend: Any, *_: object) -> list[str]:
         ("refused", "* EXCLUDE (cardno) FROM typed", 1, "choose from card"),
         ("counts", "count(*) AS n FROM cards GROUP BY id, card", 1, "AS _key"),
         ("counts", "count(*) AS n FROM cards GROUP BY id", 0, "skips its tombstones"),
-        ("broken", "coalesce(_value, 'x')::INT AS n FROM cards", 0, "is new"),
+        ("broken", "card::INT AS n FROM cards", 0, "is new"),
+        ("early", "* EXCLUDE (cardno) FROM broken", 0, "no record or schema shows yet"),
+        ("rekeyed", "DISTINCT ON (n) * FROM counts", 0, "select _key to keep them"),
     ]:
         done = user.attempt("query", "create", name, f"--sql=INSERT INTO {name} SELECT {select}")
         assert done.returncode == status and words in done.stderr, done
@@ -74,7 +76,7 @@ def copies(backend: Any, *_: object) -> list[str]:
 
     def is_failing() -> bool:
         broken = user.call("GET /queries")["items"][0]
-        return [broken[name] for name in ["state", "lag", "rejected"]] == ["failing", 0, 3]
+        return [broken[name] for name in ["state", "lag", "rejected"]] == ["failing", 0, 2]
 
     wait_until("the list shows the rejections", is_failing, PATIENCE_SECONDS)
     assert not any(it["name"].startswith("_") for it in user.call("GET /topics?services=false")["items"])

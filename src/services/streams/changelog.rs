@@ -35,6 +35,7 @@ pub(crate) struct Checkpoint {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) leader_epoch: Option<i32>,
     /// For a query without state, the partition and the offset of a row of an earlier transaction.
+    /// For the source of one that drops only repeats, those of the last record that it has read.
     /// From cluster version 4 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) last_row: Option<(i32, i64)>,

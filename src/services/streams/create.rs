@@ -18,6 +18,7 @@ use crate::connector::{
 };
 use crate::definition::{Definition, FORMAT, Source, check_name, key};
 use crate::error::{RefusalKind, Result};
+use crate::masks;
 use crate::outlets::OWN_RECORD_BYTES_MAX;
 use crate::outline::Outline;
 use crate::ownership::password_mark;
@@ -85,7 +86,6 @@ pub(crate) async fn create(
     let key = key(&query.owner, &query.name);
     check_room(&*service.catalogue.current().await?, &key, &query)?;
     let mut notes = Vec::from_iter(old_plan_note(version));
-    notes.extend(Box::pin(crate::masks::check(service, visitor, &query, &plan)).await?);
     if let Some(ms) = retention_ms.filter(|_| plan.stages.len() > 1) {
         notes.push(format!(
             "rows between its stages stay for {ms} ms, the tenant's quota retention_ms; after a longer pause, the query may have to be created again"
@@ -101,6 +101,8 @@ pub(crate) async fn create(
             Box::pin(key_schema(service, visitor, (&plan, version), &mut notes)).await?;
         Box::pin(check_sink(service, visitor, &query, sink)).await?;
     }
+    let is_json = !new.plain && query.sink_schema.is_none();
+    notes.extend(Box::pin(masks::check(service, visitor, &query, &plan, is_json)).await?);
     notes.extend(Box::pin(read_only_outputs(service, &query, sink)).await?);
     let mut wanted = vec![new_topic(
         &query.side_topic(),
@@ -172,7 +174,7 @@ pub(crate) async fn sink_policy(
         }
         if plan.lineage.ignores_deletes_of.contains(topic) {
             notes.push(format!(
-                "topic {topic} is compacted, but this query skips its tombstones, so rows of \
+                "topic {topic} is compacted, but this query skips its tombstones or makes rows of them, so rows of \
                  deleted keys stay; the manual's page on SQL says where deletes travel"
             ));
         }
@@ -201,6 +203,18 @@ pub(crate) async fn key_schema(
             notes.push(format!(
                 "keys are text: the user may not read subject {subject}"
             ));
+            Ok(None)
+        }
+        Ok(None) => {
+            for topic in &plan.sources {
+                let of_source = TopicSchemas::of(service, visitor, topic).await?.of_keys();
+                if let Ok(Some(_)) = of_source.latest().await {
+                    notes.push(format!(
+                        "the query makes its own keys, as text, and those of topic {topic} have a \
+                         schema; select _key to keep them, or register subject {subject}"
+                    ));
+                }
+            }
             Ok(None)
         }
         found => found.inspect(|id| {

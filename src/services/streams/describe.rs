@@ -152,9 +152,10 @@ async fn explanation(
 /// A task judges only by many rows, so this also counts a query that has rejected its first few.
 fn is_rejecting(tasks: &ReportedTasks<'_>) -> bool {
     let rejected = sum(tasks, |task| task.totals.rejected);
+    let deletes = sum(tasks, |task| task.status.passed_tombstones);
     tasks.values().any(|(_, task)| task.is_rejecting)
-        || sum(tasks, |task| task.totals.written) == 0
-            && (1..=rejected).contains(&sum(tasks, |task| task.totals.read))
+        || sum(tasks, |task| task.totals.written) <= deletes
+            && (1..=rejected).contains(&sum(tasks, |task| task.totals.read).saturating_sub(deletes))
 }
 
 async fn recent_reports(service: &Service) -> Result<RecentReports> {

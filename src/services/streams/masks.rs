@@ -1,4 +1,5 @@
 //! Checks the names that a new query hides with `EXCLUDE` or `REPLACE`, before it passes a row.
+//! The same look at its sources finds the units that its sink loses.
 
 use std::time::Duration;
 
@@ -41,9 +42,17 @@ impl MaskCheck {
                     .await;
             statuses.push(sampler.probe.status());
         }
-        let checked = plan.check_masks(&statuses, &parsed_all(&plan, self.schemas));
+        let schemas = parsed_all(&plan, self.schemas);
+        let checked = plan.check_masks(&statuses, &schemas);
         checked.map_err(|why| RefusalKind::Invalid.because(why.to_string()))?;
-        Ok(plan.mask_warnings(&statuses))
+        let mut notes = plan.mask_warnings(&statuses);
+        if schemas.is_empty() && statuses.iter().any(|it| it.records_in == 0) {
+            notes.push("no record or schema shows yet whether the names in EXCLUDE or REPLACE are right; `streambus query describe` warns later".to_owned());
+        }
+        if self.query.sink_schema.is_none() && plan.is_typed() {
+            notes.extend(plan.lost_units(&schemas));
+        }
+        Ok(notes)
     }
 }
 
@@ -75,8 +84,9 @@ pub(crate) async fn check(
     visitor: &mut Visitor,
     query: &Definition,
     plan: &Outline,
+    may_lose_units: bool,
 ) -> Result<Vec<String>> {
-    if !plan.has_masks {
+    if !plan.has_masks && !may_lose_units {
         return Ok(Vec::new());
     }
     let topics = plan.sources.iter().map(String::as_str).collect();

@@ -60,16 +60,20 @@ impl Explanation {
         sources: SourceFacts,
     ) -> Result<Explanation> {
         let (plan, mut faults) = (query.plan()?, Vec::new());
+        let mut changes_keys = false;
         if query.plan_version < PLAN_VERSION {
             faults = match compile_here(&query.sql, PLAN_VERSION) {
                 Ok(newest) => {
+                    changes_keys = plan.lineage().key_parts != newest.lineage().key_parts;
                     plan.faults(&newest, &parsed_all(&plan, sources.schemas), &sources.sinks)
                 }
                 Err(refusal) => vec![refusal.to_string()],
             };
         }
         if !faults.is_empty() {
-            let remedy = if plan.is_stateful() {
+            let remedy = if changes_keys {
+                "create it again, with a new sink if its keys are binary or have a schema"
+            } else if plan.is_stateful() {
                 "create it again"
             } else {
                 "replace it with the same text"

@@ -84,7 +84,19 @@ impl Replacement {
             .sql
             .outline_of_text(&visitor.who, &new.sql, new.plan_version)
             .await?;
-        notes.extend(crate::masks::check(service, visitor, new, &plan).await?);
+        notes.extend(crate::masks::check(service, visitor, new, &plan, false).await?);
+        if self.old.plan_version < new.plan_version
+            && plan.lineage.key_parts.is_none()
+            && service
+                .sql
+                .outline(&self.old)
+                .await?
+                .lineage
+                .key_parts
+                .is_some()
+        {
+            notes.push("keys keep their bytes from now on; if they are binary or have a schema, the sink has them as text so far, and updates and deletes miss those rows; then write to a new sink".to_owned());
+        }
         sink_policy(service, new, &plan, notes).await?;
         // Updated rows must keep their keys.
         if new.sink_schema.is_some() && new.key_schema.is_none() && !plan.is_updating {

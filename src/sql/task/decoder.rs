@@ -97,9 +97,25 @@ pub(super) struct Decoder {
     /// Those of the JSON Schemas that have any.
     typed_parts: HashMap<SchemaId, TypedParts>,
     /// The `schema` of the last record that had one beside its `payload`.
-    envelope: RefCell<(String, Option<TypedParts>)>,
+    envelope: RefCell<Envelope>,
+    key_envelope: RefCell<Envelope>,
     /// Whether `*` has the types of such a payload. Otherwise a copy keeps its text.
     types_envelopes: bool,
+}
+
+#[derive(Debug, Default)]
+struct Envelope {
+    schema: String,
+    parts: Option<TypedParts>,
+}
+
+impl Envelope {
+    fn parts_of(&mut self, schema: &str) -> Option<&TypedParts> {
+        if self.schema != schema {
+            (self.schema, self.parts) = (schema.to_owned(), TypedParts::of_envelope(schema));
+        }
+        self.parts.as_ref()
+    }
 }
 
 /// What a row borrows from.
@@ -155,6 +171,7 @@ impl Decoder {
                 .collect(),
             typed_parts: HashMap::new(),
             envelope: RefCell::default(),
+            key_envelope: RefCell::default(),
             types_envelopes: plan.0.describes.is_some(),
         }
     }
@@ -301,7 +318,12 @@ impl Decoder {
                     schema.decode_with_numbers(&framed).map(Datum::Json)
                 }
             })?;
-            return Ok(Value::from(&datum).into_owned());
+            let key = Value::from(&datum).into_owned();
+            let parts = self
+                .typed_parts
+                .get(&framed.id)
+                .filter(|_| edition::is_faithful());
+            return Ok(parts.and_then(|it| it.converted(&key)).unwrap_or(key));
         }
         if self.key == KeyUse::Joined && matches!(data, [..b'\t', ..]) {
             return Err("it is no text".to_owned());
@@ -310,7 +332,17 @@ impl Decoder {
         let nested = text
             .starts_with(['{', '['])
             .then(|| json::parse_checked(text).ok());
-        Ok(nested.flatten().unwrap_or(Value::Text(text.into())))
+        let Some(key) = nested.flatten() else {
+            return Ok(Value::Text(text.into()));
+        };
+        if edition::is_faithful()
+            && let Value::Json(schema) = json::member(text, "schema")
+            && let Some(parts) = self.key_envelope.borrow_mut().parts_of(&schema)
+            && let Some(typed) = parts.converted(&key)
+        {
+            return Ok(typed);
+        }
+        Ok(key)
     }
 
     /// Fills an empty row with a value for each leaf.
@@ -351,14 +383,10 @@ impl Decoder {
             read.map_err(|why| format!("value: {why}"))?;
             if let Some(parts) = contents.typed_parts {
                 self.convert(stage, (parts, true), object(text), row);
-            } else if let Some(schema) = schema.filter(|_| edition::is_faithful()) {
-                let mut envelope = self.envelope.borrow_mut();
-                if envelope.0 != schema {
-                    *envelope = (schema.to_owned(), TypedParts::of_envelope(schema));
-                }
-                if let Some(parts) = &envelope.1 {
-                    self.convert(stage, (parts, self.types_envelopes), object(text), row);
-                }
+            } else if let Some(schema) = schema.filter(|_| edition::is_faithful())
+                && let Some(parts) = self.envelope.borrow_mut().parts_of(schema)
+            {
+                self.convert(stage, (parts, self.types_envelopes), object(text), row);
             }
             if matches!(text, Cow::Owned(_)) {
                 self.fill_renamed(record, text, row);

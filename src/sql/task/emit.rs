@@ -469,7 +469,7 @@ fn check_is_time(value: &Value<'_>) -> Result<(), Failure> {
         return Err(format!(
             "ORDER BY takes a stream's rows in order of time, and {} is no \
              time; for the least value write ORDER BY -x DESC, or else cast it \
-             to TIMESTAMP",
+             to TIMESTAMP, or to BIGINT if it is a sequence number",
             value.described()
         ));
     }
@@ -479,9 +479,12 @@ fn check_is_time(value: &Value<'_>) -> Result<(), Failure> {
 pub(super) fn event_time(expr: &Expr, row: &[Value<'_>]) -> Result<ExactTime, Failure> {
     match expr.eval(row)? {
         Value::Null => Err("its event time is NULL or missing".to_owned()),
-        value => value
-            .exact_time()
-            .map_err(|failure| format!("event time: {failure}")),
+        value => value.exact_time().map_err(|failure| match &value {
+            Value::Text(digits) if digits.parse::<i64>().is_ok() => {
+                format!("event time: {failure}; cast a number that is text to BIGINT")
+            }
+            _ => format!("event time: {failure}"),
+        }),
     }
 }
 

@@ -155,6 +155,11 @@ impl Source {
             super::unnest::each_row(stage, 0, &mut row, &mut pass)
         };
         self.row = recycle(row);
+        match result {
+            Ok(true) if is_deletion => emitter.status.passed_tombstones += 1,
+            Ok(false) if record.value.is_none() => emitter.status.skipped_tombstones += 1,
+            _ => {}
+        }
         result.map(drop)
     }
 

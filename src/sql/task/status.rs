@@ -56,6 +56,8 @@ pub struct TaskStatus {
     pub overtaken: u64,
     /// The tombstones that had no effect.
     pub skipped_tombstones: u64,
+    /// Those that it has passed on.
+    pub passed_tombstones: u64,
     /// The indexes of the names in `EXCLUDE` and `REPLACE` that none of its records has had.
     pub unmatched_masks: Vec<usize>,
     /// Whether the queries that write its topic set its time.

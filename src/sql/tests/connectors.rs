@@ -117,3 +117,34 @@ fn a_sink_gets_its_own_unit_and_an_earlier_plan_names_its_fault() {
     assert!(old.faults(&new, &[("t".into(), micros())], &[])[0].contains("Debezium"));
     assert!(old.faults(&new, &[("t".into(), sink)], &[]).is_empty());
 }
+
+#[test]
+fn a_key_has_its_types_too() {
+    let mut cluster = super::cluster::Cluster::new("SELECT year(_key.payload.d) AS y FROM t");
+    let key = r#"{"schema":{"fields":[{"field":"d","name":"io.debezium.time.Date"}]},"payload":{"d":20000}}"#;
+    cluster.produce("t", 0, key, Some("{}"));
+    assert_eq!(cluster.wait(0), [r#"{"y":2024}"#]);
+}
+
+#[test]
+fn a_unit_that_plain_json_loses_is_named() {
+    for (select, kind, is_lost) in [
+        ("* FROM t", "Date", true),
+        ("max(x) FROM t", "MicroTimestamp", true),
+        ("x, count(*) FROM t GROUP BY x", "Date", true),
+        ("count(x) FROM t", "Date", false),
+        ("x::DATE FROM t", "Date", false),
+        ("* FROM t", "Timestamp", false),
+    ] {
+        let plan = planned(&format!("INSERT INTO o SELECT {select}"), 3);
+        let source = (
+            "t".into(),
+            plan.adopt(named(&format!("io.debezium.time.{kind}"))),
+        );
+        assert_eq!(
+            plan.lost_units(&[source]).len(),
+            usize::from(is_lost),
+            "{select}"
+        );
+    }
+}

@@ -129,6 +129,7 @@ fn a_tombstone_deletes_its_row_or_is_reported() {
         (&by("_key.a"), 3, false),
         (&by("v"), 3, false),
         ("v AS _key FROM t", 3, false),
+        ("v FROM t WHERE _value LIKE '%v%'", 3, false),
         ("count(*) FROM t GROUP BY _key", 3, false),
         ("* FROM t", 2, false),
         (&by("_key"), 2, false),

@@ -16,13 +16,14 @@ impl RejectionWatch {
     /// Whether nine in ten of the recent rows were rejected. The counts are those since the start.
     pub(super) fn judge(&mut self, status: &TaskStatus, unwritable: u64) -> bool {
         let now = [
-            status.records_out,
+            // A tombstone passes even a query that can compute no row.
+            status.records_out.saturating_sub(status.passed_tombstones),
             status.filtered,
             status.late + status.undecodable + status.failed,
             unwritable,
         ];
         let [passed, filtered, aside, unwritable] =
-            std::array::from_fn(|at| now[at] - self.before[at]);
+            std::array::from_fn(|at| now[at].saturating_sub(self.before[at]));
         // A strict filter must not hide that the sink takes none of the rest.
         let all = passed + aside + if unwritable > 0 { 0 } else { filtered };
         if passed + aside >= SAMPLE_ROWS

@@ -334,13 +334,19 @@ impl<'a> RunningTask<'a> {
     async fn work(&mut self, output_bytes_max: usize) -> Result<Option<Halt>> {
         let (first, mut slice, now) = (Slice::begin(), Slice::begin(), now_ms());
         let is_source = self.spec.is_source(self.spec.stage);
+        let notes_place =
+            is_source && self.epochs.is_current() && self.spec.plan.drops_only_repeats();
         loop {
             let (engine, output) = (&mut self.engine, &mut self.output);
+            let place = notes_place.then(|| self.inbox.first().map(|it| (it.0.index, it.1)));
             match self
                 .inbox
                 .offer(|_, record| engine.process(record, now, output))
             {
-                Some(Ok(())) => self.next.totals.read += u64::from(is_source),
+                Some(Ok(())) => {
+                    self.next.totals.read += u64::from(is_source);
+                    self.next.last_row = place.unwrap_or(self.next.last_row);
+                }
                 None if engine.release(output).is_ok() => return Ok(None),
                 None | Some(Err(Halt::Busy)) => {}
                 Some(Err(halt)) => return Ok(Some(halt)),

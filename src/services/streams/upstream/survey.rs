@@ -38,7 +38,7 @@ pub(crate) struct Survey {
     pub(super) hops: Vec<Hop>,
     /// The tasks that write rows in order of time.
     pub(super) writers: Vec<WriterFacts>,
-    /// Whether the rows of some writers still pass a query without state.
+    /// Whether the rows of some writers still pass a stage that keeps no time.
     pub(super) has_copiers: bool,
     /// Whether some rows come from tasks that cannot tell their time.
     pub(super) has_untimed: bool,
@@ -87,6 +87,8 @@ enum TimeSource {
     Watermark(i64),
     /// Each task keeps the order of its partition. The time has this name in its sink.
     Rows(Option<String>),
+    /// The same for the tasks that read its source, where the time has this name.
+    Input(Option<String>),
     Untimed,
 }
 
@@ -152,8 +154,16 @@ pub(crate) async fn answer(
         ..Survey::default()
     };
     for ((query, plan), mut source) in walk.found {
-        let sink = plan.sink.as_deref().unwrap_or_default();
-        if matches!(source, Some(TimeSource::Rows(_))) && !may_read(visitor, sink).await? {
+        let is_input = matches!(source, Some(TimeSource::Input(_)));
+        let sampled = plan
+            .sources
+            .first()
+            .filter(|_| is_input)
+            .or(plan.sink.as_ref());
+        let sampled = sampled.map_or("", String::as_str);
+        if (is_input || matches!(source, Some(TimeSource::Rows(_))))
+            && !may_read(visitor, sampled).await?
+        {
             source = Some(TimeSource::Untimed);
         }
         let (mut client, mut last) = (service.connector(&query.owner).connect().await?, Vec::new());
@@ -161,21 +171,16 @@ pub(crate) async fn answer(
             let is_ours = plan.stages[stage]
                 .as_ref()
                 .is_none_or(|it| !graph[it].is_empty());
-            let hop;
-            (hop, last) = Box::pin(read_stage(&mut client, (query, plan), stage, is_ours)).await?;
+            let (hop, own) =
+                Box::pin(read_stage(&mut client, (query, plan), stage, is_ours)).await?;
             survey.hops.push(hop);
+            if stage == 0 || !is_input {
+                last = own;
+            }
         }
         survey.queries.push(query.id.clone());
-        match source {
-            None => {}
-            Some(TimeSource::Copied) => survey.has_copiers = true,
-            Some(TimeSource::Untimed) => survey.has_untimed = true,
-            Some(_) if last.iter().flatten().any(is_of_earlier_version) => {
-                survey.has_untimed = true;
-            }
-            Some(source) => survey
-                .writers
-                .extend(last.into_iter().map(|it| facts_of(it, &source, sink))),
+        if let Some(source) = source {
+            survey.add_writers(&source, &last, sampled);
         }
     }
     let topic = existing_topic(&mut visitor.client, &request.topic).await?;
@@ -184,6 +189,27 @@ pub(crate) async fn answer(
         survey.ends = offsets_of(&mut visitor.client, &topic, Latest, ReadUncommitted).await?;
     }
     Ok(survey)
+}
+
+impl Survey {
+    fn add_writers(&mut self, source: &TimeSource, last: &[Option<Checkpoint>], sampled: &str) {
+        let (mut known, is_input) = (
+            last.iter().flatten(),
+            matches!(source, TimeSource::Input(_)),
+        );
+        let lacks_place = |it: &Checkpoint| is_input && it.totals.read > 0 && it.last_row.is_none();
+        if matches!(source, TimeSource::Copied) {
+            self.has_copiers = true;
+        } else if matches!(source, TimeSource::Untimed)
+            || known.any(|it| is_of_earlier_version(it) || lacks_place(it))
+        {
+            self.has_untimed = true;
+        } else {
+            self.has_copiers |= is_input;
+            self.writers
+                .extend(last.iter().map(|it| facts_of(*it, source, sampled)));
+        }
+    }
 }
 
 async fn may_read(visitor: &mut Visitor, topic: &str) -> Result<bool> {
@@ -209,14 +235,22 @@ impl<'a> UpstreamWalk<'a> {
         }
         for writer @ (_, plan) in &self.graph[topic] {
             let origin = field.and_then(|it| plan.lineage.origin_of(it));
+            let delay = field.and_then(|it| plan.lineage.delay_of(it));
             let source = match &plan.stages[..] {
                 [Some(source)] if self.graph[source].is_empty() => {
                     TimeSource::Rows(field.map(|it| it.name.clone()))
                 }
                 [_] if origin.is_some() => TimeSource::Copied,
-                _ => field
-                    .and_then(|it| plan.lineage.delay_of(it))
-                    .map_or(TimeSource::Untimed, TimeSource::Watermark),
+                [Some(source), _]
+                    if plan.lineage.drops_only_repeats && origin.is_some() && delay.is_none() =>
+                {
+                    if self.graph[source].is_empty() {
+                        TimeSource::Input(origin.clone().map(|it| it.name))
+                    } else {
+                        TimeSource::Copied
+                    }
+                }
+                _ => delay.map_or(TimeSource::Untimed, TimeSource::Watermark),
             };
             for input in &plan.sources {
                 self.visit(
@@ -276,21 +310,24 @@ fn is_of_earlier_version(last: &Checkpoint) -> bool {
     last.totals.written > 0 && (last.leader_epoch, last.time, last.last_row) == (None, None, None)
 }
 
-fn facts_of(last: Option<Checkpoint>, source: &TimeSource, sink: &str) -> WriterFacts {
+fn facts_of(last: Option<Checkpoint>, source: &TimeSource, sampled: &str) -> WriterFacts {
     let (clock, place) = (last.and_then(|it| it.time), last.and_then(|it| it.last_row));
     let time = match (source, clock.and_then(|it| it.watermark_ms), place) {
         (TimeSource::Watermark(delay), Some(ms), _) => {
             WriterTime::Watermark(ms.saturating_mul(1000).saturating_sub(*delay))
         }
-        (TimeSource::Rows(field), _, Some(place)) => WriterTime::Row {
-            topic: sink.to_owned(),
+        (TimeSource::Rows(field) | TimeSource::Input(field), _, Some(place)) => WriterTime::Row {
+            topic: sampled.to_owned(),
             field: field.clone(),
             place,
         },
         _ => WriterTime::Unknown,
     };
     WriterFacts {
-        written: last.map_or(0, |it| it.totals.written),
+        written: last.map_or(0, |it| match source {
+            TimeSource::Input(_) => it.totals.read,
+            _ => it.totals.written,
+        }),
         holds_rows: clock.is_some_and(|it| !it.is_idle),
         time,
     }
