@@ -38,6 +38,7 @@ const KAFKA: Layers = Layers {
     folder: "src/broker/kafka",
     path: "crate::kafka::",
     rows: &[
+        &["read_position"],
         &["quiet_partitions", "share_loans"],
         &["access", "fetch_sessions", "host", "in_flight", "limits"],
         &["protection", "share_sessions"],

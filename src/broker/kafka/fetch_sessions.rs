@@ -12,7 +12,8 @@ use streambus_proto::principal::Principal;
 use streambus_rules::partition::refusals::TopicRef;
 use streambus_shards::Instant;
 
-use super::quiet_partitions::{FetchedAt, FetchedName, QuietPartitions};
+use super::quiet_partitions::QuietPartitions;
+use super::read_position::{FetchedName, ReadPosition};
 use streambus_metadata::topic_name::NAME_BYTES_MAX;
 
 /// The epoch of a request that wants no session, or that ends one.
@@ -22,33 +23,6 @@ pub(crate) const INITIAL_EPOCH: i32 = 0;
 /// A session unused for this long makes room for a new one (Kafka's
 /// `min.incremental.fetch.session.eviction.ms`).
 const EVICTABLE_AFTER: Duration = Duration::from_mins(2);
-
-/// A partition of a fetch: where to read and how much.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ReadPosition {
-    /// The topic.
-    pub topic: TopicRef,
-    /// The partition's index in it.
-    pub index: i32,
-    /// First offset to read.
-    pub fetch_offset: i64,
-    /// At most about this many bytes.
-    pub bytes_max: i32,
-    /// The leader epoch the client believes in, -1 if it does not say.
-    pub current_leader_epoch: i32,
-    /// The epoch of the last record the client has, -1 if it does not say.
-    pub last_fetched_epoch: i32,
-}
-
-impl ReadPosition {
-    pub(crate) fn name(&self) -> FetchedName {
-        (self.topic.clone(), self.index)
-    }
-
-    pub(crate) fn at(&self) -> FetchedAt {
-        (self.fetch_offset, self.current_leader_epoch)
-    }
-}
 
 /// What the last response said about a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -31,6 +31,7 @@ mod listener;
 mod protection;
 mod quiet_partitions;
 mod quotas;
+mod read_position;
 mod request_memory;
 mod response;
 mod routing;

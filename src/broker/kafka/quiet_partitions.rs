@@ -15,7 +15,7 @@ use streambus_rules::partition::refusals::TopicRef;
 use streambus_shards::sync::{Notify, either};
 use streambus_shards::{Instant, now, spawn, timeout, yield_if_needed};
 
-use super::fetch_sessions::ReadPosition;
+use super::read_position::{FetchedAt, FetchedName, ReadPosition};
 use crate::shard::asks::AwaitItem;
 use crate::shard::{Shard, asks};
 
@@ -26,11 +26,6 @@ const WATCHED_TOGETHER: usize = 8;
 const TRUSTED_FOR: Duration = Duration::from_secs(1);
 /// The watches of a session that nobody uses end after this time.
 const WATCH_MAX: Duration = Duration::from_secs(3);
-
-/// A partition as the client has named it.
-pub(crate) type FetchedName = (TopicRef, i32);
-/// The offset and the leader epoch that the client has asked for.
-pub(crate) type FetchedAt = (i64, i32);
 
 /// The quiet partitions of one consumer. Dropping this ends their watches.
 #[derive(Debug)]

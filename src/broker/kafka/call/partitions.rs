@@ -9,7 +9,8 @@ use streambus_storage::PartitionKey;
 
 use super::topics::TopicName;
 use super::{Call, racks};
-use crate::kafka::quiet_partitions::{FetchedAt, FetchedName, QuietPartitions};
+use crate::kafka::quiet_partitions::QuietPartitions;
+use crate::kafka::read_position::{FetchedAt, FetchedName};
 use crate::shard::asks;
 use crate::shard::asks::{
     AppendItem, Ask, AwaitItem, MarkerOutcome, MeshAsk, PartitionSize, PartitionSizes,

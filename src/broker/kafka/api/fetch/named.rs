@@ -5,7 +5,8 @@ use streambus_proto::ids::TopicId;
 use streambus_proto::messages::fetch_request::FetchRequest;
 use streambus_rules::partition::refusals::TopicRef;
 
-use crate::kafka::fetch_sessions::{ReadPosition, SessionRequest};
+use crate::kafka::fetch_sessions::SessionRequest;
+use crate::kafka::read_position::ReadPosition;
 use crate::kafka::request_memory::Steps;
 
 /// The first version that names topics by id.

@@ -11,8 +11,9 @@ use streambus_proto::error_code::ErrorCode;
 
 use super::{FetchOptions, Keys, PARKED_PARTITIONS_EACH};
 use crate::kafka::call::Call;
-use crate::kafka::fetch_sessions::{Plan, ReadPosition};
+use crate::kafka::fetch_sessions::Plan;
 use crate::kafka::quiet_partitions::QuietPartitions;
+use crate::kafka::read_position::ReadPosition;
 use crate::kafka::request_memory::Steps;
 use crate::shard::asks::ReadOutcome;
 
