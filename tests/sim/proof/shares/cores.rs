@@ -76,6 +76,7 @@ async fn poll_all(sessions: &mut Vec<Worker>, each: Duration) -> Vec<i32> {
                 "a lock has ended"
             );
             one.member.heartbeat(0).await.unwrap();
+            one.member.client.refresh(&[TOPIC]).await.unwrap();
             served.push(one.partition);
         }
         sessions.push(one);
@@ -167,6 +168,7 @@ fn a_member_passes_many_brokers_at_once_and_still_comes_to_rest() {
         let (mut one, mut rounds) = (rig.librdkafka_worker().await, Vec::new());
         for job in 0..18 {
             one.member.heartbeat(0).await.unwrap();
+            one.member.client.refresh(&[TOPIC]).await.unwrap();
             let written = spawn(put_later(Rc::clone(&rig), job * 2 % PARTITIONS));
             rounds.push(go_round(&mut one).await / PARTITIONS);
             assert!(written.await.elapsed() < SECOND / 10);
