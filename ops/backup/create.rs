@@ -97,11 +97,13 @@ pub fn create(
     let (mut notes, started_ms) = (Notes::new(observer), now_ms());
     // A wrong place should show before the cluster is read.
     repository.ids()?;
+    crate::encryption::check(repository)?;
     let (mut client, id) = (connect(connector)?, repository.new_id(started_ms)?);
     // Group offsets come before the ends of the logs, so that none lies beyond them.
     let mut survey = Survey::take(&mut client, connector, request, &mut notes)?;
     let manifest = Lease::during(repository, (&id, Holder::Backup), |lease| {
         lease.await_prunes(&mut notes)?;
+        crate::encryption::begin_writing(repository)?;
         let ids = repository.ids()?;
         if let Some(later) = ids.last().filter(|last| **last > id_prefix(now_ms() + 1)) {
             notes.warn(Warning::LaterBackup(later.clone()));
@@ -138,6 +140,7 @@ pub fn create(
         if lease.has_lapsed() {
             lease.renew()?;
             lease.await_prunes(&mut notes)?;
+            crate::encryption::begin_writing(repository)?;
             let inventory = repository.inventory()?;
             let mut chunks = manifest.contents.topics.iter().flat_map(SavedTopic::chunks);
             if !chunks.all(|chunk| inventory.has(chunk)) {

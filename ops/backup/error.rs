@@ -4,6 +4,7 @@ use std::io;
 
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
+use streambus_objects::StoreRefusal;
 
 use crate::notes::some_of;
 
@@ -16,6 +17,11 @@ pub enum BackupError {
     /// The environment has no credentials for S3.
     #[error("S3 needs credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")]
     NoCredentials,
+    /// There is a key, and this place has backups without one.
+    #[error(
+        "{0} is not encrypted; leave the key file out, or write encrypted backups to a new place"
+    )]
+    NotEncrypted(String),
     /// The [`Connector`](crate::Connector) has failed.
     #[error("{0}")]
     Connect(Box<dyn std::error::Error + Send + Sync>),
@@ -163,4 +169,26 @@ pub enum BackupError {
     /// A job has ended because another one failed. The caller gets that other error.
     #[error("stopped")]
     Stopped,
+}
+
+impl BackupError {
+    /// Whether the store has failed, which says nothing about the file.
+    pub(crate) fn is_outage(&self) -> bool {
+        matches!(self, Self::Store { cause, .. } if cause.kind() == io::ErrorKind::Other)
+    }
+
+    /// The same, or the file needs another key or user.
+    pub(crate) fn is_no_damage(&self) -> bool {
+        self.is_outage()
+            || matches!(self, Self::Store { cause, .. } if cause.kind() == io::ErrorKind::PermissionDenied)
+    }
+}
+
+impl From<StoreRefusal> for BackupError {
+    fn from(refusal: StoreRefusal) -> Self {
+        match refusal {
+            StoreRefusal::Invalid(why) => Self::Invalid(why),
+            StoreRefusal::NoCredentials => Self::NoCredentials,
+        }
+    }
 }

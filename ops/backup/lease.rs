@@ -9,12 +9,12 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use streambus_objects::FileFacts;
 
 use crate::clock::now_ms;
 use crate::manifest::{MANIFEST_BYTES_MAX, SavedPartition};
 use crate::notes::Notes;
 use crate::repository::{Inventory, Repository};
-use crate::store::FileFacts;
 use crate::{BackupError, Warning};
 
 pub(crate) const LEASES: &str = "leases";

@@ -10,7 +10,7 @@
 //! | where the partitions of a backup end | `create::cut` |
 //! | what an incremental backup keeps | `copier` |
 //! | the requests to the cluster | `cluster` |
-//! | the folder and the bucket | `store` |
+//! | which keys a place has | `encryption` |
 #![forbid(unsafe_code)]
 
 mod clock;
@@ -20,6 +20,7 @@ mod create;
 #[cfg(test)]
 mod dice;
 mod digest;
+mod encryption;
 mod error;
 mod lease;
 mod list;
@@ -29,7 +30,6 @@ mod observer;
 mod prune;
 mod repository;
 mod restore;
-mod store;
 mod verify;
 mod workers;
 

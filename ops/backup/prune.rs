@@ -11,7 +11,11 @@ use crate::lease::{Holder, LEASES, Lease};
 use crate::manifest::{Manifest, SavedTopic};
 use crate::notes::some_of;
 use crate::repository::{CHUNKS, Repository};
-use crate::{BackupError, Parallelism, lease, workers};
+use crate::{BackupError, Parallelism, encryption, lease, workers};
+
+/// The lease is checked before each such group. If the server has no bulk deletes, its requests
+/// still begin together, and so end within one outage.
+const REMOVED_AT_ONCE: usize = 20;
 
 /// What to keep. A backup stays if either rule keeps it.
 #[derive(Debug, Clone)]
@@ -24,6 +28,8 @@ pub struct PruneRequest {
     pub keep_within: Duration,
     /// Younger files stay, also if no backup needs them.
     pub grace: Duration,
+    /// Whether the files that stay get the newest key.
+    pub reencrypt: bool,
     /// Whether to write and remove nothing.
     pub dry_run: bool,
 }
@@ -41,6 +47,8 @@ pub struct PruneReport {
     pub deleted_bytes: u64,
     /// The size of the files that no backup needs, and that a later prune deletes.
     pub deferred_bytes: u64,
+    /// The number of files that have got the newest key.
+    pub reencrypted_files: u64,
     /// The leases of running backups. While there is one, no chunk is deleted.
     pub running: Vec<String>,
     /// What the user should know about the backups that go and stay.
@@ -53,6 +61,7 @@ pub struct PruneReport {
 /// [`BackupError`]. Every backup that is still listed then has all its files.
 pub fn prune(repository: &Repository, request: &PruneRequest) -> Result<PruneReport, BackupError> {
     repository.select(None)?;
+    encryption::check(repository)?;
     if request.dry_run {
         return request.run(repository, None);
     }
@@ -78,6 +87,10 @@ impl PruneRequest {
             running: lease::running(repository, Holder::Backup, store_ms)?,
             ..PruneReport::default()
         };
+        if self.reencrypt && !report.running.is_empty() {
+            let why = "a backup is running, perhaps with an old key; try again after it";
+            return Err(BackupError::Invalid(why.to_owned()));
+        }
         let needed = self.choose(repository, &mut report)?;
         let mut unneeded = repository.files(CHUNKS)?;
         unneeded.retain(|path, _| {
@@ -107,16 +120,19 @@ impl PruneRequest {
                 .rev()
                 .try_for_each(|id| repository.remove_manifest(id))?;
             workers::run(
-                &doomed,
+                &doomed.chunks(REMOVED_AT_ONCE).collect::<Vec<_>>(),
                 Parallelism::default(),
                 || Ok(()),
-                |(), name, _| {
+                |(), names, _| {
                     if lease.has_lapsed() {
                         return Err(BackupError::LeaseLost);
                     }
-                    repository.remove(name)
+                    repository.remove_all(names)
                 },
             )?;
+        }
+        if self.reencrypt {
+            report.reencrypted_files = encryption::renew(repository, lease)?;
         }
         Ok(report)
     }

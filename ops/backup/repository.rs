@@ -6,13 +6,16 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use streambus_objects::{FileFacts, FileStore, KeyId, KeyRing};
+use tokio::runtime::{Builder, Runtime};
+
+use crate::BackupError;
 use crate::clock::id_prefix;
 use crate::digest::{random_hex, sha256};
 use crate::manifest::{Chunk, HEAD_BYTES_MAX, MANIFEST_BYTES_MAX, Manifest, Summary};
-use crate::store::{FileFacts, Store};
-use crate::{BackupError, store};
+use crate::notes::some_of;
 
-const MANIFESTS: &str = "backups";
+pub(crate) const MANIFESTS: &str = "backups";
 pub(crate) const CHUNKS: &str = "chunks";
 /// Ends the id of a backup that lacks partitions or groups.
 pub(crate) const PARTIAL: &str = "-partial";
@@ -20,7 +23,9 @@ const SUFFIX: &str = ".manifest";
 
 /// The backups in one folder, or below one prefix of a bucket.
 pub struct Repository {
-    store: Box<dyn Store>,
+    store: FileStore,
+    /// All threads of a command share it. One of those that wait drives the sockets.
+    runtime: Runtime,
     /// As the user wrote it.
     place: String,
 }
@@ -47,11 +52,27 @@ impl Repository {
     ///
     /// # Errors
     /// [`BackupError::Invalid`] or [`BackupError::NoCredentials`].
-    pub fn open(place: &str, may_ask_instance: bool) -> Result<Self, BackupError> {
+    pub fn open(
+        place: &str,
+        may_ask_instance: bool,
+        key_file: Option<&str>,
+    ) -> Result<Self, BackupError> {
+        let keys = key_file.map(KeyRing::read).transpose()?;
+        let runtime = Builder::new_current_thread().enable_all().build();
         Ok(Repository {
-            store: store::open(place, may_ask_instance)?,
+            store: FileStore::open(place, may_ask_instance, keys)?,
+            runtime: runtime.map_err(|error| BackupError::Invalid(error.to_string()))?,
             place: place.trim_end_matches('/').to_owned(),
         })
+    }
+
+    /// The key of new files.
+    pub(crate) fn key(&self) -> Option<KeyId> {
+        self.store.keys().map(KeyRing::newest)
+    }
+
+    pub(crate) fn key_of(&self, name: &str) -> Result<Option<KeyId>, BackupError> {
+        self.wait("read", name, self.store.key_of(name))
     }
 
     pub(crate) fn place(&self) -> &str {
@@ -76,6 +97,10 @@ impl Repository {
         let (mut ids, place) = (self.ids()?, &self.place);
         if ids.is_empty() {
             return Err(BackupError::NoBackups(place.clone()));
+        }
+        // Each file would look damaged.
+        if self.key().is_some() && matches!(self.key_of(&manifest_name(&ids[0])), Ok(None)) {
+            crate::encryption::check(self)?;
         }
         if let Some(id) = id {
             ids.retain(|one| one == id);
@@ -115,11 +140,11 @@ impl Repository {
     /// Finishes a backup. All its chunks must have been written.
     pub(crate) fn put_manifest(&self, manifest: &Manifest) -> Result<(), BackupError> {
         let name = manifest_name(&manifest.summary.id);
-        let written = manifest
-            .encode()
-            .map_err(io::Error::other)
-            .and_then(|bytes| self.store.put(&name, bytes));
-        written.map_err(|error| self.failed("write", &name, error))
+        let bytes = manifest.encode().map_err(io::Error::other);
+        self.put(
+            &name,
+            bytes.map_err(|error| self.failed("write", &name, error))?,
+        )
     }
 
     pub(crate) fn inventory(&self) -> Result<Inventory, BackupError> {
@@ -127,21 +152,27 @@ impl Repository {
     }
 
     pub(crate) fn files(&self, folder: &str) -> Result<BTreeMap<String, FileFacts>, BackupError> {
-        self.store
-            .list(folder)
-            .map_err(|error| self.failed("list", folder, error))
+        let (mut files, mut next) = (BTreeMap::new(), None);
+        loop {
+            let page = self.wait("list", folder, self.store.list(folder, next))?;
+            files.extend(page.files);
+            if page.next.is_none() {
+                return Ok(files);
+            }
+            next = page.next;
+        }
     }
 
     pub(crate) fn put(&self, name: &str, bytes: Vec<u8>) -> Result<(), BackupError> {
-        self.store
-            .put(name, bytes)
-            .map_err(|error| self.failed("write", name, error))
+        self.wait("write", name, self.store.put(name, bytes))
     }
 
     pub(crate) fn remove(&self, name: &str) -> Result<(), BackupError> {
-        self.store
-            .remove(name)
-            .map_err(|error| self.failed("delete", name, error))
+        self.remove_all(&[name.to_owned()])
+    }
+
+    pub(crate) fn remove_all(&self, names: &[String]) -> Result<(), BackupError> {
+        self.wait("delete", &some_of(names), self.store.remove(names.to_vec()))
     }
 
     pub(crate) fn remove_manifest(&self, id: &str) -> Result<(), BackupError> {
@@ -158,10 +189,7 @@ impl Repository {
     pub(crate) fn chunk(&self, chunk: &Chunk) -> Result<Vec<u8>, BackupError> {
         let name = chunk_name(&chunk.sha256);
         // One more byte, to notice a file that has grown.
-        let bytes = self
-            .store
-            .get(&name, chunk.bytes + 1)
-            .map_err(|error| self.failed("read", &name, error))?;
+        let bytes = self.wait("read", &name, self.store.get(&name, 0..chunk.bytes + 1))?;
         if sha256(&bytes) != chunk.sha256 {
             return Err(self.damaged(&name, "it is damaged: its checksum is wrong".to_owned()));
         }
@@ -179,11 +207,19 @@ impl Repository {
         bytes_max: u64,
         decode: fn(&[u8]) -> Result<T, String>,
     ) -> Result<T, BackupError> {
-        let bytes = self
-            .store
-            .get(name, bytes_max)
-            .map_err(|error| self.failed("read", name, error))?;
+        let bytes = self.wait("read", name, self.store.get(name, 0..bytes_max))?;
         decode(&bytes).map_err(|reason| self.damaged(name, reason))
+    }
+
+    fn wait<T>(
+        &self,
+        verb: &'static str,
+        name: &str,
+        call: impl Future<Output = io::Result<T>>,
+    ) -> Result<T, BackupError> {
+        self.runtime
+            .block_on(call)
+            .map_err(|error| self.failed(verb, name, error))
     }
 
     fn failed(&self, verb: &'static str, name: &str, cause: io::Error) -> BackupError {

@@ -55,7 +55,7 @@ type Findings = BTreeMap<String, Option<String>>;
 /// Verifies backups one by one as the iterator advances, the oldest first. It needs no cluster.
 ///
 /// # Errors
-/// If there is no such backup. Damage is no error.
+/// If there is no such backup, the store fails, or a key is wrong. Damage is no error.
 pub fn verify(
     repository: &Repository,
     request: &VerifyRequest,
@@ -64,6 +64,7 @@ pub fn verify(
     let (ids, mut findings) = (repository.select(request.id.as_deref())?, Findings::new());
     Ok(ids.into_iter().map(move |id| {
         let (damage, summary) = match repository.manifest(&id) {
+            Err(error) if error.is_no_damage() => return Err(error),
             Err(error) => (vec![Damage::Manifest(error)], None),
             Ok(manifest) => (
                 request.damage(repository, &manifest, &mut findings, observer)?,
@@ -100,7 +101,10 @@ impl VerifyRequest {
             self.parallel,
             || Ok(()),
             |(), chunk, _| {
-                let read = repository.chunk(chunk).map_err(|error| error.to_string());
+                let read = match repository.chunk(chunk) {
+                    Err(error) if error.is_no_damage() => return Err(error),
+                    read => read.map_err(|error| error.to_string()),
+                };
                 advance(chunk.bytes);
                 Ok((
                     chunk.sha256.clone(),

@@ -3,6 +3,7 @@
 mod changes;
 mod cuts;
 mod damage;
+mod encryption;
 mod origins;
 mod prune;
 mod wholeness;

@@ -28,7 +28,10 @@ pub(super) fn summaries(
         ids,
         Parallelism::default(),
         || Ok(()),
-        |(), id, _| Ok(repository.summary(id).map(|one| (id.clone(), one))),
+        |(), id, _| match repository.summary(id) {
+            Err(error) if error.is_outage() => Err(error),
+            read => Ok(read.map(|one| (id.clone(), one))),
+        },
     )?;
     Ok(read.into_iter().flatten().collect())
 }

@@ -67,9 +67,21 @@ impl Connector for ProfileConnector<'_> {
 }
 
 /// Opens what `--to` or `--from` names.
-fn open(place: &str, may_ask_instance: bool) -> Result<Repository, CliError> {
+fn open(
+    place: &str,
+    may_ask_instance: bool,
+    key_file: Option<&str>,
+) -> Result<Repository, CliError> {
     let place = expand_home(place).map_err(CliError::refused)?;
-    Ok(Repository::open(&place, may_ask_instance)?)
+    let key_file = key_file
+        .map(expand_home)
+        .transpose()
+        .map_err(CliError::refused)?;
+    Ok(Repository::open(
+        &place,
+        may_ask_instance,
+        key_file.as_deref(),
+    )?)
 }
 
 /// Reads `--parallel`.

@@ -43,6 +43,9 @@ pub(super) struct CreateBackup {
     /// for S3 without keys, ask the metadata service of this instance or container
     #[argh(switch)]
     instance_credentials: bool,
+    /// a file with the keys of encrypted backups, one a line; the first encrypts
+    #[argh(option)]
+    key_file: Option<String>,
     /// text or json
     #[argh(option, default = "Format::Text")]
     format: Format,
@@ -59,7 +62,11 @@ fn pattern(text: &str) -> Result<TopicPattern, String> {
 impl CreateBackup {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let (repository, printer) = (
-            open(&self.to, self.instance_credentials)?,
+            open(
+                &self.to,
+                self.instance_credentials,
+                self.key_file.as_deref(),
+            )?,
             NotePrinter::default(),
         );
         let request = CreateRequest {

@@ -24,6 +24,9 @@ pub(super) struct ListBackups {
     /// for S3 without keys, ask the metadata service of this instance or container
     #[argh(switch)]
     instance_credentials: bool,
+    /// a file with the keys of encrypted backups, one a line; the first encrypts
+    #[argh(option)]
+    key_file: Option<String>,
     /// text or json
     #[argh(option, default = "Format::Text")]
     format: Format,
@@ -31,7 +34,11 @@ pub(super) struct ListBackups {
 
 impl ListBackups {
     pub(super) fn run(&self) -> Result<(), CliError> {
-        let repository = open(&self.from, self.instance_credentials)?;
+        let repository = open(
+            &self.from,
+            self.instance_credentials,
+            self.key_file.as_deref(),
+        )?;
         match &self.id {
             None => self.list_backups(&repository),
             Some(id) => self.list_topics(&list_topics(&repository, id)?),

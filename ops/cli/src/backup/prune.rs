@@ -31,12 +31,18 @@ pub(super) struct PruneBackups {
     /// keep the files that are younger than this, even if no backup needs them (default: 24h)
     #[argh(option, from_str_fn(age), default = "Duration::from_hours(24)")]
     grace: Duration,
+    /// give all files the first key of --key-file, so that the others can go
+    #[argh(switch)]
+    reencrypt: bool,
     /// only show what would be removed
     #[argh(switch)]
     dry_run: bool,
     /// for S3 without keys, ask the metadata service of this instance or container
     #[argh(switch)]
     instance_credentials: bool,
+    /// a file with the keys of encrypted backups, one a line; the first encrypts
+    #[argh(option)]
+    key_file: Option<String>,
     /// text or json
     #[argh(option, default = "Format::Text")]
     format: Format,
@@ -56,14 +62,25 @@ impl PruneBackups {
                 "say what stays, for instance --keep-last 7 or --keep-within 30d".to_owned(),
             ));
         }
+        if self.reencrypt && self.key_file.is_none() {
+            return Err(CliError::Refused("--reencrypt needs --key-file".to_owned()));
+        }
         let request = PruneRequest {
             cluster: self.cluster.clone(),
             keep_last: self.keep_last.unwrap_or(1),
             keep_within: self.keep_within.unwrap_or_default(),
             grace: self.grace,
+            reencrypt: self.reencrypt,
             dry_run: self.dry_run,
         };
-        let report = prune(&open(&self.from, self.instance_credentials)?, &request)?;
+        let report = prune(
+            &open(
+                &self.from,
+                self.instance_credentials,
+                self.key_file.as_deref(),
+            )?,
+            &request,
+        )?;
         for note in &report.notes {
             eprintln!("note: {}", plain(note));
         }
@@ -82,6 +99,11 @@ impl PruneBackups {
             let mut object = serde_json::json!(report);
             object["dry_run"] = self.dry_run.into();
             return print(&format!("{object}\n"));
+        }
+        if self.reencrypt {
+            let verb = if self.dry_run { "would give" } else { "gave" };
+            let files = count(report.reencrypted_files, "file");
+            print(&format!("{verb} the first key to {files}\n"))?;
         }
         let verb = if self.dry_run {
             "would remove"

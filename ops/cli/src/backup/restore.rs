@@ -63,6 +63,9 @@ pub(super) struct RestoreBackup {
     /// for S3 without keys, ask the metadata service of this instance or container
     #[argh(switch)]
     instance_credentials: bool,
+    /// a file with the keys of encrypted backups, one a line; the first encrypts
+    #[argh(option)]
+    key_file: Option<String>,
     /// text or json
     #[argh(option, default = "Format::Text")]
     format: Format,
@@ -101,7 +104,11 @@ impl RestoreBackup {
             ));
         }
         let (repository, printer) = (
-            open(&self.from, self.instance_credentials)?,
+            open(
+                &self.from,
+                self.instance_credentials,
+                self.key_file.as_deref(),
+            )?,
             NotePrinter::default(),
         );
         let request = RestoreRequest {

@@ -34,6 +34,9 @@ pub(super) struct VerifyBackups {
     /// for S3 without keys, ask the metadata service of this instance or container
     #[argh(switch)]
     instance_credentials: bool,
+    /// a file with the keys of encrypted backups, one a line; the first encrypts
+    #[argh(option)]
+    key_file: Option<String>,
     /// text or json
     #[argh(option, default = "Format::Text")]
     format: Format,
@@ -41,7 +44,11 @@ pub(super) struct VerifyBackups {
 
 impl VerifyBackups {
     pub(super) fn run(&self) -> Result<(), CliError> {
-        let repository = open(&self.from, self.instance_credentials)?;
+        let repository = open(
+            &self.from,
+            self.instance_credentials,
+            self.key_file.as_deref(),
+        )?;
         let request = VerifyRequest {
             id: self.id.clone(),
             parallel: self.parallel,

@@ -2,15 +2,16 @@
 //!
 //! The library's own policy counts attempts, and gives each the same time whatever its size.
 
+use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
-use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
     ReqwestConnector,
 };
+use object_store::{Certificate, ClientOptions};
 
 /// How long a server may refuse or be away.
 pub(super) const OUTAGE_MAX: Duration = Duration::from_mins(5);
@@ -19,19 +20,22 @@ const SILENCE_MAX: Duration = Duration::from_mins(1);
 /// The kernel ends an upload that does not advance. This rate only bounds the wait for a server
 /// that takes all bytes and never answers.
 const UPLOAD_BYTES_PER_SECOND_MIN: u64 = 16 << 10;
-/// The pause between attempts doubles from the first to the second.
+/// The pause between attempts doubles from the first to the second. A random part of it keeps
+/// requests that have failed together apart.
 const PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(10)];
 
-/// Gives the library a [`RetryingService`].
+/// Gives the library a [`RetryingService`] that also trusts these authorities.
 #[derive(Debug)]
-pub(super) struct RetryingConnector;
+pub(super) struct RetryingConnector(pub(super) Vec<Certificate>);
 
 impl HttpConnector for RetryingConnector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        let (options, plain) = (
-            options.clone().with_timeout_disabled(),
-            ReqwestConnector::default(),
-        );
+        let options = self
+            .0
+            .iter()
+            .cloned()
+            .fold(options.clone(), ClientOptions::with_root_certificate);
+        let (options, plain) = (options.with_timeout_disabled(), ReqwestConnector::default());
         Ok(HttpClient::new(RetryingService {
             uploads: plain.connect(&options)?,
             downloads: plain.connect(&options.with_read_timeout(SILENCE_MAX))?,
@@ -58,11 +62,44 @@ impl RetryingService {
             &self.uploads
         };
         let limit = SILENCE_MAX + Duration::from_secs(bytes / UPLOAD_BYTES_PER_SECOND_MIN);
-        let answer = tokio::time::timeout(limit, client.execute(request)).await;
-        let answer = answer.map_err(|late| HttpError::new(HttpErrorKind::Timeout, late))??;
-        self.has_answered.store(true, Ordering::Relaxed);
-        Ok(answer)
+        let is_download = request.headers().contains_key("range");
+        let exchange = async {
+            let answer = client.execute(request).await?;
+            self.has_answered.store(true, Ordering::Relaxed);
+            // The library continues a broken download, but no other answer.
+            if is_download && answer.status().is_success() {
+                return Ok(answer);
+            }
+            let (mut head, body) = answer.into_parts();
+            // The library has no error for a range behind the end. We send no other precondition.
+            if head.status == 416 {
+                head.status = 412_u16.try_into().expect("a status has three digits");
+            }
+            let body = body.bytes().await?;
+            if let Some(why) = interruption(&String::from_utf8_lossy(&body)) {
+                return Err(HttpError::new(
+                    HttpErrorKind::Interrupted,
+                    io::Error::other(why),
+                ));
+            }
+            Ok(HttpResponse::from_parts(head, body.into()))
+        };
+        let answer = tokio::time::timeout(limit, exchange).await;
+        answer.map_err(|late| HttpError::new(HttpErrorKind::Timeout, late))?
     }
+}
+
+/// A failure that only the text of an answer shows.
+fn interruption(text: &str) -> Option<&'static str> {
+    let has_code = |code| text.contains(&format!("<Code>{code}</Code>"));
+    if ["RequestTimeout", "IncompleteBody"]
+        .into_iter()
+        .any(has_code)
+    {
+        return Some("the server has not received the whole request");
+    }
+    let is_cut = text.contains("<ListBucketResult") && !text.contains("</ListBucketResult>");
+    is_cut.then_some("the listing ends too early")
 }
 
 impl HttpService for RetryingService {
@@ -79,7 +116,9 @@ impl HttpService for RetryingService {
             loop {
                 let answer = self.attempt(request.clone()).await;
                 let may_pass = match &answer {
-                    Ok(answer) => matches!(answer.status().as_u16(), 408 | 429 | 500 | 502..=504),
+                    Ok(answer) => {
+                        matches!(answer.status().as_u16(), 408 | 409 | 429 | 500 | 502..=504)
+                    }
                     Err(_) => self.has_answered.load(Ordering::Relaxed),
                 };
                 if !may_pass
@@ -87,7 +126,8 @@ impl HttpService for RetryingService {
                 {
                     return answer;
                 }
-                tokio::time::sleep(pause).await;
+                let [chance] = crate::random().unwrap_or_default();
+                tokio::time::sleep(pause * (256 + u32::from(chance)) / 512).await;
                 pause = PAUSES[1].min(pause * 2);
             }
         })
