@@ -76,7 +76,6 @@ async fn poll_all(sessions: &mut Vec<Worker>, each: Duration) -> Vec<i32> {
                 "a lock has ended"
             );
             one.member.heartbeat(0).await.unwrap();
-            one.member.client.refresh(&[TOPIC]).await.unwrap();
             served.push(one.partition);
         }
         sessions.push(one);
