@@ -45,7 +45,8 @@ def check(backend: Any, *_: object) -> list[str]:
         user.run("topic", "create", topic, "--partitions=3")
     for partition in range(3):
         topics.write(trades(partition, range(12)))
-    readers = {"of_clean": "clean, ts", "of_minutes": "minutes, ts", "of_renamed": "renamed, seen", "of_once": "once, ts"}
+    readers = {"of_clean": "clean, ts", "of_minutes": "minutes, ts", "of_renamed": "renamed, seen"}
+    readers["of_once"] = "once, ts"
     # The first reader runs before its writer exists.
     store(user, "of_clean", bars("clean, ts"))
     wait_until("it runs", lambda: user.call("GET /queries/of_clean")["state"] == "running", PATIENCE_SECONDS)
