@@ -221,11 +221,19 @@ impl AsyncClient {
             Err(error) if error.code() == Some(ErrorCode::PolicyViolation) => error,
             deleted => return deleted.map(drop),
         };
-        let position = patiently!(self, |client| client
-            .append_once(partition, None, Some(before), &[])
-            .await)?;
-        // A node of release 0.3 only tells its position.
-        (position.log_start >= before).then_some(()).ok_or(refused)
+        let one = MirrorAppendPartition {
+            trim_before: before.0,
+            ..MirrorAppendPartition::default()
+        };
+        match patiently!(self, |client| client
+            .send_append(partition, one.clone())
+            .await)
+        {
+            Ok(position) if position.log_start >= before => Ok(()),
+            // A node of release 0.3 lacks the field.
+            Ok(_) | Err(ClientError::Encode(_)) => Err(refused),
+            Err(error) => Err(error),
+        }
     }
 
     /// The most bytes of batches that fit one request. A broker closes the connection of a larger
@@ -236,7 +244,7 @@ impl AsyncClient {
     pub async fn mirror_bytes_max(&mut self) -> Result<usize, ClientError> {
         const DEFAULT_BYTES: usize = 100 << 20;
         // The header and the fields of one partition.
-        const FRAMING_BYTES: usize = 96;
+        const FRAMING_BYTES: usize = 104;
         let settings = patiently!(self, |client| {
             let brokers = client.brokers_in_service().await?;
             let resource = brokers
@@ -264,15 +272,23 @@ impl AsyncClient {
         log_start: Option<Offset>,
         batches: &[u8],
     ) -> Result<MirrorPosition, ClientError> {
-        self.find_leaders(std::slice::from_ref(partition)).await?;
-        let leader = self.leader_of(partition)?;
         let one = MirrorAppendPartition {
-            topic_id: self.topic_id(partition),
-            partition: partition.index,
             expected_end: expected_end.map_or(-1, |offset| offset.0),
             log_start: log_start.map_or(-1, |offset| offset.0),
             records: Records::Bytes(batches),
+            ..MirrorAppendPartition::default()
         };
+        self.send_append(partition, one).await
+    }
+
+    async fn send_append(
+        &mut self,
+        partition: &TopicPartition,
+        mut one: MirrorAppendPartition<'_>,
+    ) -> Result<MirrorPosition, ClientError> {
+        self.find_leaders(std::slice::from_ref(partition)).await?;
+        let leader = self.leader_of(partition)?;
+        (one.topic_id, one.partition) = (self.topic_id(partition), partition.index);
         let request = MirrorAppendRequest {
             timeout_ms: REPLICAS_TIMEOUT_MS,
             partitions: vec![one].into(),

@@ -336,6 +336,7 @@ fn item(
         key: topics::partition(topic, one.partition)?,
         expected_end: offset(one.expected_end),
         log_start: offset(one.log_start),
+        trim_before: offset(one.trim_before),
         records: records.to_vec().into(),
         deadline,
     })

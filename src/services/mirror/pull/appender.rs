@@ -154,6 +154,7 @@ fn append(
         partition: piece.slot.partition.index,
         expected_end: piece.expected_end.0,
         log_start: piece.log_start.map_or(-1, |offset| offset.0),
+        trim_before: -1,
         records: Records::Bytes(&piece.fetched.as_bytes()[piece.bytes.clone()]),
     });
     // A leader that dies with uncommitted batches loses nothing: the next one fetches them again.
