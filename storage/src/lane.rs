@@ -508,7 +508,8 @@ fn apply(
     if kind == RecordKind::LogStart && is_being_cut {
         return Err(AppendError::BeingCut);
     }
-    let sequence = state.append_control(kind, key, offset)?;
+    let field = offset.map(|offset| offset.0.to_le_bytes());
+    let sequence = state.append_control(kind, key, field.as_ref().map_or(&[], |bytes| bytes))?;
     match (kind, offset) {
         (RecordKind::LogStart, Some(offset)) => state.apply_log_start(key, offset, sequence),
         (RecordKind::DropPartition, None) => {

@@ -151,6 +151,12 @@ pub(crate) struct FrozenNotes {
     pub(crate) aborted: Vec<AbortedTransaction>,
 }
 
+impl FrozenNotes {
+    fn replace(&self, inherited: &Annotation) -> bool {
+        self.producers.is_some() && self.end >= inherited.offset
+    }
+}
+
 /// The state of a partition.
 ///
 /// Invariants: `log_start ≤ log_end`; `durable_end ≤ log_end`; `ranges` are in ascending order and
@@ -172,7 +178,7 @@ pub(crate) struct Partition {
     pub(crate) frozen: VecDeque<FrozenNotes>,
     /// The log end when the last flushed memtable was frozen.
     pub(crate) flushed_end: Offset,
-    /// The state of producers from a manifest of version 3, until a table has a newer one.
+    /// The state of producers from a cut or a manifest of version 3, until a table has a newer one.
     pub(crate) inherited: Option<Annotation>,
     /// Truncations whose records may be in the WAL after the floor, by sequence number. A later one
     /// always has a higher offset. Otherwise it replaces the earlier one.
@@ -285,7 +291,7 @@ impl Partition {
             .frozen
             .iter()
             .take_while(|notes| notes.memtable <= flushed);
-        let newest = in_tables.last();
+        let newest = in_tables.clone().last();
         let log_end = newest.map_or(self.flushed_end, |notes| notes.end);
         let unrecorded_end = if self.ranges.is_empty() {
             log_end
@@ -302,7 +308,10 @@ impl Partition {
             created_sequence: self.created_sequence,
             cleaned_end: self.cleaned_end,
             epochs: self.epochs.iter().take(unrecorded).copied().collect(),
-            inherited: self.inherited.clone().filter(|_| newest.is_none()),
+            inherited: self
+                .inherited
+                .clone()
+                .filter(|state| !in_tables.clone().any(|notes| notes.replace(state))),
             cuts: self.cuts_since(floor_sequence).copied().collect(),
         }
     }
@@ -503,7 +512,7 @@ impl Partition {
             .filter(|notes| notes.memtable <= memtable)
         {
             self.flushed_end = notes.end;
-            self.inherited = None;
+            self.inherited.take_if(|state| notes.replace(state));
             self.frozen.pop_front();
         }
     }
@@ -601,18 +610,52 @@ impl Partition {
     /// The parts of the log for retention, oldest first. As in Kafka, batches without a timestamp
     /// have the age of their file: that of the last batch in the memtable that was flushed to it.
     /// In memory they have the age of the partition's last batch.
-    pub(crate) fn held(&self) -> impl Iterator<Item = RetentionUnit> + Clone {
-        let tables = self.ranges.iter().map(|range| RetentionUnit {
-            end: range.end,
-            bytes: range.batch_bytes(),
-            max_timestamp: or_else(range.part().max_timestamp, range.table.written_ms()),
+    pub(crate) fn held(&self, from: Offset) -> impl Iterator<Item = RetentionUnit> + Clone {
+        self.written(from).map(|(unit, _)| unit)
+    }
+
+    /// The same, each with the time when it was written. Bytes before `from` never count.
+    pub(crate) fn written(
+        &self,
+        from: Offset,
+    ) -> impl Iterator<Item = (RetentionUnit, i64)> + Clone {
+        let unit = |end, bytes, timestamp, written_ms| {
+            let max_timestamp = or_else(timestamp, written_ms);
+            (
+                RetentionUnit {
+                    end,
+                    bytes,
+                    max_timestamp,
+                },
+                written_ms,
+            )
+        };
+        let passed = self.ranges.partition_point(|range| range.end <= from);
+        let tables = self.ranges.iter().skip(passed).map(move |range| {
+            let before = if range.start < from {
+                range.part().bytes_before(from)
+            } else {
+                0
+            };
+            unit(
+                range.end,
+                range.batch_bytes() - before,
+                range.part().max_timestamp,
+                range.table.written_ms(),
+            )
         });
-        let memory = self.mem.iter().map(|batch| RetentionUnit {
-            end: Offset(batch.last_offset.0 + 1),
-            bytes: batch.bytes.len() as u64,
-            max_timestamp: or_else(batch.max_timestamp, self.appended_ms),
-        });
-        tables.chain(memory)
+        let memory = self
+            .mem
+            .iter()
+            .skip_while(move |batch| batch.last_offset < from);
+        tables.chain(memory.map(move |batch| {
+            unit(
+                batch.last_offset.next(),
+                batch.bytes.len() as u64,
+                batch.max_timestamp,
+                self.appended_ms,
+            )
+        }))
     }
 }
 

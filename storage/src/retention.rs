@@ -2,15 +2,17 @@
 
 use streambus_proto::ids::Offset;
 
-/// A part of a log that retention deletes as a whole: the partition's range in a table, or a batch
-/// in memory.
+/// A part of a log that retention deletes as a whole: the partition's range in a table, a batch in
+/// memory, or an uploaded object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct RetentionUnit {
-    pub(crate) end: Offset,
-    pub(crate) bytes: u64,
+pub struct RetentionUnit {
+    /// The offset after it.
+    pub end: Offset,
+    /// The bytes of its batches.
+    pub bytes: u64,
     /// Its largest timestamp in ms. If it has none, the time when it was written. Negative if both
     /// are unknown.
-    pub(crate) max_timestamp: i64,
+    pub max_timestamp: i64,
 }
 
 /// The settings `retention.ms` and `retention.bytes`. `None` for no limit.

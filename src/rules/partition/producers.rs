@@ -401,6 +401,11 @@ impl Producers {
             .is_some_and(|producer| producer.transaction_start.is_some())
     }
 
+    /// Whether the producer is known by any batch or marker.
+    pub fn has_written(&self, id: ProducerId) -> bool {
+        self.get(id).is_some_and(Producer::has_written)
+    }
+
     /// Whether the producer is known.
     pub fn knows(&self, id: ProducerId) -> bool {
         self.get(id)

@@ -13,16 +13,17 @@ use super::Lane;
 use super::drops::DropWatch;
 use super::state::State;
 use crate::error::{AppendError, StorageError};
-use crate::manifest::Cut;
+use crate::manifest::{Annotation, Cut};
 use crate::partition::Partition;
 use crate::wal::record::RecordKind;
 
 /// A truncation whose record is not durable yet.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 pub(super) struct CutUnderWay {
     key: PartitionKey,
     kind: RecordKind,
     cut: Cut,
+    payload: Vec<u8>,
 }
 
 impl CutUnderWay {
@@ -47,17 +48,32 @@ impl Lane {
         key: PartitionKey,
         offset: Offset,
     ) -> Result<LogEnds, StorageError> {
+        self.truncate_with(key, offset, &[]).await
+    }
+
+    /// As [`Lane::truncate_to`], for a log whose earlier batches are uploaded. `producers` is the
+    /// state at its start. The lane keeps that if it fits a commit. It needs cluster version 4.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn truncate_with(
+        &self,
+        key: PartitionKey,
+        offset: Offset,
+        producers: &[u8],
+    ) -> Result<LogEnds, StorageError> {
         let ends = self.ends(key).ok_or(StorageError::UnknownPartition(key))?;
         if offset >= ends.end {
             return Ok(ends);
         }
         if offset < ends.start {
-            return self.reset_to(key, offset).await;
+            return self.reset_with(key, offset, producers).await;
         }
         let watch = self.drop_watches.watch(key);
         let found = self.batch_start(key, offset).await;
         let start = found.inspect_err(|error| self.note_error(error))?;
-        self.cut(RecordKind::Truncate, key, start, &watch).await
+        self.cut(RecordKind::Truncate, key, (start, producers), &watch)
+            .await
     }
 
     /// Removes all records and producers of the partition, durably. Its log is then empty and
@@ -72,20 +88,37 @@ impl Lane {
         key: PartitionKey,
         offset: Offset,
     ) -> Result<LogEnds, StorageError> {
+        self.reset_with(key, offset, &[]).await
+    }
+
+    /// As [`Lane::reset_to`], with the `producers` of [`Lane::truncate_with`].
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn reset_with(
+        &self,
+        key: PartitionKey,
+        offset: Offset,
+        producers: &[u8],
+    ) -> Result<LogEnds, StorageError> {
         let watch = self.drop_watches.watch(key);
-        self.cut(RecordKind::Reset, key, offset, &watch).await
+        self.cut(RecordKind::Reset, key, (offset, producers), &watch)
+            .await
     }
 
     async fn cut(
         &self,
         kind: RecordKind,
         key: PartitionKey,
-        offset: Offset,
+        (offset, producers): (Offset, &[u8]),
         watch: &DropWatch<'_>,
     ) -> Result<LogEnds, StorageError> {
         let sequence = loop {
             watch.check()?;
-            let begun = self.state.borrow_mut().begin_cut(kind, key, offset);
+            let begun = self
+                .state
+                .borrow_mut()
+                .begin_cut(kind, key, offset, producers);
             self.wal_wake.notify_one();
             match begun {
                 Ok(sequence) => break sequence,
@@ -138,23 +171,34 @@ impl State {
         kind: RecordKind,
         key: PartitionKey,
         offset: Offset,
+        producers: &[u8],
     ) -> Result<u64, AppendError> {
         let known = self.partition(key);
         if known.is_some_and(|known| known.is_being_cut) {
             return Err(AppendError::BeingCut);
         }
         // The log may have changed during the search for the batch.
-        let offset = match known {
-            Some(known) if kind == RecordKind::Truncate => {
-                offset.clamp(known.log_start, known.log_end)
-            }
-            _ => offset,
+        let (start, offset) = match known {
+            Some(known) if kind == RecordKind::Truncate => (
+                known.log_start,
+                offset.clamp(known.log_start, known.log_end),
+            ),
+            _ => (offset, offset),
         };
-        let sequence = self.append_control(kind, key, Some(offset))?;
+        let mut payload = [&offset.0.to_le_bytes(), &start.0.to_le_bytes(), producers].concat();
+        if producers.is_empty() || payload.len() > self.config.batch_bytes_max() {
+            payload.truncate(size_of::<i64>());
+        }
+        let sequence = self.append_control(kind, key, &payload)?;
         let (_, partition) = self.partitions.get_or_create(key, sequence);
         partition.is_being_cut = true;
         let cut = Cut { sequence, offset };
-        self.wal.begin_cut(CutUnderWay { key, kind, cut });
+        self.wal.begin_cut(CutUnderWay {
+            key,
+            kind,
+            cut,
+            payload,
+        });
         Ok(sequence)
     }
 
@@ -162,18 +206,25 @@ impl State {
     /// durable.
     pub(super) fn apply_cuts(&mut self, durable: u64) {
         while let Some(begun) = self.wal.take_cut(durable) {
-            self.apply_cut(begun.kind, begun.key, begun.cut);
+            self.apply_cut(begun.kind, begun.key, begun.cut, &begun.payload);
         }
     }
 
     /// Applies a truncation, unless the partition was dropped or created again.
-    pub(super) fn apply_cut(&mut self, kind: RecordKind, key: PartitionKey, cut: Cut) {
+    pub(super) fn apply_cut(
+        &mut self,
+        kind: RecordKind,
+        key: PartitionKey,
+        cut: Cut,
+        payload: &[u8],
+    ) {
         let known = self.partition_mut(key);
         let Some(partition) = known.filter(|known| known.created_sequence <= cut.sequence) else {
             return;
         };
         if kind == RecordKind::Truncate {
             let released = partition.truncate(cut);
+            partition.inherited = inherited(payload).or(partition.inherited.take());
             self.release(released);
             return;
         }
@@ -181,7 +232,16 @@ impl State {
         let mut anew = Partition::new(key, cut.sequence);
         (anew.log_start, anew.log_end) = (cut.offset, cut.offset);
         (anew.durable_end, anew.flushed_end) = (cut.offset, cut.offset);
-        anew.producers_unseen = true;
+        (anew.producers_unseen, anew.inherited) = (true, inherited(payload));
         self.partitions.insert(anew);
     }
+}
+
+/// The state of the producers in the record of a cut, if it has one.
+fn inherited(payload: &[u8]) -> Option<Annotation> {
+    let (start, bytes) = payload.get(size_of::<i64>()..)?.split_first_chunk()?;
+    Some(Annotation {
+        offset: Offset(i64::from_le_bytes(*start)),
+        bytes: bytes.to_vec(),
+    })
 }

@@ -3,6 +3,7 @@
 //! Whole ranges go without a read. But a merge, or the refill of a replica, joins old records with
 //! new ones. So the first range is searched for expired batches once they are overdue.
 
+use streambus_planted as planted;
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
 use streambus_proto::records::{BATCH_BYTES_MIN, BatchHeader};
@@ -10,7 +11,7 @@ use streambus_proto::records::{BATCH_BYTES_MIN, BatchHeader};
 use super::{Lane, apply};
 use crate::error::StorageError;
 use crate::partition::TableRange;
-use crate::retention::{Expiry, Limits, log_start_after};
+use crate::retention::{Expiry, Limits, RetentionUnit, log_start_after};
 use crate::wal::record::RecordKind;
 
 impl Lane {
@@ -29,6 +30,20 @@ impl Lane {
         upto: Offset,
         now_ms: i64,
     ) -> Option<Offset> {
+        let start = self.expired_end(key, &[], (retention_ms, retention_bytes), upto, now_ms)?;
+        self.retain_from(key, start)
+    }
+
+    /// Where [`Lane::enforce_retention`] would let a log start that begins with the `uploaded`
+    /// parts. Records that the lane has too count once. 0 if nothing has expired.
+    pub fn expired_end(
+        &self,
+        key: PartitionKey,
+        uploaded: &[RetentionUnit],
+        (retention_ms, retention_bytes): (Option<u64>, Option<u64>),
+        upto: Offset,
+        now_ms: i64,
+    ) -> Option<Offset> {
         let state = self.state.borrow();
         let partition = state.partition(key)?;
         let limits = Limits {
@@ -36,11 +51,50 @@ impl Lane {
             retention_bytes,
         };
         // Records that are not durable are new, whatever their timestamps are.
-        let upto = upto.min(partition.durable_end);
-        let held = partition.held().take_while(|part| part.end <= upto);
-        let start = log_start_after(partition.log_start, held, limits, now_ms);
-        drop(state);
-        self.retain_from(key, start)
+        let upto = upto.min(partition.ends().durable_end);
+        let mut from = uploaded.last().map_or(Offset(0), |last| last.end);
+        if planted::on("tier-counts-both-copies") {
+            from = Offset(0);
+        }
+        let held = uploaded.iter().copied().chain(partition.held(from));
+        Some(log_start_after(
+            Offset(0),
+            held.take_while(|part| part.end <= upto),
+            limits,
+            now_ms,
+        ))
+    }
+
+    /// The end of the records before `upto` that exceed a local retention. Only whole ranges go,
+    /// so no table is rewritten for it. A timestamp in the future does not keep a record.
+    pub fn surplus_end(
+        &self,
+        key: PartitionKey,
+        (local_ms, local_bytes): (Option<u64>, Option<u64>),
+        upto: Offset,
+        now_ms: i64,
+    ) -> Option<Offset> {
+        let state = self.state.borrow();
+        let partition = state.partition(key)?;
+        let expiry = local_ms.map(|limit| Expiry::new(limit, now_ms));
+        let mut spare = local_bytes.and_then(|limit| partition.bytes().checked_sub(limit));
+        let surplus = partition
+            .written(Offset(0))
+            .take_while(|(part, written_ms)| {
+                spare = spare.and_then(|spare| spare.checked_sub(part.bytes));
+                let is_old =
+                    expiry.is_some_and(|it| it.has_expired(part.max_timestamp.min(*written_ms)));
+                part.end <= upto && (is_old || spare.is_some())
+            });
+        Some(surplus.last()?.0.end)
+    }
+
+    /// The bytes of the batches from `from` on. It may lack one stride of a table.
+    pub fn bytes_from(&self, key: PartitionKey, from: Offset) -> u64 {
+        let state = self.state.borrow();
+        state
+            .partition(key)
+            .map_or(0, |known| known.held(from).map(|part| part.bytes).sum())
     }
 
     /// Moves the log start as [`Lane::enforce_retention`] does. Returns it if it moved.

@@ -197,10 +197,10 @@ impl State {
         &mut self,
         kind: RecordKind,
         key: PartitionKey,
-        offset: Option<Offset>,
+        payload: &[u8],
     ) -> Result<u64, AppendError> {
-        self.admit(size_of::<i64>(), Purpose::Control)?;
-        Ok(self.wal.append_control(kind, key, offset))
+        self.admit(payload.len().max(size_of::<i64>()), Purpose::Control)?;
+        Ok(self.wal.append_control(kind, key, payload))
     }
 
     /// Makes room for a record of `payload_bytes`, or returns why there is none.

@@ -33,6 +33,39 @@ pub struct TimestampHit {
     pub leader_epoch: LeaderEpoch,
 }
 
+impl TimestampHit {
+    /// The first record with the largest timestamp, which is at most `bound`. `search` returns the
+    /// first record with a timestamp or a later one.
+    ///
+    /// # Errors
+    /// Those of `search`.
+    pub async fn latest<E>(
+        bound: i64,
+        search: impl AsyncFn(i64) -> Result<Option<TimestampHit>, E>,
+    ) -> Result<Option<TimestampHit>, E> {
+        // This is a binary search for the largest timestamp for which a record exists. It begins
+        // with the upper bound, which is nearly always the result.
+        let (mut low, mut high) = (0, bound);
+        let mut sought = high;
+        let mut latest = None;
+        while low <= high {
+            match search(sought).await? {
+                Some(hit) => {
+                    latest = Some(hit);
+                    // No record is later. End here, because `high + 1` could overflow.
+                    if hit.timestamp >= high {
+                        break;
+                    }
+                    low = hit.timestamp + 1;
+                }
+                None => high = sought - 1,
+            }
+            sought = low.midpoint(high);
+        }
+        Ok(latest)
+    }
+}
+
 /// A batch that may contain the record, according to its header.
 #[derive(Debug, Clone)]
 pub(super) struct BatchHit {
@@ -65,7 +98,7 @@ impl Lane {
                 let known = self.ends(key).map(|ends| ends.start);
                 known.ok_or(StorageError::UnknownPartition(key))
             };
-            let found = self.first_record(&hit, log_start()?, timestamp).await;
+            let found = self.first_record(&hit.batch, log_start()?, timestamp).await;
             let found = found.map_err(|source| StorageError::Undecodable {
                 partition: key,
                 offset: hit.base_offset,
@@ -96,30 +129,12 @@ impl Lane {
         key: PartitionKey,
         upto: Offset,
     ) -> Result<Option<TimestampHit>, StorageError> {
-        // This is a binary search for the largest timestamp for which a record exists. It begins
-        // with the upper bound, which is nearly always the result.
-        let (mut low, mut high) = (0, self.max_timestamp_bound(key, upto));
-        let mut sought = high;
-        let mut latest = None;
-        while low <= high {
-            match self.offset_for_timestamp(key, sought, upto).await? {
-                Some(hit) => {
-                    latest = Some(hit);
-                    // No record is later. End here, because `high + 1` could overflow.
-                    if hit.timestamp >= high {
-                        break;
-                    }
-                    low = hit.timestamp + 1;
-                }
-                None => high = sought - 1,
-            }
-            sought = low.midpoint(high);
-        }
-        Ok(latest)
+        let search = async |sought| self.offset_for_timestamp(key, sought, upto).await;
+        TimestampHit::latest(self.max_timestamp_bound(key, upto), search).await
     }
 
     /// An upper bound of the timestamps before `upto`. Negative if no record has one.
-    fn max_timestamp_bound(&self, key: PartitionKey, upto: Offset) -> i64 {
+    pub fn max_timestamp_bound(&self, key: PartitionKey, upto: Offset) -> i64 {
         let state = self.state.borrow();
         let Some(partition) = state.partition(key) else {
             return -1;
@@ -191,13 +206,16 @@ impl Lane {
 
     /// Searches the records of a batch from `from` on. Decompresses it in steps. Only one batch of
     /// the core is decompressed at a time, to limit the memory.
-    async fn first_record(
+    ///
+    /// # Errors
+    /// If its records can't be decoded.
+    pub async fn first_record(
         &self,
-        hit: &BatchHit,
+        batch: &[u8],
         from: Offset,
         timestamp: i64,
     ) -> Result<Option<TimestampHit>, RecordsError> {
-        let (batch, _) = BatchView::split_first(&hit.batch)?;
+        let (batch, _) = BatchView::split_first(batch)?;
         let turn = (batch.codec()? != Codec::None).then(|| self.decompressions().join());
         if let Some(turn) = &turn {
             turn.first().await;

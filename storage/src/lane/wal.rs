@@ -199,10 +199,10 @@ impl Wal {
         &mut self,
         kind: RecordKind,
         key: PartitionKey,
-        offset: Option<Offset>,
+        payload: &[u8],
     ) -> u64 {
         let sequence = self.buffer.next_sequence();
-        self.buffer.append_control(kind, key, offset);
+        self.buffer.append_payload(kind, key, payload);
         sequence
     }
 

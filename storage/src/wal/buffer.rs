@@ -241,11 +241,13 @@ impl WalBuffer {
         key: PartitionKey,
         offset: Option<Offset>,
     ) {
-        assert!(!kind.is_batch(), "batches carry their payload");
         let field = offset.map(|offset| offset.0.to_le_bytes());
-        let payload = field
-            .as_ref()
-            .map_or([].as_slice(), |bytes| bytes.as_slice());
+        self.append_payload(kind, key, field.as_ref().map_or(&[], |bytes| bytes));
+    }
+
+    /// The same with any payload.
+    pub(crate) fn append_payload(&mut self, kind: RecordKind, key: PartitionKey, payload: &[u8]) {
+        assert!(!kind.is_batch(), "batches carry their payload");
         self.begin_record(payload);
         self.end_record(kind, key);
     }

@@ -80,9 +80,10 @@ pub(crate) enum RecordKind {
     DropPartition = 3,
     /// A record batch from another node's log. There may be a gap before it.
     ReplicaBatch = 4,
-    /// The log was truncated to an offset. The payload is the offset.
+    /// The log was truncated to an offset. The payload is the offset. From cluster version 4 on,
+    /// the log start and the state of the producers there may follow.
     Truncate = 5,
-    /// The log was reset: it is empty and begins at an offset. The payload is the offset.
+    /// The log was reset: it is empty and begins at an offset. The payload is as above.
     Reset = 6,
 }
 

@@ -4,6 +4,8 @@
 //! All numbers are little-endian. Aborted transactions are not included, because storage keeps them
 //! by offset.
 
+use std::cmp::Reverse;
+
 use streambus_proto::ids::{LeaderEpoch, Offset, ProducerEpoch};
 use streambus_proto::records::Decision;
 
@@ -27,7 +29,33 @@ const HAS_TRANSACTION: u8 = 1;
 const HAS_MARKER: u8 = 2;
 const HAS_DECISION: u8 = 4;
 
+/// The most producers of [`Producers::encode_before`]: 600 KB.
+const INHERITED_MAX: usize = 4_096;
+
 impl Producers {
+    /// Encodes what the batches before `offset` tell of the most recent producers. A log that
+    /// begins there replays the rest.
+    pub fn encode_before(&self, offset: Offset) -> Vec<u8> {
+        let mut recent: Vec<_> = self.by_id.iter().collect();
+        if recent.len() > INHERITED_MAX {
+            recent
+                .select_nth_unstable_by_key(INHERITED_MAX, |(_, one)| Reverse(one.last_append_ms));
+            recent.truncate(INHERITED_MAX);
+        }
+        let mut earlier = Producers::default();
+        for (id, producer) in recent {
+            let mut known = producer.clone();
+            known.window.clear();
+            for batch in producer.window.iter().filter(|it| it.base_offset < offset) {
+                known.window.push(*batch);
+            }
+            known.transaction_start.take_if(|start| *start >= offset);
+            known.last_marker.take_if(|marker| marker.end > offset);
+            earlier.by_id.insert(*id, known);
+        }
+        earlier.encode()
+    }
+
     /// Encodes the producers. Empty if there are none.
     pub fn encode(&self) -> Vec<u8> {
         let written = self.by_id.iter().filter(|(_, one)| one.has_written());

@@ -91,7 +91,8 @@ impl LaneOpener {
                 if let Some(produced) = self.produced.get_mut(&slot) {
                     produced.retain(|batch| batch.header.base_offset < cut.offset);
                 }
-                self.state.apply_cut(header.kind, header.key, cut);
+                let payload = bytes.get(record.payload.clone()).unwrap_or_default();
+                self.state.apply_cut(header.kind, header.key, cut, payload);
                 Ok(())
             }
             RecordKind::DropPartition => {

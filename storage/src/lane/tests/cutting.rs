@@ -585,3 +585,44 @@ fn a_lost_cut_stays_if_the_wal_ends_with_a_higher_one() {
     // The first start gives the lost cut the sequence number of the other.
     check_lost_cuts(Some(17), &[15]);
 }
+
+#[test]
+fn a_cut_keeps_the_producers_of_uploaded_records() {
+    // Proves the bytes of the record too: the state is back from the WAL, and from a manifest.
+    let dir = tempfile::tempdir().unwrap();
+    let state = async |lane: &Lane| {
+        let mut found = None;
+        let see = |one: ProducerReplay<'_>| {
+            if let ProducerReplay::State { offset, bytes } = one {
+                found = Some((offset.0, bytes.to_vec()));
+            }
+        };
+        lane.replay_producers(key(0), see).await.unwrap();
+        found
+    };
+    run_alone(async {
+        let mut lane = truncating(dir.path()).await;
+        lane.reset_with(key(0), Offset(40), b"first").await.unwrap();
+        for flushes in [0, 2] {
+            flushed(&lane, flushes).await;
+            lane.close().await.unwrap();
+            lane = truncating(dir.path()).await;
+            assert_eq!(state(&lane).await, Some((40, b"first".to_vec())));
+        }
+        for base in 40..43 {
+            follow(&lane, base, 1, 0).await.unwrap();
+        }
+        lane.set_log_start(key(0), Offset(41)).await.unwrap();
+        lane.truncate_with(key(0), Offset(42), b"second")
+            .await
+            .unwrap();
+        assert_eq!(state(&lane).await, Some((41, b"second".to_vec())));
+        lane.close().await.unwrap();
+        let golden = b"\x2a\0\0\0\0\0\0\0\x29\0\0\0\0\0\0\0second";
+        let mut files = std::fs::read_dir(dir.path())
+            .unwrap()
+            .flat_map(|it| std::fs::read(it.unwrap().path()));
+        assert!(files.any(|file| file.windows(golden.len()).any(|it| it == golden)));
+    })
+    .unwrap();
+}
