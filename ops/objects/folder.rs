@@ -38,7 +38,8 @@ impl Folder {
         let folder = parent(&path);
         make_folder(folder)?;
         let unfinished = folder.join(format!(
-            ".{:016x}.unfinished",
+            ".{}.{:016x}.unfinished",
+            path.file_name().unwrap_or_default().display(),
             u64::from_be_bytes(random()?)
         ));
         let written =
@@ -53,6 +54,12 @@ impl Folder {
 
     pub(super) fn get(&self, name: &str, range: &Range<u64>) -> io::Result<Vec<u8>> {
         let (mut file, mut bytes) = (File::open(self.root.join(name))?, Vec::new());
+        let length = file
+            .metadata()?
+            .len()
+            .min(range.end)
+            .saturating_sub(range.start);
+        bytes.try_reserve_exact(length.try_into().unwrap_or(0))?;
         if range.start > 0 {
             file.seek(SeekFrom::Start(range.start))?;
         }
@@ -71,6 +78,24 @@ impl Folder {
         }
         // After a power failure, a manifest must not come back without the files that it names.
         changed.iter().try_for_each(|it| File::open(it)?.sync_all())
+    }
+
+    /// Removes a folder and those in it, unless a file is left.
+    pub(super) fn remove_folder(&self, name: &str) -> io::Result<()> {
+        let path = self.root.join(name);
+        let inner = fs::read_dir(&path)
+            .and_then(|mut all| all.try_for_each(|it| fs::remove_dir(it?.path())));
+        match inner.and_then(|()| fs::remove_dir(&path)) {
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    ErrorKind::NotFound | ErrorKind::DirectoryNotEmpty
+                ) =>
+            {
+                Ok(())
+            }
+            removed => removed,
+        }
     }
 
     /// The files behind `last`, in the order of paths.

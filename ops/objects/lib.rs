@@ -4,6 +4,7 @@
 //! |---|---|
 //! | the two kinds of places | `folder`, `bucket` |
 //! | how long a request is tried | `retries` |
+//! | how the cores of a node call it | `threads` |
 //! | who signs it | `credentials` |
 //! | the user's keys, and the format of an encrypted file | `keys`, `segments` |
 //!
@@ -19,13 +20,16 @@ mod retries;
 mod segments;
 #[cfg(test)]
 mod tests;
+mod threads;
 
 use std::io;
 use std::ops::Range;
+use std::sync::Arc;
 
 use bucket::Bucket;
 use folder::Folder;
 pub use keys::{KeyId, KeyRing};
+pub use threads::StoreThreads;
 
 /// The most files of a page.
 const PAGE_FILES_MAX: usize = 1_000;
@@ -59,9 +63,10 @@ pub struct FilePage {
     pub next: Option<String>,
 }
 
+#[derive(Clone)]
 enum StoreBackend {
     Folder(Folder),
-    Bucket(Box<Bucket>),
+    Bucket(Arc<Bucket>),
 }
 
 /// See the crate. A name is a relative path with `/` between its parts.
@@ -89,12 +94,32 @@ impl FileStore {
             Some(("s3", rest)) => {
                 StoreBackend::Bucket(Bucket::open(rest, may_ask_instance)?.into())
             }
+            Some(("file", path)) if path.starts_with('/') => {
+                StoreBackend::Folder(Folder::new(path.into()))
+            }
+            Some(("file", _)) => {
+                return Err(refused("file:// needs an absolute path, as in file:///DIR"));
+            }
             // The rest is not shown, because a URL may hold a password.
             Some((scheme, _)) => return Err(refused(&format!("{scheme}:// is not supported"))),
             None if place.is_empty() => return Err(refused("the place is empty")),
             None => StoreBackend::Folder(Folder::new(place.into())),
         };
         Ok(FileStore { backend, keys })
+    }
+
+    fn with_keys(&self, keys: KeyRing) -> FileStore {
+        FileStore {
+            backend: self.backend.clone(),
+            keys: Some(keys),
+        }
+    }
+
+    async fn remove_folder(&self, name: String) -> io::Result<()> {
+        match &self.backend {
+            StoreBackend::Folder(folder) => folder.run(move |it| it.remove_folder(&name)).await,
+            StoreBackend::Bucket(_) => Ok(()),
+        }
     }
 
     /// Those that it was opened with.

@@ -19,7 +19,7 @@ use super::image::{ConfigScope, Image, PartitionPlace, Replica, Topic};
 use super::placement::{self, Placement};
 use super::tables::{
     GroupConfigs, UncleanElection, clean_stops, core_moves, damaged_replicas, node_disks,
-    wanted_replicas,
+    tier_folders, wanted_replicas,
 };
 use super::view::NodeFile;
 use super::{
@@ -50,6 +50,7 @@ pub fn apply(image: &Image, command: &Command, file: &NodeFile) -> Result<Delta,
     image.require_version(command.version())?;
     let mut changes = decide(image, command, file)?;
     super::tenant_limits::enforce(image, &mut changes, file)?;
+    tier_folders::follow_topics(image, &mut changes, file)?;
     core_moves::end_with_replicas(image, &mut changes);
     damaged_replicas::end_with_replicas(image, &mut changes);
     changes.extend(image.tables().orphans(&changes));

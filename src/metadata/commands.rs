@@ -26,6 +26,8 @@ use crate::tables::registry_topics;
 use crate::tables::tenants::{self, deletion};
 #[cfg(test)]
 use crate::tables::tests;
+use crate::tables::tier_folders;
+use crate::tables::tier_heads;
 use crate::tables::users;
 
 crate::command::commands! {
@@ -56,6 +58,8 @@ crate::command::commands! {
     103 => drop_vote::DropVote since 4;
     110 => majority::SetSlack since 4;
     111 => node_links::ReportLinks since 4;
+    120 => tier_heads::ChangeTierHeads since 4;
+    121 => tier_folders::ForgetTierFolder since 4;
     #[cfg(test)]
     65_535 => tests::WriteNote since 2;
 }

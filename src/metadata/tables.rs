@@ -26,6 +26,8 @@ pub mod registry_topics;
 pub mod tenants;
 #[cfg(test)]
 pub mod tests;
+pub mod tier_folders;
+pub mod tier_heads;
 pub mod unclean_elections;
 pub mod users;
 pub mod wanted_replicas;
@@ -55,6 +57,8 @@ crate::table::tables! {
     200 => node_disks::NodeDisks since 4 as Nodes;
     201 => damaged_replicas::DamagedReplica since 4 as Nodes;
     210 => node_links::NodeLinks since 4 as Nodes;
+    220 => tier_folders::TierFolder since 4 as Nodes;
+    221 => tier_heads::TierHead since 4 as Nodes;
     #[cfg(test)]
     65_535 => tests::Note since 2 as Nodes;
 }

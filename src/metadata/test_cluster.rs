@@ -28,7 +28,7 @@ pub(crate) fn map(pairs: &[(&str, &str)]) -> ConfigMap {
     pairs.iter().map(owned).collect()
 }
 
-fn given(pairs: &[(&str, &str)]) -> Vec<(String, Option<String>)> {
+pub(crate) fn given(pairs: &[(&str, &str)]) -> Vec<(String, Option<String>)> {
     let pairs = map(pairs).into_iter();
     pairs.map(|(name, value)| (name, Some(value))).collect()
 }

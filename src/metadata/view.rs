@@ -10,6 +10,7 @@ use streambus_proto::ids::TopicId;
 use streambus_settings::NodeSettings;
 use streambus_settings::groups::GroupSettings;
 use streambus_settings::layers::{ConfigMap, Layers};
+use streambus_settings::tiering;
 use streambus_settings::topics::TopicSettings;
 
 use super::apply::{Limits, apply};
@@ -205,6 +206,8 @@ impl NodeView {
         let mut settings = TopicSettings::resolve(&self.layers(), own);
         let least = eligible::value_in(own).or_else(|| eligible::cluster_minimum(&self.image));
         settings.min_insync_replicas = settings.min_insync_replicas.max(least.unwrap_or(1));
+        // A later default must not compact what is uploaded.
+        settings.cleanup_policy.compact &= !tiering::is_on(own, tiering::ENABLE);
         settings
     }
 }

@@ -13,6 +13,7 @@ use crate::queries::QueriesConfig;
 use crate::registry::RegistryConfig;
 use crate::security::{AuditConfig, SecurityConfig};
 use crate::storage::StorageConfig;
+use crate::tiering::{SYSTEM_ENABLE, TieringConfig};
 use crate::topics::{DEFAULT_REPLICATION_FACTOR, IN_SYNC_MIN, TopicSettings, TopicsConfig};
 use crate::tracing::{ProfilingConfig, TracingConfig};
 use crate::transactions::TransactionsConfig;
@@ -38,6 +39,8 @@ pub struct Config {
     pub listeners: BTreeMap<String, ListenerConfig>,
     /// How lanes keep batches on disk.
     pub storage: StorageConfig,
+    /// Tiered storage.
+    pub tiering: TieringConfig,
     /// Limits for clients.
     pub limits: LimitsConfig,
     /// How topics are created and deleted.
@@ -85,6 +88,8 @@ pub struct NodeSettings {
     pub groups: GroupsConfig,
     /// Settings of transactions and producers.
     pub transactions: TransactionsConfig,
+    /// Tiered storage. Only settings with a name in Kafka have their values here.
+    pub tiering: TieringConfig,
 }
 
 impl NodeSettings {
@@ -95,6 +100,7 @@ impl NodeSettings {
             topics: layers.resolve(),
             groups: layers.resolve(),
             transactions: layers.resolve(),
+            tiering: layers.resolve(),
         }
     }
 }
@@ -107,6 +113,7 @@ impl Default for Config {
             data: DataConfig::default(),
             listeners: BTreeMap::from([(DEFAULT_LISTENER.to_owned(), ListenerConfig::default())]),
             storage: StorageConfig::default(),
+            tiering: TieringConfig::default(),
             limits: LimitsConfig::default(),
             topics: TopicsConfig::default(),
             topic_defaults: TopicSettings::default(),
@@ -142,6 +149,7 @@ impl Config {
         }
         let rest: [(&str, &dyn Section); _] = [
             ("storage", &self.storage),
+            ("tiering", &self.tiering),
             ("limits", &self.limits),
             ("topics", &self.topics),
             ("topics", &self.topic_defaults),
@@ -174,6 +182,7 @@ impl Config {
             &mut self.cluster,
             &mut self.data,
             &mut self.storage,
+            &mut self.tiering,
             &mut self.limits,
             &mut self.topics,
             &mut self.topic_defaults,
@@ -220,6 +229,9 @@ impl Config {
             ("log.dirs".to_owned(), self.data.directories().join(",")),
             ("log.dir".to_owned(), self.data.dir.clone()),
         ]);
+        if self.tiering.url.is_some() {
+            given.insert(SYSTEM_ENABLE.to_owned(), "true".to_owned());
+        }
         for (_, section) in self.sections() {
             for setting in section.settings() {
                 let (Some(name), Some(file)) = (setting.broker_name(), setting.file) else {

@@ -28,9 +28,6 @@ pub enum SettingError {
         /// Which values it takes.
         reason: String,
     },
-    /// The value asks for a feature that the broker lacks, as this sentence says.
-    #[error("{0}")]
-    Unsupported(&'static str),
     /// The value contradicts another setting. This sentence names both.
     #[error("{0}")]
     Conflict(String),

@@ -22,7 +22,7 @@ const SHARE: &str =
     "share groups have one assignor, and keep their state with the offsets of groups";
 const STREAMS: &str = "there are no streams groups";
 const THREADS: &str = "each core serves its connections with one thread";
-const TIERED: &str = "there is no tiered storage";
+const TIERED: &str = "tiered storage is built in, and the settings of [tiering] describe it";
 
 /// Broker settings that describe the node. Their values come from the listener of the request, or
 /// from another setting with another unit.
@@ -64,19 +64,7 @@ pub(crate) const ABSENT: &[Setting] = &[
     kept(Scope::Topic("flush.messages", &["log.flush.interval.messages"]), Kind::Long, Bound::AtLeast(1), "9223372036854775807", COMMITTED),
     kept(Scope::Topic("flush.ms", &["log.flush.interval.ms", "log.flush.scheduler.interval.ms"]), Kind::Long, Bound::AtLeast(0), "9223372036854775807", COMMITTED),
     kept(Scope::Topic("index.interval.bytes", &["log.index.interval.bytes"]), Kind::Int, Bound::AtLeast(0), "4096", "the index has one entry a block"),
-    kept(Scope::Topic("local.retention.bytes", &["log.local.retention.bytes"]), Kind::Long, Bound::AtLeast(-2), "-2", TIERED),
-    kept(Scope::Topic("local.retention.ms", &["log.local.retention.ms"]), Kind::Long, Bound::AtLeast(-2), "-2", TIERED),
     kept(Scope::Topic("preallocate", &["log.preallocate"]), Kind::Boolean, Bound::Any, "false", "log files are always written in advance"),
-    kept(Scope::Topic("remote.log.copy.disable", &[]), Kind::Boolean, Bound::Any, "false", TIERED),
-    kept(Scope::Topic("remote.log.delete.on.disable", &[]), Kind::Boolean, Bound::Any, "false", TIERED),
-    Setting {
-        effect: Effect::Refused {
-            reason: "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.",
-            test: "what_does_not_exist_here_is_refused",
-        },
-        description: "Only false is accepted: there is no tiered storage.",
-        ..kept(Scope::Topic("remote.storage.enable", &[]), Kind::Boolean, Bound::Any, "false", TIERED)
-    },
     kept(Scope::Topic("segment.index.bytes", &["log.index.size.max.bytes"]), Kind::Int, Bound::AtLeast(4), "10485760", SEGMENTS),
     kept(Scope::Topic("segment.jitter.ms", &["log.roll.jitter.ms", "log.roll.jitter.hours"]), Kind::Long, Bound::AtLeast(0), "0", SEGMENTS),
 
@@ -183,15 +171,11 @@ pub(crate) const ABSENT: &[Setting] = &[
     absent(&["queued.max.requests"], Kind::Int, Preset::Text("500"), THREADS),
     absent(&["quota.window.num"], Kind::Int, Preset::Text("11"), QUOTAS),
     absent(&["quota.window.size.seconds"], Kind::Int, Preset::Text("1"), QUOTAS),
-    absent(&["remote.fetch.max.wait.ms"], Kind::Int, Preset::Text("500"), TIERED),
-    absent(&["remote.list.offsets.request.timeout.ms"], Kind::Long, Preset::Text("30000"), TIERED),
     absent(&["remote.log.index.file.cache.total.size.bytes"], Kind::Long, Preset::Text("1073741824"), TIERED),
     absent(&["remote.log.manager.copier.thread.pool.size"], Kind::Int, Preset::Text("10"), TIERED),
-    absent(&["remote.log.manager.copy.max.bytes.per.second"], Kind::Long, Preset::Text("9223372036854775807"), TIERED),
     absent(&["remote.log.manager.copy.quota.window.num"], Kind::Int, Preset::Text("11"), TIERED),
     absent(&["remote.log.manager.copy.quota.window.size.seconds"], Kind::Int, Preset::Text("1"), TIERED),
     absent(&["remote.log.manager.expiration.thread.pool.size"], Kind::Int, Preset::Text("10"), TIERED),
-    absent(&["remote.log.manager.fetch.max.bytes.per.second"], Kind::Long, Preset::Text("9223372036854775807"), TIERED),
     absent(&["remote.log.manager.fetch.quota.window.num"], Kind::Int, Preset::Text("11"), TIERED),
     absent(&["remote.log.manager.fetch.quota.window.size.seconds"], Kind::Int, Preset::Text("1"), TIERED),
     absent(&["remote.log.manager.follower.thread.pool.size"], Kind::Int, Preset::Text("2"), TIERED),
@@ -207,7 +191,6 @@ pub(crate) const ABSENT: &[Setting] = &[
     absent(&["remote.log.storage.manager.class.name"], Kind::String, Preset::Unset, TIERED),
     absent(&["remote.log.storage.manager.class.path"], Kind::String, Preset::Unset, TIERED),
     absent(&["remote.log.storage.manager.impl.prefix"], Kind::String, Preset::Text("rsm.config."), TIERED),
-    absent(&["remote.log.storage.system.enable"], Kind::Boolean, Preset::Text("false"), TIERED),
     absent(&["replica.fetch.backoff.ms"], Kind::Int, Preset::Text("1000"), REPLICATION),
     absent(&["replica.fetch.max.bytes"], Kind::Int, Preset::Text("1048576"), REPLICATION),
     absent(&["replica.fetch.min.bytes"], Kind::Int, Preset::Text("1"), REPLICATION),

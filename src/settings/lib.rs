@@ -40,6 +40,7 @@ mod setting;
 pub mod shares;
 pub mod storage;
 pub mod table;
+pub mod tiering;
 pub mod topics;
 pub mod tracing;
 pub mod transactions;

@@ -68,13 +68,6 @@ pub enum Preset {
 pub enum Effect {
     /// It has the described effect. This test shows it.
     Tested(&'static str),
-    /// Only the default is accepted, because the broker does not support other values.
-    Refused {
-        /// The error for the client.
-        reason: &'static str,
-        /// The test that shows the refusal.
-        test: &'static str,
-    },
     /// It has no effect, for this reason. If it can be changed, the value is stored and shown.
     Absent(&'static str),
 }
@@ -157,7 +150,7 @@ impl Setting {
         let what = format!("The default of the {owner} setting {name}.");
         match self.effect {
             Effect::Absent(_) => format!("{} {what}", self.documentation()),
-            Effect::Tested(_) | Effect::Refused { .. } => what,
+            Effect::Tested(_) => what,
         }
     }
 
@@ -177,17 +170,7 @@ impl Setting {
                 value: value.to_owned(),
                 reason: format!("{why}{hint}"),
             }
-        })?;
-        match self.effect {
-            Effect::Refused { reason, .. }
-                if self
-                    .default_text()
-                    .is_none_or(|default| !default.eq_ignore_ascii_case(value)) =>
-            {
-                Err(SettingError::Unsupported(reason))
-            }
-            _ => Ok(()),
-        }
+        })
     }
 
     /// Whether the settings file may give it this value.

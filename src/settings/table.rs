@@ -13,6 +13,7 @@ use crate::queries::QueriesConfig;
 use crate::registry::RegistryConfig;
 use crate::security::{self, AuditConfig, SecurityConfig};
 use crate::storage::StorageConfig;
+use crate::tiering::{self, TieringConfig};
 use crate::topics::{TopicSettings, TopicsConfig};
 use crate::tracing::{ProfilingConfig, TracingConfig};
 use crate::transactions::TransactionsConfig;
@@ -26,6 +27,7 @@ const TABLES: &[&[Setting]] = &[
     DataConfig::SETTINGS,
     ListenerConfig::SETTINGS,
     StorageConfig::SETTINGS,
+    TieringConfig::SETTINGS,
     LimitsConfig::SETTINGS,
     TopicsConfig::SETTINGS,
     TopicSettings::SETTINGS,
@@ -47,6 +49,7 @@ const TABLES: &[&[Setting]] = &[
     validation::SETTINGS,
     caching::SETTINGS,
     quorum::SETTINGS,
+    tiering::SETTINGS,
     shares::SETTINGS,
     kafka::SHOWN,
     kafka::ABSENT,

@@ -123,6 +123,15 @@ section! {
         /// limit.
         retention_bytes: i64 = -1, Any, Topic("retention.bytes", &["log.retention.bytes"]),
             Tested("records_go_by_age_as_often_as_is_set_and_by_size_soon");
+        /// How long the disks keep uploaded records of a tiered topic; -2 for retention.ms.
+        local_retention_ms: i64 = -2, AtLeast(-2),
+            Topic("local.retention.ms", &["log.local.retention.ms"]),
+            Tested("the_disks_keep_the_local_retention");
+        /// How many bytes of a tiered partition each replica keeps, unless more wait for their
+        /// upload; -2 for retention.bytes.
+        local_retention_bytes: i64 = -2, AtLeast(-2),
+            Topic("local.retention.bytes", &["log.local.retention.bytes"]),
+            Tested("the_disks_keep_the_local_retention");
         /// Accepted for Kafka's tools.
         segment_bytes: i32 = 1_073_741_824, AtLeast(1_048_576), Topic("segment.bytes", &["log.segment.bytes"]),
             Absent(SEGMENTS);

@@ -164,8 +164,7 @@ const KAFKA_ACCEPTS: &[(&str, &[&str], &str)] = &[
     ("preallocate", &["TRUE"], "1"),
     ("remote.log.copy.disable", &["true"], "1"),
     ("remote.log.delete.on.disable", &["true"], "1"),
-    // Without tiered storage, Kafka refuses `true` too.
-    ("remote.storage.enable", &["false"], "true"),
+    ("remote.storage.enable", &["true"], "1"),
     ("retention.bytes", &["-9223372036854775808", LONG_MAX], "1.5"),
     ("retention.ms", &["-1", " 0 ", LONG_MAX], "-2"),
     ("segment.bytes", &["1048576", INT_MAX], "1048575"),
@@ -247,22 +246,6 @@ fn a_default_under_another_name_keeps_its_unit() {
     assert_eq!(found, [("log.retention.hours", "168")]);
     let expected = ("604800000".to_owned(), ConfigSource::Default);
     assert_eq!(layers.effective(setting, None), expected);
-}
-
-#[test]
-fn what_does_not_exist_here_is_refused() {
-    // Proves the settings of which only the default is accepted: the reason names the feature.
-    let refused = all().filter(|setting| matches!(setting.effect, Effect::Refused { .. }));
-    let names: Vec<_> = refused.filter_map(Setting::own_name).collect();
-    assert_eq!(names, ["remote.storage.enable"]);
-    let setting = known_topic("remote.storage.enable").expect("it is in the table");
-    let check = |value| setting.check("remote.storage.enable", value);
-    let reason = check("true").expect_err("no tiered storage").to_string();
-    assert!(
-        reason.starts_with("Tiered Storage functionality is disabled"),
-        "{reason}"
-    );
-    check("False").expect("the default");
 }
 
 #[test]
@@ -383,7 +366,7 @@ fn every_setting_has_its_effect_or_says_that_it_has_none() {
         find_tests(&root.join(folder), &mut tests);
     }
     for setting in all() {
-        if let Effect::Tested(test) | Effect::Refused { test, .. } = setting.effect {
+        if let Effect::Tested(test) = setting.effect {
             assert!(
                 tests.iter().any(|name| name == test),
                 "there is no test {test}"

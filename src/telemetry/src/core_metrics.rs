@@ -52,6 +52,8 @@ pub struct CoreMetrics {
     pub coordinators: CoordinatorMetrics,
     /// Its time, traffic and partitions.
     pub load: LoadMetrics,
+    /// Tiered storage.
+    pub tiers: crate::TierMetrics,
     requests: ByName,
     /// The times of requests by the key of their API. Only APIs that are served have responses.
     durations: RefCell<BTreeMap<i16, Arc<Histogram>>>,
@@ -457,6 +459,7 @@ impl CoreMetrics {
             tenants,
             coordinators: CoordinatorMetrics::new(registry, core),
             load: LoadMetrics::new(registry, core),
+            tiers: crate::TierMetrics::new(registry, core),
             durations: RefCell::default(),
             requests: ByName::new(registry, families::REQUESTS, "api", core),
             errors: ByName::new(registry, families::ERRORS, "code", core),

@@ -262,6 +262,26 @@ families! {
         "Times that a check waited for the registry, because the core had not cached a schema.";
     VALIDATION_SECONDS = "streambus_validation_seconds_total", Kind::Counter,
         "Time that batches spent in these checks, with their waits.";
+    TIER_LOCAL = "streambus_tier_local_bytes", Kind::Gauge,
+        "Bytes of tiered partitions on the disks of this core.";
+    TIER_REMOTE = "streambus_tier_remote_bytes", Kind::Gauge,
+        "Bytes in the store, of the partitions that this core leads.";
+    TIER_WAITING = "streambus_tier_waiting_bytes", Kind::Gauge,
+        "Bytes of those partitions that are not uploaded.";
+    TIER_OLDEST = "streambus_tier_oldest_waiting_seconds", Kind::Gauge,
+        "How long the oldest of those bytes has waited under this leader, unless its uploads pause.";
+    TIER_STALLED = "streambus_tier_stalled_partitions", Kind::Gauge,
+        "Partitions whose oldest waiting byte is a minute past tiering.upload_age_ms.";
+    TIER_CACHE = "streambus_tier_cache_bytes", Kind::Gauge,
+        "Memory that downloads hold.";
+    TIER_UPLOADED = "streambus_tier_uploaded_bytes_total", Kind::Counter,
+        "Bytes written to the store.";
+    TIER_DOWNLOADED = "streambus_tier_downloaded_bytes_total", Kind::Counter,
+        "Bytes read from the store.";
+    TIER_REQUESTS = "streambus_tier_requests_total", Kind::Counter,
+        "Requests to the store, without their retries: put, get, list, delete.";
+    TIER_ERRORS = "streambus_tier_errors_total", Kind::Counter,
+        "Failures of tiered storage: unreachable, missing, damaged, key, place, disk.";
     MIRROR_LAG_RECORDS = "streambus_mirror_lag_records", Kind::Gauge,
         "Offsets that the source has and the mirror lacks, in the partitions that this node leads.";
     MIRROR_LAG_SECONDS = "streambus_mirror_lag_seconds", Kind::Gauge,

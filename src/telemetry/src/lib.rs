@@ -28,6 +28,7 @@ mod security_metrics;
 mod service_metrics;
 pub mod task_dumps;
 mod tenant_metrics;
+mod tier_metrics;
 mod topic_metrics;
 pub mod traces;
 
@@ -52,6 +53,7 @@ pub use schema_metrics::{SchemaMetrics, ValidationMetrics};
 pub use security_metrics::{Outcomes, SecurityMetrics};
 pub use service_metrics::ServiceMetrics;
 pub use tenant_metrics::{CoreTenants, QuotaFigure, TenantFigures};
+pub use tier_metrics::TierMetrics;
 pub use topic_metrics::{CoreTopics, TopicMetrics, TopicTraffic};
 
 #[cfg(test)]

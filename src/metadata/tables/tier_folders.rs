@@ -1,0 +1,139 @@
+//! Which topics are tiered, and which have left files in the store.
+
+use rkyv::{Archive, Deserialize, Serialize};
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::TopicId;
+use streambus_proto::recovery::{InternalTopic, is_query_state};
+use streambus_settings::layers::ConfigMap;
+use streambus_settings::tiering::{
+    self, COPY_DISABLE, DELETE_ON_DISABLE, ENABLE, SYSTEM_ENABLE, is_on,
+};
+use streambus_settings::topics::TopicSettings;
+
+use super::TierHead;
+use crate::derived::AsPlain;
+use crate::{Change, Decide, FOURTH_VERSION, Image, NodeFile, Record, Refusal};
+
+/// The most folders that wait for their removal: 3 MB of a snapshot.
+const RETIRED_MAX: usize = 100_000;
+
+/// The files of a topic in the store. The key has the topic and the **era**: the index of the delta
+/// that turned tiering on. The record outlasts its topic, until the files are gone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct TierFolder {
+    /// Whether the topic was deleted, or its tiering was turned off.
+    pub is_retired: bool,
+}
+
+impl Record for TierFolder {
+    type Key = (TopicId, u64);
+}
+
+impl Image {
+    /// The era of a topic that is tiered.
+    pub fn tier_era(&self, id: TopicId) -> Option<u64> {
+        let ((_, era), last) = self
+            .table::<TierFolder>()
+            .range((id, 0)..=(id, u64::MAX))
+            .next_back()?;
+        (!last.is_retired).then_some(*era)
+    }
+}
+
+/// The files of a retired folder are gone.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct ForgetTierFolder(#[rkyv(with = AsPlain)] pub (TopicId, u64));
+
+impl Decide for ForgetTierFolder {
+    const MAY_REPEAT: bool = true;
+
+    fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
+        let retired = image
+            .table::<TierFolder>()
+            .get(&self.0)
+            .filter(|it| it.is_retired);
+        Ok(Vec::from_iter(
+            retired.map(|_| Change::remove::<TierFolder>(self.0)),
+        ))
+    }
+}
+
+/// Checks what these changes mean for tiering, and begins or retires folders with them.
+pub(crate) fn follow_topics(
+    image: &Image,
+    changes: &mut Vec<Change>,
+    file: &NodeFile,
+) -> Result<(), Refusal> {
+    let mut added = Vec::new();
+    for change in changes.iter() {
+        let (id, is_tiered) = match change {
+            Change::TopicDeleted { id } => (*id, false),
+            Change::TopicCreated {
+                id, name, configs, ..
+            } => (*id, check(image, (*id, name), configs, file)?),
+            Change::TopicConfigsSet { id, configs } => {
+                let name = image.topic_by_id(*id).map_or("", |topic| &topic.name);
+                (*id, check(image, (*id, name), configs, file)?)
+            }
+            _ => continue,
+        };
+        match image.tier_era(id) {
+            None if is_tiered => {
+                added.push(Change::put(
+                    (id, image.index().next().0),
+                    TierFolder { is_retired: false },
+                ));
+            }
+            Some(era) if !is_tiered => {
+                added.push(Change::put((id, era), TierFolder { is_retired: true }));
+                added.extend(TierHead::keys_of(image, id).map(Change::remove::<TierHead>));
+            }
+            _ => {}
+        }
+    }
+    changes.append(&mut added);
+    Ok(())
+}
+
+/// Whether a topic is tiered with these settings.
+fn check(
+    image: &Image,
+    (id, name): (TopicId, &str),
+    own: &ConfigMap,
+    file: &NodeFile,
+) -> Result<bool, Refusal> {
+    let refused = |message: &str| Err(Refusal::new(ErrorCode::InvalidConfig, message));
+    let was_tiered = image.tier_era(id).is_some();
+    if !is_on(own, ENABLE) {
+        if was_tiered && !is_on(own, DELETE_ON_DISABLE) {
+            return refused(
+                "remote.storage.enable=false deletes all uploaded records, so it needs remote.log.delete.on.disable=true; to keep them and only pause uploads, set remote.log.copy.disable=true",
+            );
+        }
+        return Ok(false);
+    }
+    if !was_tiered && !is_on(&file.settings, SYSTEM_ENABLE) {
+        return refused(
+            "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage. Set tiering.url on each node.",
+        );
+    }
+    image.require_version(FOURTH_VERSION)?;
+    if InternalTopic::named(name).is_some() || is_query_state(name) {
+        return refused(
+            "remote.storage.enable=true is refused for an internal topic: the cluster must work while the store is away",
+        );
+    }
+    let settings = TopicSettings::resolve(&file.layers(image), own);
+    if settings.cleanup_policy.compact {
+        return refused(
+            "remote.storage.enable=true is refused for a compacted topic: uploaded records are never compacted; set cleanup.policy=delete",
+        );
+    }
+    if !was_tiered && image.table::<TierFolder>().len() >= image.topic_count() + RETIRED_MAX {
+        return refused(&format!(
+            "the files of {RETIRED_MAX} deleted topics are still in the store; check that the nodes may delete them"
+        ));
+    }
+    tiering::check_retention(&settings, is_on(own, COPY_DISABLE))?;
+    Ok(true)
+}

@@ -1,0 +1,201 @@
+//! What the store has of each tiered partition. An upload counts once a head names it.
+
+use std::collections::BTreeMap;
+
+use rkyv::{Archive, Deserialize, Serialize};
+use streambus_planted as planted;
+use streambus_proto::ids::{LeaderEpoch, Offset, TopicId};
+use streambus_proto::partition::PartitionKey;
+
+use super::mirror_steps::{MirrorStep, with_epoch};
+use crate::derived::AsPlain;
+use crate::{Change, Decide, Image, NodeFile, Record, Refusal};
+
+/// See the module. A tiered partition without a record has the default. Each core copies all
+/// heads, so a head has a fixed size.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct TierHead {
+    /// The generation of the manifest. 0 if there is none.
+    pub generation: u64,
+    /// The random part of its name.
+    pub manifest: u64,
+    /// Manifests of earlier generations may have other records at the same offsets.
+    pub first_generation: u64,
+    /// Records before this offset are deleted in both tiers. It may be after the end.
+    #[rkyv(with = AsPlain)]
+    pub start: Offset,
+    /// The offset after the uploaded records.
+    #[rkyv(with = AsPlain)]
+    pub end: Offset,
+    /// The leader epoch of the record before the end, if there is one.
+    #[rkyv(with = AsPlain)]
+    pub last_epoch: Option<LeaderEpoch>,
+    /// The bytes of the batches in the manifest.
+    pub bytes: u64,
+    /// Their largest timestamp.
+    pub max_timestamp: i64,
+    /// The time by which the last of them expires.
+    pub newest_ms: i64,
+}
+
+impl Record for TierHead {
+    type Key = PartitionKey;
+}
+
+impl TierHead {
+    /// Whether the store has no record of the log.
+    pub fn is_empty(&self) -> bool {
+        self.start >= self.end
+    }
+
+    /// The start of the whole log, for a replica that starts at `local_start`.
+    pub fn log_start(&self, local_start: Offset) -> Offset {
+        if self.is_empty() {
+            self.start.max(local_start)
+        } else {
+            self.start
+        }
+    }
+
+    /// The offset before which every record is uploaded or deleted.
+    pub fn settled_end(&self) -> Offset {
+        self.start.max(self.end)
+    }
+
+    /// The bytes that count for the log.
+    pub fn live_bytes(&self) -> u64 {
+        if self.is_empty() { 0 } else { self.bytes }
+    }
+
+    pub(super) fn keys_of(image: &Image, topic: TopicId) -> impl Iterator<Item = PartitionKey> {
+        let [first, last] = [0, i32::MAX].map(|index| PartitionKey { topic, index });
+        image
+            .table::<TierHead>()
+            .range(first..=last)
+            .map(|(key, _)| *key)
+    }
+}
+
+impl Image {
+    /// The head of a partition. That of an untiered one is empty.
+    pub fn tier_head(&self, key: PartitionKey) -> TierHead {
+        self.table::<TierHead>()
+            .get(&key)
+            .copied()
+            .unwrap_or_default()
+    }
+}
+
+/// A change of a head.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub enum HeadChange {
+    /// The log start moves forward. That needs no store, and may overtake an upload.
+    Trim(#[rkyv(with = AsPlain)] Offset),
+    /// The manifest of the next generation continues the last one.
+    Extend(TierHead),
+    /// That manifest ends earlier, for a failback. The replicas cut their logs at its end.
+    Cut(TierHead),
+    /// The store has a later manifest than the metadata, because those are an older copy.
+    Adopt(TierHead),
+}
+
+impl HeadChange {
+    /// The head afterwards. `None` if the change does not fit this one.
+    fn applied(self, old: TierHead, is_cutting: bool) -> Option<TierHead> {
+        let follows = |new: &TierHead| new.generation == old.generation + 1;
+        let (new, start, first_generation) = match self {
+            HeadChange::Trim(start) if start > old.start && !is_cutting => {
+                (old, start, old.first_generation)
+            }
+            HeadChange::Extend(new) if follows(&new) && new.end >= old.end && !is_cutting => {
+                (new, new.start.max(old.start), old.first_generation)
+            }
+            HeadChange::Cut(new) if follows(&new) && is_cutting => (new, new.start, new.generation),
+            HeadChange::Adopt(new) if new.generation > old.generation => {
+                (new, new.start.max(old.start), new.generation)
+            }
+            _ => return None,
+        };
+        Some(TierHead {
+            first_generation,
+            start,
+            ..new
+        })
+    }
+}
+
+/// A change that a leader asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct HeadRequest {
+    /// The partition.
+    #[rkyv(with = AsPlain)]
+    pub key: PartitionKey,
+    /// The era of its topic.
+    pub era: u64,
+    /// The epoch of the leader. The request is void in any other.
+    #[rkyv(with = AsPlain)]
+    pub leader_epoch: LeaderEpoch,
+    /// The change.
+    pub change: HeadChange,
+}
+
+/// Changes heads. A request that does not fit is ignored; its leader sees that in the metadata.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct ChangeTierHeads(pub Vec<HeadRequest>);
+
+impl Decide for ChangeTierHeads {
+    const MAY_REPEAT: bool = true;
+
+    fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
+        let (mut heads, mut others) = (BTreeMap::new(), BTreeMap::new());
+        for &HeadRequest {
+            key,
+            era,
+            mut leader_epoch,
+            change,
+        } in &self.0
+        {
+            let Some(place) = image
+                .place(key)
+                .filter(|_| image.tier_era(key.topic) == Some(era))
+            else {
+                continue;
+            };
+            if planted::on("tier-trusts-an-old-leader") {
+                leader_epoch = place.leader_epoch;
+            }
+            let old = heads
+                .get(&key)
+                .copied()
+                .unwrap_or_else(|| image.tier_head(key));
+            let is_cutting = matches!(MirrorStep::of(image, key), Some(MirrorStep::Cutting(_)));
+            let Some(new) = change
+                .applied(old, is_cutting)
+                .filter(|_| place.leader_epoch == leader_epoch)
+            else {
+                continue;
+            };
+            heads.insert(key, new);
+            let partition = (key.topic, key.index);
+            match change {
+                HeadChange::Cut(_) => {
+                    others.insert(key, Change::put(partition, MirrorStep::Cutting(new.end)))
+                }
+                // New records must follow the epochs in the store, and followers compare again.
+                HeadChange::Adopt(_) => {
+                    let last = new.last_epoch.unwrap_or(leader_epoch).max(leader_epoch);
+                    others.insert(
+                        key,
+                        with_epoch(partition, place, LeaderEpoch(last.0.saturating_add(1))),
+                    )
+                }
+                HeadChange::Trim(_) | HeadChange::Extend(_) => None,
+            };
+        }
+        let heads = heads.into_iter().map(|(key, head)| Change::put(key, head));
+        Ok(heads.chain(others.into_values()).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests;
