@@ -22,6 +22,7 @@ use streambus_shards::{
 };
 use streambus_telemetry::audit::{AuditLines, audit_queue};
 use streambus_telemetry::{Doorbell, Health, Registry};
+use streambus_tiers::ObjectStore;
 
 mod control_link;
 mod control_thread;
@@ -165,6 +166,8 @@ pub struct Services {
     pub reporter: Option<Arc<dyn Reporter>>,
     /// What keeps and runs SQL queries.
     pub queries: Option<Arc<dyn QueryService>>,
+    /// The store of tiered topics.
+    pub store: Option<Arc<dyn ObjectStore>>,
     /// The node drops this after its cores have ended. That must stop the services.
     pub running: Box<dyn Any>,
 }
@@ -232,6 +235,7 @@ pub fn run(
         validators: services.validators.clone(),
         reporter: services.reporter.clone(),
         queries: services.queries.clone(),
+        store: services.store.clone(),
         metadata: Box::new(|_: &Image| {}),
     };
     let plan = NodePlan {

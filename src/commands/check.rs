@@ -62,6 +62,7 @@ pub(crate) fn run(check: &Check) -> ExitCode {
     findings.extend(check::listeners(config));
     findings.extend(check::brokers(config, plan.cores));
     findings.extend(check::security(config));
+    findings.extend(super::tiering::check(config));
     findings.extend(check::settings(&loaded));
     if check.production {
         production::tighten(&mut findings);

@@ -16,6 +16,7 @@ pub(crate) mod security;
 mod settings;
 pub(crate) mod start;
 pub(crate) mod storage;
+mod tiering;
 
 /// Prints an error, and returns the exit code.
 pub(crate) fn outcome(result: Result<(), String>) -> ExitCode {

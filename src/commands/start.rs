@@ -132,6 +132,7 @@ fn start_services(
     log_lines_dropped: logs::DropCount,
 ) -> Result<Services, String> {
     let settings = &loaded.config;
+    let store = super::tiering::start(settings, &node.registry)?;
     let debug = start_debug(loaded, &node)?;
     let config = OpsConfig {
         admin_address: node.admin_address,
@@ -191,6 +192,7 @@ fn start_services(
         admin_address: ops.admin_address(),
         validators: Some(streambus_schemas::validators(schemas.catalog())),
         queries: Some(queries),
+        store: store.map(|threads| threads as _),
         reporter: Some(reporter),
         running: Box::new((
             mirror,

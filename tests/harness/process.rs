@@ -96,6 +96,7 @@ fn start_services(
     Ok(Services {
         admin_address: ops.admin_address(),
         validators: None,
+        store: None,
         reporter: None,
         queries: None,
         running: Box::new(ops),

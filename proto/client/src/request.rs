@@ -120,6 +120,7 @@ requests! {
     CheckRights: CheckRightsRequest<'_> => CheckRightsResponse;
     AppendAt: AppendAtRequest<'_> => AppendAtResponse<'f>;
     CatchUp: CatchUpRequest => CatchUpResponse;
+    DescribeTiers: DescribeTiersRequest<'_> => DescribeTiersResponse<'f>;
     DescribeDisks: DescribeDisksRequest => DescribeDisksResponse<'f>;
     DescribeHealth: DescribeHealthRequest => DescribeHealthResponse<'f>;
     AuthorizeSubjects: AuthorizeSubjectsRequest<'_> => AuthorizeSubjectsResponse<'f>;

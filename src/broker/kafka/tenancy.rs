@@ -84,6 +84,7 @@ pub(crate) fn is_open_to_tenants(api: ApiKey) -> bool {
             | A::OffsetForLeaderEpoch
             | A::DeleteRecords
             | A::DescribeProducers
+            | A::DescribeTiers
             | A::LookupKey
             | A::FindCoordinator
             | A::JoinGroup

@@ -28,7 +28,7 @@ use crate::shard::asks::{AnyAnswer, AnyAsk};
 use crate::shard::remote::OtherNodes;
 use crate::shard::remote_asks::cluster_usage;
 use crate::shard::replicas::Holes;
-use crate::shard::{Shard, Space, core_moves, gauge, quotas, replicas, upkeep};
+use crate::shard::{Shard, Space, core_moves, gauge, quotas, replicas, tiers, upkeep};
 use streambus_metadata::{FIRST_VERSION, Image, NodeFile, NodeView};
 
 /// Opens the lanes of a core, serves until the node stops, and then completes open requests.
@@ -103,6 +103,7 @@ async fn open_and_serve(
         .detach();
     }
     let other_nodes = meet_other_nodes(&start, &shard, &broker).await;
+    tiers::begin(&shard);
     spawn(core_moves::keep_moving(Rc::clone(&shard))).detach();
     serve_until_stop(&start, &shard, &broker).await;
     start.around.health.set(State::Draining);
@@ -133,6 +134,9 @@ fn offer_services(start: &Start, broker: &Broker) {
 /// Starts the tasks that a core runs before it has clients.
 fn start_upkeep(start: &Arc<Start>, shard: &Rc<Shard>) {
     shard.space.look(shard.metrics());
+    shard
+        .tiers
+        .configure(&start.config, start.around.store.as_ref());
     spawn(Rc::clone(shard).serve_mesh()).detach();
     let ages_every = Duration::from_millis(start.config.topics.retention_check_interval_ms);
     let retention = Rc::clone(&shard.upkeep.retention).run(ages_every);

@@ -13,6 +13,7 @@ use streambus_settings::Config;
 use streambus_shards::{DirLock, Instant, disk, memory_bytes, probe, rng_u64};
 use streambus_storage::Lane;
 use streambus_telemetry::{BreakerMetrics, Health, Registry, State};
+use streambus_tiers::ObjectStore;
 
 use super::disks::Disks;
 use super::lane_count;
@@ -76,6 +77,8 @@ pub struct Surroundings {
     pub reporter: Option<Arc<dyn Reporter>>,
     /// What keeps and runs SQL queries.
     pub queries: Option<Arc<dyn QueryService>>,
+    /// The store of tiered topics.
+    pub store: Option<Arc<dyn ObjectStore>>,
 }
 
 impl Surroundings {

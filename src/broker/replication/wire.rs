@@ -43,6 +43,8 @@ const DERIVED_ANSWER: u8 = 14;
 const COMPARE_COMMITTED: u8 = 32;
 /// [`BATCHES`] with what the whole ISR has. Only partitions with slack send it.
 const BATCHES_WITH_SLACK: u8 = 33;
+/// Only tiered partitions send it, so from cluster version 4 on.
+const TIERED: u8 = 34;
 
 /// Who connects.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -199,6 +201,10 @@ pub(super) fn put_replicate(frames: &mut Frames, request: &ReplicateRequest, ver
             put_offset(&mut head, *end);
             frames.push(DIFFERS_FROM, &head, &[]);
         }
+        Content::Tiered(start) => {
+            put_offset(&mut head, *start);
+            frames.push(TIERED, &head, &[]);
+        }
         Content::NotLed => frames.push(NOT_LED, &head, &[]),
     }
 }
@@ -232,6 +238,7 @@ pub(super) fn take_replicate(frame: &Frame) -> Option<ReplicateRequest> {
             epoch: LeaderEpoch(bytes.i32()?),
             end: take_offset(&mut bytes)?,
         }),
+        TIERED => Content::Tiered(take_offset(&mut bytes)?),
         NOT_LED => Content::NotLed,
         _ => return None,
     };
@@ -628,11 +635,11 @@ mod tests {
         };
         let (epoch, end) = (LeaderEpoch(4), Offset(6));
         let overlaps = [Overlap::Nothing(Offset(7)), Overlap::Until { epoch, end }];
-        for content in overlaps
-            .map(Content::Differs)
-            .into_iter()
-            .chain([batches, Content::NotLed])
-        {
+        for content in overlaps.map(Content::Differs).into_iter().chain([
+            batches,
+            Content::NotLed,
+            Content::Tiered(Offset(7)),
+        ]) {
             names.push(format!("{content:?}"));
             let request = ReplicateRequest {
                 key: KEY,

@@ -342,7 +342,7 @@ impl Appender {
                     appended: AppendReceipt {
                         base_offset,
                         log_append_time_ms: -1,
-                        log_start: led.partition.log_start(),
+                        log_start: led.log_start(),
                         record_count: 0,
                     },
                 }
@@ -480,7 +480,7 @@ impl Appender {
             appended: AppendReceipt {
                 base_offset,
                 log_append_time_ms: if stamps_time { now_ms } else { -1 },
-                log_start: led.partition.log_start(),
+                log_start: led.log_start(),
                 record_count,
             },
         })

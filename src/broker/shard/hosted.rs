@@ -22,12 +22,14 @@ use super::asks::ReadFrom;
 use super::image::CoreImage;
 use super::replicas::{Caching, Holes, HostedMirror, ReplicaRole};
 use super::roles::Role;
+use super::tiers::TieredLog;
 use super::waiters::{End, Waiters};
 pub(super) use hosting::Hosting;
 use streambus_settings::topics::TopicSettings;
 use traffic::TrafficMarks;
 
 /// A partition on a lane of this core, with everything that belongs to it.
+#[expect(clippy::struct_excessive_bools, reason = "each fact is independent")]
 pub(super) struct HostedPartition {
     role: Role,
     /// The first epoch since which this core has led without a break, if it leads.
@@ -50,6 +52,10 @@ pub(super) struct HostedPartition {
     /// Whether the log is known to have lost nothing while the node was down. With other replicas,
     /// the partition is not led before: see `replicas::checks`.
     is_proven: bool,
+    /// What the store has, if the topic is tiered. The copy of a move does not know.
+    pub(super) tier: Option<Rc<TieredLog>>,
+    /// Whether it should lead, but its log must first begin anew after the uploaded records.
+    pub(super) is_behind_tier: bool,
     caching: Caching,
     /// The offset from which a repair may have dropped records.
     hole: Option<Offset>,
@@ -65,7 +71,10 @@ pub(super) struct HostedPartition {
 
 impl HostedPartition {
     pub(super) fn is_led(&self) -> bool {
-        matches!(self.role, Role::Leader(_)) && !self.is_being_cut && self.may_lead()
+        matches!(self.role, Role::Leader(_))
+            && !self.is_being_cut
+            && !self.is_behind_tier
+            && self.may_lead()
     }
 
     /// Whether no other log must be compared with this one before it leads.

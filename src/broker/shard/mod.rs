@@ -21,6 +21,7 @@
 //! | how a partition gets to other nodes | [`replicas`] | `LeaderSide`, `FollowerSide`, `LogChecks`, `LogCuts`, `CacheMarks` |
 //! | how a mirror is written, switched and cut | `asks/append_mirrored`, `asks/settle_mirror` | `MirrorWriter` |
 //! | how a replica gets to another core or disk | `core_moves` | `CoreMoves`, `Copies` |
+//! | how records get to an object store and back | `tiers` | `Tiers`, `TieredLog` |
 //! | what other nodes are asked | [`remote`], [`remote_asks`] | `NodeConnections` |
 //! | how records are lent to share groups | [`shares`] | `CoreShares` |
 //! | which ACLs there are | `rights` | `Rights` |
@@ -59,6 +60,7 @@ mod roles;
 mod scans;
 pub mod shares;
 mod tenant_header;
+pub(crate) mod tiers;
 pub(crate) mod upkeep;
 mod validation;
 pub(crate) mod verify;
@@ -95,6 +97,8 @@ pub use rights::Rights;
 pub use roles::{AnswerFuture, LeadershipObserver};
 use streambus_metadata::tables::CoreMove;
 use streambus_metadata::{Change, Delta, MoveStage, NodeView, Topic};
+pub use tiers::TierStatus;
+use tiers::Tiers;
 pub use upkeep::{DiskSpace, Space};
 pub(crate) use upkeep::{gauge, nanos};
 
@@ -119,6 +123,7 @@ pub struct Shard {
     pub(crate) rights: Rc<Rights>,
     pub(crate) quotas: CoreQuotas,
     pub(crate) fetcher: Fetcher,
+    pub(crate) tiers: Rc<Tiers>,
     pub(crate) writers: WriterParts,
     pub(crate) replicas: ReplicaParts,
     pub(crate) cluster: ClusterParts,
@@ -256,6 +261,7 @@ impl Shard {
         self.moves.learn(delta);
         self.quotas.absorb(delta);
         self.hosting.absorbed(delta, &deleted);
+        tiers::tend(self, delta);
         self.replicas.log_reports.absorbed(delta, self);
         self.coordinators.observers.absorbed(delta, &deleted);
         self.lifecycle.cluster_changed();

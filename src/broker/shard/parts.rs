@@ -33,6 +33,7 @@ use super::rights::Rights;
 use super::roles::Observers;
 use super::scans::Scans;
 use super::shares::CoreShares;
+use super::tiers::Tiers;
 use super::upkeep::{Checkpoints, InSyncKeeper, Retention, ShardMetrics, Space};
 use super::validation::SchemaChecks;
 use super::verify::Verifications;
@@ -53,6 +54,7 @@ pub(super) struct BaseParts {
     pub(super) metrics: Rc<CoreMetrics>,
     pub(super) refused: Rc<RefusedBatches>,
     pub(super) scans: Rc<Scans>,
+    pub(super) tiers: Rc<Tiers>,
 }
 
 /// The parts that write to the logs that this core leads.
@@ -106,10 +108,12 @@ impl BaseParts {
         space: Space,
         metrics: Rc<CoreMetrics>,
     ) -> BaseParts {
+        let image = Rc::new(CoreImage::new(image));
         BaseParts {
+            tiers: Rc::new(Tiers::new(&image, &metrics)),
             core: mesh.core(),
             cores: mesh.cores(),
-            image: Rc::new(CoreImage::new(image)),
+            image,
             partitions: Rc::default(),
             lanes: Rc::new(lanes),
             clock: Rc::default(),
@@ -214,5 +218,6 @@ pub(super) fn assemble(
         space: base.space,
         metrics: base.metrics,
         refused: base.refused,
+        tiers: base.tiers,
     }
 }

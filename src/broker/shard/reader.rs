@@ -5,12 +5,13 @@
 //! records are.
 
 use std::rc::Rc;
+use std::task::Poll;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
-use streambus_proto::records::AbortedTransaction;
+use streambus_proto::records::{self, AbortedTransaction};
 use streambus_rules::partition::producers::Producers;
-use streambus_shards::wall_ms;
+use streambus_shards::{Instant, wall_ms};
 use streambus_storage::{
     Batches, ColdRead, KeyHit, Lane, PartitionKey, ProducerReplay, ReadPlan, StorageError,
     TimestampHit,
@@ -18,12 +19,23 @@ use streambus_storage::{
 
 use super::asks::ReadFrom;
 use super::hosted::{HostedPartition, Partitions};
+use super::tiers::{TieredBatches, TieredLog};
 use crate::error;
 
 /// Reads one partition. It borrows nothing, so it may be held across an `.await`.
 pub(super) struct PartitionReader {
     lane: Rc<Lane>,
     key: PartitionKey,
+    tier: Option<Rc<TieredLog>>,
+}
+
+/// Where a consumer's next records are.
+pub(super) enum TierRead {
+    /// On the disk, from this offset on.
+    Local(Offset),
+    /// On their way from the store: see [`PartitionReader::downloaded`].
+    Downloading,
+    Done(Result<Box<TieredBatches>, ErrorCode>),
 }
 
 /// A read that has begun.
@@ -43,16 +55,75 @@ type ReadResult = Result<Batches, StorageError>;
 impl HostedPartition {
     /// The reader of this partition, whose key is `key`.
     pub(super) fn reader(&self, key: PartitionKey) -> PartitionReader {
-        PartitionReader::new(Rc::clone(self.lane()), key)
+        PartitionReader {
+            tier: self.tier.clone(),
+            ..PartitionReader::new(Rc::clone(self.lane()), key)
+        }
     }
 }
 
 impl PartitionReader {
     pub(super) fn new(lane: Rc<Lane>, key: PartitionKey) -> PartitionReader {
-        PartitionReader { lane, key }
+        PartitionReader {
+            lane,
+            key,
+            tier: None,
+        }
     }
 
-    /// Reads whole batches before `until`, from the one that contains `from`. They have at most
+    /// The store and the end of what it serves, if it serves `from`.
+    fn remote(&self, from: Offset) -> Option<(&Rc<TieredLog>, Offset)> {
+        let tier = self.tier.as_ref().filter(|tier| !tier.head().is_empty())?;
+        let end = self.lane.ends(self.key)?.start.max(tier.distrusted_end());
+        (from < end).then_some((tier, end))
+    }
+
+    /// As [`PartitionReader::batches`], if the disk lacks them. Consumers call this first.
+    pub(super) fn tiered(&self, mut from: Offset, bytes_max: usize, until: Offset) -> TierRead {
+        while let Some((tier, end)) = self.remote(from).filter(|_| from < until) {
+            match tier.poll_batches(from..end.min(until), bytes_max) {
+                Poll::Pending => return TierRead::Downloading,
+                Poll::Ready(Ok(gap)) if gap.batches.bytes == 0 => from = gap.batches.next_offset,
+                Poll::Ready(read) => return TierRead::Done(read.map(Box::new).map_err(Into::into)),
+            }
+        }
+        TierRead::Local(from)
+    }
+
+    /// Waits until [`PartitionReader::tiered`] has another result.
+    pub(super) async fn downloaded(&self, from: Offset) {
+        if let Some((tier, end)) = self.remote(from) {
+            // The read reports a failure.
+            let _ = tier
+                .until_ready(None, || tier.poll_readable(from..end))
+                .await;
+        }
+    }
+
+    /// Whether the store has what a local read has missed. The disk may have freed the records
+    /// meanwhile, or have damage, or the empty batches of a repair.
+    pub(super) fn has_better(&self, from: Offset, read: &ReadResult) -> bool {
+        let Some(tier) = self.tier.as_ref().filter(|tier| from < tier.head().end) else {
+            return false;
+        };
+        let is_damaged = match read {
+            Ok(found) => found
+                .bufs
+                .iter()
+                .flat_map(|it| records::Batches::new(it))
+                .flatten()
+                .any(|it| it.record_count() == 0),
+            Err(StorageError::Disk { source, .. }) => source.is_of_medium(),
+            Err(failed) => matches!(failed, StorageError::Corrupt { .. }),
+        };
+        if is_damaged {
+            tier.distrust_the_disk();
+        }
+        // A local read would also lack the aborted transactions.
+        self.remote(from).is_some()
+    }
+
+    /// Reads local batches before `until`, from the one that contains `from`. They have at most
     /// `bytes_max` bytes, unless the first one is larger.
     pub(super) fn batches(&self, from: Offset, bytes_max: usize, until: Offset) -> BatchRead {
         match self.lane.read(self.key, from, bytes_max, until) {
@@ -83,22 +154,53 @@ impl PartitionReader {
         found(search.await)
     }
 
-    /// The first record before `until` with this timestamp or a later one.
+    /// The first record before `until` with this timestamp or a later one. It waits for the store
+    /// until `deadline`.
     pub(super) async fn find_time(
         &self,
         time_ms: i64,
         until: Offset,
+        deadline: Instant,
     ) -> Result<Option<TimestampHit>, ErrorCode> {
-        let search = self.lane.offset_for_timestamp(self.key, time_ms, until);
-        found(search.await)
+        let (mut searched, mut local) = (Offset(0), None);
+        // The disk may free more during its search.
+        for _ in 0..2 {
+            if let Some((tier, end)) = self.remote(searched) {
+                let search =
+                    tier.find_time(&self.lane, (searched..end.min(until), time_ms), deadline);
+                if let Some(hit) = Box::pin(search).await? {
+                    return Ok(Some(hit));
+                }
+                searched = end;
+            }
+            if local.is_none() {
+                local = Some(
+                    self.lane
+                        .offset_for_timestamp(self.key, time_ms, until)
+                        .await,
+                );
+            }
+        }
+        local.map_or(Ok(None), found)
     }
 
     /// The first record before `until` that has the largest timestamp.
     pub(super) async fn find_latest_time(
         &self,
         until: Offset,
+        deadline: Instant,
     ) -> Result<Option<TimestampHit>, ErrorCode> {
-        found(self.lane.offset_of_max_timestamp(self.key, until).await)
+        let Some(tier) = &self.tier else {
+            return found(self.lane.offset_of_max_timestamp(self.key, until).await);
+        };
+        let bound = self
+            .lane
+            .max_timestamp_bound(self.key, until)
+            .max(tier.head().max_timestamp);
+        Box::pin(TimestampHit::latest(bound, async |time_ms| {
+            self.find_time(time_ms, until, deadline).await
+        }))
+        .await
     }
 
     /// The aborted transactions with records from `from` up to, but not including, `until`, in the

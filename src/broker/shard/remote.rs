@@ -135,6 +135,7 @@ async fn high_watermarks_here(shard: &Rc<Shard>, keys: Vec<PartitionKey>) -> Par
         timestamp: LATEST,
         isolation: Isolation::ReadUncommitted,
         current_leader_epoch: -1,
+        wait: None,
     });
     let ends = shard.ask_each(questions.collect()).await.into_iter();
     ends.map(|end| Ok(Some(Offset(end?.offset)))).collect()

@@ -505,6 +505,7 @@ async fn many_partitions(shard: Rc<Shard>) {
     const PARTITIONS: usize = 3_000;
     let topic = create(&shard, "many", &[0; PARTITIONS]);
     let item = |index| AwaitItem {
+        download: None,
         replica: ReadFrom::Leader,
         key: PartitionKey { topic, index },
         seen: Offset(0),

@@ -421,6 +421,7 @@ fn a_marker_wakes_a_reader_of_committed_records() {
         let key = partition(&shard, "data");
         let mut rig = Rig::new(Rc::clone(&shard)).await;
         let item = AwaitItem {
+            download: None,
             replica: ReadFrom::Leader,
             key,
             seen: Offset(0),

@@ -81,7 +81,39 @@ impl FetchOptions {
             isolation: Isolation::ReadUncommitted,
             bytes_max: 1,
             replica: self.replica(call, key),
+            download: None,
         }
+    }
+
+    /// The wait for more than a read has found.
+    fn more_records(
+        &self,
+        call: &Call,
+        key: PartitionKey,
+        (wanted, seen): (&ReadPosition, &ReadOutcome),
+    ) -> AwaitItem {
+        AwaitItem {
+            key,
+            seen: Offset(match self.isolation {
+                Isolation::ReadUncommitted => seen.high_watermark,
+                Isolation::ReadCommitted => seen.last_stable_offset,
+            }),
+            isolation: self.isolation,
+            bytes_max: found((wanted, seen)).bytes_left(),
+            replica: self.replica(call, key),
+            download: seen.is_downloading().then_some(Offset(wanted.fetch_offset)),
+        }
+    }
+
+    /// The longest wait and the fewest bytes. An empty response would look like the end of the log,
+    /// so a fetch waits for a download even if it waits for nothing else.
+    fn patience(&self, call: &Call, outcomes: &[ReadOutcome]) -> (Duration, usize) {
+        if outcomes.iter().all(|it| it.records.is_empty())
+            && outcomes.iter().any(ReadOutcome::is_downloading)
+        {
+            return (self.wait.max(call.download_wait()), 1);
+        }
+        (self.wait, self.bytes_min)
     }
 }
 
@@ -203,7 +235,7 @@ async fn read_enough(
     asked: &FetchOptions,
     idle: &mut Duration,
 ) -> (Keys, Vec<ReadOutcome>) {
-    let deadline = now() + asked.wait;
+    let began = now();
     let limits = &call.config().limits;
     let figures = &call.metrics().fetch;
     loop {
@@ -213,8 +245,12 @@ async fn read_enough(
         let (keys, items) = reads(call, wanted, asked).await;
         let bytes_max = asked.bytes_max.min(answer_bytes_max(call));
         let outcomes = read_once(call, &keys, items, bytes_max).await;
-        let failed = outcomes.iter().any(ends_the_wait);
-        let left = deadline.since(now());
+        // After a failed download, a client would ask again at once.
+        let failed = outcomes
+            .iter()
+            .any(|it| ends_the_wait(it) && it.end != ReadEnd::Download);
+        let (wait, bytes_min) = asked.patience(call, &outcomes);
+        let left = (began + wait).since(now());
         let full =
             call.parked().get() + wanted.len() > limits.parked_fetches_max * PARKED_PARTITIONS_EACH;
         // Later requests of this connection hold room that other connections are waiting for.
@@ -228,8 +264,7 @@ async fn read_enough(
             bytes_max,
             end: ReadEnd::NoMore,
         });
-        let readiness =
-            may_wait.then(|| judge(asked.bytes_min, bytes_max, found.clone().chain(skipped)));
+        let readiness = may_wait.then(|| judge(bytes_min, bytes_max, found.chain(skipped)));
         let Some(Readiness::Wait { missing }) = readiness else {
             if scope.is_narrow() && outcomes.iter().all(|it| it.records.is_empty()) {
                 scope.widen(call);
@@ -237,19 +272,8 @@ async fn read_enough(
             }
             return (keys, outcomes);
         };
-        let waits = keys.into_iter().zip(&outcomes).zip(found);
-        let waits = waits.filter_map(|((key, outcome), found)| {
-            Some(AwaitItem {
-                key: key.ok()?,
-                seen: Offset(match asked.isolation {
-                    Isolation::ReadUncommitted => outcome.high_watermark,
-                    Isolation::ReadCommitted => outcome.last_stable_offset,
-                }),
-                isolation: asked.isolation,
-                bytes_max: found.bytes_left(),
-                replica: asked.replica(call, key.ok()?),
-            })
-        });
+        let waits = keys.into_iter().zip(wanted.iter().zip(&outcomes));
+        let waits = waits.filter_map(|(key, read)| Some(asked.more_records(call, key.ok()?, read)));
         let waits = waits.collect();
         // A waiting fetch holds no records.
         drop(outcomes);

@@ -1,5 +1,7 @@
 //! APIs about offsets: `ListOffsets`, `OffsetForLeaderEpoch`, `DeleteRecords`, `DescribeProducers`.
 
+pub(super) mod tiers;
+
 use rustc_hash::FxHashSet;
 use std::time::Duration;
 
@@ -307,6 +309,10 @@ pub(super) async fn list_offsets(
                 key: NOWHERE,
                 timestamp: known_timestamp(partition.timestamp, call.version),
                 isolation,
+                wait: u64::try_from(request.timeout_ms)
+                    .ok()
+                    .filter(|ms| *ms > 0)
+                    .map(Duration::from_millis),
                 current_leader_epoch: partition.current_leader_epoch,
             };
             (partition.partition_index, item)

@@ -207,6 +207,7 @@ pub(crate) const TABLE: &[Row] = table! {
     LogEvent                     0-0   STRUCTS  Free    [Login]                       InTurn services::log_event;
     DescribeHealth               0-0   STRUCTS  Request [Cluster(Describe)]           InTurn services::describe_health;
     DescribeDisks                0-0   STRUCTS  Request [Cluster(Describe)]           InTurn disks::describe_disks;
+    DescribeTiers                0-0   STRUCTS  Request [Resources]                   InTurn offsets::tiers::describe_tiers;
     AppendAt                     0-0   STRUCTS  Writes  [Resources]                   InTurn registry::append_at;
     CatchUp                      0-0   STRUCTS  Request [Cluster(Describe)]           InTurn registry::catch_up;
     AuthorizeSubjects            0-0   NAMED    Request [Login]                       InTurn registry::authorize_subjects;
@@ -218,7 +219,7 @@ pub(crate) const TABLE: &[Row] = table! {
     DescribeMirrors              0-0   NAMED    Request [Cluster(Describe)]           InTurn super::mirrors::describe_mirrors;
     AlterMirrorLink              0-0   STRUCTS  Request [Cluster(Alter)]              InTurn super::mirrors::alter_mirror_link;
     AlterMirrorTopic             0-0   NAMED    Request [Cluster(Alter)]              InTurn super::mirrors::alter_mirror_topic;
-    MirrorAppend                 0-0   STRUCTS  Writes  [Cluster(Alter)]              InTurn super::mirrors::mirror_append;
+    MirrorAppend                 0-1   STRUCTS  Writes  [Cluster(Alter)]              InTurn super::mirrors::mirror_append;
     SettleMirror                 0-0   STRUCTS  Request [Cluster(Alter)]              InTurn super::mirrors::settle_mirror;
     ExportCredentials            0-0   STRUCTS  Request [Cluster(Alter)]              InTurn super::credentials::export_credentials;
     ImportCredentials            0-0   STRUCTS  Request [Cluster(Alter)]              InTurn super::credentials::import_credentials;

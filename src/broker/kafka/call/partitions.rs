@@ -19,6 +19,20 @@ use crate::shard::asks::{
 use crate::shard::remote::Markers;
 
 impl Call {
+    /// How long a fetch without records waits for the store.
+    pub(crate) fn download_wait(&self) -> std::time::Duration {
+        let wait_ms = self
+            .broker
+            .shard
+            .image(|image| image.settings().tiering.fetch_wait_ms);
+        std::time::Duration::from_millis(
+            self.config()
+                .limits
+                .fetch_wait_max_ms
+                .min(wait_ms.unsigned_abs().into()),
+        )
+    }
+
     /// Appends batches in their order.
     pub(crate) fn append(&self, items: Vec<AppendItem>) -> impl Future<Output = PendingAppends> {
         asks::append(&self.broker.shard, items)

@@ -44,9 +44,10 @@ pub struct MirroredBatches {
     pub key: PartitionKey,
     /// Where its log must end. `None` only asks for its position.
     pub expected_end: Option<Offset>,
-    /// Where an empty log begins from now on, unless the first batch begins earlier. Without an
-    /// expected end, the records before it are deleted.
+    /// Where an empty log begins from now on, unless the first batch begins earlier.
     pub log_start: Option<Offset>,
+    /// The records before this offset are deleted, if the request waits.
+    pub trim_before: Option<Offset>,
     /// Whole batches.
     pub records: Buf,
     /// How long to wait for the commit. `None` does not wait.
@@ -130,8 +131,7 @@ impl Ask for AppendMirrored {
 /// Moves a mirror's log start to that of its source, if the request asks for that. `DeleteRecords`
 /// refuses a compacted topic, but the source may have had another policy when it lost its front.
 async fn trim(shard: &Rc<Shard>, item: &MirroredBatches) -> Result<(), AppendRefusal> {
-    let (None, Some(start), Some(deadline)) = (item.expected_end, item.log_start, item.deadline)
-    else {
+    let (Some(start), Some(deadline)) = (item.trim_before, item.deadline) else {
         return Ok(());
     };
     let (key, before) = (item.key, start.0);
@@ -172,7 +172,7 @@ impl Preparations {
 fn position(led: &HostedPartition, key: PartitionKey) -> MirrorPosition {
     let log_end = led.partition.log_end();
     MirrorPosition {
-        log_start: led.partition.log_start(),
+        log_start: led.log_start(),
         log_end,
         last_epoch: led.tail_at(key, log_end).epoch,
         high_watermark: led.partition.high_watermark(),
@@ -340,10 +340,7 @@ impl MirrorWriter {
         let first = first.map_or(Offset(OFFSET_MAX - 1), |batch| batch.base_offset());
         let start = item.log_start.map_or(end, |start| start.min(first));
         self.admit(item.key, Some(end))?;
-        let log_start = self
-            .partitions
-            .get(item.key)
-            .map(|one| one.partition.log_start());
+        let log_start = self.partitions.get(item.key).map(|one| one.log_start());
         if start <= end || log_start != Some(end) {
             return Ok(end);
         }

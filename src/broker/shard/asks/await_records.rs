@@ -5,8 +5,8 @@ use std::rc::Rc;
 
 use streambus_proto::ids::Offset;
 use streambus_rules::partition::Isolation;
-use streambus_shards::Traffic;
 use streambus_shards::sync::{any, either};
+use streambus_shards::{Traffic, spawn};
 use streambus_storage::PartitionKey;
 
 use super::owners::{AboutPartition, let_others_run};
@@ -31,13 +31,21 @@ impl Ask for AwaitRecords {
     async fn run(self, shard: Rc<Shard>) {
         let fetch = FetchWait::new(self.missing);
         let mut entries = Vec::with_capacity(self.items.len());
-        let mut work = LongWork::default();
+        let (mut work, mut downloads) = (LongWork::default(), Vec::new());
         for (place, item) in self.items.iter().enumerate() {
             let_others_run(&mut work, place).await;
             let Some(led) = shard.partitions.readable(item.key, item.replica) else {
                 return;
             };
             let end = End::seen_by(item.isolation);
+            if let Some(from) = item.download {
+                let (reader, fetch) = (led.reader(item.key), Rc::clone(&fetch));
+                downloads.push(spawn(async move {
+                    reader.downloaded(from).await;
+                    fetch.found(usize::MAX);
+                }));
+                continue;
+            }
             let (now, mut bytes_max) = (led.end(end), item.bytes_max);
             if now > item.seen {
                 // The end has moved since the caller read it. If the new batches are no longer in
@@ -68,6 +76,8 @@ pub struct AwaitItem {
     pub bytes_max: usize,
     /// Which replica serves the client.
     pub replica: ReadFrom,
+    /// The offset whose download the fetch waits for, instead of new records.
+    pub download: Option<Offset>,
 }
 
 impl AboutPartition for AwaitItem {

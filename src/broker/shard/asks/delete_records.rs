@@ -10,7 +10,7 @@ use streambus_storage::PartitionKey;
 
 use super::owners::{AboutPartition, Question};
 use crate::error;
-use crate::shard::Shard;
+use crate::shard::{Shard, tiers};
 
 /// The offset that means the high watermark.
 const HIGH_WATERMARK: i64 = -1;
@@ -38,6 +38,10 @@ impl Question for DeleteRecords {
     /// The new log start. It is durable on all replicas in sync before the client is answered, so
     /// it holds after a power failure and under the next leader.
     type Answer = Offset;
+
+    fn may_wait_for_tier(&self) -> bool {
+        true
+    }
 
     async fn answer(self, shard: &Rc<Shard>) -> Result<Offset, ErrorCode> {
         let start = self.delete_here(shard).await?;
@@ -74,7 +78,7 @@ impl DeleteRecords {
             if to.0 < 0 || to > high_watermark {
                 return Err(ErrorCode::OffsetOutOfRange);
             }
-            let log_start = led.partition.log_start();
+            let log_start = led.log_start();
             if to <= log_start {
                 return Ok(log_start);
             }
@@ -94,6 +98,7 @@ impl DeleteRecords {
                 return Err(ErrorCode::NotLeaderOrFollower);
             }
         }
+        tiers::trim(shard, (key, leader_epoch), to, self.deadline).await?;
         let shard = Rc::clone(shard);
         // This runs to its end even if the client disconnects, because the lane and the partition
         // must agree on the log start.
@@ -105,7 +110,7 @@ impl DeleteRecords {
             let advanced = led.partition.advance_log_start(to);
             advanced.map_err(|_| ErrorCode::OffsetOutOfRange)?;
             led.tell_positions(key);
-            Ok(led.partition.log_start())
+            Ok(led.log_start().max(to))
         });
         reassignment.lasting().await
     }

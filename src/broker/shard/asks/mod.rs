@@ -11,6 +11,7 @@ mod await_records;
 mod coordinate;
 mod count_connections;
 mod delete_records;
+mod describe_tier;
 mod disk_rooms;
 mod dropping_topics;
 mod find_epoch_end;
@@ -59,6 +60,7 @@ pub use await_records::{AwaitItem, AwaitRecords};
 pub use coordinate::{Coordinate, CoordinatorRequest};
 pub use count_connections::CountConnections;
 pub use delete_records::DeleteRecords;
+pub use describe_tier::DescribeTier;
 pub(crate) use disk_rooms::disk_rooms;
 pub use disk_rooms::{DiskRoom, DiskRooms};
 pub use dropping_topics::DroppingTopics;
@@ -164,6 +166,7 @@ asks! {
     Coordinate(Coordinate),
     CountConnections(CountConnections),
     DeleteRecords(Vec<DeleteRecords>),
+    DescribeTier(Vec<DescribeTier>),
     DescribeTransaction(DescribeTransaction),
     DiskRooms(DiskRooms),
     DroppingTopics(DroppingTopics),

@@ -5,7 +5,7 @@ use std::future::Future;
 use std::rc::Rc;
 
 use streambus_proto::error_code::ErrorCode;
-use streambus_shards::CoreId;
+use streambus_shards::{CoreId, spawn};
 use streambus_storage::PartitionKey;
 
 use super::{Ask, MeshAsk};
@@ -26,6 +26,12 @@ pub trait Question: AboutPartition + Send + 'static {
     /// The result.
     type Answer: Send + 'static;
 
+    /// Whether the answer for a tiered partition may wait for the store or the controller. Such
+    /// questions wait together.
+    fn may_wait_for_tier(&self) -> bool {
+        false
+    }
+
     /// Answers the question on the core that owns the partition.
     ///
     /// # Errors
@@ -38,8 +44,27 @@ impl<Q: Question> Ask for Vec<Q> {
 
     async fn run(self, shard: Rc<Shard>) -> Self::Answer {
         let mut answers = Vec::with_capacity(self.len());
+        let mut waiting = Vec::new();
+        let is_tiered = |key| {
+            shard
+                .partitions
+                .get(key)
+                .is_some_and(|it| it.tier.is_some())
+        };
         for question in self {
-            answers.push(question.answer(&shard).await);
+            if question.may_wait_for_tier() && is_tiered(question.partition()) {
+                let shard = Rc::clone(&shard);
+                waiting.push((
+                    answers.len(),
+                    spawn(async move { question.answer(&shard).await }),
+                ));
+                answers.push(Err(CORE_ENDED));
+            } else {
+                answers.push(question.answer(&shard).await);
+            }
+        }
+        for (place, answer) in waiting {
+            answers[place] = answer.await;
         }
         answers
     }

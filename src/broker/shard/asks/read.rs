@@ -18,7 +18,7 @@ use crate::error;
 use crate::shard::hosted::{Partitions, in_epoch};
 use crate::shard::lease::NodeLease;
 use crate::shard::parts::BaseParts;
-use crate::shard::reader::{BatchRead, PartitionReader};
+use crate::shard::reader::{BatchRead, PartitionReader, TierRead};
 use crate::shard::waiters::End;
 use crate::shard::{LongWork, Shard};
 
@@ -83,6 +83,8 @@ pub enum ReadEnd {
     PartitionLimit,
     /// The next batch would exceed the limit of the whole response.
     AnswerLimit,
+    /// The next batch is in the store. Without an error, its download has begun.
+    Download,
 }
 
 /// The result of a [`ReadItem`].
@@ -122,6 +124,19 @@ impl ReadOutcome {
             aborted: Vec::new(),
             closer: None,
         }
+    }
+
+    fn of_download(self, error: ErrorCode) -> ReadOutcome {
+        ReadOutcome {
+            error,
+            end: ReadEnd::Download,
+            ..self
+        }
+    }
+
+    /// Whether its records are on their way from the store.
+    pub fn is_downloading(&self) -> bool {
+        self.end == ReadEnd::Download && self.error == ErrorCode::None
     }
 
     /// The size of the records.
@@ -204,7 +219,7 @@ impl Fetcher {
         let mut outcome = ReadOutcome {
             high_watermark: partition.high_watermark().0,
             last_stable_offset: partition.last_stable_offset().0,
-            log_start: partition.log_start().0,
+            log_start: hosted.log_start().0,
             ..ReadOutcome::failed(ErrorCode::None)
         };
         // The client must not believe that it has read everything, or too much.
@@ -212,7 +227,7 @@ impl Fetcher {
         let is_ahead = !hosted.is_led() && from > partition.high_watermark();
         // Nor may it reset its position because of a log start that may be outdated.
         let is_before =
-            from < partition.log_start() && self.lease.certainty_of(&hosted) != Certainty::Sure;
+            from < hosted.log_start() && self.lease.certainty_of(&hosted) != Certainty::Sure;
         // The answer would name an older high watermark. The ISR confirms the true one within a
         // round trip. Without enough replicas that may take days, so stored records are served.
         let is_confirming = hosted.may_lag_behind_consumers() && hosted.has_enough_replicas();
@@ -224,13 +239,17 @@ impl Fetcher {
             outcome.error = ErrorCode::OffsetNotAvailable;
             return (outcome, None);
         }
-        match (partition.readable_until(from, item.isolation), item.replica) {
-            (Err(_), _) => outcome.error = ErrorCode::OffsetOutOfRange,
-            (Ok(_), ReadFrom::Follower(replica)) => outcome.closer = Some(replica),
-            (Ok(until), _) if from < until => {
+        let until = partition.readable_until(from.max(partition.log_start()), item.isolation);
+        match (
+            until.ok().filter(|_| from >= hosted.log_start()),
+            item.replica,
+        ) {
+            (None, _) => outcome.error = ErrorCode::OffsetOutOfRange,
+            (Some(_), ReadFrom::Follower(replica)) => outcome.closer = Some(replica),
+            (Some(until), _) if from < until => {
                 return (outcome, Some((hosted.reader(item.key), until)));
             }
-            (Ok(_), _) => {}
+            (Some(_), _) => {}
         }
         (outcome, None)
     }
@@ -251,10 +270,22 @@ impl Fetcher {
         if planted::on("read-from-the-next") && from.next() < until {
             from = from.next();
         }
-        let read = match reader.batches(from, item.bytes_max, until) {
-            BatchRead::Done(read) => read,
-            BatchRead::Slow(_) if is_full => Ok(Batches::default()),
-            BatchRead::Slow(slow) => slow.finish(item.whole_first).await,
+        let (read, listed) = match reader.tiered(from, item.bytes_max, until) {
+            TierRead::Local(local) => {
+                from = local;
+                let read = match reader.batches(from, item.bytes_max, until) {
+                    BatchRead::Done(read) => read,
+                    BatchRead::Slow(_) if is_full => Ok(Batches::default()),
+                    BatchRead::Slow(slow) => slow.finish(item.whole_first).await,
+                };
+                if reader.has_better(from, &read) {
+                    return outcome.of_download(ErrorCode::None);
+                }
+                (read, None)
+            }
+            TierRead::Downloading => return outcome.of_download(ErrorCode::None),
+            TierRead::Done(Err(code)) => return outcome.of_download(code),
+            TierRead::Done(Ok(found)) => (Ok(found.batches), Some(found.aborted)),
         };
         match read {
             Ok(batches) if item.whole_first || (1..=item.bytes_max).contains(&batches.bytes) => {
@@ -263,8 +294,15 @@ impl Fetcher {
                 }
                 outcome.next_offset = batches.next_offset.0;
                 if item.isolation == Isolation::ReadCommitted {
-                    let aborted = reader.aborted(&self.partitions, from, batches.next_offset);
-                    match aborted.await {
+                    let aborted = match listed {
+                        Some(listed) => Ok(listed),
+                        None => {
+                            reader
+                                .aborted(&self.partitions, from, batches.next_offset)
+                                .await
+                        }
+                    };
+                    match aborted {
                         Ok(aborted) => outcome.aborted = aborted,
                         // Without the list of aborted transactions, the client would take their
                         // records for committed ones.

@@ -34,6 +34,8 @@ pub struct MovedBatches {
     pub batches: Vec<Buf>,
     /// Where the replica's log stands.
     pub positions: Positions,
+    /// The producers at the log start, if the copy must begin there and the store has the rest.
+    pub producers: Option<Vec<u8>>,
     /// Its durable end.
     pub end: Offset,
     /// The handover in which `end` is the end for good.
@@ -109,6 +111,8 @@ fn plan_move(
             all_are_in_sync: false,
             held_by_all: None,
         },
+        producers: (hosted.has_freed() && tail.end < log_start)
+            .then(|| log.producers().encode_before(log_start)),
         end,
         is_final_in: is_final.then_some(record.since),
     };

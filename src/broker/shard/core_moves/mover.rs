@@ -200,6 +200,13 @@ impl Mover {
         let tail = self.tail(key).ok_or(MoveObstacle::NotReady)?;
         let answer = shard.ask(from, Box::new(ReadForMove { key, tail })).await;
         let mut moved = answer.unwrap_or(Err(MoveObstacle::NotReady))?;
+        if let Some(producers) = moved.producers.take() {
+            shard
+                .copies
+                .follower
+                .restart_at(key, (moved.from, producers));
+            return Ok(CopyProgress::Stalled);
+        }
         let hosted = shard.copies.partitions.get(key);
         let leader_epoch = hosted.map(|hosted| hosted.partition.leader_epoch());
         // The epoch may have changed meanwhile, and then the copy asks again.

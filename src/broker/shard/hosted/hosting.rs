@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use streambus_metadata::tables::MirrorTopic;
+use streambus_metadata::tables::{MirrorTopic, TierFolder, TierHead};
 use streambus_metadata::{Change, Delta, PartitionPlace, Topic};
 use streambus_planted as planted;
 use streambus_proto::ids::{Offset, TopicId};
@@ -29,6 +29,7 @@ use crate::shard::replicas::{
     CacheMarks, Caching, HostedMirror, LogChecks, ReplicaRole, ReplicaSources,
 };
 use crate::shard::roles::{Observers, Role, RoleEvent};
+use crate::shard::tiers::Tiers;
 use crate::shard::upkeep::InSyncKeeper;
 
 /// The partitions that get new settings in one step, about 100 µs.
@@ -56,6 +57,7 @@ pub(in crate::shard) struct Hosting {
     in_sync: Rc<InSyncKeeper>,
     checks: Rc<LogChecks>,
     marks: Rc<CacheMarks>,
+    tiers: Rc<Tiers>,
 }
 
 impl Hosting {
@@ -80,6 +82,7 @@ impl Hosting {
             in_sync: Rc::clone(&replicas.in_sync),
             checks: Rc::clone(&replicas.checks),
             marks: Rc::clone(&replicas.marks),
+            tiers: Rc::clone(&base.tiers),
         }
     }
 
@@ -113,6 +116,14 @@ impl Hosting {
                 | Change::NodeRemoved { .. }
                 | Change::VotersSet { .. }
                 | Change::ObserversSet { .. } => {}
+            }
+        }
+        for edit in delta.edits::<TierFolder>() {
+            self.refresh(edit.key.0, 0..i32::MAX);
+        }
+        for key in delta.edits::<TierHead>().map(|edit| edit.key) {
+            if let Some(mut hosted) = self.partitions.get_mut(key) {
+                self.follow_tier(&mut hosted, key);
             }
         }
         for edit in delta.edits::<MirrorTopic>() {
@@ -197,6 +208,7 @@ impl Hosting {
                 .marks
                 .caching(topic.id, may_cache && hosted.mirror.refusal().is_none());
             assume_role(&mut hosted, (key, place), role, &self.sources);
+            self.follow_tier(&mut hosted, key);
             self.checks.check_if_needed(&mut hosted, key, place);
             if !hosted.is_being_cut {
                 hosted.look_at_replicas(key);
@@ -217,6 +229,17 @@ impl Hosting {
             events.extend(RoleEvent::between(key, before, Some(role)).filter(is_ready));
         }
         events
+    }
+
+    fn follow_tier(&self, hosted: &mut HostedPartition, key: PartitionKey) {
+        self.image.with(|image| {
+            hosted.follow_tier(key, image, &self.tiers);
+            hosted.compare_with_tier(key, image);
+        });
+        // At a start, the head may be from before a failback.
+        if !self.checks.is_starting() {
+            hosted.follow_trim(key);
+        }
     }
 
     /// Removes the replica and the copy if they belong in other lanes now. A copy in the lane of
@@ -279,6 +302,8 @@ impl Hosting {
                 is_being_cut: false,
                 is_proven: !self.checks.is_starting(),
                 hole: None,
+                tier: None,
+                is_behind_tier: false,
                 caching: Caching::Off,
                 lane: Rc::clone(lane),
                 lane_number,

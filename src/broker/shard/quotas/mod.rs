@@ -127,12 +127,7 @@ impl CoreQuotas {
                 let topic = image.topic_by_id(key.topic)?;
                 let tenant = topic.tenant()?;
                 let replicas = topic.partition(key.index)?.replicas.len().max(1);
-                let bytes = self
-                    .partitions
-                    .get(key)?
-                    .lane()
-                    .size_bytes(key)
-                    .unwrap_or(0);
+                let bytes = self.partitions.get(key)?.stored_bytes(key);
                 let counts = census.entry(tenant.to_owned()).or_default();
                 counts[Count::StoredBytes as usize] += bytes / replicas as u64;
                 Some(())

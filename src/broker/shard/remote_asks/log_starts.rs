@@ -32,6 +32,7 @@ impl RemoteAsk for FindLogStarts {
             timestamp: EARLIEST,
             isolation: Isolation::ReadUncommitted,
             current_leader_epoch: -1,
+            wait: None,
         });
         let starts = shard.ask_each(questions.collect()).await.into_iter();
         LogStarts(

@@ -138,12 +138,15 @@ impl LogReporter {
         // A log that retention has emptied still has its epoch here.
         let mut epochs = hosted.lane().leader_epochs(key).into_iter();
         let last = epochs.rfind(|(_, start)| *start < intact_end);
+        let last = last
+            .map(|(epoch, _)| epoch)
+            .or(hosted.tail_at(key, intact_end).epoch);
         self.image.with(|image| {
             let (node, (poll, _)) = (image.node(), LogPoll::of(image, key)?);
             let log = PolledLog {
                 node,
                 broker_epoch: image.registration(node)?.broker_epoch,
-                last_epoch: last.map(|(epoch, _)| epoch.0),
+                last_epoch: last.map(|epoch| epoch.0),
                 end: intact_end.0,
                 has_hole: intact_end < hosted.partition.log_end(),
             };

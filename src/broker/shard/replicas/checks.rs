@@ -236,7 +236,7 @@ impl LogChecks {
         let is_proven = hosted.is_proven();
         let own = OwnLog {
             tail: hosted.tail_at(key, hosted.partition.log_end()),
-            log_start: hosted.partition.log_start(),
+            log_start: hosted.deleted_end(),
             high_watermark: hosted.partition.high_watermark(),
             is_suspect: !is_proven && self.suspect_lanes.borrow().contains(&hosted.lane_number()),
         };
@@ -311,6 +311,9 @@ impl LogChecks {
         // No follower was served so far, so none has lagged.
         led.replicas.begin_anew(now().since_start());
         hosted.prove();
+        if hosted.is_behind_tier {
+            return;
+        }
         assert!(hosted.is_led(), "{key} was checked while it was being cut");
         hosted.look_at_replicas(key);
         let began = RoleEvent::BecameLeader(key, hosted.role().epoch());
@@ -378,10 +381,12 @@ impl HostedPartition {
     pub(in crate::shard) fn tail_at(&self, key: PartitionKey, end: Offset) -> LogTail {
         let mut epochs = self.lane().leader_epochs(key).into_iter();
         let last = epochs.rfind(|(_, start)| *start < end);
-        let last = last.filter(|_| self.partition.log_start() < end);
+        let head = self.tier_head();
+        let uploaded = head.last_epoch.filter(|_| head.end == end);
+        let last = last.map(|(epoch, _)| epoch).or(uploaded);
         LogTail {
             end,
-            epoch: last.map(|(epoch, _)| epoch),
+            epoch: last.filter(|_| self.deleted_end() < end),
         }
     }
 }

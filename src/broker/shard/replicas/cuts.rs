@@ -68,6 +68,27 @@ impl LogCuts {
             matches!(hosted.role(), Role::Follower(..)),
             "{key} is cut while it is led"
         );
+        let inherited = freed_producers(hosted, cut);
+        self.begin(hosted, key, (cut, inherited));
+    }
+
+    /// Lets a log that is not led begin anew after uploaded records, with the producers there.
+    pub(in crate::shard) fn restart_at(
+        self: &Rc<Self>,
+        hosted: &mut HostedPartition,
+        key: PartitionKey,
+        (start, producers): (Offset, Vec<u8>),
+    ) {
+        assert!(!hosted.is_led(), "{key} is emptied while it is led");
+        self.begin(hosted, key, (Cut::All(start), producers));
+    }
+
+    fn begin(
+        self: &Rc<Self>,
+        hosted: &mut HostedPartition,
+        key: PartitionKey,
+        (cut, inherited): (Cut, Vec<u8>),
+    ) {
         hosted.begin_cut(key);
         let (cuts, lane) = (Rc::clone(self), Rc::clone(hosted.lane()));
         let high_watermark = hosted.partition.high_watermark();
@@ -79,7 +100,7 @@ impl LogCuts {
         };
         spawn(async move {
             while is_here(&cuts) {
-                match cut_log(&lane, key, cut).await {
+                match cut_log(&lane, key, cut, &inherited).await {
                     _ if !is_here(&cuts) => return,
                     Ok((ends, producers)) => {
                         return cuts.end_cut(key, ends, high_watermark, producers);
@@ -126,6 +147,8 @@ impl LogCuts {
             hosted.partition.aborted_are_stored(stored);
         }
         hosted.end_cut(key);
+        self.image
+            .with(|image| hosted.compare_with_tier(key, image));
         let role = hosted.role();
         hosted.replicas = self
             .sources
@@ -208,7 +231,7 @@ impl LogCuts {
                 hosted.is_some_and(|hosted| Rc::ptr_eq(hosted.waiters(), &waiters))
             };
             while is_here() {
-                match cut_log(&lane, key, cut).await {
+                match cut_log(&lane, key, cut, &[]).await {
                     _ if !is_here() => break,
                     Ok((ends, producers)) => {
                         let before = cuts.partitions.get_mut(key).map(|mut hosted| {
@@ -236,15 +259,27 @@ impl LogCuts {
     }
 }
 
+/// What only the freed records tell of the producers. They may be recent, and be sent again.
+fn freed_producers(hosted: &HostedPartition, cut: Cut) -> Vec<u8> {
+    let log = &hosted.partition;
+    match cut {
+        Cut::From(offset) if hosted.has_freed() => {
+            log.producers().encode_before(offset.min(log.log_start()))
+        }
+        Cut::From(_) | Cut::All(_) => Vec::new(),
+    }
+}
+
 /// Cuts a log, and reads the state of its producers.
 async fn cut_log(
     lane: &Rc<Lane>,
     key: PartitionKey,
     cut: Cut,
+    inherited: &[u8],
 ) -> Result<(LogEnds, Producers), StorageError> {
     let ends = match cut {
-        Cut::From(offset) => lane.truncate_to(key, offset).await?,
-        Cut::All(offset) => lane.reset_to(key, offset).await?,
+        Cut::From(offset) => lane.truncate_with(key, offset, inherited).await?,
+        Cut::All(offset) => lane.reset_with(key, offset, inherited).await?,
     };
     let reader = PartitionReader::new(Rc::clone(lane), key);
     Ok((ends, reader.producers().await?))

@@ -1,6 +1,7 @@
 //! What a follower does with what its leader sends.
 
 mod committed;
+mod tiered;
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -285,6 +286,7 @@ impl FollowerSide {
                 }
             }
             Content::Differs(common) => self.remove_foreign(source, key, leader_epoch, common),
+            Content::Tiered(start) => self.begin_after_tier(source, (key, leader_epoch), start),
             Content::NotLed => self.ask_later(source, key, leader_epoch),
         }
         Ok(())

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use streambus_metadata::tables::MirrorStep;
+use streambus_metadata::tables::{MirrorStep, TierHead};
 use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset};
@@ -125,7 +125,7 @@ impl LeaderReplicas {
     pub(super) fn new(
         place: &PartitionPlace,
         (count, majority): ReplicaCounts,
-        log: &Partition,
+        (log, head): (&Partition, TierHead),
         now: Duration,
     ) -> LeaderReplicas {
         let in_sync = (place.in_sync.clone(), place.partition_epoch);
@@ -135,7 +135,7 @@ impl LeaderReplicas {
         if planted::on("trust-the-isr") {
             awaits_members = false;
         }
-        replicas.delete_before(log.log_start());
+        replicas.delete_before(head.log_start(log.log_start()));
         LeaderReplicas {
             replicas,
             check: LogCheck::default(),
@@ -289,10 +289,15 @@ impl LeaderSide {
         };
         let (log_start, log_end) = (hosted.partition.log_start(), hosted.partition.log_end());
         let history = hosted.epochs(key);
+        // The follower keeps what the leader has freed, so its last record must be the same.
+        let is_unproven = || tail.epoch.is_some() && tail != hosted.tail_at(key, log_start);
+        let needs_store = hosted.has_freed()
+            && (tail.end < log_start || (tail.end == log_start && is_unproven()));
         let Some(led) = led(&mut hosted, leader_epoch) else {
             return answer(Content::NotLed);
         };
         match compare(tail, &history, (log_start, log_end)) {
+            _ if needs_store => return answer(Content::Tiered(log_start)),
             Overlap::All => {}
             differs => return answer(Content::Differs(differs)),
         }
@@ -423,7 +428,7 @@ impl LeaderSide {
             ..
         } = stretch;
         let mut hosted = self.partitions.led_mut(key)?;
-        let positions = hosted.positions();
+        let (positions, local_start) = (hosted.positions(), hosted.partition.log_start());
         let led = led(&mut hosted, leader_epoch)?;
         let (sendable_end, epoch_start) = (led.sendable_end, led.replicas.epoch_start());
         // The follower may have compared the logs again during the read.
@@ -453,8 +458,12 @@ impl LeaderSide {
                     batches: batches.bufs,
                 }
             }
-            Err(StorageError::OffsetOutOfRange { .. }) if from < positions.log_start => {
-                Content::Differs(Overlap::Nothing(positions.log_start))
+            Err(StorageError::OffsetOutOfRange { .. }) if from < local_start => {
+                if positions.log_start < local_start {
+                    Content::Tiered(local_start)
+                } else {
+                    Content::Differs(Overlap::Nothing(local_start))
+                }
             }
             Err(failed) => {
                 tracing::error!(partition = %key, offset = from.0, error = %failed, "a follower can't copy a partition, because it can't be read");

@@ -159,7 +159,7 @@ pub enum ReplicateAck {
 /// What a follower must know of the leader's log, besides its batches.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Positions {
-    /// The leader's log start.
+    /// The leader's log start, in any tier.
     pub log_start: Offset,
     /// The leader's high watermark.
     pub high_watermark: Offset,
@@ -194,6 +194,8 @@ pub enum Content {
     },
     /// The follower has something that the leader does not have.
     Differs(Overlap),
+    /// Only the store has the records before this offset. The follower begins anew after those.
+    Tiered(Offset),
     /// This core does not lead the partition in that epoch. The follower asks again later.
     NotLed,
 }
@@ -338,7 +340,7 @@ impl HostedPartition {
 
     fn positions(&self) -> Positions {
         Positions {
-            log_start: self.partition.log_start(),
+            log_start: self.deleted_end(),
             high_watermark: self.partition.high_watermark(),
             all_are_in_sync: self.all_replicas_are_in_sync(),
             held_by_all: self.held_by_all(),

@@ -107,7 +107,7 @@ impl ReplicaSources {
             Role::Leader(_) => ReplicaRole::Led(Box::new(LeaderReplicas::new(
                 place,
                 self.replica_counts(key),
-                partition,
+                (partition, self.image.with(|image| image.tier_head(key))),
                 now().since_start(),
             ))),
             Role::Follower(_, leader) => {

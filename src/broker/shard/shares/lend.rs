@@ -136,7 +136,7 @@ impl LedGroup {
                 if self.shard.lease.certainty_of(&led) != Certainty::Sure {
                     return Err(ErrorCode::OffsetNotAvailable);
                 }
-                led.partition.log_start().0..led.end(End::seen_by(isolation)).0
+                led.log_start().0..led.end(End::seen_by(isolation)).0
             };
             if loan.outcome.acquired.is_empty() {
                 loan.began = now().since_start();

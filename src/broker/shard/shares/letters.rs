@@ -9,7 +9,7 @@ use std::time::Duration;
 use streambus_metadata::{Command, DeadLetterTarget, Layout, Topic};
 use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::TopicId;
+use streambus_proto::ids::{Offset, TopicId};
 use streambus_proto::records::{
     BatchBuilder, BatchView, Codec, DecompressLimits, Header, NewRecord, Progress, Record,
 };
@@ -309,16 +309,17 @@ impl LedGroup {
     ) -> Result<(), ErrorCode> {
         let (log_start, lane) = self
             .led(share)
-            .map(|led| (led.partition.log_start(), Rc::clone(led.lane())))?;
+            .map(|led| (led.log_start(), Rc::clone(led.lane())))?;
         letters.add_until(log_start.0, NoCopy::Deleted);
         let mut last: Option<BatchWindow> = None;
         while let Some(next) = letters.next_offset() {
-            let window = match last.take().filter(|window| window.has(next)) {
-                Some(window) => window,
-                None => {
-                    self.read(share, next, READ_BYTES, Isolation::ReadUncommitted)
-                        .await?
-                }
+            let window = if let Some(window) = last.take().filter(|window| window.has(next)) {
+                window
+            } else {
+                let reader = self.led(share)?.reader(share.key);
+                Box::pin(reader.downloaded(Offset(next))).await;
+                self.read(share, next, READ_BYTES, Isolation::ReadUncommitted)
+                    .await?
             };
             let (batch, end) = last.insert(window).advance_to(next)?;
             if let Some(batch) = batch {

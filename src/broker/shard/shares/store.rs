@@ -4,10 +4,12 @@
 //! partition. So all acknowledgements that arrive meanwhile share the next commit.
 
 use std::rc::Rc;
+use std::task::Poll;
 use std::time::Duration;
 
 use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::messages::SyncShareProgressRequest;
 use streambus_proto::messages::sync_share_progress_request::SyncedPartition;
 use streambus_proto::messages::sync_share_progress_response::SyncResult;
@@ -119,7 +121,7 @@ impl LedGroup {
         );
         let progress = share.state.borrow().as_ref().map(|state| {
             let mut progress = state.progress();
-            progress.identify(&led.lane().leader_epochs(share.key), leader_epoch);
+            progress.identify(&led.known_epochs(share.key), leader_epoch);
             let delays = (state.has_delays() && self.stores_delays()).then(|| {
                 let on_the_wall =
                     |(offsets, end)| (offsets, share.zero_ms.saturating_add(millis(end)));
@@ -149,7 +151,17 @@ impl LedGroup {
             return Err(ErrorCode::from_i16(result.error_code));
         }
         if sequence == 0 {
-            return Box::pin(self.load(share, &result)).await;
+            let loaded = Box::pin(self.load(share, &result)).await;
+            let awaits_store = matches!(
+                loaded,
+                Err(ErrorCode::RequestTimedOut | ErrorCode::KafkaStorageError)
+            );
+            if awaits_store && self.led(share)?.tier.is_some() {
+                // A retry here would delay the group's other partitions. The next fetch opens it.
+                self.end(share, ErrorCode::OffsetNotAvailable);
+                return Ok(());
+            }
+            return loaded;
         }
         let could_lend = share.writes.may_lend();
         share.writes.set_stored(sequence);
@@ -167,21 +179,26 @@ impl LedGroup {
         } else {
             let mut start = self.first_offset(share, opened.is_added).await?;
             if let StoredProgress::Deferred(first_new) = stored {
-                let epochs = self.led(share)?.lane().leader_epochs(share.key);
+                let epochs = self.epochs_since(share, LeaderEpoch(first_new.0 - 1))?;
                 let new = epochs.iter().find(|(epoch, _)| *epoch >= first_new);
                 start = new.map_or(start, |(_, offset)| start.min(offset.0));
             }
             (ShareProgress::at(start), None)
         };
         let led = self.led(share)?;
+        let oldest = progress
+            .epochs
+            .last()
+            .map(|last| last.0)
+            .or(progress.leader_epoch_max);
         let mut end = progress.shared_end(
-            &led.lane().leader_epochs(share.key),
+            &self.epochs_since(share, oldest.unwrap_or(led.role().epoch()))?,
             led.partition.log_end(),
         );
         if planted::on("share-ignores-a-cut-log") {
             end = progress.end;
         }
-        if end.max(led.partition.log_start().0) < progress.end {
+        if end.max(led.log_start().0) < progress.end {
             tracing::info!(group = self.logged_id(), partition = %share.key, from = progress.end, to = end, "a share group goes back, because the log does not have the records that it has seen");
         }
         progress.truncate(end);
@@ -198,10 +215,23 @@ impl LedGroup {
                 }));
                 state.elapsed(now().since_start());
             }
-            state.skip(0..led.partition.log_start().0);
+            state.skip(0..led.log_start().0);
         });
         self.store(share);
         Ok(())
+    }
+
+    /// The epochs of both tiers. Without the older ones, a group would seem to have seen records
+    /// that the log never had, and would go back.
+    fn epochs_since(
+        &self,
+        share: &LedShare,
+        oldest: LeaderEpoch,
+    ) -> Result<Vec<(LeaderEpoch, Offset)>, ErrorCode> {
+        match self.led(share)?.poll_epochs(share.key, oldest) {
+            Poll::Ready(epochs) => Ok(epochs?),
+            Poll::Pending => Err(ErrorCode::RequestTimedOut),
+        }
     }
 
     /// Where the group begins. All records of a partition that `is_added` are new to it.
@@ -213,6 +243,7 @@ impl LedGroup {
                 timestamp,
                 isolation: settings.isolation,
                 current_leader_epoch: -1,
+                wait: Some(Duration::ZERO),
             };
             question.answer(&self.shard).await.map(|found| found.offset)
         };

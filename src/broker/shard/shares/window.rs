@@ -12,7 +12,7 @@ use streambus_shards::Buf;
 use super::LedGroup;
 use super::partition::{CountedBytes, LedShare};
 use crate::error;
-use crate::shard::reader::BatchRead;
+use crate::shard::reader::{BatchRead, TierRead};
 use crate::shard::waiters::End;
 
 /// All batches of a range of offsets. It only moves forward.
@@ -92,9 +92,22 @@ impl LedGroup {
                 led.partition.durable_end(),
             )
         };
-        let read = match reader.batches(Offset(from), bytes_max, until) {
-            BatchRead::Done(read) => read,
-            BatchRead::Slow(slow) => Box::pin(slow.finish(true)).await,
+        // The member's other partitions do not wait for a download. Its fetch looks again soon.
+        let (read, listed) = match reader.tiered(Offset(from), bytes_max, until) {
+            TierRead::Local(local) => {
+                let read = match reader.batches(local, bytes_max, until) {
+                    BatchRead::Done(read) => read,
+                    BatchRead::Slow(slow) => Box::pin(slow.finish(true)).await,
+                };
+                if reader.has_better(local, &read) {
+                    return Err(ErrorCode::OffsetNotAvailable);
+                }
+                (read, Err(local))
+            }
+            TierRead::Downloading | TierRead::Done(Err(_)) => {
+                return Err(ErrorCode::OffsetNotAvailable);
+            }
+            TierRead::Done(Ok(found)) => (Ok(found.batches), Ok(found.aborted)),
         };
         let batches = read.map_err(|failed| match error::of_storage(&failed) {
             // Retention was faster. The next attempt begins at the new log start.
@@ -115,7 +128,10 @@ impl LedGroup {
         }
         let mut aborted = Vec::new();
         if isolation == Isolation::ReadCommitted {
-            aborted = Box::pin(reader.aborted(&self.shard.partitions, Offset(from), end)).await?;
+            aborted = match listed {
+                Ok(listed) => listed,
+                Err(local) => Box::pin(reader.aborted(&self.shard.partitions, local, end)).await?,
+            };
             aborted.sort_unstable_by_key(|one| (one.producer_id, one.last_offset));
         }
         Ok(BatchWindow {

@@ -101,7 +101,12 @@ impl Retention {
         if age_limit_ms(&led) != Some(limit_ms) || !Rc::ptr_eq(led.lane(), &lane) {
             return None;
         }
-        let start = lane.retain_from(key, end.min(led.partition.high_watermark()))?;
+        let end = end.min(led.partition.high_watermark());
+        if let Some(tier) = &led.tier {
+            // Earlier records in the store may be younger.
+            return (!led.has_freed()).then(|| tier.delete_before(&led, end));
+        }
+        let start = lane.retain_from(key, end)?;
         advance_log_start(&mut led, key, start);
         led.tell_positions(key);
         Some(())
@@ -155,6 +160,9 @@ fn remove_old(led: &mut HostedPartition, key: PartitionKey, now_ms: i64, by_age:
     }
     let limit_ms = age_limit_ms(led).filter(|_| by_age);
     let limit_bytes = u64::try_from(led.settings().retention_bytes).ok();
+    if let Some(tier) = &led.tier {
+        return tier.expire(led, (limit_ms, limit_bytes), now_ms);
+    }
     let committed = led.partition.high_watermark();
     let start = led
         .lane()

@@ -29,6 +29,9 @@ const WORKING_LOG_FILES: u64 = 4;
 /// about doubles what a rewrite copies for a byte that it frees.
 const DEAD_PERCENT_BY_FILL: [(u64, u64); 4] = [(0, 50), (60, 15), (80, 8), (92, 4)];
 
+/// The fill from which local retention no longer keeps uploaded records.
+const TIGHT_PERCENT: u64 = 90;
+
 /// What has changed since the last look at the free space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Turn {
@@ -231,6 +234,12 @@ impl Space {
         let is_new = !failed.contains(&position);
         failed.extend(is_new.then_some(position));
         is_new
+    }
+
+    /// Whether the disk of a lane should lose what the store has too.
+    pub(in crate::shard) fn is_tight(&self, lane: &Rc<Lane>) -> bool {
+        let watermark = self.disk(lane).watermark.get();
+        watermark.is_nearly_full() || watermark.fill_percent() >= TIGHT_PERCENT
     }
 
     /// Whether the disk of a lane has too little space for what a move copies.

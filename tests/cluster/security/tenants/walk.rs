@@ -23,7 +23,8 @@ const OPEN: &str = "Produce Fetch ListOffsets Metadata OffsetCommit OffsetFetch 
     ConsumerGroupDescribe ListConfigResources DescribeTopicPartitions LookupKey CheckRights \
     PayCall LogEvent AppendAt CatchUp AuthorizeSubjects LogSubjectChange CallQueries \
     ShareGroupHeartbeat ShareGroupDescribe ShareFetch ShareAcknowledge DescribeShareGroupOffsets \
-    AlterShareGroupOffsets DeleteShareGroupOffsets ExportShareProgress ImportShareProgress";
+    AlterShareGroupOffsets DeleteShareGroupOffsets ExportShareProgress ImportShareProgress \
+    DescribeTiers";
 
 /// Gives a tenant one of everything by this name, and one by a name that no request has.
 pub(super) fn furnish(client: &mut Client, known: &str) {

@@ -22,7 +22,7 @@ impl PartitionRead {
     /// the limit.
     fn counted(&self) -> usize {
         match self.end {
-            ReadEnd::NoMore => self.bytes,
+            ReadEnd::NoMore | ReadEnd::Download => self.bytes,
             ReadEnd::PartitionLimit | ReadEnd::AnswerLimit => self.bytes.max(self.bytes_max),
         }
     }

@@ -37,7 +37,7 @@ impl FollowerSide {
         let is_known = self.image.with(|image| image.version()) >= SECOND_VERSION;
         let is_whole = hosted.is_whole(&self.image, key);
         (is_known && is_whole).then(|| CommittedLog {
-            log_start: hosted.partition.log_start(),
+            log_start: hosted.deleted_end(),
             tail: hosted.tail_at(key, hosted.partition.high_watermark()),
         })
     }

@@ -1,0 +1,102 @@
+//! Changes heads. The requests of a core that wait together share one entry of the metadata log.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::time::Duration;
+
+use streambus_metadata::commands::ChangeTierHeads;
+use streambus_metadata::tables::tier_heads::{HeadChange, HeadRequest};
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::{LeaderEpoch, Offset};
+use streambus_proto::partition::PartitionKey;
+use streambus_shards::sync::Line;
+use streambus_shards::{Instant, now, sleep, timeout};
+
+use super::log::TieredLog;
+use crate::control::Submit;
+use crate::shard::Shard;
+
+/// Each core absorbs a delta in one step.
+const REQUESTS_MAX: usize = 128;
+/// Callers that have given up leave their requests. Beyond this many, a caller asks again later.
+const WAITING_MAX: usize = 65_536;
+/// The pause after a request that has had no effect.
+pub(super) const ASK_AGAIN_AFTER: Duration = Duration::from_millis(100);
+
+/// See the module.
+#[derive(Default)]
+pub(super) struct HeadQueue {
+    waiting: RefCell<VecDeque<HeadRequest>>,
+    /// The number of requests that have left the queue.
+    sent: Cell<usize>,
+    line: Rc<Line>,
+}
+
+impl TieredLog {
+    /// Asks once for a change. The head then shows whether it was made.
+    pub(super) async fn change_head(
+        &self,
+        shard: &Rc<Shard>,
+        leader_epoch: LeaderEpoch,
+        change: HeadChange,
+    ) {
+        let HeadQueue {
+            waiting,
+            sent,
+            line,
+        } = &self.tiers.heads;
+        if waiting.borrow().len() < WAITING_MAX {
+            let (key, era) = (self.key(), self.folder.topic.era);
+            waiting.borrow_mut().push_back(HeadRequest {
+                key,
+                era,
+                leader_epoch,
+                change,
+            });
+        }
+        let (number, place) = (sent.get() + waiting.borrow().len(), line.join());
+        place.first().await;
+        while sent.get() < number {
+            let count = waiting.borrow().len().min(REQUESTS_MAX);
+            let command = ChangeTierHeads(waiting.borrow_mut().drain(..count).collect());
+            sent.update(|sent| sent + count);
+            // The callers ask again.
+            let _ = shard.submit(command.into()).await;
+        }
+    }
+}
+
+/// Moves the log start of a partition in its head, if it is tiered. The leader of `epoch` has
+/// found that `start` is committed and durable.
+pub(in crate::shard) async fn trim(
+    shard: &Rc<Shard>,
+    (key, epoch): (PartitionKey, LeaderEpoch),
+    start: Offset,
+    deadline: Instant,
+) -> Result<(), ErrorCode> {
+    let lagging = || {
+        shard
+            .partitions
+            .get(key)?
+            .tier
+            .clone()
+            .filter(|log| log.head().start < start)
+    };
+    while let Some(log) = lagging() {
+        shard
+            .partitions
+            .led_in_epoch(key, epoch.0)
+            .map_err(|_| ErrorCode::NotLeaderOrFollower)?;
+        let asking = async {
+            log.change_head(shard, epoch, HeadChange::Trim(start)).await;
+            if lagging().is_some() {
+                sleep(ASK_AGAIN_AFTER).await;
+            }
+        };
+        timeout(deadline.since(now()), Box::pin(asking))
+            .await
+            .map_err(|_| ErrorCode::RequestTimedOut)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,221 @@
+//! What the store means for the log of a hosted partition: its start, its epochs and its size.
+
+use std::rc::Rc;
+use std::task::{Poll, ready};
+use std::time::Duration;
+
+use streambus_metadata::NodeView;
+use streambus_metadata::tables::{TierHead, UncleanElection};
+use streambus_planted as planted;
+use streambus_proto::ids::{LeaderEpoch, Offset};
+use streambus_proto::partition::PartitionKey;
+use streambus_settings::tiering::{COPY_DISABLE, is_on};
+use streambus_tiers::TopicFolder;
+
+use super::Tiers;
+use super::log::{Polled, TieredLog};
+use crate::shard::hosted::HostedPartition;
+use crate::shard::roles::Role;
+
+/// An upload is overdue this long after it was due.
+const STALLED_AFTER: Duration = Duration::from_mins(1);
+
+/// What operators see of a partition.
+#[derive(Debug, Clone, Default)]
+pub struct TierStatus {
+    /// `off`, `ok`, `paused`, `failing` or `stalled`.
+    pub state: &'static str,
+    /// Why uploads do not advance, if that is known.
+    pub problem: Option<String>,
+    /// The log start, the local start, the next offset to upload, and the high watermark.
+    pub offsets: [Offset; 4],
+    /// The bytes of this replica.
+    pub local_bytes: u64,
+    /// Those in the store.
+    pub remote_bytes: u64,
+    /// Those that are not uploaded.
+    pub waiting_bytes: u64,
+    /// How long the oldest of them has waited.
+    pub waited: Duration,
+    /// Whether that is too long.
+    pub is_stalled: bool,
+}
+
+impl HostedPartition {
+    /// Follows the metadata.
+    pub(in crate::shard) fn follow_tier(
+        &mut self,
+        key: PartitionKey,
+        image: &NodeView,
+        tiers: &Rc<Tiers>,
+    ) {
+        let era = image.tier_era(key.topic);
+        self.tier.take_if(|log| Some(log.folder.topic.era) != era);
+        let Some(era) = era else { return };
+        let head = image.tier_head(key);
+        let log = self.tier.get_or_insert_with(|| {
+            tiers.keys.borrow_mut().insert(key);
+            let topic = TopicFolder::new(image.cluster_id(), key.topic, era);
+            Rc::new(TieredLog::new(tiers, topic, key.index, head))
+        });
+        log.set_head(head);
+        let topic = image.topic_by_id(key.topic);
+        log.schedule.borrow_mut().is_paused =
+            topic.is_some_and(|it| is_on(&it.configs, COPY_DISABLE));
+    }
+
+    /// Keeps a log from leading if it is shorter than the store's, or differs from it.
+    pub(in crate::shard) fn compare_with_tier(&mut self, key: PartitionKey, image: &NodeView) {
+        let head = self.tier_head();
+        // Only an unclean election lets a log lead that differs. The epochs alone would also blame
+        // one that was compacted or repaired, and cost its committed records.
+        let differs = || {
+            let epochs = self.lane().leader_epochs(key);
+            let own = epochs
+                .iter()
+                .rfind(|(_, start)| *start < head.end)
+                .map(|it| it.0);
+            own.zip(head.last_epoch)
+                .is_some_and(|(own, uploaded)| own != uploaded)
+                && precedes_an_unclean_election(image, key, &epochs)
+        };
+        self.is_behind_tier = matches!(self.role(), Role::Leader(_))
+            && (self.partition.log_end() < head.settled_end() || (!head.is_empty() && differs()));
+        if planted::on("tier-leads-with-a-short-log") {
+            self.is_behind_tier = false;
+        }
+    }
+
+    /// The head of the partition. That of an untiered one is empty.
+    pub(in crate::shard) fn tier_head(&self) -> TierHead {
+        self.tier.as_ref().map(|log| log.head()).unwrap_or_default()
+    }
+
+    /// The first offset in any tier. Clients see this one.
+    pub(in crate::shard) fn log_start(&self) -> Offset {
+        let local = self.partition.log_start();
+        self.tier
+            .as_ref()
+            .map_or(local, |log| log.head().log_start(local))
+    }
+
+    /// The offset before which records are deleted, and gone from this replica. Other replicas
+    /// follow this one.
+    pub(in crate::shard) fn deleted_end(&self) -> Offset {
+        self.log_start().min(self.partition.log_start())
+    }
+
+    /// Whether the log begins with records that only the store has.
+    pub(in crate::shard) fn has_freed(&self) -> bool {
+        self.log_start() < self.partition.log_start()
+    }
+
+    /// The leader epochs of both tiers, as far as they are known without a download.
+    pub(in crate::shard) fn known_epochs(&self, key: PartitionKey) -> Vec<(LeaderEpoch, Offset)> {
+        let (mut epochs, local_start) =
+            (self.lane().leader_epochs(key), self.partition.log_start());
+        let Some(log) = self.tier.as_ref().filter(|_| self.has_freed()) else {
+            return epochs;
+        };
+        if let Some(manifest) = log.known().filter(|known| known.end >= local_start) {
+            epochs.extend(
+                manifest
+                    .epochs
+                    .iter()
+                    .filter(|(_, start)| *start < local_start),
+            );
+        }
+        epochs.extend(
+            self.tail_at(key, local_start)
+                .epoch
+                .map(|last| (last, Offset(local_start.0 - 1))),
+        );
+        epochs.sort_unstable();
+        epochs.dedup_by_key(|(epoch, _)| *epoch);
+        epochs
+    }
+
+    /// The same, once they show where `oldest` and each later epoch end.
+    pub(in crate::shard) fn poll_epochs(
+        &self,
+        key: PartitionKey,
+        oldest: LeaderEpoch,
+    ) -> Polled<Vec<(LeaderEpoch, Offset)>> {
+        let known = self.known_epochs(key);
+        let first = known
+            .first()
+            .map_or(self.partition.leader_epoch(), |first| first.0);
+        if let Some(log) = self
+            .tier
+            .as_ref()
+            .filter(|_| self.has_freed() && oldest < first)
+        {
+            ready!(log.poll_manifest(Offset(self.partition.log_start().0 - 1)))?;
+        }
+        Poll::Ready(Ok(known))
+    }
+
+    /// The bytes that are not uploaded.
+    pub(super) fn waiting_bytes(&self, log: &TieredLog) -> u64 {
+        let (lane, key) = (self.lane(), log.key());
+        let from = log.head().settled_end().max(self.partition.log_start());
+        let count = || lane.bytes_from(key, from);
+        log.schedule.borrow_mut().waiting_bytes(
+            (from, self.role().epoch()),
+            lane.appended_bytes(key),
+            count,
+        )
+    }
+
+    /// The bytes of the log. A record in both tiers counts once.
+    pub(in crate::shard) fn stored_bytes(&self, key: PartitionKey) -> u64 {
+        let local = self.lane().size_bytes(key).unwrap_or(0);
+        self.tier.as_ref().map_or(local, |log| {
+            log.head().live_bytes() + self.waiting_bytes(log)
+        })
+    }
+
+    /// The status of a leader.
+    pub(in crate::shard) fn tier_status(&self, key: PartitionKey) -> TierStatus {
+        let (start, head, local) = (self.log_start(), self.tier_head(), &self.partition);
+        let mut status = TierStatus {
+            state: "off",
+            offsets: [
+                start,
+                local.log_start().max(start),
+                head.end.max(start),
+                local.high_watermark(),
+            ],
+            local_bytes: self.lane().size_bytes(key).unwrap_or(0),
+            remote_bytes: head.live_bytes(),
+            ..TierStatus::default()
+        };
+        let Some(log) = &self.tier else { return status };
+        status.waiting_bytes = self.waiting_bytes(log);
+        let mut schedule = log.schedule.borrow_mut();
+        status.waited = schedule.waited(status.offsets[2]..local.high_watermark());
+        status.is_stalled = status.waited > log.tiers.settings.get().age + STALLED_AFTER;
+        status.problem = schedule.failure.as_ref().map(ToString::to_string);
+        status.state = match status.problem {
+            Some(_) => "failing",
+            None if schedule.is_paused => "paused",
+            None if status.is_stalled => "stalled",
+            None => "ok",
+        };
+        if status.is_stalled && local.last_stable_offset() <= status.offsets[2] {
+            status
+                .problem
+                .get_or_insert_with(|| "an open transaction holds the records back".to_owned());
+        }
+        status
+    }
+}
+
+/// Whether an unclean election came after all records of a log with these epochs.
+fn precedes_an_unclean_election(
+    image: &NodeView,
+    key: PartitionKey,
+    epochs: &[(LeaderEpoch, Offset)],
+) -> bool {
+    UncleanElection::of(image, key) > epochs.last().map(|last| last.0)
+}
