@@ -101,6 +101,36 @@ fn groups_transactions_backlogs_and_backgrounds_are_verified() {
 }
 
 #[test]
+fn tiered_scenarios_read_from_the_store_and_are_skipped_without_one() {
+    let (home, store) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let words = "suite --scenario tiered-replay --scenario beside-tiers --scenario tiered-history \
+                 --fill 4MB --bytes-max 30MB --rate 200 --warm-up 0 --duration 2s --no-probe \
+                 --start streambus,node.cores=1";
+    let skipped = perf(home.path(), words)["skipped"].to_string();
+    assert_eq!(
+        skipped.matches("it needs tiered storage").count(),
+        3,
+        "{skipped}"
+    );
+    let tiering = format!(
+        "tiering.url=file://{},tiering.upload_age_ms=100",
+        store.path().display()
+    );
+    let report = perf(home.path(), &format!("{words},{tiering}"));
+    let (replay, beside) = (&report["runs"][0], &report["runs"][1]);
+    assert!(positive(&replay["verified_records"]), "{replay}");
+    assert!(positive(&replay["figures"]["offload_seconds"]), "{replay}");
+    for name in [
+        "produce_p99_to_untiered",
+        "upload_mb_per_second",
+        "replay_mb_per_second",
+    ] {
+        assert!(positive(&beside["figures"][name]), "{name}: {beside}");
+    }
+    assert!(report["skipped"][0].to_string().contains("a smaller disk"));
+}
+
+#[test]
 fn a_sustained_rate_counts_the_last_sync_while_retention_deletes() {
     let home = tempfile::tempdir().unwrap();
     for scenario in ["sustained", "random-keys"] {

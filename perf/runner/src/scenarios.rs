@@ -4,7 +4,7 @@ use argh::FromArgValue;
 use streambus_proto::records::Codec;
 use streambus_terminal::usage::closest;
 
-use crate::workload::{GIB, KIB, MIB, RANDOM_KEYS, Workload};
+use crate::workload::{GIB, KIB, MIB, RANDOM_KEYS, TopicShape, Workload};
 
 /// A preset of a load.
 #[derive(Debug, Clone, Copy)]
@@ -33,6 +33,10 @@ pub(crate) enum Stress {
     Fault(Fault),
     /// The load goes on until the broker refuses it.
     FullDisk,
+    /// The broker uploads one topic, and a consumer replays another from the store.
+    Tiers,
+    /// The topic has ten times the size of the disk.
+    History,
 }
 
 /// What befalls a node of the first partition.
@@ -174,6 +178,12 @@ scenarios! {
         |w| { replicated(w); w.topic.partitions = 1 } => Stress::Fault(Fault::PausedFollower);
     "slow-follower", PRODUCE_P99, "the same while a follower's links add 50 ms to each round trip",
         |w| { replicated(w); w.topic.partitions = 1 } => Stress::Fault(Fault::SlowFollower);
+    "tiered-replay", CONSUME_BYTES, "one consumer reads a partition of 2 GiB that has left the disks",
+        |w| replayed(w, 2 * GIB);
+    "beside-tiers", PRODUCE_P99, "1,000 records/s beside uploads of 30 MB/s and a replay",
+        light => Stress::Tiers;
+    "tiered-history", CONSUME_BYTES, "one consumer reads 4 partitions with ten times the disk's size",
+        |w| { replayed(w, GIB); w.topic.partitions = 4 } => Stress::History;
 }
 
 fn replicated(workload: &mut Workload) {
@@ -254,6 +264,35 @@ fn cold(workload: &mut Workload) {
     workload.topic.displace_bytes = 4 * GIB;
 }
 
+fn replayed(workload: &mut Workload, bytes: u64) {
+    workload.topic.partitions = 1;
+    workload.topic.is_tiered = true;
+    workload.topic.fill_bytes = bytes;
+    workload.produce.producers = 0;
+    workload.consume.readers = 1;
+}
+
+/// The replay of [`Stress::Tiers`]. It has eight times StreamBus's cache of downloads.
+pub(crate) fn replayed_load() -> Workload {
+    let mut workload = Workload::base();
+    replayed(&mut workload, 512 * MIB);
+    workload.consume.repeats = true;
+    workload
+}
+
+/// The writes of [`Stress::Tiers`], with the replicas and the settings of its replay.
+pub(crate) fn uploaded_load(replay: &Workload, is_tiered: bool) -> Workload {
+    let mut workload = Background::Bulk.workload();
+    workload.produce.rate = Some(30_000_000 / KIB);
+    workload.topic = TopicShape {
+        partitions: 4,
+        fill_bytes: 0,
+        is_tiered,
+        ..replay.topic.clone()
+    };
+    workload
+}
+
 /// The topic that [`Stress::AfterBulk`] fills.
 pub(crate) fn bulk_load() -> Workload {
     let mut workload = Workload::base();
@@ -262,6 +301,10 @@ pub(crate) fn bulk_load() -> Workload {
 }
 
 impl Scenario {
+    pub(crate) fn needs_tiering(&self) -> bool {
+        self.stress == Some(Stress::Tiers) || self.workload().topic.is_tiered
+    }
+
     pub(crate) fn fault(&self) -> Option<Fault> {
         match self.stress? {
             Stress::Fault(fault) => Some(fault),

@@ -41,6 +41,9 @@ pub(crate) struct TopicShape {
     /// `None` for the broker's default.
     pub(crate) replicas: Option<u16>,
     pub(crate) is_compacted: bool,
+    /// Whether its records move to the broker's object store as soon as they can.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_tiered: bool,
     /// Settings of the topic. They replace those that the load would choose.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) configs: Vec<(String, String)>,

@@ -10,7 +10,7 @@ use crate::error::PerfError;
 use crate::launch::JavaJars;
 use crate::load::{Lines, Window};
 use crate::run::{Plan, RunPreparation};
-use crate::scenarios::{Background, Fault, SUSTAINED, Scenario, Stress, bulk_load};
+use crate::scenarios::{Background, Fault, SUSTAINED, Scenario, Stress, bulk_load, replayed_load};
 use crate::units::nanos;
 use crate::workload::{KIB, RANDOM_KEYS, StockClient, Workload};
 
@@ -243,6 +243,10 @@ impl SharedFlags {
         {
             return usage("--beside is refused: exhaust-disk and the faults of nodes run alone");
         }
+        if self.beside.is_some() && matches!(scenario.stress, Some(Stress::Tiers | Stress::History))
+        {
+            return usage("--beside is refused: beside-tiers and tiered-history run alone");
+        }
         set(
             &mut scenario.stress,
             self.beside.map(|load| Some(Stress::Beside(load))),
@@ -259,6 +263,7 @@ impl SharedFlags {
         let background = match scenario.stress {
             Some(Stress::Beside(load)) => Some(self.background(load.workload())?),
             Some(Stress::NoisyTenant) => Some(self.background(Background::Bulk.workload())?),
+            Some(Stress::Tiers) => Some(self.background(replayed_load())?),
             Some(Stress::AfterBulk) => Some(self.background(bulk_load())?),
             _ => None,
         };
@@ -427,7 +432,7 @@ impl SharedFlags {
                 Some(Stress::FullDisk | Stress::Fault(Fault::RollingRestart))
             );
         let usual = match (ends_itself, stress) {
-            (true, Some(Stress::Backlog)) => DURATION_OF_A_LARGE_BACKLOG,
+            (true, Some(Stress::Backlog | Stress::History)) => DURATION_OF_A_LARGE_BACKLOG,
             (true, _) => DURATION_TO_AN_END,
             _ if is_sustained || workload.produce.rate.is_some() => Window::LONG,
             _ => DURATION,

@@ -205,6 +205,8 @@ impl SuiteVerb {
             &self.scenario
         });
         scenarios.retain(|one| !has(&self.skip, one));
+        // A store charges for requests, so these run only if they are named.
+        scenarios.retain(|one| !one.needs_tiering() || has(&self.scenario, one));
         if scenarios.is_empty() {
             return usage("--skip leaves no scenario");
         }

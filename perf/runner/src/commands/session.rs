@@ -331,18 +331,9 @@ impl Session {
         }
         for plan in &plans {
             let name = &plan.label();
-            match (
-                sides.iter().find_map(|side| side.obstacle(plan)),
-                plans.len(),
-            ) {
-                (Some(why), 1) => {
-                    return Err(PerfError::Usage(format!("{name} is refused: {why}")));
-                }
-                (Some(why), _) => {
-                    self.report.skipped.push(format!("{name}: {why}"));
-                    continue;
-                }
-                (None, _) => {}
+            if let Some(why) = sides.iter().find_map(|side| side.obstacle(plan)) {
+                self.skip(name, why)?;
+                continue;
             }
             let is_alone = Session::needs_own_nodes(plan);
             let mut subjects = match kept.take().filter(|_| !is_alone) {
@@ -352,6 +343,11 @@ impl Session {
                     Err(error) => return self.give_up(name, error),
                 },
             };
+            if let Some(why) = subjects.iter().find_map(|one| one.tiering_obstacle(plan)) {
+                self.skip(name, &why)?;
+                kept = Some(subjects);
+                continue;
+            }
             self.runner.bar.set_prefix(name.clone());
             match measure(&self.runner, &mut subjects, plan, &mut self.report) {
                 Ok(()) => kept = Some(subjects).filter(|_| !is_alone),
@@ -363,6 +359,15 @@ impl Session {
                 Err(error) => return self.give_up(name, error),
             }
         }
+        Ok(())
+    }
+
+    /// Leaves a plan out, or refuses it if it is the only one.
+    fn skip(&mut self, name: &str, why: &str) -> Result<(), PerfError> {
+        if self.plans.len() == 1 {
+            return Err(PerfError::Usage(format!("{name} is refused: {why}")));
+        }
+        self.report.skipped.push(format!("{name}: {why}"));
         Ok(())
     }
 

@@ -12,6 +12,11 @@ consume_mb_per_second | consume | MB/s
 consume_records_per_second | consume | records/s
 transactions_per_second | commit | transactions/s
 connections_per_second | connect | connections/s
+fill_mb_per_second | write the tiered topic | MB/s
+upload_mb_per_second | uploads of the background | MB/s
+replay_mb_per_second | replay of the background | MB/s
+offload_seconds | wait until it has left the disks | s
+topic_to_disk | size of the topic, to the disk | times
 last_sync_seconds | last sync and merges | s
 drain_seconds | read the backlog | s
 connections_held | idle connections held | connections
@@ -20,6 +25,8 @@ recovery_ms | time until it serves again | ms
 produce_*_ms | produce latency, * | ms
 quiet_produce_p99_ms | produce latency alone, p99 | ms
 produce_p99_to_quiet | p99 beside the background, to alone | times
+untiered_produce_p99_ms | produce latency beside untiered writes, p99 | ms
+produce_p99_to_untiered | p99 beside the background, to untiered | times
 background_to_quota | rate of the background, to its quota | times
 end_to_end_*_ms | end-to-end latency, * | ms
 connect_*_ms | connect latency, * | ms
@@ -109,7 +116,7 @@ pub(crate) fn more_is_better(name: &str) -> bool {
 pub(crate) fn is_compared(name: &str) -> bool {
     !name.ends_with("_cores")
         && !name.starts_with("machine_pause")
-        && name != "last_sync_seconds"
+        && !["last_sync_seconds", "offload_seconds", "topic_to_disk"].contains(&name)
         && !["refused_after_mb", "retries", "background_to_quota"].contains(&name)
 }
 

@@ -6,6 +6,7 @@ mod last_sync;
 mod settling;
 mod team;
 mod tenants;
+mod tiers;
 mod topic;
 mod warm_up;
 
@@ -42,7 +43,7 @@ const RECOVERY_PATIENCE: Duration = Duration::from_mins(1);
 pub(crate) struct Plan {
     pub(crate) scenario: Scenario,
     pub(crate) workload: Workload,
-    /// The load of [`Stress::Beside`] or [`Stress::AfterBulk`].
+    /// The load of [`Stress::Beside`] or [`Stress::AfterBulk`], or the replay of [`Stress::Tiers`].
     pub(crate) background: Option<Workload>,
     pub(crate) window: Window,
     /// `None` for half of the broker's free disk.
@@ -172,6 +173,8 @@ impl Runner {
             (Some(background), Some(Stress::NoisyTenant)) => {
                 self.measure_beside_tenant(subject, plan, background)
             }
+            (Some(replay), Some(Stress::Tiers)) => self.measure_beside_tiers(subject, plan, replay),
+            (_, Some(Stress::History)) => self.measure_history(subject, plan),
             (_, Some(Stress::AfterBulk | Stress::Backlog)) => self.measure_quiet_too(subject, plan),
             (_, Some(Stress::Fault(fault))) if fault.is_steady() => {
                 self.measure_quiet_too(subject, plan)
@@ -203,6 +206,7 @@ impl Runner {
         let mut result = RunResult::empty(&subject.name, plan);
         result.conditions.warm_up = self.warm(subject, plan)?;
         let mut topic = LoadedTopic::create(self, subject, plan, &plan.workload, plan.window)?;
+        result.figures.append(&mut topic.figures);
         let stress = plan.scenario.stress;
         if stress == Some(Stress::FullDisk) {
             topic.job.expects_refusal = true;

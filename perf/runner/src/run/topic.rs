@@ -18,6 +18,8 @@ use super::{Plan, Runner, Subject};
 use crate::connect::Endpoint;
 use crate::error::PerfError;
 use crate::load::{Job, Order, Tally, Window, group_name, set_share_start};
+use crate::report::Figures;
+use crate::scenarios::Stress;
 use crate::verify::{Written, settle, settle_ends};
 use crate::workload::{GIB, KIB, MIB, Workload};
 
@@ -37,6 +39,8 @@ pub(super) struct LoadedTopic<'r> {
     pub(super) job: Job,
     /// What has filled it.
     written: Vec<Written>,
+    /// How a tiered topic was filled.
+    pub(super) figures: Figures,
 }
 
 impl<'r> LoadedTopic<'r> {
@@ -76,6 +80,7 @@ impl<'r> LoadedTopic<'r> {
                 expects_refusal: false,
             },
             written: Vec::new(),
+            figures: Figures::new(),
         };
         let connections = &mut topic.job.workload.connections;
         connections.each_client = connections.each_client.or(subject.client_connections);
@@ -134,10 +139,19 @@ impl<'r> LoadedTopic<'r> {
         job.workload.produce.producers = 1;
         job.bytes_max = job.workload.topic.fill_bytes;
         let mut team = Team::prepare(self.runner, &self.endpoint, self.plan, job)?;
-        team.start()?;
+        let began = team.start()?;
         self.written = team.finish("filling the topic")?.written;
+        let seconds = began.elapsed().as_secs_f64();
         self.job.backlog = self.ends()?;
         self.job.first_writer = self.job.share.1 as u16;
+        if self.job.workload.topic.is_tiered {
+            let rate = self.job.workload.topic.fill_bytes as f64 / 1e6 / seconds;
+            self.figures.insert("fill_mb_per_second".to_owned(), rate);
+            if self.plan.scenario.stress != Some(Stress::History) {
+                let waited = self.runner.offload(self)?;
+                self.figures.insert("offload_seconds".to_owned(), waited);
+            }
+        }
         Ok(())
     }
 
@@ -152,12 +166,17 @@ impl<'r> LoadedTopic<'r> {
     }
 
     fn ends(&mut self) -> Result<Vec<i64>, PerfError> {
-        let latest = |index: u32| {
+        self.offsets(OffsetSpec::Latest)
+    }
+
+    /// This offset of each partition, or 0 where there is none.
+    pub(super) fn offsets(&mut self, spec: OffsetSpec) -> Result<Vec<i64>, PerfError> {
+        let question = |index: u32| {
             let partition = TopicPartition::new(self.job.topic.as_str(), index.cast_signed());
-            (partition, OffsetSpec::Latest)
+            (partition, spec)
         };
         let wanted: Vec<_> = (0..self.job.workload.topic.partitions)
-            .map(latest)
+            .map(question)
             .collect();
         let found = self
             .client
@@ -308,7 +327,7 @@ impl Drop for LoadedTopic<'_> {
     }
 }
 
-fn new_topic(workload: &Workload) -> NewTopic {
+pub(super) fn new_topic(workload: &Workload) -> NewTopic {
     static CREATED: AtomicU32 = AtomicU32::new(0);
     let since_1970 = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     let number = CREATED.fetch_add(1, Relaxed);
@@ -333,6 +352,13 @@ fn new_topic(workload: &Workload) -> NewTopic {
         set("retention.bytes", &bytes);
         // Kafka deletes only whole segments, and takes no batch above their size.
         set("segment.bytes", &bytes.clamp(batch_bytes, GIB));
+    }
+    if workload.topic.is_tiered {
+        set("remote.storage.enable", &true);
+        set("local.retention.bytes", &0);
+        // Kafka uploads only closed segments. It closes the last one once that is too old to keep.
+        set("local.retention.ms", &1_000);
+        set("segment.bytes", &batch_bytes.max(16 * MIB));
     }
     for given in &workload.topic.configs {
         configs.retain(|(name, _)| *name != given.0);
