@@ -97,6 +97,8 @@ export class Cluster {
     };
     const settings = {
       ...SETTINGS,
+      "tiering.url": `file://${join(this.folder, "store")}`,
+      "tiering.upload_age_ms": 100,
       ...(!this.open && security),
       "node.id": id,
       "data.dir": join(this.folder, `node-${id}`),

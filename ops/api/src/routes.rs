@@ -19,6 +19,7 @@ mod restart;
 mod settings;
 mod tenant_stats;
 mod tenants;
+mod tiers;
 mod topics;
 mod transactions;
 mod users;
@@ -46,6 +47,7 @@ pub(crate) fn all() -> Routes {
         settings::routes(),
         tenant_stats::routes(),
         tenants::routes(),
+        tiers::routes(),
         topics::routes(),
         transactions::routes(),
         users::routes(),

@@ -37,6 +37,7 @@ pub mod seek;
 pub mod settings;
 mod survey;
 pub mod tenants;
+pub mod tiers;
 pub mod time;
 pub mod topics;
 pub mod transactions;

@@ -69,7 +69,7 @@ pub fn total_size(topic: &Topic, sizes: &Sizes) -> Option<i64> {
     sum.filter(|_| !topic.partitions.is_empty())
 }
 
-fn of_led<T>(
+pub(crate) fn of_led<T>(
     client: &mut Client,
     partitions: &[TopicPartition],
     ask: impl FnOnce(&mut Client, &[TopicPartition]) -> Gathered<T>,

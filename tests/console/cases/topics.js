@@ -11,7 +11,7 @@ export async function the_list_searches_and_sorts_by_size_rate_and_lag(visitor, 
   await first(names[0]);
   await visitor.click("Name");
   await first(names.at(-1));
-  await visitor.click("Size");
+  await visitor.click("Local size");
   await first("bulk");
   await visitor.click("Lag");
   await first("page-views");
@@ -87,4 +87,24 @@ export async function a_topic_is_created_changed_trimmed_and_deleted(visitor, cl
   await visitor.see("Not found");
   await visitor.open("topics/orders/consumers");
   await visitor.row("Groups", "billing", "180").waitFor();
+}
+
+export async function a_tiered_topic_shows_both_tiers_and_its_problem(visitor, cluster) {
+  await cluster.api("POST /topics", { name: "history", partitions: 2, settings: { "remote.storage.enable": "true" } });
+  await cluster.api("POST /topics/history/records", { records: [{ value: "x".repeat(5000) }] });
+  await visitor.open("topics/history/partitions");
+  await visitor.see(/In the store\s*[\d.]+\sKiB/);
+  await visitor.page.route(/\/history\/tiers/, async (route) => {
+    const json = await (await route.fetch()).json();
+    Object.assign(json.items[0], { state: "failing", problem: MARKUP });
+    Object.assign(json.items[1], { state: "stalled", waiting_bytes: 100, waiting_ms: 720_000 });
+    await route.fulfill({ json });
+  });
+  await visitor.see(`Partition 0: ${MARKUP}`);
+  await visitor.see("Uploads are overdue in 1 partition");
+  await visitor.see(/Oldest waiting byte\s*12/);
+  await visitor.check("topic-tiers");
+  await visitor.page.unrouteAll({ behavior: "wait" });
+  await visitor.follow("Topics");
+  await cluster.api("DELETE /topics/history");
 }

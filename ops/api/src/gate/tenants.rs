@@ -32,6 +32,7 @@ const OPEN: &[(&str, Payment)] = &[
     ("/topics/{topic}/partitions/{partition}", ByClient),
     ("/topics/{topic}/partitions/{partition}/records", ByClient),
     ("/topics/{topic}/records", ByClient),
+    ("/topics/{topic}/tiers", ByClient),
     ("/topics/{topic}/tail", ByClient),
     ("/topics/{topic}/keys/{key}", ByClient),
     ("/groups", ByClient),

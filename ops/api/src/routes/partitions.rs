@@ -40,7 +40,7 @@ struct PartitionView {
     start_offset: Option<Int64>,
     /// The offset after its last committed record.
     end_offset: Option<Int64>,
-    /// Of the leader's replica. Null without Describe on the cluster.
+    /// On the leader's disk, without what only the store has. Null without Describe on the cluster.
     size_bytes: Option<i64>,
 }
 

@@ -51,7 +51,8 @@ struct TopicSummary {
     under_replicated: usize,
     /// Partitions without a leader.
     leaderless: usize,
-    /// Of one replica. Null if a leader does not answer, or without Describe on the cluster.
+    /// Of one replica on disk, without what only the store has. Null if a leader does not answer,
+    /// or without Describe on the cluster.
     size_bytes: Option<i64>,
     /// For each second. The rates are null unless `load` is asked for, and for tenants.
     bytes_in: Option<f64>,

@@ -11,6 +11,7 @@ import { table } from "../kit/table.js";
 import { badge, card, changeButton, mono, notice, page, row, stats, tabs } from "../kit/ui.js";
 import { groupOrder, groupTable } from "../parts/groups.js";
 import { Settings } from "../parts/settings.js";
+import { Tiers } from "../parts/tiers.js";
 import { topicBadges } from "../parts/topics.js";
 import { Records } from "./records.js";
 
@@ -34,6 +35,7 @@ export default function Topic({ topic, tab }) {
     );
 
   const lagGaps = (own.missing ?? []).filter(({ parts }) => parts.includes("lag")).map((gap) => gap.message);
+  const isTiered = own.settings?.["remote.storage.enable"]?.trim().toLowerCase() === "true";
   const part = () => {
     if (tab === "partitions") return h(Partitions, { topic });
     if (tab === "consumers") return h(Consumers, { topic });
@@ -50,6 +52,7 @@ export default function Topic({ topic, tab }) {
       parent,
       status: [
         own.settings?.["cleanup.policy"]?.includes("compact") && badge("Compacted", "info"),
+        isTiered && badge("Tiered", "info"),
         own.resizing && badge("Resizing", "info"),
         topicBadges(own),
       ],
@@ -62,12 +65,14 @@ export default function Topic({ topic, tab }) {
     lagGaps.length > 0 && notice("warn", "The lag is not exact", lagGaps.join("; ")),
     stats([
       { label: "Records", value: count(own.records) },
-      { label: "Size", value: bytes(own.size_bytes) },
+      { label: "Local size", value: bytes(own.size_bytes) },
       { label: "Partitions", value: count(own.partitions) },
       { label: "Replicas", value: own.replication_factor },
       { label: "Rate in", value: byteRate(own.bytes_in) },
       { label: "Lag", value: (lagGaps.length > 0 && own.lag != null ? "at least " : "") + count(own.lag) },
     ]),
+    // A user who may not see the settings may still see the tiers.
+    (isTiered || !own.settings) && h(Tiers, { topic }),
     tabs([
       ["Records", href`topics/${topic}`],
       ["Partitions", href`topics/${topic}/partitions`],
@@ -108,7 +113,7 @@ function Partitions({ topic }) {
           { title: "Followers", wide: true, cell: followersOf },
           { title: "Start offset", number: true, cell: ({ start_offset }) => mono(start_offset ?? count(null)) },
           { title: "End offset", number: true, cell: ({ end_offset }) => mono(end_offset ?? count(null)) },
-          { title: "Size", number: true, cell: ({ size_bytes }) => bytes(size_bytes) },
+          { title: "Local size", number: true, cell: ({ size_bytes }) => bytes(size_bytes) },
           { title: "", cell: (partition) => changeButton("Trim", () => trim(topic, partition), { small: true }) },
         ],
       }),

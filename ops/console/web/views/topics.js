@@ -49,7 +49,7 @@ export default function Topics() {
             },
             { title: "Partitions", sort: "partitions", number: true, cell: (topic) => count(topic.partitions) },
             { title: "Replicas", number: true, cell: (topic) => topic.replication_factor },
-            { title: "Size", sort: "size", number: true, cell: (topic) => bytes(topic.size_bytes) },
+            { title: "Local size", sort: "size", number: true, cell: (topic) => bytes(topic.size_bytes) },
             { title: "Rate in", sort: "rate", number: true, cell: (topic) => byteRate(topic.bytes_in) },
             { title: "Rate out", number: true, cell: (topic) => byteRate(topic.bytes_out) },
             { title: "Lag", sort: "lag", number: true, cell: (topic) => count(topic.lag) },

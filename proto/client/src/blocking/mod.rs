@@ -63,7 +63,7 @@ pub use crate::driver::{
     FetchPosition, FetchedBatches, GroupPosition, GroupPositions, HealthProblem, KeyRecord,
     LogRanges, Offsets, QuotaEntity, QuotaUse, QuotaValues, RangeCursor, RightDecision, RightQuery,
     SharePosition, SharePositions, ShareTopic, ShareTopics, StoredCredential, TenantChange,
-    TenantDescription, TenantUse,
+    TenantDescription, TenantUse, TierState, TierStatus, TierStatuses,
 };
 pub use consumers::{BlockingConsumer, GroupConsumer};
 pub use producers::{BlockingProducer, TransactionalProducer};
@@ -333,6 +333,7 @@ impl Client {
         wait fn end_offsets(
             partitions: &[TopicPartition], isolation: Isolation
         ) -> Gathered<Offsets>;
+        wait fn describe_tiers(partitions: &[TopicPartition]) -> Gathered<TierStatuses>;
         wait fn start_offsets(partitions: &[TopicPartition]) -> Gathered<Offsets>;
         wait fn log_range(
             partition: &TopicPartition, isolation: Isolation

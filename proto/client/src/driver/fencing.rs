@@ -34,6 +34,7 @@ pub(super) fn may_be_abandoned(key: ApiKey) -> bool {
             | ApiKey::DescribeLogDirs
             | ApiKey::DescribeDisks
             | ApiKey::DescribeProducers
+            | ApiKey::DescribeTiers
             | ApiKey::ListTransactions
             | ApiKey::DescribeTransactions
             | ApiKey::Fetch

@@ -53,6 +53,7 @@ mod share_member;
 #[cfg(feature = "tokio")]
 mod tcp;
 mod tenants;
+mod tiers;
 pub(crate) mod transactional;
 mod transactions;
 pub(crate) mod transport;
@@ -94,6 +95,7 @@ pub use services::{RightDecision, RightQuery};
 pub use share_consumer::AsyncShareConsumer;
 pub use share_groups::{SharePosition, SharePositions, ShareTopic, ShareTopics};
 pub use tenants::{TenantChange, TenantDescription};
+pub use tiers::{TierState, TierStatus, TierStatuses};
 pub use transactional::AsyncTransactionalProducer;
 pub use transactions::{
     ListedTransaction, OpenTransaction, TransactionDescription, TransactionFilter,

@@ -105,7 +105,7 @@ impl AsyncClient {
                 partition.to_string(),
                 ErrorCode::OffsetNotAvailable,
                 format!(
-                    "it cannot be read beyond offset {offset}: a transaction is open, a quota is used up, or its leader waits for replicas"
+                    "it cannot be read beyond offset {offset}: a transaction is open, a quota is used up, or its leader waits for replicas or for a download"
                 ),
             )),
         }
