@@ -1,5 +1,6 @@
 //! What a backup asks of a cluster, and what a restore tells it. All goes over Kafka's protocol.
 
+pub(crate) mod appends;
 pub(crate) mod groups;
 pub(crate) mod logs;
 pub(crate) mod rights;
@@ -18,6 +19,8 @@ use crate::BackupError;
 
 /// Begins the label of a restored topic. The backup's id follows, and then `until_ms`.
 pub(crate) const RESTORE_LABEL: &str = "restore:";
+/// Begins the label of a topic from tiered storage. The era of its folder follows.
+pub(crate) const RECOVER_LABEL: &str = "recover:";
 /// How long a call is tried again. Electing a new controller and then a leader takes far less.
 const PATIENCE: Duration = Duration::from_mins(1);
 

@@ -166,12 +166,33 @@ pub enum BackupError {
         /// The size of the batch.
         bytes: usize,
     },
+    /// A store of tiered topics lacks these, or has none at all.
+    #[error("{place} has no uploaded records of {}", if .topics.is_empty() { "any topic".to_owned() } else { some_of(.topics) })]
+    NotUploaded {
+        /// The store.
+        place: String,
+        /// The topics.
+        topics: Vec<String>,
+    },
+    /// The disk of a tiered partition stays full.
+    #[error("{0}; uploads make no room")]
+    NoRoom(ClientError),
     /// A job has ended because another one failed. The caller gets that other error.
     #[error("stopped")]
     Stopped,
 }
 
 impl BackupError {
+    /// The file that does not exist, if that is the error.
+    pub(crate) fn missing_path(&self) -> Option<&str> {
+        match self {
+            Self::Store { path, cause, .. } if cause.kind() == io::ErrorKind::NotFound => {
+                Some(path)
+            }
+            _ => None,
+        }
+    }
+
     /// Whether the store has failed, which says nothing about the file.
     pub(crate) fn is_outage(&self) -> bool {
         matches!(self, Self::Store { cause, .. } if cause.kind() == io::ErrorKind::Other)

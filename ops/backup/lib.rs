@@ -4,6 +4,7 @@
 //! | To see | Open |
 //! |---|---|
 //! | a request and its result | `create`, `list`, `verify`, `restore`, `prune` |
+//! | how a tiered topic is recovered from its store | `recover` |
 //! | how a backup resumes, and keeps a prune away | `lease` |
 //! | what a result says besides | `notes`, `error` |
 //! | the format | `manifest`, and `repository` for the names of files |
@@ -28,6 +29,7 @@ mod manifest;
 mod notes;
 mod observer;
 mod prune;
+mod recover;
 mod repository;
 mod restore;
 mod verify;
@@ -41,6 +43,9 @@ pub use manifest::Summary;
 pub use notes::{Omission, RestoreFailure, Warning, never_carried};
 pub use observer::{Advance, Observer, Stage};
 pub use prune::{PruneReport, PruneRequest, prune};
+pub use recover::{
+    RecoverReport, RecoverRequest, RecoveredPartition, RecoveredTopic, RecoveryState, recover,
+};
 pub use repository::Repository;
 pub use restore::{Part, RestoreReport, RestoreRequest, RestoredTopic, TopicState, restore};
 pub use verify::{Damage, Verdict, VerifyRequest, verify};

@@ -207,6 +207,39 @@ pub enum Warning {
     /// Retention is about to remove restored records of these topics.
     #[error("records of {} are older than retention.ms, so the cluster will soon remove them", some_of(.0))]
     Expired(Vec<String>),
+    /// The store has more of a topic than its retention keeps.
+    #[error("records of {topic} are beyond {setting}, so the cluster may soon remove them")]
+    BeyondRetention {
+        /// The topic.
+        topic: String,
+        /// The limit.
+        setting: &'static str,
+    },
+    /// A recovered partition begins later than its source did when the run began.
+    #[error("{partition} lacks offsets {} to {}: retention or a trim has removed them, here or at the source", .offsets.start, .offsets.end - 1)]
+    FrontRemoved {
+        /// The partition.
+        partition: TopicPartition,
+        /// What it lacks.
+        offsets: Range<i64>,
+    },
+    /// The cluster refuses the tiering of a topic that was tiered.
+    #[error("a topic is not tiered here, so it must fit on the disks: {0}")]
+    Untiered(ClientError),
+    /// A request has settings for this topic, which exists.
+    #[error("an earlier run has created {0}, so it keeps the settings that it has")]
+    SettingsKept(String),
+    /// A topic was created again, or its tiering was turned off and on.
+    #[error("the store has topic {topic} more than once; the older one in {folder} is left out")]
+    OlderFolder {
+        /// The topic.
+        topic: String,
+        /// The manifests that are left out.
+        folder: String,
+    },
+    /// No manifest of a folder can be read.
+    #[error("{0}; its topic is unknown, and may be a newer one with a requested name")]
+    NamelessFolder(BackupError),
     /// Transactions were open where a topic's backup ends.
     #[error("aborted {} at the ends of the partitions of {topic}; other partitions may have them as committed: {}", count(*.transactions, "open transaction"), some_of(.places))]
     Aborted {

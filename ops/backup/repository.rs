@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
 
 use streambus_objects::{FileFacts, FileStore, KeyId, KeyRing};
 use tokio::runtime::{Builder, Runtime};
@@ -21,7 +22,7 @@ pub(crate) const CHUNKS: &str = "chunks";
 pub(crate) const PARTIAL: &str = "-partial";
 const SUFFIX: &str = ".manifest";
 
-/// The backups in one folder, or below one prefix of a bucket.
+/// The backups or the tiered topics in one folder, or below one prefix of a bucket.
 pub struct Repository {
     store: FileStore,
     /// All threads of a command share it. One of those that wait drives the sockets.
@@ -211,6 +212,11 @@ impl Repository {
         decode(&bytes).map_err(|reason| self.damaged(name, reason))
     }
 
+    /// A part of a file, as far as the file reaches.
+    pub(crate) fn range(&self, name: &str, range: Range<u64>) -> Result<Vec<u8>, BackupError> {
+        self.wait("read", name, self.store.get(name, range))
+    }
+
     fn wait<T>(
         &self,
         verb: &'static str,
@@ -227,7 +233,7 @@ impl Repository {
         BackupError::Store { verb, path, cause }
     }
 
-    fn damaged(&self, name: &str, reason: String) -> BackupError {
+    pub(crate) fn damaged(&self, name: &str, reason: String) -> BackupError {
         let path = format!("{}/{name}", self.place);
         BackupError::Damaged { path, reason }
     }

@@ -10,11 +10,11 @@ mod conflicts;
 mod creation;
 mod cut;
 mod lineage;
-mod plan;
+pub(crate) mod plan;
 mod request;
 mod rewind;
 mod schemas;
-mod topics;
+pub(crate) mod topics;
 
 use std::collections::BTreeMap;
 

@@ -5,9 +5,13 @@ use std::collections::BTreeMap;
 use streambus_client::blocking::{Client, ConfigChange, ConfigOperation, ConfigOwner, ConfigSet};
 use streambus_client::error::{ClientError, Refusal};
 use streambus_settings::recovery::EFFECTIVE;
+use streambus_settings::{caching, tiering};
 
 use super::is_final;
 use crate::manifest::Settings;
+
+/// What the disks keep of a tiered topic.
+pub(crate) const LOCAL_RETENTION: [&str; 2] = ["local.retention.bytes", "local.retention.ms"];
 
 /// The settings of each of these owners, by its name.
 pub(crate) fn describe(
@@ -27,8 +31,13 @@ pub(crate) fn own(set: &ConfigSet) -> Settings {
 
 /// The defaults that decide which records a topic takes and keeps.
 pub(crate) fn inherited(set: &ConfigSet) -> Settings {
+    let is_tiered = set.value(tiering::ENABLE).is_some_and(caching::is_on);
+    let local = LOCAL_RETENTION
+        .into_iter()
+        .filter(|name| is_tiered && !is_built_in(set, name));
     let names = EFFECTIVE
         .into_iter()
+        .chain(local)
         .filter(|name| set.own().all(|one| one.name != *name));
     names
         .filter_map(|name| Some((name.to_owned(), set.value(name)?.to_owned())))

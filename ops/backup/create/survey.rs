@@ -23,8 +23,8 @@ use super::TopicPattern;
 use crate::clock::now_ms;
 use crate::cluster::groups::TopicNames;
 use crate::cluster::{
-    RESTORE_LABEL, connect_as, group_name, groups, logs, rights, schemas_of, settings,
-    share_groups, tenant_of, tenants,
+    RECOVER_LABEL, RESTORE_LABEL, connect_as, group_name, groups, logs, rights, schemas_of,
+    settings, share_groups, tenant_of, tenants,
 };
 use crate::create::CreateRequest;
 use crate::digest::sha256;
@@ -149,7 +149,9 @@ impl Survey {
         };
         for topic in mirrors.topics {
             if topic.state.is_mirror()
-                && topic.source.link.starts_with(RESTORE_LABEL)
+                && [RESTORE_LABEL, RECOVER_LABEL]
+                    .iter()
+                    .any(|label| topic.source.link.starts_with(label))
                 && saved.contains(&*topic.name)
             {
                 notes.omit(Omission::Unrestored(topic.name));

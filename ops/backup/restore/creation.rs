@@ -8,9 +8,11 @@ use streambus_proto::recovery::is_query_state;
 use streambus_settings::cluster::{FOLLOWER_REPLICAS, LEADER_REPLICAS};
 use streambus_settings::quorum::COMMIT_QUORUM;
 use streambus_settings::recovery::EFFECTIVE;
+use streambus_settings::tiering::{COPY_DISABLE, ENABLE, is_on};
 
 use super::Restore;
 use super::plan::Target;
+use crate::cluster::settings::LOCAL_RETENTION;
 use crate::cluster::{holds_schemas, is_final};
 use crate::manifest::SavedTopic;
 use crate::notes::Notes;
@@ -21,6 +23,18 @@ impl Restore<'_> {
         let mut settings = saved.settings.clone();
         // They name brokers of the other cluster.
         settings.retain(|name, _| ![LEADER_REPLICAS, FOLLOWER_REPLICAS].contains(&&**name));
+        if is_on(&settings, ENABLE) {
+            // The topic may be larger than the disks, so it uploads from its first batch on. The
+            // cluster checks its tiering against these settings, and may have other defaults.
+            settings.remove(COPY_DISABLE);
+            let checked = ["cleanup.policy", "retention.bytes", "retention.ms"]
+                .into_iter()
+                .chain(LOCAL_RETENTION);
+            settings
+                .extend(checked.filter_map(|name| {
+                    Some((name.to_owned(), saved.inherited.get(name)?.clone()))
+                }));
+        }
         if !(holds_schemas(&saved.name) || is_query_state(&saved.name))
             || !self.request.topics.is_empty()
         {
@@ -75,6 +89,11 @@ impl Restore<'_> {
                 Some(ErrorCode::InvalidConfig) if configs.iter().any(is_saved) => {
                     doubtful.extend(configs.extract_if(.., |one| is_saved(one)));
                 }
+                Some(ErrorCode::UnsupportedVersion)
+                    if configs.iter().any(|one| one.0 == ENABLE && is_saved(one)) =>
+                {
+                    doubtful.extend(configs.extract_if(.., |one| one.0 == ENABLE));
+                }
                 // The request or its user is at fault, and no other topic would fare better.
                 Some(
                     ErrorCode::InvalidReplicationFactor
@@ -86,6 +105,8 @@ impl Restore<'_> {
                 _ => return Err(error.into()),
             }
         }
+        // Tiering is last, because it depends on the retention and the policy.
+        doubtful.sort_by_key(|(name, _)| name == ENABLE);
         for setting in doubtful {
             try_setting(client, (name, creation), &setting, notes)?;
         }
@@ -111,6 +132,8 @@ fn try_setting(
             let cause = refusal.of(format!("{name}={value} of topic {topic}"));
             if EFFECTIVE.contains(&&**name) || name.ends_with(".schema.validation") {
                 notes.fail(RestoreFailure::Defaults(cause));
+            } else if name == ENABLE {
+                notes.warn(Warning::Untiered(cause));
             } else {
                 notes.warn(Warning::SettingLeftOut(cause));
             }

@@ -247,7 +247,7 @@ fn source(manifest: &Manifest, saved: &SavedTopic, until_ms: Option<i64>) -> Mir
 }
 
 /// The topics that are or were mirrors, by name.
-fn mirrors(client: &mut Client) -> Result<BTreeMap<String, MirroredTopic>, BackupError> {
+pub(crate) fn mirrors(client: &mut Client) -> Result<BTreeMap<String, MirroredTopic>, BackupError> {
     let query = MirrorQuery {
         catches_up: true,
         ..MirrorQuery::default()

@@ -4,15 +4,15 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use streambus_client::blocking::{Client, ConfigOwner};
 use streambus_client::error::ClientError;
-use streambus_client::mirror::{Fork, MirrorChange, batch_runs};
+use streambus_client::mirror::{Fork, MirrorChange};
 use streambus_client::partition::TopicPartition;
-use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::records::RecordsError;
 
 use super::plan::Target;
 use super::{Restore, Tally, cut};
 use crate::clock::now_ms;
+use crate::cluster::appends::LogWriter;
 use crate::cluster::{connect, is_final, settings};
 use crate::manifest::SavedPartition;
 use crate::notes::{Notes, RestoreFailure, Warning};
@@ -20,8 +20,6 @@ use crate::repository::Repository;
 use crate::workers::Stop;
 use crate::{Advance, BackupError, Stage, workers};
 
-/// The most bytes in one request, unless one batch has more.
-const APPEND_BYTES: usize = 2 << 20;
 /// After this many partitions with unreadable files, the whole store is probably away.
 const BAD_PARTITIONS_MAX: usize = 16;
 
@@ -40,6 +38,16 @@ enum FillError {
     Topic(BackupError),
     /// The restore ends.
     Fatal(BackupError),
+}
+
+impl FillError {
+    fn of_append(error: BackupError) -> FillError {
+        match error {
+            BackupError::Client(cause) => cause.into(),
+            BackupError::TooLarge { .. } => FillError::Topic(error),
+            other => FillError::Fatal(other),
+        }
+    }
 }
 
 impl From<RecordsError> for FillError {
@@ -246,17 +254,23 @@ impl Restore<'_> {
             work,
         )?;
         for (target, forks) in targets.iter_mut().zip(forks) {
-            target.aborted = forks.iter().map(|fork| i64::from(fork.aborted_count)).sum();
-            if target.aborted > 0 {
-                notes.warn(Warning::Aborted {
-                    topic: target.name.clone(),
-                    transactions: target.aborted.unsigned_abs(),
-                    places: forks.iter().flat_map(aborted_places).collect(),
-                });
-            }
+            target.aborted = warn_of_aborted(&target.name, &forks, notes);
         }
         Ok(())
     }
+}
+
+/// Returns how many transactions a switch has aborted.
+pub(crate) fn warn_of_aborted(topic: &str, forks: &[Fork], notes: &mut Notes<'_>) -> i64 {
+    let aborted: i64 = forks.iter().map(|fork| i64::from(fork.aborted_count)).sum();
+    if aborted > 0 {
+        notes.warn(Warning::Aborted {
+            topic: topic.to_owned(),
+            transactions: aborted.unsigned_abs(),
+            places: forks.iter().flat_map(aborted_places).collect(),
+        });
+    }
+    aborted
 }
 
 fn aborted_places(fork: &Fork) -> impl Iterator<Item = String> {
@@ -281,6 +295,12 @@ impl FillJob<'_> {
         if self.was_filled {
             return Ok(end);
         }
+        let writer = LogWriter {
+            partition: &self.partition,
+            log_start: Offset(log_start),
+            bytes_max: self.bytes_max,
+            stop,
+        };
         let position = client.mirror_position(&self.partition);
         let mut log_end = position?.log_end.0;
         for chunk in &self.saved.chunks {
@@ -289,16 +309,17 @@ impl FillJob<'_> {
                 let bytes = repository.chunk(chunk).map_err(FillError::Topic)?;
                 let batches = cut::between(&bytes, log_end.max(log_start), end)?;
                 drop(bytes);
-                for request in batch_runs(&batches, APPEND_BYTES.min(self.bytes_max)) {
-                    log_end = self.append(client, log_end, request)?;
-                }
+                log_end = writer
+                    .append(client, Offset(log_end), &batches)
+                    .map_err(FillError::of_append)?
+                    .0;
             }
             advance(chunk.bytes);
         }
-        if log_end < log_start {
-            log_end = self.append(client, log_end, &[])?;
-        }
-        self.move_log_start(client)?;
+        log_end = writer
+            .finish(client, Offset(log_end))
+            .map_err(FillError::of_append)?
+            .0;
         // Only a cut can fall into a gap, which the end of a log cannot have.
         if log_end > end
             || (log_end < end
@@ -315,38 +336,5 @@ impl FillJob<'_> {
             }));
         }
         Ok(log_end)
-    }
-
-    fn append(&self, client: &mut Client, log_end: i64, batches: &[u8]) -> Result<i64, FillError> {
-        let log_start = Some(Offset(self.saved.log_start));
-        let too_large = || {
-            FillError::Topic(BackupError::TooLarge {
-                partition: self.partition.clone(),
-                bytes: batches.len(),
-            })
-        };
-        if batches.len() > self.bytes_max {
-            return Err(too_large());
-        }
-        match client.mirror_append(&self.partition, Offset(log_end), log_start, batches) {
-            Err(error)
-                if matches!(
-                    error.code(),
-                    Some(ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge)
-                ) =>
-            {
-                Err(too_large())
-            }
-            position => Ok(position?.log_end.0),
-        }
-    }
-
-    /// Hides the deleted records of a first batch that begins before the log start.
-    fn move_log_start(&self, client: &mut Client) -> Result<(), FillError> {
-        let log_start = Offset(self.saved.log_start);
-        if log_start.0 > 0 && client.mirror_position(&self.partition)?.log_start < log_start {
-            client.trim_mirror(&self.partition, log_start)?;
-        }
-        Ok(())
     }
 }
