@@ -24,7 +24,9 @@ use super::codecs::{DecodedRecord, RecordDecoder, subject_prefix};
 use super::consume_group::Membership;
 use super::consume_share::{SPOOL_BYTES, ShareMembership, acknowledgement};
 use super::layout::Layout;
-use super::outages::{Outages, note_held_back, note_open_transactions, note_truncations};
+use super::outages::{
+    Outages, note_held_back, note_open_transactions, note_truncations, unreadable,
+};
 use super::separator::Separator;
 use super::span::{Span, chosen_partitions, in_file, offsets_at};
 use crate::connect::{BRIEF_PATIENCE, connect};
@@ -373,7 +375,7 @@ impl Consume {
         Ok(gaps)
     }
 
-    /// Returns the partitions that have lost their leaders meanwhile.
+    /// Returns the partitions that have lost their leaders meanwhile, or cannot be read.
     fn read(
         &self,
         client: &mut Client,
@@ -391,6 +393,13 @@ impl Consume {
             let (led, lost) = client.end_offsets(&stalled, self.isolation).partial();
             starts.retain(|(one, _)| led.contains_key(one));
             gaps.extend(lost);
+            let positions = starts.iter().filter_map(|(one, start)| match start {
+                Start::Offset(offset) => Some((one.clone(), *offset)),
+                _ => None,
+            });
+            let stuck = unreadable(client, &positions.collect());
+            starts.retain(|(one, _)| stuck.iter().flat_map(Gap::partitions).all(|it| it != one));
+            gaps.extend(stuck);
         }
     }
 

@@ -79,6 +79,13 @@ impl Membership<'_> {
                 if unread.iter().all(|one| outages.is_lost(one)) {
                     return Ok(outages.gaps);
                 }
+                let positions = unread
+                    .iter()
+                    .filter_map(|&one| Some((one.clone(), consumer.position(one)?)));
+                let stuck = outages.stuck_at(positions.collect());
+                if !stuck.is_empty() {
+                    return Ok(stuck);
+                }
             }
             if has_partitions {
                 idle_since = None;

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
-use streambus_client::blocking::{Client, ShareConsumer};
+use streambus_client::blocking::{Client, Offsets, ShareConsumer, SharePositions};
 use streambus_client::consumer::Isolation;
 use streambus_client::error::ClientError;
 use streambus_client::gathered::Gap;
@@ -19,6 +19,7 @@ use streambus_terminal::output::count;
 use streambus_terminal::progress::Progress;
 
 use super::consume::Printer;
+use super::outages::unreadable;
 use crate::CliError;
 
 /// After this time without records, those that are left count as held by others or delayed.
@@ -102,8 +103,22 @@ impl ShareMembership<'_> {
             match lag.filter(|_| !own.is_empty()) {
                 Some(0) => break,
                 Some(lag) if active.max(unserved).elapsed() > IDLE_MAX => {
+                    let remote = remote_starts(client, &own, &positions);
+                    if !remote.is_empty() && active.elapsed() < UNSERVED_MAX {
+                        unserved = Instant::now();
+                        continue;
+                    }
+                    let stuck = unreadable(client, &remote);
+                    if !stuck.is_empty() {
+                        return Ok(stuck);
+                    }
+                    let or_download = if remote.is_empty() {
+                        ""
+                    } else {
+                        " or a download"
+                    };
                     progress.say(&format!(
-                        "left: {}, locked, delayed, not committed, or awaiting a dead letter",
+                        "left: {}, locked, delayed, not committed, or awaiting a dead letter{or_download}",
                         count(lag, "record")
                     ));
                     break;
@@ -176,6 +191,20 @@ impl ShareMembership<'_> {
         progress.advance(printer.printed - earlier);
         Ok(polled?)
     }
+}
+
+/// The group's next offsets that only the store has. Their download may take a while.
+fn remote_starts(
+    client: &mut Client,
+    own: &[TopicPartition],
+    positions: &SharePositions,
+) -> Offsets {
+    let (tiers, _) = client.impatiently(|it| it.describe_tiers(own)).partial();
+    let remote = tiers.into_iter().filter_map(|(partition, one)| {
+        let start = positions.get(&partition)?.start?.max(one.log_start);
+        (start < one.local_start).then_some((partition, start))
+    });
+    remote.collect()
 }
 
 /// The printed records that the member has not settled.

@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use streambus_client::blocking::Client;
+use streambus_client::blocking::{Client, Offsets, RangeCursor};
 use streambus_client::consumer::{Isolation, Truncation};
-use streambus_client::gathered::Gap;
+use streambus_client::error::ClientError;
+use streambus_client::gathered::{Gap, Part};
 use streambus_client::partition::TopicPartition;
+use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_terminal::progress::Progress;
 
@@ -28,6 +30,8 @@ pub(super) struct Outages {
     failures: BTreeMap<TopicPartition, u32>,
     /// What the last look lacked.
     pub(super) gaps: Vec<Gap>,
+    /// The consumer's positions, and since when they have not moved.
+    positions: (Offsets, Instant),
 }
 
 impl Outages {
@@ -37,6 +41,7 @@ impl Outages {
             looked: Instant::now(),
             failures: BTreeMap::new(),
             gaps: Vec::new(),
+            positions: (Offsets::new(), Instant::now()),
         })
     }
 
@@ -70,10 +75,61 @@ impl Outages {
         (self.gaps, self.looked) = (gaps, Instant::now());
     }
 
+    /// As [`unreadable`], once these positions have stood still for a while.
+    pub(super) fn stuck_at(&mut self, positions: Offsets) -> Vec<Gap> {
+        let has_moved = positions != self.positions.0;
+        if !has_moved && self.positions.1.elapsed() < LOOK_EVERY {
+            return Vec::new();
+        }
+        let gaps = if has_moved {
+            Vec::new()
+        } else {
+            unreadable(&mut self.client, &positions)
+        };
+        self.positions = (positions, Instant::now());
+        gaps
+    }
+
     /// Whether a command with an end has waited long enough for a partition.
     pub(super) fn is_lost(&self, partition: &TopicPartition) -> bool {
         self.failures.get(partition) >= Some(&LOOKS_TO_GIVE_UP)
     }
+}
+
+/// The partitions whose leaders answer, but cannot read these offsets from a disk or the store. It
+/// waits with the client's patience, and names none as soon as one can go on.
+pub(super) fn unreadable(client: &mut Client, positions: &Offsets) -> Vec<Gap> {
+    let mut failed = Offsets::new();
+    let refused = |why: String| ClientError::refused("", ErrorCode::KafkaStorageError, why);
+    let outcome = client.retrying(|client| {
+        for (partition, &offset) in positions {
+            let range = offset..Offset(offset.0.saturating_add(1));
+            let mut cursor = RangeCursor::new(partition.clone(), range, Isolation::ReadUncommitted);
+            let read = client.with_patience(Duration::ZERO, |it| it.read_next(&mut cursor));
+            match read.err().and_then(|error| error.code()) {
+                Some(ErrorCode::KafkaStorageError) => {
+                    failed.insert(partition.clone(), offset);
+                }
+                // A download is under way.
+                Some(ErrorCode::OffsetNotAvailable) => {}
+                _ => return Ok(()),
+            }
+        }
+        if failed.is_empty() {
+            Ok(())
+        } else {
+            Err(refused(String::new()))
+        }
+    });
+    let gap = |(partition, offset)| {
+        let why = format!("offset {offset} cannot be read from the disk or from tiered storage");
+        Gap::of(Part::Partition(partition), refused(why))
+    };
+    failed
+        .into_iter()
+        .filter(|_| outcome.is_err())
+        .map(gap)
+        .collect()
 }
 
 pub(super) fn note_truncations(truncations: Vec<Truncation>, progress: &Progress) {
