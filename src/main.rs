@@ -27,6 +27,7 @@ use streambus_cli::quota::QuotaCommand;
 use streambus_cli::schema::SchemaCommand;
 use streambus_cli::sql::{QueryCommand, SqlCommand};
 use streambus_cli::tenant::TenantCommand;
+use streambus_cli::tier::TierCommand;
 use streambus_cli::top::TopCommand;
 use streambus_cli::topic::TopicCommand;
 use streambus_cli::transaction::TransactionCommand;
@@ -92,6 +93,7 @@ enum Command {
     Storage(StorageCommand),
     Mirror(MirrorCommand),
     Backup(BackupCommand),
+    Tier(TierCommand),
     Perf(PerfCommand),
     Completion(CompletionCommand),
     Version(Version),
@@ -188,6 +190,7 @@ fn run(command: Command) -> ExitCode {
         Command::Top(top) => outcome(top.run().map_err(|error| error.to_string())),
         Command::Storage(storage) => storage.run(),
         Command::Mirror(mirror) => outcome(mirror.run().map_err(|error| error.to_string())),
+        Command::Tier(tier) => outcome(tier.run().map_err(|error| error.to_string())),
         Command::Backup(backup) => outcome(backup.run().map_err(|error| error.to_string())),
         Command::Perf(perf) => perf.run(),
         Command::Completion(completion) => printed(&completion.text::<Arguments>()),

@@ -16,7 +16,7 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 
 /// The last words of commands that change something or run a node. All others only read.
 pub(crate) const CHANGING: &str = "start dev completion create alter delete produce abort move \
-    restore prune transfer-leader decommission drain uncordon maintenance recommission remove add-voter remove-voter finalize \
+    restore recover prune transfer-leader decommission drain uncordon maintenance recommission remove add-voter remove-voter finalize \
     update pause resume promote failover failback unfreeze \
     set unset recover-quorum rejoin init certificate use import suspend activate transfer replace";
 

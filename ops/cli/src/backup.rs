@@ -4,9 +4,9 @@ mod advice;
 mod create;
 mod list;
 mod meter;
-mod printer;
+pub(crate) mod printer;
 mod prune;
-mod restore;
+pub(crate) mod restore;
 mod verify;
 
 use argh::{ArgsInfo, FromArgs};
@@ -58,7 +58,7 @@ fn print(text: &str) -> Result<(), CliError> {
 }
 
 /// Connects to `--bootstrap` with the current profile.
-struct ProfileConnector<'a>(&'a str);
+pub(crate) struct ProfileConnector<'a>(pub(crate) &'a str);
 
 impl Connector for ProfileConnector<'_> {
     fn connect(&self, client_id: &str) -> Result<Client, BackupError> {
@@ -67,7 +67,7 @@ impl Connector for ProfileConnector<'_> {
 }
 
 /// Opens what `--to` or `--from` names.
-fn open(
+pub(crate) fn open(
     place: &str,
     may_ask_instance: bool,
     key_file: Option<&str>,
@@ -85,7 +85,7 @@ fn open(
 }
 
 /// Reads `--parallel`.
-fn parallelism(text: &str) -> Result<Parallelism, String> {
+pub(crate) fn parallelism(text: &str) -> Result<Parallelism, String> {
     let count = text.parse().ok().and_then(Parallelism::new);
     count.ok_or_else(|| format!("expected 1 to {}", Parallelism::MAX))
 }

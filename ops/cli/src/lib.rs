@@ -40,6 +40,7 @@ mod shortfall;
 pub mod sql;
 pub mod tenant;
 mod tenant_stats;
+pub mod tier;
 mod time;
 pub mod top;
 pub mod topic;

@@ -34,6 +34,12 @@ fn for_error(error: &BackupError) -> String {
             "; `streambus backup list` shows them, and --id restores one"
         }
         BackupError::Unprunable(_) => "; if that manifest is damaged for good, delete it",
+        BackupError::NotUploaded { topics, .. } if !topics.is_empty() => {
+            "; --dry-run without --topic lists what it has"
+        }
+        BackupError::NoRoom(_) => {
+            "; see `streambus tier status`, or lower the topic's local.retention.bytes"
+        }
         BackupError::Queries(_) => "; --no-queries leaves them out",
         BackupError::NoSuperUser => ": give the --profile of one, or choose topics with --topics",
         BackupError::TopicsExist(_) => {
@@ -84,6 +90,10 @@ pub(super) fn for_warning(warning: &Warning) -> String {
         }
         Warning::ReusedSchemaIds => {
             "; run `streambus cluster upgrade finalize` before the next change of schemas"
+        }
+        Warning::SettingsKept(_) => "; `streambus topic alter` changes them",
+        Warning::BeyondRetention { setting, .. } => {
+            &format!("; to keep them, recover it anew with --set {setting}=-1")
         }
         Warning::Expired(_) => {
             "; to keep them, delete the topic and restore it with --set retention.ms=-1"

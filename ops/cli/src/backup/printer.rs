@@ -14,8 +14,8 @@ use super::meter::Meter;
 const WARNINGS_MAX: usize = 50;
 
 #[derive(Default)]
-pub(super) struct NotePrinter {
-    pub(super) warnings: WarningLines,
+pub(crate) struct NotePrinter {
+    pub(crate) warnings: WarningLines,
     pub(super) omissions: WarningLines,
     pub(super) failures: WarningLines,
 }
@@ -53,7 +53,7 @@ impl Observer for NotePrinter {
 
 /// Sentences that go to standard error at once, and later into the command's JSON.
 #[derive(Default)]
-pub(super) struct WarningLines {
+pub(crate) struct WarningLines {
     kept: Mutex<Vec<String>>,
 }
 
@@ -70,7 +70,7 @@ impl WarningLines {
     }
 
     /// Says how many were not printed, and returns all.
-    pub(super) fn finish(self) -> Vec<String> {
+    pub(crate) fn finish(self) -> Vec<String> {
         let kept = self
             .kept
             .into_inner()

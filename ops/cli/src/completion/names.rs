@@ -23,7 +23,7 @@ impl NameKind {
         match (line.open_flag.map(|flag| flag.long), &line.path[..]) {
             (Some("--topic"), _) => Some(NameKind::Topic),
             (Some("--group" | "--share-group"), _) => Some(NameKind::Group),
-            (None, ["topic" | "partition", verb]) if takes_names && *verb != "create" => {
+            (None, ["topic" | "partition" | "tier", verb]) if takes_names && *verb != "create" => {
                 Some(NameKind::Topic)
             }
             (None, ["group", _, ..]) if takes_names => Some(NameKind::Group),

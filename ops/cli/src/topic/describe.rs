@@ -11,6 +11,7 @@ use streambus_operations::{partitions, topics};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::BrokerId;
 use streambus_settings::caching::{self, WRITE_CACHING};
+use streambus_settings::tiering;
 use streambus_settings::topics::IN_SYNC_MIN;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
@@ -23,6 +24,8 @@ use crate::{CliError, gaps, shortfall};
 const SOURCE_DEFAULT: i8 = 5;
 /// The same for one that is set for all brokers.
 const SOURCE_CLUSTER: i8 = 3;
+/// Follows the size of a tiered topic.
+const LOCAL_ONLY: &str = " on local disks; `streambus tier status` shows both tiers";
 
 /// Show all topics.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -277,12 +280,13 @@ fn origin(source: i8) -> &'static str {
     }
 }
 
-fn to_text(
-    topic: &Topic,
-    partitions: &[PartitionDetails],
-    configs: &[ConfigEntry],
-    sections: &[Section],
-) -> String {
+fn to_row(details: &PartitionDetails) -> Vec<String> {
+    let PartitionDetails {
+        partition,
+        earliest,
+        latest,
+        size_bytes,
+    } = details;
     let shown = |number: Option<i64>| number.map_or_else(|| "-".to_owned(), |it| it.to_string());
     let ids = |ids: &[BrokerId]| {
         ids.iter()
@@ -290,26 +294,33 @@ fn to_text(
             .collect::<Vec<_>>()
             .join(",")
     };
-    let rows = partitions.iter().map(
-        |PartitionDetails {
-             partition,
-             earliest,
-             latest,
-             size_bytes,
-         }| {
-            vec![
-                partition.index.to_string(),
-                partition
-                    .leader
-                    .map_or_else(|| "none".to_owned(), |leader| leader.to_string()),
-                ids(&partition.replicas),
-                ids(&partition.in_sync),
-                shown(*earliest),
-                shown(*latest),
-                size_bytes.map_or_else(|| "-".to_owned(), bytes),
-            ]
-        },
-    );
+    vec![
+        partition.index.to_string(),
+        partition
+            .leader
+            .map_or_else(|| "none".to_owned(), |leader| leader.to_string()),
+        ids(&partition.replicas),
+        ids(&partition.in_sync),
+        shown(*earliest),
+        shown(*latest),
+        size_bytes.map_or_else(|| "-".to_owned(), bytes),
+    ]
+}
+
+fn to_text(
+    topic: &Topic,
+    partitions: &[PartitionDetails],
+    configs: &[ConfigEntry],
+    sections: &[Section],
+) -> String {
+    let is_tiered = configs
+        .iter()
+        .any(|one| one.name == tiering::ENABLE && one.value.as_deref().is_some_and(caching::is_on));
+    let (size, of_tier) = if is_tiered {
+        ("LOCAL SIZE", LOCAL_ONLY)
+    } else {
+        ("SIZE", "")
+    };
     let heads = [
         "PARTITION",
         "LEADER",
@@ -317,20 +328,20 @@ fn to_text(
         "IN SYNC",
         "EARLIEST",
         "LATEST",
-        "SIZE",
+        size,
     ];
     let total = partitions
         .iter()
         .map(|partition| partition.size_bytes)
         .sum::<Option<u64>>();
     let summary = format!(
-        "topic {}  id {}  {}  {}\n",
+        "topic {}  id {}  {}  {}{of_tier}\n",
         topic.name,
         topic.id,
         count(partitions.len() as u64, "partition"),
         total.map_or_else(|| "size unknown".to_owned(), bytes),
     );
-    let rows: Vec<_> = rows.collect();
+    let rows: Vec<_> = partitions.iter().map(to_row).collect();
     let set: Vec<_> = configs
         .iter()
         .filter(|config| config.source != SOURCE_DEFAULT)

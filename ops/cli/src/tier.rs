@@ -1,0 +1,138 @@
+//! `streambus tier`: shows tiered topics, and recovers them from their store.
+
+mod recover;
+
+use argh::{ArgsInfo, FromArgs};
+use serde_json::{Value, json};
+use streambus_client::blocking::{TierStatus, TierStatuses};
+use streambus_client::partition::TopicPartition;
+use streambus_operations::tiers;
+use streambus_operations::time::duration;
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::{bytes, plain, print, table};
+
+use crate::connect::connect_to_all;
+use crate::{CliError, gaps};
+
+/// Tiered storage.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "tier")]
+pub struct TierCommand {
+    #[argh(subcommand)]
+    verb: TierVerb,
+}
+
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand)]
+enum TierVerb {
+    Status(ShowTiers),
+    Recover(recover::RecoverTopics),
+}
+
+impl TierCommand {
+    /// Runs the command.
+    ///
+    /// # Errors
+    /// [`CliError`], ready to be printed.
+    pub fn run(&self) -> Result<(), CliError> {
+        match &self.verb {
+            TierVerb::Status(status) => status.run(),
+            TierVerb::Recover(recover) => recover.run(),
+        }
+    }
+}
+
+/// Show what the disk and the store have of each partition, and what waits for its upload.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "status")]
+struct ShowTiers {
+    /// the topics' names (default: all that are tiered)
+    #[argh(positional)]
+    topics: Vec<String>,
+    /// text or json
+    #[argh(option, default = "Format::Text")]
+    format: Format,
+    /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
+    #[argh(option, short = 'b', default = "local_broker()")]
+    bootstrap: String,
+}
+
+impl ShowTiers {
+    fn run(&self) -> Result<(), CliError> {
+        let mut client = connect_to_all(&self.bootstrap)?;
+        let (found, missing) = tiers::status(&mut client, &self.topics)?.partial();
+        if self.topics.is_empty() {
+            gaps::note_hidden_topics(&mut client);
+        }
+        let text = match self.format {
+            Format::Json => {
+                let mut object =
+                    json!({ "partitions": found.iter().map(to_json).collect::<Value>() });
+                gaps::add_to(&missing, &mut object);
+                format!("{object}\n")
+            }
+            Format::Text if found.is_empty() && missing.is_empty() => {
+                "no topic is tiered; the topic setting remote.storage.enable=true turns that on\n"
+                    .to_owned()
+            }
+            Format::Text => to_text(&found),
+        };
+        print(&text).map_err(CliError::Output)?;
+        gaps::check(&missing)
+    }
+}
+
+fn to_json((partition, one): (&TopicPartition, &TierStatus)) -> Value {
+    json!({
+        "topic": &*partition.topic,
+        "partition": partition.index,
+        "state": one.state.name(),
+        "problem": one.problem,
+        "log_start": one.log_start.0,
+        "local_start": one.local_start.0,
+        "tiered_end": one.tiered_end.map(|end| end.0),
+        "high_watermark": one.high_watermark.0,
+        "local_bytes": one.local_bytes,
+        "remote_bytes": one.remote_bytes,
+        "waiting_bytes": one.waiting_bytes,
+        "waiting_ms": one.waiting_ms,
+    })
+}
+
+fn to_text(found: &TierStatuses) -> String {
+    let rows = found.iter().map(|(partition, one)| {
+        let waiting = match one.waiting_bytes {
+            0 => "-".to_owned(),
+            size => format!("{} for {}", bytes(size), duration(one.waiting_ms)),
+        };
+        vec![
+            plain(&partition.to_string()),
+            plain(one.state.name()),
+            one.log_start.to_string(),
+            one.local_start.to_string(),
+            one.tiered_end
+                .map_or_else(|| "-".to_owned(), |end| end.to_string()),
+            one.high_watermark.to_string(),
+            bytes(one.local_bytes),
+            bytes(one.remote_bytes),
+            waiting,
+        ]
+    });
+    let heads = [
+        "PARTITION",
+        "STATE",
+        "START",
+        "LOCAL START",
+        "TIERED END",
+        "END",
+        "LOCAL",
+        "REMOTE",
+        "WAITING",
+    ];
+    let mut text = table(&heads, &rows.collect::<Vec<_>>());
+    text.extend(found.iter().filter_map(|(partition, one)| {
+        Some(plain(&format!("{partition}: {}", one.problem.as_ref()?)) + "\n")
+    }));
+    text
+}
