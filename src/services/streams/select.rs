@@ -320,7 +320,7 @@ impl Select {
             if !self.inbox.is_empty() && self.contexts.has_changed(asker).await {
                 self.engine.forget_schemas();
             }
-            Box::pin(self.confirm_quiet(asker)).await;
+            Box::pin(self.confirm_quiet(asker, consumer.at_end())).await;
         }
         let (began, now) = (Instant::now(), now_ms());
         while !self.has_ended() && !self.needs_input() && self.output.bytes() < OUTPUT_BYTES_MAX {
@@ -339,11 +339,12 @@ impl Select {
     }
 
     /// Leaders answer at different times. A partition that was quiet may have got a record before
-    /// those that another leader has sent, and must not count as idle then.
-    async fn confirm_quiet(&mut self, client: &mut AsyncClient) {
+    /// those that another leader has sent, and must not count as idle then. Nor must one whose
+    /// fetches are empty because its leader waits for a download.
+    async fn confirm_quiet(&mut self, client: &mut AsyncClient, is_at_end: bool) {
         if let NextMove::Flush(quiet) = &mut self.next
             && !quiet.is_empty()
-            && !self.inbox.is_empty()
+            && !(self.inbox.is_empty() && is_at_end)
             && (0..self.plan.stages().len()).any(|stage| self.plan.is_paced(stage))
         {
             let asked: Vec<_> = quiet.iter().cloned().collect();
