@@ -215,13 +215,19 @@ impl Return {
         let Some(last) = fork.leader_epoch else {
             return Ok(fork.offset);
         };
-        let leader = local.router().leader(partition);
         let query = EpochQuery {
             partition: partition.clone(),
             current: LeaderEpoch(-1),
             wanted: last,
         };
-        let (epoch, end) = local.epoch_ends_at(leader, &[query])?.whole()?[partition];
+        // The leader may have to ask the store for an old epoch.
+        let ends = local.retrying(|local| {
+            let leader = local.router().leader(partition);
+            local
+                .epoch_ends_at(leader, std::slice::from_ref(&query))?
+                .whole()
+        })?;
+        let (epoch, end) = ends[partition];
         Ok(if epoch == last {
             end.min(fork.offset)
         } else {

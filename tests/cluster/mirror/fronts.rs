@@ -103,3 +103,26 @@ fn a_promotion_counts_what_the_mirror_has_removed_and_names_who_has_not_read_it(
         );
     }
 }
+
+#[test]
+fn a_log_start_without_an_expected_end_trims_nothing() {
+    let (source, mirror) = (Side::new(), Side::new());
+    source.good("topic create t -p 1");
+    source.write("t", "a b c");
+    mirror.link("dr", &source, "");
+    mirror.await_records("t", &source);
+    let position = mirror
+        .client()
+        .mirror_append(
+            &TopicPartition::new("t", 0),
+            Offset(-1),
+            Some(Offset(2)),
+            &[],
+        )
+        .unwrap();
+    assert_eq!(
+        (position.log_start, position.log_end),
+        (Offset(0), Offset(3))
+    );
+    assert_eq!(records(mirror.broker(), "t"), records(source.broker(), "t"));
+}

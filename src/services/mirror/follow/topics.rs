@@ -17,6 +17,7 @@ use streambus_proto::messages::DescribeMirrorsRequest;
 use streambus_proto::tenant::Quota;
 use streambus_rules::mirror_pull::PullStop;
 use streambus_settings::recovery::{EFFECTIVE, is_placement};
+use streambus_settings::{caching, tiering};
 
 use super::quotas::above_quotas;
 use super::schemas::{clash, is_copied, is_unused, other_registries};
@@ -148,6 +149,22 @@ fn changes(source: &ConfigSet, mirror: &ConfigSet, is_kafka: bool) -> Vec<Config
             operation,
         })
         .collect()
+}
+
+/// Says why a mirror lacks a setting of its source.
+fn refusal_note(setting: &str, mirror: &ConfigSet, error: &ClientError) -> String {
+    let note = format!("{setting} does not follow in {error}");
+    let is_tiered = mirror.value(tiering::ENABLE).is_some_and(caching::is_on);
+    let limits_tiering = setting == "cleanup.policy" || setting.starts_with("retention.");
+    match mirror
+        .value(setting)
+        .filter(|_| is_tiered && limits_tiering)
+    {
+        Some(kept) => format!(
+            "{note}; the mirror is tiered, which the link never changes, so it keeps {setting}={kept}"
+        ),
+        None => note,
+    }
 }
 
 impl Follower {
@@ -308,9 +325,7 @@ impl Follower {
                         Err(error) if error.may_pass() => return Err(error.into()),
                         outcome => outcome.err(),
                     };
-                notes.extend(
-                    refused.map(|error| format!("{} does not follow in {error}", one[0].name)),
-                );
+                notes.extend(refused.map(|error| refusal_note(&one[0].name, &own, &error)));
             }
         }
         Ok(notes)
