@@ -19,6 +19,7 @@ use streambus_shards::{CoreContext, halt, now, sleep};
 use streambus_telemetry::{Health, Registry, State};
 
 use crate::checkers::disk::FileOnDisk;
+use crate::store::SimStore;
 
 /// Where every node keeps its data.
 pub const DATA_DIR: &str = "/data";
@@ -45,6 +46,7 @@ pub struct Node {
     versions: Cell<Versions>,
     starts: Cell<u32>,
     images: Images,
+    store: RefCell<Option<SimStore>>,
 }
 
 type Images = Arc<Mutex<SeenImages>>;
@@ -116,6 +118,7 @@ impl Node {
             versions: Cell::new(Versions::OWN),
             starts: Cell::default(),
             images: Images::default(),
+            store: RefCell::default(),
         }
     }
 
@@ -186,6 +189,15 @@ impl Node {
         change(&mut self.config.borrow_mut());
     }
 
+    /// Gives it tiered storage, from the next start on.
+    pub fn tier_to(&self, store: &SimStore) {
+        self.store.replace(Some(store.clone()));
+        self.configure(|config| {
+            config.tiering.url = Some("s3://simulated".to_owned());
+            config.tiering.cache_bytes = 1 << 20;
+        });
+    }
+
     /// Plays a release that knows these versions, from the next start on.
     pub fn install(&self, oldest: u8, newest: u8) {
         self.versions.set(Versions { oldest, newest });
@@ -202,7 +214,11 @@ impl Node {
         let health = Arc::new(Health::new(cores));
         let beginning = Rc::new(NodeStart::default());
         let registry = Registry::new();
-        let shared = (Arc::clone(&health), registry.clone());
+        let shared = (
+            Arc::clone(&health),
+            registry.clone(),
+            self.store.borrow().clone(),
+        );
         let images = Arc::clone(&self.images);
         let body = move |context: CoreContext<AnyAsk, AnyAnswer>| {
             let (config, beginning) = (config.clone(), Rc::clone(&beginning));
@@ -351,7 +367,7 @@ impl Node {
 async fn begin(
     config: Config,
     versions: Versions,
-    (health, registry): (Arc<Health>, Registry),
+    (health, registry, store): (Arc<Health>, Registry, Option<SimStore>),
     images: Images,
     beginning: &NodeStart,
 ) {
@@ -362,6 +378,7 @@ async fn begin(
         health,
         admin: None,
         validators: None,
+        store: store.map(|store| Arc::new(store) as _),
         reporter: None,
         queries: None,
         guard: streambus::kafka::Guard::default(),

@@ -4,6 +4,7 @@
 //! | Part | What it is |
 //! |---|---|
 //! | [`cluster`] | brokers, each on a host of its own, running the code that ships |
+//! | [`store`] | their object store, with its faults |
 //! | `swarm` | what a seed draws: operations, rates, sizes, faults |
 //! | `workload` | a seed from beginning to end, one file an operation |
 //! | [`run`] | runs seeds, judges them, reports them |
@@ -23,7 +24,10 @@ pub mod history;
 pub mod planted;
 pub mod run;
 pub mod speed;
+pub mod store;
 mod swarm;
 mod workload;
 
-pub use swarm::{FIRST_CACHING_SEED, FIRST_CLUSTER_SEED, FIRST_DISKS_SEED, FIRST_SHARE_SEED};
+pub use swarm::{
+    FIRST_CACHING_SEED, FIRST_CLUSTER_SEED, FIRST_DISKS_SEED, FIRST_SHARE_SEED, TIER_SEEDS,
+};

@@ -2,6 +2,7 @@
 //! seed has its own mix and leaves much out, because a fault that is always present hides what
 //! happens without it.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use streambus_settings::Config;
@@ -20,7 +21,9 @@ pub const FIRST_CACHING_SEED: u64 = 7_000_000;
 fn caches(seed: u64) -> bool {
     let is_in_range = (FIRST_CACHING_SEED..FIRST_CACHING_SEED + 1_000_000).contains(&seed);
     (is_in_range && !upgrades(seed))
-        || ((has_share_group(seed) || has_two_disks(seed)) && seed % 7 == 3 && !has_majority(seed))
+        || ((has_share_group(seed) || has_two_disks(seed) || is_tiered_cluster(seed))
+            && seed % 7 == 3
+            && !has_majority(seed))
 }
 
 /// The million seeds from this one on have a share group, unless they upgrade.
@@ -29,21 +32,37 @@ pub const FIRST_SHARE_SEED: u64 = 8_000_000;
 /// Whether a seed has a share group.
 pub(crate) fn has_share_group(seed: u64) -> bool {
     let is_in_range = (FIRST_SHARE_SEED..FIRST_SHARE_SEED + 1_000_000).contains(&seed);
-    (is_in_range && !upgrades(seed)) || (has_majority(seed) && seed % 8 == 3)
+    (is_in_range && !upgrades(seed))
+        || (has_majority(seed) && seed % 8 == 3)
+        || (is_tiered_cluster(seed) && seed % 8 < 2)
 }
 
 /// The million seeds from this one on have two disks in each node, unless they upgrade.
 pub const FIRST_DISKS_SEED: u64 = 9_000_000;
 
 fn has_two_disks(seed: u64) -> bool {
-    (FIRST_DISKS_SEED..FIRST_DISKS_SEED + 1_000_000).contains(&seed) && !upgrades(seed)
+    ((FIRST_DISKS_SEED..FIRST_DISKS_SEED + 1_000_000).contains(&seed) && !upgrades(seed))
+        || (is_tiered_cluster(seed) && seed % 11 > 8)
 }
 
 /// The million seeds from this one on commit on a majority, unless they upgrade.
 const FIRST_MAJORITY_SEED: u64 = 10_000_000;
 
 pub(crate) fn has_majority(seed: u64) -> bool {
-    (FIRST_MAJORITY_SEED..FIRST_MAJORITY_SEED + 1_000_000).contains(&seed) && !upgrades(seed)
+    ((FIRST_MAJORITY_SEED..FIRST_MAJORITY_SEED + 1_000_000).contains(&seed) && !upgrades(seed))
+        || (is_tiered_cluster(seed) && seed % 11 < 4)
+}
+
+/// These seeds have tiered topics, unless they upgrade: on one node, and in a cluster. Some of the
+/// clusters also cache, have a share group or two disks, or commit on a majority.
+pub const TIER_SEEDS: [Range<u64>; 2] = [900_000..FIRST_CLUSTER_SEED, 11_000_000..12_000_000];
+
+pub(crate) fn has_tiers(seed: u64) -> bool {
+    TIER_SEEDS[0].contains(&seed) || is_tiered_cluster(seed)
+}
+
+fn is_tiered_cluster(seed: u64) -> bool {
+    TIER_SEEDS[1].contains(&seed) && !upgrades(seed)
 }
 
 /// What a cluster is made with.

@@ -15,6 +15,7 @@ mod replicas;
 mod restore;
 mod share_group;
 mod sharers;
+mod tiers;
 mod topics;
 mod transactions;
 mod upgrade;
@@ -27,7 +28,7 @@ use std::time::Duration;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::TopicId;
 use streambus_shards::sim::{HostId, World};
-use streambus_shards::{Task, sleep, timeout};
+use streambus_shards::{Task, sleep, spawn, timeout};
 
 use crate::checkers::shares::Loans;
 use crate::checkers::{Breach, Rule, check, check_transactions};
@@ -35,7 +36,8 @@ use crate::client::{Client, ClientConfig};
 use crate::cluster::{CORE_PORT, NODE_PORT, Node, small_config};
 use crate::dice::Dice;
 use crate::history::Recorder;
-use crate::swarm::{FaultKind, Mix, has_majority, has_share_group, upgrades};
+use crate::store::SimStore;
+use crate::swarm::{FaultKind, Mix, has_majority, has_share_group, has_tiers, upgrades};
 
 pub(crate) use faults::PANIC;
 
@@ -49,6 +51,7 @@ pub(crate) struct Scene {
     pub(crate) world: World,
     pub(crate) mix: Mix,
     pub(crate) nodes: Vec<Node>,
+    store: SimStore,
     pub(crate) recorder: Recorder,
     /// What transactions did. Their logs have markers and aborted records, and rules of their own.
     pub(crate) copies: Recorder,
@@ -180,6 +183,7 @@ pub(crate) async fn run(world: World) -> Vec<Breach> {
         world,
         mix,
         nodes,
+        store: SimStore::default(),
         recorder: Recorder::new(),
         copies: Recorder::new(),
         loans: RefCell::default(),
@@ -206,6 +210,7 @@ pub(crate) async fn run(world: World) -> Vec<Breach> {
     breaches.extend(scene.copies.with(|history| check_transactions(history)));
     if breaches.is_empty() {
         breaches.extend(finale::delete_everything(&scene).await);
+        breaches.extend(tiers::at_rest(&scene).await);
     }
     let hosts = scene.nodes.iter().map(Node::host);
     for panic in hosts.flat_map(|host| scene.world.panics(host)) {
@@ -220,6 +225,10 @@ async fn act(scene: &Rc<Scene>) -> Result<(), Breach> {
     let is_upgraded = upgrades(scene.world.seed());
     if is_upgraded {
         upgrade::prepare(scene);
+    }
+    if has_tiers(scene.world.seed()) {
+        tiers::prepare(scene);
+        spawn(tiers::keep_failing(Rc::clone(scene))).detach();
     }
     scene.nodes.iter().for_each(Node::start);
     scene.serves().await?;

@@ -29,5 +29,6 @@ mod rig;
 mod scale;
 mod seeds;
 mod shares;
+mod tiers;
 mod transactions;
 mod versions;

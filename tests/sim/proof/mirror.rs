@@ -1,7 +1,7 @@
 //! Mirrors: single traps in one cluster, and whole switches between two clusters under faults.
 
 mod puller;
-mod site;
+pub(crate) mod site;
 mod switches;
 mod traps;
 
@@ -12,7 +12,7 @@ use std::time::Duration;
 use streambus_planted as planted;
 use streambus_shards::sim::{Simulation, World, run};
 
-const TOPIC: &str = "rows";
+pub(crate) const TOPIC: &str = "rows";
 
 /// Runs a scenario on a host of its own. Returns why it failed.
 fn failure<F>(seed: u64, scenario: impl FnOnce(World) -> F + 'static) -> Option<String>
@@ -34,14 +34,14 @@ where
     Some(format!("seed {seed}: {failure}\n{}", notes.join("\n")))
 }
 
-fn passes<F: Future<Output = ()> + 'static>(seed: u64, scenario: fn(World) -> F) {
+pub(crate) fn passes<F: Future<Output = ()> + 'static>(seed: u64, scenario: fn(World) -> F) {
     if let Some(failure) = failure(seed, scenario) {
         panic!("{failure}");
     }
 }
 
 /// Checks that a scenario fails with a planted bug in some seed, and for the right reason.
-fn finds<F: Future<Output = ()> + 'static>(
+pub(crate) fn finds<F: Future<Output = ()> + 'static>(
     bug: &'static str,
     scenario: fn(World) -> F,
     reason: &str,

@@ -1,7 +1,9 @@
 //! A few hundred seeds of work and faults, each judged by every checker.
 
 use streambus_tests::run::{Soak, hide_planned_panics, run_seed, seeds_that_failed};
-use streambus_tests::{FIRST_CACHING_SEED, FIRST_CLUSTER_SEED, FIRST_DISKS_SEED, FIRST_SHARE_SEED};
+use streambus_tests::{
+    FIRST_CACHING_SEED, FIRST_CLUSTER_SEED, FIRST_DISKS_SEED, FIRST_SHARE_SEED, TIER_SEEDS,
+};
 
 /// Seeds beside those that once failed: about a tenth of a second each.
 const SEEDS: u64 = 250;
@@ -13,6 +15,8 @@ const CACHING_SEEDS: u64 = 12;
 const SHARE_SEEDS: u64 = 16;
 /// The same with two disks.
 const DISKS_SEEDS: u64 = 16;
+/// Seeds with tiered topics, on one node and in a cluster.
+const TIERED_SEEDS: usize = 20;
 /// One in this many seeds runs twice.
 const TWICE_ONE_OF: u64 = 10;
 /// Names the first and last of other seeds to run, such as `5000-5999`.
@@ -31,6 +35,11 @@ pub(crate) fn seeds() -> Vec<u64> {
     seeds.extend(FIRST_CACHING_SEED..FIRST_CACHING_SEED + CACHING_SEEDS);
     seeds.extend(FIRST_SHARE_SEED..FIRST_SHARE_SEED + SHARE_SEEDS);
     seeds.extend(FIRST_DISKS_SEED..FIRST_DISKS_SEED + DISKS_SEEDS);
+    seeds.extend(
+        TIER_SEEDS
+            .into_iter()
+            .flat_map(|range| range.take(TIERED_SEEDS)),
+    );
     seeds
 }
 

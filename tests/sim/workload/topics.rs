@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use streambus_client::partition::TopicPartition;
 
-use super::{CREATE_TRIES, Scene};
+use super::{CREATE_TRIES, Scene, tiers};
 use crate::client::Client;
 
 /// Topics that come and go, at most.
@@ -24,7 +24,7 @@ pub(super) async fn create_lasting(scene: &Rc<Scene>) -> bool {
                 .create_topic(
                     &name,
                     topic.partitions,
-                    &topic.configs,
+                    &tiers::configs(&shared, &topic.configs),
                     CREATE_TRIES,
                     &shared.recorder,
                 )
@@ -56,7 +56,13 @@ pub(super) async fn run(scene: Rc<Scene>, client: Rc<Client>, pause: Duration) {
         let name = format!("passes-{number}");
         let partitions = i32::try_from(scene.work.between(1, 3)).expect("at most 3");
         let created = client
-            .create_topic(&name, partitions, &[], TRIES, &scene.recorder)
+            .create_topic(
+                &name,
+                partitions,
+                &tiers::configs(&scene, &[]),
+                TRIES,
+                &scene.recorder,
+            )
             .await;
         let Some(id) = created else {
             // The topic may exist anyway. Its name is requested again like any other.

@@ -90,7 +90,9 @@ pub(super) async fn create(scene: &Rc<Scene>) -> bool {
     let (host, client) = scene.client();
     let shared = Rc::clone(scene);
     let creating = async move {
-        let created = client.create_topic(TOPIC, PARTITIONS, &[], CREATE_TRIES, &shared.copies);
+        let configs = super::tiers::configs(&shared, &[]);
+        let created =
+            client.create_topic(TOPIC, PARTITIONS, &configs, CREATE_TRIES, &shared.copies);
         let Some(id) = created.await else {
             return false;
         };

@@ -29,7 +29,7 @@ use streambus_tests::cluster::{CORE_PORT, Node, small_config};
 
 use super::TOPIC;
 
-pub(super) const PAUSE: Duration = Duration::from_millis(50);
+pub(crate) const PAUSE: Duration = Duration::from_millis(50);
 /// The replica id with which any replica serves a fetch.
 const DEBUGGING: i32 = -2;
 /// What stands for a request without an answer.
@@ -37,17 +37,17 @@ const LOST: ErrorCode = ErrorCode::NetworkException;
 
 /// The nodes of a cluster, and one client of it.
 #[derive(Clone)]
-pub(super) struct Site {
-    pub(super) nodes: Rc<Vec<Node>>,
-    pub(super) client: Rc<Client>,
+pub(crate) struct Site {
+    pub(crate) nodes: Rc<Vec<Node>>,
+    pub(crate) client: Rc<Client>,
 }
 
 /// What a fetch of one partition returned.
-pub(super) struct Fetched {
-    pub(super) records: Vec<u8>,
-    pub(super) log_start: Offset,
-    pub(super) high_watermark: Offset,
-    pub(super) last_stable_offset: Offset,
+pub(crate) struct Fetched {
+    pub(crate) records: Vec<u8>,
+    pub(crate) log_start: Offset,
+    pub(crate) high_watermark: Offset,
+    pub(crate) last_stable_offset: Offset,
 }
 
 fn config(address: IpAddr, id: u32) -> Config {
@@ -72,7 +72,7 @@ fn checked(code: i16) -> Result<(), ErrorCode> {
 }
 
 /// Repeats a call until it succeeds, or is refused for good.
-pub(super) async fn patiently<T>(
+pub(crate) async fn patiently<T>(
     mut call: impl AsyncFnMut() -> Result<T, ErrorCode>,
 ) -> Result<T, ErrorCode> {
     loop {
@@ -84,7 +84,7 @@ pub(super) async fn patiently<T>(
 }
 
 /// A batch of one record for each value, whose key is the value's first byte.
-pub(super) fn batch(values: &[&str], producer: Option<(i64, i32)>) -> BatchBuilder {
+pub(crate) fn batch(values: &[&str], producer: Option<(i64, i32)>) -> BatchBuilder {
     let mut builder = BatchBuilder::new(Codec::None);
     if let Some((id, sequence)) = producer {
         builder.set_producer(ProducerId(id), ProducerEpoch(0), sequence);
@@ -101,7 +101,7 @@ pub(super) fn batch(values: &[&str], producer: Option<(i64, i32)>) -> BatchBuild
 }
 
 /// The label of a source that needs no link.
-pub(super) fn source(topic_id: TopicId) -> MirrorSource {
+pub(crate) fn source(topic_id: TopicId) -> MirrorSource {
     MirrorSource {
         link: "test:link".to_owned(),
         cluster: "other".to_owned(),
@@ -111,9 +111,13 @@ pub(super) fn source(topic_id: TopicId) -> MirrorSource {
 
 impl Site {
     /// Starts the cluster with this number, 0 or 1.
-    pub(super) async fn start(world: &World, number: u8) -> Site {
+    pub(crate) async fn start(world: &World, number: u8) -> Site {
+        Site::start_with(world, number, |_| {}).await
+    }
+
+    pub(crate) async fn start_with(world: &World, number: u8, prepare: impl Fn(&Node)) -> Site {
         let nodes = (0..3).map(|id| Node::new(world, config, number * 10 + id));
-        let nodes: Rc<Vec<Node>> = Rc::new(nodes.collect());
+        let nodes: Rc<Vec<Node>> = Rc::new(nodes.inspect(prepare).collect());
         nodes.iter().for_each(Node::start);
         for node in nodes.iter() {
             assert_eq!(node.ready().await, Ok(()), "an empty disk opens");
@@ -133,24 +137,24 @@ impl Site {
     }
 
     /// The same cluster with another client.
-    pub(super) fn again(&self) -> Site {
+    pub(crate) fn again(&self) -> Site {
         Site::of(Rc::clone(&self.nodes))
     }
 
     /// Starts the nodes that do not run.
-    pub(super) fn revive(&self) {
+    pub(crate) fn revive(&self) {
         let ended = self.nodes.iter().filter(|node| !node.is_alive());
         ended.for_each(Node::start);
     }
 
     /// Cuts the power of all nodes, and starts them again.
-    pub(super) fn black_out(&self) {
+    pub(crate) fn black_out(&self) {
         self.nodes.iter().for_each(|node| node.kill(Kill::Power));
         self.revive();
     }
 
     /// The topic's id and the leader of a partition, as last heard.
-    async fn locate(&self, index: i32) -> Result<(TopicId, BrokerId), ErrorCode> {
+    pub(crate) async fn locate(&self, index: i32) -> Result<(TopicId, BrokerId), ErrorCode> {
         let name = TopicPartition::new(TOPIC, index);
         self.client.find_leaders(std::slice::from_ref(&name)).await;
         let found = self.client.log_of(&name).zip(self.client.leader(&name));
@@ -158,7 +162,7 @@ impl Site {
     }
 
     /// The number of the node that leads a partition now.
-    pub(super) async fn leader(&self, index: i32) -> usize {
+    pub(crate) async fn leader(&self, index: i32) -> usize {
         let found = patiently(async || {
             self.client.refresh(&[TOPIC]).await.map_err(|_| LOST)?;
             self.locate(index).await
@@ -167,7 +171,7 @@ impl Site {
     }
 
     /// The topic's id, and the leader epoch of a partition.
-    pub(super) async fn epoch(&self, index: i32) -> Result<(TopicId, LeaderEpoch), ErrorCode> {
+    pub(crate) async fn epoch(&self, index: i32) -> Result<(TopicId, LeaderEpoch), ErrorCode> {
         let topic = MetadataRequestTopic {
             name: Some(TOPIC.into()),
             ..Default::default()
@@ -186,7 +190,7 @@ impl Site {
     }
 
     /// Sends a request to the leader of a partition.
-    pub(super) async fn call<R: Request>(
+    pub(crate) async fn call<R: Request>(
         &self,
         index: i32,
         request: &R,
@@ -197,14 +201,14 @@ impl Site {
     }
 
     /// The result that a code stands for. After an error, the leader may be another.
-    pub(super) async fn heed(&self, code: i16) -> Result<(), ErrorCode> {
+    pub(crate) async fn heed(&self, code: i16) -> Result<(), ErrorCode> {
         if code != 0 {
             let _ = self.client.refresh(&[TOPIC]).await;
         }
         checked(code)
     }
 
-    pub(super) async fn alter(&self, change: &MirrorChange) -> Result<(), ErrorCode> {
+    pub(crate) async fn alter(&self, change: &MirrorChange) -> Result<(), ErrorCode> {
         let request = change.request(TOPIC, false);
         patiently(async || {
             let reply = self.client.call(None, &request).await.map_err(|_| LOST)?;
@@ -214,7 +218,7 @@ impl Site {
     }
 
     /// Creates the topic as a mirror.
-    pub(super) async fn create(&self, of: TopicId, partitions: i32, configs: &[(&str, &str)]) {
+    pub(crate) async fn create(&self, of: TopicId, partitions: i32, configs: &[(&str, &str)]) {
         let own = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         let change = MirrorChange::Create {
             source: source(of),
@@ -225,7 +229,7 @@ impl Site {
         assert_eq!(self.alter(&change).await, Ok(()));
     }
 
-    pub(super) async fn describe(&self) -> MirroredTopic {
+    pub(crate) async fn describe(&self) -> MirroredTopic {
         let request = DescribeMirrorsRequest {
             with_forks: true,
             catches_up: true,
@@ -240,7 +244,7 @@ impl Site {
     }
 
     /// Asks each leader once to complete its step.
-    pub(super) async fn try_settle(&self) -> MirroredTopic {
+    pub(crate) async fn try_settle(&self) -> MirroredTopic {
         let topic = self.describe().await;
         let request = SettleMirrorRequest {
             topic_id: topic.id,
@@ -254,7 +258,7 @@ impl Site {
     }
 
     /// Completes a switch or a cut.
-    pub(super) async fn settle(&self) -> MirroredTopic {
+    pub(crate) async fn settle(&self) -> MirroredTopic {
         loop {
             let topic = self.try_settle().await;
             if !topic.state.is_unsettled() {
@@ -264,7 +268,7 @@ impl Site {
         }
     }
 
-    pub(super) async fn switch(&self) -> MirroredTopic {
+    pub(crate) async fn switch(&self) -> MirroredTopic {
         let change = MirrorChange::Switch { source_epoch: None };
         assert_eq!(self.alter(&change).await, Ok(()));
         let topic = self.settle().await;
@@ -273,7 +277,7 @@ impl Site {
     }
 
     /// Sends `MirrorAppend` once.
-    pub(super) async fn append(
+    pub(crate) async fn append(
         &self,
         index: i32,
         (expected_end, log_start): (i64, i64),
@@ -284,6 +288,7 @@ impl Site {
             partition: index,
             expected_end,
             log_start,
+            trim_before: -1,
             records: Records::Bytes(records),
         };
         let request = MirrorAppendRequest {
@@ -297,12 +302,12 @@ impl Site {
         Ok(MirrorPosition::from(&result))
     }
 
-    pub(super) async fn position(&self, index: i32) -> Result<MirrorPosition, ErrorCode> {
+    pub(crate) async fn position(&self, index: i32) -> Result<MirrorPosition, ErrorCode> {
         patiently(async || self.append(index, (-1, -1), &[]).await).await
     }
 
     /// Produces a batch with `acks=all`, and sends it again after errors that pass.
-    pub(super) async fn produce(&self, index: i32, records: &[u8]) -> Result<i64, ErrorCode> {
+    pub(crate) async fn produce(&self, index: i32, records: &[u8]) -> Result<i64, ErrorCode> {
         patiently(async || {
             let partition = PartitionProduceData {
                 index,
@@ -329,13 +334,13 @@ impl Site {
         .await
     }
 
-    pub(super) async fn producer_id(&self) -> i64 {
+    pub(crate) async fn producer_id(&self) -> i64 {
         let drawn = patiently(async || self.client.init_producer_id().await.map_err(|_| LOST));
         drawn.await.unwrap().0.0
     }
 
     /// Fetches once, from the replica on a node or else from the leader.
-    pub(super) async fn fetch(
+    pub(crate) async fn fetch(
         &self,
         (index, node): (i32, Option<i32>),
         current: LeaderEpoch,
@@ -380,7 +385,7 @@ impl Site {
     }
 
     /// The batches of one replica from `from` on, once it has committed those before `until`.
-    pub(super) async fn log(&self, index: i32, node: i32, from: i64, until: i64) -> Vec<u8> {
+    pub(crate) async fn log(&self, index: i32, node: i32, from: i64, until: i64) -> Vec<u8> {
         let (mut log, mut offset) = (Vec::new(), Offset(from));
         while offset.0 < until {
             let fetched = self.fetch((index, Some(node)), LeaderEpoch(-1), offset);
@@ -400,7 +405,7 @@ impl Site {
     }
 
     /// Checks that each replica has these batches from `from` on.
-    pub(super) async fn assert_log(&self, index: i32, from: i64, expected: &[u8]) {
+    pub(crate) async fn assert_log(&self, index: i32, from: i64, expected: &[u8]) {
         let last = Batches::new(expected).flatten().last();
         let until = last.map_or(from, |batch| batch.next_offset().0);
         for node in 0..3 {

@@ -1,0 +1,345 @@
+//! Each rule that keeps records safe, and a planted bug that breaks it.
+
+use streambus_shards::sim::Kill;
+use streambus_shards::timeout;
+use streambus_tests::cluster::DATA_DIR;
+
+use super::*;
+use crate::mirror::{finds, passes};
+
+fn proves<F: Future<Output = ()> + 'static>(
+    scenario: fn(World) -> F,
+    bugs: &[(&'static str, &str)],
+) {
+    (1..=2).for_each(|seed| passes(seed, scenario));
+    for (bug, reason) in bugs {
+        finds(bug, scenario, reason);
+    }
+}
+
+impl TieredSite {
+    /// Returns the whole log, once the disks have none of it.
+    async fn upload(&self, count: usize) -> Vec<u8> {
+        self.fill(0, count, 1).await;
+        self.freed().await;
+        self.all().await
+    }
+
+    /// Reads without what the nodes have cached.
+    async fn assert_stored(&self, expected: &[u8]) {
+        self.black_out();
+        assert!(self.all().await == expected, "the log differs");
+    }
+}
+
+#[test]
+fn a_node_with_another_store_frees_and_uploads_nothing() {
+    let scenario = |world: World| async move {
+        let (site, other) = (TieredSite::with_topic(&world).await, SimStore::default());
+        let lost = (site.leader(0).await + 1) % 3;
+        site.nodes[lost].stop().await;
+        site.nodes[lost].tier_to(&other);
+        site.revive();
+        pass(5).await;
+        let log = site.upload(20).await;
+        pass(5).await;
+        assert!(
+            site.metric(lost, "local_bytes") > 20_000,
+            "it has freed what it cannot read"
+        );
+        assert!(
+            site.client
+                .reassign_topic(TOPIC, 1, &[1_000 * i32::try_from(lost).unwrap()], 300)
+                .await
+        );
+        site.fill(0, 1, 1).await;
+        until("the store is refused", async || {
+            site.metric(lost, "\"place\"") > 0
+        })
+        .await;
+        assert!(other.state().files.is_empty() && site.all().await.starts_with(&log));
+    };
+    proves(scenario, &[("tier-frees-unverified", "it has freed")]);
+}
+
+#[test]
+fn the_prefix_of_another_cluster_is_refused() {
+    passes(1, |world: World| async move {
+        let site = TieredSite::start(&world, |_| {}).await;
+        site.store
+            .state()
+            .files
+            .insert("clusters/other".to_owned(), Vec::new());
+        site.topic(1, &[TIERED, NOTHING_LOCAL]).await;
+        site.fill(0, 20, 1).await;
+        pass(65).await;
+        assert_eq!(site.metric(site.leader(0).await, "stalled"), 1);
+        assert_eq!(site.store.state().files.len(), 1);
+    });
+}
+
+#[test]
+fn a_write_that_lands_late_replaces_nothing_and_is_swept() {
+    let scenario = |world: World| async move {
+        let site = TieredSite::with_topic(&world).await;
+        site.fail("/manifests/", true);
+        site.fill(0, 3, 1).await;
+        pass(3).await;
+        site.fill(0, 3, 1).await;
+        site.heal();
+        let log = site.upload(0).await;
+        site.store.land();
+        site.assert_stored(&log).await;
+        pass(10).await;
+        site.upload(1).await;
+        until("only one manifest and its objects stay", async || {
+            site.store.names("").len() == 3
+        })
+        .await;
+    };
+    proves(scenario, &[("tier-reuses-names", "unreadable")]);
+}
+
+#[test]
+fn no_file_goes_while_a_head_names_it_or_may_name_it() {
+    let scenario = |world: World| async move {
+        let site = TieredSite::with_topic(&world).await;
+        site.upload(20).await;
+        // The sweep comes while the objects wait for their manifest.
+        site.store.state().faults = StoreFaults {
+            part: "/manifests/",
+            only_writes: true,
+            delay: Duration::from_secs(12),
+            ..StoreFaults::default()
+        };
+        let log = site.upload(5).await;
+        pass(15).await;
+        site.fill(0, 1, 1).await;
+        pass(2).await;
+        site.black_out();
+        site.heal();
+        assert!(site.all().await.starts_with(&log));
+    };
+    proves(
+        scenario,
+        &[
+            ("tier-sweeps-what-may-be-committed", "unreadable"),
+            ("tier-deletes-before-the-commit", "unreadable"),
+        ],
+    );
+}
+
+#[test]
+fn a_lost_or_damaged_object_is_an_error_until_it_is_back_or_given_up() {
+    let scenario = |world: World| async move {
+        let site = TieredSite::with_topic(&world).await;
+        site.fill(0, 3, 1).await;
+        site.freed().await;
+        let name = site.store.names("/data/").remove(0);
+        let (whole, leader) = (
+            site.store.state().files.remove(&name).unwrap(),
+            site.leader(0).await,
+        );
+        assert_eq!(
+            site.fetch_at(0).await,
+            Err(ErrorCode::KafkaStorageError),
+            "a missing object"
+        );
+        let mut damaged = whole.clone();
+        // The leader epoch, which the checksum of the batch omits.
+        damaged[15] ^= 1;
+        site.store.state().files.insert(name.clone(), damaged);
+        pass(2).await;
+        assert_eq!(
+            site.fetch_at(0).await,
+            Err(ErrorCode::KafkaStorageError),
+            "a damaged object"
+        );
+        assert!(site.metric(leader, "missing") > 0 && site.metric(leader, "damaged") > 0);
+        site.store.state().files.insert(name, whole);
+        assert_eq!(site.all().await.len() / 1_000, 3);
+
+        site.store
+            .state()
+            .files
+            .retain(|name, _| !name.contains("/manifests/"));
+        site.black_out();
+        site.fill(0, 2, 1).await;
+        pass(5).await;
+        assert_eq!(site.offset(PENDING).await, 3);
+        site.delete_before(3).await;
+        assert_eq!(site.upload(0).await.len() / 1_000, 2);
+    };
+    proves(
+        scenario,
+        &[
+            ("tier-skips-what-is-missing", "a missing object"),
+            ("tier-skips-the-checksum", "a damaged object"),
+        ],
+    );
+}
+
+#[test]
+fn uploads_win_over_the_log_of_an_unclean_leader() {
+    let scenario = |world: World| async move {
+        let site = TieredSite::with_topic(&world).await;
+        assert!(site.client.reassign_topic(TOPIC, 1, &[0, 1_000], 300).await);
+        site.set(("min.insync.replicas", "1")).await;
+        site.set(("unclean.leader.election.enable", "true")).await;
+        site.upload(5).await;
+        site.nodes[1].stop().await;
+        let log = site.upload(20).await;
+        site.nodes[0].kill(Kill::Power);
+        site.fail("", false);
+        site.nodes[1].start();
+        assert_eq!(
+            site.produce(0, &batch(&["new"], None).build()).await,
+            Ok(25),
+            "offsets are given out again"
+        );
+        site.heal();
+        assert!(site.upload(1).await.starts_with(&log));
+    };
+    proves(
+        scenario,
+        &[("tier-leads-with-a-short-log", "given out again")],
+    );
+}
+
+#[test]
+fn older_metadata_take_over_what_the_store_has() {
+    let scenario = |world: World| async move {
+        let site = TieredSite::with_topic(&world).await;
+        site.upload(5).await;
+        let copies: Vec<_> = site
+            .nodes
+            .iter()
+            .map(|node| world.disk(node.host()).back_up(DATA_DIR))
+            .collect();
+        site.upload(20).await;
+        let log = site.upload(20).await;
+        for (node, copy) in site.nodes.iter().zip(&copies) {
+            node.kill(Kill::Power);
+            world.disk(node.host()).restore(copy);
+        }
+        site.revive();
+        pass(40).await;
+        assert_eq!(
+            site.again().offset(LATEST).await,
+            45,
+            "uploaded records are lost"
+        );
+        assert!(site.upload(1).await.starts_with(&log));
+    };
+    proves(scenario, &[("tier-trusts-an-old-head", "records are lost")]);
+}
+
+#[test]
+fn retention_counts_each_byte_once_needs_no_store_and_erases() {
+    let scenario = |world: World| async move {
+        let site = TieredSite::start(&world, |_| {}).await;
+        site.topic(1, &[TIERED, ("retention.bytes", "100000")])
+            .await;
+        site.fill(0, 90, 1).await;
+        pass(5).await;
+        assert_eq!(site.offset(EARLIEST).await, 0, "too much is deleted");
+        site.fail("", false);
+        site.fill(0, 60, 1).await;
+        pass(5).await;
+        assert!((25..=56).contains(&site.offset(EARLIEST).await));
+        site.heal();
+        until("all is uploaded", async || {
+            site.offset(PENDING).await == 150
+        })
+        .await;
+        site.delete_before(149).await;
+        let stored = || {
+            site.store
+                .state()
+                .files
+                .values()
+                .map(Vec::len)
+                .sum::<usize>()
+        };
+        until("the deleted records are erased", async || stored() < 2_000).await;
+        site.set(("retention.ms", "1")).await;
+        until("the last one expires", async || {
+            site.store.names("/data/").is_empty()
+        })
+        .await;
+        assert_eq!(site.offset(EARLIEST).await, 150);
+    };
+    proves(
+        scenario,
+        &[("tier-counts-both-copies", "too much is deleted")],
+    );
+}
+
+#[test]
+fn without_the_store_a_full_disk_refuses_and_drops_nothing() {
+    let scenario = |world: World| async move {
+        let site =
+            TieredSite::start(&world, |config| config.tiering.object_bytes = 256 << 10).await;
+        site.topic(1, &[TIERED]).await;
+        assert!(site.client.reassign_topic(TOPIC, 1, &[1_000], 300).await);
+        let disk = world.disk(site.nodes[1].host());
+        disk.set_capacity(DATA_DIR, Some(disk.used_bytes() + (20 << 20)));
+        site.fill(0, 1, 50).await;
+        pass(1).await;
+        site.fail("", false);
+        site.black_out();
+        let filled = timeout(Duration::from_mins(1), async {
+            for _ in 0..200 {
+                site.again().fill(0, 1, 50).await;
+                sleep(PAUSE).await;
+            }
+        });
+        assert!(filled.await.is_err(), "records are dropped");
+        assert!(site.offset(LATEST).await > 20 && site.fetch_at(1).await.unwrap() > 0);
+        site.heal();
+        // Without a local retention, the space alone frees the disk.
+        site.fill(0, 200, 50).await;
+        assert_eq!(
+            i64::try_from(site.all().await.len() / 50_000),
+            Ok(site.offset(LATEST).await)
+        );
+    };
+    proves(
+        scenario,
+        &[("tier-drops-what-waits", "records are dropped")],
+    );
+}
+
+#[test]
+fn a_new_replica_copies_no_history_and_knows_the_producers() {
+    let scenario = |world: World| async move {
+        let site = TieredSite::with_topic(&world).await;
+        assert!(site.client.reassign_topic(TOPIC, 1, &[1_000], 300).await);
+        let first = batch(&["once"], Some((site.producer_id().await, 0))).build();
+        assert_eq!(site.produce(0, &first).await, Ok(0));
+        let log = site.upload(50).await;
+        let read_bytes = site.store.state().read_bytes;
+        // To another node, and then to its other core.
+        for broker in [0, 1] {
+            assert!(site.client.reassign_topic(TOPIC, 1, &[broker], 300).await);
+            site.black_out();
+            assert_eq!(
+                site.produce(0, &first).await,
+                Ok(0),
+                "a retry is appended again"
+            );
+        }
+        assert_eq!(
+            (
+                site.metric(0, "local_bytes"),
+                site.store.state().read_bytes - read_bytes
+            ),
+            (0, 0)
+        );
+        site.assert_stored(&log).await;
+    };
+    proves(
+        scenario,
+        &[("tier-forgets-the-producers", "appended again")],
+    );
+}
