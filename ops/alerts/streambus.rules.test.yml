@@ -561,3 +561,47 @@ tests:
             exp_annotations:
               summary: 2 tasks of queries on a fail, or reject nearly all their rows.
               runbook_url: ops/manual/runbooks/error-rate.md
+
+  # One missing file is urgent. Other errors must last.
+  - interval: 1m
+    input_series:
+      - series: 'streambus_tier_errors_total{job="streambus", instance="a", core="0", cause="missing"}'
+        values: 0 0 0 1x20
+      - series: 'streambus_tier_errors_total{job="streambus", instance="a", core="0", cause="disk"}'
+        values: 0 1x20
+      - series: 'streambus_tier_errors_total{job="streambus", instance="a", core="0", cause="unreachable"}'
+        values: 0+1x20
+    alert_rule_test:
+      - {alertname: StreamBusTierUnreadable, eval_time: 2m, exp_alerts: []}
+      - alertname: StreamBusTierUnreadable
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: streambus, instance: a, cause: missing}
+            exp_annotations:
+              summary: "a cannot use files of tiered storage: missing."
+              runbook_url: ops/manual/runbooks/tiered-storage.md
+      - {alertname: StreamBusTierErrors, eval_time: 9m, exp_alerts: []}
+      - alertname: StreamBusTierErrors
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: streambus, instance: a, cause: unreachable}
+            exp_annotations:
+              summary: "Tiered storage keeps failing on a: unreachable."
+              runbook_url: ops/manual/runbooks/tiered-storage.md
+
+  # The stalled partitions of all cores add up.
+  - interval: 1m
+    input_series:
+      - series: 'streambus_tier_stalled_partitions{job="streambus", instance="a", core="0"}'
+        values: 0 0 1x8
+      - series: 'streambus_tier_stalled_partitions{job="streambus", instance="a", core="1"}'
+        values: 0 0 2x8
+    alert_rule_test:
+      - {alertname: StreamBusTierStalled, eval_time: 6m, exp_alerts: []}
+      - alertname: StreamBusTierStalled
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: streambus, instance: a}
+            exp_annotations:
+              summary: "The uploads of 3 partitions on a are overdue."
+              runbook_url: ops/manual/runbooks/tiered-storage.md

@@ -373,6 +373,32 @@ def mirror_lag(lab, book):
 
 
 @incident
+def tiered_storage(lab, book):
+    [node] = lab.configured(1)
+    store, copy = node.data.with_name("store"), node.data.with_name("copy")
+    node.configure({"tiering.url": f"file://{store}", "tiering.upload_age_ms": 100})
+    serving(lab)
+    for topic, heading, left in [("ticks", "Put a file back", 20), ("quotes", "Give records up", 10)]:
+        earlier = set(store.glob("*/data/*/0/*"))
+        node.must(f"streambus topic create {topic} -p 1 -c remote.storage.enable=true -c local.retention.ms=1")
+        for end in [10, 20]:
+            node.write(topic, 10)
+            is_remote = f"streambus tier status {topic} --format=json | jq -e '.partitions[0].local_start == {end}'"
+            eventually("only the store has the records", functools.partial(node.must, is_remote))
+        [lost] = set(store.glob(f"*/data/*/0/{10:020}-*")) - earlier
+        name = lost.relative_to(store)
+        os.renames(lost, copy / name)
+        lost.write_bytes(b"rot" + (copy / name).read_bytes()[3:])
+        book.set(TOPIC=topic, STORE=store, COPY=copy, FILE=name, PARTITION=0, OFFSET=10)
+        book.is_not_recovered(node)
+        book.fires("StreamBusTierUnreadable")
+        book.shows(node, f"{topic}-0", lost.name, 'cause="damaged"')
+        book.do(node, heading)
+        book.is_recovered(node)
+        assert records(node, topic) == left
+
+
+@incident
 def certificate(lab, book):
     node = secured(lab, days=5)
     book.fires("StreamBusCertificateExpiring")

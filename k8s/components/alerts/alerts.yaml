@@ -229,6 +229,31 @@ spec:
       for: 1m
       labels:
         severity: warning
+  - name: streambus-tiers
+    rules:
+    - alert: StreamBusTierUnreadable
+      annotations:
+        runbook_url: ops/manual/runbooks/tiered-storage.md
+        summary: '{{ $labels.instance }} cannot use files of tiered storage: {{ $labels.cause }}.'
+      expr: sum without (core) (increase(streambus_tier_errors_total{cause=~"missing|damaged|key|place"}[15m])) > 0
+      labels:
+        severity: critical
+    - alert: StreamBusTierErrors
+      annotations:
+        runbook_url: ops/manual/runbooks/tiered-storage.md
+        summary: 'Tiered storage keeps failing on {{ $labels.instance }}: {{ $labels.cause }}.'
+      expr: sum without (core) (increase(streambus_tier_errors_total{cause!~"missing|damaged|key|place"}[5m])) > 0
+      for: 10m
+      labels:
+        severity: warning
+    - alert: StreamBusTierStalled
+      annotations:
+        runbook_url: ops/manual/runbooks/tiered-storage.md
+        summary: The uploads of {{ $value }} partitions on {{ $labels.instance }} are overdue.
+      expr: sum without (core) (streambus_tier_stalled_partitions) > 0
+      for: 5m
+      labels:
+        severity: warning
   - name: streambus-queries
     rules:
     - alert: StreamBusQueryFailing

@@ -238,6 +238,32 @@ groups:
           summary: "{{ $value }} topics of the mirror {{ $labels.link }} have stopped."
           runbook_url: ops/manual/runbooks/mirror-lag.md
 
+  - name: streambus-tiers
+    rules:
+      - alert: StreamBusTierUnreadable
+        expr: sum without (core) (increase(streambus_tier_errors_total{cause=~"missing|damaged|key|place"}[15m])) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} cannot use files of tiered storage: {{ $labels.cause }}."
+          runbook_url: ops/manual/runbooks/tiered-storage.md
+      - alert: StreamBusTierErrors
+        expr: sum without (core) (increase(streambus_tier_errors_total{cause!~"missing|damaged|key|place"}[5m])) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Tiered storage keeps failing on {{ $labels.instance }}: {{ $labels.cause }}."
+          runbook_url: ops/manual/runbooks/tiered-storage.md
+      - alert: StreamBusTierStalled
+        expr: sum without (core) (streambus_tier_stalled_partitions) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The uploads of {{ $value }} partitions on {{ $labels.instance }} are overdue."
+          runbook_url: ops/manual/runbooks/tiered-storage.md
+
   - name: streambus-queries
     rules:
       - alert: StreamBusQueryFailing
