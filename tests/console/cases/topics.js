@@ -7,7 +7,7 @@ export async function the_list_searches_and_sorts_by_size_rate_and_lag(visitor, 
   await cluster.api("POST /topics", { name: "bulk", partitions: 52, replication_factor: 1 });
   await cluster.api("POST /topics/bulk/records", { records: Array(5).fill({ value: "x".repeat(900_000) }) });
   await visitor.open("topics");
-  const names = (await cluster.api("GET /topics")).items.map(({ name }) => name).sort();
+  const names = (await cluster.api("GET /topics?services=false")).items.map(({ name }) => name).sort();
   await first(names[0]);
   await visitor.click("Name");
   await first(names.at(-1));
