@@ -14,7 +14,8 @@ use tokio::task::AbortHandle;
 
 use crate::{FileStore, KeyRing};
 
-/// One thread moves about a gigabyte a second.
+/// This many cores share a thread for writes, and one for the rest. Signing an object takes tens of
+/// milliseconds, and no download should wait for that.
 const CORES_PER_THREAD: usize = 4;
 /// The calls of one thread that wait for a folder at a time.
 const WORKERS_MAX: usize = 64;
@@ -50,7 +51,7 @@ impl StoreThreads {
         metrics: &Registry,
     ) -> Result<StoreThreads, ThreadRefused> {
         let (service, mut executors) = (Service::new("tiering", metrics), Vec::new());
-        for _ in 0..cores.div_ceil(CORES_PER_THREAD).max(1) {
+        for _ in 0..2 * cores.div_ceil(CORES_PER_THREAD).max(1) {
             let executor = service.executor("tiering", WORKERS_MAX)?;
             // On Linux this changes one thread, and the workers that it starts.
             executor
@@ -71,9 +72,11 @@ impl StoreThreads {
 
     fn run<T: Send + 'static, F: Future<Output = io::Result<T>> + Send>(
         &self,
+        is_write: bool,
         call: impl FnOnce(Arc<FileStore>) -> F + Send + 'static,
     ) -> StoreCall<T> {
-        let turn = self.turn.fetch_add(1, Ordering::Relaxed) % self.executors.len();
+        let turn = self.turn.fetch_add(2, Ordering::Relaxed) % self.executors.len()
+            + usize::from(is_write);
         let current = self.store.clone();
         let task = self.executors[turn].handle().spawn(async move {
             let store = Arc::clone(&current.borrow());
@@ -104,15 +107,15 @@ async fn follow_keys(current: watch::Sender<Arc<FileStore>>, path: String) {
 
 impl ObjectStore for StoreThreads {
     fn put(&self, name: String, bytes: Vec<u8>) -> StoreCall<()> {
-        self.run(|store| async move { store.put(&name, bytes).await })
+        self.run(true, |store| async move { store.put(&name, bytes).await })
     }
 
     fn get(&self, name: String, range: Range<u64>) -> StoreCall<Vec<u8>> {
-        self.run(|store| async move { store.get(&name, range).await })
+        self.run(false, |store| async move { store.get(&name, range).await })
     }
 
     fn list(&self, folder: String, next: Option<String>) -> StoreCall<Listing> {
-        self.run(|store| async move {
+        self.run(false, |store| async move {
             let page = store.list(&folder, next).await?;
             let names = page.files.into_iter().map(|(name, _)| name).collect();
             Ok(Listing {
@@ -123,10 +126,13 @@ impl ObjectStore for StoreThreads {
     }
 
     fn remove(&self, names: Vec<String>) -> StoreCall<()> {
-        self.run(|store| async move { store.remove(names).await })
+        self.run(false, |store| async move { store.remove(names).await })
     }
 
     fn remove_folder(&self, folder: String) -> StoreCall<()> {
-        self.run(|store| async move { store.remove_folder(folder).await })
+        self.run(
+            false,
+            |store| async move { store.remove_folder(folder).await },
+        )
     }
 }

@@ -103,7 +103,7 @@ async fn open_and_serve(
         .detach();
     }
     let other_nodes = meet_other_nodes(&start, &shard, &broker).await;
-    tiers::begin(&shard);
+    tiers::begin(&shard).await;
     spawn(core_moves::keep_moving(Rc::clone(&shard))).detach();
     serve_until_stop(&start, &shard, &broker).await;
     start.around.health.set(State::Draining);

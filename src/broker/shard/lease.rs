@@ -44,7 +44,7 @@ impl NodeLease {
 
     /// Whether this node is sure enough that it leads a partition to append to it.
     pub(super) fn may_append(&self, led: &HostedPartition) -> bool {
-        self.certainty_of(led) > Certainty::CutOff
+        self.certainty_of(led) > Certainty::CutOff && !led.awaits_store()
     }
 
     /// Whether this node must not tell clients where partitions are, so that they ask other nodes.

@@ -89,12 +89,28 @@ impl Lane {
         Some(surplus.last()?.0.end)
     }
 
-    /// The bytes of the batches from `from` on. It may lack one stride of a table.
+    /// The bytes of the batches from `from` on. Within a stride of a table, that is an estimate.
     pub fn bytes_from(&self, key: PartitionKey, from: Offset) -> u64 {
         let state = self.state.borrow();
-        state
-            .partition(key)
-            .map_or(0, |known| known.held(from).map(|part| part.bytes).sum())
+        let Some(partition) = state.partition(key) else {
+            return 0;
+        };
+        let rest_of_stride = partition
+            .range_at(from)
+            .filter(|range| range.start < from)
+            .map(|range| {
+                let part = range.part();
+                let (at, first) = part.index_before(Offset(from.0 - 1));
+                let end = part
+                    .index
+                    .get(at + 1)
+                    .map_or(part.end, |next| next.offset)
+                    .0;
+                let bytes =
+                    (part.stride_end(at) - first.position).saturating_mul(end.abs_diff(from.0));
+                bytes.div_ceil(end.abs_diff(from.min(first.offset).0).max(1))
+            });
+        rest_of_stride.unwrap_or(0) + partition.held(from).map(|part| part.bytes).sum::<u64>()
     }
 
     /// Moves the log start as [`Lane::enforce_retention`] does. Returns it if it moved.

@@ -129,7 +129,8 @@ impl DownloadCache {
         // A batch that is larger than the cache must still leave room for its index.
         let needed = (extent.bytes as usize)
             .clamp(self.bytes_max.get() / SLOTS_MAX, self.bytes_max.get() / 2);
-        let has_room = self.line.is_empty() && self.reserve(needed, urgency);
+        let has_room = (self.line.is_empty() || (urgency == Urgency::Now && self.is_small(needed)))
+            && self.reserve(needed, urgency);
         let was_awaited = urgency == Urgency::Now;
         if !has_room && (!was_awaited || self.slots.borrow().len() >= 2 * SLOTS_MAX) {
             return None;
@@ -148,10 +149,10 @@ impl DownloadCache {
         let downloading = async move {
             if has_room || cache.await_room(key, needed).await {
                 let result = cache.download(&log.folder.file(&file), &file, extent).await;
+                log.wake_readers(file.end, result.as_ref().err());
                 cache.change(key, |slot| {
                     slot.result = Some((streambus_shards::now(), result))
                 });
-                log.wake_readers();
             }
         };
         spawn_in(Queue::Background, downloading).detach();
@@ -191,8 +192,17 @@ impl DownloadCache {
         false
     }
 
+    /// Such downloads have room of their own, so no index waits behind the blocks of a replay.
+    fn is_small(&self, bytes: usize) -> bool {
+        bytes <= self.bytes_max.get() / 256
+    }
+
     fn reserve(&self, bytes: usize, urgency: Urgency) -> bool {
-        let mut limit = self.bytes_max.get() / 4 * if urgency == Urgency::Now { 4 } else { 3 };
+        let sixteenths = match urgency {
+            Urgency::Now => 15 + usize::from(self.is_small(bytes)),
+            Urgency::Ahead(_) => 12,
+        };
+        let mut limit = self.bytes_max.get() / 16 * sixteenths;
         if planted::on("tier-downloads-without-room") {
             limit = usize::MAX;
         }

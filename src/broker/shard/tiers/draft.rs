@@ -3,8 +3,8 @@
 use std::cell::Ref;
 use std::rc::Rc;
 
-use streambus_metadata::tables::TierHead;
 use streambus_metadata::tables::tier_heads::HeadChange;
+use streambus_metadata::tables::{MirrorTopic, TierHead};
 use streambus_planted as planted;
 use streambus_proto::ids::LeaderEpoch;
 use streambus_settings::{recovery, table};
@@ -21,6 +21,8 @@ use crate::shard::hosted::HostedPartition;
 
 /// The most expired files that one manifest drops.
 const EXPIRED_MAX: usize = 1_000;
+
+const LOCAL_RETENTION: [&str; 2] = ["local.retention.bytes", "local.retention.ms"];
 
 /// The leader of a tiered partition, in one leader epoch.
 pub(super) struct TierLeader {
@@ -60,11 +62,13 @@ impl TierLeader {
         let facts = self.shard.image(|image| {
             let topic = image.topic_by_id(self.log.key().topic)?;
             let mut settings = topic.configs.clone();
-            for name in recovery::EFFECTIVE {
+            for name in recovery::EFFECTIVE.into_iter().chain(LOCAL_RETENTION) {
                 let (value, _) = image
                     .layers()
                     .effective(table::topic(name)?, Some(&topic.configs));
-                settings.insert(name.to_owned(), value);
+                if !LOCAL_RETENTION.contains(&name) || value != "-2" {
+                    settings.insert(name.to_owned(), value);
+                }
             }
             Some(TopicFacts {
                 name: topic.name.to_string(),
@@ -131,7 +135,7 @@ impl TierLeader {
         let local_start = self.led()?.partition.log_start();
         let is_proven = !has_own || later.iter().any(|id| id.generation > head.generation + 1);
         if planted::on("tier-trusts-an-old-head")
-            || !(is_proven || head.settled_end() < local_start)
+            || !(is_proven || head.settled_end() < local_start || log.is_unchecked())
         {
             later.clear();
         }
@@ -139,7 +143,7 @@ impl TierLeader {
         for id in later {
             heads.push(bucket.manifest(&log.folder, || id).await?.head());
         }
-        heads.retain(|it| is_proven || (it.start < local_start && local_start <= it.end));
+        heads.retain(|it| is_proven || self.lacks(it));
         if let Some(found) = heads.into_iter().max_by_key(|it| it.end) {
             let partition = self.shard.image.name_of(log.key());
             tracing::warn!(
@@ -152,10 +156,34 @@ impl TierLeader {
                 .await;
             return Err(TierFailure::outdated());
         }
+        log.set_checked();
         let mut schedule = log.schedule.borrow_mut();
         schedule.reconciled_in = Some(self.epoch);
         schedule.sweep_after(log.tiers.settings.get().clean_up_after);
         Ok(())
+    }
+
+    /// Whether a manifest has committed records that this log has freed or lost.
+    fn lacks(&self, found: &TierHead) -> bool {
+        let (key, Ok(led)) = (self.log.key(), self.led()) else {
+            return false;
+        };
+        let (start, tail) = (
+            led.partition.log_start(),
+            led.tail_at(key, led.partition.log_end()),
+        );
+        let has_freed =
+            self.log.head().settled_end().max(found.start) < start && start <= found.end;
+        // A failback or an unclean election shortens a log on purpose.
+        let was_mirror = self
+            .shard
+            .image(|image| image.table::<MirrorTopic>().contains_key(&key.topic));
+        let may_be_cut = was_mirror || self.shard.image.may_be_dropped(key, found.last_epoch);
+        has_freed
+            || (self.log.is_unchecked()
+                && tail.end < found.end
+                && tail.epoch <= found.last_epoch
+                && !may_be_cut)
     }
 }
 

@@ -23,10 +23,27 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// How long a leader that restarts its log waits for the producers. An election needs no store.
 const PRODUCERS_WAIT: Duration = Duration::from_secs(2);
 
-/// Lets the keeper run once a topic is tiered. Call this when the metadata are current.
-pub(crate) fn begin(shard: &Rc<Shard>) {
-    shard.tiers.may_start.set(true);
+/// How long producers wait for a silent store after a start.
+const CHECK_WAIT_MAX: Duration = Duration::from_secs(3);
+const CHECK_LOOK: Duration = Duration::from_millis(5);
+
+/// Lets the keeper run once a topic is tiered. Call this when the metadata are current. It
+/// returns when the leaders have compared their heads with the store, or have given up.
+pub(crate) async fn begin(shard: &Rc<Shard>) {
+    shard.tiers.has_begun.set(true);
     start_if_needed(shard);
+    let keys = shard.tiers.keys.borrow().clone();
+    let is_unchecked = |key| {
+        shard
+            .partitions
+            .led(key)
+            .is_some_and(|led| led.awaits_store())
+    };
+    for key in keys {
+        while is_unchecked(key) && !shard.lifecycle.is_stopping() {
+            sleep(CHECK_LOOK).await;
+        }
+    }
 }
 
 /// Call this after each delta.
@@ -54,7 +71,9 @@ pub(in crate::shard) fn tend(shard: &Rc<Shard>, delta: &Delta) {
 }
 
 fn start_if_needed(shard: &Rc<Shard>) {
-    if shard.image(|image| image.table::<TierFolder>().is_empty()) || !shard.tiers.may_start.take()
+    if shard.image(|image| image.table::<TierFolder>().is_empty())
+        || !shard.tiers.has_begun.get()
+        || shard.tiers.has_keeper.replace(true)
     {
         return;
     }
@@ -98,6 +117,14 @@ fn look(shard: &Rc<Shard>, key: PartitionKey) -> Option<TierStatus> {
         && !std::mem::replace(&mut log.schedule.borrow_mut().is_restarting, true)
     {
         spawn(restart(Rc::clone(shard), Rc::clone(&log))).detach();
+    }
+    if log.is_unchecked() && (hosted.is_led() || hosted.is_replicating()) {
+        let mut schedule = log.schedule.borrow_mut();
+        if schedule.serves_since.get_or_insert_with(now).elapsed() > CHECK_WAIT_MAX
+            || schedule.failure.is_some()
+        {
+            log.set_checked();
+        }
     }
     if !hosted.is_being_cut() && !hosted.is_behind_tier {
         hosted.follow_trim(key);

@@ -21,6 +21,9 @@ use super::schedule::UploadSchedule;
 /// How often a reader looks without a wake-up. That keeps its download in the queue.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
+/// How long operators see a failed read that nobody repeats.
+const PROBLEM_SHOWN_FOR: Duration = Duration::from_mins(1);
+
 /// A result that may wait for a download.
 pub(super) type Polled<T> = Poll<Result<T, TierFailure>>;
 
@@ -35,8 +38,13 @@ pub(in crate::shard) struct TieredLog {
     verified_end: Cell<Offset>,
     /// The local records before this offset are damaged or may differ, so the store serves them.
     distrusted_end: Cell<Offset>,
+    /// Whether the head is from the disk, which may be an older copy. A leader takes no records
+    /// then, because the store may have others at their offsets.
+    is_unchecked: Cell<bool>,
     is_loading: Cell<bool>,
     load_failure: RefCell<Option<(Instant, TierFailure)>>,
+    /// The last failed download: when, and the end of its file.
+    read_failure: RefCell<Option<(Instant, Offset, TierFailure)>>,
     downloaded: Notify,
     pub(super) schedule: RefCell<UploadSchedule>,
 }
@@ -55,7 +63,9 @@ impl TieredLog {
             manifest: RefCell::default(),
             verified_end: Cell::default(),
             distrusted_end: Cell::default(),
+            is_unchecked: Cell::new(!tiers.has_begun.get()),
             is_loading: Cell::new(false),
+            read_failure: RefCell::default(),
             load_failure: RefCell::default(),
             downloaded: Notify::new(),
             schedule: RefCell::default(),
@@ -85,6 +95,14 @@ impl TieredLog {
                 Offset(0)
             });
         }
+    }
+
+    pub(in crate::shard) fn is_unchecked(&self) -> bool {
+        self.is_unchecked.get()
+    }
+
+    pub(super) fn set_checked(&self) {
+        self.is_unchecked.set(false);
     }
 
     /// Has the store serve all that it has.
@@ -136,7 +154,10 @@ impl TieredLog {
             return Err(TierFailure::outdated());
         }
         self.verified_end.update(|end| end.max(manifest.end));
-        Ok((manifest.end, self.keep(manifest)))
+        // Older metadata give out the ids of an adopted manifest's producers again.
+        let has_own_ids = manifest.id.generation > self.head().first_generation;
+        let (end, producers) = (manifest.end, self.keep(manifest));
+        Ok((end, if has_own_ids { producers } else { Vec::new() }))
     }
 
     /// Has [`TieredLog::verify`] run, unless it has failed within `pause`.
@@ -157,10 +178,10 @@ impl TieredLog {
                     .await
                     .err()
                     .filter(|it| it.cause != FailureCause::Outdated);
+                log.wake_readers(log.head().end, failure.as_ref());
                 log.load_failure
                     .replace(failure.map(|failure| (now(), failure)));
                 log.is_loading.set(false);
-                log.wake_readers();
             })
             .detach();
         }
@@ -185,7 +206,23 @@ impl TieredLog {
         }
     }
 
-    pub(super) fn wake_readers(&self) {
+    /// Why a recent read has failed, unless its records are deleted or were read since.
+    pub(super) fn read_problem(&self) -> Option<TierFailure> {
+        let (at, end, failure) = self.read_failure.borrow().clone()?;
+        (at.elapsed() < PROBLEM_SHOWN_FOR && end > self.head().start).then_some(failure)
+    }
+
+    /// A download from the file with this end is over.
+    pub(super) fn wake_readers(&self, end: Offset, failure: Option<&TierFailure>) {
+        let mut last = self.read_failure.borrow_mut();
+        match failure {
+            Some(failure) => *last = Some((now(), end, failure.clone())),
+            None => {
+                drop(last.take_if(|(_, other, it)| {
+                    *other == end || it.cause == FailureCause::Unreachable
+                }))
+            }
+        }
         self.downloaded.notify_all();
     }
 

@@ -79,8 +79,9 @@ pub(crate) struct Tiers {
     writers: Permits,
     upload_bytes: Permits,
     sweeps: Permits,
-    /// Whether the metadata are current, and the keeper does not run.
-    may_start: Cell<bool>,
+    /// Whether the cluster has accepted this start of the node.
+    has_begun: Cell<bool>,
+    has_keeper: Cell<bool>,
 }
 
 impl Tiers {
@@ -96,7 +97,8 @@ impl Tiers {
             writers: Permits::default(),
             upload_bytes: Permits::default(),
             sweeps: Permits::default(),
-            may_start: Cell::new(false),
+            has_begun: Cell::new(false),
+            has_keeper: Cell::new(false),
         }
     }
 

@@ -25,7 +25,7 @@ const STALLED_AFTER: Duration = Duration::from_mins(1);
 pub struct TierStatus {
     /// `off`, `ok`, `paused`, `failing` or `stalled`.
     pub state: &'static str,
-    /// Why uploads do not advance, if that is known.
+    /// Why uploads or reads fail, if that is known.
     pub problem: Option<String>,
     /// The log start, the local start, the next offset to upload, and the high watermark.
     pub offsets: [Offset; 4],
@@ -84,6 +84,11 @@ impl HostedPartition {
         if planted::on("tier-leads-with-a-short-log") {
             self.is_behind_tier = false;
         }
+    }
+
+    /// Whether it takes no records until it has compared its head with the store.
+    pub(in crate::shard) fn awaits_store(&self) -> bool {
+        self.tier.as_ref().is_some_and(|log| log.is_unchecked())
     }
 
     /// The head of the partition. That of an untiered one is empty.
@@ -195,7 +200,11 @@ impl HostedPartition {
         let mut schedule = log.schedule.borrow_mut();
         status.waited = schedule.waited(status.offsets[2]..local.high_watermark());
         status.is_stalled = status.waited > log.tiers.settings.get().age + STALLED_AFTER;
-        status.problem = schedule.failure.as_ref().map(ToString::to_string);
+        status.problem = schedule
+            .failure
+            .clone()
+            .or_else(|| log.read_problem())
+            .map(|it| it.to_string());
         status.state = match status.problem {
             Some(_) => "failing",
             None if schedule.is_paused => "paused",

@@ -43,7 +43,10 @@ pub(super) struct UploadSchedule {
     pub(super) expired: Option<(LeaderEpoch, Offset)>,
     /// When the first object is written again, without its deleted records.
     pub(super) erase_at: Option<Instant>,
+    pub(super) has_failed_to_erase: bool,
     pub(super) orphans: Orphans,
+    /// When the replica began to lead or to copy, after a start.
+    pub(super) serves_since: Option<Instant>,
     /// That of the last attempt.
     pub(super) failure: Option<TierFailure>,
     /// The last pause, and its end.

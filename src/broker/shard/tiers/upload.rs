@@ -29,7 +29,7 @@ pub(super) const READ_BYTES: usize = 9 << 17;
 impl TierLeader {
     /// Whether there is something to write, or to look at.
     pub(super) fn has_work(&self, led: &HostedPartition) -> bool {
-        if led.mirror.state.is_unsettled() || !self.shard.lease.knows_the_end(led) {
+        if led.mirror.state.is_unsettled() {
             return false;
         }
         let is_reconciled = self.log.schedule.borrow().reconciled_in == Some(self.epoch);
@@ -53,7 +53,9 @@ impl TierLeader {
                 .shard
                 .space
                 .is_nearly_full(led.lane(), &self.shard.metrics);
-        (from < until && !schedule.is_paused && (is_full || is_urgent))
+        // Until then, the marker of a transaction that seems stable may be uncommitted.
+        let is_sure = self.shard.lease.knows_the_end(led);
+        (from < until && is_sure && !schedule.is_paused && (is_full || is_urgent))
             .then_some((until, is_urgent))
     }
 
@@ -65,9 +67,14 @@ impl TierLeader {
         schedule.is_described = schedule.is_described || manifest.topic == self.topic_facts();
         let first = manifest.entries.first();
         let has_deleted = first.is_some_and(|it| !it.is_page() && it.start < head.start);
-        let erase_at = schedule
-            .erase_at
-            .unwrap_or(now() + self.log.tiers.settings.get().clean_up_after);
+        // Quotas count the whole object. Rewrites that halve it cost one more upload together.
+        let is_most = first.is_some_and(|it| it.start.0.midpoint(it.end.0) < head.start.0);
+        let wait = self.log.tiers.settings.get().clean_up_after;
+        let erase_at = if is_most && !schedule.has_failed_to_erase {
+            now()
+        } else {
+            schedule.erase_at.unwrap_or(now() + wait)
+        };
         schedule.erase_at = has_deleted.then_some(erase_at);
         !schedule.is_described
             || manifest.start < head.start
@@ -170,7 +177,10 @@ impl ManifestDraft<'_> {
             .take_if(|at| *at <= now())
             .is_some()
         {
+            // Uploads go on beside an object that is lost.
+            leader.log.schedule.borrow_mut().has_failed_to_erase = true;
             Box::pin(self.erase()).await?;
+            leader.log.schedule.borrow_mut().has_failed_to_erase = false;
         }
         let (object_bytes, from, mut is_behind) =
             (tiers.settings.get().object_bytes, self.manifest.end, false);
@@ -203,7 +213,10 @@ impl ManifestDraft<'_> {
         let mut object = leader.new_object(from, self.manifest.open.clone(), bytes);
         while object.bytes() < bytes && object.offsets().end < until {
             let slices = leader
-                .read_local(object.offsets().end..until, READ_BYTES.min(bytes))
+                .read_local(
+                    object.offsets().end..until,
+                    READ_BYTES.min(bytes - object.bytes()),
+                )
                 .await?;
             if slices.is_empty() {
                 break;

@@ -216,19 +216,19 @@ fn older_metadata_take_over_what_the_store_has() {
             .iter()
             .map(|node| world.disk(node.host()).back_up(DATA_DIR))
             .collect();
-        site.upload(20).await;
-        let log = site.upload(20).await;
+        site.upload(20 * usize::from(world.seed() == 1)).await;
+        let write = async |site: &Site| site.produce(0, &batch(&["v"], Some((7, 0))).build()).await;
+        let last = write(&site).await.unwrap();
+        let log = site.upload(0).await;
         for (node, copy) in site.nodes.iter().zip(&copies) {
             node.kill(Kill::Power);
             world.disk(node.host()).restore(copy);
         }
         site.revive();
+        site.store.state().faults.delay = Duration::from_millis(300);
+        // The metadata may give the same id to another producer.
+        assert_eq!(write(&site.again()).await, Ok(last + 1), "records are lost");
         pass(40).await;
-        assert_eq!(
-            site.again().offset(LATEST).await,
-            45,
-            "uploaded records are lost"
-        );
         assert!(site.upload(1).await.starts_with(&log));
     };
     proves(scenario, &[("tier-trusts-an-old-head", "records are lost")]);
