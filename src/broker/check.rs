@@ -178,7 +178,7 @@ pub fn security(config: &Config) -> Vec<Finding> {
             )];
         }
     };
-    let risks = advice::risks(config).into_iter();
+    let risks = loaded.risks(config).into_iter();
     let mut findings: Vec<_> = risks
         .map(|risk| finding(risk.found, Some((Verdict::Warn, risk.remedy))).vital_if(true))
         .collect();

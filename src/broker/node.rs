@@ -14,7 +14,7 @@ use streambus_proto::in_process::Entry;
 use streambus_proto::in_process::Reporter;
 use streambus_proto::queries::QueryService;
 use streambus_proto::validation::Validators;
-use streambus_security::{NodeSecurity, ServerTls, advice};
+use streambus_security::{NodeSecurity, ServerTls};
 use streambus_settings::security::{AuditOutput, WhenFull};
 use streambus_shards::{
     NodePlan, abort_on_panic, assign_cpus, catch_stop_signals, disk, keep_large_allocations, now,
@@ -292,7 +292,7 @@ async fn note_reserved_cpu(directory: &Path) -> Result<(), NodeError> {
 fn secure(config: &Config, registry: &Registry) -> Result<(Guard, Option<AuditLines>), NodeError> {
     let security = NodeSecurity::start(config, registry)
         .map_err(|error| NodeError::Machine(error.to_string()))?;
-    for risk in advice::risks(config) {
+    for risk in security.risks(config) {
         tracing::warn!("{}; {}", risk.found, risk.remedy);
     }
     let refuses = config.audit.when_full == WhenFull::Refuse;

@@ -275,6 +275,7 @@ fn secret_files(config: &Config) -> std::collections::BTreeSet<&String> {
         &config.cluster.tls_key_file,
         &config.admin.tls_key_file,
         &config.security.admin_password_file,
+        &config.security.kerberos_keytab_file,
     ];
     keys.chain(others).flatten().collect()
 }

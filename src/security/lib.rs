@@ -7,6 +7,7 @@
 //! |---|---|
 //! | how a SASL exchange goes | [`login`] |
 //! | which user a certificate names | `subject`, `principal_rules` |
+//! | which tickets are accepted, and which user they name | `kerberos` |
 //! | which tokens are accepted | `tokens`, and `signing_keys` for where their keys come from |
 //! | how certificates are loaded and replaced | `certificates`, `watched` |
 //! | which settings are refused, and which are unsafe | [`advice`] |
@@ -19,6 +20,7 @@ pub mod advice;
 pub mod authority;
 mod certificates;
 mod error;
+mod kerberos;
 pub mod login;
 mod principal_rules;
 mod signing_keys;
@@ -33,7 +35,7 @@ use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-use streambus_auth::Mechanism;
+use streambus_auth::SaslMechanism;
 use streambus_auth::tls::Ciphers;
 use streambus_settings::Config;
 use streambus_settings::node::ListenerConfig;
@@ -43,6 +45,7 @@ use admin::FirstAdmin;
 use certificates::TlsFiles;
 pub use certificates::{NodeTls, ServerTls};
 pub use error::{SecurityError, SubjectError};
+use kerberos::Kerberos;
 use principal_rules::PrincipalRules;
 use tokens::Tokens;
 
@@ -59,6 +62,7 @@ pub struct NodeSecurity {
     pub http: Option<Arc<ServerTls>>,
     admin: Option<FirstAdmin>,
     tokens: Option<Arc<Tokens>>,
+    kerberos: Option<Arc<Kerberos>>,
     principal_rules: PrincipalRules,
     super_users: BTreeSet<String>,
 }
@@ -69,13 +73,13 @@ pub struct ListenerSecurity {
     /// Its TLS.
     pub tls: Option<Arc<ServerTls>>,
     /// Its SASL mechanisms. With any, clients must log in.
-    pub mechanisms: Vec<Mechanism>,
+    pub mechanisms: Vec<SaslMechanism>,
 }
 
 impl ListenerSecurity {
     fn load(name: &str, config: &ListenerConfig, ciphers: &Ciphers) -> Result<Self, SecurityError> {
         let files = TlsFiles::of_listener(name, config);
-        let mechanisms = Mechanism::ALL.into_iter();
+        let mechanisms = SaslMechanism::all();
         Ok(ListenerSecurity {
             tls: ServerTls::load(&files, config.tls_client_auth, ciphers)?,
             mechanisms: mechanisms
@@ -109,6 +113,7 @@ impl NodeSecurity {
             http: ServerTls::load(&http, config.admin.tls_client_auth, &ciphers)?,
             admin: FirstAdmin::load(security)?,
             tokens: Tokens::load(security)?,
+            kerberos: Kerberos::load(config)?,
             principal_rules: PrincipalRules::parse(&security.tls_principal_rules)
                 .map_err(|reason| SecurityError::of("security.tls_principal_rules", reason))?,
             super_users: security.super_user_names().map(str::to_owned).collect(),
@@ -147,6 +152,12 @@ impl NodeSecurity {
             started.map_err(|error| SecurityError::Thread("certificates", error))?;
         }
         Ok(security)
+    }
+
+    /// The [`advice::risks`] of the settings, and those that only their files show.
+    pub fn risks(&self, config: &Config) -> Vec<advice::Risk> {
+        let of_files = self.kerberos.iter().flat_map(|it| it.risks(config));
+        advice::risks(config).into_iter().chain(of_files).collect()
     }
 
     /// What a listener asks of its clients. `None` if it is open.
@@ -192,6 +203,7 @@ impl NodeSecurity {
         all.extend(self.cluster.iter().map(|one| one.loaded.reload()));
         all.extend(self.admin.iter().map(|one| one.password.reload()));
         all.extend(self.tokens.iter().map(|one| one.keys.reload()));
+        all.extend(self.kerberos.iter().map(|one| one.keytab.reload()));
         all.into_iter().map(|is_sound| u64::from(!is_sound)).sum()
     }
 }

@@ -8,11 +8,12 @@ use std::sync::Arc;
 use sasl::common::Identity;
 use sasl::server::{Mechanism as _, Response, Validator, ValidatorError};
 use streambus_auth::scram::{self, Challenge, ClientFirst, Credential, Hash, ScramError};
-use streambus_auth::{Mechanism, random_text};
+use streambus_auth::{Mechanism, SaslMechanism, random_text};
 use streambus_settings::security::USER_BYTES_MAX;
 
 use crate::NodeSecurity;
 use crate::admin::AdminPassword;
+use crate::kerberos::KerberosLogin;
 use crate::tokens::Tokens;
 
 /// What a client learns of a token that is refused (RFC 7628).
@@ -39,11 +40,14 @@ pub trait Users {
 
 /// An exchange that waits for the client's next message.
 #[derive(Debug)]
-pub struct Exchange(Stage);
+pub struct Exchange(pub(crate) Stage);
 
 #[derive(Debug)]
-enum Stage {
+pub(crate) enum Stage {
     First(Mechanism),
+    /// The first message of GSSAPI comes next.
+    Ticket,
+    Kerberos(Box<KerberosLogin>),
     Proof(Box<Challenge>, Source),
     /// A token was refused. The client answers once more before it gets the error.
     Refused(Failure),
@@ -58,6 +62,8 @@ pub enum Source {
     AdminFile,
     /// A token that expires at this time, in milliseconds since 1970.
     Token(i64),
+    /// A ticket of Kerberos. As in Kafka, the session outlives it.
+    Kerberos,
     /// Nowhere. No login succeeds with it.
     Decoy,
 }
@@ -69,6 +75,8 @@ pub struct Success {
     pub user: String,
     /// What proved it.
     pub source: Source,
+    /// For the audit log: the name of the credential, if that is not the user's.
+    pub origin: Option<String>,
     /// The server's last message.
     pub reply: Vec<u8>,
 }
@@ -92,7 +100,7 @@ pub enum Step {
     Done(Result<Success, Failure>),
 }
 
-fn failure(user: Option<&str>, reason: &(impl ToString + ?Sized)) -> Failure {
+pub(crate) fn failure(user: Option<&str>, reason: &(impl ToString + ?Sized)) -> Failure {
     Failure {
         user: user.map(|user| user[..user.floor_char_boundary(USER_BYTES_MAX)].to_owned()),
         reason: reason.to_string(),
@@ -108,8 +116,11 @@ fn wrong_password(user: &str, source: Source) -> Failure {
 
 impl Exchange {
     /// An exchange before its first message.
-    pub fn new(mechanism: Mechanism) -> Exchange {
-        Exchange(Stage::First(mechanism))
+    pub fn new(mechanism: impl Into<SaslMechanism>) -> Exchange {
+        Exchange(match mechanism.into() {
+            SaslMechanism::BuiltIn(mechanism) => Stage::First(mechanism),
+            SaslMechanism::Gssapi => Stage::Ticket,
+        })
     }
 
     /// Takes the client's next message.
@@ -124,6 +135,11 @@ impl Exchange {
             Stage::First(Mechanism::Plain) => plain(message, node, users),
             Stage::First(Mechanism::Scram(hash)) => scram_first(hash, message, node, users),
             Stage::First(Mechanism::OAuthBearer) => bearer(message, node.tokens.clone(), now_ms),
+            Stage::Ticket => match node.kerberos.clone() {
+                Some(kerberos) => kerberos.begin(message),
+                None => Step::Done(Err(failure(None, "no listener offers GSSAPI"))),
+            },
+            Stage::Kerberos(login) => login.step(message),
             Stage::Refused(failure) => Step::Done(Err(failure)),
             Stage::Proof(challenge, source) => {
                 let user = challenge.user().to_owned();
@@ -131,6 +147,7 @@ impl Exchange {
                     Ok(reply) if source != Source::Decoy => Ok(Success {
                         user,
                         source,
+                        origin: None,
                         reply,
                     }),
                     Ok(_) | Err(ScramError::Proof) => Err(wrong_password(&user, source)),
@@ -241,6 +258,7 @@ fn plain(message: &[u8], node: &NodeSecurity, users: &impl Users) -> Step {
             Ok(Response::Success(_, reply)) if source != Source::Decoy => Ok(Success {
                 user,
                 source,
+                origin: None,
                 reply,
             }),
             _ => Err(wrong_password(&user, source)),
@@ -277,6 +295,7 @@ fn bearer(message: &[u8], tokens: Option<Arc<Tokens>>, now_ms: i64) -> Step {
         Ok((user, expires_ms)) => Step::Done(Ok(Success {
             user,
             source: Source::Token(expires_ms),
+            origin: None,
             reply: Vec::new(),
         })),
         Err(reason) => {

@@ -104,7 +104,7 @@ impl PrincipalRules {
 }
 
 /// As in Java, `$1x` is group 1 and an `x`. A group that does not exist stays as it is written.
-fn expanded(replacement: &str, groups: &Captures<'_>) -> String {
+pub(crate) fn expanded(replacement: &str, groups: &Captures<'_>) -> String {
     let (mut name, mut letters) = (String::new(), replacement.chars().peekable());
     while let Some(letter) = letters.next() {
         let group = letters.peek().and_then(|next| next.to_digit(10));

@@ -8,7 +8,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 
 use rustls::Connection;
-use streambus_auth::tls;
+use streambus_auth::{Mechanism, tls};
 use streambus_settings::{Section, table};
 use tempfile::TempDir;
 
@@ -380,5 +380,37 @@ fn a_client_trusts_a_self_signed_certificate_only_if_it_has_that_one() {
                 "{valid_in} {trusted} {host}"
             );
         }
+    }
+}
+
+#[test]
+fn wrong_settings_of_kerberos_are_named() {
+    let folder = Folder::new();
+    folder.write(
+        "http.keytab",
+        "\x05\x02\0\0\0\x0e\0\x02\0\x01R\0\x04HTTP\0\x01h",
+    );
+    let keytab = "security.kerberos_keytab_file";
+    for (settings, expected) in [
+        (String::new(), "GSSAPI needs security.kerberos_keytab_file"),
+        (format!("{keytab}=@none"), "can't be read"),
+        (format!("{keytab}=@password"), "is no keytab"),
+        (
+            format!("{keytab}=@http.keytab"),
+            r#"no key of "kafka/HOST", only of {"HTTP/h@R"}"#,
+        ),
+        (
+            format!("{keytab}=@http.keytab security.kerberos_service_name=bus"),
+            "bus/HOST",
+        ),
+        (
+            "security.kerberos_principal_rules=RULE:a/b/".to_owned(),
+            "is no rule",
+        ),
+    ] {
+        let error = folder
+            .load(&format!("main.sasl=GSSAPI {settings}"))
+            .unwrap_err();
+        assert!(error.contains(expected), "{settings}: {error}");
     }
 }

@@ -177,8 +177,8 @@ section! {
         /// The authorities that sign the certificates of clients, as PEM.
         tls_ca_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
             Tested("a_certificate_names_its_user");
-        /// The SASL mechanisms: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER. With any, clients
-        /// must log in.
+        /// The SASL mechanisms: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI. With any,
+        /// clients must log in.
         sasl: TextList = TextList(Vec::new()), OneOf(MECHANISMS), File,
             Tested("a_client_logs_in_over_tls_with_each_mechanism");
         /// The id of the tenant that all clients of this listener belong to. When unset, the login

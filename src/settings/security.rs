@@ -8,7 +8,13 @@ use crate::value::Bound::{Any, Between, OneOf, TextBytes};
 use crate::{Effect::Tested, Scope::File, Scope::Node};
 
 /// The SASL mechanisms.
-pub const MECHANISMS: &[&str] = &["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"];
+pub const MECHANISMS: &[&str] = &[
+    "PLAIN",
+    "SCRAM-SHA-256",
+    "SCRAM-SHA-512",
+    "OAUTHBEARER",
+    "GSSAPI",
+];
 /// The name under which `DescribeConfigs` shows `security.super_users`.
 pub const SUPER_USERS: &str = "super.users";
 /// The name under which it shows `security.admin_user`.
@@ -73,6 +79,17 @@ section! {
         /// A certificate that expires within this time causes a warning each day.
         tls_expiry_warning_ms: u64 = 30 * 86_400_000, Between(0, 3_650 * DAY_MS), File,
             Tested("files_are_read_again_and_a_bad_one_keeps_the_old");
+        /// The keytab with this node's keys for GSSAPI. New keys apply without a restart.
+        kerberos_keytab_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
+            Tested("wrong_settings_of_kerberos_are_named");
+        /// The service in the node's principals, as in `kafka/HOST@REALM`. Other keys in the
+        /// keytab are ignored.
+        kerberos_service_name: String = "kafka".to_owned(), TextBytes(256), File,
+            Tested("wrong_settings_of_kerberos_are_named");
+        /// How a principal of Kerberos becomes a user's name, as in
+        /// `RULE:[1:$1@$0](.*@ACME.COM)s/@.*//,DEFAULT`. The first rule that matches counts.
+        kerberos_principal_rules: String = "DEFAULT".to_owned(), TextBytes(TEXT_BYTES_MAX), File,
+            Tested("the_first_rule_that_matches_names_the_user");
         /// The `https://` address of the keys that sign tokens for OAUTHBEARER.
         oauth_jwks_url: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
             Tested("keys_are_fetched_and_fetched_again_for_an_unknown_one");

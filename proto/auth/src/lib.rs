@@ -50,6 +50,49 @@ impl Mechanism {
     }
 }
 
+/// Any SASL mechanism. Programs match all variants of [`Mechanism`], so that list cannot grow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SaslMechanism {
+    /// One that needs no library of the system.
+    BuiltIn(Mechanism),
+    /// A ticket of Kerberos.
+    Gssapi,
+}
+
+impl From<Mechanism> for SaslMechanism {
+    fn from(mechanism: Mechanism) -> SaslMechanism {
+        SaslMechanism::BuiltIn(mechanism)
+    }
+}
+
+impl SaslMechanism {
+    /// All of them.
+    pub fn all() -> impl Iterator<Item = SaslMechanism> {
+        Mechanism::ALL
+            .into_iter()
+            .map(Self::BuiltIn)
+            .chain([Self::Gssapi])
+    }
+
+    /// Their names, for a message.
+    pub fn names() -> String {
+        Self::all().map(Self::name).collect::<Vec<_>>().join(", ")
+    }
+
+    /// Its name in SASL.
+    pub fn name(self) -> &'static str {
+        match self {
+            SaslMechanism::BuiltIn(mechanism) => mechanism.name(),
+            SaslMechanism::Gssapi => "GSSAPI",
+        }
+    }
+
+    /// The mechanism with this name, in any case.
+    pub fn from_name(name: &str) -> Option<SaslMechanism> {
+        Self::all().find(|one| one.name().eq_ignore_ascii_case(name))
+    }
+}
+
 /// Bytes from a source that is fit for keys.
 pub fn random_bytes<const COUNT: usize>() -> [u8; COUNT] {
     let mut bytes = [0; COUNT];

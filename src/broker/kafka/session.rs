@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
-use streambus_auth::Mechanism;
+use streambus_auth::SaslMechanism;
 use streambus_proto::api::ApiKey;
 use streambus_proto::principal::Principal;
 use streambus_security::ListenerSecurity;
@@ -15,7 +15,7 @@ use streambus_shards::{Instant, now};
 pub(crate) struct SaslSession {
     pub(crate) listener: Arc<ListenerSecurity>,
     /// The exchange in progress.
-    pub(crate) exchange: RefCell<Option<(Mechanism, Exchange)>>,
+    pub(crate) exchange: RefCell<Option<(SaslMechanism, Exchange)>>,
     /// The last login that succeeded.
     pub(crate) login: RefCell<Option<Login>>,
     /// Whether the messages of the exchange come without a request around them, as after version 0
@@ -31,7 +31,7 @@ pub(crate) struct Login {
     /// The stored name of its user.
     pub(crate) user: String,
     pub(crate) principal: Principal,
-    pub(crate) mechanism: Mechanism,
+    pub(crate) mechanism: SaslMechanism,
     pub(crate) source: Source,
     /// When the client must have logged in again.
     pub(crate) expires: Option<Instant>,
@@ -46,6 +46,28 @@ impl SaslSession {
             is_bare: Cell::new(false),
             ended: Cell::new(None),
         }
+    }
+
+    /// Whether the listener offers Kerberos.
+    pub(crate) fn takes_tickets(&self) -> bool {
+        self.listener.mechanisms.contains(&SaslMechanism::Gssapi)
+    }
+
+    /// Begins a bare exchange if a stranger's frame is a token of GSSAPI. Some clients send that
+    /// without a handshake. No API key begins with its tag.
+    pub(crate) fn detect_ticket(&self, frame: &[u8]) {
+        if frame.first() == Some(&0x60) && self.takes_tickets() && self.exchange.borrow().is_none()
+        {
+            let mechanism = SaslMechanism::Gssapi;
+            self.exchange
+                .replace(Some((mechanism, Exchange::new(mechanism))));
+            self.is_bare.set(true);
+        }
+    }
+
+    /// What has proved the last login.
+    pub(crate) fn source(&self) -> Option<Source> {
+        self.login.borrow().as_ref().map(|login| login.source)
     }
 
     /// Checks that a request may come now. `is_open` says whether its API may come before a login.

@@ -4,7 +4,7 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use serde_json::json;
-use streambus_auth::Mechanism;
+use streambus_auth::SaslMechanism;
 use streambus_auth::scram::{Credential, Hash};
 use streambus_metadata::NodeView;
 use streambus_metadata::tables::users::StoredCredential;
@@ -16,6 +16,7 @@ use streambus_settings::security::super_user_names;
 use streambus_shards::{Instant, now, off_core, sleep};
 
 use super::Call;
+use super::audit::short;
 use crate::kafka::host::Host;
 use crate::kafka::session::{Login, SaslSession};
 use crate::kafka::tenancy::TenantScope;
@@ -71,7 +72,7 @@ pub(crate) enum SaslReply {
     /// The client is logged in, for this many milliseconds, or 0 for good.
     Welcome(Vec<u8>, u64),
     /// The login has failed, and the connection closes.
-    Refused(Mechanism),
+    Refused(SaslMechanism),
     /// Its tenant may have no further connection, for this reason. The connection closes.
     OverQuota(String),
     /// It cannot be logged. The connection closes without an answer, so the client tries again.
@@ -161,8 +162,8 @@ impl Call {
             || proven.is_some_and(|user| self.broker.is_first_admin(user))
     }
 
-    /// As [`Call::principal_of`]. An identity provider chooses the name in a token, so that stands
-    /// for the first admin only if a setting says so.
+    /// As [`Call::principal_of`]. An identity provider chooses the name in a token or a ticket,
+    /// so that stands for the first admin only if a setting says so.
     ///
     /// # Errors
     /// Why the login fails, for the log.
@@ -184,7 +185,7 @@ impl Call {
         {
             return Ok(user);
         }
-        Err("a token with the name of security.admin_user; list that name in security.super_users to accept it".to_owned())
+        Err("a ticket or a token with the name of security.admin_user; list that name in security.super_users to accept it".to_owned())
     }
 
     /// Why the tenant of a user is not served.
@@ -226,7 +227,7 @@ impl Call {
         session: &SaslSession,
         mut success: Success,
     ) -> Result<(Success, Principal), Failure> {
-        let is_by_token = matches!(success.source, Source::Token(_));
+        let is_by_token = matches!(success.source, Source::Token(_) | Source::Kerberos);
         let principal = self
             .proven_principal(&success.user, is_by_token)
             .map_err(|reason| Failure {
@@ -265,12 +266,13 @@ impl Call {
     fn welcome(
         &self,
         session: &SaslSession,
-        mechanism: Mechanism,
+        mechanism: SaslMechanism,
         (success, principal): (Success, Principal),
     ) -> SaslReply {
         let Success {
             user,
             source,
+            origin,
             reply,
         } = success;
         let of_token = match source {
@@ -289,7 +291,12 @@ impl Call {
         // Such a connection closes next. After an error here, its client would not come back.
         let suspension = self.suspension_of(&principal);
         self.metrics().security.logins.count(suspension.is_none());
-        self.log_login(mechanism.name(), Some(&user), suspension.as_deref());
+        self.log_login_by(
+            mechanism.name(),
+            origin.as_deref(),
+            Some(&user),
+            suspension.as_deref(),
+        );
         session.login.replace(Some(Login {
             user,
             principal,
@@ -324,13 +331,27 @@ impl Call {
 
     /// Logs a login, with the reason if it has failed.
     pub(crate) fn log_login(&self, mechanism: &str, user: Option<&str>, reason: Option<&str>) {
+        self.log_login_by(mechanism, None, user, reason);
+    }
+
+    /// The same, with the name of the credential.
+    fn log_login_by(
+        &self,
+        mechanism: &str,
+        origin: Option<&str>,
+        user: Option<&str>,
+        reason: Option<&str>,
+    ) {
         if self.conn.audit.is_some() {
             let result = if reason.is_none() {
                 "success"
             } else {
                 "failure"
             };
-            let fields = json!({"mechanism": mechanism, "result": result, "reason": reason});
+            let mut fields = json!({"mechanism": mechanism, "result": result, "reason": reason});
+            if let Some(origin) = origin {
+                fields["credential"] = short(origin).into();
+            }
             self.log("login", user, reason.is_none(), fields);
         }
     }

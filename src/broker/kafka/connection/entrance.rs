@@ -11,6 +11,7 @@ use std::time::Duration;
 use streambus_proto::api::ApiKey;
 use streambus_proto::frame::LENGTH_BYTES;
 use streambus_proto::principal::Principal;
+use streambus_security::login::Source;
 use streambus_security::{ListenerSecurity, ServerTls};
 use streambus_shards::sync::either;
 use streambus_shards::{Buf, BufMut, Stream, Task, spawn, timeout};
@@ -30,7 +31,9 @@ use crate::shard::Rights;
 
 /// The largest frame of a stranger. Large tokens have 16 KiB.
 const FRAME_BYTES_MAX: usize = 64 << 10;
-/// `ApiVersions` twice, the handshake and two messages, with some to spare.
+/// The same with Kerberos. A ticket of Active Directory lists groups, and may have 64 KiB itself.
+const TICKET_FRAME_BYTES_MAX: usize = 128 << 10;
+/// `ApiVersions` twice, the handshake and three messages, with some to spare.
 const FRAMES_MAX: usize = 8;
 
 /// A connection that may be served.
@@ -134,10 +137,20 @@ async fn log_in(
     session: &SaslSession,
     buf: &mut Option<BufMut>,
 ) -> Result<Principal, ConnectionEnd> {
+    let bytes_max = if session.takes_tickets() {
+        TICKET_FRAME_BYTES_MAX
+    } else {
+        FRAME_BYTES_MAX
+    };
     for _ in 0..FRAMES_MAX {
-        let frame = next_frame(stream, buf).await?;
+        let frame = next_frame(stream, buf, bytes_max).await?;
+        session.detect_ticket(&frame);
         let reply = if session.is_bare.get() {
             match call.authenticate(session, &frame).await {
+                // Here the client has the last word.
+                Some(SaslReply::Welcome(..)) if session.source() == Some(Source::Kerberos) => {
+                    Vec::new()
+                }
                 Some(SaslReply::Challenge(reply) | SaslReply::Welcome(reply, _)) => {
                     let length = u32::try_from(reply.len()).expect("it is short");
                     vec![[&length.to_be_bytes()[..], &reply].concat().into()]
@@ -165,15 +178,19 @@ async fn log_in(
 }
 
 /// Reads a stranger's next frame. Returns it without its length.
-async fn next_frame(stream: &Stream, kept: &mut Option<BufMut>) -> Result<Buf, ConnectionEnd> {
+async fn next_frame(
+    stream: &Stream,
+    kept: &mut Option<BufMut>,
+    bytes_max: usize,
+) -> Result<Buf, ConnectionEnd> {
     let mut buf = kept.take().unwrap_or_else(|| BufMut::with_capacity(1));
     loop {
         let length = buf
             .as_slice()
             .first_chunk()
             .map(|bytes| u32::from_be_bytes(*bytes) as usize);
-        if length.is_some_and(|length| length > FRAME_BYTES_MAX) {
-            let reason = "a frame before the login has more than 64 KiB; if the client uses TLS, the listener needs tls_cert_file";
+        if length.is_some_and(|length| length > bytes_max) {
+            let reason = "a frame before the login has more than 64 KiB, or 128 KiB with GSSAPI; if the client uses TLS, the listener needs tls_cert_file";
             return Err(CloseReason::NotLoggedIn(reason).into());
         }
         let wanted = LENGTH_BYTES + length.unwrap_or_default();

@@ -1,0 +1,139 @@
+//! The client's end.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use crate::handles::{Context, Credential, Name, Usage, destroy_cache};
+use crate::library::{PRINCIPAL, SERVICE};
+use crate::memory_file::MemoryFile;
+use crate::{Cause, GssError, Keytab, NO_LAYER};
+
+/// Where a client's tickets come from.
+#[derive(Debug)]
+pub enum TicketSource<'a> {
+    /// From the KDC, for the first principal of this keytab. The library gets new tickets after
+    /// half of their life.
+    Keytab(Keytab),
+    /// From a cache that `kinit` fills.
+    Cache {
+        /// Its name, if not that of the environment.
+        name: Option<&'a str>,
+        /// Whose tickets it must have.
+        principal: Option<&'a str>,
+    },
+}
+
+/// Begins logins. It keeps the tickets of a keytab in a cache of its own, in memory.
+#[derive(Debug)]
+pub struct Initiator {
+    cache: String,
+    has_tickets: AtomicBool,
+}
+
+/// A login that waits for the server's messages.
+pub struct Initiation {
+    context: Context,
+    own: Credential,
+    target: Name,
+    /// The credential refers to it.
+    _keys: Option<MemoryFile>,
+}
+
+impl Default for Initiator {
+    fn default() -> Initiator {
+        static CACHES: AtomicU64 = AtomicU64::new(0);
+        Initiator {
+            cache: format!(
+                "MEMORY:streambus-{}",
+                CACHES.fetch_add(1, Ordering::Relaxed)
+            ),
+            has_tickets: AtomicBool::new(false),
+        }
+    }
+}
+
+impl Initiator {
+    /// Begins a login at `service@host`, and returns its first message. This may wait for a KDC.
+    ///
+    /// # Errors
+    /// Why there is no ticket.
+    pub fn begin(
+        &self,
+        source: &TicketSource<'_>,
+        target: &str,
+    ) -> Result<(Initiation, Vec<u8>), GssError> {
+        match self.attempt(source, target) {
+            // After it has failed to renew, the library would not try again for 30 s.
+            Err(error) if error.cause == Cause::Expired && self.forget() => {
+                self.attempt(source, target)
+            }
+            other => other,
+        }
+    }
+
+    /// Drops the tickets of a keytab. Returns whether there may have been any.
+    pub fn forget(&self) -> bool {
+        self.has_tickets.swap(false, Ordering::Relaxed) && destroy_cache(&self.cache).is_ok()
+    }
+
+    fn attempt(
+        &self,
+        source: &TicketSource<'_>,
+        target: &str,
+    ) -> Result<(Initiation, Vec<u8>), GssError> {
+        let (principal, cache, keys) = match source {
+            TicketSource::Cache { name, principal } => (*principal, *name, None),
+            TicketSource::Keytab(keytab) => {
+                self.has_tickets.store(true, Ordering::Relaxed);
+                let keys = MemoryFile::new(&keytab.to_bytes())?;
+                (
+                    Some(keytab.first_principal()),
+                    Some(&*self.cache),
+                    Some(keys),
+                )
+            }
+        };
+        let mut places = Vec::from_iter(cache.map(|name| (c"ccache", name.to_owned())));
+        places.extend(
+            keys.as_ref()
+                .map(|keys| (c"client_keytab", keys.name("FILE"))),
+        );
+        let name = principal.map(|it| Name::new(it, PRINCIPAL)).transpose()?;
+        let mut login = Initiation {
+            context: Context::new(),
+            own: Credential::new(Usage::Initiate, name.as_ref(), &places)?,
+            target: Name::new(target, SERVICE)?,
+            _keys: keys,
+        };
+        let token = login.context.initiate(&login.own, &login.target, None)?;
+        Ok((login, token))
+    }
+}
+
+impl Drop for Initiator {
+    fn drop(&mut self) {
+        self.forget();
+    }
+}
+
+impl Initiation {
+    /// Checks the server's first message, and returns the answer.
+    ///
+    /// # Errors
+    /// If the server does not have the key of the service.
+    pub fn verify(&mut self, proof: &[u8]) -> Result<Vec<u8>, GssError> {
+        self.context.initiate(&self.own, &self.target, Some(proof))
+    }
+
+    /// Checks the server's last message, and returns the answer.
+    ///
+    /// # Errors
+    /// If the message is not the server's, or demands a security layer.
+    pub fn finish(mut self, offer: &[u8]) -> Result<Vec<u8>, GssError> {
+        match self.context.verify(offer)?[..] {
+            [layers, _, _, _] if layers & NO_LAYER[0] != 0 => self.context.sign(&NO_LAYER),
+            _ => Err(GssError::other(
+                "the server demands a security layer of SASL",
+            )),
+        }
+    }
+}
