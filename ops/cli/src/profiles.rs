@@ -61,10 +61,10 @@ struct CreateProfile {
     /// the key of that certificate, as PEM
     #[argh(option)]
     key_file: Option<String>,
-    /// one of PLAIN, SCRAM-SHA-256 (default), SCRAM-SHA-512 and OAUTHBEARER
+    /// one of PLAIN, SCRAM-SHA-256 (default), SCRAM-SHA-512, OAUTHBEARER and GSSAPI
     #[argh(option)]
     mechanism: Option<String>,
-    /// the user's name
+    /// the user's name, or the principal for GSSAPI
     #[argh(option)]
     user: Option<String>,
     /// a file with the password; it is read at each use
@@ -73,6 +73,12 @@ struct CreateProfile {
     /// a file with a token for OAUTHBEARER; it is read at each login
     #[argh(option)]
     token_file: Option<String>,
+    /// a keytab for GSSAPI; without one, GSSAPI uses the tickets of kinit
+    #[argh(option)]
+    keytab_file: Option<String>,
+    /// the service in the brokers' principals, for GSSAPI (default: kafka)
+    #[argh(option)]
+    service_name: Option<String>,
 }
 
 /// List the profiles.
@@ -154,6 +160,7 @@ impl CreateProfile {
         set("bootstrap", Some(self.bootstrap.clone()));
         set("registry", self.registry.clone());
         set("mechanism", self.mechanism.clone());
+        set("service_name", self.service_name.clone());
         set("user", self.user.clone());
         for (key, file) in [
             ("ca_file", &self.ca_file),
@@ -161,10 +168,16 @@ impl CreateProfile {
             ("key_file", &self.key_file),
             ("password_file", &self.password_file),
             ("token_file", &self.token_file),
+            ("keytab_file", &self.keytab_file),
         ] {
             set(key, file.as_deref().map(absolute).transpose()?);
         }
-        if let (Some(user), None) = (&self.user, &self.password_file) {
+        let named = self
+            .mechanism
+            .as_ref()
+            .map(|it| it.eq_ignore_ascii_case("GSSAPI"));
+        let is_kerberos = named.unwrap_or(self.keytab_file.is_some());
+        if let (Some(user), None, false) = (&self.user, &self.password_file, is_kerberos) {
             set("password", Some(password::read(None, user, false)?));
         }
         values.extend(self.tls.then(|| ("tls".to_owned(), true.into())));

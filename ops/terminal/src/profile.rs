@@ -5,6 +5,7 @@
 
 mod contents;
 mod fault;
+mod kerberos;
 mod properties;
 
 use std::ffi::OsString;
@@ -13,6 +14,7 @@ use std::sync::OnceLock;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use streambus_auth::SaslMechanism::{self, BuiltIn, Gssapi};
 use streambus_auth::files::read_secret;
 use streambus_auth::tls::{NamedPem, client_from_pem};
 use streambus_client::security::{Hash, Login, Mechanism, Security};
@@ -27,7 +29,7 @@ const FLAG: &str = "--profile";
 /// The file with the name that `profile use` chose.
 pub const CHOICE: &str = "current-profile";
 /// The keys of a profile.
-const KEYS: [&str; 11] = [
+const KEYS: &[&str] = &[
     "bootstrap",
     "tls",
     "ca_file",
@@ -38,6 +40,9 @@ const KEYS: [&str; 11] = [
     "password",
     "password_file",
     "token_file",
+    "keytab_file",
+    "ticket_cache",
+    "service_name",
     "registry",
 ];
 
@@ -279,22 +284,33 @@ impl ProfileFile {
     ///
     /// # Errors
     /// If the name is unknown.
-    pub fn mechanism(&self) -> Result<Option<Mechanism>, ProfileFault> {
+    pub fn mechanism(&self) -> Result<Option<SaslMechanism>, ProfileFault> {
         let Some(name) = self.text("mechanism") else {
+            if self
+                .text("keytab_file")
+                .or(self.text("ticket_cache"))
+                .is_some()
+            {
+                return Ok(Some(Gssapi));
+            }
             let by_token = self.text("token_file").map(|_| Mechanism::OAuthBearer);
             let named = ["user", "password", "password_file"]
                 .iter()
                 .find_map(|key| self.text(key));
-            return Ok(by_token.or(named.map(|_| Mechanism::Scram(Hash::Sha256))));
+            return Ok(by_token
+                .or(named.map(|_| Mechanism::Scram(Hash::Sha256)))
+                .map(BuiltIn));
         };
-        Mechanism::from_name(name)
+        SaslMechanism::from_name(name)
             .map(Some)
             .ok_or_else(|| ProfileFault::UnknownMechanism(name.to_owned()))
     }
 
     fn login(&self) -> Result<Option<Login>, ProfileFault> {
-        let Some(mechanism) = self.mechanism()? else {
-            return Ok(None);
+        let mechanism = match self.mechanism()? {
+            None => return Ok(None),
+            Some(Gssapi) => return self.kerberos_login().map(Some),
+            Some(BuiltIn(mechanism)) => mechanism,
         };
         let lacks = |key| ProfileFault::MissingKey(mechanism, key);
         if mechanism == Mechanism::OAuthBearer {
@@ -315,8 +331,8 @@ impl ProfileFile {
 
     fn authorization(&self) -> Result<Option<String>, ProfileFault> {
         Ok(Some(match self.mechanism()? {
-            None => return Ok(None),
-            Some(Mechanism::OAuthBearer) => {
+            None | Some(Gssapi) => return Ok(None),
+            Some(BuiltIn(Mechanism::OAuthBearer)) => {
                 let path = self.path("token_file")?.ok_or(ProfileFault::MissingKey(
                     Mechanism::OAuthBearer,
                     "token_file",
@@ -330,7 +346,7 @@ impl ProfileFile {
                 }
                 format!("Bearer {token}")
             }
-            Some(mechanism) => {
+            Some(BuiltIn(mechanism)) => {
                 let (user, password) = self.password(mechanism)?;
                 format!("Basic {}", STANDARD.encode(format!("{user}:{password}")))
             }
@@ -374,7 +390,10 @@ mod tests {
             ("user = 'a'", "needs password_file or password"),
             ("password = 'hush'", "needs user"),
             ("pasword = 'hush'", "there is no key"),
-            ("mechanism = 'GSSAPI'", "not one of PLAIN"),
+            ("mechanism = 'NTLM'", "not one of PLAIN"),
+            ("mechanism = 'gssapi'", "with GSSAPI"),
+            ("mechanism = 'GSSAPI'\npassword = 'hush'", "run kinit"),
+            ("keytab_file = 'pw'", "is no keytab"),
             ("cert_file = 'pw'", "need each other"),
             ("ca_file = 'pw'", "it must be PEM"),
         ] {

@@ -1,9 +1,14 @@
 //! TLS and logins: what a client needs for a secured listener.
 
+pub(crate) mod kerberos;
+
 use std::fmt;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use kerberos::Tickets;
+pub use kerberos::{Kerberos, KerberosCredentials};
+use streambus_auth::SaslMechanism;
 pub use streambus_auth::scram::Hash;
 pub use streambus_auth::{Mechanism, rustls};
 
@@ -48,6 +53,7 @@ pub struct Login(pub(crate) Arc<Secret>);
 pub(crate) enum Secret {
     Plain { user: String, password: String },
     Scram(ScramSecret),
+    Kerberos(Arc<Tickets>),
     Token(Box<dyn Fn() -> Result<String, String> + Send + Sync>),
 }
 
@@ -92,12 +98,26 @@ impl Login {
         Login(Arc::new(Secret::Token(Box::new(token))))
     }
 
-    /// Its mechanism.
+    /// GSSAPI. The first connection loads the system's library, `libgssapi_krb5.so.2`.
+    pub fn kerberos(settings: Kerberos) -> Login {
+        Login(Arc::new(Secret::Kerberos(Arc::new(Tickets::new(settings)))))
+    }
+
+    /// The name of its mechanism in SASL.
+    pub fn mechanism_name(&self) -> &'static str {
+        match &*self.0 {
+            Secret::Kerberos(_) => SaslMechanism::Gssapi.name(),
+            _ => self.mechanism().name(),
+        }
+    }
+
+    /// Its mechanism. [`Mechanism`] has no GSSAPI, so a ticket counts as a token here.
+    /// [`Login::mechanism_name`] tells them apart.
     pub fn mechanism(&self) -> Mechanism {
         match &*self.0 {
             Secret::Plain { .. } => Mechanism::Plain,
             Secret::Scram(secret) => Mechanism::Scram(secret.hash),
-            Secret::Token(_) => Mechanism::OAuthBearer,
+            Secret::Token(_) | Secret::Kerberos(_) => Mechanism::OAuthBearer,
         }
     }
 }
@@ -105,12 +125,12 @@ impl Login {
 /// Names the mechanism and the user, never the secret.
 impl fmt::Debug for Login {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mechanism = self.mechanism().name();
+        let mechanism = self.mechanism_name();
         match &*self.0 {
             Secret::Plain { user, .. } | Secret::Scram(ScramSecret { user, .. }) => {
                 write!(f, "login of {user:?} with {mechanism}")
             }
-            Secret::Token(_) => write!(f, "login with {mechanism}"),
+            Secret::Token(_) | Secret::Kerberos(_) => write!(f, "login with {mechanism}"),
         }
     }
 }

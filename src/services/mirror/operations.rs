@@ -45,6 +45,13 @@ pub fn put(client: &mut Client, name: &str, spec: &LinkSpec, dry_run: bool) -> R
     if spec.settings.deletions || !spec.settings.tenants.is_empty() {
         require_version(client, 3, "a link with tenants or deletions")?;
     }
+    if spec
+        .security
+        .as_ref()
+        .is_some_and(|it| it.keytab_base64.is_some())
+    {
+        require_version(client, 4, "a link with Kerberos")?;
+    }
     if spec.settings.all_acls {
         require_version(client, 4, "a link with all ACLs")?;
     }

@@ -2,10 +2,14 @@
 
 use std::sync::Arc;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
+use streambus_auth::SaslMechanism;
 use streambus_auth::rustls::ClientConfig;
 use streambus_auth::tls::{NamedPem, client_from_pem};
-use streambus_client::security::{Hash, Login, Mechanism, Security};
+use streambus_client::security::{Hash, Kerberos, KerberosCredentials, Login, Mechanism, Security};
+use streambus_gssapi::Keytab;
 use utoipa::ToSchema;
 
 use crate::error::{MirrorError, Result};
@@ -23,13 +27,22 @@ pub struct SourceSecurity {
     /// Its key.
     #[schema(format = Password)]
     pub key_pem: Option<String>,
-    /// `SCRAM-SHA-256` (the default with a user), `SCRAM-SHA-512`, `PLAIN` or `OAUTHBEARER`.
+    /// `SCRAM-SHA-256` (the default with a user), `SCRAM-SHA-512`, `PLAIN`, `OAUTHBEARER`, or
+    /// `GSSAPI` (the default with a keytab).
     pub mechanism: Option<String>,
     /// The user at the source.
     pub user: Option<String>,
     /// The password, or the token.
     #[schema(format = Password)]
     pub password: Option<String>,
+    /// The keytab for GSSAPI. `user` chooses one of its principals.
+    // Nodes before cluster version 4 refuse a secret with these two fields.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(format = Password)]
+    pub keytab_base64: Option<String>,
+    /// The service in the principals of the source's brokers. The default is `kafka`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub service_name: Option<String>,
 }
 
 /// The secret of a link in the metadata. It names its source, so that nobody can send it to
@@ -74,14 +87,37 @@ impl SourceSecurity {
         .map_err(|error| error.to_string())
     }
 
+    /// A link brings its keys. It never uses the tickets or the files of a node.
+    fn kerberos_login(&self) -> Result<Login, String> {
+        let text = self
+            .keytab_base64
+            .as_ref()
+            .ok_or("GSSAPI needs keytab_base64")?;
+        let bytes = STANDARD.decode(text.split_whitespace().collect::<String>());
+        let bytes = bytes.map_err(|_| "keytab_base64 is not Base64")?;
+        let own = Keytab::parse(&bytes).and_then(|all| all.of_client(self.user.as_deref()));
+        let own = own.map_err(|reason| format!("keytab_base64 {reason}"))?;
+        let mut settings = Kerberos::default();
+        settings.credentials = KerberosCredentials::Keytab(own.to_bytes());
+        settings.service_name.clone_from(&self.service_name);
+        Ok(Login::kerberos(settings))
+    }
+
     fn login(&self) -> Result<Option<Login>, String> {
-        let mechanism = match &self.mechanism {
+        let unknown = || format!("the mechanism is not one of {}", SaslMechanism::names());
+        let named = self
+            .mechanism
+            .as_deref()
+            .map(|it| SaslMechanism::from_name(it).ok_or_else(unknown));
+        let implied = self.keytab_base64.as_ref().map(|_| SaslMechanism::Gssapi);
+        let mechanism = match named.transpose()?.or(implied) {
+            Some(SaslMechanism::Gssapi) => return self.kerberos_login().map(Some),
+            _ if implied.is_some() || self.service_name.is_some() => {
+                return Err("keytab_base64 and service_name are only for GSSAPI".to_owned());
+            }
+            Some(SaslMechanism::BuiltIn(mechanism)) => mechanism,
             None if self.user.is_none() && self.password.is_none() => return Ok(None),
             None => Mechanism::Scram(Hash::Sha256),
-            Some(name) => Mechanism::from_name(name).ok_or_else(|| {
-                let known = Mechanism::ALL.map(Mechanism::name).join(", ");
-                format!("the mechanism is not one of {known}")
-            })?,
         };
         let lacks = |what: &str| format!("{} needs a {what}", mechanism.name());
         let password = self.password.clone().ok_or_else(|| lacks("password"))?;
@@ -100,8 +136,8 @@ impl SourceSecurity {
             None => "TLS".to_owned(),
         });
         let login = self.login().ok().flatten().map(|login| match &self.user {
-            Some(user) => format!("{} as {}", login.mechanism().name(), user.escape_debug()),
-            None => login.mechanism().name().to_owned(),
+            Some(user) => format!("{} as {}", login.mechanism_name(), user.escape_debug()),
+            None => login.mechanism_name().to_owned(),
         });
         let parts: Vec<String> = tls.into_iter().chain(login).collect();
         (!parts.is_empty()).then(|| parts.join(", "))
@@ -122,6 +158,9 @@ mod tests {
             ),
             (r#"{"password":"hush"}"#, "needs a user"),
             (r#"{"mechanism":"hush"}"#, "not one of"),
+            (r#"{"mechanism":"GSSAPI"}"#, "needs keytab_base64"),
+            (r#"{"keytab_base64":"hush"}"#, "is no keytab"),
+            (r#"{"service_name":"hush"}"#, "only for GSSAPI"),
             (r#"{"key_pem":"hush"}"#, "need each other"),
             (r#"{"ca_pem":"hush"}"#, "it must be PEM"),
         ] {

@@ -332,5 +332,7 @@ fn security_of(profile: ProfileContents) -> SourceSecurity {
         mechanism: profile.mechanism.map(|it| it.name().to_owned()),
         user: profile.user,
         password: profile.password,
+        keytab_base64: profile.keytab_base64,
+        service_name: profile.service_name,
     }
 }

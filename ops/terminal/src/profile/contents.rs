@@ -1,5 +1,8 @@
 //! A profile with the contents of its files, for a node that connects in its name.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use streambus_auth::SaslMechanism::{self, BuiltIn, Gssapi};
 use streambus_auth::files::read_secret;
 use streambus_client::security::Mechanism;
 
@@ -19,11 +22,15 @@ pub struct ProfileContents {
     /// Its key.
     pub key_pem: Option<String>,
     /// The mechanism of the login.
-    pub mechanism: Option<Mechanism>,
+    pub mechanism: Option<SaslMechanism>,
     /// The user, unless it logs in with a token.
     pub user: Option<String>,
     /// The password or the token.
     pub password: Option<String>,
+    /// A keytab with only the user's keys.
+    pub keytab_base64: Option<String>,
+    /// The service in the principals of the brokers.
+    pub service_name: Option<String>,
 }
 
 impl ProfileContents {
@@ -45,13 +52,23 @@ impl ProfileContents {
             Ok::<_, ProfileFault>(found.map(|pem| String::from_utf8_lossy(&pem.bytes).into_owned()))
         };
         let mechanism = file.mechanism()?;
+        let (mut keytab_base64, mut service_name) = (None, None);
         let (user, password) = match mechanism {
             None => (None, None),
-            Some(Mechanism::OAuthBearer) => {
+            Some(Gssapi) => {
+                let keytab = file.keytab()?.ok_or_else(|| ProfileFault::Value {
+                    key: "keytab_file".to_owned(),
+                    rule: "be set, because the nodes get their own tickets",
+                })?;
+                keytab_base64 = Some(STANDARD.encode(keytab.to_bytes()));
+                service_name = file.text("service_name").map(str::to_owned);
+                (Some(keytab.first_principal().to_owned()), None)
+            }
+            Some(BuiltIn(Mechanism::OAuthBearer)) => {
                 let token = file.path("token_file")?.map(|path| read_secret(&path));
                 (None, token.transpose()?)
             }
-            Some(mechanism) => {
+            Some(BuiltIn(mechanism)) => {
                 let (user, password) = file.password(mechanism)?;
                 (Some(user.to_owned()), Some(password))
             }
@@ -65,6 +82,8 @@ impl ProfileContents {
             mechanism,
             user,
             password,
+            keytab_base64,
+            service_name,
         })
     }
 }

@@ -1,10 +1,13 @@
 //! What can be wrong with a profile.
 
 use std::io;
+use std::path::PathBuf;
 
+use streambus_auth::SaslMechanism;
 use streambus_auth::files::FileError;
 use streambus_auth::tls::ClientTlsError;
 use streambus_client::security::Mechanism;
+use streambus_gssapi::KeytabError;
 
 use super::KEYS;
 use crate::files::HomeError;
@@ -36,11 +39,14 @@ pub enum ProfileFault {
     #[error("cert_file and key_file need each other")]
     HalfPair,
     /// No mechanism has this name.
-    #[error("mechanism {0:?} is not one of {known}", known = Mechanism::ALL.map(Mechanism::name).join(", "))]
+    #[error("mechanism {0:?} is not one of {known}", known = SaslMechanism::names())]
     UnknownMechanism(String),
     /// Its mechanism needs this key.
     #[error("{name} needs {1}", name = .0.name())]
     MissingKey(Mechanism, &'static str),
+    /// This keytab can't be used.
+    #[error("{0} {1}")]
+    Keytab(PathBuf, KeytabError),
     /// A path in it can't be expanded.
     #[error(transparent)]
     Home(#[from] HomeError),

@@ -66,8 +66,19 @@ fn profile(given: &Properties, folder: &Path) -> Result<Table, String> {
             values.insert(ours.to_owned(), value.into());
         }
     }
-    if has_login {
-        let options = jaas_options(given.get("sasl.jaas.config").map_or("", String::as_str));
+    let jaas = given.get("sasl.jaas.config").map_or("", String::as_str);
+    let options = jaas_options(jaas);
+    // GSSAPI is the default of these clients.
+    let is_kerberos = match values.get("mechanism").and_then(toml::Value::as_str) {
+        Some(name) => name.eq_ignore_ascii_case("GSSAPI"),
+        None => {
+            jaas.contains("Krb5LoginModule")
+                || given.keys().any(|it| it.starts_with("sasl.kerberos."))
+        }
+    };
+    if has_login && is_kerberos {
+        add_kerberos(&mut values, given, options);
+    } else if has_login {
         for (theirs, ours) in [("username", "user"), ("password", "password")] {
             values.extend(
                 options
@@ -85,6 +96,35 @@ fn profile(given: &Properties, folder: &Path) -> Result<Table, String> {
     Ok(values)
 }
 
+fn add_kerberos(values: &mut Table, given: &Properties, mut options: Properties) {
+    values.retain(|key, _| !["user", "password"].contains(&key));
+    values.insert("mechanism".to_owned(), "GSSAPI".into());
+    if options
+        .get("useKeyTab")
+        .is_some_and(|it| it.eq_ignore_ascii_case("false"))
+    {
+        options.remove("keyTab");
+    }
+    for (found, ours) in [
+        (given.get("sasl.kerberos.principal"), "user"),
+        (given.get("sasl.kerberos.keytab"), "keytab_file"),
+        (given.get("sasl.kerberos.service.name"), "service_name"),
+        (options.get("principal"), "user"),
+        (options.get("keyTab"), "keytab_file"),
+        (options.get("serviceName"), "service_name"),
+        (options.get("ticketCache"), "ticket_cache"),
+    ] {
+        if let Some(value) = found.filter(|it| !it.is_empty()) {
+            let value = if ours == "keytab_file" {
+                located(value)
+            } else {
+                value.clone()
+            };
+            values.insert(ours.to_owned(), value.into());
+        }
+    }
+}
+
 /// These clients ignore a protocol in front of an address, as in `SASL_SSL://kafka:9092`.
 fn addresses(list: &str) -> String {
     let given = list.split(',').map(str::trim).filter(|one| !one.is_empty());
@@ -93,9 +133,13 @@ fn addresses(list: &str) -> String {
 }
 
 /// These clients look for a relative path in the working directory.
-fn pem_file(key: &str, path: &str, folder: &Path) -> Result<String, String> {
+fn located(path: &str) -> String {
     let here = std::path::absolute(path).ok().filter(|it| it.exists());
-    let path = here.map_or_else(|| path.to_owned(), |it| it.to_string_lossy().into_owned());
+    here.map_or_else(|| path.to_owned(), |it| it.to_string_lossy().into_owned())
+}
+
+fn pem_file(key: &str, path: &str, folder: &Path) -> Result<String, String> {
+    let path = located(path);
     let command = match streambus_auth::files::read(&folder.join(&path)).as_deref() {
         Ok([0x30, 0x80..=0x84, ..]) => "`openssl pkcs12 -in FILE -nodes -out FILE.pem`",
         Ok([0xfe, 0xed, ..]) => {
@@ -208,6 +252,31 @@ mod tests {
                 .contains("sasl.mechanism")
         );
         assert!(translate("bootstrap = \"a:1\"", Path::new("")).is_none());
+    }
+
+    #[test]
+    fn kerberos_is_read_from_java_and_librdkafka() {
+        let java = "sasl.jaas.config=x.Krb5LoginModule required keyTab=\"/k\" principal=\"a/b@R\"";
+        for (text, expected) in [
+            (
+                format!("{java} useKeyTab=true serviceName=s;"),
+                "keytab_file='/k'\nservice_name='s'",
+            ),
+            (
+                format!("{java} useKeyTab=false ticketCache='/c';"),
+                "ticket_cache='/c'",
+            ),
+            (
+                "sasl.kerberos.keytab=/k\r\nsasl.kerberos.principal=a/b@R".to_owned(),
+                "keytab_file='/k'",
+            ),
+        ] {
+            let expected = format!("tls=true\nmechanism='GSSAPI'\nuser='a/b@R'\n{expected}");
+            assert_eq!(
+                read(&format!("security.protocol=SASL_SSL\n{text}")),
+                Ok(expected.parse().unwrap())
+            );
+        }
     }
 
     #[test]

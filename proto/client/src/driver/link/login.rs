@@ -1,5 +1,9 @@
 //! Logs in on a connection, and again before its session ends (KIP-368).
 
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
 use streambus_auth::random_text;
 use streambus_auth::scram::{ScramClient, ScramError};
 use streambus_proto::error_code::ErrorCode;
@@ -9,10 +13,17 @@ use super::Link;
 use crate::driver::{Pending, TransportError};
 use crate::error::{ClientError, Refusal};
 use crate::request::{Reply, Request};
+use crate::security::kerberos::{Begun, NO_KDC_REMEDY, TicketError, Tickets};
 use crate::security::{Login, Secret};
 
 /// The part of a session after which it is renewed. Java's client takes 85 to 95.
 const RENEWED_AT_PERCENT: u64 = 80;
+/// How long a connection waits for its ticket. By default a broker ends a login after 10 s.
+const TICKET_WAIT_MS: u64 = 8_000;
+/// How often it looks for the ticket. A transport that blocks has no other way to be woken.
+const TICKET_POLL: Duration = Duration::from_millis(1);
+/// No request has this correlation id.
+const NO_REQUEST: i32 = -1;
 
 fn failed(login: &Login, message: String) -> ClientError {
     ClientError::Refused {
@@ -21,6 +32,13 @@ fn failed(login: &Login, message: String) -> ClientError {
             code: ErrorCode::SaslAuthenticationFailed,
             message: Some(message),
         },
+    }
+}
+
+fn without_ticket(login: &Login, error: impl Into<TicketError>) -> ClientError {
+    match error.into() {
+        TicketError::Unavailable(message) => TransportError::Io(io::Error::other(message)).into(),
+        TicketError::Refused(message) => failed(login, message),
     }
 }
 
@@ -39,7 +57,7 @@ impl Link {
     pub(super) fn log_in(&mut self, login: Login) -> Pending<'_, Result<(), ClientError>> {
         Box::pin(async move {
             let began_ms = self.clock.now_ms();
-            let mechanism = login.mechanism().name().into();
+            let mechanism = login.mechanism_name().into();
             let reply = self.ask(&SaslHandshakeRequest { mechanism }).await?;
             let answer = reply.read()?;
             let offered: Vec<_> = answer.mechanisms.iter().collect();
@@ -62,6 +80,7 @@ impl Link {
                 self.say(login, format!("\0{user}\0{password}").into())
                     .await
             }
+            Secret::Kerberos(tickets) => self.show_ticket(login, tickets).await,
             Secret::Token(token) => {
                 let token = token().map_err(|reason| failed(login, reason))?;
                 let answer = self
@@ -86,6 +105,46 @@ impl Link {
                 Ok(answer)
             }
         }
+    }
+
+    /// The exchange of GSSAPI.
+    async fn show_ticket(
+        &mut self,
+        login: &Login,
+        tickets: &Arc<Tickets>,
+    ) -> Result<(Vec<u8>, u64), ClientError> {
+        let begun = self.await_ticket(tickets).await?;
+        let (mut initiation, first) = begun.map_err(|it| without_ticket(login, it))?;
+        let answer = self.say(login, first).await;
+        if matches!(answer, Err(ClientError::Refused { .. })) {
+            // The broker may have a newer key than this ticket.
+            tickets.initiator.forget();
+        }
+        let second = initiation
+            .verify(&answer?.0)
+            .map_err(|it| without_ticket(login, it))?;
+        let (offer, _) = self.say(login, second).await?;
+        let last = initiation
+            .finish(&offer)
+            .map_err(|it| without_ticket(login, it))?;
+        self.say(login, last).await
+    }
+
+    async fn await_ticket(&mut self, tickets: &Arc<Tickets>) -> Result<Begun, ClientError> {
+        let request = match tickets.request(&self.address.0) {
+            Ok(request) => request,
+            Err(error) => return Ok(Err(error)),
+        };
+        let end_ms = self.clock.now_ms() + TICKET_WAIT_MS;
+        while self.clock.now_ms() < end_ms {
+            self.wait_within::<SaslHandshakeRequest<'_>>(NO_REQUEST, TICKET_POLL)
+                .await?;
+            if let Some(begun) = request.take() {
+                return Ok(begun);
+            }
+        }
+        let message = format!("no KDC has answered within {TICKET_WAIT_MS} ms; {NO_KDC_REMEDY}");
+        Ok(Err(TicketError::Unavailable(message)))
     }
 
     /// Sends a message of the exchange. Returns the answer, and the lifetime of the session.
