@@ -125,6 +125,11 @@ fn check_files(files: &TlsFiles<'_>, clients: ClientAuth) -> Result<(), Security
     let authorities = (&*names[2], files.authorities.is_some());
     let asks = (&*names[3], clients != ClientAuth::None);
     needs(certificate, key).and(needs(key, certificate))?;
+    let [key_password, ca_password] = files.passwords.unwrap_or_default();
+    for (part, password, store) in [("key", key_password, key), ("ca", ca_password, authorities)] {
+        let setting = format!("{}.tls_{part}_password_file", files.section);
+        needs((&setting, password.is_some()), store)?;
+    }
     needs(asks, certificate).and(needs(asks, authorities))?;
     needs(
         authorities,
@@ -270,7 +275,10 @@ fn listener_risks(
 }
 
 fn secret_files(config: &Config) -> std::collections::BTreeSet<&String> {
-    let keys = config.listeners.values().map(|one| &one.tls_key_file);
+    let keys = config
+        .listeners
+        .values()
+        .flat_map(|one| [&one.tls_key_file, &one.tls_key_password_file]);
     let others = [
         &config.cluster.tls_key_file,
         &config.admin.tls_key_file,

@@ -8,6 +8,7 @@ use std::time::SystemTime;
 use regex::Regex;
 use rustls::sign::CertifiedKey;
 use rustls::{CertificateError, ClientConfig, Connection, ServerConfig, ServerConnection};
+use streambus_auth::files;
 use streambus_auth::tls::{self, Authorities, Ciphers};
 use streambus_settings::cluster::ClusterConfig;
 use streambus_settings::node::{AdminConfig, ListenerConfig};
@@ -23,6 +24,8 @@ pub(crate) struct TlsFiles<'a> {
     pub(crate) certificate: Option<&'a str>,
     pub(crate) key: Option<&'a str>,
     pub(crate) authorities: Option<&'a str>,
+    /// For a section that takes PKCS#12: the password files of its key and its authorities.
+    pub(crate) passwords: Option<[Option<&'a str>; 2]>,
 }
 
 macro_rules! files_of {
@@ -32,13 +35,18 @@ macro_rules! files_of {
             certificate: $config.tls_cert_file.as_deref(),
             key: $config.tls_key_file.as_deref(),
             authorities: $config.tls_ca_file.as_deref(),
+            passwords: None,
         }
     };
 }
 
 impl<'a> TlsFiles<'a> {
     pub(crate) fn of_listener(name: &str, config: &'a ListenerConfig) -> TlsFiles<'a> {
-        files_of!(format!("listeners.{name}"), config)
+        let passwords = [&config.tls_key_password_file, &config.tls_ca_password_file];
+        TlsFiles {
+            passwords: Some(passwords.map(Option::as_deref)),
+            ..files_of!(format!("listeners.{name}"), config)
+        }
     }
 
     pub(crate) fn of_admin(config: &'a AdminConfig) -> TlsFiles<'a> {
@@ -60,10 +68,13 @@ impl<'a> TlsFiles<'a> {
             return Ok(None);
         }
         let authorities = self.authorities.filter(|_| clients != ClientAuth::None);
+        let [key_password, ca_password] = self.passwords.unwrap_or_default();
         let all = [
             ("cert", self.certificate),
             ("key", self.key),
             ("ca", authorities),
+            ("key_password", key_password),
+            ("ca_password", ca_password),
         ];
         let files = all.into_iter().filter_map(|(part, path)| {
             Some(NamedFile {
@@ -72,10 +83,29 @@ impl<'a> TlsFiles<'a> {
             })
         });
         let ciphers = ciphers.clone();
+        let with_stores = self.passwords.map(|_| self.section.clone());
+        let count = 2 + usize::from(authorities.is_some());
         // At the start, an expired certificate only causes a warning: other listeners may work.
         let has_one = AtomicBool::new(false);
         let make = move |contents: &[Content<'_>]| {
-            let loaded = LoadedTls::new(contents, clients, &ciphers)?;
+            let (contents, passwords) = contents.split_at(count);
+            let texts = contents
+                .iter()
+                .zip(["key", "key", "ca"])
+                .map(|(content, part)| match &with_stores {
+                    Some(section) => as_pem(
+                        content,
+                        passwords,
+                        &format!("{section}.tls_{part}_password_file"),
+                    ),
+                    None => Ok(content.bytes.to_vec()),
+                });
+            let texts = texts.collect::<Result<Vec<_>, _>>()?;
+            let contents = contents.iter().zip(&texts).map(|(it, bytes)| Content {
+                file: it.file,
+                bytes,
+            });
+            let loaded = LoadedTls::new(&contents.collect::<Vec<_>>(), clients, &ciphers)?;
             if has_one.swap(true, Ordering::Relaxed) {
                 loaded.check_dates()?;
                 trial(&loaded)?;
@@ -84,6 +114,19 @@ impl<'a> TlsFiles<'a> {
         };
         Watched::load(files.collect(), make).map(Some)
     }
+}
+
+/// The content as PEM. A store is opened with the password in the file of this setting.
+fn as_pem(
+    content: &Content<'_>,
+    passwords: &[Content<'_>],
+    setting: &str,
+) -> Result<Vec<u8>, SecurityError> {
+    let password = match passwords.iter().find(|it| it.file.setting == setting) {
+        Some(file) => file.parse(|bytes| files::secret(bytes).map(str::to_owned))?,
+        None => String::new(),
+    };
+    content.parse(|bytes| streambus_pkcs12::to_pem(bytes, &password, setting))
 }
 
 /// What was made of a certificate, its key and the authorities of the other end.

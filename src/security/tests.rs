@@ -414,3 +414,24 @@ fn wrong_settings_of_kerberos_are_named() {
         assert!(error.contains(expected), "{settings}: {error}");
     }
 }
+
+#[test]
+fn a_listener_reads_stores_with_their_passwords() {
+    let folder = Folder::new();
+    fs::write(
+        folder.dir.path().join("p12"),
+        include_bytes!("../../shards/pkcs12/sample.p12"),
+    )
+    .unwrap();
+    let mut settings = "main.tls_cert_file=@p12 main.tls_key_file=@p12 main.tls_ca_file=@p12 main.tls_client_auth=required".to_owned();
+    for password in ["main.tls_key_password_file", "main.tls_ca_password_file"] {
+        let error = folder.load(&settings).unwrap_err();
+        assert!(error.ends_with(password), "{error}");
+        let alone = format!(" {password}=@password");
+        assert!(folder.load(&alone).unwrap_err().contains("needs"));
+        settings.push_str(&alone);
+    }
+    let node = folder.load(&settings).unwrap();
+    folder.write("password", "second");
+    assert_eq!((node.reload(), node.expiries().len()), (1, 2));
+}

@@ -164,19 +164,25 @@ section! {
         /// system chooses if port is 0.
         core_port_first: u16 = 0, Between(0, 65_535), File,
             Tested("every_core_has_a_port_and_one_that_clients_get");
-        /// The listener's certificate and its chain, as PEM. With it, clients must use TLS.
+        /// The listener's certificate and chain, as PEM or PKCS#12. With it, clients must use TLS.
         tls_cert_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
             Tested("a_client_logs_in_over_tls_with_each_mechanism");
-        /// The key of that certificate, as PEM without a passphrase.
+        /// The key of that certificate, as PEM without a passphrase, or the same PKCS#12 store.
         tls_key_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
             Tested("a_client_logs_in_over_tls_with_each_mechanism");
+        /// The file with the password of that store.
+        tls_key_password_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
+            Tested("a_listener_reads_stores_with_their_passwords");
         /// Whether clients show a certificate: "none", "optional" or "required". Without SASL, the
         /// certificate names the user.
         tls_client_auth: ClientAuth = ClientAuth::None, OneOf(ClientAuth::NAMES), File,
             Tested("a_certificate_names_its_user");
-        /// The authorities that sign the certificates of clients, as PEM.
+        /// The authorities that sign the certificates of clients, as PEM or PKCS#12.
         tls_ca_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
             Tested("a_certificate_names_its_user");
+        /// The file with the password of a store in `tls_ca_file`.
+        tls_ca_password_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
+            Tested("a_listener_reads_stores_with_their_passwords");
         /// The SASL mechanisms: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI. With any,
         /// clients must log in.
         sasl: TextList = TextList(Vec::new()), OneOf(MECHANISMS), File,

@@ -52,15 +52,21 @@ struct CreateProfile {
     /// use TLS with the authorities of the system
     #[argh(switch)]
     tls: bool,
-    /// use TLS with the authorities in this PEM file
+    /// use TLS with the authorities in this PEM or PKCS#12 file
     #[argh(option)]
     ca_file: Option<String>,
-    /// the client's own certificate, as PEM
+    /// the client's own certificate, as PEM or PKCS#12
     #[argh(option)]
     cert_file: Option<String>,
-    /// the key of that certificate, as PEM
+    /// the key of that certificate, as PEM, or the same PKCS#12 store
     #[argh(option)]
     key_file: Option<String>,
+    /// a file with the password of a store in --key-file
+    #[argh(option)]
+    key_password_file: Option<String>,
+    /// a file with the password of a store in --ca-file
+    #[argh(option)]
+    ca_password_file: Option<String>,
     /// one of PLAIN, SCRAM-SHA-256 (default), SCRAM-SHA-512, OAUTHBEARER and GSSAPI
     #[argh(option)]
     mechanism: Option<String>,
@@ -166,6 +172,8 @@ impl CreateProfile {
             ("ca_file", &self.ca_file),
             ("cert_file", &self.cert_file),
             ("key_file", &self.key_file),
+            ("key_password_file", &self.key_password_file),
+            ("ca_password_file", &self.ca_password_file),
             ("password_file", &self.password_file),
             ("token_file", &self.token_file),
             ("keytab_file", &self.keytab_file),

@@ -35,6 +35,8 @@ const KEYS: &[&str] = &[
     "ca_file",
     "cert_file",
     "key_file",
+    "ca_password_file",
+    "key_password_file",
     "mechanism",
     "user",
     "password",
@@ -202,7 +204,7 @@ impl ProfileFile {
     pub fn read(path: &Path) -> Result<ProfileFile, ProfileFault> {
         let text = read_text(&path.to_string_lossy()).map_err(ProfileFault::Unreadable)?;
         let folder = path.parent().unwrap_or(Path::new("")).to_owned();
-        if let Some(values) = properties::translate(&text, &folder) {
+        if let Some(values) = properties::translate(&text) {
             return Ok(ProfileFile {
                 values: values.map_err(ProfileFault::Properties)?,
                 folder,
@@ -249,8 +251,27 @@ impl ProfileFile {
                 text,
             )));
         }
-        let path = self.path(&format!("{part}_file"))?;
-        Ok(path.as_deref().map(NamedPem::read).transpose()?)
+        let Some(path) = self.path(&format!("{part}_file"))? else {
+            return Ok(None);
+        };
+        let (key, setting) = match part {
+            "ca" => (
+                "ca_password",
+                "ca_password_file, or ssl.truststore.password",
+            ),
+            _ => (
+                "key_password",
+                "key_password_file, or ssl.keystore.password",
+            ),
+        };
+        let password = match self.path(&format!("{key}_file"))? {
+            Some(path) => read_secret(&path)?,
+            None => self.text(key).unwrap_or_default().to_owned(),
+        };
+        let mut pem = NamedPem::read(&path)?;
+        pem.bytes = streambus_pkcs12::to_pem(&pem.bytes, &password, setting)
+            .map_err(|reason| ProfileFault::Store(path, reason))?;
+        Ok(Some(pem))
     }
 
     /// Whether it uses TLS.

@@ -8,6 +8,7 @@ use streambus_auth::files::FileError;
 use streambus_auth::tls::ClientTlsError;
 use streambus_client::security::Mechanism;
 use streambus_gssapi::KeytabError;
+use streambus_pkcs12::StoreError;
 
 use super::KEYS;
 use crate::files::HomeError;
@@ -47,6 +48,9 @@ pub enum ProfileFault {
     /// This keytab can't be used.
     #[error("{0} {1}")]
     Keytab(PathBuf, KeytabError),
+    /// This key store can't be used.
+    #[error("{0} {1}")]
+    Store(PathBuf, StoreError),
     /// A path in it can't be expanded.
     #[error(transparent)]
     Home(#[from] HomeError),

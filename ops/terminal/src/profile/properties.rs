@@ -1,18 +1,19 @@
 //! Reads the settings of a client of Java or librdkafka, such as `client.properties`, as a profile.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use toml::Table;
 
 /// Their names, and ours. Others tune a client, and say nothing about how it connects.
-const KEYS: [(&str, &str); 18] = [
+const KEYS: [(&str, &str); 20] = [
     ("bootstrap.servers", "bootstrap"),
     ("schema.registry.url", "registry"),
     ("ssl.truststore.location", "ca_file"),
     ("ssl.ca.location", "ca_file"),
     ("ssl.keystore.location", "cert_file"),
     ("ssl.keystore.location", "key_file"),
+    ("ssl.keystore.password", "key_password"),
+    ("ssl.truststore.password", "ca_password"),
     ("ssl.certificate.location", "cert_file"),
     ("ssl.key.location", "key_file"),
     ("ssl.truststore.certificates", "ca_pem"),
@@ -30,16 +31,16 @@ const PROTOCOL: &str = "security.protocol";
 
 type Properties = BTreeMap<String, String>;
 
-/// The keys of a profile in `folder`. `None` if the text has none of these clients' settings.
+/// The keys of a profile. `None` if the text has none of these clients' settings.
 /// An error never shows a password.
-pub(super) fn translate(text: &str, folder: &Path) -> Option<Result<Table, String>> {
+pub(super) fn translate(text: &str) -> Option<Result<Table, String>> {
     let given = parse(text);
     let is_theirs =
         given.contains_key(PROTOCOL) || KEYS.iter().any(|(key, _)| given.contains_key(*key));
-    is_theirs.then(|| profile(&given, folder))
+    is_theirs.then(|| profile(&given))
 }
 
-fn profile(given: &Properties, folder: &Path) -> Result<Table, String> {
+fn profile(given: &Properties) -> Result<Table, String> {
     let (has_tls, has_login) = match given.get(PROTOCOL).map(|it| it.to_uppercase()).as_deref() {
         None | Some("PLAINTEXT") => (false, false),
         Some("SSL") => (true, false),
@@ -57,7 +58,7 @@ fn profile(given: &Properties, folder: &Path) -> Result<Table, String> {
             (has_login || !theirs.starts_with("sasl.")) && (has_tls || !theirs.starts_with("ssl."));
         if let Some(value) = given.get(theirs).filter(|it| is_used && !it.is_empty()) {
             let value = if ours.ends_with("_file") {
-                pem_file(theirs, value, folder)?
+                located(value)
             } else if ours == "bootstrap" {
                 addresses(value)
             } else {
@@ -138,20 +139,6 @@ fn located(path: &str) -> String {
     here.map_or_else(|| path.to_owned(), |it| it.to_string_lossy().into_owned())
 }
 
-fn pem_file(key: &str, path: &str, folder: &Path) -> Result<String, String> {
-    let path = located(path);
-    let command = match streambus_auth::files::read(&folder.join(&path)).as_deref() {
-        Ok([0x30, 0x80..=0x84, ..]) => "`openssl pkcs12 -in FILE -nodes -out FILE.pem`",
-        Ok([0xfe, 0xed, ..]) => {
-            "`keytool -importkeystore -srckeystore FILE -destkeystore FILE.p12` and `openssl pkcs12 -in FILE.p12 -nodes -out FILE.pem`"
-        }
-        _ => return Ok(path),
-    };
-    Err(format!(
-        "{key} is the key store {path}, and must be PEM; convert it with {command}"
-    ))
-}
-
 /// Reads Java's format. Kafka trims each value.
 fn parse(text: &str) -> Properties {
     let (mut lines, mut all) = (text.lines().map(str::trim_start), Properties::new());
@@ -230,7 +217,7 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Result<Table, String> {
-        translate(text, Path::new("")).unwrap()
+        translate(text).unwrap()
     }
 
     #[test]
@@ -251,7 +238,7 @@ mod tests {
                 .unwrap_err()
                 .contains("sasl.mechanism")
         );
-        assert!(translate("bootstrap = \"a:1\"", Path::new("")).is_none());
+        assert!(translate("bootstrap = \"a:1\"").is_none());
     }
 
     #[test]
