@@ -62,6 +62,7 @@ state_kinds! {
     Schemas "schemas", backup: Carried, mirror: Carried;
     Acls "ACLs", backup: Carried, mirror: OnRequest("--acls");
     Users "users outside tenants", backup: Carried, mirror: Left("create them on both clusters");
+    DelegationTokens "delegation tokens", backup: OWN, mirror: OWN;
     Tenants "tenants with their users and quotas", backup: Carried, mirror: OnRequest("--tenants");
     ClientQuotas "client quotas", backup: Carried, mirror: SET_TWICE;
     ClusterSettings "settings of the cluster", backup: Carried, mirror: OWN;

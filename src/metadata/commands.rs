@@ -15,6 +15,7 @@ use crate::tables::awaited_logs;
 use crate::tables::client_quotas;
 use crate::tables::core_moves;
 use crate::tables::damaged_replicas;
+use crate::tables::delegation_tokens;
 use crate::tables::log_polls;
 use crate::tables::longest_lease;
 use crate::tables::mirror_links;
@@ -38,6 +39,8 @@ crate::command::commands! {
     40 => acls::CreateAcls since 2;
     41 => acls::DeleteAcls since 2;
     42 => users::AlterUser since 2;
+    130 => delegation_tokens::CreateToken since 4;
+    131 => delegation_tokens::SetTokenExpiry since 4;
     50 => tenants::AlterTenant since 2;
     51 => deletion::DeleteTenant since 2;
     60 => client_quotas::AlterClientQuota since 2;

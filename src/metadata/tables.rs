@@ -14,6 +14,7 @@ pub mod clean_stops;
 pub mod client_quotas;
 pub mod core_moves;
 pub mod damaged_replicas;
+pub mod delegation_tokens;
 pub mod group_configs;
 pub mod log_polls;
 pub mod longest_lease;
@@ -43,6 +44,7 @@ crate::table::tables! {
     140 => acls::AclExists since 2 as Acls;
     141 => users::User since 2 as Users;
     142 => users::DecoyKey since 2 as Nodes;
+    230 => delegation_tokens::DelegationToken since 4 as DelegationTokens;
     150 => tenants::Tenant since 2 as Tenants;
     151 => tenants::FormerTenant since 2 as Nodes;
     160 => client_quotas::ClientQuota since 2 as ClientQuotas;

@@ -204,6 +204,7 @@ pub fn risks(config: &Config) -> Vec<Risk> {
             .to_owned(),
         "set cluster.tls_cert_file, tls_key_file and tls_ca_file, and leave cluster.tls_required on",
     );
+    delegation_risks(config, &mut risk);
     http_risks(config, &mut risk);
     for path in secret_files(config) {
         let is_open =
@@ -215,6 +216,16 @@ pub fn risks(config: &Config) -> Vec<Risk> {
         );
     }
     risks
+}
+
+fn delegation_risks(config: &Config, risk: &mut impl FnMut(bool, String, &'static str)) {
+    let mut offered = config.listeners.values().flat_map(|one| &one.sasl.0);
+    risk(
+        config.security.delegation_token_key_file.is_some()
+            && !offered.any(|name| name.starts_with("SCRAM")),
+        "delegation tokens log in with SCRAM, which no listener offers".to_owned(),
+        "add SCRAM-SHA-512 to the sasl of a listener",
+    );
 }
 
 fn http_risks(config: &Config, risk: &mut impl FnMut(bool, String, &'static str)) {
@@ -284,6 +295,7 @@ fn secret_files(config: &Config) -> std::collections::BTreeSet<&String> {
         &config.admin.tls_key_file,
         &config.security.admin_password_file,
         &config.security.kerberos_keytab_file,
+        &config.security.delegation_token_key_file,
     ];
     keys.chain(others).flatten().collect()
 }

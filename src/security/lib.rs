@@ -9,6 +9,7 @@
 //! | which user a certificate names | `subject`, `principal_rules` |
 //! | which tickets are accepted, and which user they name | `kerberos` |
 //! | which tokens are accepted | `tokens`, and `signing_keys` for where their keys come from |
+//! | what the secret of a delegation token is | [`delegation`] |
 //! | how certificates are loaded and replaced | `certificates`, `watched` |
 //! | which settings are refused, and which are unsafe | [`advice`] |
 //! | how a new cluster gets its certificates | [`authority`] |
@@ -19,6 +20,7 @@ mod admin;
 pub mod advice;
 pub mod authority;
 mod certificates;
+pub mod delegation;
 mod error;
 mod kerberos;
 pub mod login;
@@ -44,10 +46,12 @@ use streambus_telemetry::Registry;
 use admin::FirstAdmin;
 use certificates::TlsFiles;
 pub use certificates::{NodeTls, ServerTls};
+use delegation::DelegationKey;
 pub use error::{SecurityError, SubjectError};
 use kerberos::Kerberos;
 use principal_rules::PrincipalRules;
 use tokens::Tokens;
+use watched::Watched;
 
 /// How often the log repeats that a certificate expires soon.
 const WARN_EVERY: Duration = Duration::from_hours(24);
@@ -62,6 +66,7 @@ pub struct NodeSecurity {
     pub http: Option<Arc<ServerTls>>,
     admin: Option<FirstAdmin>,
     tokens: Option<Arc<Tokens>>,
+    delegation_key: Option<Watched<DelegationKey>>,
     kerberos: Option<Arc<Kerberos>>,
     principal_rules: PrincipalRules,
     super_users: BTreeSet<String>,
@@ -113,6 +118,7 @@ impl NodeSecurity {
             http: ServerTls::load(&http, config.admin.tls_client_auth, &ciphers)?,
             admin: FirstAdmin::load(security)?,
             tokens: Tokens::load(security)?,
+            delegation_key: DelegationKey::load(security)?,
             kerberos: Kerberos::load(config)?,
             principal_rules: PrincipalRules::parse(&security.tls_principal_rules)
                 .map_err(|reason| SecurityError::of("security.tls_principal_rules", reason))?,
@@ -165,6 +171,11 @@ impl NodeSecurity {
         self.listeners.get(name)
     }
 
+    /// The key of delegation tokens. `None` if they are off.
+    pub fn delegation_key(&self) -> Option<Arc<DelegationKey>> {
+        self.delegation_key.as_ref().map(Watched::get)
+    }
+
     /// Whether this user needs no ACL.
     pub fn is_super_user(&self, user: &str) -> bool {
         self.super_users.contains(user)
@@ -204,6 +215,7 @@ impl NodeSecurity {
         all.extend(self.admin.iter().map(|one| one.password.reload()));
         all.extend(self.tokens.iter().map(|one| one.keys.reload()));
         all.extend(self.kerberos.iter().map(|one| one.keytab.reload()));
+        all.extend(self.delegation_key.iter().map(Watched::reload));
         all.into_iter().map(|is_sound| u64::from(!is_sound)).sum()
     }
 }

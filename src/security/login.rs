@@ -32,6 +32,11 @@ pub trait Users {
     /// A key that is the same on all nodes, and that a stranger does not know.
     fn decoy_key(&self) -> &[u8];
 
+    /// The fingerprint of the secret of the delegation token with this id.
+    fn token_fingerprint(&self, _: &str) -> Option<[u8; 32]> {
+        None
+    }
+
     /// Whether the first admin is among them. A tenant may have a user of the same name.
     fn has_admin(&self) -> bool {
         true
@@ -64,6 +69,8 @@ pub enum Source {
     Token(i64),
     /// A ticket of Kerberos. As in Kafka, the session outlives it.
     Kerberos,
+    /// A delegation token. The exchange gives its id as the user, and the caller finds its owner.
+    Delegation,
     /// Nowhere. No login succeeds with it.
     Decoy,
 }
@@ -215,6 +222,9 @@ fn scram_first(hash: Hash, message: &[u8], node: &NodeSecurity, users: &impl Use
         Ok(first) => first,
         Err(error) => return Step::Done(Err(failure(None, &error))),
     };
+    if first.names_a_token() {
+        return crate::delegation::challenge(hash, first, node.delegation_key(), users);
+    }
     let (credential, source, admin) = look_up(&first.user, &[hash], node, users);
     let challenge = move |credential| {
         let (challenge, reply) = first.challenge(credential, &random_text());

@@ -90,6 +90,15 @@ section! {
         /// `RULE:[1:$1@$0](.*@ACME.COM)s/@.*//,DEFAULT`. The first rule that matches counts.
         kerberos_principal_rules: String = "DEFAULT".to_owned(), TextBytes(TEXT_BYTES_MAX), File,
             Tested("the_first_rule_that_matches_names_the_user");
+        /// The file with the key of delegation tokens, the same on all nodes. It turns them on.
+        delegation_token_key_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
+            Tested("a_delegation_token_logs_in_as_its_owner_until_it_ends");
+        /// How long a delegation token lasts unless it is renewed.
+        delegation_token_expiry_ms: u64 = 86_400_000, Between(1_000, 365 * DAY_MS), File,
+            Tested("a_delegation_token_logs_in_as_its_owner_until_it_ends");
+        /// How long it lasts at most.
+        delegation_token_lifetime_ms: u64 = 7 * 86_400_000, Between(1_000, 365 * DAY_MS), File,
+            Tested("a_delegation_token_logs_in_as_its_owner_until_it_ends");
         /// The `https://` address of the keys that sign tokens for OAUTHBEARER.
         oauth_jwks_url: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
             Tested("keys_are_fetched_and_fetched_again_for_an_unknown_one");

@@ -7,6 +7,7 @@ mod api;
 mod audit;
 mod backup;
 mod commands;
+mod delegation;
 mod few_rights;
 pub(crate) mod logins;
 mod mirror;

@@ -5,7 +5,10 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use streambus_auth::rustls::{ClientConnection, StreamOwned};
+use streambus_auth::scram::{Credential, Hash};
 use streambus_auth::tls;
 use streambus_client::request::{Request, encode};
 use streambus_proto::messages::{Message, SaslAuthenticateRequest, SaslHandshakeRequest};
@@ -58,6 +61,44 @@ impl<S: Read + Write> Wire<S> {
         self.ask(&SaslAuthenticateRequest { auth_bytes }, 2, |it| {
             (it.error_code, it.session_lifetime_ms)
         })
+    }
+
+    /// Logs in with a delegation token. Returns the error code and the lifetime of the session.
+    pub fn log_in_with_token(&mut self, id: &str, hmac: &[u8]) -> (i16, i64) {
+        let (hash, mechanism) = (Hash::Sha256, "SCRAM-SHA-256".into());
+        assert_eq!(
+            self.ask(&SaslHandshakeRequest { mechanism }, 1, |it| it.error_code),
+            0
+        );
+        let mut say = |message: String| {
+            let auth_bytes = message.into_bytes().into();
+            self.ask(&SaslAuthenticateRequest { auth_bytes }, 2, |it| {
+                let text = String::from_utf8_lossy(&it.auth_bytes).into_owned();
+                ((it.error_code, it.session_lifetime_ms), text)
+            })
+        };
+        let first = format!("n={id},r=nonce,tokenauth=true");
+        let (outcome, challenge) = say(format!("n,,{first}"));
+        let [nonce, salt, rounds] = challenge.split(',').collect::<Vec<_>>()[..] else {
+            return outcome;
+        };
+        let (salt, rounds) = (
+            STANDARD.decode(&salt[2..]).unwrap(),
+            rounds[2..].parse().unwrap(),
+        );
+        let salted = hash.salted(STANDARD.encode(hmac).as_bytes(), &salt, rounds);
+        let stored = Credential::of_salted(hash, &salted, salt, rounds).stored_key;
+        let signature = hash.sign(
+            &stored,
+            format!("{first},{challenge},c=biws,{nonce}").as_bytes(),
+        );
+        let key = hash.sign(&salted, b"Client Key");
+        let proof: Vec<u8> = key
+            .iter()
+            .zip(signature)
+            .map(|(key, byte)| key ^ byte)
+            .collect();
+        say(format!("c=biws,{nonce},p={}", STANDARD.encode(proof))).0
     }
 
     /// Sends bytes as they are.

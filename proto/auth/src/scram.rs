@@ -189,7 +189,7 @@ pub struct ClientFirst {
 }
 
 impl ClientFirst {
-    /// Reads the message. Extensions are ignored.
+    /// Reads the message. Unknown extensions are ignored.
     ///
     /// # Errors
     /// [`ScramError::Malformed`] or [`ScramError::OtherUser`].
@@ -212,6 +212,13 @@ impl ClientFirst {
             bare: bare.to_owned(),
             nonce: nonce.to_owned(),
         })
+    }
+
+    /// Whether the user's name is the id of a delegation token.
+    pub fn names_a_token(&self) -> bool {
+        self.bare
+            .split(',')
+            .any(|it| it.eq_ignore_ascii_case("tokenauth=true"))
     }
 
     /// The server's first message, and what checks the answer. `nonce` must be random.

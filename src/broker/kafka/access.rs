@@ -34,6 +34,10 @@ pub(crate) enum Operation {
     ClusterAction,
     /// Get the id of an idempotent producer.
     IdempotentWrite,
+    /// Create delegation tokens that a user owns.
+    CreateTokens,
+    /// Read a user's delegation tokens.
+    DescribeTokens,
 }
 
 impl Operation {
@@ -50,6 +54,8 @@ impl Operation {
             Operation::AlterConfigs => AclOperation::AlterConfigs,
             Operation::ClusterAction => AclOperation::ClusterAction,
             Operation::IdempotentWrite => AclOperation::IdempotentWrite,
+            Operation::CreateTokens => AclOperation::CreateTokens,
+            Operation::DescribeTokens => AclOperation::DescribeTokens,
         }
     }
 }
@@ -79,6 +85,10 @@ pub(crate) enum ResourceName<'a> {
     TransactionalId(&'a str),
     /// Of the schema registry.
     Subject(&'a str),
+    /// By its id.
+    DelegationToken(&'a str),
+    /// The owner of delegation tokens, as `User:alice`.
+    User(&'a str),
     Cluster,
 }
 
@@ -90,6 +100,8 @@ impl<'a> ResourceName<'a> {
             ResourceName::Group(name) => (ResourceType::Group, name),
             ResourceName::TransactionalId(name) => (ResourceType::TransactionalId, name),
             ResourceName::Subject(name) => (ResourceType::Subject, name),
+            ResourceName::DelegationToken(id) => (ResourceType::DelegationToken, id),
+            ResourceName::User(name) => (ResourceType::User, name),
             ResourceName::Cluster => (ResourceType::Cluster, CLUSTER_NAME),
         }
     }
@@ -116,6 +128,8 @@ impl<'a> ResourceName<'a> {
             ResourceName::Subject(_) => {
                 &[Read, Write, Delete, Describe, DescribeConfigs, AlterConfigs]
             }
+            ResourceName::DelegationToken(_) => &[Describe],
+            ResourceName::User(_) => &[Operation::CreateTokens, Operation::DescribeTokens],
             ResourceName::Cluster => &[
                 Create,
                 Alter,
@@ -134,6 +148,9 @@ impl<'a> ResourceName<'a> {
             ResourceName::Topic(_) => ErrorCode::TopicAuthorizationFailed,
             ResourceName::Group(_) => ErrorCode::GroupAuthorizationFailed,
             ResourceName::TransactionalId(_) => ErrorCode::TransactionalIdAuthorizationFailed,
+            ResourceName::DelegationToken(_) | ResourceName::User(_) => {
+                ErrorCode::DelegationTokenAuthorizationFailed
+            }
             ResourceName::Subject(_) | ResourceName::Cluster => {
                 ErrorCode::ClusterAuthorizationFailed
             }

@@ -33,6 +33,8 @@ pub(crate) struct Login {
     pub(crate) principal: Principal,
     pub(crate) mechanism: SaslMechanism,
     pub(crate) source: Source,
+    /// The id of its delegation token.
+    pub(crate) token: Option<String>,
     /// When the client must have logged in again.
     pub(crate) expires: Option<Instant>,
 }

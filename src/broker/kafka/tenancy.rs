@@ -128,6 +128,17 @@ pub(crate) fn is_open_to_tenants(api: ApiKey) -> bool {
             | A::AuthorizeSubjects
             | A::LogSubjectChange
             | A::CallQueries
+    ) || is_about_tokens(api)
+}
+
+fn is_about_tokens(api: ApiKey) -> bool {
+    use ApiKey as A;
+    matches!(
+        api,
+        A::CreateDelegationToken
+            | A::RenewDelegationToken
+            | A::ExpireDelegationToken
+            | A::DescribeDelegationToken
     )
 }
 

@@ -3,7 +3,7 @@
 use std::cell::{Ref, RefCell};
 
 use rustc_hash::FxHashMap;
-use streambus_metadata::tables::{AclExists, Tenant, User};
+use streambus_metadata::tables::{AclExists, DelegationToken, Tenant, User};
 use streambus_metadata::{Delta, Image};
 use streambus_proto::acl::Acl;
 use streambus_proto::tenant::{marked_prefix, split_marked};
@@ -21,6 +21,7 @@ pub struct Rights {
     acls_changed: Notify,
     credential_left: Notify,
     tenant_left: Notify,
+    token_shortened: Notify,
 }
 
 impl std::fmt::Debug for Rights {
@@ -81,6 +82,13 @@ impl Rights {
         if has_lost_one {
             self.credential_left.notify_all();
         }
+        let has_shortened_one = delta.edits::<DelegationToken>().any(|edit| {
+            let before = image.table::<DelegationToken>().get(&edit.key);
+            edit.record.as_ref().map(|it| it.expiry_ms) < before.map(|it| it.expiry_ms)
+        });
+        if has_shortened_one {
+            self.token_shortened.notify_all();
+        }
     }
 
     /// Changes the index of an ACL's tenant.
@@ -128,6 +136,11 @@ impl Rights {
     /// Waits until an ACL is created or deleted after this call.
     pub fn acls_changed(&self) -> impl Future<Output = ()> {
         self.acls_changed.notified()
+    }
+
+    /// Waits until a delegation token is removed or gets an earlier expiry after this call.
+    pub fn token_shortened(&self) -> impl Future<Output = ()> {
+        self.token_shortened.notified()
     }
 
     /// Waits until a credential is deleted after this call.

@@ -55,7 +55,7 @@ impl Record for DecoyKey {
     type Key = ();
 }
 
-/// Changes the credentials of one user. A user without any is removed.
+/// Changes the credentials of one user. A user without any is removed, with its tokens.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct AlterUser {
     /// The user's name.
@@ -95,7 +95,9 @@ impl Decide for AlterUser {
         }
         credentials.sort_by_key(|one| one.mechanism);
         if credentials.is_empty() {
-            return Ok(vec![Change::remove::<User>(self.name.clone())]);
+            let user = Change::remove::<User>(self.name.clone());
+            let tokens = super::delegation_tokens::revoke_of_user(image, &self.name);
+            return Ok(tokens.chain([user]).collect());
         }
         let mut changes = vec![Change::put(self.name.clone(), User { credentials })];
         if image.table::<DecoyKey>().is_empty() {

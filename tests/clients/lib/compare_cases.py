@@ -366,6 +366,10 @@ CASES = [
     ("AlterClientQuotas", "only checked", {"validate_only": True, "entries": [
         {"entity": [{"entity_type": "user", "entity_name": "a"}],
          "ops": [{"key": "producer_byte_rate", "value": 1024.0, "remove": False}]}]}, 0),
+    ("CreateDelegationToken", "off", {}, 0),
+    ("RenewDelegationToken", "off", {"hmac": b"x"}, 0),
+    ("ExpireDelegationToken", "off", {"hmac": b"x"}, 0),
+    ("DescribeDelegationToken", "off", {"owners": None}, 0),
     ("DescribeUserScramCredentials", "unknown user", {"users": [{"name": "no"}]}, 0),
     ("DescribeUserScramCredentials", "twice", {"users": [{"name": "a"}] * 2}, 0),
     ("DescribeUserScramCredentials", "by name", {"users": [{"name": "a"}]}, 0),

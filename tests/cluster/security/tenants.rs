@@ -26,7 +26,7 @@ fn login(broker: &Broker, user: &str) -> Http {
 }
 
 /// Creates a tenant with the admin `boss`. Returns the admin's client.
-fn tenant(site: &Site, broker: &Broker, id: &str) -> Client {
+pub(super) fn tenant(site: &Site, broker: &Broker, id: &str) -> Client {
     let operator = login(broker, "admin");
     let new = json!({"id": id, "admins": ["boss"]});
     operator.expect(201, "POST /tenants", &new);
@@ -52,7 +52,7 @@ fn groups(client: &mut Client) -> Vec<String> {
 }
 
 /// Whether the broker answers a request on this connection.
-fn is_served(wire: &mut Wire) -> bool {
+pub(super) fn is_served(wire: &mut Wire) -> bool {
     wire.send(&MetadataRequest::default(), 9).is_ok() && wire.receive().is_some()
 }
 

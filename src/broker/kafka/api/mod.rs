@@ -12,6 +12,7 @@ mod cluster;
 mod configs;
 mod coordinators;
 mod credentials;
+mod delegation;
 mod disks;
 pub(super) mod features;
 pub(super) mod fetch;

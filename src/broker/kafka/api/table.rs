@@ -170,6 +170,10 @@ pub(crate) const TABLE: &[Row] = table! {
     DescribeLogDirs              1-5   STRUCTS  Request [Cluster(Describe)]           InTurn log_dirs::describe_log_dirs;
     SaslAuthenticate             0-2   STRUCTS  Free    [Nothing]                     AtOnce sasl::sasl_authenticate;
     CreatePartitions             0-3   STRUCTS  Request [Resources]                   InTurn topics::create_partitions;
+    CreateDelegationToken        1-3   STRUCTS  Request [Resources]                   InTurn super::delegation::create;
+    RenewDelegationToken         1-2   STRUCTS  Request [Login]                       InTurn super::delegation::renew;
+    ExpireDelegationToken        1-2   STRUCTS  Request [Login]                       InTurn super::delegation::expire;
+    DescribeDelegationToken      1-3   STRUCTS  Request [Resources]                   InTurn super::delegation::describe;
     DeleteGroups                 0-2   STRUCTS  Request [Resources]                   InTurn groups::delete_groups;
     ElectLeaders                 0-2   STRUCTS  Request [Cluster(Alter)]              InTurn replicas::elect_leaders;
     IncrementalAlterConfigs      0-1   STRUCTS  Request [Resources]                   InTurn configs::incremental_alter_configs;

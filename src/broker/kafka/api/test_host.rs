@@ -127,7 +127,7 @@ impl Access for NoSecrets {
             Topic(name) | Group(name) | TransactionalId(name) | Subject(name) => {
                 !name.starts_with("secret")
             }
-            Cluster => false,
+            Cluster | ResourceName::DelegationToken(_) | ResourceName::User(_) => false,
         }
     }
 }

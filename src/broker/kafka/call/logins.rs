@@ -8,7 +8,7 @@ use streambus_auth::SaslMechanism;
 use streambus_auth::scram::{Credential, Hash};
 use streambus_metadata::NodeView;
 use streambus_metadata::tables::users::StoredCredential;
-use streambus_metadata::tables::{DecoyKey, User};
+use streambus_metadata::tables::{DecoyKey, DelegationToken, User};
 use streambus_proto::principal::Principal;
 use streambus_proto::tenant::{joined, split};
 use streambus_security::login::{Exchange, Failure, Source, Step, Success, Users};
@@ -58,6 +58,10 @@ impl Users for KnownUsers<'_> {
         // Without users there is nobody to hide among the decoys but the first admin.
         let key = self.0.table::<DecoyKey>().get(&());
         key.map_or(self.0.cluster_id().as_bytes(), |key| &key.0.0)
+    }
+
+    fn token_fingerprint(&self, id: &str) -> Option<[u8; 32]> {
+        Some(self.0.table::<DelegationToken>().get(id)?.fingerprint)
     }
 
     fn has_admin(&self) -> bool {
@@ -228,21 +232,32 @@ impl Call {
         mut success: Success,
     ) -> Result<(Success, Principal), Failure> {
         let is_by_token = matches!(success.source, Source::Token(_) | Source::Kerberos);
-        let principal = self
-            .proven_principal(&success.user, is_by_token)
-            .map_err(|reason| Failure {
-                user: Some(success.user.clone()),
-                reason,
-            })?;
-        if let Some(tenant) = principal.tenant() {
-            success.user = joined(tenant, principal.name());
-        }
+        let is_delegated = success.source == Source::Delegation;
+        let principal = if is_delegated {
+            success.origin = Some(success.user.clone());
+            self.token_owner(&success.user)
+        } else {
+            self.proven_principal(&success.user, is_by_token)
+        };
+        let principal = principal.map_err(|reason| Failure {
+            user: Some(success.user.clone()),
+            reason,
+        })?;
+        success.user = match principal.tenant() {
+            Some(tenant) => joined(tenant, principal.name()),
+            None => principal.name().to_owned(),
+        };
         let before = session.login.borrow();
         let reason = if before
             .as_ref()
             .is_some_and(|login| login.user != success.user)
         {
             "another user than at the first login of the connection"
+        } else if before
+            .as_ref()
+            .is_some_and(|login| login.token.is_some() != is_delegated)
+        {
+            "a change between a password and a delegation token on one connection"
         } else if !self.still_exists(&success.user, success.source) {
             "a user that was deleted meanwhile"
         } else {
@@ -275,6 +290,7 @@ impl Call {
             origin,
             reply,
         } = success;
+        let token = origin.clone().filter(|_| source == Source::Delegation);
         let of_token = match source {
             Source::Token(expires_ms) => Some(
                 expires_ms
@@ -282,7 +298,7 @@ impl Call {
                     .max(0)
                     .unsigned_abs(),
             ),
-            _ => None,
+            _ => token.as_ref().map(|id| self.token_left_ms(id)),
         };
         let of_setting = Some(self.config().security.reauthenticate_ms).filter(|ms| *ms > 0);
         // A longer time would overflow the clocks of clients.
@@ -302,6 +318,7 @@ impl Call {
             principal,
             mechanism,
             source,
+            token,
             expires: lifetime_ms.map(|ms| now() + Duration::from_millis(ms)),
         }));
         SaslReply::Welcome(reply, lifetime_ms.unwrap_or(0))

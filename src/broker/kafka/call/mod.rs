@@ -18,6 +18,7 @@
 //! | nodes and their settings | `cluster.rs` |
 //! | a decision on a right, or the ACLs | `rights.rs` |
 //! | a login, or the users | `logins.rs`, and `proofs.rs` for the callers of services |
+//! | a delegation token | `delegation.rs` |
 //! | to log a change that is no command | `audit.rs`, and `group_changes.rs` for groups |
 //! | to pay for a request, or the quotas | `quotas.rs` |
 //! | a link, or the state of a mirrored topic | `mirrors.rs` |
@@ -31,6 +32,7 @@ mod cluster;
 mod commands;
 pub(crate) mod coordinators;
 mod credentials;
+mod delegation;
 mod group_changes;
 mod group_topics;
 mod groups;

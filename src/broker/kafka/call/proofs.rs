@@ -149,7 +149,7 @@ impl Call {
             Source::Stored(_) | Source::AdminFile | Source::Decoy => {
                 response.salt = salt.unwrap_or_default().into();
             }
-            Source::Kerberos => unreachable!("HTTP has no such proof"),
+            Source::Kerberos | Source::Delegation => unreachable!("HTTP has no such proof"),
             Source::Token(expires_ms) => {
                 response.lifetime_ms = expires_ms
                     .saturating_sub(self.broker.shard.clock.late_ms())

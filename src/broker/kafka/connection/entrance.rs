@@ -14,7 +14,7 @@ use streambus_proto::principal::Principal;
 use streambus_security::login::Source;
 use streambus_security::{ListenerSecurity, ServerTls};
 use streambus_shards::sync::either;
-use streambus_shards::{Buf, BufMut, Stream, Task, spawn, timeout};
+use streambus_shards::{Buf, BufMut, Stream, Task, sleep, spawn, timeout};
 
 use super::ConnectionEnd;
 use super::socket::Socket;
@@ -259,7 +259,7 @@ pub(super) fn watch_tenant(
     })
 }
 
-/// Closes a connection when the credential of its login is deleted, until the task is dropped.
+/// Closes a connection when the credential of its login has ended, until the task is dropped.
 pub(super) fn watch_user(
     broker: &Rc<Broker>,
     conn: &Rc<Conn>,
@@ -268,16 +268,24 @@ pub(super) fn watch_user(
     let session = Rc::clone(conn.session.as_ref()?);
     let (broker, call, socket) = (Rc::clone(broker), call_of(broker, conn), socket.clone());
     Some(spawn(async move {
-        loop {
+        let reason = loop {
             let left = broker.shard.rights.credential_left();
             let login = session.login.borrow().clone();
+            if let Some(id) = login.as_ref().and_then(|login| login.token.as_ref()) {
+                let time = Duration::from_millis(call.token_left_ms(id));
+                if time.is_zero() {
+                    break "its delegation token has ended";
+                }
+                either(sleep(time), broker.shard.rights.token_shortened()).await;
+                continue;
+            }
             if login.is_some_and(|login| !call.still_exists(&login.user, login.source)) {
-                break;
+                break "its user was deleted";
             }
             left.await;
-        }
-        session.ended.set(Some("its user was deleted"));
-        tracing::info!(client = %call.conn, user = %call.conn.principal, "a connection was closed, because its user was deleted");
+        };
+        session.ended.set(Some(reason));
+        tracing::info!(client = %call.conn, user = %call.conn.principal, "a connection was closed, because {reason}");
         socket.shutdown();
     }))
 }

@@ -7,6 +7,7 @@ use streambus_proto::tenant::{TenantStatus, split, split_marked};
 use super::{FormerTenant, TENANTS_MAX, Tenant, unknown_tenant};
 use crate::apply::delete_topic;
 use crate::tables::client_quotas::{ClientEntity, ClientQuota, EntityName};
+use crate::tables::delegation_tokens::revoke;
 use crate::tables::{AclExists, GroupConfigs, User};
 use crate::{Change, Decide, Image, NodeFile, Refusal};
 
@@ -42,6 +43,7 @@ impl Decide for DeleteTenant {
         let topics = image.topics_of(id);
         let topics = topics.map(|topic| delete_topic(image, topic.id, file));
         let users = image.users_of(id).cloned().map(Change::remove::<User>);
+        let users = users.chain(revoke(image, |token| token.tenant.as_ref() == Some(id)));
         let acls = image.acls_of(id).cloned().map(Change::remove::<AclExists>);
         let groups = image.table::<GroupConfigs>().keys();
         let groups = groups.filter(|group| split_marked(group).is_some_and(|(of, _)| of == id));

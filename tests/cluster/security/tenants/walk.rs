@@ -19,6 +19,7 @@ const OPEN: &str = "Produce Fetch ListOffsets Metadata OffsetCommit OffsetFetch 
     AddOffsetsToTxn EndTxn TxnOffsetCommit DescribeAcls CreateAcls DeleteAcls DescribeConfigs \
     AlterConfigs DescribeLogDirs CreatePartitions DeleteGroups IncrementalAlterConfigs \
     OffsetDelete DescribeUserScramCredentials AlterUserScramCredentials DescribeCluster \
+    CreateDelegationToken RenewDelegationToken ExpireDelegationToken DescribeDelegationToken \
     DescribeProducers DescribeTransactions ListTransactions ConsumerGroupHeartbeat \
     ConsumerGroupDescribe ListConfigResources DescribeTopicPartitions LookupKey CheckRights \
     PayCall LogEvent AppendAt CatchUp AuthorizeSubjects LogSubjectChange CallQueries \
