@@ -61,7 +61,7 @@ def values_schema() -> str:
     for value in VALUES:
         parent = root
         for part in value.path.split("."):
-            if part not in parent["properties"]:
+            if value.required and part not in parent["properties"]:
                 parent["required"].append(part)
             owner, parent = parent, parent["properties"].setdefault(part, closed())
         owner["properties"][part] = value.schema | {"description": value.text}

@@ -15,6 +15,8 @@ class Value:
     schema: Schema
     text: str
     shared: bool = False
+    # `helm upgrade --reuse-values` lacks a value that an earlier chart did not have.
+    required: bool = True
 
 
 def whole(least: int, most: int) -> Schema:
@@ -102,6 +104,10 @@ VALUES = [
     Value("auth.authorize", True, FLAG, "Whether requests then need an ACL.", True),
     Value("auth.adminUser", "admin", WORD, "The name of the first admin.", True),
     Value("auth.adminSecret", "", HOST, "A Secret with that admin's `password`.", True),
+    Value("auth.kerberosSecret", "", HOST, "A Secret with a `keytab`, and optionally `krb5.conf`. It adds `GSSAPI`.",
+          required=False),
+    Value("auth.delegationTokenSecret", "", HOST, "A Secret with the `key` of delegation tokens. It turns them on.",
+          required=False),
     Value("tracing.exporter", "off", one_of("off", "otlp-grpc", "otlp-http", "zipkin", "stdout"), "Where spans go."),
     Value("tracing.endpoint", "", TEXT, "The collector's URL."),
     Value("tracing.sampler", "ratio", one_of("always", "never", "ratio", "parent"), "Which requests are traced."),

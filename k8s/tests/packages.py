@@ -94,6 +94,14 @@ class Packages(unittest.TestCase):
         container.signal(signal.SIGTERM)
         self.assertEqual(container.parent.wait(), 0)
 
+    def test_the_image_has_the_library_of_kerberos(self):
+        root = Image("broker", BROKER, self.folder / "image").folder / "root"
+        (root / "keytab").write_bytes(b"\5\2\0\0\0\17\0\2\0\1R\0\5kafka\0\1h")
+        settings = ("--set=listeners.main.sasl=GSSAPI", "--set=security.kerberos_keytab_file=/keytab")
+        done = subprocess.run(["chroot", root, "/usr/bin/streambus", "check", *settings], capture_output=True)
+        # This advice comes only after the library has been loaded.
+        self.assertIn(b"a host in the keytab", done.stdout)
+
     @unittest.skipUnless(shutil.which("buildah"), "buildah is not installed")
     def test_buildah_builds_the_last_stage(self):
         Image("broker", BROKER, self.folder / "files/image")

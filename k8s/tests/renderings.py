@@ -68,6 +68,7 @@ WRONG = [
     ({"external": SHARED["ports"]["external"] | {"port": 10093}}, "has another use"),
 ]
 WRONG_FOR_THE_CHART = [
+    ({"auth": {"kerberosSecret": "keys"}}, "need auth.enabled"),
     ({"fullnameOverride": "a.b"}, "fullnameOverride"),
     ({"settings": {"data": {"dir": "/tmp"}}}, "data.dir, which follows from other values"),
     ({"settings": {"topics": {"a = 1\nb": 1}}}, "no name of a setting"),
@@ -178,6 +179,17 @@ class Chart(unittest.TestCase):
         for values, reason in WRONG + WRONG_FOR_THE_CHART:
             with self.subTest(values), self.assertRaisesRegex(Refused, f"(?s)Error: .*{re.escape(reason)}"):
                 plane.helm("template", "streambus", CHART, "--kube-version=1.34.0", values=values)
+
+    def test_the_settings_of_kerberos_and_tokens_name_mounted_secrets(self):
+        auth = {"enabled": True, "adminSecret": "admin", "kerberosSecret": "keys", "delegationTokenSecret": "seed"}
+        found = essence(chart("default", {"auth": auth}, "--no-hooks"))
+        settings, pod = found["files"]["streambus.toml"], found["StatefulSet", "streambus"]["template"]["spec"]
+        self.assertEqual(settings["listeners"]["main"]["sasl"], ["SCRAM-SHA-256", "SCRAM-SHA-512", "GSSAPI"])
+        secrets = {one["name"]: one["secret"]["secretName"] for one in pod["volumes"] if "secret" in one}
+        mounts = {Path(one["mountPath"]): secrets.get(one["name"]) for one in pod["containers"][0]["volumeMounts"]}
+        paths = [settings["security"][name] for name in ("kerberos_keytab_file", "delegation_token_key_file")]
+        paths += [one["value"] for one in pod["containers"][0]["env"] if one["name"] == "KRB5_CONFIG"]
+        self.assertEqual([mounts[Path(path).parent] for path in paths], ["keys", "seed", "keys"])
 
     def test_a_parent_chart_may_enable_it_and_hooks_have_the_labels_of_pods(self):
         objects = chart("default", {"enabled": True, "podLabels": {"team": "a"}})

@@ -91,6 +91,10 @@ auth:
   adminUser: "admin"
   # A Secret with that admin's `password`.
   adminSecret: ""
+  # A Secret with a `keytab`, and optionally `krb5.conf`. It adds `GSSAPI`.
+  kerberosSecret: ""
+  # A Secret with the `key` of delegation tokens. It turns them on.
+  delegationTokenSecret: ""
 
 tracing:
   # Where spans go.

@@ -44,6 +44,12 @@ securityContext:
 {{- if .Values.auth.enabled }}
 - {name: admin, mountPath: /run/streambus/admin, readOnly: true}
 {{- end }}
+{{- if .Values.auth.kerberosSecret }}
+- {name: kerberos, mountPath: /run/streambus/kerberos, readOnly: true}
+{{- end }}
+{{- if .Values.auth.delegationTokenSecret }}
+- {name: tokens, mountPath: /run/streambus/tokens, readOnly: true}
+{{- end }}
 {{- end }}
 
 {{/* Each Pod has its own copy of the files. An old Pod that restarts during a roll must not get new settings. */}}
@@ -70,6 +76,14 @@ streambus.io/profile: {{ include "streambus.profile" . | toJson }}
 {{- if .Values.auth.enabled }}
 - name: admin
   secret: {secretName: {{ .Values.auth.adminSecret | quote }}, defaultMode: 288}
+{{- end }}
+{{- with .Values.auth.kerberosSecret }}
+- name: kerberos
+  secret: {secretName: {{ quote . }}, defaultMode: 288}
+{{- end }}
+{{- with .Values.auth.delegationTokenSecret }}
+- name: tokens
+  secret: {secretName: {{ quote . }}, defaultMode: 288}
 {{- end }}
 {{- end }}
 
@@ -125,6 +139,10 @@ streambus.io/profile: {{ include "streambus.profile" . | toJson }}
 {{- else if ne (int $v.listeners.client.port) 9092 }}
 - name: STREAMBUS_BOOTSTRAP
   value: 127.0.0.1:{{ int $v.listeners.client.port }}
+{{- end }}
+{{- if $v.auth.kerberosSecret }}
+- name: KRB5_CONFIG
+  value: /run/streambus/kerberos/krb5.conf
 {{- end }}
 {{- with $v.env }}
 {{ toYaml . }}

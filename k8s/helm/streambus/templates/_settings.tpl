@@ -23,13 +23,21 @@
 {{- if $v.external.enabled }}
   {{- $_ := set $listeners "external" (dict "port" $v.external.port "advertise" "node") }}
 {{- end }}
+{{- $mechanisms := $v.auth.mechanisms }}
+{{- if $v.auth.kerberosSecret }}
+  {{- $mechanisms = append $mechanisms "GSSAPI" }}
+  {{- $_ := set $own "security.kerberos_keytab_file" "/run/streambus/kerberos/keytab" }}
+{{- end }}
+{{- if $v.auth.delegationTokenSecret }}
+  {{- $_ := set $own "security.delegation_token_key_file" "/run/streambus/tokens/key" }}
+{{- end }}
 {{- $secured := list "cluster" "admin" }}
 {{- range $name, $listener := $listeners }}
   {{- $_ := set $own (printf "listeners.%s.host" $name) (trimAll "[]" $any) }}
   {{- $_ := set $own (printf "listeners.%s.port" $name) $listener.port }}
   {{- $_ := set $own (printf "listeners.%s.advertise" $name) $listener.advertise }}
   {{- if $v.auth.enabled }}
-    {{- $_ := set $own (printf "listeners.%s.sasl" $name) $v.auth.mechanisms }}
+    {{- $_ := set $own (printf "listeners.%s.sasl" $name) $mechanisms }}
   {{- end }}
   {{- $secured = append $secured (print "listeners." $name) }}
 {{- end }}

@@ -13,6 +13,8 @@
   {{- fail "auth.enabled needs auth.adminSecret, a Secret with the key password" }}
 {{- else if and $v.auth.adminSecret (not $v.auth.enabled) }}
   {{- fail "auth.adminSecret protects nothing without auth.enabled; set it, or remove the Secret's name" }}
+{{- else if and (or $v.auth.kerberosSecret $v.auth.delegationTokenSecret) (not $v.auth.enabled) }}
+  {{- fail "auth.kerberosSecret and auth.delegationTokenSecret need auth.enabled; set it, or remove them" }}
 {{- else if and $v.auth.enabled (has "PLAIN" $v.auth.mechanisms) (not $v.tls.enabled) }}
   {{- fail "PLAIN in auth.mechanisms sends passwords, so it needs tls.enabled" }}
 {{- end }}
