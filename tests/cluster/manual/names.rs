@@ -32,6 +32,8 @@ const OTHER_NAMES: &[&str] = &[
     "max.partition.fetch.bytes",
     "max.request.size",
     "metadata.max.age.ms",
+    "krb5.conf",
+    "sasl.kerberos.keytab",
     "security.protocol",
     "ssl.ca.location",
     "streambus.replication.factor",
