@@ -82,6 +82,11 @@ pub struct ListenerSecurity {
 }
 
 impl ListenerSecurity {
+    /// Whether it offers Kerberos.
+    pub fn takes_tickets(&self) -> bool {
+        self.mechanisms.contains(&SaslMechanism::Gssapi)
+    }
+
     fn load(name: &str, config: &ListenerConfig, ciphers: &Ciphers) -> Result<Self, SecurityError> {
         let files = TlsFiles::of_listener(name, config);
         let mechanisms = SaslMechanism::all();

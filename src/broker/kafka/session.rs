@@ -50,15 +50,12 @@ impl SaslSession {
         }
     }
 
-    /// Whether the listener offers Kerberos.
-    pub(crate) fn takes_tickets(&self) -> bool {
-        self.listener.mechanisms.contains(&SaslMechanism::Gssapi)
-    }
-
     /// Begins a bare exchange if a stranger's frame is a token of GSSAPI. Some clients send that
     /// without a handshake. No API key begins with its tag.
     pub(crate) fn detect_ticket(&self, frame: &[u8]) {
-        if frame.first() == Some(&0x60) && self.takes_tickets() && self.exchange.borrow().is_none()
+        if frame.first() == Some(&0x60)
+            && self.listener.takes_tickets()
+            && self.exchange.borrow().is_none()
         {
             let mechanism = SaslMechanism::Gssapi;
             self.exchange

@@ -24,12 +24,22 @@ use crate::kafka::session::SaslSession;
 
 /// How long to wait if the process has no file descriptor left for a connection.
 const OUT_OF_DESCRIPTORS_PAUSE: Duration = Duration::from_millis(100);
+/// The time between two new connections to a port with Kerberos. Ready tasks run in order, so a
+/// record would wait for a whole wave of logins. One takes about half of this, on all threads.
+const KERBEROS_PAUSE: Duration = Duration::from_millis(1);
 
 /// Accepts connections forever.
 pub async fn accept(broker: Rc<Broker>, listener: Listener, plan: Rc<ListenerPlan>) {
+    let security = broker.guard.security.listener(&plan.name);
+    let is_paced = security.is_some_and(|it| it.takes_tickets());
     loop {
         match listener.accept().await {
-            Ok(stream) => admit_stream(&broker, stream, &plan),
+            Ok(stream) => {
+                admit_stream(&broker, stream, &plan);
+                if is_paced {
+                    sleep(KERBEROS_PAUSE).await;
+                }
+            }
             Err(failed) => {
                 tracing::warn!(listener = plan.name, error = %failed, "a connection was not accepted");
                 sleep(OUT_OF_DESCRIPTORS_PAUSE).await;

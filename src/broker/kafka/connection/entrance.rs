@@ -137,7 +137,7 @@ async fn log_in(
     session: &SaslSession,
     buf: &mut Option<BufMut>,
 ) -> Result<Principal, ConnectionEnd> {
-    let bytes_max = if session.takes_tickets() {
+    let bytes_max = if session.listener.takes_tickets() {
         TICKET_FRAME_BYTES_MAX
     } else {
         FRAME_BYTES_MAX
