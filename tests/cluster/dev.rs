@@ -75,3 +75,40 @@ fn a_secure_cluster_serves_only_its_admin() {
         Some(1)
     );
 }
+
+#[test]
+fn the_nodes_share_a_folder_for_tiered_storage() {
+    let (home, port) = (tempfile::tempdir().unwrap(), FIRST_PORT + 20);
+    let (log, store) = (home.path().join("log"), home.path().join("store"));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_streambus"));
+    command
+        .args(["dev", "--port", &port.to_string()])
+        .env(
+            "STREAMBUS_TIERING__URL",
+            format!("file://{}", store.display()),
+        )
+        .env("STREAMBUS_TIERING__UPLOAD_AGE_MS", "100")
+        .current_dir(home.path())
+        .stderr(File::create(&log).unwrap());
+    let _dev = Dev(command.spawn().unwrap());
+    eventually("all serve", || {
+        fs::read_to_string(&log).unwrap().contains("3 nodes at")
+    });
+    let run = |line: &str, input: &[u8]| {
+        good(
+            ([127, 0, 0, 1], port).into(),
+            &Vec::from_iter(line.split(' ')),
+            input,
+        )
+        .out
+    };
+    run(
+        "topic create t -p 1 -c remote.storage.enable=true -c local.retention.ms=1",
+        b"",
+    );
+    run("topic produce t", b"world");
+    eventually("only the store has the record", || {
+        run("tier status --format=json", b"").contains("\"local_start\":1")
+    });
+    assert_eq!(run("topic consume t", b""), "world\n");
+}

@@ -63,6 +63,7 @@ mod sql_process;
 mod startup;
 mod storage_command;
 mod storm;
+mod tiers;
 mod topics;
 mod tour;
 mod transactions;

@@ -1,0 +1,84 @@
+//! Our own readers, on records that only the store has.
+
+use super::*;
+use crate::cli::RunningCommand;
+
+#[test]
+fn sql_and_the_rest_api_read_uploaded_records() {
+    let site = Site::new(PROGRAM);
+    let node = TierNode::filled(&site, "");
+    assert_eq!(
+        node.json("sql `SELECT count(*) AS n, sum(number) AS total FROM t`"),
+        json!({"n": 100, "total": 4_950})
+    );
+    node.good("query create q `--sql=INSERT INTO copied SELECT number FROM t`");
+    eventually("the query has copied all", || {
+        node.run("topic consume copied --isolation committed", "")
+            .out
+            .lines()
+            .count()
+            == 100
+    });
+    Http::to("http", &node.broker).until("/topics/t/records", "/items/99/offset", &json!(99));
+}
+
+#[test]
+fn no_reader_takes_a_missing_object_for_the_end() {
+    let site = Site::new(PROGRAM);
+    let node = TierNode::filled(&site, "");
+    node.good("group config set jobs share.auto.offset.reset=earliest");
+    let (path, bytes) = stored(&site, "data").remove(0);
+    fs::remove_file(&path).unwrap();
+    let readers = [&[][..], &["--group=g"], &["--share-group=jobs"]].map(|flags| {
+        RunningCommand::start(
+            node.broker.core,
+            &[&["topic", "consume", "t"], flags].concat(),
+        )
+    });
+    let page = Http::to("http", &node.broker).get("/topics/t/records");
+    assert!(
+        page["items"] == json!([]) && page["next_cursor"].is_string(),
+        "{page}"
+    );
+    node.refuses("sql `SELECT count(*) FROM t`", "can't be read to its end");
+    for ran in readers.map(RunningCommand::end_by_itself) {
+        assert!(
+            ran.code == Some(1) && ran.errors.contains("offset 0 cannot be read"),
+            "{ran:?}"
+        );
+    }
+    fs::write(path, bytes).unwrap();
+    assert_eq!(node.read("t --group=g"), lines(0..100));
+    assert_eq!(node.read("t --share-group=jobs"), lines(0..100));
+}
+
+#[test]
+fn a_partition_that_waits_for_the_store_is_not_idle() {
+    let site = Site::new(PROGRAM);
+    let node = TierNode::start(&site, 0, &store("old"));
+    node.good(&format!("topic create t -p 2 {TIERED}"));
+    for minute in [0, 9] {
+        for partition in [0, 1] {
+            let record = json!({ "ts": format!("2020-01-01T00:0{minute}:00Z") });
+            node.run(
+                &format!("topic produce t -p {partition}"),
+                &record.to_string(),
+            );
+        }
+        await_status(&mut node.client(), "t", is_uploaded);
+    }
+    await_remote(&mut node.client(), "t");
+    let (path, bytes) = stored(&site, "data").remove(0);
+    fs::remove_file(&path).unwrap();
+    let sql = "SELECT count(*) AS n FROM TUMBLE(t, ts, INTERVAL '1 minute') GROUP BY window_start \
+        LIMIT 1 WITH (idle_timeout = '1 second')";
+    let tail = RunningCommand::start(
+        node.broker.core,
+        &["sql", sql, "-f", "--from=start", "--format=json"],
+    );
+    // This takes many times the idle timeout.
+    node.refuses("topic consume t", "offset 0 cannot be read");
+    fs::write(path, bytes).unwrap();
+    let ran = tail.end_by_itself();
+    assert_eq!(ran.out.trim(), r#"{"n":2}"#, "{ran:?}");
+}
