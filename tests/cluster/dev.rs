@@ -97,7 +97,7 @@ fn the_nodes_share_a_folder_for_tiered_storage() {
     let run = |line: &str, input: &[u8]| {
         good(
             ([127, 0, 0, 1], port).into(),
-            &Vec::from_iter(line.split(' ')),
+            &line.split(' ').collect::<Vec<_>>(),
             input,
         )
         .out
