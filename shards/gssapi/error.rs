@@ -18,6 +18,8 @@ pub enum Cause {
     NoKdc,
     /// The KDC does not know the client.
     UnknownClient,
+    /// The KDC has locked the client, or its account or password has expired.
+    Locked,
     /// The KDC or the keytab does not know the service.
     UnknownService,
     /// The keytab has another key than the KDC.
@@ -61,6 +63,7 @@ impl Cause {
             minor.cast_signed().wrapping_sub(FIRST_CODE),
         ) {
             (_, 29 | 156 | 220) => Cause::NoKdc,
+            (_, 1 | 18 | 23) => Cause::Locked,
             (_, 6) => Cause::UnknownClient,
             (_, 7 | 35) => Cause::UnknownService,
             (_, 24 | 31 | 44 | 45) => Cause::WrongKey,

@@ -15,13 +15,36 @@ pub enum StoreError {
     )]
     Jks,
     /// The password in this setting is wrong or missing.
-    #[error("is a PKCS#12 store, and its password is wrong or missing; set {0}")]
+    #[error("is a PKCS#12 store, and its password is wrong or missing; check {0}")]
     Password(String),
     /// The library refuses it for this reason.
     #[error(
-        "is a PKCS#12 store that can't be read ({0}); it needs a password and at most one key, or convert it with `openssl pkcs12 -in FILE -nodes -out FILE.pem`"
+        "is a PKCS#12 store that can't be read ({0}); it must be whole and have a password and at most one key; or convert it with `openssl pkcs12 -in FILE -nodes -out FILE.pem`"
     )]
     Unreadable(String),
+    /// It should list authorities, but has a key with a chain.
+    #[error(
+        "is a key store; import the authorities into a trust store with `keytool -importcert`, or name their PEM file"
+    )]
+    NoTrustStore,
+}
+
+/// As [`to_pem`], for the authorities to trust.
+///
+/// # Errors
+/// Also for a key beside several certificates. Java does not trust the issuers in a key's chain,
+/// and the library does not tell them from trusted entries.
+pub fn to_trusted_pem(
+    content: &[u8],
+    password: &str,
+    setting: &str,
+) -> Result<Vec<u8>, StoreError> {
+    let pem = to_pem(content, password, setting)?;
+    let count = |marker: &str| String::from_utf8_lossy(&pem).matches(marker).count();
+    if pem != content && count("BEGIN PRIVATE KEY") > 0 && count("BEGIN CERTIFICATE") > 1 {
+        return Err(StoreError::NoTrustStore);
+    }
+    Ok(pem)
 }
 
 /// The certificates and the key of a store. Any other content is returned as it is. `setting` is

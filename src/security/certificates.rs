@@ -126,7 +126,12 @@ fn as_pem(
         Some(file) => file.parse(|bytes| files::secret(bytes).map(str::to_owned))?,
         None => String::new(),
     };
-    content.parse(|bytes| streambus_pkcs12::to_pem(bytes, &password, setting))
+    let open = if content.file.setting.ends_with("ca_file") {
+        streambus_pkcs12::to_trusted_pem
+    } else {
+        streambus_pkcs12::to_pem
+    };
+    content.parse(|bytes| open(bytes, &password, setting))
 }
 
 /// What was made of a certificate, its key and the authorities of the other end.

@@ -37,7 +37,7 @@ def from_kafka(estate):
 def renewal(estate):
     """A link outlives its tickets, and a KDC that is away for longer than they last."""
     estate.keytab("brief", life_s=LIFE_S)
-    with estate.node({"security.reauthenticate_ms": 2_000}) as source, estate.node({"node.cores": 1}) as target:
+    with estate.node({"security.reauthenticate_ms": 2_000}) as source, estate.node() as target:
         estate.operate(source, "topic", "create", "t")
         cached, profile = estate.cached(source, estate.tickets("brief")), estate.properties(
             source.bootstrap["core"], "brief")
@@ -53,6 +53,25 @@ def renewal(estate):
         estate.operate(source, "topic", "produce", "t", text="late")
         estate.start()
         await_record(estate, target, "late")
+
+
+def stale_key(estate):
+    """A link with an old key does not get its principal locked."""
+    keytab = estate.keytab("strict", life_s=LIFE_S)
+    estate.run("kadmin.local", "addpol", "-maxfailure", 5, "five")
+    estate.run("kadmin.local", "modprinc", "+requires_preauth", "-policy", "five", "strict")
+    with estate.node({"security.reauthenticate_ms": 2_000}) as source, estate.node() as target:
+        estate.operate(source, "topic", "create", "t")
+        profile = estate.properties(source.bootstrap["core"], "strict")
+        estate.operate(target, "mirror", "create", "move", "--topics=t", "--source-profile", profile)
+        estate.rotate("strict", keytab)
+        wait_until("the link names the key", lambda: "current key" in target.output(), 120)
+        time.sleep(3 * LIFE_S)
+        good(estate.ours(profile, "topic", "produce", "t", text="late"))
+        estate.operate(target, "mirror", "update", "move", "--source-profile", profile)
+        await_record(estate, target, "late")
+        estate.run("kadmin.local", "modprinc", "-allow_tix", "strict")
+        refused(estate.ours(profile, "topic", "list"), "unlock")
 
 
 def kdc_away(estate):
@@ -87,4 +106,4 @@ def wrong_profiles(estate):
         logged(node, "a login failed", "HTTP/localhost", "sasl.kerberos.service.name")
 
 
-CASES = [from_kafka, renewal, kdc_away, wrong_profiles]
+CASES = [from_kafka, renewal, stale_key, kdc_away, wrong_profiles]

@@ -6,7 +6,7 @@ import secrets
 import shutil
 import subprocess
 
-from launcher import COMMAND_S, SHARED_CORES, SMALL_FILES, Node, clean_environment, wait_until
+from launcher import COMMAND_S, SMALL_FILES, Node, clean_environment, wait_until
 from lib import kafka, tools
 from realm import HOME, PACKAGES, SERVICE, Realms
 
@@ -52,10 +52,18 @@ def by_name(address):
     return address.replace("127.0.0.1", "localhost")
 
 
+class WideNode(Node):
+    cores = CORES
+
+
 class Estate(Realms):
     def __init__(self, binary, classpath):
         super().__init__()
         self.binary, self._classpath = binary, classpath
+
+    def run(self, *words, text=""):
+        """With the true time, kinit notes in the cache how far the KDC's clock is off."""
+        super().run("env", "--unset=LD_PRELOAD", *words, text=text)
 
     def file(self, text):
         path = self.home / f"{secrets.token_hex(4)}.txt"
@@ -69,8 +77,7 @@ class Estate(Realms):
 
     def node(self, more=None):
         """Its listener `core` takes tickets, and `node` is open."""
-        own = {**SHARED_CORES, **SMALL_FILES, "node.cores": CORES}
-        return Node(self.binary, settings=own | self.settings() | (more or {}))
+        return WideNode(self.binary, settings=SMALL_FILES | self.settings() | (more or {}))
 
     def attempt(self, *words, text="", **variables):
         return subprocess.run(list(map(str, words)), input=text, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
@@ -93,9 +100,10 @@ class Estate(Realms):
                             f"-Djava.security.krb5.conf={self.config}", "-cp", self._classpath, *words)
 
     def kcat(self, node, cache, *words, text=""):
+        """Its timers break under faketime. It takes the KDC's time from the cache instead."""
         return self.attempt("kcat", "-b", by_name(node.bootstrap["core"]), "-Xsecurity.protocol=SASL_PLAINTEXT",
                             "-Xsasl.kerberos.kinit.cmd=true", "-Xbroker.address.family=v4", *words, text=text,
-                            KRB5CCNAME=cache)
+                            KRB5CCNAME=cache, LD_PRELOAD="")
 
     def ours(self, profile, *words, text="", **variables):
         return self.attempt(self.binary, *words, "--profile", profile, text=text, **variables)

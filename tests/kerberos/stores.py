@@ -20,10 +20,10 @@ def pkcs12(estate):
         settings = {"cert_file": home / "PKCS12", "key_file": home / "PKCS12", "key_password_file": password,
                     "ca_file": home / "trust", "ca_password_file": password, "client_auth": "required"}
         with estate.node({f"listeners.core.tls_{name}": value for name, value in settings.items()}) as node:
-            def profile(store, secret="hush-hush"):
+            def profile(store, secret="hush-hush", trust="trust"):
                 return estate.properties(node.bootstrap["core"], "ann", more=(
                     f"security.protocol=SASL_SSL\nssl.keystore.location={home / store}\n"
-                    f"ssl.keystore.password={secret}\nssl.truststore.location={home}/trust\n"
+                    f"ssl.keystore.password={secret}\nssl.truststore.location={home / trust}\n"
                     "ssl.truststore.password=hush-hush\n"))
 
             good(estate.java("Writer", profile("PKCS12"), 1))
@@ -31,6 +31,7 @@ def pkcs12(estate):
                 assert "java" in good(estate.ours(profile(store), "topic", "consume", "t"))
             refused(estate.ours(profile("new", "wrong"), "topic", "list"), "ssl.keystore.password")
             refused(estate.ours(profile("JKS"), "topic", "list"), "keytool -importkeystore")
+            refused(estate.ours(profile("new", trust="new"), "topic", "list"), "is a key store")
             del settings["client_auth"]
             flags = [f"--{name.replace('_', '-')}={value}" for name, value in settings.items()]
             good(estate.attempt(estate.binary, "profile", "create", "own", "--keytab-file", estate.keytab("ann"),

@@ -269,7 +269,11 @@ impl ProfileFile {
             None => self.text(key).unwrap_or_default().to_owned(),
         };
         let mut pem = NamedPem::read(&path)?;
-        pem.bytes = streambus_pkcs12::to_pem(&pem.bytes, &password, setting)
+        let open = match part {
+            "ca" => streambus_pkcs12::to_trusted_pem,
+            _ => streambus_pkcs12::to_pem,
+        };
+        pem.bytes = open(&pem.bytes, &password, setting)
             .map_err(|reason| ProfileFault::Store(path, reason))?;
         Ok(Some(pem))
     }

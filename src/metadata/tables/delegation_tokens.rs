@@ -6,11 +6,12 @@ use streambus_proto::error_code::ErrorCode;
 
 use crate::{Change, Decide, Image, NodeFile, Record, Refusal};
 
-/// The most tokens. Each core holds all of them, and a command looks at each.
+/// The most tokens. Each core holds all of them, and a command looks at each. One delta may
+/// remove them all, with 50 bytes each.
 const TOKENS_MAX: usize = 10_000;
 /// The most tokens of a tenant.
 const TENANT_TOKENS_MAX: usize = 2_000;
-/// The most tokens of an owner. One delta removes them all, with 50 bytes each.
+/// The most tokens of an owner.
 const OWNER_TOKENS_MAX: usize = 1_000;
 /// The most expired tokens that a new one removes.
 const PURGED_AT_ONCE: usize = 64;
@@ -74,11 +75,12 @@ pub(super) fn revoke(
     selected.map(|(id, _)| Change::remove::<DelegationToken>(id.clone()))
 }
 
-/// Removes the tokens of the owner with this stored name.
+/// Removes the tokens that the user with this stored name holds. It could read their secrets, and
+/// so could a later user of that name.
 pub(super) fn revoke_of_user(image: &Image, stored: &str) -> impl Iterator<Item = Change> {
     let (tenant, name) = image.split_user(stored).unzip();
     revoke(image, move |it| {
-        it.tenant.as_deref() == tenant && it.owner == name.unwrap_or(stored)
+        it.tenant.as_deref() == tenant && it.holders().any(|it| it == name.unwrap_or(stored))
     })
 }
 

@@ -22,8 +22,8 @@ struct NameRule {
     /// `$0` is the realm, and `$1` the first component.
     format: String,
     filter: Option<Regex>,
-    /// A pattern, its replacement, and how often that applies. 0 is without a limit.
-    substitution: Option<(Regex, String, usize)>,
+    /// A pattern, its replacement, and whether that is for each match.
+    substitution: Option<(Regex, String, bool)>,
     /// `L` or `U`.
     case: Option<char>,
 }
@@ -40,6 +40,43 @@ fn formatted(format: &str, parts: &[&str]) -> Option<String> {
     Some(text)
 }
 
+/// Translates a pattern of Java, whose classes match only ASCII, and which quotes with `\Q`.
+fn from_java(pattern: &str) -> String {
+    const ESCAPES: &str = r"(?sx) \\Q (?<quoted>.*?) (?: \\E | \z ) | \\ (?<letter>.) (?: \{
+        (?<class>Alnum|Alpha|Blank|Cntrl|Digit|Graph|Lower|Print|Punct|Space|Upper|XDigit) \} )?";
+    let translate = |found: &Captures<'_>| {
+        if let Some(text) = found.name("quoted") {
+            return regex::escape(text.as_str());
+        }
+        let letter = found["letter"].to_ascii_lowercase();
+        let class = match (&*letter, found.name("class")) {
+            ("w", None) => "word",
+            ("d", None) => "digit",
+            ("s", None) => "space",
+            ("p", Some(class)) => class.as_str(),
+            _ => return found[0].to_owned(),
+        };
+        let negation = if letter == found["letter"] { "" } else { "^" };
+        format!("[[:{negation}{}:]]", class.to_ascii_lowercase())
+    };
+    let escapes = Regex::new(ESCAPES).expect("it is a constant");
+    escapes.replace_all(pattern, translate).into_owned()
+}
+
+/// Unlike the library, Java also replaces an empty match right after another match.
+fn replaced(name: &str, (pattern, replacement, is_global): &(Regex, String, bool)) -> String {
+    let (mut result, mut copied, mut from) = (String::new(), 0, Some(0));
+    while let Some(groups) = from.and_then(|from| pattern.captures_at(name, from)) {
+        let found = groups.get(0).expect("that is the whole match");
+        result.push_str(&name[copied..found.start()]);
+        result.push_str(&expanded(replacement, &groups));
+        copied = found.end();
+        let mut next = copied + usize::from(found.is_empty())..=name.len();
+        from = next.find(|at| *is_global && name.is_char_boundary(*at));
+    }
+    result + &name[copied..]
+}
+
 impl NameRule {
     fn of(found: &Captures<'_>) -> Result<Option<NameRule>, String> {
         let part = |name| found.name(name).map(|it| it.as_str());
@@ -51,20 +88,14 @@ impl NameRule {
             return Err(format!("the format {format:?} may use only $0 to ${count}"));
         }
         let substitution = part("from").map(|from| {
-            let pattern =
-                Regex::new(from).map_err(|_| format!("{from:?} is no regular expression"));
-            pattern.map(|it| {
-                (
-                    it,
-                    found["to"].to_owned(),
-                    usize::from(part("all").is_none()),
-                )
-            })
+            let pattern = Regex::new(&from_java(from))
+                .map_err(|_| format!("{from:?} is no regular expression"));
+            pattern.map(|it| (it, found["to"].to_owned(), part("all").is_some()))
         });
         Ok(Some(NameRule {
             count,
             format,
-            filter: part("filter").map(whole).transpose()?,
+            filter: part("filter").map(|it| whole(&from_java(it))).transpose()?,
             substitution: substitution.transpose()?,
             case: part("case").and_then(|it| it.chars().next()),
         }))
@@ -75,9 +106,8 @@ impl NameRule {
         if self.filter.as_ref().is_some_and(|it| !it.is_match(&name)) {
             return None;
         }
-        if let Some((pattern, replacement, limit)) = &self.substitution {
-            let replace = |groups: &Captures<'_>| expanded(replacement, groups);
-            name = pattern.replacen(&name, *limit, replace).into_owned();
+        if let Some(substitution) = &self.substitution {
+            name = replaced(&name, substitution);
         }
         Some(match self.case {
             Some('L') => name.to_lowercase(),
@@ -113,6 +143,11 @@ impl NameRules {
             "an anonymous principal, or one with an escaped character; log in with another",
         )?;
         let parts: Vec<&str> = [realm].into_iter().chain(components.split('/')).collect();
+        if parts.len() > 3 {
+            return Err(
+                "a principal with more than two components; log in with another".to_owned(),
+            );
+        }
         let name = self.0.iter().find_map(|rule| match rule {
             Some(rule) => rule.apply(&parts),
             None => (realm == default_realm).then(|| parts[1].to_owned()),
@@ -145,6 +180,14 @@ mod tests {
             ("DEFAULT", "ann@HOME", Some("ann")),
             ("DEFAULT", "shop/host@HOME", Some("shop")),
             ("DEFAULT", "ann@FAR", None),
+            ("DEFAULT", "a/b/c@HOME", None),
+            (r"RULE:[1:$1](\w+)", "jörg@HOME", None),
+            (r"RULE:[1:$1](\p{Alpha}+)", "jörg@HOME", None),
+            (r"RULE:[1:$1]([\w.]+\D)", "a.1ö@HOME", Some("a.1ö")),
+            (r"RULE:[1:$0](\QA.B\E)", "ann@A.B", Some("A.B")),
+            (r"RULE:[1:$0](\QA.B\E)", "ann@AxB", None),
+            ("RULE:[1:$1]s/.*/x/g", "ann@HOME", Some("xx")),
+            ("RULE:[1:$1]s/a*/x/g", "öa@HOME", Some("xöxx")),
             ("DEFAULT", "ann\\@FAR@HOME", None),
             ("DEFAULT", "ANONYMOUS@HOME", None),
             ("DEFAULT", "WELLKNOWN/ANONYMOUS@HOME", None),

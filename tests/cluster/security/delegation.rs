@@ -108,6 +108,9 @@ fn a_delegation_token_logs_in_as_its_owner_until_it_ends() {
     fs::write(site.path("token.key"), "another key of the cluster").unwrap();
     eventually("the new key applies", || listed(&mut owner).is_empty());
     assert_eq!(kept.log_in(&broker).err(), Some(LOGIN_FAILED));
+    eventually("the old key's connections close", || {
+        !is_served(&mut lasting)
+    });
     let mut worker = create(&mut owner, "").unwrap().log_in(&broker).unwrap();
     site.good(&format!(
         "user delete ann --yes --profile admin.profile -b {}",
@@ -130,7 +133,7 @@ fn a_delegation_token_stays_in_its_tenant() {
         [&*own.id, &*other.id]
     );
     assert_eq!(own.expire(&mut outside, -1), NOT_FOUND);
-    for owner in ["admin", "a/boss"] {
+    for owner in ["admin", "a/boss", "*", "ANONYMOUS"] {
         assert_eq!(create(&mut outside, owner), Err(DENIED));
     }
     assert!(is_served(&mut own.log_in(&broker).unwrap()));
@@ -143,4 +146,16 @@ fn a_delegation_token_stays_in_its_tenant() {
         [own, other].map(|it| it.log_in(&broker).err()),
         [None, Some(LOGIN_FAILED)]
     );
+}
+
+#[test]
+fn the_first_admin_has_no_delegation_token() {
+    let site = Site::with_certificates(PROGRAM);
+    let broker = start(&site, "");
+    site.admin(&broker, &["ann"]);
+    assert_eq!(create(&mut wire_of(&broker, "admin"), ""), Err(DENIED));
+    let token = create(&mut wire_of(&broker, "ann"), "").unwrap();
+    drop(broker);
+    let broker = start(&site, "security.admin_user=ann");
+    assert_eq!(token.log_in(&broker).err(), Some(LOGIN_FAILED));
 }

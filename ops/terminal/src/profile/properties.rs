@@ -80,6 +80,14 @@ fn profile(given: &Properties) -> Result<Table, String> {
     if has_login && is_kerberos {
         add_kerberos(&mut values, given, options);
     } else if has_login {
+        if options
+            .get("tokenauth")
+            .is_some_and(|it| it.eq_ignore_ascii_case("true"))
+        {
+            return Err(
+                "a profile takes no delegation token (tokenauth); log in as its owner".to_owned(),
+            );
+        }
         for (theirs, ours) in [("username", "user"), ("password", "password")] {
             values.extend(
                 options
@@ -135,6 +143,11 @@ fn addresses(list: &str) -> String {
 
 /// These clients look for a relative path in the working directory.
 fn located(path: &str) -> String {
+    // Java's login module also takes the URL of a keytab.
+    let path = path
+        .strip_prefix("file:")
+        .filter(|it| it.starts_with('/'))
+        .unwrap_or(path);
     let here = std::path::absolute(path).ok().filter(|it| it.exists());
     here.map_or_else(|| path.to_owned(), |it| it.to_string_lossy().into_owned())
 }
@@ -238,6 +251,9 @@ mod tests {
                 .unwrap_err()
                 .contains("sasl.mechanism")
         );
+        let token = format!("{text}security.protocol=sasl_ssl\nsasl.jaas.config=M tokenauth=true;");
+        assert!(read(&token).unwrap_err().contains("delegation token"));
+        assert_eq!(located("file:/no/keytab"), "/no/keytab");
         assert!(translate("bootstrap = \"a:1\"").is_none());
     }
 

@@ -1,6 +1,8 @@
 //! The tickets of a login with Kerberos. The system's library blocks while it waits for a KDC, so
 //! each login has a thread that gets them.
 
+mod refused_keys;
+
 use std::path::PathBuf;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -54,6 +56,7 @@ impl From<GssError> for TicketError {
             Cause::NoKdc => return TicketError::Unavailable(format!("{error}; {NO_KDC_REMEDY}")),
             Cause::NoLibrary => return TicketError::Refused(error.to_string()),
             Cause::UnknownClient => "correct the principal, or create it at the KDC",
+            Cause::Locked => "unlock or renew the principal at the KDC",
             Cause::UnknownService => {
                 "check the service's name, and name the broker by the host in its keytab"
             }
@@ -165,8 +168,10 @@ impl Tickets {
             }
         };
         let service = self.settings.service_name.as_deref().unwrap_or("kafka");
-        Ok(self
-            .initiator
-            .begin(&source, &format!("{service}@{host}"))?)
+        let begin = || self.initiator.begin(&source, &format!("{service}@{host}"));
+        Ok(match &source {
+            TicketSource::Keytab(keys) => refused_keys::unless_refused(keys, begin),
+            TicketSource::Cache { .. } => begin(),
+        }?)
     }
 }

@@ -50,15 +50,18 @@ impl Call {
     }
 
     fn authorize_owner(&self, owner: &str) -> Result<(), ErrorCode> {
-        if owner == self.conn.principal.name() {
+        // The first admin cannot be deleted, so its token would outlive a leaked password.
+        let is_reserved = self.admin_user() == Some(owner)
+            || ["*", Principal::anonymous().name()].contains(&owner);
+        if owner == self.conn.principal.name() && !is_reserved {
             return Ok(());
         }
         let name = format!("User:{owner}");
         let (operation, resource) = (Operation::CreateTokens, ResourceName::User(&name));
-        // No ACL makes somebody the first admin, or a user of another tenant.
+        // No ACL makes somebody a user of another tenant.
         let is_foreign = self.conn.tenant.is_none()
             && self.broker.image(|image| image.split_user(owner).is_some());
-        if is_foreign || self.admin_user() == Some(owner) {
+        if is_foreign || is_reserved {
             self.log_decision(false, operation, resource)?;
             self.broker.count_denial();
             return Err(resource.denied());
@@ -197,11 +200,13 @@ impl Call {
         Some((id, token))
     }
 
-    /// How long a token lasts. 0 if it has expired or is gone.
+    /// How long a token lasts. 0 if it has expired, is gone, or has another key.
     pub(crate) fn token_left_ms(&self, id: &str) -> u64 {
-        let expiry_ms = self
-            .broker
-            .image(|image| Some(image.table::<DelegationToken>().get(id)?.expiry_ms));
+        let key = self.broker.guard.security.delegation_key();
+        let expiry_ms = self.broker.image(|image| {
+            let token = image.table::<DelegationToken>().get(id)?;
+            (fingerprint(&key.as_ref()?.hmac(id)) == token.fingerprint).then_some(token.expiry_ms)
+        });
         let left_ms = expiry_ms.map_or(0, |ms| ms.saturating_sub(self.broker.now_ms()));
         left_ms.max(0).unsigned_abs()
     }
@@ -214,6 +219,9 @@ impl Call {
         let token = token.filter(|it| !it.has_expired(self.broker.now_ms()));
         let token = token.ok_or("a delegation token that has expired; create another")?;
         let tenant = token.tenant.as_deref();
+        if tenant.is_none() && self.broker.guard.security.admin_user() == Some(&*token.owner) {
+            return Err("a delegation token whose owner has the first admin's name".to_owned());
+        }
         let stored = tenant.map(|tenant| joined(tenant, &token.owner));
         let owner = self.principal_of(stored.as_ref().unwrap_or(&token.owner))?;
         if owner.tenant() != tenant {

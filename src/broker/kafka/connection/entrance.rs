@@ -276,7 +276,13 @@ pub(super) fn watch_user(
                 if time.is_zero() {
                     break "its delegation token has ended";
                 }
-                either(sleep(time), broker.shard.rights.token_shortened()).await;
+                // Nothing announces a new key.
+                let reload = Duration::from_millis(call.config().security.reload_interval_ms);
+                either(
+                    sleep(time.min(reload)),
+                    broker.shard.rights.token_shortened(),
+                )
+                .await;
                 continue;
             }
             if login.is_some_and(|login| !call.still_exists(&login.user, login.source)) {

@@ -162,6 +162,22 @@ fn tokens_go_with_their_user_and_their_tenant() {
 }
 
 #[test]
+fn tokens_go_with_their_requester_and_each_renewer() {
+    for (name, left) in [("asker", 0), ("renewer", 0), ("other", TOKENS_MAX)] {
+        let mut cluster = cluster((0..TOKENS_MAX).map(|id| new(&format!("{id:22}"), None, "u")));
+        let mut user = AlterUser {
+            name: name.to_owned(),
+            deleted: Vec::new(),
+            ..AlterUser::sample()
+        };
+        cluster.decide(&user.clone().into()).unwrap();
+        (user.deleted, user.set) = (vec![2], Vec::new());
+        cluster.decide(&user.into()).unwrap();
+        assert_eq!(cluster.0.table::<DelegationToken>().len(), left, "{name}");
+    }
+}
+
+#[test]
 fn tokens_need_cluster_version_4() {
     let refusal = TestCluster::new(3, 1, &[]).decide(&new("t", None, "u").into());
     assert_eq!(refusal.unwrap_err().code, ErrorCode::UnsupportedVersion);
