@@ -103,6 +103,9 @@ fn remedy_of(code: ErrorCode) -> &'static str {
         ErrorCode::NotLeaderOrFollower | ErrorCode::LeaderNotAvailable => {
             "; the leader is moving or its node is down: check `streambus cluster health`, and try again"
         }
+        ErrorCode::KafkaStorageError => {
+            "; a disk or the store of a tiered topic fails: check `streambus disk list` and `streambus tier status`"
+        }
         _ => "",
     }
 }

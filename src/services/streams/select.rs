@@ -441,7 +441,7 @@ impl Select {
             && let Some(partition) = quiet.first()
         {
             return Err(RefusalKind::Unavailable.because(format!(
-                "{partition} can't be read to its end; see `streambus cluster health`"
+                "{partition} can't be read to its end; see `streambus cluster health`, and `streambus tier status` for a tiered topic"
             )));
         }
         Ok(())

@@ -151,7 +151,7 @@ impl DownloadCache {
                 let result = cache.download(&log.folder.file(&file), &file, extent).await;
                 log.wake_readers(file.end, result.as_ref().err());
                 cache.change(key, |slot| {
-                    slot.result = Some((streambus_shards::now(), result))
+                    slot.result = Some((streambus_shards::now(), result));
                 });
             }
         };

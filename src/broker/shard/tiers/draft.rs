@@ -237,7 +237,7 @@ impl ManifestDraft<'_> {
     }
 
     /// Replaces a page with its entries.
-    pub(super) async fn unfold(&mut self, at: usize) -> Result<(), TierFailure> {
+    pub(super) async fn open_page(&mut self, at: usize) -> Result<(), TierFailure> {
         let (log, page) = (&self.leader.log, self.manifest.entries[at]);
         let entries = log
             .until_ready(None, || log.poll_page(&page, Urgency::Now))
@@ -257,7 +257,7 @@ impl ManifestDraft<'_> {
             .filter(|_| self.replaced.len() < EXPIRED_MAX)
         {
             if first.is_page() {
-                match self.unfold(0).await {
+                match self.open_page(0).await {
                     Ok(()) => continue,
                     // Uploads go on without it. A sweep finds what it has listed.
                     Err(failure) if failure.is_loss() => self.sweep_later(),

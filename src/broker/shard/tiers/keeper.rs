@@ -171,7 +171,7 @@ fn lead(shard: &Rc<Shard>, log: &Rc<TieredLog>, led: &HostedPartition) {
         // After a failure, the next round of retention finds the records again.
         spawn(async move {
             log.change_head(&shard, epoch, HeadChange::Trim(start))
-                .await
+                .await;
         })
         .detach();
     }

@@ -220,7 +220,7 @@ impl TieredLog {
             None => {
                 drop(last.take_if(|(_, other, it)| {
                     *other == end || it.cause == FailureCause::Unreachable
-                }))
+                }));
             }
         }
         self.downloaded.notify_all();

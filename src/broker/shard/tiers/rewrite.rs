@@ -153,7 +153,7 @@ impl ManifestDraft<'_> {
             let at = self.manifest.entries.len() - 1;
             let is_kept = last.start <= end && self.manifest.start < end;
             if is_kept && last.is_page() {
-                self.unfold(at).await?;
+                self.open_page(at).await?;
                 continue;
             }
             self.replace(at, &[]);
