@@ -162,7 +162,11 @@ fn no_function_or_operator_panics_on_any_type_or_extreme() {
 
 #[test]
 fn the_manual_lists_every_function() {
-    let page = include_str!("../../../ops/manual/sql.md");
+    let page = concat!(
+        include_str!("../../../ops/manual/sql.md"),
+        include_str!("../../../ops/manual/sql-streams.md"),
+        include_str!("../../../ops/manual/sql-types.md"),
+    );
     let names = Function::all().flat_map(|function| function.names.split(' '));
     for name in names.chain(crate::planner::BUILT_IN.split(' ')) {
         assert!(
