@@ -133,10 +133,8 @@ fn start_services(
 ) -> Result<Services, String> {
     let settings = &loaded.config;
     let store = super::tiering::start(settings, &node.registry)?;
-    let debug = start_debug(loaded, &node)?;
-    let config = OpsConfig {
-        admin_address: node.admin_address,
-    };
+    let (debug, admin_address) = (start_debug(loaded, &node)?, node.admin_address);
+    let config = OpsConfig { admin_address };
     let gate = streambus_api::Gate::new(settings, node.in_process.clone());
     let schemas = streambus_registry::Registry::start(
         settings,

@@ -140,9 +140,10 @@ fn a_manifest_stays_small_and_its_pages_list_each_object() {
     let (mut left, mut end, mut bytes) = (manifest.entries.clone(), manifest.end, 0);
     while let Some(last) = left.pop() {
         assert_eq!((last.end, last.max_timestamp), (end, 99 + end.0));
-        match pages.remove(&(last.level, last.end)) {
-            Some(page) => left.extend(last.decode_page(&page).unwrap()),
-            None => (end, bytes) = (last.start, bytes + last.bytes),
+        if let Some(page) = pages.remove(&(last.level, last.end)) {
+            left.extend(last.decode_page(&page).unwrap());
+        } else {
+            (end, bytes) = (last.start, bytes + last.bytes);
         }
     }
     assert_eq!(

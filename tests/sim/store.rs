@@ -116,9 +116,9 @@ impl ObjectStore for SimStore {
             if !bytes.is_empty() && happens(faults.wrong_percent) {
                 let at = within(rng_u64() % bytes.len() as u64);
                 if happens(50) {
-                    bytes.truncate(at)
+                    bytes.truncate(at);
                 } else {
-                    bytes[at] ^= 1
+                    bytes[at] ^= 1;
                 }
             }
             state.read_bytes += bytes.len() * usize::from(name.contains("/data/"));

@@ -96,8 +96,12 @@ fn a_search_in_an_unwritten_partition_finds_nothing() {
         let reader = shard.partitions.get(key).unwrap().reader(key);
         let end = Offset(0);
         assert!(matches!(reader.find_key(b"k", end, &[]).await, Ok(None)));
-        assert!(matches!(reader.find_time(0, end).await, Ok(None)));
-        assert!(matches!(reader.find_latest_time(end).await, Ok(None)));
+        let deadline = streambus_shards::now();
+        assert!(matches!(reader.find_time(0, end, deadline).await, Ok(None)));
+        assert!(matches!(
+            reader.find_latest_time(end, deadline).await,
+            Ok(None)
+        ));
     });
 }
 

@@ -242,9 +242,15 @@ fn a_cut_overtakes_a_cleaning() {
                 let known = state.partition(key(0)).unwrap();
                 let known = (known.ranges.clone(), known.created_sequence);
                 let offset = Offset(cut);
-                let sequence = state.append_control(RecordKind::Truncate, key(0), Some(offset));
+                let payload = offset.0.to_le_bytes();
+                let sequence = state.append_control(RecordKind::Truncate, key(0), &payload);
                 let sequence = sequence.unwrap();
-                state.apply_cut(RecordKind::Truncate, key(0), Cut { sequence, offset });
+                state.apply_cut(
+                    RecordKind::Truncate,
+                    key(0),
+                    Cut { sequence, offset },
+                    &payload,
+                );
                 known
             };
             for nth in 0..5 {
@@ -536,9 +542,15 @@ async fn lose_cuts(dir: &Path, offsets: &[i64]) {
         {
             let mut state = lane.state.borrow_mut();
             let offset = Offset(*offset);
-            let sequence = state.append_control(RecordKind::Truncate, key(0), Some(offset));
+            let payload = offset.0.to_le_bytes();
+            let sequence = state.append_control(RecordKind::Truncate, key(0), &payload);
             let sequence = sequence.unwrap();
-            state.apply_cut(RecordKind::Truncate, key(0), Cut { sequence, offset });
+            state.apply_cut(
+                RecordKind::Truncate,
+                key(0),
+                Cut { sequence, offset },
+                &payload,
+            );
         }
         follow(&lane, offset + 10, 1, 0).await.unwrap();
     }

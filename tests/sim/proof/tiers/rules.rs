@@ -136,10 +136,8 @@ fn a_lost_or_damaged_object_is_an_error_until_it_is_back_or_given_up() {
         site.fill(0, 3, 1).await;
         site.freed().await;
         let name = site.store.names("/data/").remove(0);
-        let (whole, leader) = (
-            site.store.state().files.remove(&name).unwrap(),
-            site.leader(0).await,
-        );
+        let whole = site.store.state().files.remove(&name).unwrap();
+        let leader = site.leader(0).await;
         assert_eq!(
             site.fetch_at(0).await,
             Err(ErrorCode::KafkaStorageError),

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use streambus_gssapi::{Cause, GssError, Keytab};
 
 /// A new key may not have reached each KDC, so the pause ends. Each failure doubles it.
-const FIRST_PAUSE: Duration = Duration::from_secs(600);
+const FIRST_PAUSE: Duration = Duration::from_mins(10);
 const KEYS_MAX: usize = 1_024;
 
 struct RefusedKey {
