@@ -25,8 +25,8 @@ use crate::kafka::session::SaslSession;
 /// How long to wait if the process has no file descriptor left for a connection.
 const OUT_OF_DESCRIPTORS_PAUSE: Duration = Duration::from_millis(100);
 /// The time between two new connections to a port with Kerberos. Ready tasks run in order, so a
-/// record would wait for a whole wave of logins. One takes about half of this, on all threads.
-const KERBEROS_PAUSE: Duration = Duration::from_millis(1);
+/// record would wait for a whole wave of logins. One takes about 0.5 ms, on all threads.
+const KERBEROS_PAUSE: Duration = Duration::from_millis(4);
 
 /// Accepts connections forever.
 pub async fn accept(broker: Rc<Broker>, listener: Listener, plan: Rc<ListenerPlan>) {
