@@ -39,9 +39,10 @@ const BATCHES: usize = 40;
 
 const SECURED: &str = "needs a secured node: tested in `security`";
 
-/// How the names of series begin that `nodes`, `monitoring`, `bed`, `operators` and the services'
-/// runtime test.
-const ELSEWHERE: [&str; 13] = [
+/// How the names of series begin that `nodes`, `monitoring`, `bed`, `operators`, `tiers` and the
+/// services' runtime test.
+const ELSEWHERE: [&str; 14] = [
+    "streambus_tier_",
     "streambus_connections_refused_total{reason=\"creation_rate\"}",
     "streambus_service_",
     "streambus_cluster_",

@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use streambus_client::blocking::{Acks, Client, TierState, TierStatus};
 use streambus_client::partition::TopicPartition;
 use streambus_harness::bed::Bed;
+use streambus_harness::metrics::{counter, scrape};
 use streambus_harness::site::Site;
 use streambus_proto::error_code::ErrorCode;
 
@@ -213,6 +214,12 @@ fn the_status_shows_both_tiers_and_what_waits() {
         text.contains("paused") && text.contains(" B for "),
         "{text}"
     );
+    node.read("t");
+    let names = "local_bytes remote_bytes waiting_bytes cache_bytes uploaded_bytes_total \
+        downloaded_bytes_total requests_total";
+    for name in names.split(' ').map(|it| format!("streambus_tier_{it}{{")) {
+        eventually(&name, || counter(&scrape(node.broker.admin), &name) > 0);
+    }
 }
 
 #[test]
