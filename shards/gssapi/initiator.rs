@@ -10,8 +10,7 @@ use crate::{Cause, GssError, Keytab, NO_LAYER};
 /// Where a client's tickets come from.
 #[derive(Debug)]
 pub enum TicketSource<'a> {
-    /// From the KDC, for the first principal of this keytab. The library gets new tickets after
-    /// half of their life.
+    /// From the KDC, for the first principal of this keytab. Expired tickets are replaced.
     Keytab(Keytab),
     /// From a cache that `kinit` fills.
     Cache {
@@ -61,13 +60,23 @@ impl Initiator {
         source: &TicketSource<'_>,
         target: &str,
     ) -> Result<(Initiation, Vec<u8>), GssError> {
-        match self.attempt(source, target) {
-            // After it has failed to renew, the library would not try again for 30 s.
-            Err(error) if error.cause == Cause::Expired && self.forget() => {
-                self.attempt(source, target)
+        // With the keytab, the library would renew valid tickets and hide each failure, until the
+        // KDC locks the principal. So it gets the keytab only when the tickets are of no use.
+        if let TicketSource::Keytab(keytab) = source
+            && self.has_tickets.load(Ordering::Relaxed)
+        {
+            let cached = TicketSource::Cache {
+                name: Some(&self.cache),
+                principal: Some(keytab.first_principal()),
+            };
+            match self.attempt(&cached, target) {
+                Err(error) if !matches!(error.cause, Cause::NoKdc | Cause::UnknownService) => {
+                    self.forget();
+                }
+                other => return other,
             }
-            other => other,
         }
+        self.attempt(source, target)
     }
 
     /// Drops the tickets of a keytab. Returns whether there may have been any.
