@@ -15,7 +15,7 @@ pub enum KeytabError {
     /// An entry ends too early.
     #[error("is cut or damaged; copy it again")]
     Damaged,
-    /// It lacks the wanted principal, and has these.
+    /// It lacks this principal, and has these.
     #[error("has no key of {0:?}, only of {1:?}; add one with `ktadd` of kadmin")]
     NoKey(String, BTreeSet<String>),
 }

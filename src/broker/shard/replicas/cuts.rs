@@ -259,7 +259,7 @@ impl LogCuts {
     }
 }
 
-/// What only the freed records tell of the producers. They may be recent, and be sent again.
+/// The producer state of the freed records. They may be recent, and be sent again.
 fn freed_producers(hosted: &HostedPartition, cut: Cut) -> Vec<u8> {
     let log = &hosted.partition;
     match cut {

@@ -33,7 +33,7 @@ const HAS_DECISION: u8 = 4;
 const INHERITED_MAX: usize = 4_096;
 
 impl Producers {
-    /// Encodes what the batches before `offset` tell of the most recent producers. A log that
+    /// Encodes the state of the most recent producers before `offset`. A log that
     /// begins there replays the rest.
     pub fn encode_before(&self, offset: Offset) -> Vec<u8> {
         let mut recent: Vec<_> = self.by_id.iter().collect();
