@@ -219,7 +219,7 @@ def by_helm(kubelet, options):
     assert "log.level" in kubelet.running(site.namespace, "streambus-check")[0].log.read_text()
     assert site.workers() == before
     for what, values in (
-        ("upgrades", {"image": {"tag": "0.3.0"}}),
+        ("upgrades", {"image": {"tag": "0.4.0"}}),
         ("changes a setting", {"settings": {"topics": {"num_partitions": 2}}}),
     ):
         say(f"Helm {what}")
@@ -476,9 +476,9 @@ def main():
     say(f"if this fails, the logs stay in {folder}")
     broker = Image("broker", options.broker, folder / "broker")
     released = Image("broker", options.released, folder / "released") if options.released else broker
-    images = {"streambus:0.3.0": broker, "streambus:next": broker, "streambus:released": released}
+    images = {"streambus:0.4.0": broker, "streambus:next": broker, "streambus:released": released}
     if options.operator:
-        images["streambus-operator:0.3.0"] = Image("operator", options.operator, folder / "operator")
+        images["streambus-operator:0.4.0"] = Image("operator", options.operator, folder / "operator")
     machines.make_network(folder)
     plane = ControlPlane(folder, machines.GATEWAY)
     plane.start(with_scheduler=True)
