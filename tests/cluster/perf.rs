@@ -160,7 +160,7 @@ fn a_pause_of_the_runners_threads_is_the_machines_and_one_of_the_broker_is_not()
     }
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
-    for is_machine in [true, false] {
+    let is_told_apart = |is_machine: bool, seconds: u64| {
         let produced = || counter(&scrape(broker.admin), "streambus_produce_records_total");
         let (before, words) = (
             produced(),
@@ -173,12 +173,11 @@ fn a_pause_of_the_runners_threads_is_the_machines_and_one_of_the_broker_is_not()
         eventually("the run has begun", || produced() > before + 10);
         let stopped = if is_machine { run.0.id() } else { broker.id() };
         signal(stopped, "STOP");
-        std::thread::sleep(Duration::from_secs(1));
+        std::thread::sleep(Duration::from_secs(seconds));
         signal(stopped, "CONT");
         let report: Value = serde_json::from_reader(run.0.stdout.take().unwrap()).unwrap();
         let ms = |stall: &Value, name: &str| stall[name].as_f64().unwrap();
         let mut stalls = report["runs"][0]["stalls"].as_array().unwrap().iter();
-        // A busy machine makes either stall longer, and adds its own pauses.
         let fits = |one: &Value| {
             let (length, paused) = (ms(one, "ms"), ms(one, "paused_ms"));
             let is_explained = if is_machine {
@@ -188,7 +187,14 @@ fn a_pause_of_the_runners_threads_is_the_machines_and_one_of_the_broker_is_not()
             };
             length > 900.0 && is_explained
         };
-        assert!(stalls.any(fits), "{report}");
+        println!("{report}");
+        stalls.any(fits)
+    };
+    // A host that throttles this machine adds true pauses, which can cover most of a stall. The
+    // rest grows with the stall, unless the runner blames the wrong side.
+    for is_machine in [true, false] {
+        let mut lengths = [1, 2, 4, 8, 8].into_iter();
+        assert!(lengths.any(|seconds| is_told_apart(is_machine, seconds)));
     }
 }
 

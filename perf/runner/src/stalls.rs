@@ -21,6 +21,8 @@ pub(crate) const STALL_NS: u64 = 10_000_000;
 const SLEEP: Duration = Duration::from_millis(4);
 const PAUSE_NS_MIN: u64 = 2_000_000;
 const WATCHED_CPUS_MAX: usize = 4;
+/// A thread that has just got its CPU keeps it for far longer than a reading takes.
+const READINGS_MAX: usize = 100;
 /// Later ones are left out.
 const SPANS_MAX: usize = 10_000;
 
@@ -165,11 +167,12 @@ fn watch(cpu: usize, origin: Instant, stop: &AtomicBool) -> Option<Spans> {
             .parse::<u64>()
             .ok()
     };
+    let read = || read_together(&queued_ns, || nanos(origin.elapsed()));
     thread::sleep(origin.saturating_duration_since(Instant::now()));
-    let (mut pauses, mut before) = (Spans::default(), (queued_ns()?, nanos(origin.elapsed())));
+    let (mut pauses, mut before) = (Spans::default(), read()?);
     while !stop.load(Relaxed) {
         thread::sleep(SLEEP);
-        let (now, queued) = (nanos(origin.elapsed()), queued_ns()?);
+        let (queued, now) = read()?;
         let (due, rang) = (
             before.1 + nanos(SLEEP),
             now.saturating_sub(queued - before.0),
@@ -177,10 +180,23 @@ fn watch(cpu: usize, origin: Instant, stop: &AtomicBool) -> Option<Spans> {
         if rang >= due + PAUSE_NS_MIN {
             pauses.push(Span::new(due, rang));
         }
-        // Read again: a wait between the two readings above must not count as the next pause.
-        before = (queued, nanos(origin.elapsed()));
+        before = (queued, now);
     }
     Some(pauses)
+}
+
+/// How long the thread has waited for its CPU, and the time, with no such wait between the two.
+fn read_together(
+    mut queued_ns: impl FnMut() -> Option<u64>,
+    mut now_ns: impl FnMut() -> u64,
+) -> Option<(u64, u64)> {
+    for _ in 0..READINGS_MAX {
+        let (queued, now) = (queued_ns()?, now_ns());
+        if queued == queued_ns()? {
+            return Some((queued, now));
+        }
+    }
+    None
 }
 
 #[cfg(test)]
@@ -193,6 +209,13 @@ mod tests {
             all.add(Spans(vec![Span::new(from * 1_000_000, until * 1_000_000)]));
         }
         all
+    }
+
+    #[test]
+    fn a_reading_is_repeated_if_the_thread_has_waited_within_it() {
+        let (mut queued, mut now) = ([5, 9, 9, 9].into_iter(), [100, 200].into_iter());
+        let read = read_together(|| queued.next(), || now.next().unwrap());
+        assert_eq!(read, Some((9, 200)));
     }
 
     #[test]
