@@ -71,7 +71,7 @@ state_kinds! {
     AuditLog "the audit topic", backup: Carried, mirror: OWN;
     Producers "transactional ids and producer ids", backup: RESTART, mirror: RESTART;
     Links "links", backup: Left("their secrets never leave the cluster"), mirror: OWN;
-    Nodes "nodes, their settings and the places of replicas", backup: OWN, mirror: OWN;
+    Nodes "nodes, their settings and the assignment of replicas", backup: OWN, mirror: OWN;
 }
 
 impl StateKind {

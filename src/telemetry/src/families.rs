@@ -179,9 +179,9 @@ families! {
     SLOW_DISK = "streambus_cluster_slow_disk", Kind::Gauge,
         "1 while this node is one of those, else 0.";
     ACTIVE_CONTROLLER = "streambus_cluster_active_controller", Kind::Gauge,
-        "1 on the controller and on a node that is alone, else 0.";
+        "1 on the controller and on a standalone node, else 0.";
     VOTERS = "streambus_cluster_voters", Kind::Gauge,
-        "Nodes that vote in Raft; 0 on a node that is alone.";
+        "Nodes that vote in Raft; 0 on a standalone node.";
     RAFT_TERM = "streambus_cluster_raft_term", Kind::Gauge,
         "The term of Raft on this node.";
     RAFT_COMMIT = "streambus_cluster_raft_commit_index", Kind::Gauge,
@@ -219,11 +219,11 @@ families! {
     SCRUB_PASSES = "streambus_scrub_passes_total", Kind::Counter,
         "Completed verifications of all tables of a lane.";
     DAMAGE_FOUND = "streambus_damage_found_total", Kind::Counter,
-        "Damaged places found in tables, in the background or by a read.";
+        "Damaged byte ranges found in tables, in the background or by a read.";
     DAMAGE_RESTORED = "streambus_damage_restored_total", Kind::Counter,
         "Damaged blocks of tables that were restored from other nodes.";
     DAMAGED_PLACES = "streambus_damaged_places", Kind::Gauge,
-        "Damaged places in tables now. Reads of them fail.";
+        "Damaged byte ranges in tables now. Reads of them fail.";
     CLEANINGS = "streambus_cleanings_total", Kind::Counter,
         "Completed key compactions of a partition.";
     CLEANED_AWAY_BYTES = "streambus_cleaned_away_bytes_total", Kind::Counter,

@@ -19,7 +19,7 @@ fn for_error(error: &BackupError) -> String {
         BackupError::NoCredentials => {
             ", or give --instance-credentials to use the role of this instance or container"
         }
-        BackupError::NoBackups(_) => "; name the place that `streambus backup create --to` had",
+        BackupError::NoBackups(_) => "; name the location that `streambus backup create --to` had",
         BackupError::SeveralClusters { other, newest, .. } => {
             &format!("; choose with --cluster {other} or --cluster {newest}, or with --id")
         }

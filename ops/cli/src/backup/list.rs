@@ -11,7 +11,7 @@ use super::printer::WarningLines;
 use super::{open, print};
 use crate::CliError;
 
-/// List the backups in a place, the oldest first, or the topics of one.
+/// List the backups at a location, the oldest first, or the topics of one.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "list")]
 pub(super) struct ListBackups {

@@ -12,7 +12,7 @@ use super::{open, print};
 use crate::CliError;
 
 /// Remove old backups, and the files that only they need. The newest whole backup always stays.
-/// Upgrade everything that writes to the place first: a backup of release 0.2 takes no lease.
+/// Upgrade everything that writes to the location first: a backup of release 0.2 takes no lease.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "prune")]
 pub(super) struct PruneBackups {

@@ -25,7 +25,7 @@ pub(super) struct RestoreBackup {
     /// the backup (default: the newest; with --topic, the newest that has the topic)
     #[argh(option)]
     id: Option<String>,
-    /// only backups of the cluster with this id, if the place has those of several
+    /// only backups of the cluster with this id, if the location has those of several
     #[argh(option)]
     cluster: Option<String>,
     /// only this topic, with its group offsets; may be repeated

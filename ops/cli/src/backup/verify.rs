@@ -13,8 +13,8 @@ use crate::CliError;
 /// The most problems that are shown for one backup.
 const PROBLEMS_MAX: usize = 20;
 
-/// Read every file of the backups in a place, and check its checksums. This needs no cluster. The
-/// exit code is 1 if a backup is damaged.
+/// Read every file of the backups at a location, and check its checksums. This needs no cluster.
+/// The exit code is 1 if a backup is damaged.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "verify")]
 pub(super) struct VerifyBackups {
