@@ -8,8 +8,9 @@ use streambus_proto::tenant::{joined, split_marked};
 use streambus_settings::groups::GroupsConfig;
 use streambus_settings::layers::{ConfigMap, Layers};
 use streambus_settings::shares::{self, DEAD_LETTER_TOPIC, ShareOptions, TAKES_DEAD_LETTERS};
+use streambus_settings::table::needs_fourth_version;
 
-use crate::{Image, Refusal, THIRD_VERSION, Topic, topic_name};
+use crate::{FOURTH_VERSION, Image, Refusal, THIRD_VERSION, Topic, topic_name};
 
 /// Where dead letters go.
 #[derive(Debug)]
@@ -97,6 +98,9 @@ impl Image {
 pub(super) fn check_version(image: &Image, configs: &ConfigMap) -> Result<(), Refusal> {
     if configs.keys().any(|name| shares::is_extension(name)) {
         image.require_version(THIRD_VERSION)?;
+    }
+    if configs.keys().any(|name| needs_fourth_version(name)) {
+        image.require_version(FOURTH_VERSION)?;
     }
     Ok(())
 }

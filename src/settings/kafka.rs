@@ -52,7 +52,7 @@ pub(crate) const SHOWN: &[Setting] = &[
         "What this node does."),
 ];
 
-/// Settings without effect. Each has the default of Kafka 4.3.1. Values that are set for a topic, a
+/// Settings without effect. Each has the default of Kafka 4.4.0. Values that are set for a topic, a
 /// group or the cluster are stored and shown.
 #[rustfmt::skip]
 pub(crate) const ABSENT: &[Setting] = &[
@@ -299,6 +299,21 @@ pub(crate) const ABSENT: &[Setting] = &[
     absent(&["transaction.state.log.load.buffer.size"], Kind::Int, Preset::Text("5242880"), COORDINATORS),
     absent(&["transaction.state.log.segment.bytes"], Kind::Int, Preset::Text("104857600"), COORDINATORS),
     absent(&["transaction.two.phase.commit.enable"], Kind::Boolean, Preset::Text("false"), COORDINATORS),
+];
+
+/// More such settings, which nodes before cluster version 4 do not know.
+#[rustfmt::skip]
+pub(crate) const FROM_FOURTH_VERSION: &[Setting] = &[
+    kept(Scope::Topic("max.decompressed.message.bytes", &["max.decompressed.message.bytes"]), Kind::Int, Bound::Between(1, 2_147_483_639), "2147483639",
+        "most batches are stored without being decompressed, and the others have a fixed limit"),
+    kept(Scope::Topic("remote.copy.lag.bytes", &["log.remote.copy.lag.bytes"]), Kind::Long, Bound::AtLeast(-1), "-1", TIERED),
+    kept(Scope::Topic("remote.copy.lag.ms", &["log.remote.copy.lag.ms"]), Kind::Long, Bound::AtLeast(-1), "0", TIERED),
+    kept(Scope::Group("streams.rack.aware.assignment.tags", &["group.streams.rack.aware.assignment.tags"]), Kind::List, Bound::Any, "", STREAMS),
+    kept(Scope::Group("streams.assignor.name", &[]), Kind::String, Bound::Any, "sticky", STREAMS),
+    absent(&["group.streams.assignors"], Kind::List, Preset::Text("sticky"), STREAMS),
+    absent(&["group.streams.topology.description.plugin.class"], Kind::Class, Preset::Unset, STREAMS),
+    absent(&["sasl.oauthbearer.allow.unverified.audience"], Kind::Boolean, Preset::Text("false"), SECURITY),
+    absent(&["sasl.oauthbearer.allow.unverified.issuer"], Kind::Boolean, Preset::Text("false"), SECURITY),
 ];
 
 /// Kafka accepts this setting of a topic, but does not list it among the others.

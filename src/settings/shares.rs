@@ -63,7 +63,7 @@ const fn of_group(
     }
 }
 
-/// Whether Kafka 4.3 lacks this setting. It needs cluster version 3.
+/// Whether this setting is about dead letters or delays. It needs cluster version 3.
 pub fn is_extension(name: &str) -> bool {
     name.starts_with("errors.deadletterqueue.") || [DELAY, DELAY_MAX].contains(&name)
 }

@@ -53,6 +53,7 @@ const TABLES: &[&[Setting]] = &[
     shares::SETTINGS,
     kafka::SHOWN,
     kafka::ABSENT,
+    kafka::FROM_FOURTH_VERSION,
 ];
 
 /// Every setting.
@@ -109,8 +110,6 @@ const UNLISTED: &[&str] = &[
     "cluster.rebalance.interval.ms",
     "cluster.request.timeout.ms",
     "cluster.silence.timeout.ms",
-    "errors.deadletterqueue.auto.create.topics.enable",
-    "errors.deadletterqueue.topic.name.prefix",
     "follower.replication.throttled.rate",
     "leader.replication.throttled.rate",
     "node.lanes",
@@ -126,6 +125,12 @@ pub fn brokers(is_set: impl Fn(&str) -> bool) -> impl Iterator<Item = &'static S
     listed.map(|(_, setting)| *setting)
 }
 
+/// Whether this is one of Kafka's settings without effect that needs cluster version 4.
+pub fn needs_fourth_version(name: &str) -> bool {
+    let mut rows = kafka::FROM_FOURTH_VERSION.iter();
+    rows.any(|row| [row.own_name(), row.broker_name()].contains(&Some(name)))
+}
+
 /// Kafka's topic settings, by name.
 pub fn topics() -> impl ExactSizeIterator<Item = &'static Setting> {
     static KAFKAS: LazyLock<Vec<&Setting>> =
@@ -138,14 +143,13 @@ pub fn of_topic(own: &ConfigMap) -> impl Iterator<Item = &'static Setting> {
     let is_ours = |name: &str| {
         validation::is_setting(name)
             || [caching::WRITE_CACHING, quorum::COMMIT_QUORUM].contains(&name)
-            || shares::is_extension(name)
     };
     let is_listed = move |name: &str| !is_ours(name) || own.contains_key(name);
     let listed = TOPICS.iter().filter(move |(name, _)| is_listed(name));
     listed.map(|(_, setting)| *setting)
 }
 
-/// The settings of a group, by name: Kafka's, and those for dead letters and delays.
+/// The settings of a group, by name: Kafka's, and those for delays.
 pub fn groups() -> impl ExactSizeIterator<Item = &'static Setting> {
     GROUPS.iter().map(|(_, setting)| *setting)
 }

@@ -146,6 +146,7 @@ fn served(wire: &mut Wire) -> Vec<(i16, i16)> {
     let request = ApiVersionsRequest {
         client_software_name: streambus_proto::in_process::OWN_SOFTWARE.into(),
         client_software_version: "1".into(),
+        ..ApiVersionsRequest::default()
     };
     wire.ask(&request, 3, |answer| {
         let keys = answer.api_keys.iter();

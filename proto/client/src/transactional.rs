@@ -188,6 +188,7 @@ fn topics_to_commit(
     let topics = topics.map(|(name, partitions)| TxnOffsetCommitRequestTopic {
         name: name.into(),
         partitions: partitions.into(),
+        ..TxnOffsetCommitRequestTopic::default()
     });
     topics.collect()
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use streambus_proto::api::ApiKey;
 use streambus_proto::messages::ApiVersionsResponse;
 
 /// The feature that stands for the version of a cluster.
@@ -32,6 +33,9 @@ pub enum TransactionVersion {
 
 /// The feature whose level is the version of transactions.
 const TRANSACTION_FEATURE: &str = "transaction.version";
+
+/// The last version of `TxnOffsetCommit` that has the names of topics.
+const COMMIT_BY_NAME_UNTIL: i16 = 5;
 
 /// What a broker said it serves. Belongs to a connection: two brokers of a cluster that is being
 /// upgraded differ.
@@ -71,11 +75,19 @@ impl Versions {
 
     /// The highest version that is in `ours` (least and greatest) and served by the broker.
     ///
+    /// Programs fill `TxnOffsetCommit` with names alone. So it gets a version with topic ids only
+    /// if `ours` has no other.
+    ///
     /// # Errors
     /// [`UnsupportedApi`]: the request cannot be sent to this broker.
     pub fn choose(&self, api_key: i16, ours: (i16, i16)) -> Result<i16, UnsupportedApi> {
         let theirs = self.served.get(&api_key).copied();
-        let common = theirs.map(|(min, max)| (min.max(ours.0), max.min(ours.1)));
+        let last = if api_key == ApiKey::TxnOffsetCommit as i16 && ours.0 <= COMMIT_BY_NAME_UNTIL {
+            ours.1.min(COMMIT_BY_NAME_UNTIL)
+        } else {
+            ours.1
+        };
+        let common = theirs.map(|(min, max)| (min.max(ours.0), max.min(last)));
         match common {
             Some((min, max)) if min <= max => Ok(max),
             _ => Err(UnsupportedApi {
@@ -92,6 +104,18 @@ mod tests {
     use streambus_proto::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey};
 
     use super::*;
+
+    #[test]
+    fn offsets_of_a_transaction_go_by_name_unless_the_program_asks_for_ids() {
+        let api_key = ApiKey::TxnOffsetCommit as i16;
+        let versions = Versions {
+            served: [(api_key, (0, 6))].into(),
+            ..Versions::default()
+        };
+        for (ours, chosen) in [((0, 6), 5), ((0, 4), 4), ((6, 6), 6)] {
+            assert_eq!(versions.choose(api_key, ours), Ok(chosen));
+        }
+    }
 
     #[test]
     fn the_highest_common_version_is_chosen() {

@@ -1,4 +1,4 @@
-//! The versions that Kafka 4.3 has, and that there is a table for each.
+//! The versions that Kafka 4.4 has, and that there is a table for each.
 
 use streambus_proto::api::ApiKey;
 
@@ -21,7 +21,7 @@ const KAFKA: &[(i16, &str, i16, i16, i16)] = &[
     (15, "DescribeGroups", 0, 6, 5),
     (16, "ListGroups", 0, 5, 3),
     (17, "SaslHandshake", 0, 1, NEVER),
-    (18, "ApiVersions", 0, 4, 3),
+    (18, "ApiVersions", 0, 5, 3),
     (19, "CreateTopics", 2, 7, 5),
     (20, "DeleteTopics", 1, 6, 4),
     (21, "DeleteRecords", 0, 2, 2),
@@ -31,7 +31,7 @@ const KAFKA: &[(i16, &str, i16, i16, i16)] = &[
     (25, "AddOffsetsToTxn", 0, 4, 3),
     (26, "EndTxn", 0, 5, 3),
     (27, "WriteTxnMarkers", 1, 2, 1),
-    (28, "TxnOffsetCommit", 0, 5, 3),
+    (28, "TxnOffsetCommit", 0, 6, 3),
     (29, "DescribeAcls", 1, 3, 2),
     (30, "CreateAcls", 1, 3, 2),
     (31, "DeleteAcls", 1, 3, 2),
@@ -45,7 +45,7 @@ const KAFKA: &[(i16, &str, i16, i16, i16)] = &[
     (39, "RenewDelegationToken", 1, 2, 2),
     (40, "ExpireDelegationToken", 1, 2, 2),
     (41, "DescribeDelegationToken", 1, 3, 2),
-    (42, "DeleteGroups", 0, 2, 2),
+    (42, "DeleteGroups", 0, 3, 2),
     (43, "ElectLeaders", 0, 2, 2),
     (44, "IncrementalAlterConfigs", 0, 1, 1),
     (45, "AlterPartitionReassignments", 0, 1, 0),
@@ -84,7 +84,7 @@ const NEVER: i16 = i16::MAX;
 
 #[test]
 fn all_versions_of_kafka_have_tables() {
-    // Proves that no client-facing API or version of Kafka 4.3 is missing, and that no forbidden
+    // Proves that no client-facing API or version of Kafka 4.4 is missing, and that no forbidden
     // one is offered.
     for (key, name, first, last, flexible_from) in KAFKA {
         let api = ApiKey::from_i16(*key).unwrap_or_else(|| panic!("no table for {name}"));

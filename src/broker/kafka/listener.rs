@@ -244,6 +244,13 @@ impl ClusterView<'_> {
         brokers.collect()
     }
 
+    /// Whether this node has the broker.
+    pub(crate) fn is_here(&self, broker: BrokerId) -> bool {
+        let node = self.view.plan.node;
+        let brokers = self.size_of(node).map_or(1, |(brokers, _)| brokers);
+        (0..brokers).any(|core| self.id(node, core) == broker)
+    }
+
     /// The broker that has a lane of a node.
     pub(crate) fn broker_of(&self, node: NodeId, lane: u16) -> BrokerId {
         let brokers = self.size_of(node).map_or(1, |(brokers, _)| brokers);

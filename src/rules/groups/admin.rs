@@ -16,6 +16,8 @@ use super::{Answer, Caller, Context, Groups, Outcome};
 
 /// From this version on, `DescribeGroups` has an error for groups that do not exist.
 const GROUP_NOT_FOUND_FROM: i16 = 6;
+/// Kafka's tools print this in place of their own text, which scripts know as the first sentence.
+const HAS_MEMBERS: &str = "The group is not empty. Stop its members first.";
 /// The most groups that one call of [`Groups::list`] looks at, about 50 µs.
 const LISTED_A_STEP: usize = 128;
 /// The most names of a filter that are considered. Kafka has fewer than ten states and types.
@@ -148,6 +150,7 @@ impl Groups {
             Answer::Deleted(DeletableGroupResult {
                 group_id: id.to_owned().into(),
                 error_code: error.into(),
+                error_message: (error == ErrorCode::NonEmptyGroup).then_some(HAS_MEMBERS.into()),
             })
         };
         let outcome = self.turn(id, context, |entry, turn| {

@@ -5,16 +5,16 @@ use crate::layers::{ConfigMap, ConfigSource, Layers, map};
 use crate::value::{Bound, Kind};
 use crate::{Config, Preset, Section};
 
-/// One setting as Kafka 4.3.1 describes it.
+/// One setting as Kafka 4.4.0 describes it.
 struct KafkaSetting {
     name: &'static str,
     kind: &'static str,
     default: Option<&'static str>,
 }
 
-/// The settings that Kafka 4.3.1 describes of `owner`: "broker", "topic" or "group".
+/// The settings that Kafka 4.4.0 describes of `owner`: "broker", "topic" or "group".
 fn kafka_settings(owner: &str) -> Vec<KafkaSetting> {
-    let table = include_str!("../kafka-4.3.1.tsv");
+    let table = include_str!("../kafka-4.4.0.tsv");
     let lines = table.lines().filter(|line| !line.starts_with('#'));
     let mut settings = Vec::new();
     for line in lines {
@@ -101,11 +101,13 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("replica.lag.time.max.ms", "10000"),
     // There are no streams groups.
     ("group.coordinator.rebalance.protocols", "classic,consumer"),
+    // Kafka has no default, and shows the first assignor of the broker.
+    ("streams.assignor.name", "sticky"),
 ];
 
 #[test]
 fn every_setting_of_kafka_is_there() {
-    // Proves that names, types and defaults are those of Kafka 4.3.1, and that no name is made up.
+    // Proves that names, types and defaults are those of Kafka 4.4.0, and that no name is made up.
     for owner in ["broker", "topic", "group"] {
         let kafkas = kafka_settings(owner);
         for kafka in &kafkas {
@@ -128,14 +130,14 @@ fn every_setting_of_kafka_is_there() {
             "broker" => brokers(|_| false).count(),
             "topic" => topics().len(),
             _ => groups()
-                .filter(|it| !it.own_name().is_some_and(shares::is_extension))
+                .filter(|it| !it.own_name().unwrap().starts_with("share.redelivery."))
                 .count(),
         };
         assert_eq!(ours, kafkas.len(), "settings of a {owner}");
     }
 }
 
-/// The ends of what Kafka 4.3.1 accepts for each setting of a topic, and a value beyond them.
+/// The ends of what Kafka 4.4.0 accepts for each setting of a topic, and a value beyond them.
 #[rustfmt::skip]
 const KAFKA_ACCEPTS: &[(&str, &[&str], &str)] = &[
     ("cleanup.policy", &["", "compact, delete", "delete,delete"], "Delete"),
@@ -144,6 +146,7 @@ const KAFKA_ACCEPTS: &[(&str, &[&str], &str)] = &[
     ("compression.type", &["uncompressed", "zstd", "lz4", "snappy", "gzip"], "none"),
     ("compression.zstd.level", &["-131072", "22"], "23"),
     ("delete.retention.ms", &["0", LONG_MAX], "-1"),
+    ("errors.deadletterqueue.group.enable", &["true"], "1"),
     ("file.delete.delay.ms", &["0", LONG_MAX], "-1"),
     ("flush.messages", &["1", LONG_MAX], "0"),
     ("flush.ms", &["0", LONG_MAX], "-1"),
@@ -154,6 +157,7 @@ const KAFKA_ACCEPTS: &[(&str, &[&str], &str)] = &[
     ("local.retention.bytes", &["-2", LONG_MAX], "-3"),
     ("local.retention.ms", &["-2", LONG_MAX], "-3"),
     ("max.compaction.lag.ms", &["1", LONG_MAX], "0"),
+    ("max.decompressed.message.bytes", &["1", "2147483639"], INT_MAX),
     ("max.message.bytes", &["0", "104857600", INT_MAX], LONG_MAX),
     ("message.timestamp.after.max.ms", &["0", LONG_MAX], "-1"),
     ("message.timestamp.before.max.ms", &["0", LONG_MAX], "-1"),
@@ -162,6 +166,8 @@ const KAFKA_ACCEPTS: &[(&str, &[&str], &str)] = &[
     ("min.compaction.lag.ms", &["0", LONG_MAX], "-1"),
     ("min.insync.replicas", &["1", "+2", INT_MAX], "0"),
     ("preallocate", &["TRUE"], "1"),
+    ("remote.copy.lag.bytes", &["-1", LONG_MAX], "-2"),
+    ("remote.copy.lag.ms", &["-1", LONG_MAX], "-2"),
     ("remote.log.copy.disable", &["true"], "1"),
     ("remote.log.delete.on.disable", &["true"], "1"),
     ("remote.storage.enable", &["true"], "1"),

@@ -41,14 +41,15 @@ def field(data):
 
 
 def batch(records, damaged=False, magic=2, producer=(-1, -1, -1), times=None, largest=None, count=None, last=None,
-          codec=0, attributes=0):
+          codec=0, attributes=0, headers=()):
     """A batch of (key, value) records. `producer` is its id, epoch and first sequence; `times` are the records' own
     (a millisecond apart by default); `largest`, `count` and `last` replace what the header says of timestamps,
     records and offsets; `codec` 1 is gzip."""
     times = times or [TIMESTAMP + at for at in range(len(records))]
     body = b""
     for at, (key, value) in enumerate(records):
-        record = b"\0" + varint(times[at] - times[0]) + varint(at) + field(key) + field(value) + varint(0)
+        record = b"\0" + varint(times[at] - times[0]) + varint(at) + field(key) + field(value) + varint(len(headers))
+        record += b"".join(field(name) + field(text) for name, text in headers)
         body += varint(len(record)) + record
     body = gzip.compress(body, mtime=0) if codec == 1 else body
     largest = max(times) if largest is None else largest

@@ -10,7 +10,7 @@ import contextlib
 import dataclasses
 import time
 
-from lib import batches, tools, wire
+from lib import batches, compare_letters, tools, wire
 from lib.compare_allowed import ALLOWED
 from lib.compare_cases import CASES, CREDENTIAL, RECORDS, TOPICS
 from lib.compare_groups import GROUP_CASES, GROUP_SEQUENCES
@@ -51,6 +51,7 @@ class Facts:
     port: int
     log_dir: str
     topics: dict  # name: id
+    cluster: str = ""
     session: int = 0  # of the last fetch that was answered with one
     member: str = ""  # that a group was last joined with
     epoch: int = 0  # of the last member of a consumer group
@@ -97,7 +98,7 @@ class Side:
         node = answer["brokers"][0]
         dirs = self.ask("DescribeLogDirs", 4, {"topics": []})["results"]
         self.facts = Facts(self.address, node["node_id"], node["port"], dirs[0]["log_dir"],
-                           {topic["name"]: topic["topic_id"] for topic in answer["topics"]})
+                           {topic["name"]: topic["topic_id"] for topic in answer["topics"]}, answer["cluster_id"])
         for topic, partition, records in RECORDS:
             answer = self.ask("Produce", 9, {"acks": -1, "timeout_ms": 10_000, "topic_data": [
                 {"name": topic, "partition_data": [{"index": partition, "records": batches.batch(records)}]}]})
@@ -278,6 +279,7 @@ def run(kafka_address, our_address):
         yield compare_api(name, [case[1:] for case in cases if case[0] == name], kafka, ours)
     for title, steps in {**GROUP_SEQUENCES, **TRANSACTION_SEQUENCES, **SHARE_SEQUENCES}.items():
         yield compare_sequence(title, steps, kafka, ours)
+    yield judged("dead letters", *compare_letters.run(kafka, ours, differences))
     by_key = {api.key: name for name, api in apis.items()}
     missing = sorted(by_key[key] for key in ours.served if by_key[key] not in names)
     yield Outcome("compare all APIs", "FAIL" if missing else "PASS", f"no case for {missing}" if missing else "")

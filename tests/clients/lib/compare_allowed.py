@@ -1,4 +1,4 @@
-"""Differences from Apache Kafka 4.3.1 that stay, each with its reason."""
+"""Differences from Apache Kafka 4.4.0 that stay, each with its reason."""
 
 import dataclasses
 import re
@@ -59,8 +59,15 @@ ALLOWED = [
     Allowed("DescribeConfigs", "group", r".*\[consumer\.heartbeat\.interval\.ms\].*\.value",
             "heartbeats are cheap here, so groups move sooner"),
     Allowed("DescribeConfigs", "group",
-            r".*\[share\.(auto\.offset\.reset|isolation\.level|renew\.acknowledge\.enable)\]\.synonyms.*",
+            r".*\[(share\.(auto\.offset\.reset|isolation\.level|renew\.acknowledge\.enable)|errors\..*)\]\.synonyms.*",
             "Kafka lists these defaults as synonyms of themselves"),
+    Allowed("DescribeConfigs", "group", r".*\[streams\.assignor\.name\]\.synonyms.*", "there are no streams groups"),
+    Allowed("DeleteGroups", ".*: (delete with a member|in use)", r".*\.error_message",
+            "the message has the remedy; Kafka has none"),
+    Allowed("letters", r"target (dlq\..*|with-letters)", r".*\.error_(code|message)",
+            "a target that cannot take letters is refused at once; Kafka stores its name"),
+    Allowed("letters", "copies .*", r".*\.errors\.message", "each has its own words"),
+    Allowed("letters", "copies true", r".*\.trace", "a copy has the headers of its record; Kafka drops them"),
     Allowed("DescribeConfigs", "client metrics", r"results\[.*\]\.configs.*",
             "client metrics are not served, so they have no settings"),
     Allowed("DescribeConfigs", "broker, all",
@@ -81,15 +88,14 @@ ALLOWED = [
             "offsets can be committed for a group without a name, so it is described as any other"),
     Allowed("ConsumerGroupHeartbeat", ".*", "heartbeat_interval_ms",
             "shorter here, and shorter still while partitions move: heartbeats are cheap"),
-    Allowed("ConsumerGroup(Heartbeat|Describe)", "consumer-group: .*", r"(.*\.)?(member|group|assignment)_epoch",
+    Allowed("ConsumerGroup(Heartbeat|Describe)", "(consumer-group|members): .*", r"(.*\.)?(member|group|assignment)_epoch",
             "Kafka's new groups begin at epoch 2"),
     Allowed("ShareGroup(Heartbeat|Describe)", "share-group: (joined|described)", r"(.*\.)?(member|group|assignment)_epoch",
             "Kafka's new groups begin at epoch 2"),
     Allowed("Share(GroupHeartbeat|Fetch|Acknowledge)",
             ".*no (member|session)|opens .*|.*: (backwards|out of order|too many types|unknown type|wrong epoch)",
             r"(.*\.)?error_message", "a refusal says why; Kafka has the code alone"),
-    Allowed("DescribeConfigs", "group", r".*\.configs\[(errors\.deadletterqueue|share\.redelivery)\..*",
-            "Kafka 4.3 has no dead letters, and no delay before redelivery"),
+    Allowed("DescribeConfigs", "group", r".*\.configs\[share\.redelivery\..*", "Kafka has no delay before redelivery"),
     Allowed("DescribeProducers", "unknown topic", r".*\.error_message",
             "the code says it; Kafka has a message for a topic and none for a partition"),
     Allowed("TxnOffsetCommit", "unknown (topic|partition)", r".*\.error_code",

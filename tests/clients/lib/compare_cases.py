@@ -163,6 +163,13 @@ ALTERATIONS = [
 CASES = [
     ("ApiVersions", "with a name", NAMED, 0),
     ("ApiVersions", "without a name", NAMELESS, 0),
+    *(("ApiVersions", case, {**NAMED, "cluster_id": cluster, "node_id": node}, 5) for case, cluster, node in (
+        ("for this broker", lambda facts: facts.cluster, lambda facts: facts.broker),
+        ("for another broker", lambda facts: facts.cluster, 7_777),
+        ("for a bootstrap server", lambda facts: facts.cluster, -2),
+        ("for another cluster", "other", lambda facts: facts.broker),
+        ("for a cluster alone", "other", -1),
+        ("for a broker alone", None, 7_777))),
     ("SaslHandshake", "plain listener", {"mechanism": "PLAIN"}, 0),
     ("SaslAuthenticate", "plain listener", {"auth_bytes": b"\0user\0password"}, 0),
 

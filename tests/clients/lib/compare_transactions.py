@@ -2,8 +2,9 @@
 name a version: clients of transactions 1 (below EndTxn v5) name each partition before they write to it."""
 
 from lib import batches
-from lib.compare_cases import fetch, list_offsets, produce
-from lib.compare_groups import offsets
+from lib.compare_cases import UNKNOWN_ID, fetch, list_offsets, produce, topic_id
+from lib.compare_groups import consume, offsets
+from lib.compare_groups import epoch as member_epoch
 
 TRANSACTIONAL = 16  # the attribute of a batch
 COMMITTED = 1  # the isolation level
@@ -52,7 +53,8 @@ def add(producer, *topics, **more):
 
 def commit_offset(producer, group, topic="data", partition=0, **more):
     """Fields of TxnOffsetCommit."""
-    return {**producer, "group_id": group, **more, "topics": [{"name": topic, "partitions": [
+    named = {"name": topic, "topic_id": topic_id(topic) if topic != "no" else UNKNOWN_ID}
+    return {**producer, "group_id": group, **more, "topics": [{**named, "partitions": [
         {"partition_index": partition, "committed_offset": 3, "committed_metadata": "m"}]}]}
 
 
@@ -247,4 +249,23 @@ def markers(topic):
     yield from log(topic, "unknown producer")
 
 
-TRANSACTION_SEQUENCES = {"transactions-2": newer, "transactions-1": older, "markers": markers}
+def members(topic):
+    """Offsets in the name of a member of a consumer group. Version 6 has topic ids, and more exact errors."""
+    def committed(step, epoch, member="m", **more):
+        fields = commit_offset(who(topic), topic, generation_id=epoch, member_id=member, **more)
+        return [(f"{step} in version {version}", "TxnOffsetCommit", fields, version) for version in (5, 6)]
+
+    yield ("producer", "InitProducerId", init(topic))
+    yield from committed("no group", 3)
+    yield ("join", "ConsumerGroupHeartbeat", consume(topic))
+    yield from committed("later epoch", 9)
+    yield from committed("earlier epoch", 0)
+    yield from committed("unknown member", member_epoch, "x")
+    yield from committed("unknown topic", member_epoch, topic="no")
+    yield from committed("its epoch", member_epoch)
+    yield ("commit", "EndTxn", {**who(topic), "committed": True})
+    yield state("committed", topic)
+    yield ("offsets", "OffsetFetch", offsets(topic, None))
+
+
+TRANSACTION_SEQUENCES = {"transactions-2": newer, "transactions-1": older, "markers": markers, "members": members}

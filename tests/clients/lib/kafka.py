@@ -1,4 +1,4 @@
-"""Apache Kafka 4.3.1 as a process of its own (KRaft, one node), and the class path of its tools."""
+"""Apache Kafka 4.4.0 as a process of its own (KRaft, one node), and the class path of its tools."""
 
 import base64
 import pathlib

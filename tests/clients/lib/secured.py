@@ -28,7 +28,7 @@ TOKEN_S = 3_600
 MECHANISMS = {
     "kcat": "SCRAM-SHA-256", "confluent-kafka-python": "SCRAM-SHA-512", "aiokafka": "OAUTHBEARER",
     "kafka-python": "SCRAM-SHA-256", "java": "SCRAM-SHA-512", "franz-go": "OAUTHBEARER", "sarama": "PLAIN",
-    "sarama-1.43": "PLAIN", "kafkajs": "SCRAM-SHA-512",
+    "java-4.3": "PLAIN", "sarama-1.43": "PLAIN", "kafkajs": "SCRAM-SHA-512",
 }
 # Kafka's number of each SCRAM mechanism, and its hash.
 SCRAM = {"SCRAM-SHA-256": (1, "sha256"), "SCRAM-SHA-512": (2, "sha512")}

@@ -141,14 +141,16 @@ def go_programs():
     return place
 
 
-def java_classpath():
-    """The class path of the built Java programs."""
+def java_classpath(version: str = "") -> str:
+    """The class path of the built Java programs. The pom has the usual version of the client."""
     need("java", "javac", "mvn")
-    place = WORK / "java"
+    place = WORK / f"java{version}"
     sources = [HERE / "java" / "pom.xml", *sorted((HERE / "java/src/main/java").glob("*.java"))]
     if not fresh(place, *sources):
-        run(["mvn", "-B", "-q", f"-Doutput.directory={place}", "compile", "dependency:copy-dependencies"],
-            cwd=HERE / "java")
+        # Maven would leave the jars of another version on the class path.
+        shutil.rmtree(place / "dependency", ignore_errors=True)
+        run(["mvn", "-B", "-q", f"-Doutput.directory={place}", "compile", "dependency:copy-dependencies",
+             *([f"-Dkafka.version={version}"] if version else [])], cwd=HERE / "java")
         built(place, *sources)
     return f"{place}/classes:{place}/dependency/*"
 

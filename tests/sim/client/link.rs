@@ -164,6 +164,7 @@ impl Link {
             // Brokers let known clients send heartbeats more often.
             client_software_name: "streambus-client".into(),
             client_software_version: version.into(),
+            ..ApiVersionsRequest::default()
         };
         let awaited = self.send_in(&request, API_VERSIONS, &[])?;
         let reply: Reply<ApiVersionsRequest<'_>> = Reply::new(awaited.answer().await?);

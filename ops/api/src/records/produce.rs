@@ -305,6 +305,7 @@ async fn reach_leader(
     let probe = ApiVersionsRequest {
         client_software_name: "streambus-api".into(),
         client_software_version: env!("CARGO_PKG_VERSION").into(),
+        ..ApiVersionsRequest::default()
     };
     client.call(Some(leader), &probe).await?;
     Ok(())

@@ -51,6 +51,7 @@ impl AsyncClient {
         let request = ApiVersionsRequest {
             client_software_name: env!("CARGO_PKG_NAME").into(),
             client_software_version: env!("CARGO_PKG_VERSION").into(),
+            ..ApiVersionsRequest::default()
         };
         let reply = patiently!(self, |client| client.call(broker, &request).await)?;
         let answer = reply.read()?;

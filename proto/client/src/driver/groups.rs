@@ -230,7 +230,7 @@ impl AsyncClient {
             let reply = client.call(Some(coordinator), &request).await?;
             let result = reply.read()?.results.iter().next();
             let result = result.ok_or_else(|| unanswered(group))?;
-            ClientError::check(group, result.error_code, None)
+            ClientError::check(group, result.error_code, result.error_message.as_deref())
         })
     }
 

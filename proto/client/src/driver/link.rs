@@ -127,6 +127,7 @@ impl Link {
         let request = ApiVersionsRequest {
             client_software_name: streambus_proto::in_process::OWN_SOFTWARE.into(),
             client_software_version: env!("CARGO_PKG_VERSION").into(),
+            ..ApiVersionsRequest::default()
         };
         self.send_in(&request, version, &[]).await
     }

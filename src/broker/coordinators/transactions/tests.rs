@@ -133,6 +133,7 @@ impl Rig {
             topics: vec![TxnOffsetCommitRequestTopic {
                 name: "data".into(),
                 partitions: vec![partition].into(),
+                ..TxnOffsetCommitRequestTopic::default()
             }]
             .into(),
             ..TxnOffsetCommitRequest::default()

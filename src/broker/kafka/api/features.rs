@@ -5,6 +5,7 @@
 //! turned off. Only `streambus.version`, the version of the cluster, can be raised.
 
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::BrokerId;
 use streambus_proto::messages::api_versions_response::{
     ApiVersion, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
 };
@@ -23,8 +24,9 @@ use streambus_metadata::{Command, Refusal, THIRD_VERSION};
 /// The features and their versions.
 const FEATURES: [(&str, i16); 2] = [("group.version", 1), ("transaction.version", 2)];
 
-/// The feature of share groups. It comes with the cluster version that has their formats.
-const SHARE_FEATURE: (&str, i16) = ("share.version", 1);
+/// The feature of share groups. It comes with the cluster version that has their formats. Level 2
+/// has dead letters. A group asks for those itself, so a request for level 1 succeeds too.
+const SHARE_FEATURE: (&str, i16) = ("share.version", 2);
 
 /// The feature for the version of the cluster.
 const CLUSTER_VERSION: &str = "streambus.version";
@@ -43,15 +45,32 @@ pub(crate) async fn api_versions(
             &request.client_software_name,
             &request.client_software_version,
         );
-        if !is_software_name(name) || !is_software_name(version) {
+        let code = if is_software_name(name) && is_software_name(version) {
+            call.cluster(|cluster| check_destination(request, cluster))
+        } else {
+            ErrorCode::InvalidRequest
+        };
+        if code != ErrorCode::None {
             return Ok(ApiVersionsResponse {
-                error_code: ErrorCode::InvalidRequest.into(),
+                error_code: code.into(),
                 ..ApiVersionsResponse::default()
             });
         }
         call.conn.set_software(name, version);
     }
     Ok(call.cluster(|cluster| versions(ErrorCode::None, served, cluster)))
+}
+
+/// Sends a client back to its bootstrap servers if its address now leads to another cluster or node
+/// (KIP-1242). Any core stands for its node: the metadata from there corrects the client.
+fn check_destination(request: &ApiVersionsRequest<'_>, cluster: ClusterFacts<'_>) -> ErrorCode {
+    let is_here = |broker| cluster.routing().is_here(BrokerId(broker));
+    match (request.cluster_id.as_deref(), request.node_id) {
+        (None, -1) => ErrorCode::None,
+        (None, _) | (_, -1) => ErrorCode::InvalidRequest,
+        (Some(id), broker) if id == cluster.cluster_id() && is_here(broker) => ErrorCode::None,
+        _ => ErrorCode::RebootstrapRequired,
+    }
 }
 
 /// Letters and digits, with `-` and `.` allowed in between (KIP-511).
@@ -79,7 +98,7 @@ pub(crate) fn versions(
         .map(|(name, version)| (name, [version; 3]))
         .to_vec();
     if cluster.version() >= THIRD_VERSION {
-        features.push((SHARE_FEATURE.0, [SHARE_FEATURE.1; 3]));
+        features.push((SHARE_FEATURE.0, [1, SHARE_FEATURE.1, SHARE_FEATURE.1]));
     }
     features.push((
         CLUSTER_VERSION,
@@ -132,7 +151,7 @@ async fn update(
         match (&*update.feature, u8::try_from(update.max_version_level)) {
             (CLUSTER_VERSION, Ok(version)) => command = Some(Command::FinalizeVersion { version }),
             (name, _) if FEATURES.contains(&(name, update.max_version_level)) => {}
-            (name, _) if SHARE_FEATURE == (name, update.max_version_level) => {
+            (name, Ok(1 | 2)) if name == SHARE_FEATURE.0 => {
                 call.require_share_groups()?;
             }
             _ => return Err(refused(&update, call.version)),
@@ -225,12 +244,40 @@ mod tests {
             let request = ApiVersionsRequest {
                 client_software_name: name.into(),
                 client_software_version: "4.0.1".into(),
+                ..ApiVersionsRequest::default()
             };
             let call = host.call(version);
             let answer = answered(api_versions(&call, &request, served(name)));
             assert_eq!(answer.error_code, code, "{name} in version {version}");
             let kept = call.conn.to_string().ends_with(&format!(" {name} 4.0.1"));
             assert_eq!(kept, code == 0 && version >= 3, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_client_that_means_another_cluster_or_node_must_bootstrap_again() {
+        let host = TestHost::new(&[]);
+        let call = host.call(5);
+        let own = call.cluster(|cluster| cluster.cluster_id().to_owned());
+        let [first, second] =
+            [0, 1].map(|lane| call.cluster(|it| it.routing().broker_of(it.node(), lane).0));
+        for (cluster_id, node_id, code) in [
+            (None, -1, ErrorCode::None),
+            (Some(&*own), first, ErrorCode::None),
+            (Some(&*own), second, ErrorCode::None),
+            (Some(&*own), first + 999, ErrorCode::RebootstrapRequired),
+            (Some("other"), first, ErrorCode::RebootstrapRequired),
+            (Some(&*own), -1, ErrorCode::InvalidRequest),
+            (None, first, ErrorCode::InvalidRequest),
+        ] {
+            let request = ApiVersionsRequest {
+                client_software_name: "a".into(),
+                client_software_version: "1".into(),
+                cluster_id: cluster_id.map(Into::into),
+                node_id,
+            };
+            let answer = answered(api_versions(&call, &request, served("a")));
+            assert_eq!(answer.error_code, code.code(), "{request:?}");
         }
     }
 

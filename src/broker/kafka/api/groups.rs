@@ -236,6 +236,7 @@ pub(crate) async fn delete_groups<'a>(
         deleted.unwrap_or_else(|code: ErrorCode| DeletableGroupResult {
             group_id: id.clone(),
             error_code: code.into(),
+            error_message: None,
         })
     };
     let names = without_repeats(&request.groups_names).await;

@@ -150,7 +150,7 @@ pub(crate) const TABLE: &[Row] = table! {
     DescribeGroups               0-6   STRUCTS  Request [Resources]                   InTurn groups::describe_groups;
     ListGroups                   0-5   STRUCTS  Request [ResourcesOr(Describe)]       InTurn groups::list_groups;
     SaslHandshake                0-1   STRUCTS  Free    [Nothing]                     AtOnce sasl::sasl_handshake;
-    ApiVersions                  0-4   STRUCTS  Free    [Nothing]                     AtOnce api_versions;
+    ApiVersions                  0-5   STRUCTS  Free    [Nothing]                     AtOnce api_versions;
     CreateTopics                 2-7   STRUCTS  Request [ResourcesOr(Create)]         InTurn topics::create_topics;
     DeleteTopics                 1-6   NAMED    Request [ResourcesOr(Delete)]         InTurn topics::delete_topics;
     DeleteRecords                0-2   PLACE    Request [Resources]                   InTurn offsets::delete_records;
@@ -160,7 +160,7 @@ pub(crate) const TABLE: &[Row] = table! {
     AddOffsetsToTxn              0-4   STRUCTS  Request [Resources]                   InTurn transactions::add_offsets_to_txn;
     EndTxn                       0-5   STRUCTS  Request [Resources]                   InTurn transactions::end_txn;
     WriteTxnMarkers              1-2   STRUCTS  Request [ClusterEither(Alter, ClusterAction)] InTurn transactions::write_txn_markers;
-    TxnOffsetCommit              0-5   STRUCTS  Request [Resources]                   InTurn transactions::txn_offset_commit;
+    TxnOffsetCommit              0-6   STRUCTS  Request [Resources]                   InTurn transactions::txn_offset_commit;
     DescribeAcls                 1-3   STRUCTS  Request [Cluster(Describe)]           InTurn acls::describe_acls;
     CreateAcls                   1-3   STRUCTS  Request [Cluster(Alter)]              InTurn acls::create_acls;
     DeleteAcls                   1-3   STRUCTS  Request [Cluster(Alter)]              InTurn acls::delete_acls;
@@ -174,7 +174,7 @@ pub(crate) const TABLE: &[Row] = table! {
     RenewDelegationToken         1-2   STRUCTS  Request [Login]                       InTurn super::delegation::renew;
     ExpireDelegationToken        1-2   STRUCTS  Request [Login]                       InTurn super::delegation::expire;
     DescribeDelegationToken      1-3   STRUCTS  Request [Resources]                   InTurn super::delegation::describe;
-    DeleteGroups                 0-2   STRUCTS  Request [Resources]                   InTurn groups::delete_groups;
+    DeleteGroups                 0-3   STRUCTS  Request [Resources]                   InTurn groups::delete_groups;
     ElectLeaders                 0-2   STRUCTS  Request [Cluster(Alter)]              InTurn replicas::elect_leaders;
     IncrementalAlterConfigs      0-1   STRUCTS  Request [Resources]                   InTurn configs::incremental_alter_configs;
     AlterPartitionReassignments  0-1   STRUCTS  Request [Cluster(Alter)]              InTurn replicas::alter_partition_reassignments;

@@ -85,7 +85,8 @@ impl<H: Host> Call<H> {
                 TxnOffsetCommit,
                 TxnOffsetCommitRequest,
                 TxnOffsetCommitResponseTopic,
-                TxnOffsetCommitResponsePartition
+                TxnOffsetCommitResponsePartition,
+                topic_id
             ),
             GroupRequest::OffsetDelete(asked) => change_offsets!(
                 self,

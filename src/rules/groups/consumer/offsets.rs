@@ -42,7 +42,7 @@ impl ConsumerGroup {
         let stale = if is_classic {
             ErrorCode::IllegalGeneration
         } else {
-            ErrorCode::StaleMemberEpoch
+            committer.exact(ErrorCode::StaleMemberEpoch)
         };
         if !member.may_commit(committer.generation, partitions) {
             return Err(stale);

@@ -26,6 +26,9 @@ use crate::groups::{Answer, Caller, Context, Groups, ID_BYTES_MAX, Outcome, Topi
 const BY_ID_FROM: i16 = 10;
 /// From this version on, there is an error for groups that do not exist.
 const GROUP_NOT_FOUND_FROM: i16 = 9;
+/// The first version of `TxnOffsetCommit` with topic ids, and with the errors of `OffsetCommit` for
+/// a missing group and a stale epoch (KIP-1319).
+const TRANSACTIONAL_BY_ID_FROM: i16 = 6;
 /// Like Kafka, write offsets with their own expiry in the last version that has a field for it, and
 /// others in the first version that has the topic's id.
 const EXPIRING_VERSION: i16 = 1;
@@ -52,6 +55,20 @@ pub(crate) struct Committer<'a> {
 }
 
 impl Committer<'_> {
+    /// The error for a missing group or a stale epoch, or what stands for both in older versions.
+    pub(crate) fn exact(&self, error: ErrorCode) -> ErrorCode {
+        let known_from = if self.is_transactional {
+            TRANSACTIONAL_BY_ID_FROM
+        } else {
+            GROUP_NOT_FOUND_FROM
+        };
+        if self.version >= known_from {
+            error
+        } else {
+            ErrorCode::IllegalGeneration
+        }
+    }
+
     /// The error if the coordinator has no memory for an offset. Clients report it to the
     /// application, or abort the transaction. They do not repeat the commit.
     fn no_room(&self) -> ErrorCode {
@@ -246,7 +263,7 @@ impl Groups {
             OffsetCommitRequestTopic {
                 partitions: partitions.collect(),
                 name: asked.name,
-                topic_id: TopicId::ZERO,
+                topic_id: asked.topic_id,
             }
         });
         let commit = Commit {
@@ -259,7 +276,7 @@ impl Groups {
                 version: caller.version,
             },
             topics: &topics.collect(),
-            by_id: false,
+            by_id: caller.version >= TRANSACTIONAL_BY_ID_FROM,
             producer: Some(producer),
             retention_ms: None,
         };
@@ -290,12 +307,7 @@ impl Groups {
         let known = commit.known(context);
         let is_new = !self.by_id.contains_key(id);
         if known.is_empty() || is_new && committer.generation >= 0 {
-            let says_so = !committer.is_transactional && committer.version >= GROUP_NOT_FOUND_FROM;
-            let error = if says_so {
-                ErrorCode::GroupIdNotFound
-            } else {
-                ErrorCode::IllegalGeneration
-            };
+            let error = committer.exact(ErrorCode::GroupIdNotFound);
             let stored = commit.store(context, |_, _| error);
             return self.answer(caller.ticket, answer(stored));
         }
@@ -350,5 +362,6 @@ fn in_transaction(
     TxnOffsetCommitResponseTopic {
         partitions: partitions.collect(),
         name: topic.name,
+        topic_id: topic.topic_id,
     }
 }

@@ -402,7 +402,7 @@ fn a_late_commit_is_not_stored_while_its_partition_has_no_owner() {
     let given = stage.accepted(Beat::of("two", 2)).assigned.unwrap();
     stage.accepted(Beat::of("two", -1));
     let late = stage.commit_in_transaction(7, ("one", 1), ("a", given[0].1, 5));
-    assert_eq!(late, ErrorCode::StaleMemberEpoch);
+    assert_eq!(late, ErrorCode::IllegalGeneration);
     for (topic, partition, expected) in [
         ("a", given[0].1, -1),
         ("a", kept[0].1, 5),
@@ -448,7 +448,7 @@ fn a_commit_with_a_revoked_partition_stores_the_own_offsets() {
         assert_eq!(errors, vec![ErrorCode::None; offsets.len()], "{member}");
     }
     let in_transaction = stage.commit_in_transaction(7, ("one", 2), ("a", given, 4));
-    assert_eq!(in_transaction, ErrorCode::StaleMemberEpoch);
+    assert_eq!(in_transaction, ErrorCode::IllegalGeneration);
     for _ in 0..2 {
         let stored = [kept, given, unread].map(|index| offset_of(&mut stage, "a", index));
         assert_eq!(stored, [3, 9, -1]);

@@ -399,6 +399,7 @@ impl Stage {
                     ..TxnOffsetCommitRequestPartition::default()
                 }]
                 .into(),
+                ..TxnOffsetCommitRequestTopic::default()
             }]
             .into(),
             ..TxnOffsetCommitRequest::default()

@@ -207,6 +207,7 @@ fn walk(broker: &Broker, user: &str, subjects: &[Subject<'_>], ids: &[TopicId]) 
     let versions = ApiVersionsRequest {
         client_software_name: OWN_SOFTWARE.into(),
         client_software_version: "1".into(),
+        ..ApiVersionsRequest::default()
     };
     let served: Vec<_> = wire.ask(&versions, 3, |it| it.api_keys.iter().collect());
     let denials = || counter(&scrape(broker.admin), "streambus_denials_total");
