@@ -18,6 +18,8 @@ jobs:
           && '["usual"]' || '["full", "advisories", "coverage", "benchmarks"]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ matrix.part == 'usual' && 90 || 360 }}
+    outputs:
+      rust: ${{ steps.rust.outputs.version }}
     env:
       STREAMBUS_CI_CACHE: /tmp/streambus-ci
       # Ubuntu has Chromium only as a snap.
@@ -61,7 +63,8 @@ jobs:
             full) flags=(--full --may-skip client-faults) ;;
             *) flags=(--only "$PART") ;;
           esac
-          sudo --preserve-env=HOME,STREAMBUS_CI_CACHE,CHROMIUM env "PATH=$PATH" bash .ci/run "${flags[@]}"
+          sudo --preserve-env=HOME,STREAMBUS_CI_CACHE,CHROMIUM,GITHUB_STEP_SUMMARY \
+            env "PATH=$PATH" bash .ci/run "${flags[@]}"
       # So that the cache and the reports can be saved.
       - if: always()
         run: sudo chown -R "$USER" "$STREAMBUS_CI_CACHE" .
@@ -73,3 +76,38 @@ jobs:
             target/benchmarks
             target/coverage/html
             target/coverage/*/coverage.*
+  # The job above has the oldest Rust that we support. This one has no lints, which change with Rust.
+  newest-rust:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    outputs:
+      rust: ${{ steps.rust.outputs.version }}
+    steps:
+      - uses: actions/checkout@v4
+      - id: rust
+        run: |
+          rustup toolchain install stable --profile minimal
+          rustup default stable
+          echo "version=$(rustc --version | cut -d ' ' -f 2)" >>"$GITHUB_OUTPUT"
+      - run: cargo test --locked --no-fail-fast
+      - run: cargo check --locked --all-targets --manifest-path k8s/operator/Cargo.toml
+  # The one check for a protected branch to require. GitHub would count a skipped one as passed.
+  summary:
+    if: always()
+    needs: [run, newest-rust]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    env:
+      OLDEST: ${{ needs.run.outputs.rust }}
+      OLDEST_RESULT: ${{ needs.run.result }}
+      NEWEST: ${{ needs.newest-rust.outputs.rust }}
+      NEWEST_RESULT: ${{ needs.newest-rust.result }}
+    steps:
+      - run: |
+          tee -a "$GITHUB_STEP_SUMMARY" <<END
+          | Rust | Version | Checks | Result |
+          |---|---|---|---|
+          | oldest | $OLDEST | .ci/run | $OLDEST_RESULT |
+          | newest | $NEWEST | cargo test | $NEWEST_RESULT |
+          END
+          [ "$OLDEST_RESULT $NEWEST_RESULT" = "success success" ]
