@@ -240,14 +240,14 @@ groups:
   - name: streambus-tiers
     rules:
       - alert: StreamBusTierUnreadable
-        expr: sum without (core) (increase(streambus_tier_errors_total{cause=~"missing|damaged|key|place"}[15m])) > 0
+        expr: sum without (core) (increase(streambus_tier_errors_total{cause=~"missing|damaged|key|location"}[15m])) > 0
         labels:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} cannot use files of tiered storage: {{ $labels.cause }}."
           runbook_url: ops/manual/runbooks/tiered-storage.md
       - alert: StreamBusTierErrors
-        expr: sum without (core) (increase(streambus_tier_errors_total{cause!~"missing|damaged|key|place"}[5m])) > 0
+        expr: sum without (core) (increase(streambus_tier_errors_total{cause!~"missing|damaged|key|location"}[5m])) > 0
         for: 10m
         labels:
           severity: warning

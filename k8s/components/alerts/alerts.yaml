@@ -235,14 +235,14 @@ spec:
       annotations:
         runbook_url: ops/manual/runbooks/tiered-storage.md
         summary: '{{ $labels.instance }} cannot use files of tiered storage: {{ $labels.cause }}.'
-      expr: sum without (core) (increase(streambus_tier_errors_total{cause=~"missing|damaged|key|place"}[15m])) > 0
+      expr: sum without (core) (increase(streambus_tier_errors_total{cause=~"missing|damaged|key|location"}[15m])) > 0
       labels:
         severity: critical
     - alert: StreamBusTierErrors
       annotations:
         runbook_url: ops/manual/runbooks/tiered-storage.md
         summary: 'Tiered storage keeps failing on {{ $labels.instance }}: {{ $labels.cause }}.'
-      expr: sum without (core) (increase(streambus_tier_errors_total{cause!~"missing|damaged|key|place"}[5m])) > 0
+      expr: sum without (core) (increase(streambus_tier_errors_total{cause!~"missing|damaged|key|location"}[5m])) > 0
       for: 10m
       labels:
         severity: warning

@@ -281,7 +281,7 @@ families! {
     TIER_REQUESTS = "streambus_tier_requests_total", Kind::Counter,
         "Requests to the store, without their retries: put, get, list, delete.";
     TIER_ERRORS = "streambus_tier_errors_total", Kind::Counter,
-        "Failures of tiered storage: unreachable, missing, damaged, key, place, disk.";
+        "Failures of tiered storage: unreachable, missing, damaged, key, location, disk.";
     MIRROR_LAG_RECORDS = "streambus_mirror_lag_records", Kind::Gauge,
         "Offsets that the source has and the mirror lacks, in the partitions that this node leads.";
     MIRROR_LAG_SECONDS = "streambus_mirror_lag_seconds", Kind::Gauge,

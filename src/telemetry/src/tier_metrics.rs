@@ -6,7 +6,14 @@ use crate::families;
 use crate::registry::Registry;
 
 const OPERATIONS: [&str; 4] = ["put", "get", "list", "delete"];
-const CAUSES: [&str; 6] = ["unreachable", "missing", "damaged", "key", "place", "disk"];
+const CAUSES: [&str; 6] = [
+    "unreachable",
+    "missing",
+    "damaged",
+    "key",
+    "location",
+    "disk",
+];
 
 /// What one core counts.
 pub struct TierMetrics {
@@ -28,7 +35,7 @@ pub struct TierMetrics {
     pub downloaded_bytes: Counter,
     /// Requests: put, get, list and delete.
     pub requests: [Counter; OPERATIONS.len()],
-    /// Failures: unreachable, missing, damaged, key, place and disk.
+    /// Failures: unreachable, missing, damaged, key, location and disk.
     pub errors: [Counter; CAUSES.len()],
 }
 
