@@ -328,6 +328,26 @@ fn a_bundle_has_what_an_admin_may_see_and_no_secret() {
 }
 
 #[test]
+fn a_bundle_goes_to_standard_output_without_other_text() {
+    let site = Site::new(PROGRAM);
+    let broker = site.start(0, "node.cores=1");
+    let line = format!("debug bundle --admin {} --output -", broker.admin);
+    let mut command = Command::new(PROGRAM);
+    command.args(line.split(' ')).current_dir(site.path(""));
+    command.env("XDG_CONFIG_HOME", site.path(""));
+    let packed = command.output().unwrap();
+    assert!(packed.status.success(), "{packed:?}");
+    assert!(!site.path("-").exists());
+
+    let archive = site.path("b.tar.gz");
+    fs::write(&archive, packed.stdout).unwrap();
+    let listed = Command::new("tar").arg("-tzf").arg(archive).output();
+    let listed = CommandOutput::from(listed.unwrap());
+    assert_eq!((listed.code, &*listed.errors), (Some(0), ""));
+    assert!(listed.out.contains("/settings.json\n"), "{listed:?}");
+}
+
+#[test]
 fn a_platforms_variables_neither_stop_a_node_nor_lose_their_tls() {
     let (site, collector) = (
         Site::new(PROGRAM),

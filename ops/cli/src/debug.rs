@@ -4,6 +4,7 @@ mod archive;
 mod local;
 
 use std::fs::{File, OpenOptions};
+use std::io::IsTerminal;
 use std::os::unix::fs::OpenOptionsExt;
 use std::time::{SystemTime, UNIX_EPOCH};
 use std::{fs, io};
@@ -20,6 +21,9 @@ use crate::health::ADMIN;
 
 /// The client waits 30 s for an answer, and the node needs some of that to name the functions.
 const SECONDS_MAX: u32 = 20;
+/// The `--output` that means standard output. A Pod has no `tar`, so `kubectl cp` can't get a file.
+const STDOUT: &str = "-";
+const FOLDER: &str = "streambus-bundle";
 const PARTIAL: &str = "&partial=true";
 /// The files, and their routes. The first needs an admin, and must succeed.
 const PARTS: [(&str, &str); 15] = [
@@ -68,7 +72,7 @@ struct Bundle {
     /// (default: 127.0.0.1:9644)
     #[argh(option, default = "ADMIN.to_owned()")]
     admin: String,
-    /// the file to create (default: streambus-bundle-TIME.tar.gz)
+    /// the file to create, or - for standard output (default: streambus-bundle-TIME.tar.gz)
     #[argh(option)]
     output: Option<String>,
     /// how long the CPU is profiled, from 1 to 20 (default: 10)
@@ -128,6 +132,11 @@ impl Bundle {
         let usual = format!("streambus-bundle-{now}.tar.gz");
         let path = expand_home(self.output.as_ref().unwrap_or(&usual));
         let path = path.map_err(CliError::refused)?;
+        if path == STDOUT && io::stdout().is_terminal() {
+            let line = "--output is -, and a terminal would garble the archive; redirect it to a \
+                        file, and run kubectl exec or docker exec without -t";
+            return Err(CliError::Refused(line.to_owned()));
+        }
         let mut http = self.client()?;
         let unasked = |why| format!("cannot ask {}: {why}", self.admin);
         let live = http.exchange("GET", "/health/live", "").ok();
@@ -154,7 +163,7 @@ impl Bundle {
                     .collect()
             }
         };
-        let file = create(&path)?;
+        let file = (path != STDOUT).then(|| create(&path)).transpose()?;
 
         let cpu = format!("/debug/pprof/profile?seconds={seconds}");
         let routes = PARTS
@@ -163,25 +172,18 @@ impl Bundle {
             .chain([("cpu.pprof", &*cpu)])
             .filter(|_| runs);
         found.extend(routes.map(|(name, route)| (name, fetch(&mut http, route))));
-        let (mut files, mut missing) = (Vec::new(), Vec::new());
-        for (name, content) in found {
-            match content {
-                Ok(body) => files.push((name, body)),
-                Err(why) => {
-                    eprintln!("{name} is left out: {why}");
-                    missing.push(format!("{name}: {why}\n"));
-                }
-            }
-        }
-        if !missing.is_empty() {
-            files.push(("missing.txt", missing.concat().into_bytes()));
-        }
-        archive::write(file, "streambus-bundle", &files, now).map_err(|error| {
+        let files = with_missing(found);
+        let packed = count(files.len() as u64, "file");
+        let Some(file) = file else {
+            archive::write(io::stdout().lock(), FOLDER, &files, now).map_err(CliError::Output)?;
+            eprintln!("packed {packed}");
+            return Ok(());
+        };
+        archive::write(file, FOLDER, &files, now).map_err(|error| {
             // Half an archive helps nobody.
             let _ = fs::remove_file(&path);
             CliError::Refused(format!("{path} can't be written: {error}"))
         })?;
-        let packed = count(files.len() as u64, "file");
         print(&format!("packed {packed} into {path}\n")).map_err(CliError::Output)?;
         Ok(())
     }
@@ -193,6 +195,24 @@ impl Bundle {
         let (tls, own) = (profile::current()?.security.tls, profile::current_http()?);
         Ok(HttpClient::new(url, tls, own.authorization, false))
     }
+}
+
+/// The files that have a content, and one that says why the others have none.
+fn with_missing(found: Vec<BundleFile>) -> Vec<(&'static str, Vec<u8>)> {
+    let (mut files, mut missing) = (Vec::new(), Vec::new());
+    for (name, content) in found {
+        match content {
+            Ok(body) => files.push((name, body)),
+            Err(why) => {
+                eprintln!("{name} is left out: {why}");
+                missing.push(format!("{name}: {why}\n"));
+            }
+        }
+    }
+    if !missing.is_empty() {
+        files.push(("missing.txt", missing.concat().into_bytes()));
+    }
+    files
 }
 
 /// A new file that only its owner can read: a bundle has names and addresses.
