@@ -65,7 +65,7 @@ const HANDLERS: Layers = Layers {
     folder: "src/broker/kafka/api",
     path: "crate::kafka::api::",
     rows: &[
-        &["leaders", "response_room", "whole_topics"],
+        &["attributes", "leaders", "response_room", "whole_topics"],
         &["together"],
         &["admin"],
         &[ANY],

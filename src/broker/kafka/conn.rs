@@ -148,6 +148,11 @@ impl Conn {
         { software.as_ref() }.map_or_else(|| "".into(), |software| Rc::clone(&software.name))
     }
 
+    /// The client library with its version, if the client sent them.
+    pub(crate) fn library(&self) -> Option<Software> {
+        self.software.borrow().clone()
+    }
+
     /// Whether the client says that it is librdkafka, or a wrapper of it.
     pub(crate) fn is_librdkafka(&self) -> bool {
         self.software

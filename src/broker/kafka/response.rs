@@ -9,6 +9,7 @@ use streambus_proto::messages::Message;
 use streambus_proto::wire::{EncodeError, Writer};
 use streambus_shards::{Buf, Instant, now};
 use streambus_telemetry::CoreMetrics;
+use streambus_telemetry::traces::Span;
 
 use super::trace::RequestTrace;
 use crate::shard::nanos;
@@ -54,6 +55,14 @@ impl ReplyTo {
         self
     }
 
+    /// Lets `describe` add to the request's span, if the request is sampled or slow.
+    pub(crate) fn described(mut self, describe: impl FnOnce(&mut Span)) -> ReplyTo {
+        if let Some(span) = self.trace.as_mut().and_then(|trace| trace.kept(now())) {
+            describe(span);
+        }
+        self
+    }
+
     /// Encodes a response without records.
     pub(crate) fn with<'a>(self, message: &impl Message<'a>) -> Result<Slices, ResponseError> {
         self.with_records(message, Vec::new())
@@ -78,11 +87,12 @@ impl ReplyTo {
             let name = ErrorCode::from_i16(*code).name();
             self.figures.errors(*code, name, *count);
         }
+        let ended = now();
         self.figures
-            .responded(self.api, nanos(self.began.elapsed()));
+            .responded(self.api, nanos(ended.since(self.began)));
         if let Some(trace) = self.trace {
             let error = writer.errors().first().map(|(code, _)| *code);
-            trace.end(self.version, self.correlation_id, error);
+            trace.end(ended, self.version, self.correlation_id, error);
         }
         let (own, splices) = frame::finish(writer).ok_or(ResponseError::TooLong)?;
         let ours = Buf::from(own);

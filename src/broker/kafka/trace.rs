@@ -6,7 +6,8 @@ use std::time::Duration;
 use streambus_proto::api::ApiKey;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::records::{BatchView, Codec, DecompressLimits};
-use streambus_shards::{CoreId, Instant, now};
+use streambus_proto::tenant::DEFAULT_TENANT;
+use streambus_shards::{CoreId, Instant};
 use streambus_telemetry::traces::{Span, TraceContext, Tracer, tracer};
 
 use super::conn::Conn;
@@ -57,19 +58,31 @@ impl RequestTrace {
     }
 
     /// Samples a produce request. The first context in its records is the parent of its span, and
-    /// the others are links.
-    pub(super) fn sample_batches<'a>(&mut self, batches: impl Iterator<Item = &'a [u8]> + Clone) {
+    /// the others are links. Returns the span if the request is sampled.
+    pub(super) fn sample_batches<'a>(
+        &mut self,
+        batches: impl Iterator<Item = &'a [u8]> + Clone,
+    ) -> Option<&mut Span> {
         let mut found = Vec::new();
         if self.tracer.follows_parents() {
             read_contexts(batches.clone(), 1, &mut found);
         }
         if !self.tracer.samples(found.first().copied()) {
-            return;
+            return None;
         }
+        let first = batches.clone().next();
         read_contexts(batches, RECORDS_READ_MAX, &mut found);
         let mut span = Span::of_request(self.api.info().name, found.first().copied(), true);
         span.links = found.into_iter().skip(1).collect();
+        if let Some(Ok((batch, _))) = first.map(BatchView::split_first) {
+            let codec = batch.codec().ok();
+            span.text_if_set("kafka.produce.compression", codec.map(Codec::name));
+            if let Some(id) = batch.producer_id() {
+                producer(&mut span, id.0, batch.producer_epoch().0);
+            }
+        }
         self.span = Some(Box::new(span));
+        self.span.as_deref_mut()
     }
 
     /// Takes time that the client asked to wait out of what makes a request slow.
@@ -95,8 +108,13 @@ impl RequestTrace {
     }
 
     /// Records the span, if it is kept. `error` is the first one of the response.
-    pub(super) fn end(mut self, version: i16, correlation_id: i32, error: Option<i16>) {
-        let ended = now();
+    pub(super) fn end(
+        mut self,
+        ended: Instant,
+        version: i16,
+        correlation_id: i32,
+        error: Option<i16>,
+    ) {
         self.kept(ended);
         let Some(mut span) = self.span.take() else {
             return;
@@ -114,7 +132,34 @@ impl RequestTrace {
         span.number("kafka.api.version", version);
         span.number("kafka.correlation_id", correlation_id);
         span.number("streambus.core", self.core.0);
+        span.text_if_set("messaging.operation.type", operation_type(self.api));
+        if let Some(software) = conn.library() {
+            span.text_if_set("user_agent.name", Some(&software.name));
+            span.text_if_set("user_agent.version", Some(&software.version));
+        }
+        let tenant = conn.tenant.as_ref().map_or(DEFAULT_TENANT, |it| it.id());
+        span.text("streambus.tenant", tenant);
+        if let Some(until) = conn.quotas.paused_until() {
+            let pause_ms = until.since(ended).as_micros().div_ceil(1_000);
+            span.number("kafka.throttle_time_ms", pause_ms);
+        }
         self.tracer.record(*span, took);
+    }
+}
+
+/// Names an idempotent or transactional producer.
+pub(super) fn producer(span: &mut Span, producer_id: i64, producer_epoch: i16) {
+    span.number_if_set("kafka.producer.id", producer_id);
+    span.number_if_set("kafka.producer.epoch", producer_epoch);
+}
+
+/// OpenTelemetry's word for what the client does with records.
+fn operation_type(api: ApiKey) -> Option<&'static str> {
+    match api {
+        ApiKey::Produce => Some("send"),
+        ApiKey::Fetch | ApiKey::ShareFetch => Some("receive"),
+        ApiKey::OffsetCommit | ApiKey::TxnOffsetCommit | ApiKey::ShareAcknowledge => Some("settle"),
+        _ => None,
     }
 }
 

@@ -11,7 +11,7 @@ use streambus_proto::ids::Offset;
 use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_proto::records::BatchHeader;
 use streambus_storage::{CommitMeasurement, LaneObserver, Snapshot, StorageError};
-use streambus_telemetry::traces;
+use streambus_telemetry::traces::{self, Span};
 
 use super::Shard;
 use super::disk_failures;
@@ -28,6 +28,15 @@ impl LaneOwner {
         let is_here = |hosted: &RefMut<'_, HostedPartition>| hosted.lane_number() == self.lane;
         let replica = self.shard.partitions.get_mut(key).filter(is_here);
         replica.or_else(|| self.shard.copies.partitions.get_mut(key).filter(is_here))
+    }
+
+    fn describe(&self, span: &mut Span, written_bytes: u64) {
+        span.number("streambus.core", self.shard.core().0);
+        span.number("streambus.written_bytes", written_bytes);
+        span.number("streambus.lane", self.lane);
+        if let Some(lane) = self.shard.lanes.get(self.lane) {
+            span.number("streambus.disk", self.shard.space.position_of(lane));
+        }
     }
 }
 
@@ -94,15 +103,22 @@ impl LaneObserver for LaneOwner {
         self.shard.upkeep.figures.committed(commit);
         if traces::tracer().is_some() {
             self.shard.writers.appender.trace_commit(commit.sync);
-            self.worked("commit", commit.sync, commit.bytes as u64);
+            traces::work("storage.commit", commit.sync, |span| {
+                self.describe(span, commit.bytes as u64);
+                span.number("streambus.commit.entries", commit.records);
+            });
         }
     }
 
     fn worked(&self, name: &'static str, took: Duration, written_bytes: u64) {
         traces::work(name, took, |span| {
             span.name = format!("storage.{name}").into();
-            span.number("streambus.core", self.shard.core().0);
-            span.number("streambus.written_bytes", written_bytes);
+            self.describe(span, written_bytes);
+            if let Some(stats) = self.shard.lanes.get(self.lane).map(|lane| lane.stats()) {
+                span.number("streambus.storage.partitions", stats.partitions);
+                span.number("streambus.storage.tables", stats.tables);
+                span.number("streambus.storage.table_bytes", stats.table_bytes);
+            }
         });
     }
 }

@@ -102,6 +102,21 @@ impl Span {
         self.attributes.push((key, value));
     }
 
+    /// Adds an attribute, unless the text is missing or empty.
+    pub fn text_if_set(&mut self, key: &'static str, text: Option<&str>) {
+        if let Some(text) = text.filter(|text| !text.is_empty()) {
+            self.text(key, text);
+        }
+    }
+
+    /// Adds an attribute, unless the number is negative. In Kafka's protocol, that means none.
+    pub fn number_if_set(&mut self, key: &'static str, number: impl Into<i64>) {
+        let number = number.into();
+        if number >= 0 {
+            self.number(key, number);
+        }
+    }
+
     /// Adds an attribute.
     pub fn number(&mut self, key: &'static str, number: impl TryInto<i64>) {
         let value = AttributeValue::Number(number.try_into().unwrap_or(i64::MAX));

@@ -21,6 +21,7 @@ use streambus_proto::wire::{Array, ArrayBuilder, Records};
 use streambus_shards::sync::either;
 use streambus_shards::{Buf, now, timeout};
 use streambus_storage::PartitionKey;
+use streambus_telemetry::traces::Span;
 
 use super::leaders::Leaders;
 use crate::kafka::access::{Operation, ResourceName};
@@ -194,9 +195,7 @@ pub(crate) async fn fetch(
             let read = found.since(began).saturating_sub(parse + waited);
             span.stages = vec![("parse", parse), ("wait", waited), ("read", read)];
             span.number("kafka.response.bytes", bytes);
-            if let Some(first) = scope.plan.wanted.first() {
-                call.name_in_span(span, (&first.topic).into(), scope.plan.wanted.len());
-            }
+            describe(span, call, &scope.plan.wanted, asked.isolation);
         }
     }
     // From here the response goes to the socket without another wait. The socket's side counts it
@@ -208,6 +207,22 @@ pub(crate) async fn fetch(
     figures.respond_ns.record(nanos(found.elapsed()));
     figures.total_ns.record(nanos(began.elapsed()));
     slices
+}
+
+fn describe(span: &mut Span, call: &Call, wanted: &[ReadPosition], isolation: Isolation) {
+    let level = match isolation {
+        Isolation::ReadUncommitted => "read_uncommitted",
+        Isolation::ReadCommitted => "read_committed",
+    };
+    span.text("kafka.fetch.isolation_level", level);
+    if let Some(first) = wanted.first() {
+        call.name_in_span(span, (&first.topic).into(), wanted.len());
+        span.text(
+            "messaging.destination.partition.id",
+            &first.index.to_string(),
+        );
+        span.number_if_set("messaging.kafka.offset", first.fetch_offset);
+    }
 }
 
 /// Counts the bytes and records sent for each topic.

@@ -8,6 +8,7 @@
 
 mod acls;
 mod admin;
+mod attributes;
 mod cluster;
 mod configs;
 mod coordinators;

@@ -18,6 +18,7 @@ use streambus_shards::{Buf, Instant, now};
 use streambus_storage::PartitionKey;
 use streambus_telemetry::traces::Span;
 
+use super::attributes;
 use super::leaders::Leaders;
 use crate::kafka::access::Operation;
 use crate::kafka::answer::Answer;
@@ -74,8 +75,10 @@ pub(crate) async fn produce(
     }
     let (topics, items) = places(call, frame, request).await?;
     call.pay_batches(&items);
-    if let Some(trace) = &mut reply_to.trace {
-        trace.sample_batches(items.iter().map(|item| &item.records[..]));
+    if let Some(trace) = &mut reply_to.trace
+        && let Some(span) = trace.sample_batches(items.iter().map(|item| &item.records[..]))
+    {
+        attributes::produce(span, request);
     }
     let appending = call.append(items).await;
     charge.merge(call.in_flight().charge(appending.refusal_bytes()));
@@ -87,7 +90,7 @@ pub(crate) async fn produce(
             if let Some(span) = trace.kept(appended) {
                 describe(span, call, &topics, frame.len());
             }
-            trace.end(reply_to.version, reply_to.correlation_id, None);
+            trace.end(appended, reply_to.version, reply_to.correlation_id, None);
         }
         // The client gets no response, but the batches are still committed.
         if appending.leaves_core() {
@@ -123,6 +126,7 @@ pub(crate) async fn produce(
         figures.queue_ns.record(nanos(waited.saturating_sub(sync)));
         if let Some(span) = reply_to.trace.as_mut().and_then(|it| it.kept(durable)) {
             describe(span, &call, &topics, frame_bytes);
+            describe_outcomes(span, &topics, &outcomes);
             add_stages(span, appended.since(began), hops.then_some(waited), stages);
         }
         let response = response(topics, &outcomes, reply_to.version, Leaders::new(&call)).await?;
@@ -160,6 +164,23 @@ fn describe(span: &mut Span, call: &Call, topics: &[TopicPlaces], frame_bytes: u
     if let Some(first) = topics.first() {
         let partitions = topics.iter().map(|topic| topic.partitions.len()).sum();
         call.name_in_span(span, named(call.version, &first.name, first.id), partitions);
+        if let Some((index, _)) = first.partitions.first() {
+            span.text("messaging.destination.partition.id", &index.to_string());
+        }
+    }
+}
+
+fn describe_outcomes(span: &mut Span, topics: &[TopicPlaces], outcomes: &[AppendOutcome]) {
+    let counts = outcomes
+        .iter()
+        .flatten()
+        .map(|it| u64::from(it.record_count));
+    span.number("messaging.batch.message_count", counts.sum::<u64>());
+    let first = topics.first().and_then(|topic| topic.partitions.first());
+    if let Some((_, PartitionResult::Item(item))) = first
+        && let Some(Ok(receipt)) = outcomes.get(*item)
+    {
+        span.number_if_set("messaging.kafka.offset", receipt.base_offset.0);
     }
 }
 

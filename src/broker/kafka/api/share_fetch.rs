@@ -13,6 +13,7 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_shards::sync::either;
 use streambus_shards::{Instant, now, rng_u64, sleep, timeout};
 
+use super::attributes;
 use super::fetch::{PARKED_PARTITIONS_EACH, Tally, answer_bytes_max};
 use crate::kafka::access::{Operation, ResourceName};
 use crate::kafka::call::Call;
@@ -68,15 +69,18 @@ impl ShareEntry {
 /// Applies the acknowledgements, waits for records if the request wants some, and responds.
 pub(crate) async fn serve(
     call: &Call,
-    request: ShareRequest,
+    mut request: ShareRequest,
     reply_to: ReplyTo,
 ) -> Result<Slices, CloseReason> {
     let (mut reply_to, mut waited) = (reply_to.in_turn(), Duration::ZERO);
     let is_fetch = request.is_fetch;
-    let result = handle(call, request, &mut waited).await;
+    let result = handle(call, &mut request, &mut waited).await;
     if let Some(trace) = &mut reply_to.trace {
         trace.excuse(waited);
     }
+    let reply_to = reply_to.described(move |span| {
+        attributes::member(span, &request.group, &request.member, None);
+    });
     if is_fetch {
         response::to_fetch(call, result, reply_to).await
     } else {
@@ -84,15 +88,15 @@ pub(crate) async fn serve(
     }
 }
 
-async fn handle(call: &Call, mut request: ShareRequest, waited: &mut Duration) -> ShareResult {
-    let session = enter(call, &request).await?;
+async fn handle(call: &Call, request: &mut ShareRequest, waited: &mut Duration) -> ShareResult {
+    let session = enter(call, request).await?;
     let wants_records = request.demand.records_max > 0;
     if wants_records || request.finished > 0 {
         session.loans.reacted(request.finished);
     }
-    let mut entries = entries(&session, &mut request).await;
+    let mut entries = entries(&session, request).await;
     if wants_records && entries.iter().any(|entry| entry.item.is_wanted) {
-        *waited = acquire(call, &session, &mut entries, &request).await;
+        *waited = acquire(call, &session, &mut entries, request).await;
     } else {
         exchange(call, &session, &mut entries, ShareDemand::default()).await;
     }

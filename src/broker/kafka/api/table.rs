@@ -12,9 +12,9 @@ use streambus_proto::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use streambus_proto::wire::Array;
 
 use super::{
-    acls, cluster, configs, coordinators, disks, features, group_offsets, groups, keys, log_dirs,
-    metadata, offsets, queries, quorum, quotas, registry, replicas, sasl, services, share_groups,
-    topic_partitions, topics, transactions, users,
+    acls, attributes, cluster, configs, coordinators, disks, features, group_offsets, groups, keys,
+    log_dirs, metadata, offsets, queries, quorum, quotas, registry, replicas, sasl, services,
+    share_groups, topic_partitions, topics, transactions, users,
 };
 use crate::kafka::access::Needs::{
     self, Cluster, ClusterEither, Login, Nothing, Resources, ResourcesOr,
@@ -105,7 +105,7 @@ macro_rules! metered {
 
 /// Builds the table. A handler is an `async fn(&Call, &Request) -> Result<Response, CloseReason>`.
 macro_rules! table {
-    ($($api:ident $first:literal-$last:literal $entry_bytes:ident $pays:ident [$needs:expr] $how:ident $($handler:path)?;)*) => {
+    ($($api:ident $first:literal-$last:literal $entry_bytes:ident $pays:ident [$needs:expr] $how:ident $($handler:path $(=> $describe:ident)?)?;)*) => {
         &[$(Row {
             api: ApiKey::$api,
             first: $first,
@@ -123,6 +123,9 @@ macro_rules! table {
                         Ok(()) => metered!($pays $handler, call, request, reply_to),
                         Err(code) => Box::pin(call.refuse(&request, code, None)).await?,
                     };
+                    $(let reply_to = reply_to.described(|span| {
+                        attributes::$describe(span, &request, &response);
+                    });)?
                     Ok(reply_to.with(&call.throttled(response))?)
                 })
             }))?,
@@ -131,7 +134,8 @@ macro_rules! table {
 }
 
 /// One row per API: its versions, the memory of an entry, what it pays to quotas, what a client
-/// needs for it, when it is handled, and its handler.
+/// needs for it, when it is handled, and its handler. After `=>` comes the function of
+/// [`attributes`] that describes its span.
 ///
 /// Produce is announced from version 0, although versions below 3 are refused (KAFKA-18659):
 /// librdkafka disables features if the range starts later.
@@ -140,13 +144,13 @@ pub(crate) const TABLE: &[Row] = table! {
     Fetch                        4-18  READ     Reads   [Resources]                   Fetch;
     ListOffsets                  1-11  PLACE    Request [Resources]                   InTurn offsets::list_offsets;
     Metadata                     0-13  NAMED    Request [Resources]                   InTurn metadata::metadata;
-    OffsetCommit                 2-10  NAMED    Request [Resources]                   InTurn group_offsets::offset_commit;
-    OffsetFetch                  1-10  NAMED    Request [Resources]                   InTurn group_offsets::offset_fetch;
-    FindCoordinator              0-6   STRUCTS  Request [Resources]                   InTurn coordinators::find_coordinator;
-    JoinGroup                    0-9   STRUCTS  Request [Resources]                   InTurn groups::join_group;
-    Heartbeat                    0-4   STRUCTS  Request [Resources]                   InTurn groups::heartbeat;
-    LeaveGroup                   0-5   MEMBER   Request [Resources]                   InTurn groups::leave_group;
-    SyncGroup                    0-5   STRUCTS  Request [Resources]                   InTurn groups::sync_group;
+    OffsetCommit                 2-10  NAMED    Request [Resources]                   InTurn group_offsets::offset_commit => offset_commit;
+    OffsetFetch                  1-10  NAMED    Request [Resources]                   InTurn group_offsets::offset_fetch => offset_fetch;
+    FindCoordinator              0-6   STRUCTS  Request [Resources]                   InTurn coordinators::find_coordinator => find_coordinator;
+    JoinGroup                    0-9   STRUCTS  Request [Resources]                   InTurn groups::join_group => join_group;
+    Heartbeat                    0-4   STRUCTS  Request [Resources]                   InTurn groups::heartbeat => heartbeat;
+    LeaveGroup                   0-5   MEMBER   Request [Resources]                   InTurn groups::leave_group => leave_group;
+    SyncGroup                    0-5   STRUCTS  Request [Resources]                   InTurn groups::sync_group => sync_group;
     DescribeGroups               0-6   STRUCTS  Request [Resources]                   InTurn groups::describe_groups;
     ListGroups                   0-5   STRUCTS  Request [ResourcesOr(Describe)]       InTurn groups::list_groups;
     SaslHandshake                0-1   STRUCTS  Free    [Nothing]                     AtOnce sasl::sasl_handshake;
@@ -154,13 +158,13 @@ pub(crate) const TABLE: &[Row] = table! {
     CreateTopics                 2-7   STRUCTS  Request [ResourcesOr(Create)]         InTurn topics::create_topics;
     DeleteTopics                 1-6   NAMED    Request [ResourcesOr(Delete)]         InTurn topics::delete_topics;
     DeleteRecords                0-2   PLACE    Request [Resources]                   InTurn offsets::delete_records;
-    InitProducerId               0-5   STRUCTS  Request [Resources]                   InTurn transactions::init_producer_id;
+    InitProducerId               0-5   STRUCTS  Request [Resources]                   InTurn transactions::init_producer_id => init_producer_id;
     OffsetForLeaderEpoch         2-4   PLACE    Request [ResourcesOr(ClusterAction)]  InTurn offsets::offset_for_leader_epoch;
-    AddPartitionsToTxn           0-5   BATCH    Request [Resources]                   InTurn transactions::add_partitions_to_txn;
-    AddOffsetsToTxn              0-4   STRUCTS  Request [Resources]                   InTurn transactions::add_offsets_to_txn;
-    EndTxn                       0-5   STRUCTS  Request [Resources]                   InTurn transactions::end_txn;
+    AddPartitionsToTxn           0-5   BATCH    Request [Resources]                   InTurn transactions::add_partitions_to_txn => add_partitions;
+    AddOffsetsToTxn              0-4   STRUCTS  Request [Resources]                   InTurn transactions::add_offsets_to_txn => add_offsets;
+    EndTxn                       0-5   STRUCTS  Request [Resources]                   InTurn transactions::end_txn => end_txn;
     WriteTxnMarkers              1-2   STRUCTS  Request [ClusterEither(Alter, ClusterAction)] InTurn transactions::write_txn_markers;
-    TxnOffsetCommit              0-6   STRUCTS  Request [Resources]                   InTurn transactions::txn_offset_commit;
+    TxnOffsetCommit              0-6   STRUCTS  Request [Resources]                   InTurn transactions::txn_offset_commit => txn_offset_commit;
     DescribeAcls                 1-3   STRUCTS  Request [Cluster(Describe)]           InTurn acls::describe_acls;
     CreateAcls                   1-3   STRUCTS  Request [Cluster(Alter)]              InTurn acls::create_acls;
     DeleteAcls                   1-3   STRUCTS  Request [Cluster(Alter)]              InTurn acls::delete_acls;
@@ -191,11 +195,11 @@ pub(crate) const TABLE: &[Row] = table! {
     UnregisterBroker             0-0   STRUCTS  Request [Cluster(Alter)]              InTurn cluster::unregister_broker;
     DescribeTransactions         0-0   STRUCTS  Request [Resources]                   InTurn transactions::describe_transactions;
     ListTransactions             0-2   STRUCTS  Request [Resources]                   InTurn transactions::list_transactions;
-    ConsumerGroupHeartbeat       0-1   NAMED    Request [Resources]                   InTurn groups::consumer_group_heartbeat;
+    ConsumerGroupHeartbeat       0-1   NAMED    Request [Resources]                   InTurn groups::consumer_group_heartbeat => consumer_heartbeat;
     ConsumerGroupDescribe        0-1   STRUCTS  Request [Resources]                   InTurn groups::consumer_group_describe;
     ListConfigResources          0-1   STRUCTS  Request [Cluster(DescribeConfigs)]    InTurn configs::list_config_resources;
     DescribeTopicPartitions      0-0   STRUCTS  Request [Resources]                   InTurn topic_partitions::describe_topic_partitions;
-    ShareGroupHeartbeat          1-1   NAMED    Request [Resources]                   InTurn share_groups::heartbeat;
+    ShareGroupHeartbeat          1-1   NAMED    Request [Resources]                   InTurn share_groups::heartbeat => share_heartbeat;
     ShareGroupDescribe           1-1   STRUCTS  Request [Resources]                   InTurn share_groups::describe;
     ShareFetch                   1-2   READ     Reads   [Resources]                   Share;
     ShareAcknowledge             1-2   READ     Request [Resources]                   Share;
