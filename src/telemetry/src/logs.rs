@@ -8,6 +8,7 @@
 mod level;
 mod recent;
 mod repeats;
+mod timestamp;
 
 use std::{
     io::{self, IsTerminal, Write},
@@ -27,6 +28,7 @@ pub use level::set_level;
 use recent::KeptOutput;
 pub use recent::recent;
 use repeats::{PERIOD, Repeats, Sameness};
+use timestamp::{LineClock, Timestamp};
 
 /// The most lines in the queue. With [`LINE_BYTES_MAX`] the queue holds at most 64 MiB, and in
 /// practice 1 MiB.
@@ -213,6 +215,7 @@ fn subscriber(
     let base = tracing_subscriber::registry().with(filter);
     let layer = tracing_subscriber::fmt::layer()
         .with_writer(queue)
+        .with_timer(LineClock)
         .with_thread_names(true);
     if text {
         Box::new(base.with(layer.with_ansi(colors)))
@@ -320,13 +323,14 @@ fn write_lines(lines: &Receiver<Message>, dropped: &AtomicU64, out: &mut impl Wr
                 "{} log lines dropped: standard error is read too slowly",
                 now - reported
             );
+            let time = Timestamp::now().to_string();
             let _ = if text {
-                writeln!(out, "WARN streambus_telemetry::logs: {words}")
+                writeln!(out, "{time}  WARN streambus_telemetry::logs: {words}")
             } else {
                 writeln!(
                     out,
                     "{}",
-                    serde_json::json!({ "level": "WARN", "message": words, "target": "streambus_telemetry::logs" })
+                    serde_json::json!({ "timestamp": time, "level": "WARN", "message": words, "target": "streambus_telemetry::logs" })
                 )
             };
             reported = now;
