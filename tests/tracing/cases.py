@@ -2,10 +2,12 @@
 
 import concurrent.futures
 import contextlib
+import datetime
 import http.server
 import json
 import os
 import pathlib
+import re
 import ssl
 import subprocess
 import sys
@@ -14,6 +16,7 @@ import threading
 import time
 import urllib.request
 
+import attributes as span_attributes
 import grpc
 from launcher import SMALL_FILES, Node, clean_environment, free_ports
 from opentelemetry.proto.collector.trace.v1 import trace_service_pb2 as messages
@@ -178,8 +181,58 @@ def pprof():
         assert "Type: inuse_space" in heap and "streambus" in heap.split("cum%")[1], heap
 
 
+def waits() -> None:
+    """Five fetches wait for records throughout a profile, so their handler gets five times its duration."""
+    route, wire = "/debug/pprof/block?seconds=1", span_attributes.wire
+    topics = [{"topic": "t", "partitions": [{"partition_max_bytes": 1_000}]}]
+    fetch = wire.request(span_attributes.APIS["Fetch"], 11, {"max_wait_ms": 30_000, "min_bytes": 1, "topics": topics})
+
+    def fetches_waiting() -> float:
+        command = ["go", "tool", "pprof", "-top", "-unit=s", "-nodefraction=0", "-focus=kafka::api::fetch",
+                   "-tagfocus=thread=core", started.url + route]
+        top = subprocess.run(command, env={**clean_environment(home), "PPROF_TMPDIR": "."}, check=True, text=True,
+                             capture_output=True).stdout
+        assert "Type: delay" in top, top
+        return float(re.search(r"accounting for ([\d.]+)", top)[1]) / float(re.search(r"Duration: ([\d.]+)s", top)[1])
+
+    settings = {**SETTINGS, "profiling.enabled": True}
+    with Node(BROKER, settings=settings) as started, contextlib.ExitStack() as opened:
+        started.anonymous.run("topic", "create", "t")
+        assert fetches_waiting() == 0
+        connections = [opened.enter_context(span_attributes.connect(started.bootstrap["core"])) for _ in range(5)]
+        for connection in connections:
+            connection.socket.sendall(fetch * (PATIENCE_S // 30))
+        eventually("the profile has five waits", lambda: abs(fetches_waiting() - 5) < 0.1)
+        with concurrent.futures.ThreadPoolExecutor(2) as pool:
+            def graph_beside_a_refusal() -> bool:
+                answers = dict(pool.map(started.exchange, [f"GET {route}&format=svg"] * 2))
+                return set(answers) == {200, 429} and "kafka::api::fetch" in answers[200]
+            eventually("one profile runs at a time", graph_beside_a_refusal)
+        assert started.exchange(f"GET {route}&hertz=0")[0] == 400
+    with Node(BROKER, settings=SETTINGS) as started:
+        status, words = started.exchange(f"GET {route}")
+        assert status == 404 and "profiling.enabled" in words, words
+
+
+def attributes() -> None:
+    span_attributes.check(BROKER)
+
+
+def log_times() -> None:
+    for form, start in (("json", '{"timestamp":"'), ("text", "")):
+        began = time.time()
+        with Node(BROKER, settings={**SETTINGS, "log.level": "info", "log.format": form}) as started:
+            started.stop()
+            times = re.findall(rf"^{start}(\d\S+?)\.(\d+)Z", started.output(), re.M)
+        assert times, form
+        for seconds, decimals in times:
+            assert len(decimals) == 9, decimals
+            assert began - 1 <= datetime.datetime.fromisoformat(f"{seconds}Z").timestamp() <= time.time(), seconds
+
+
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory(prefix="streambus-tracing-") as home:
         os.chdir(home)
         os.environ["XDG_CONFIG_HOME"] = home
-        {case.__name__: case for case in (otlp_grpc, otlp_http, zipkin, pprof)}[sys.argv[1]]()
+        cases = (attributes, log_times, waits, otlp_grpc, otlp_http, zipkin, pprof)
+        {case.__name__: case for case in cases}[sys.argv[1]]()

@@ -43,20 +43,23 @@ pub(crate) fn draw(profile: &Profile) -> String {
     let mut canvas = Canvas {
         out: String::new(),
         total: root.value.max(1),
-        is_time: profile.measures[1].0 == "cpu",
+        is_time: profile.measures[1].1 == "nanoseconds",
         rows: HEADING_ROWS,
     };
     canvas.call("all", &root, 0, HEADING_ROWS);
-    let what = if canvas.is_time {
-        "CPU time"
-    } else {
-        "Heap in use"
+    let what = match profile.measures[1].0 {
+        "cpu" => "CPU time",
+        "delay" => "Time that tasks waited",
+        "alloc_space" => "Allocated",
+        _ => "Heap in use",
     };
+    let note = profile.comment.as_deref();
+    let note = note.map_or_else(String::new, |text| format!(" ({})", escaped(text)));
     let (amount, height) = (canvas.amount(root.value), (canvas.rows + 1) * ROW_HEIGHT);
     format!(
         r#"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" font-family="monospace" font-size="11">
 <rect width="100%" height="100%" fill="white"/>
-<text x="4" y="21" font-size="15">{what}: {amount}. Point at a frame to see its whole name.</text>
+<text x="4" y="21" font-size="15">{what}: {amount}{note}. Point at a frame to see its whole name.</text>
 {}</svg>
 "#,
         canvas.out

@@ -5,6 +5,7 @@
 //! | how spans leave the process | `export.rs`, with a file for each format |
 //! | how HTTP requests are traced | `http_spans.rs` |
 //! | what `/debug` serves | `routes.rs`, `slow.rs`, `stats.rs`, `tasks.rs` |
+//! | how the waits of tasks are sampled | `waits.rs` |
 //! | how profiles are written | `profiles.rs`, `pprof.rs`, `flame_graph.rs` |
 #![forbid(unsafe_code)]
 
@@ -18,6 +19,7 @@ mod slow;
 mod span_json;
 mod stats;
 mod tasks;
+mod waits;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -23,13 +23,13 @@ use crate::export::ExportCounts;
 use crate::profiles::{self, Profile};
 use crate::slow::{SLOW_MAX, SlowRequests};
 use crate::span_json::millis;
-use crate::{flame_graph, pprof, stats, tasks};
+use crate::{flame_graph, pprof, stats, tasks, waits};
 
 /// The admin port closes a connection after ten minutes.
 const SECONDS: RangeInclusive<u32> = 1..=300;
 /// Above the kernel's usual 250 ticks a second, samples would stand for more time than they say.
 const HERTZ: RangeInclusive<u32> = 1..=250;
-/// Each profile has a thread: one for the CPU, and a few for the heap.
+/// Each profile has a thread: one for the CPU, one for waits, and two for the heap.
 const PROFILES_AT_ONCE_MAX: usize = 4;
 
 /// What the routes read.
@@ -96,6 +96,7 @@ pub(crate) fn router(state: Arc<Debugged>) -> Router {
         .route("/debug/pprof/profile", get(cpu))
         .route("/debug/pprof/heap", get(heap))
         .route("/debug/pprof/allocs", get(allocations))
+        .route("/debug/pprof/block", get(waiting))
         .with_state(state)
 }
 
@@ -196,6 +197,16 @@ async fn allocations(State(state): Shared, RawQuery(query): RawQuery) -> Result<
     let time = Duration::from_secs(parameters.number("seconds", 30, SECONDS)?.into());
     let take = move |is_wanted: &dyn Fn() -> bool| {
         profiles::of_allocations(|so_far| so_far < time && is_wanted())
+    };
+    profile(&state, parameters.wants_flame_graph()?, take).await
+}
+
+async fn waiting(State(state): Shared, RawQuery(query): RawQuery) -> Result<Response, Refused> {
+    let parameters = Parameters::read(query.as_deref(), &["seconds", "hertz", "format"])?;
+    let time = Duration::from_secs(parameters.number("seconds", 30, SECONDS)?.into());
+    let hertz = parameters.number("hertz", 99, HERTZ)?;
+    let take = move |is_wanted: &dyn Fn() -> bool| {
+        waits::profile(hertz, |so_far| so_far < time && is_wanted())
     };
     profile(&state, parameters.wants_flame_graph()?, take).await
 }

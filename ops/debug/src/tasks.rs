@@ -62,8 +62,8 @@ fn of_thread(counts: &BTreeMap<(&str, Vec<Stack>), u64>) -> String {
     parts.join("\n")
 }
 
-/// A line for each call of the task itself. The wait for its cancellation has none.
-fn calls(stack: &[u64]) -> String {
+/// The calls of the task itself. The wait for its cancellation has none.
+pub(crate) fn own_frames(stack: &[u64]) -> Vec<Frame> {
     let frames = stack.iter().flat_map(|address| frames_at(*address));
     let frames = frames.filter(|frame| !is_of_rust(&frame.function));
     let is_probe = |frame: &Frame| frame.function.contains(PROBE);
@@ -75,6 +75,12 @@ fn calls(stack: &[u64]) -> String {
         .pop_if(|frame| WRAPPERS.iter().any(|one| frame.function.contains(one)))
         .is_some()
     {}
+    own
+}
+
+/// A line for each call of the task itself.
+fn calls(stack: &[u64]) -> String {
+    let own = own_frames(stack);
     let lines = own.iter().map(
         |Frame {
              function,

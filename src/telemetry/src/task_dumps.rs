@@ -59,11 +59,20 @@ pub fn answer<F: Future<Output = TaskCounts>>(
 
 /// Asks all threads. Returns the name of each, and where its answer arrives.
 pub fn ask(own_stack: Unwinder) -> Vec<(String, Receiver<TaskCounts>)> {
+    ask_some(own_stack, |_| true)
+}
+
+/// The same for the threads whose names `is_wanted` accepts.
+pub fn ask_some(
+    own_stack: Unwinder,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Vec<(String, Receiver<TaskCounts>)> {
     let Some(threads) = THREADS.get() else {
         return Vec::new();
     };
     let threads = threads.lock().unwrap_or_else(PoisonError::into_inner);
-    let asked = threads.iter().map(|thread| {
+    let wanted = threads.iter().filter(|thread| is_wanted(&thread.name));
+    let asked = wanted.map(|thread| {
         let (reply, answer) = sync_channel(1);
         // A failure drops `reply`, which the caller sees.
         let _ = thread.requests.try_send((own_stack, reply));
