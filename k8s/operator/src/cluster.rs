@@ -4,6 +4,7 @@ mod act;
 mod facts;
 mod objects;
 mod observe;
+mod obstacles;
 mod plan;
 mod pod;
 mod settings;
@@ -27,7 +28,7 @@ use crate::error::Error;
 use crate::kubernetes::{Kind, Kubernetes, Object as _};
 use crate::status::{self, Condition};
 
-/// Selects the Pods and claims of all clusters.
+/// Selects the `StatefulSet`s, Pods and claims of all clusters.
 pub(crate) const ANY_NODE: &str = "app.kubernetes.io/name=streambus";
 const ADMIN_PORT: u16 = 9644;
 const REGISTRY_PORT: u16 = 8081;
@@ -308,6 +309,12 @@ async fn advance(
         actor.take(step).await?;
         let name = format!("{}/{}", cluster.namespace(), cluster.name());
         tracing::info!(cluster = name, "step: {step}");
+    }
+    if let Decision::Wait(why) = &decision {
+        obstacles::check_classes(kubernetes, live).await?;
+        if let Some(obstacle) = obstacles::first(live) {
+            return Ok(Decision::Wait(format!("{why}; {obstacle}")));
+        }
     }
     Ok(decision)
 }

@@ -215,6 +215,11 @@ impl Kubernetes {
         Ok(answer.unwrap_or_default().text("/gitVersion").to_owned())
     }
 
+    pub(crate) async fn has_storage_class(&self, name: &str) -> Result<bool, Error> {
+        let path = format!("/apis/storage.k8s.io/v1/storageclasses/{}", escaped(name));
+        Ok(self.send(Method::GET, &path, None).await?.is_some())
+    }
+
     pub(crate) async fn get(
         &self,
         kind: Kind,

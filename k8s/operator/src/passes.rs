@@ -47,6 +47,7 @@ async fn follow_clusters(kubernetes: &Kubernetes, namespace: Option<&str>) -> In
     tokio::select! {
         never = passes => never,
         never = kubernetes.watch(Kind::CLUSTER, namespace, "", &changed) => never,
+        never = kubernetes.watch(Kind::SET, namespace, cluster::ANY_NODE, &changed) => never,
         never = kubernetes.watch(Kind::POD, namespace, cluster::ANY_NODE, &changed) => never,
         never = kubernetes.watch(Kind::CLAIM, namespace, cluster::ANY_NODE, &changed) => never,
     }

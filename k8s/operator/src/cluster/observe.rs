@@ -15,6 +15,9 @@ use crate::brokers::Broker;
 use crate::error::Error;
 use crate::kubernetes::Object as _;
 
+/// `kubectl rollout restart` puts this annotation into the template of the `StatefulSet`.
+const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
+
 /// The objects of a cluster, as one pass has read them. Maps have the node's number as their key.
 pub(super) struct Live {
     pub(super) set: Option<Value>,
@@ -29,6 +32,11 @@ pub(super) fn number(value: &Value) -> Option<u32> {
 /// The facts that Kubernetes has. `wanted` is the `StatefulSet` as it should be.
 pub(super) fn of_kubernetes(cluster: &Cluster, live: &Live, wanted: &Value) -> Facts {
     let revision = wanted["spec"]["template"].annotation(REVISION);
+    // If `podAnnotations` has it too, that value wins: the operator writes it back.
+    let sets = [wanted].into_iter().chain(&live.set);
+    let restarted_at = sets
+        .map(|set| set["spec"]["template"].annotation(RESTARTED_AT))
+        .find(|time| !time.is_empty());
     let now = Timestamp::now();
     let pod = |pod: &Value| {
         let since = pod
@@ -36,7 +44,8 @@ pub(super) fn of_kubernetes(cluster: &Cluster, live: &Live, wanted: &Value) -> F
             .and_then(|ready| ready.text("/lastTransitionTime").parse().ok());
         PodFacts {
             state: pod_state(pod),
-            is_outdated: pod.annotation(REVISION) != revision,
+            is_outdated: pod.annotation(REVISION) != revision
+                || restarted_at.is_some_and(|time| pod.annotation(RESTARTED_AT) != time),
             steady_seconds: since.map_or(0, |since| now.duration_since(since).as_secs()),
         }
     };

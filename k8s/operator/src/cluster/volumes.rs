@@ -14,6 +14,7 @@ pub(super) const CONDITION: &str = "VolumesSized";
 #[derive(Debug, PartialEq, Eq)]
 enum Fit {
     Fits,
+    Unbound,
     TooSmall,
     Growing,
     TooLarge,
@@ -24,8 +25,10 @@ fn fit(claim: &Value, size: &str) -> Fit {
         bytes(size),
         bytes(claim.text("/spec/resources/requests/storage")),
     );
-    // Only a bound claim can change.
-    if claim.text("/status/phase") != "Bound" || claim.is_deleting() {
+    if claim.text("/status/phase") == "Pending" {
+        Fit::Unbound
+    } else if claim.text("/status/phase") != "Bound" || claim.is_deleting() {
+        // Only a bound claim can change.
         Fit::Fits
     } else if requested < wanted {
         Fit::TooSmall
@@ -74,6 +77,10 @@ pub(super) async fn grow(
         }
         condition = match fit {
             Fit::Fits => continue,
+            Fit::Unbound => {
+                let message = format!("node {node} has no volume yet");
+                Condition::new(CONDITION, false, "Unbound", &message)
+            }
             Fit::TooSmall | Fit::Growing => Condition::new(
                 CONDITION,
                 false,
@@ -105,7 +112,7 @@ mod tests {
             ("Bound", "2T", "2T", Fit::TooSmall),
             ("Bound", "2Ti", "1Ti", Fit::Growing),
             ("Bound", "3e12", "3T", Fit::TooLarge),
-            ("Pending", "1Ti", "", Fit::Fits),
+            ("Pending", "1Ti", "", Fit::Unbound),
         ] {
             let claim = json!({
                 "spec": {"resources": {"requests": {"storage": requested}}},
