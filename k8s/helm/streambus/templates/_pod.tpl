@@ -36,6 +36,10 @@ securityContext:
     drop: [ALL]
 {{- end }}
 
+{{- define "streambus.hookResources" -}}
+{requests: {cpu: 50m, memory: 64Mi}, limits: {cpu: "1", memory: 256Mi}}
+{{- end }}
+
 {{- define "streambus.mounts" -}}
 - {name: settings, mountPath: /etc/streambus, readOnly: true}
 {{- if .Values.tls.enabled }}

@@ -1,6 +1,5 @@
 {{- /* These Pods lack the nodes' labels, so that no Service selects them. */}}
 {{- $name := include "streambus.name" . }}
-{{- $resources := dict "requests" (dict "cpu" "50m" "memory" "64Mi") "limits" (dict "cpu" "1" "memory" "256Mi") }}
 {{- $labels := omit .Values.podLabels "app.kubernetes.io/name" "app.kubernetes.io/instance" }}
 {{- if .Values.checkSettings }}
 # Only the image knows its settings. If it refuses them, Helm stops before it has changed anything.
@@ -11,7 +10,7 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels: {{ toJson $labels }}
   annotations:
-    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook: pre-install,pre-upgrade,pre-rollback
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-output-log-policy: hook-failed
     streambus.io/settings: {{ include "streambus.settings" . | toJson }}
@@ -21,7 +20,7 @@ spec:
   containers:
     - {{- include "streambus.container" . | nindent 6 }}
       args: [config, show, --config=/etc/streambus/streambus.toml]
-      resources: {{ toJson $resources }}
+      resources: {{ include "streambus.hookResources" . }}
       volumeMounts:
         - {name: settings, mountPath: /etc/streambus, readOnly: true}
   volumes:
@@ -58,7 +57,7 @@ spec:
       env:
         - {name: STREAMBUS_PROFILE, value: /etc/streambus/admin.profile}
       {{- end }}
-      resources: {{ toJson $resources }}
+      resources: {{ include "streambus.hookResources" . }}
       volumeMounts:
         {{- include "streambus.mounts" . | nindent 8 }}
   volumes:
