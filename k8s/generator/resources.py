@@ -60,6 +60,8 @@ def cluster_spec() -> Schema:
         ("self.tls.enabled || self.tls.secretName == ''", "tls.secretName protects nothing without tls.enabled"),
         ("self.auth.enabled || self.auth.adminSecret == ''", "auth.adminSecret protects nothing without auth.enabled"),
         ("!self.auth.enabled || self.auth.adminSecret != ''", "auth.enabled needs auth.adminSecret"),
+        ("self.auth.enabled || (self.auth.kerberosSecret == '' && self.auth.delegationTokenSecret == '')",
+         "auth.kerberosSecret and auth.delegationTokenSecret need auth.enabled"),
         ("!self.auth.enabled || self.tls.enabled || !('PLAIN' in self.auth.mechanisms)",
          "PLAIN sends passwords, so it needs tls.enabled"),
         ("!self.external.enabled || self.external.allowInsecure || (self.tls.enabled && self.auth.enabled)",

@@ -23,6 +23,8 @@ SHARED = {
     "plain": {},
     "balanced": SECURED | {
         "replicas": 5,
+        "auth": SECURED["auth"] | {"kerberosSecret": "keys", "delegationTokenSecret": "seed"},
+        "service": {"sessionAffinity": "ClientIP", "sessionAffinitySeconds": 600},
         "external": {"enabled": True, "domain": "example.com", "sourceRanges": ["192.0.2.0/24"],
                      "annotations": {"a": "b"}},
         "settings": {"node": {"cores": 2}, "topics": {"retention_ms": 604800000}, "security.super_users": 'User:"<a>"'},
@@ -66,9 +68,11 @@ WRONG = [
     ({"listeners": {"client": {"port": 7000}}}, "has another use"),
     ({"listeners": {"client": {"port": 8644}}}, "has another use"),
     ({"external": SHARED["ports"]["external"] | {"port": 10093}}, "has another use"),
+    ({"auth": {"kerberosSecret": "keys"}}, "need auth.enabled"),
+    ({"auth": {"delegationTokenSecret": "seed"}}, "need auth.enabled"),
+    ({"service": {"sessionAffinity": "Cookie"}}, "sessionAffinity"),
 ]
 WRONG_FOR_THE_CHART = [
-    ({"auth": {"kerberosSecret": "keys"}}, "need auth.enabled"),
     ({"fullnameOverride": "a.b"}, "fullnameOverride"),
     ({"settings": {"data": {"dir": "/tmp"}}}, "data.dir, which follows from other values"),
     ({"settings": {"topics": {"a = 1\nb": 1}}}, "no name of a setting"),
@@ -171,7 +175,7 @@ class Chart(unittest.TestCase):
         for name, count in (("development", 1), ("staging", 3), ("production", 5)):
             namespace, values = plane.namespace(name), f"--values={CHART}/examples/{name}.yaml"
             plane.helm("lint", "--strict", CHART, ANY_VERSION, values)
-            self.assertEqual([one["kind"] for one in chart(namespace, {}, values)].count("Pod"), 2)
+            self.assertEqual([one["kind"] for one in chart(namespace, {}, values)].count("Pod"), 3)
             plane.helm("install", "streambus", CHART, f"--namespace={namespace}", "--no-hooks", ANY_VERSION, values)
             wait_for(f"the Pods of {name}", lambda namespace=namespace, count=count: len(pods(namespace)) == count)
 
@@ -193,7 +197,7 @@ class Chart(unittest.TestCase):
 
     def test_a_parent_chart_may_enable_it_and_hooks_have_the_labels_of_pods(self):
         objects = chart("default", {"enabled": True, "podLabels": {"team": "a"}})
-        self.assertEqual([one["metadata"]["labels"]["team"] for one in objects if one["kind"] == "Pod"], ["a", "a"])
+        self.assertEqual([one["metadata"]["labels"]["team"] for one in objects if one["kind"] == "Pod"], ["a"] * 3)
 
     def test_an_upgrade_keeps_logins_and_the_settings_of_old_pods(self):
         namespace = plane.namespace("logins")
@@ -345,6 +349,35 @@ class Operator(unittest.TestCase):
         plane.call("DELETE", path)
         wait_for("the end of the Pods", lambda: not pods(namespace))
         self.assertEqual(len(plane.call("GET", f"/api/v1/namespaces/{namespace}/persistentvolumeclaims")["items"]), 3)
+
+    def test_a_rollout_restart_replaces_a_pod(self):
+        namespace = plane.namespace("restarts")
+        plane.apply(resource("Cluster", namespace, "bus", {"replicas": 1}))
+        wait_for("the Pod", lambda: pods(namespace))
+        plane.kubectl("rollout", "restart", "statefulset/bus", f"--namespace={namespace}")
+        mark = "kubectl.kubernetes.io/restartedAt"
+        wait_for("a new Pod", lambda: any(mark in pod["metadata"]["annotations"] for pod in pods(namespace)))
+
+    def test_a_mistyped_storage_class_is_reported(self):
+        path = path_of("Cluster", plane.namespace("classes"), "bus")
+        plane.apply(resource("Cluster", "classes", "bus", {"replicas": 1, "storage": {"className": "fsat"}}))
+        self.says(path, "Progressing", "there is no StorageClass fsat")
+        self.assertEqual(condition(plane.call("GET", path), "VolumesSized")["status"], "False")
+        events = "/api/v1/namespaces/classes/events?fieldSelector=involvedObject.kind=StreamBusCluster,type=Warning"
+        wait_for("a warning", lambda: "fsat" in str(plane.call("GET", events)))
+        storage_class = {"metadata": {"name": "fsat"}, "provisioner": "example.com/none"}
+        plane.call("POST", "/apis/storage.k8s.io/v1/storageclasses", storage_class)
+        self.says(path, "Progressing", "the claim data-bus-0 has no volume yet")
+
+    def test_a_pod_that_kubernetes_refuses_is_reported(self):
+        plane.apply(resource("Cluster", plane.namespace("priorities"), "bus", {"priorityClassName": "hihg"}))
+        self.says(path_of("Cluster", "priorities", "bus"), "Progressing", "kubectl describe statefulset bus")
+
+    def test_session_affinity_goes_on_and_off(self):
+        path = f"/api/v1/namespaces/{plane.namespace('affinity')}/services/bus"
+        for word in ("ClientIP", "None"):
+            plane.apply(resource("Cluster", "affinity", "bus", {"replicas": 1, "service": {"sessionAffinity": word}}))
+            wait_for(word, lambda word=word: plane.call("GET", path)["spec"]["sessionAffinity"] == word)
 
     def test_a_user_without_a_cluster_says_so_and_can_be_deleted(self):
         plane.apply(resource("User", "default", "shop", {"cluster": "absent"}))

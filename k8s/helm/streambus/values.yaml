@@ -26,6 +26,9 @@ settings: {}
 # Whether a Pod checks the settings before Helm changes anything.
 checkSettings: true
 
+# Whether a Pod refuses an unsafe rollback to this revision.
+checkRollback: true
+
 # Each node's resources. It gets one core for each requested CPU, rounded up.
 resources: {"requests": {"cpu": "1", "memory": "2Gi"}, "limits": {"memory": "2Gi"}}
 
@@ -46,6 +49,12 @@ listeners:
     enabled: true
   # Whether nodes listen on IPv6 too. Pods without IPv4 need it.
   ipv6: false
+
+service:
+  # Whether the client Service sends all connections of one address to one node.
+  sessionAffinity: "None"
+  # How long it remembers that node after the last new connection.
+  sessionAffinitySeconds: 10800
 
 external:
   # Whether each Pod gets a Service for clients outside Kubernetes.

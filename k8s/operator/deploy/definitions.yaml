@@ -150,6 +150,23 @@ spec:
                     description: Whether nodes listen on IPv6 too. Pods without IPv4 need it.
                     default: false
                 default: {}
+              service:
+                type: object
+                properties:
+                  sessionAffinity:
+                    type: string
+                    enum:
+                    - None
+                    - ClientIP
+                    description: Whether the client Service sends all connections of one address to one node.
+                    default: None
+                  sessionAffinitySeconds:
+                    type: integer
+                    minimum: 1
+                    maximum: 86400
+                    description: How long it remembers that node after the last new connection.
+                    default: 10800
+                default: {}
               external:
                 type: object
                 properties:
@@ -252,6 +269,16 @@ spec:
                     type: string
                     pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?)?$
                     description: A Secret with that admin's `password`.
+                    default: ''
+                  kerberosSecret:
+                    type: string
+                    pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?)?$
+                    description: A Secret with a `keytab`, and optionally `krb5.conf`. It adds `GSSAPI`.
+                    default: ''
+                  delegationTokenSecret:
+                    type: string
+                    pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?)?$
+                    description: A Secret with the `key` of delegation tokens. It turns them on.
                     default: ''
                 default: {}
               probes:
@@ -441,6 +468,8 @@ spec:
               message: auth.adminSecret protects nothing without auth.enabled
             - rule: '!self.auth.enabled || self.auth.adminSecret != '''''
               message: auth.enabled needs auth.adminSecret
+            - rule: self.auth.enabled || (self.auth.kerberosSecret == '' && self.auth.delegationTokenSecret == '')
+              message: auth.kerberosSecret and auth.delegationTokenSecret need auth.enabled
             - rule: '!self.auth.enabled || self.tls.enabled || !(''PLAIN'' in self.auth.mechanisms)'
               message: PLAIN sends passwords, so it needs tls.enabled
             - rule: '!self.external.enabled || self.external.allowInsecure || (self.tls.enabled && self.auth.enabled)'

@@ -3,6 +3,12 @@ kind: Service
 metadata:
   {{- include "streambus.metadata" (dict "root" . "component" "client") | nindent 2 }}
 spec:
+  {{- if eq (toString (.Values.service).sessionAffinity) "ClientIP" }}
+  sessionAffinity: ClientIP
+  {{- with .Values.service.sessionAffinitySeconds }}
+  sessionAffinityConfig: {clientIP: {timeoutSeconds: {{ int . }}}}
+  {{- end }}
+  {{- end }}
   selector:
     {{- include "streambus.selector" . | nindent 4 }}
   ports:

@@ -66,7 +66,13 @@ pub(super) fn companions(cluster: &Cluster, nodes: u32) -> Vec<(Kind, Value)> {
     if cluster.spec.listeners.registry.enabled {
         ports.push(port("registry", REGISTRY_PORT));
     }
-    let mut services = vec![service(cluster, "", "client", json!({"ports": ports}))];
+    let mut client = json!({"ports": ports});
+    if cluster.spec.service.session_affinity == "ClientIP" {
+        let seconds = cluster.spec.service.session_affinity_seconds;
+        client["sessionAffinity"] = json!("ClientIP");
+        client["sessionAffinityConfig"] = json!({"clientIP": {"timeoutSeconds": seconds}});
+    }
+    let mut services = vec![service(cluster, "", "client", client)];
     for (component, port) in [
         ("nodes", &port("cluster", CLUSTER_PORT)),
         ("metrics", &admin),

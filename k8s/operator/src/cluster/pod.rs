@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::settings::{self, ADMIN_FOLDER, TLS_FOLDER};
+use super::settings::{self, ADMIN_FOLDER, KERBEROS_FOLDER, TLS_FOLDER, TOKENS_FOLDER};
 use super::spec::{Spec, Strictness};
 use super::{ADMIN_PORT, CLUSTER_PORT, Cluster, REGISTRY_PORT};
 use crate::error::Error;
@@ -49,6 +49,10 @@ pub(super) fn template(cluster: &Cluster) -> Result<Value, Error> {
     } else if spec.listeners.client.port != COMMAND_LINE_PORT {
         let address = format!("127.0.0.1:{}", spec.listeners.client.port);
         variables.push(named("STREAMBUS_BOOTSTRAP", literal(&address)));
+    }
+    if !spec.auth.kerberos_secret.is_empty() {
+        let file = format!("{KERBEROS_FOLDER}/krb5.conf");
+        variables.push(named("KRB5_CONFIG", literal(&file)));
     }
     variables.extend_from_slice(&spec.env);
 
@@ -215,16 +219,14 @@ fn add_volumes(cluster: &Cluster, files: &[Value], pod: &mut Value) {
         json!({"name": "data", "mountPath": "/var/lib/streambus"}),
         json!({"name": "settings", "mountPath": "/etc/streambus", "readOnly": true}),
     ];
-    for (is_used, name, secret, folder) in [
-        (spec.tls.enabled, "tls", &spec.tls.secret_name, TLS_FOLDER),
-        (
-            spec.auth.enabled,
-            "admin",
-            &spec.auth.admin_secret,
-            ADMIN_FOLDER,
-        ),
+    // The API server lets a resource name a Secret exactly if it uses that Secret.
+    for (name, secret, folder) in [
+        ("tls", &spec.tls.secret_name, TLS_FOLDER),
+        ("admin", &spec.auth.admin_secret, ADMIN_FOLDER),
+        ("kerberos", &spec.auth.kerberos_secret, KERBEROS_FOLDER),
+        ("tokens", &spec.auth.delegation_token_secret, TOKENS_FOLDER),
     ] {
-        if is_used {
+        if !secret.is_empty() {
             volumes.push(
                 json!({"name": name, "secret": {"secretName": secret, "defaultMode": 0o440}}),
             );

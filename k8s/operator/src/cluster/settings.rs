@@ -14,6 +14,8 @@ pub(super) type Settings = BTreeMap<String, Value>;
 
 pub(super) const TLS_FOLDER: &str = "/run/streambus/tls";
 pub(super) const ADMIN_FOLDER: &str = "/run/streambus/admin";
+pub(super) const KERBEROS_FOLDER: &str = "/run/streambus/kerberos";
+pub(super) const TOKENS_FOLDER: &str = "/run/streambus/tokens";
 /// The Pods rely on the defaults of these settings.
 const RESERVED: [&str; 2] = ["admin.enabled", "listeners.main.core_port_first"];
 
@@ -78,7 +80,7 @@ fn own(spec: &Spec) -> Result<Settings, Error> {
         set(section, "port", json!(port));
         set(section, "advertise", json!(advertise));
         if spec.auth.enabled {
-            set(section, "sasl", json!(spec.auth.mechanisms));
+            set(section, "sasl", mechanisms(spec));
         }
     }
     if spec.tls.enabled {
@@ -106,7 +108,21 @@ fn own(spec: &Spec) -> Result<Settings, Error> {
     Ok(settings)
 }
 
+fn mechanisms(spec: &Spec) -> Value {
+    let kerberos = (!spec.auth.kerberos_secret.is_empty()).then_some("GSSAPI");
+    let given = spec.auth.mechanisms.iter().map(String::as_str);
+    given.chain(kerberos).collect()
+}
+
 fn set_logins(spec: &Spec, mut set: impl FnMut(&str, &str, Value)) {
+    if !spec.auth.kerberos_secret.is_empty() {
+        let file = format!("{KERBEROS_FOLDER}/keytab");
+        set("security", "kerberos_keytab_file", json!(file));
+    }
+    if !spec.auth.delegation_token_secret.is_empty() {
+        let file = format!("{TOKENS_FOLDER}/key");
+        set("security", "delegation_token_key_file", json!(file));
+    }
     if spec.auth.enabled {
         set("security", "authorize", json!(spec.auth.authorize));
         set("security", "admin_user", json!(spec.auth.admin_user));

@@ -14,6 +14,9 @@ pub(super) struct Spec {
     pub(super) settings: Map<String, Value>,
     pub(super) storage: Storage,
     pub(super) listeners: Listeners,
+    /// The definitions of release 0.3 lack the fields with a default.
+    #[serde(default)]
+    pub(super) service: ClientService,
     pub(super) external: External,
     pub(super) tls: Tls,
     pub(super) auth: Auth,
@@ -64,6 +67,13 @@ pub(super) struct Listener {
     pub(super) advertise: String,
 }
 
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ClientService {
+    pub(super) session_affinity: String,
+    pub(super) session_affinity_seconds: u32,
+}
+
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct External {
@@ -99,6 +109,10 @@ pub(super) struct Auth {
     pub(super) authorize: bool,
     pub(super) admin_user: String,
     pub(super) admin_secret: String,
+    #[serde(default)]
+    pub(super) kerberos_secret: String,
+    #[serde(default)]
+    pub(super) delegation_token_secret: String,
 }
 
 #[derive(Debug, Deserialize)]
