@@ -1,5 +1,6 @@
 """A Kubernetes control plane of the test's own: etcd, the API server with RBAC, controllers, and a scheduler."""
 
+import contextlib
 import http.client
 import json
 import os
@@ -7,6 +8,7 @@ import secrets
 import socket
 import ssl
 import subprocess
+import threading
 import time
 from pathlib import Path
 
@@ -74,7 +76,7 @@ class ControlPlane:
         self.kubeconfig, self.authority = self.folder / "kubeconfig", self.folder / "apiserver.crt"
         self.processes, self.port = [], None
 
-    def start(self, with_scheduler=False):
+    def start(self, with_kubelets=False):
         sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(3)]
         self.port, *ports = [one.getsockname()[1] for one in sockets]
         etcd, peer = (f"http://127.0.0.1:{port}" for port in ports)
@@ -92,7 +94,7 @@ class ControlPlane:
         )  # fmt: skip
         self.spawn(
             "kube-apiserver", f"--etcd-servers={etcd}", f"--bind-address={self.host}", f"--secure-port={self.port}",
-            f"--advertise-address={self.host}", "--endpoint-reconciler-type=none", "--cert-dir=.",
+            f"--advertise-address={self.host}", "--cert-dir=.",
             "--service-cluster-ip-range=10.96.0.0/16", "--authorization-mode=RBAC", "--token-auth-file=tokens",
             "--service-account-issuer=test", "--service-account-key-file=accounts.key",
             "--service-account-signing-key-file=accounts.key", "--audit-policy-file=audit.json",
@@ -100,6 +102,7 @@ class ControlPlane:
             "--disable-admission-plugins=TaintNodesByCondition",
             # It copies a machine's zone to its Pods, and is on by default from 1.35.
             "--feature-gates=PodTopologyLabelsAdmission=true",
+            *(self.flags_for_kubelets() if with_kubelets else ["--endpoint-reconciler-type=none"]),
         )  # fmt: skip
         wait_for(
             "the API server", lambda: self.call("GET", "/readyz") and self.call("GET", "/api/v1/namespaces/default")
@@ -114,9 +117,17 @@ class ControlPlane:
             lambda: all(condition(one, "Established")["status"] == "True" for one in self.call("GET", path)["items"]),
         )
         alone = (f"--kubeconfig={self.kubeconfig}", "--secure-port=0", "--leader-elect=false")
-        self.spawn("kube-controller-manager", *alone, f"--controllers={CONTROLLERS}", "--root-ca-file=apiserver.crt")
-        if with_scheduler:
+        files = ("--root-ca-file=apiserver.crt", f"--flex-volume-plugin-dir={self.folder}/plugins")
+        self.spawn("kube-controller-manager", *alone, f"--controllers={CONTROLLERS}", *files)
+        if with_kubelets:
             self.spawn("kube-scheduler", *alone)
+
+    def flags_for_kubelets(self) -> list[str]:
+        """Makes the certificate that the API server shows to kubelets, for `kubectl exec` and `logs`."""
+        new = "openssl req -x509 -newkey rsa:2048 -noenc -subj /CN=apiserver -keyout client.key -out client.crt"
+        run(*new.split(), cwd=self.folder)
+        flags = ("client-certificate=client.crt", "client-key=client.key", "preferred-address-types=InternalIP")
+        return [f"--kubelet-{flag}" for flag in flags]
 
     def spawn(self, *command, name=None, **options):
         with open(self.folder / f"{name or command[0]}.log", "ab") as log:
@@ -158,6 +169,36 @@ class ControlPlane:
     def call(self, method, path, body=None):
         with self.send(method, path, body) as answer:
             return json.load(answer) if "json" in answer.getheader("Content-Type") else answer.read()
+
+    def follow(self, path, changed=lambda one: None):
+        """Returns a dictionary that keeps the objects at `path`, by their uid."""
+        objects = {}
+
+        def keep(one):
+            objects[one["metadata"]["uid"]] = one
+            changed(one)
+
+        def work():
+            while True:
+                with contextlib.suppress(Refused, OSError, http.client.HTTPException):
+                    listed = self.call("GET", path)
+                    for uid in objects.keys() - {one["metadata"]["uid"] for one in listed["items"]}:
+                        del objects[uid]
+                    for one in listed["items"]:
+                        keep(one)
+                    since = listed["metadata"]["resourceVersion"]
+                    for event in map(
+                        json.loads, self.send("GET", f"{path}?watch=true&resourceVersion={since}", seconds=3600)
+                    ):
+                        if event["type"] == "DELETED":
+                            changed(event["object"])
+                            objects.pop(event["object"]["metadata"]["uid"], None)
+                        elif event["type"] != "ERROR":
+                            keep(event["object"])
+                time.sleep(1)
+
+        threading.Thread(target=work, daemon=True).start()
+        return objects
 
     def kubectl(self, *words, given=None):
         return run(

@@ -1,10 +1,9 @@
-"""The images of k8s/Containerfile without a container engine: their files in a folder, and their processes."""
+"""The images of k8s/Containerfile without a container engine: their files in a folder, and their archives."""
 
-import contextlib
 import json
 import os
 import re
-import subprocess
+import shutil
 import sys
 from pathlib import Path
 
@@ -19,49 +18,38 @@ class Image:
         self.folder = folder
         text = (K8S / "Containerfile").read_text().split(f"FROM scratch AS {stage}\n")[1].split("\nFROM ")[0]
         said = dict(re.findall(r"^([A-Z]+) (.*)$", text, re.MULTILINE))
-        self.entrypoint, self.arguments = json.loads(said["ENTRYPOINT"]), json.loads(said.get("CMD", "[]"))
-        self.env = dict(pair.split("=") for pair in said["ENV"].split())
-        self.user, self.group = map(int, said["USER"].split(":"))
-        self.working_folder = said.get("WORKDIR", "/")
-
-    def start(self, folder, log, network=None, files=None, **plan):
-        """Starts a container with a read-only root. `files` are added to that; `plan` is what container.py takes."""
-        root = folder / "root"
-        if not root.exists():
-            run("cp", "--archive", "--link", self.folder / "root", root)
-        for path, text in (files or {}).items():
-            (root / path).write_text(text)
-        defaults = {
-            "root": str(root),
-            "hostname": "container",
-            "user": self.user,
-            "groups": [self.group],
-            "command": self.entrypoint + self.arguments,
-            "folder": self.working_folder,
-            "blocks_io_uring": True,
+        self.config = {
+            "Entrypoint": json.loads(said["ENTRYPOINT"]),
+            "Cmd": json.loads(said.get("CMD", "[]")),
+            "Env": said["ENV"].split(),
+            "User": said["USER"],
+            "WorkingDir": said.get("WORKDIR", "/"),
         }
-        (folder / "plan.json").write_text(json.dumps(defaults | plan | {"env": self.env | plan.get("env", {})}))
-        command = ["nsenter", f"--net=/run/netns/{network}"] if network else []
-        command += ["unshare", "--mount", "--uts", "--ipc", "--pid", "--fork"]
-        command += [sys.executable, "-S", Path(__file__).with_name("container.py"), folder / "plan.json"]
-        with open(log, "ab") as output:
-            return Container(subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output))
+
+    def pack(self, tags: list[str]) -> None:
+        pack(self.folder, tags, self.config)
 
 
-class Container:
-    def __init__(self, parent):
-        self.parent = parent
+def pack(folder: Path, tags: list[str], config: dict[str, object]) -> None:
+    """Replaces the folder by FOLDER.tar, an image whose one layer is FOLDER/root."""
+    run("tar", "--numeric-owner", "-C", "root", "-cf", "layer.tar", ".", cwd=folder)
+    layers = {"type": "layers", "diff_ids": [f"sha256:{run('sha256sum', 'layer.tar', cwd=folder).split()[0]}"]}
+    architecture = {"x86_64": "amd64", "aarch64": "arm64"}[os.uname().machine]
+    files = {
+        "config.json": {"architecture": architecture, "os": "linux", "config": config, "rootfs": layers},
+        "manifest.json": [{"Config": "config.json", "RepoTags": tags, "Layers": ["layer.tar"]}],
+    }
+    for name, content in files.items():
+        (folder / name).write_text(json.dumps(content))
+    run("tar", "-cf", f"{folder}.tar", "layer.tar", *files, cwd=folder)
+    shutil.rmtree(folder)
 
-    def signal(self, number):
-        """Signals the container's first process, which is the only child of `unshare`."""
-        while self.parent.poll() is None:
-            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-                if child := Path(f"/proc/{self.parent.pid}/task/{self.parent.pid}/children").read_text():
-                    return os.kill(int(child), number)
 
-    def exit_code(self):
-        code = self.parent.poll()
-        return code if code is None or code >= 0 else 128 - code
+def pack_pause(folder: Path) -> None:
+    """The image of the process that holds a Pod's namespaces."""
+    for file in ["/bin/sleep", *re.findall(r"/\S+", run("ldd", "/bin/sleep"))]:
+        run("install", "-D", file, f"{folder}/root{file}")
+    pack(folder, ["pause:local"], {"Entrypoint": ["/bin/sleep", "infinity"]})
 
 
 def isolate():

@@ -7,10 +7,8 @@ usage: k8s/with-tools k8s/tests/packages.py BROKER [TEST...]
 
 import configparser
 import json
-import os
 import re
 import shutil
-import signal
 import subprocess
 import sys
 import tempfile
@@ -34,6 +32,18 @@ class Packages(unittest.TestCase):
     def mount(self, *words):
         run("mount", *words)
         self.addCleanup(run, "umount", "--lazy", words[-1])
+
+    def start_container(self, *flags: str) -> tuple[str, ...]:
+        """Runs the image as the container `bus`. Returns the command of its Podman."""
+        Image("broker", BROKER, self.folder / "files/image")
+        podman = ("podman", f"--root={self.folder}/store", f"--runroot={self.folder}/run", "--storage-driver=vfs")
+        podman += ("--runtime=runc", "--cgroup-manager=cgroupfs", "--events-backend=none")
+        given = f"--build-context=broker-files={self.folder}/files"
+        run(*podman, "build", "--pull=never", given, "--file", K8S / "Containerfile", "--tag=streambus", K8S / "base")
+        limits = ("--ulimit=nofile=8192:8192", "--ulimit=nproc=4096:4096", *flags)
+        self.addCleanup(run, *podman, "rm", "--all", "--force", "--volumes")
+        run(*podman, "run", "--detach", "--name=bus", "--pull=never", "--log-driver=k8s-file", *limits, "streambus")
+        return podman
 
     def copy_of_the_machine(self):
         """The command that runs a program on a copy of the root file system. Changes stay in memory."""
@@ -79,20 +89,17 @@ class Packages(unittest.TestCase):
         self.assertFalse((root / "usr/bin/streambus").exists())
         self.assertTrue((root / "var/lib/streambus/data/lane-0").is_dir())
 
+    @unittest.skipUnless(shutil.which("podman") and shutil.which("runc"), "podman or runc is not installed")
     def test_the_image_serves_without_root_or_io_uring_and_through_one_port(self):
-        image = Image("broker", BROKER, self.folder / "image")
-        volume = self.folder / "image/state/streambus"
-        os.chown(volume, image.user, image.group)
-        mounts = [(str(volume), "/var/lib/streambus", False)]
-        container = image.start(self.folder, "/dev/stderr", mounts=mounts, env={"STREAMBUS_LOG__LEVEL": "error"})
-        self.addCleanup(container.signal, signal.SIGKILL)
-        wait_for("the node", lambda: container.exit_code() is not None or run(BROKER, "health"))
-        self.assertIsNone(container.exit_code())
+        # The host's network is the one that `isolate` has made.
+        podman = self.start_container("--network=host", "--read-only", "--read-only-tmpfs=false", "--cap-drop=all")
         self.round_trip(BROKER)
         brokers = json.loads(run(BROKER, "cluster", "info", "--format=json"))["brokers"]
         self.assertEqual([(one["host"], one["port"]) for one in brokers], [("localhost", 9092)])
-        container.signal(signal.SIGTERM)
-        self.assertEqual(container.parent.wait(), 0)
+        self.assertIn("epoll", run(*podman, "logs", "bus"))
+        run(*podman, "stop", "--time=60", "bus")
+        ended = run(*podman, "inspect", "--format={{.Config.User}} {{.State.ExitCode}}", "bus")
+        self.assertEqual(ended, "65532:65532 0\n")
 
     def test_the_image_has_the_library_of_kerberos(self):
         root = Image("broker", BROKER, self.folder / "image").folder / "root"
@@ -116,14 +123,7 @@ class Packages(unittest.TestCase):
 
     @unittest.skipUnless(shutil.which("podman") and shutil.which("runc"), "podman or runc is not installed")
     def test_a_container_with_little_memory_outlasts_load_and_a_heavy_query(self):
-        Image("broker", BROKER, self.folder / "files/image")
-        podman = ("podman", f"--root={self.folder}/store", f"--runroot={self.folder}/run", "--storage-driver=vfs")
-        podman += ("--runtime=runc", "--cgroup-manager=cgroupfs", "--events-backend=none")
-        given = f"--build-context=broker-files={self.folder}/files"
-        run(*podman, "build", "--pull=never", given, "--file", K8S / "Containerfile", "--tag=streambus", K8S / "base")
-        limits = ("--memory=512m", "--ulimit=nofile=8192:8192", "--ulimit=nproc=4096:4096", "--network=none")
-        self.addCleanup(run, *podman, "rm", "--all", "--force", "--volumes")
-        run(*podman, "run", "--detach", "--name=bus", "--pull=never", "--log-driver=k8s-file", *limits, "streambus")
+        podman = self.start_container("--memory=512m", "--network=none")
         inside = (*podman, "exec", "--interactive", "bus", "streambus")
         self.round_trip(*inside)
         self.assertRegex(run(*podman, "logs", "bus"), r"(?s)512 MiB.*epoll.*seccomp")

@@ -1,269 +1,76 @@
 #!/usr/bin/env python3
-"""Runs real brokers in Pods, by Helm and by the operator, under a load that is verified. It needs root."""
+"""Runs real brokers in real Pods, by Helm and by the operator, under a load that is verified. It needs root."""
 
-import argparse
-import base64
 import collections
-import contextlib
 import json
 import re
-import shutil
 import signal
-import ssl
 import sys
-import tempfile
 import threading
 import time
-import urllib.request
 from pathlib import Path
 
-import machines
-from control_plane import CHART, K8S, ControlPlane, Refused, condition, path_of, resource, run, wait_for
-from images import Image, isolate
-from kubelet import Kubelet
+import mistakes
+import pod_cluster
+from by_helm import by_helm
+from control_plane import K8S, condition, resource, wait_for
 from load import PARTITIONS, Load
+from manual import by_manual
+from pods import Pods, assert_stopped_once
+from sites import CLUSTER_VERSION, PASSWORD, RELEASED_CLUSTER_VERSION, Site, refused, say
+from volumes import destroy
 
-# All nodes share this machine's CPUs and disk, so they get small files and patient timeouts.
-SMALL = {
-    # The operator must not depend on a slow probe.
-    "probes": {"readiness": {"successThreshold": 1}},
-    "resources": {"requests": {"cpu": "1", "memory": "1Gi"}},
-    "settings": {
-        "cluster": {
-            "session_timeout_ms": 9000,
-            "election_timeout_ms": 2000,
-            "heartbeat_ms": 300,
-            "connect_timeout_ms": 3000,
-            "silence_timeout_ms": 9000,
-        },
-        "storage": {"wal_file_bytes": 8 << 20, "memtable_bytes": 8 << 20},
-        "groups": {"offsets_topic_num_partitions": 3},
-    },
-}
-PASSWORD = "correct horse"
+OPERATOR_PARTS = ("upgrade", "contents", "tenants", "rolls", "scaling", "volumes", "rest")
 ORDER = {"type": "record", "name": "Order", "fields": [{"name": "id", "type": "long"}]}
 # The operator compares everything once a minute.
 REST_SECONDS = 70
 
 
-def say(text):
-    print(time.strftime("%T"), text, flush=True)
-
-
-def merged(base, more):
-    both = {key: merged(base[key], value) for key, value in more.items() if isinstance(base.get(key), dict)}
-    return base | more | both
-
-
-class Site:
-    """A namespace with one cluster, named streambus."""
-
-    def __init__(self, kubelet, name, is_secured=False):
-        self.kubelet, self.plane, self.namespace = kubelet, kubelet.plane, kubelet.plane.namespace(name)
-        self.host, self.api = f"streambus.{name}.svc.cluster.local", f"/api/v1/namespaces/{name}"
-        self.path, self.flag = path_of("Cluster", name, "streambus"), f"--namespace={name}"
-        self.values, self.client, self.context = SMALL, {"bootstrap.servers": f"{self.host}:9092"}, None
-        if is_secured:
-            self.secure()
-
-    def secure(self):
-        """Makes the Secrets. The certificate has the subject and the names of the chart's Certificate."""
-        folder = self.plane.folder / self.namespace
-        folder.mkdir()
-        new = (
-            "openssl",
-            "req",
-            "-x509",
-            "-newkey",
-            "ec",
-            "-pkeyopt",
-            "ec_paramgen_curve:P-256",
-            "-noenc",
-            "-days",
-            "90",
-        )
-        run(*new, "-subj", "/CN=test authority", "-keyout", "ca.key", "-out", "ca.crt", cwd=folder)
-        names = f"DNS:{self.host},DNS:*.streambus-nodes.{self.namespace}.svc.cluster.local"
-        run(
-            *new, "-subj", "/OU=StreamBus nodes/CN=streambus", "-keyout", "tls.key", "-out", "tls.crt",
-            "-CA", "ca.crt", "-CAkey", "ca.key", "-addext", f"subjectAltName={names}",
-            "-addext", "basicConstraints=CA:FALSE", cwd=folder,
-        )  # fmt: skip
-        self.secret("tls", {name: (folder / name).read_text() for name in ("tls.crt", "tls.key", "ca.crt")})
-        self.secret("admin", {"password": f"{PASSWORD}\n"})
-        secured = {"tls": {"enabled": True, "secretName": "tls"}, "auth": {"enabled": True, "adminSecret": "admin"}}
-        self.values = merged(SMALL, secured | {"settings": {"audit": {"output": "stderr"}}})
-        self.client |= {"security.protocol": "SASL_SSL", "ssl.ca.location": str(folder / "ca.crt")}
-        self.client |= {"sasl.mechanism": "SCRAM-SHA-256", "sasl.username": "admin", "sasl.password": PASSWORD}
-        self.context = ssl.create_default_context(cafile=folder / "ca.crt")
-
-    def secret(self, name, texts):
-        metadata = {"name": name, "namespace": self.namespace}
-        self.plane.apply({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": texts})
-
-    def ask(self, path, login=f"admin:{PASSWORD}"):
-        request = urllib.request.Request(f"http{'s' if self.context else ''}://{self.host}:9644{path}")
-        if self.context:
-            request.add_header("Authorization", f"Basic {base64.b64encode(login.encode()).decode()}")
-        opener = urllib.request.build_opener(
-            urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=self.context)
-        )
-        return json.load(opener.open(request, timeout=30))
-
-    def nodes(self):
-        return wait_for("the list of nodes", lambda: self.ask("/api/v1/nodes")["items"])
-
-    def workers(self):
-        """The nodes' Pods, by their number."""
-        found = self.kubelet.running(self.namespace, "streambus-")
-        return {int(worker.name[10:]): worker for worker in found if worker.name[10:].isdigit()}
-
-    def claims(self):
-        items = self.plane.call("GET", f"{self.api}/persistentvolumeclaims")["items"]
-        return {int(claim["metadata"]["name"].rsplit("-", 1)[1]): claim for claim in items}
-
-    def helm(self, values):
-        self.values = merged(self.values, values)
-        self.plane.helm("upgrade", "--install", "streambus", CHART, self.flag, values=self.values)
-        self.plane.kubectl("rollout", "status", "statefulset/streambus", self.flag, "--timeout=600s")
-
-    def change(self, spec):
-        self.plane.call("PATCH", self.path, {"spec": spec})
-
-    def waits_for(self, message):
-        wait_for(message, lambda: message in condition(self.plane.call("GET", self.path), "Progressing")["message"])
-
-    def settle(self):
-        """Waits until the operator has nothing left to do, and prints what it says meanwhile."""
-        said = set()
-
-        def look():
-            assert not self.kubelet.failures, self.kubelet.failures
-            cluster = self.plane.call("GET", self.path)
-            progressing = condition(cluster, "Progressing")
-            if progressing["reason"] and progressing["message"] not in said:
-                said.add(progressing["message"])
-                say(f"    {progressing['reason']}: {progressing['message']}")
-            return progressing["reason"] == "Settled" and condition(cluster, "Ready")["status"] == "True" and cluster
-
-        return wait_for("the operator", look, 900)["status"]
-
-    def declare(self, kind, name, spec, reason="Ready"):
-        self.plane.apply(resource(kind, self.namespace, name, {"cluster": "streambus"} | spec))
-        path = path_of(kind, self.namespace, name)
-        wait_for(f"{name} to be {reason}", lambda: condition(self.plane.call("GET", path), "Ready")["reason"] == reason)
-        return self.plane.call("GET", path)["status"]
-
-    def remove(self):
-        self.plane.call("DELETE", self.path)
-        wait_for("the end of the Pods", lambda: not self.workers())
-
-
 class Saboteur(threading.Thread):
     """Kills the operator with SIGKILL after each step that it takes."""
 
-    def __init__(self, kubelet):
+    def __init__(self, pods):
         super().__init__(daemon=True)
-        self.kubelet, self.steps, self.stopped = kubelet, [], threading.Event()
+        self.pods, self.steps, self.stopped = pods, [], threading.Event()
 
     def run(self):
         seen = collections.Counter()
         while not self.stopped.wait(0.05):
-            for worker in self.kubelet.running("streambus-operator"):
-                steps = re.findall(r"step: (.*?) cluster=", worker.log.read_text())
+            for worker in self.pods.running("streambus-operator"):
+                steps = re.findall(r"step: (.*?) cluster=.?(?:operated|standby)/", worker.log())
                 if steps[seen[worker.uid] :]:
-                    worker.container.signal(signal.SIGKILL)
+                    worker.signal(signal.SIGKILL)
                     self.steps += steps[seen[worker.uid] :]
                     seen[worker.uid] = len(steps)
 
 
-@contextlib.contextmanager
-def refused(reason):
-    try:
-        yield
-    except (Refused, OSError) as error:
-        assert reason in str(error), error
-    else:
-        raise AssertionError(f"it was not refused with {reason}")
+def start_operator(pods):
+    pods.plane.kubectl("apply", "--server-side", "--kustomize", K8S / "operator")
+    wait_for("two operators", lambda: len(pods.running("streambus-operator")) == 2)
 
 
-def start_operator(kubelet):
-    kubelet.plane.kubectl("apply", "--server-side", "--kustomize", K8S / "operator")
-    wait_for("two operators", lambda: len(kubelet.running("streambus-operator")) == 2)
-
-
-def by_helm(kubelet, options):
-    """Installs, upgrades and uninstalls an open cluster. Then the operator takes its volumes over."""
-    site = Site(kubelet, "helm")
-    say(f"Helm installs {'the last release' if options.released else 'this build'}")
-    site.helm(
-        {
-            "image": {"tag": "released"},
-            "listeners": {"registry": {"enabled": False}},
-            "probes": {"readiness": {"successThreshold": 5}},
-            "zones": {"asRacks": True, "checkVersion": False},
-            "antiAffinity": "required",
-        }
-    )
-    bootstrap = ("--bootstrap", f"{site.host}:9092")
-    layout = (f"--partitions={PARTITIONS}", "--replication-factor=3", "--set", "min.insync.replicas=2")
-    run(options.broker, "topic", "create", "orders", *layout, *bootstrap)
-    load = Load("orders", site.client)
-    load.start()
-    say("a wrong setting fails the upgrade, and changes nothing")
-    before = site.workers()
-    with refused("streambus-check-settings"):
-        site.plane.helm(
-            "upgrade", "streambus", CHART, site.flag, values=merged(site.values, {"settings": {"log": {"levle": "a"}}})
-        )
-    assert "log.level" in kubelet.running(site.namespace, "streambus-check")[0].log.read_text()
-    assert site.workers() == before
-    for what, values in (
-        ("upgrades", {"image": {"tag": "0.4.0"}}),
-        ("changes a setting", {"settings": {"topics": {"num_partitions": 2}}}),
-    ):
-        say(f"Helm {what}")
-        site.helm(values)
-        assert all(worker.exit_codes == [0] for worker in before.values()), "each node has stopped once, in order"
-        pauses = [before[node].stopped_at - site.workers()[node + 1].ready_since for node in (0, 1)]
-        assert min(pauses) > 0, f"a node has stopped before the previous one was ready: {pauses}"
-        before = site.workers()
-    site.plane.helm("test", "streambus", site.flag)
-    listed = run(options.broker, "node", "list", "--format=json", *bootstrap)
-    assert all(zone in listed for zone in machines.ZONES), listed
-    assert not kubelet.blocks_io_uring or "epoll" in before[0].log.read_text()
-    load.stop()
-    say(load.verify())
-    site.plane.helm("uninstall", "streambus", site.flag)
-    wait_for("the end of the Pods", lambda: not site.workers())
-    if options.operator:
-        say("the operator takes the volumes over, and finalizes")
-        start_operator(kubelet)
-        site.plane.apply(resource("Cluster", site.namespace, "streambus", site.values | {"finalizeUpgrades": False}))
-        assert site.settle()["clusterVersion"] == (1 if options.released else 3)
-        load.start()
-        site.change({"finalizeUpgrades": True, "deletionPolicy": "Delete"})
-        assert site.settle()["clusterVersion"] == 3
-        load.stop()
-        say(load.verify())
-        say("deletionPolicy: Delete takes the volumes along")
-        site.remove()
-        wait_for("the end of the claims", lambda: not site.claims())
-
-
-def roll(site, saboteur, spec):
+def roll(site, saboteur, change):
     before, first = site.workers(), len(saboteur.steps)
     controller = next(node["node"] for node in site.nodes() if node["role"] == "controller")
-    site.change(spec)
+    change()
+    wait_for("the first restart", lambda: any(worker.stopped_at for worker in before.values()))
+    wait_for("the last restart", lambda: not set(before.values()) & set(site.workers().values()), 900)
     site.settle()
     restarts = [int(step.split()[-1]) for step in saboteur.steps[first:] if step.startswith("restart")]
     assert sorted(restarts) == sorted(before) and restarts[-1] == controller, (restarts, controller)
-    assert all(worker.exit_codes == [0] for worker in before.values()), "each node has stopped once, in order"
+    assert_stopped_once(before)
 
 
-def settings_and_upgrade(site, saboteur):
+def upgrade(site: Site, saboteur: Saboteur) -> None:
+    say("the operator upgrades from the last release, and finalizes")
+    assert site.settle()["clusterVersion"] == RELEASED_CLUSTER_VERSION
+    roll(site, saboteur, lambda: site.change({"image": {"tag": pod_cluster.VERSION}}))
+    assert site.settle()["clusterVersion"] == CLUSTER_VERSION
+
+
+def rolls(site, saboteur):
     say("a setting changes")
-    roll(site, saboteur, {"settings": {"topics": {"num_partitions": 4}}})
+    roll(site, saboteur, lambda: site.change({"settings": {"topics": {"num_partitions": 4}}}))
     assert site.declare("Topic", "defaults", {})["partitions"] == 4
     say("a wrong setting reaches one node, and is mended")
     before = site.workers()
@@ -272,8 +79,8 @@ def settings_and_upgrade(site, saboteur):
     assert sum(worker in before.values() for worker in site.workers().values()) == 2
     site.change({"settings": {"topics": {"num_partitons": None}}})
     site.settle()
-    say("the image changes")
-    roll(site, saboteur, {"image": {"tag": "next"}})
+    say("kubectl rollout restart")
+    roll(site, saboteur, lambda: site.plane.kubectl("rollout", "restart", "statefulset/streambus", site.flag))
 
 
 def scaling(site):
@@ -308,8 +115,8 @@ def volumes(site):
     # Its partitions wait until the controller notices its death. That shows in the longest wait of a record.
     say("a volume is lost, and its node dies")
     claim = site.claims()[1]
-    site.workers()[1].container.signal(signal.SIGKILL)
-    machines.destroy(site.plane, claim["spec"]["volumeName"])
+    assert site.workers()[1].signal(signal.SIGKILL)
+    destroy(site.plane, claim["spec"]["volumeName"])
     replaced(1, claim)
     say("a person marks the volume of a running node")
     claim = site.claims()[0]
@@ -320,7 +127,7 @@ def volumes(site):
     )
 
 
-def contents(site, has_registry):
+def contents(site):
     say("topics, users and schemas")
     assert site.declare(
         "Topic", "kept", {"partitions": 1, "settings": {"retention.ms": "1d", "cleanup.policy": "compact"}}
@@ -348,8 +155,6 @@ def contents(site, has_registry):
     for path in ("/api/v1/topics/gone", "/api/v1/users/guest"):
         with refused("404"):
             site.ask(path)
-    if not has_registry:
-        return say("SKIP schemas")
     wider = ORDER | {"fields": [*ORDER["fields"], {"name": "note", "type": "string"}]}
     assert (
         site.declare("Schema", "orders-value", {"schema": json.dumps(ORDER), "compatibility": "FULL"})["version"] == 1
@@ -376,7 +181,7 @@ def tenants_and_mirrors(site):
         site.plane.kubectl("delete", name, site.flag, "--timeout=300s")
     wait_for("the end of the tenant", lambda: not site.ask("/api/v1/tenants")["items"])
     say("a mirror")
-    other = Site(site.kubelet, "standby")
+    other = Site(site.pods, "standby")
     other.plane.apply(resource("Cluster", other.namespace, "streambus", other.values | {"replicas": 1}))
     other.settle()
     other.secret("source", {"ca.crt": Path(site.client["ssl.ca.location"]).read_text(), "password": PASSWORD})
@@ -394,16 +199,16 @@ def tenants_and_mirrors(site):
 def failover_and_rest(site):
     say("the leading operator hangs, and the other takes over")
     lease = "/apis/coordination.k8s.io/v1/namespaces/streambus-operator/leases/streambus-operator"
-    (leader,) = site.kubelet.running("streambus-operator", site.plane.call("GET", lease)["spec"]["holderIdentity"])
-    restarts = leader.restarts
-    leader.container.signal(signal.SIGSTOP)
+    (leader,) = site.pods.running("streambus-operator", site.plane.call("GET", lease)["spec"]["holderIdentity"])
+    wait_for("the leader's process", lambda: leader.signal(signal.SIGSTOP))
     wait_for("another leader", lambda: site.plane.call("GET", lease)["spec"]["holderIdentity"] != leader.name)
-    leader.container.signal(signal.SIGCONT)
+    restarts = leader.restarts
+    assert leader.signal(signal.SIGCONT)
     wait_for("the old leader's exit", lambda: leader.restarts > restarts)
     site.settle()
 
     def changes():
-        lines = [line for worker in site.workers().values() for line in worker.log.read_text().splitlines()]
+        lines = [line for worker in site.workers().values() for line in worker.log().splitlines()]
         return [line for line in lines if '"principal":"User:admin"' in line and '"event":"change"' in line]
 
     say("at rest")
@@ -415,10 +220,11 @@ def failover_and_rest(site):
     assert audited and changes() == audited, "the nodes' audit logs show no further change"
 
 
-def by_operator(kubelet, options):
+def by_operator(pods, options):
     """The life of a cluster with TLS, logins and ACLs."""
-    site, saboteur = Site(kubelet, "operated", is_secured=True), Saboteur(kubelet)
-    start_operator(kubelet)
+    site, saboteur = Site(pods, "operated", is_secured=True), Saboteur(pods)
+    tag = "released" if "upgrade" in options.only else pod_cluster.VERSION
+    site.values |= {"image": {"tag": tag}, "seccompProfile": "epoll.json"}
     saboteur.start()
     say("the operator creates a cluster")
     site.plane.apply(resource("Cluster", site.namespace, "streambus", site.values))
@@ -436,9 +242,10 @@ def by_operator(kubelet, options):
     load = Load("orders", site.client | {"sasl.username": "shop", "sasl.password": "battery staple"})
     load.start()
     parts = {
-        "contents": lambda: contents(site, not options.no_schemas),
+        "upgrade": lambda: upgrade(site, saboteur),
+        "contents": lambda: contents(site),
         "tenants": lambda: tenants_and_mirrors(site),
-        "rolls": lambda: settings_and_upgrade(site, saboteur),
+        "rolls": lambda: rolls(site, saboteur),
         "scaling": lambda: scaling(site),
         "volumes": lambda: volumes(site),
         "rest": lambda: failover_and_rest(site),
@@ -446,6 +253,7 @@ def by_operator(kubelet, options):
     for name, part in parts.items():
         if name in options.only:
             part()
+    assert "epoll" in site.workers()[0].log() and not site.workers()[0].uses_io_uring()
     load.stop()
     say(load.verify())
     saboteur.stopped.set()
@@ -462,37 +270,28 @@ def by_operator(kubelet, options):
 
 
 def main():
-    parts = ("helm", "contents", "tenants", "rolls", "scaling", "volumes", "rest")
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--broker", required=True, type=Path, help="the broker's binary")
-    parser.add_argument("--operator", type=Path, help="the operator's binary; without it, only Helm runs")
-    parser.add_argument("--released", type=Path, help="the binary of 0.1.0, which Helm then upgrades from")
+    parts = ("manual", "rollbacks", "mistakes", "helm", *OPERATOR_PARTS)
+    parser = pod_cluster.parser_with_binaries(__doc__)
     parser.add_argument("--only", nargs="+", choices=parts, default=parts)
-    parser.add_argument("--allow-io-uring", action="store_true", help="needed for 0.1.0")
-    parser.add_argument("--no-schemas", action="store_true", help="for a broker without the registry")
     options = parser.parse_args()
-    isolate()
-    folder = Path(tempfile.mkdtemp(prefix="streambus-proof-"))
-    say(f"if this fails, the logs stay in {folder}")
-    broker = Image("broker", options.broker, folder / "broker")
-    released = Image("broker", options.released, folder / "released") if options.released else broker
-    images = {"streambus:0.4.0": broker, "streambus:next": broker, "streambus:released": released}
-    if options.operator:
-        images["streambus-operator:0.4.0"] = Image("operator", options.operator, folder / "operator")
-    machines.make_network(folder)
-    plane = ControlPlane(folder, machines.GATEWAY)
-    plane.start(with_scheduler=True)
-    machines.add_machines(plane)
-    machines.serve_names(plane)
-    machines.serve_volumes(plane)
-    kubelet = Kubelet(plane, images, not options.allow_io_uring)
-    if "helm" in options.only:
-        by_helm(kubelet, options)
-    if options.operator and set(options.only) != {"helm"}:
-        by_operator(kubelet, options)
-    assert not kubelet.failures, kubelet.failures
-    plane.stop()
-    shutil.rmtree(folder, ignore_errors=True)
+    if not options.operator or (not options.released and {"helm", "upgrade"} & set(options.only)):
+        parser.error("all parts need --operator, and the parts helm and upgrade need --released")
+    pods = Pods(pod_cluster.start(options))
+    try:
+        start_operator(pods)
+        if "manual" in options.only:
+            by_manual(pods)
+        if "rollbacks" in options.only:
+            mistakes.rollbacks(pods)
+        if "mistakes" in options.only:
+            mistakes.pods_that_cannot_start(pods)
+        if "helm" in options.only:
+            by_helm(pods, options)
+        if set(OPERATOR_PARTS) & set(options.only):
+            by_operator(pods, options)
+    except Exception:
+        say(pods.report())
+        raise
     say("PASS")
 
 
