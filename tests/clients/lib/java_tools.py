@@ -17,7 +17,7 @@ from lib.outcome import Outcome
 
 CALL_S = 60
 PACKAGE = "org.apache.kafka.tools."
-CONFIGS = "kafka.admin.ConfigCommand"
+CONFIGS = "ConfigCommand"
 CONSUMER = "org.apache.kafka.tools.consumer.ConsoleConsumer"
 GROUP = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand"
 # Any of these in the output of a call that must succeed quietly is a failure.

@@ -22,7 +22,6 @@ import org.apache.kafka.common.header.internals.RecordHeader;
 import org.apache.kafka.common.record.TimestampType;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
-import org.apache.kafka.common.utils.AppInfoParser;
 
 /**
  * The Java client: idempotent produce with every codec, assign without a group, seek by time. The
@@ -143,8 +142,10 @@ public final class RoundTrip {
         }
     }
 
-    public static void main(String[] arguments) {
-        String name = "java " + AppInfoParser.getVersion();
+    public static void main(String[] arguments) throws java.io.IOException {
+        var build = new java.util.Properties();
+        build.load(Admin.class.getResourceAsStream("/kafka/kafka-version.properties"));
+        String name = "java " + build.getProperty("version");
         try (Admin admin = Admin.create(Security.with(Map.of("bootstrap.servers", arguments[0])))) {
             if (arguments[1].equals("groups")) {
                 Groups.run(arguments[0], admin);
