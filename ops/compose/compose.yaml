@@ -1,4 +1,5 @@
 # Three nodes with Prometheus, Grafana, Jaeger and the OpenTelemetry Collector, for trying things out.
+# The profiles `loki` and `zipkin` add those two.
 # Nothing here has a login, so every port is published on loopback only. See ops/manual/monitoring.md.
 name: streambus
 
@@ -27,6 +28,10 @@ x-node: &node
   # Longer than shutdown.drain_timeout_ms.
   stop_grace_period: 20s
   ulimits: {nofile: 65536}
+  # The log reader finds a node's lines by this variable.
+  logging:
+    driver: json-file
+    options: {env: STREAMBUS_NODE__ID, max-size: 50m, max-file: "2"}
 
 services:
   node-0:
@@ -86,7 +91,8 @@ services:
   collector:
     image: otel/opentelemetry-collector:0.135.0
     command: [--config=/etc/otelcol/config.yaml]
-    # Clients on this machine can send their own spans.
+    mem_limit: 512m
+    # Clients on this machine can send their own spans, metrics and logs.
     ports: ["127.0.0.1:4317:4317", "127.0.0.1:4318:4318"]
     volumes: ["./collector.yml:/etc/otelcol/config.yaml:ro"]
     depends_on: [jaeger]
@@ -95,8 +101,39 @@ services:
     image: jaegertracing/jaeger:2.10.0
     ports: ["127.0.0.1:16686:16686"]
 
+  zipkin:
+    profiles: [zipkin]
+    image: openzipkin/zipkin:3.5.1
+    environment:
+      # It keeps spans in its heap, which is small by default.
+      JAVA_OPTS: -Xmx512m
+      MEM_MAX_SPANS: "100000"
+    ports: ["127.0.0.1:9411:9411"]
+
+  loki:
+    profiles: [loki]
+    # The image's own settings accept OTLP, and store below /loki.
+    image: grafana/loki:3.5.5
+    command: [-config.file=/etc/loki/local-config.yaml, -reporting.enabled=false]
+    ports: ["127.0.0.1:3100:3100"]
+    volumes: ["loki:/loki"]
+
+  log-reader:
+    profiles: [loki]
+    image: otel/opentelemetry-collector-contrib:0.135.0
+    command: [--config=/etc/otelcol/config.yaml]
+    mem_limit: 384m
+    # Only root may read Docker's logs. So this is a container of its own, without a port.
+    user: "0"
+    cap_drop: [ALL]
+    volumes:
+      - ./log-reader.yml:/etc/otelcol/config.yaml:ro
+      - ${DOCKER_DATA_ROOT:-/var/lib/docker}/containers:/containers:ro
+    depends_on: [collector, loki]
+
 volumes:
   node-0:
   node-1:
   node-2:
   prometheus:
+  loki:

@@ -7,3 +7,8 @@ scrape_configs:
   - job_name: streambus
     static_configs:
       - targets: ["node-0:9644", "node-1:9644", "node-2:9644"]
+  # What applications send to the Collector. Their own names stay in the labels job and instance.
+  - job_name: collector
+    honor_labels: true
+    static_configs:
+      - targets: ["collector:8889"]

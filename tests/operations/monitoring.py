@@ -91,7 +91,10 @@ def compose(lab):
     version = re.search(r'^version = "(.*)"', (ROOT / "Cargo.toml").read_text(), re.M)[1]
     assert found["node-0"]["image"] == f"streambus:{version}"
     assert services(STREAMBUS_IMAGE="own:1")["node-2"]["image"] == "own:1"
-    for service in found.values():
+    for profile, added in {"loki": {"loki", "log-reader"}, "zipkin": {"zipkin"}}.items():
+        assert set(services(COMPOSE_PROFILES=profile)) - set(found) == added, profile
+    (lab.home / "containers").mkdir()
+    for service in services(COMPOSE_PROFILES="loki,zipkin", DOCKER_DATA_ROOT=str(lab.home)).values():
         assert all(port["host_ip"] == "127.0.0.1" for port in service.get("ports", [])), service
         for mount in service.get("volumes", []):
             assert mount["type"] != "bind" or pathlib.Path(mount["source"]).exists(), mount
