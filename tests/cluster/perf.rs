@@ -160,7 +160,7 @@ fn a_pause_of_the_runners_threads_is_the_machines_and_one_of_the_broker_is_not()
     }
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
-    let is_told_apart = |is_machine: bool, seconds: u64| {
+    let is_recognized = |is_machine: bool, seconds: u64| {
         let produced = || counter(&scrape(broker.admin), "streambus_produce_records_total");
         let (before, words) = (
             produced(),
@@ -194,7 +194,7 @@ fn a_pause_of_the_runners_threads_is_the_machines_and_one_of_the_broker_is_not()
     // rest grows with the stall, unless the runner blames the wrong side.
     for is_machine in [true, false] {
         let mut lengths = [1, 2, 4, 8, 8].into_iter();
-        assert!(lengths.any(|seconds| is_told_apart(is_machine, seconds)));
+        assert!(lengths.any(|seconds| is_recognized(is_machine, seconds)));
     }
 }
 
