@@ -56,6 +56,9 @@ jobs:
       - name: Make room for several builds, and for the benchmarks' files
         if: matrix.part != 'usual'
         run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet /usr/local/.ghcup
+      - name: Let Services reach Pods across a bridge
+        if: matrix.part == 'full'
+        run: sudo modprobe br_netfilter
       # Root, because .ci/run installs what the machine lacks. A slow disk needs cgroup v1, which the runner lacks.
       - run: |
           case $PART in
