@@ -1,6 +1,7 @@
 //! Rolling upgrades from released binaries, which `.ci/released` builds, to this build.
 
 mod first_release;
+mod unfinalized;
 mod with_services;
 
 use std::collections::{BTreeMap, BTreeSet};

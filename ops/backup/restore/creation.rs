@@ -86,13 +86,10 @@ impl Restore<'_> {
                         had: target.saved.replication_factor,
                     });
                 }
-                Some(ErrorCode::InvalidConfig) if configs.iter().any(is_saved) => {
-                    doubtful.extend(configs.extract_if(.., |one| is_saved(one)));
-                }
-                Some(ErrorCode::UnsupportedVersion)
-                    if configs.iter().any(|one| one.0 == ENABLE && is_saved(one)) =>
+                Some(ErrorCode::InvalidConfig | ErrorCode::UnsupportedVersion)
+                    if configs.iter().any(is_saved) =>
                 {
-                    doubtful.extend(configs.extract_if(.., |one| one.0 == ENABLE));
+                    doubtful.extend(configs.extract_if(.., |one| is_saved(one)));
                 }
                 // The request or its user is at fault, and no other topic would fare better.
                 Some(

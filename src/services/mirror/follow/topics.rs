@@ -17,7 +17,7 @@ use streambus_proto::messages::DescribeMirrorsRequest;
 use streambus_proto::tenant::Quota;
 use streambus_rules::mirror_pull::PullStop;
 use streambus_settings::recovery::{EFFECTIVE, is_placement};
-use streambus_settings::{caching, tiering};
+use streambus_settings::{caching, shares, table, tiering};
 
 use super::quotas::above_quotas;
 use super::schemas::{clash, is_copied, is_unused, other_registries};
@@ -396,6 +396,10 @@ pub(crate) fn create(
         _ => {
             let needed = carried(configs).filter(|(one, value)| {
                 one.source != DEFAULT && streambus_settings::topics::check(&one.name, value).is_ok()
+            });
+            // A cluster that is not finalized would refuse the whole topic for one of these.
+            let needed = needed.filter(|(one, _)| {
+                !shares::is_extension(&one.name) && !table::needs_fourth_version(&one.name)
             });
             MirrorChange::Create {
                 source,
