@@ -25,7 +25,7 @@ use streambus_metadata::{Command, Refusal, THIRD_VERSION};
 const FEATURES: [(&str, i16); 2] = [("group.version", 1), ("transaction.version", 2)];
 
 /// The feature of share groups. It comes with the cluster version that has their formats. Level 2
-/// has dead letters. A group asks for those itself, so a request for level 1 succeeds too.
+/// has dead letters. Scripts turn share groups on by an upgrade to level 1, so that succeeds too.
 const SHARE_FEATURE: (&str, i16) = ("share.version", 2);
 
 /// The feature for the version of the cluster.
@@ -50,6 +50,14 @@ pub(crate) async fn api_versions(
         } else {
             ErrorCode::InvalidRequest
         };
+        if code == ErrorCode::RebootstrapRequired {
+            tracing::warn!(
+                client = %call.conn,
+                cluster_id = %shown(request.cluster_id.as_deref().unwrap_or_default()),
+                broker = request.node_id,
+                "a client meant another cluster or node, and must bootstrap again; if that goes on, check the advertised addresses"
+            );
+        }
         if code != ErrorCode::None {
             return Ok(ApiVersionsResponse {
                 error_code: code.into(),
@@ -148,10 +156,13 @@ async fn update(
 ) -> Result<(), Refusal> {
     let mut command = None;
     for update in &request.feature_updates {
+        let is_upgrade = update.upgrade_type == 1 && !update.allow_downgrade;
         match (&*update.feature, u8::try_from(update.max_version_level)) {
             (CLUSTER_VERSION, Ok(version)) => command = Some(Command::FinalizeVersion { version }),
             (name, _) if FEATURES.contains(&(name, update.max_version_level)) => {}
-            (name, Ok(1 | 2)) if name == SHARE_FEATURE.0 => {
+            (name, Ok(level @ (1 | 2)))
+                if name == SHARE_FEATURE.0 && (level == 2 || is_upgrade) =>
+            {
                 call.require_share_groups()?;
             }
             _ => return Err(refused(&update, call.version)),
@@ -279,6 +290,22 @@ mod tests {
             let answer = answered(api_versions(&call, &request, served("a")));
             assert_eq!(answer.error_code, code.code(), "{request:?}");
         }
+    }
+
+    #[test]
+    fn dead_letters_cannot_be_turned_off() {
+        let update = FeatureUpdateKey {
+            feature: SHARE_FEATURE.0.into(),
+            max_version_level: 1,
+            upgrade_type: 2,
+            ..FeatureUpdateKey::default()
+        };
+        let request = UpdateFeaturesRequest {
+            feature_updates: vec![update].into(),
+            ..UpdateFeaturesRequest::default()
+        };
+        let answer = answered(update_features(&TestHost::new(&[]).call(2), &request));
+        assert_eq!(answer.error_code, ErrorCode::InvalidUpdateVersion.code());
     }
 
     #[test]
