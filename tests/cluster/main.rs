@@ -9,6 +9,7 @@ mod api;
 mod app;
 mod backup;
 mod bed;
+mod broker_ids;
 mod cli;
 mod cores;
 mod crash;

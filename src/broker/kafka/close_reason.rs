@@ -34,6 +34,11 @@ pub(crate) enum CloseReason {
     /// Clients ask the same broker for leaders again and again, until its connection ends.
     #[error("no controller answers, so this node does not know who leads; the client asks another")]
     CutOff,
+    /// Java's client keeps a connection for as long as its broker id is listed, at any address.
+    #[error(
+        "this node has a new broker id, because another one advertises its cores; the client connects again"
+    )]
+    Renumbered,
     /// Other responses have filled the core, and this one is long too.
     #[error(
         "a response of more than {bytes} bytes was not built, because unsent responses have reached limits.fetch_bytes_per_core_max={bytes_max}; the client asks again; look for clients that do not read, or raise the setting"

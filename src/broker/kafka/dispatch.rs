@@ -134,9 +134,14 @@ pub(crate) fn check_announced(
     Ok(())
 }
 
-/// Checks that the connection's tenant is served, and that its login allows the request.
+/// Checks that the connection still has its broker id, that its tenant is served, and that its
+/// login allows the request.
 #[inline]
 fn admit(broker: &Broker, conn: &Conn, row: &Row) -> Result<(), CloseReason> {
+    let view = &conn.view;
+    if view.shown_core().is_none() && broker.shard.image(|image| view.has_lost_its_id(image)) {
+        return Err(CloseReason::Renumbered);
+    }
     if let Some(tenant) = &conn.tenant {
         let served = broker.shard.image(|image| tenant.check(image));
         served.map_err(CloseReason::NoTenant)?;

@@ -73,6 +73,8 @@ pub(crate) struct View {
     has_tunnels: bool,
     /// Whether any node showed its cores at an index of the metadata.
     has_core_ids: Cell<Option<(MetadataIndex, bool)>>,
+    /// Whether a request came while nodes had their own numbers as broker ids.
+    had_node_ids: Cell<bool>,
 }
 
 impl View {
@@ -88,6 +90,7 @@ impl View {
             core,
             has_tunnels: false,
             has_core_ids: Cell::new(None),
+            had_node_ids: Cell::new(false),
         }
     }
 
@@ -123,6 +126,15 @@ impl View {
                 found
             }
         }
+    }
+
+    /// Whether the broker id by which the client knows this connection now means a core of node 0.
+    pub(crate) fn has_lost_its_id(&self, image: &Image) -> bool {
+        if !self.has_core_ids(image) {
+            self.had_node_ids.set(true);
+            return false;
+        }
+        self.had_node_ids.get() && self.plan.node != NodeId(0)
     }
 
     /// The listener of the same name on another node.

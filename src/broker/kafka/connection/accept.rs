@@ -15,7 +15,7 @@ use super::{ConnectionEnd, serve};
 use crate::kafka::access::NoAccess;
 use crate::kafka::broker::Broker;
 use crate::kafka::close_reason::CloseReason::{
-    AuditFull, LoggedOut, NoTenant, OverQuota, RateUsedUp, Unanswered,
+    AuditFull, LoggedOut, NoTenant, OverQuota, RateUsedUp, Renumbered, Unanswered,
 };
 use crate::kafka::conn::Conn;
 use crate::kafka::limits::ConnectionRefusal;
@@ -151,6 +151,7 @@ pub(super) fn admit(
                 | OverQuota
                 | RateUsedUp(_)
                 | AuditFull
+                | Renumbered
                 | NoTenant(_),
             ) => {}
             ConnectionEnd::Frame(_) | ConnectionEnd::Refused(_) => {
@@ -158,7 +159,7 @@ pub(super) fn admit(
             }
         }
         match ended {
-            ConnectionEnd::Refused(Unanswered { .. }) => {
+            ConnectionEnd::Refused(Unanswered { .. } | Renumbered) => {
                 tracing::info!(client = %conn, reason = %ended, "a connection was closed");
             }
             ConnectionEnd::Refused(LoggedOut(_) | OverQuota) => {}
