@@ -9,11 +9,12 @@ use streambus_telemetry::metric_names;
 
 use super::page::Page;
 
-/// Dotted names that are no settings of the broker: settings of clients, and features.
+/// Dotted names that are no settings of the broker: settings of clients or the chart, and features.
 const OTHER_NAMES: &[&str] = &[
     "max.poll.records",
     "metadata.recovery.strategy",
     "share.acquire.mode",
+    "share.version",
     "allow.everyone.if.no.acl.found",
     "auto.offset.reset",
     "batch.size",
@@ -38,6 +39,7 @@ const OTHER_NAMES: &[&str] = &[
     "ssl.ca.location",
     "streambus.replication.factor",
     "streambus.version",
+    "tls.enabled",
     "topic.retention.ms",
     "transaction.timeout.ms",
     "transaction.version",
@@ -209,11 +211,12 @@ fn is_in_file(path: &str) -> bool {
 
 /// Whether the code gives this name to a span or to an attribute.
 fn is_of_a_span(name: &str) -> bool {
-    const SOURCES: [&str; 10] = [
+    const SOURCES: [&str; 11] = [
         include_str!("../../../ops/debug/src/export.rs"),
         include_str!("../../../ops/debug/src/http_spans.rs"),
         include_str!("../../../src/broker/control/controller.rs"),
         include_str!("../../../src/broker/control/quorum.rs"),
+        include_str!("../../../src/broker/kafka/api/attributes.rs"),
         include_str!("../../../src/broker/kafka/api/fetch.rs"),
         include_str!("../../../src/broker/kafka/api/produce.rs"),
         include_str!("../../../src/broker/kafka/call/spans.rs"),
@@ -222,8 +225,9 @@ fn is_of_a_span(name: &str) -> bool {
         include_str!("../../../storage/src/lane/keep.rs"),
     ];
     // The shard puts this in front of the names of a lane's work.
-    let quoted = format!("\"{}\"", name.strip_prefix("storage.").unwrap_or(name));
-    SOURCES.iter().any(|source| source.contains(&quoted))
+    let forms = [name, name.strip_prefix("storage.").unwrap_or(name)];
+    let mut quoted = forms.iter().map(|form| format!("\"{form}\""));
+    quoted.any(|quoted| SOURCES.iter().any(|source| source.contains(&quoted)))
 }
 
 /// Accepts all text that does not look like a setting.
