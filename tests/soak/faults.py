@@ -2,20 +2,25 @@
 
 import dataclasses
 import itertools
+import json
 import os
 import pathlib
 import random
 import shutil
 import signal
+import time
 from collections.abc import Callable, Iterator, Sequence
 
+import disks
 from checkers import require
-from launcher import Bed, Node
+from launcher import Bed, Node, wait_until
 from load import Supervisor
 from records import PARTITIONS
 
 # Shorter than a node's session, longer than that, and longer than a replica may lag.
 OUTAGES_S = (0, 2, 7, 15)
+SICK_S = 30
+FAILED_DISK = "failed-disk"
 
 
 @dataclasses.dataclass
@@ -43,9 +48,12 @@ class Fault:
         self.supervisor.sleep(0.2 + self.seconds / 10)
         self.kill()
 
-    def stop(self) -> None:
+    def _stop(self) -> None:
         code = self.node.stop()
         require(code == 0, f"the node stopped with {code}: {self.node.last_words()}")
+
+    def stop(self) -> None:
+        self._stop()
         self._start_later()
 
     def freeze(self) -> None:
@@ -55,8 +63,34 @@ class Fault:
 
     def lose_disk(self) -> None:
         self.node.kill()
-        shutil.rmtree(self.node.home / "data")
+        for directory in disks.directories(self.node):
+            shutil.rmtree(directory)
         self._start_later()
+
+    def fail_disk(self) -> None:
+        """The node runs on without its second disk, and all loads must go on. Then the disk returns."""
+        def has_noticed() -> bool:
+            status, text = self.node.exchange("GET /health")
+            return status == 200 and bool(json.loads(text)["failed_disks"])
+
+        disks.fail(self.node)
+        wait_until("the node reports its failed disk", has_noticed, every_s=0.5)
+        self.supervisor.sleep(self.seconds)
+        self.supervisor.catch_up()
+        require(self.node.alive(), f"the node ended with its disk: {self.node.last_words()}")
+        self._stop()
+        wait_until("the disk is unmounted", lambda: disks.unmount(self.node))
+        disks.mount(self.node)
+        self.node.start()
+
+    def sicken(self) -> None:
+        """The node runs a third of the time. Its pauses are too short to take it out of service."""
+        end = time.monotonic() + SICK_S + self.seconds
+        while time.monotonic() < end:
+            os.kill(self.node.pid, signal.SIGSTOP)
+            time.sleep(0.2)
+            os.kill(self.node.pid, signal.SIGCONT)
+            self.supervisor.sleep(0.1)
 
     def reassign(self) -> None:
         """The node loses its replicas of three topics, and copies them anew."""
@@ -77,9 +111,11 @@ class Fault:
         self.stop()
 
 
-RESTARTS = {"kill": Fault.kill, "double-kill": Fault.kill_twice, "stop": Fault.stop, "lost-disk": Fault.lose_disk}
+RESTARTS = {"kill": Fault.kill, "double-kill": Fault.kill_twice, "stop": Fault.stop, "lost-disk": Fault.lose_disk,
+            FAILED_DISK: Fault.fail_disk}
 FAULTS: dict[str, Callable[[Fault], None]] = {
-    **RESTARTS, "freeze": Fault.freeze, "reassignment": Fault.reassign, "maintenance": Fault.maintain}
+    **RESTARTS, "freeze": Fault.freeze, "reassignment": Fault.reassign, "maintenance": Fault.maintain,
+    "sick-node": Fault.sicken}
 
 
 def schedule(seed: int, kinds: Sequence[str]) -> Iterator[tuple[str, str, int, int]]:

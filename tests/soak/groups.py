@@ -37,12 +37,16 @@ class Member(Load):
         with contextlib.closing(kafka.Consumer(self._config)) as consumer:
             consumer.subscribe([self.stream.topic], on_assign=self._assigned)
             for _ in range(self._lifetime_s):
+                end = time.monotonic() + 1
                 # One record at a time: a batch could span two assignments.
                 for record in without_errors(self.name, iter(lambda: consumer.poll(0), None)):
                     with CHECKERS:
                         self._group.see(self.name, *verified(self.stream, record))
+                    # A member that lags must commit too, or it looks like one that gets no records.
+                    if time.monotonic() > end:
+                        break
                 self._commit(consumer)
-                time.sleep(1)
+                time.sleep(max(0, end - time.monotonic()))
 
     def _commit(self, consumer: kafka.Consumer) -> None:
         try:

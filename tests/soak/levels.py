@@ -8,6 +8,7 @@ import re
 import time
 from collections.abc import Iterator, Mapping
 
+import disks
 from checkers import judge_level, require
 from chores import expect
 from launcher import Bed, Node
@@ -19,11 +20,12 @@ ALARM = re.compile(r'^streambus_(?:service_panics_total|damage_found_total|clust
                    r'|audit_events_total\S*"dropped")\S* [1-9].*', re.MULTILINE)
 
 
-def disk_bytes(node: Node) -> int:
+def disk_bytes(directory: pathlib.Path) -> int:
     total = 0
-    for folder, _, names in os.walk(node.home / "data"):
+    for folder, _, names in os.walk(directory):
         for name in names:
-            with contextlib.suppress(FileNotFoundError):
+            # The file may be gone, or its disk may have failed.
+            with contextlib.suppress(OSError):
                 total += os.stat(f"{folder}/{name}").st_blocks * 512
     return total
 
@@ -37,16 +39,18 @@ def processes_of(node: Node) -> Iterator[tuple[str, pathlib.Path]]:
 
 
 class Levels:
-    def __init__(self, supervisor: Supervisor, beds: Mapping[str, Bed], file: pathlib.Path) -> None:
-        self._supervisor, self._beds, self._file = supervisor, beds, file
+    def __init__(self, supervisor: Supervisor, beds: Mapping[str, Bed], store: pathlib.Path,
+                 file: pathlib.Path) -> None:
+        self._supervisor, self._beds, self._store, self._file = supervisor, beds, store, file
         self._began = self._sampled = time.monotonic()
         self._series: dict[tuple[str, str], list[tuple[float, float]]] = collections.defaultdict(list)
         file.write_text("seconds,of,unit,value,calm\n")
 
     def _figures(self) -> Iterator[tuple[str, str, float]]:
+        yield "the store", "disk MiB", disk_bytes(self._store) / MIB
         for name, bed in self._beds.items():
             for node in bed.nodes:
-                yield f"{name}-{node.number}", "disk MiB", disk_bytes(node) / MIB
+                yield f"{name}-{node.number}", "disk MiB", sum(map(disk_bytes, disks.directories(node))) / MIB
             for role, process in processes_of(bed.nodes[0]):
                 with contextlib.suppress(OSError):
                     # Without the pages of files: those of the program come and go with the page cache.

@@ -8,12 +8,14 @@ import os
 import pathlib
 import random
 import sys
+import tempfile
 import time
 import traceback
 
 from checkers import Violation, require
 from chores import Chore
-from faults import FAULTS, Fault, schedule
+from disks import BedWithDisks
+from faults import FAILED_DISK, FAULTS, Fault, schedule
 from launcher import Bed, wait_until
 from levels import Levels
 from load import Supervisor, say
@@ -22,18 +24,27 @@ from suite import conclude
 from workload import Workload
 
 # All that grows up to a limit must reach it within the warm-up.
-SETTINGS = {"storage.wal_file_bytes": "4MiB", "storage.memtable_bytes": "4MiB", "storage.cache_bytes": "4MiB",
-            "storage.memtables_kept_bytes": "8MiB", "storage.scrub_interval_ms": 120_000,
+SETTINGS = {"storage.wal_file_bytes": "4MiB", "storage.memtable_bytes": "1MiB", "storage.cache_bytes": "1MiB",
+            "storage.memtables_kept_bytes": "2MiB", "storage.scrub_interval_ms": 120_000,
             "topics.retention_check_interval_ms": 5_000, "audit.file_bytes_max": "256KiB", "audit.files_max": 4}
 RETENTION_S = 180
+# .ci/released does not optimize. With more cores, six such nodes overload two CPUs.
+RELEASED_CORES = 1
 
 
 class Soak:
     def __init__(self, options: argparse.Namespace) -> None:
         self._options, self._logs, self._supervisor = options, pathlib.Path(options.logs), Supervisor()
         first = options.released or options.broker
-        self._beds = {name: Bed(first, self._logs, name, SETTINGS, is_empty=name == "west").__enter__()
-                      for name in ("east", "west")}
+        self._store = pathlib.Path(tempfile.mkdtemp(prefix="tiers-"))
+        self._tiers = {"tiering.url": self._store.as_uri(), "tiering.upload_age_ms": 5_000}
+        make = BedWithDisks if FAILED_DISK in options.faults else Bed
+        cores = RELEASED_CORES if options.released else options.cores
+        settings = SETTINGS | {"node.cores": cores, "data.lanes": options.cores}
+        # A release without tiers refuses their settings.
+        east = make(first, self._logs, "east", settings if options.released else settings | self._tiers)
+        west = make(first, self._logs, "west", settings, is_empty=True)
+        self._beds = {"east": east.__enter__(), "west": west.__enter__()}
         self._workload = Workload(self._supervisor, self._beds["east"], self._beds["west"], RETENTION_S)
 
     def run(self) -> int:
@@ -59,7 +70,9 @@ class Soak:
             self._workload.start_version_3()
         if self._options.released and not lacks_loads:
             self._upgrade()
-        levels = Levels(supervisor, self._beds, self._logs / "samples.csv")
+        with supervisor.disturbance("the loads of cluster version 4 start"):
+            self._workload.start_version_4()
+        levels = Levels(supervisor, self._beds, self._store, self._logs / "samples.csv")
         supervisor.start(Chore("samples", 5, levels.sample), Chore("metrics", 10, levels.scrape))
         faults = self._inject_faults()
         verdicts = [("faults", "passed" if faults else "skipped", f"{faults.total()}: {dict(faults)}"),
@@ -71,6 +84,7 @@ class Soak:
         self._check_logs()
         supervisor.check(time.monotonic())
         verdicts.append(("retention and compaction", *self._workload.judge_removal()))
+        verdicts.append(("reads from the store", *self._workload.judge_tiers()))
         for load in supervisor.loads:
             work = f"{load.progress() * len(PARTITIONS)} records" if load.stream else f"{load.progress()} rounds"
             verdicts.append((load.name, "passed", work))
@@ -83,9 +97,13 @@ class Soak:
         # The released binary writes the first backup.
         supervisor.catch_up(rounds=1)
         for step, binary in (("upgrade", new), ("way back", old), ("second upgrade", new)):
+            cores = RELEASED_CORES if step == "way back" else self._options.cores
             for number in range(3):
+                if step == "second upgrade":
+                    self._beds["east"].nodes[number].configure(self._tiers)
                 with supervisor.disturbance(f"{step} of east-{number} and west-{number}"):
                     for bed in self._beds.values():
+                        bed.nodes[number].configure({"node.cores": cores})
                         Fault(supervisor, bed, bed.nodes[number]).switch_to(binary)
                         bed.await_health()
         with supervisor.disturbance("finalize"):

@@ -1,6 +1,7 @@
 """Puts the features to work. The cluster east has the loads, and west mirrors it."""
 
 import json
+import re
 import time
 
 from checkers import Acknowledgements, Coverage, GroupProgress
@@ -11,6 +12,9 @@ from load import STALL_S, Supervisor
 from readers import CopyReader, Reader, TotalsReader, scan
 from records import PARTITIONS, SCHEMA, Stream
 from writers import Transactor, Writer
+
+DOWNLOADED = re.compile(r"^streambus_tier_downloaded_bytes_total\S* (\S+)", re.MULTILINE)
+LOCAL_RETENTION_S = 20
 
 
 class Workload:
@@ -88,6 +92,23 @@ class Workload:
         handled, ends = Coverage(), Acknowledgements()
         self._supervisor.start(*(ShareMember(tenant, jobs, handled, ends, lifetime_s) for lifetime_s in LIFETIMES_S),
                                LetterReader(tenant, jobs))
+
+    def start_version_4(self) -> None:
+        """What needs cluster version 4."""
+        operator, majority = self._east.operator, "commit.quorum=majority"
+        tiers = ("remote.storage.enable=true", f"local.retention.ms={LOCAL_RETENTION_S * 1_000}")
+        operator.run("cluster", "config", "set", f"internal.topics.{majority}")
+        for name, settings in (("majority", [majority]), ("tiered", [*tiers]), ("both", [majority, *tiers])):
+            self._create(operator, f"ticks-{name}", *settings)
+            stream = Stream(f"ticks-{name}", 10, self._retention_s, pad_bytes=1_000)
+            self._write(operator, stream, "none")
+            self._follow(stream)
+
+    def judge_tiers(self) -> tuple[str, str]:
+        """The readers prove nothing about the store unless it has served them."""
+        texts = [expect(self._east.operator.on(node), "GET /metrics") for node in self._east.nodes]
+        mib = sum(map(float, DOWNLOADED.findall("".join(texts)))) / (1 << 20)
+        return "passed" if mib > 1 else "failed", f"{mib:.1f} MiB since the nodes' last starts"
 
     def judge_removal(self) -> tuple[str, str]:
         if self._chores.overdue:
