@@ -1,12 +1,14 @@
 """What the stock clients of all loads have in common."""
 
 import logging
+import time
 from collections.abc import Iterable, Iterator
 from typing import Any
 
 import confluent_kafka as kafka
 from checkers import Violation, check_record, require
 from launcher import User
+from load import STALL_S
 from records import PARTITIONS, Stream
 
 # The client's own types allow None for each part of a record.
@@ -22,8 +24,20 @@ def from_start(user: User, name: str, topic: str, partitions: Iterable[int] = PA
     """A consumer of all committed records, outside any group."""
     consumer = kafka.Consumer(config(user, name, group_id="none", enable_auto_commit=False, check_crcs=True,
                                      auto_offset_reset="earliest"))
-    consumer.assign([kafka.TopicPartition(topic, partition, kafka.OFFSET_BEGINNING) for partition in partitions])
+    consumer.assign([start_of(consumer, topic, partition) for partition in partitions])
     return consumer
+
+
+def start_of(consumer: kafka.Consumer, topic: str, partition: int) -> kafka.TopicPartition:
+    """With OFFSET_BEGINNING, librdkafka starts over when a frozen node answers its look-up late."""
+    deadline = time.monotonic() + STALL_S
+    while True:
+        try:
+            start, _ = consumer.get_watermark_offsets(kafka.TopicPartition(topic, partition), timeout=10)
+            return kafka.TopicPartition(topic, partition, start)
+        except kafka.KafkaException as error:
+            require(time.monotonic() < deadline, f"{topic}-{partition} has no start: {error}")
+            time.sleep(0.5)
 
 
 def without_errors(name: str, polled: Iterable[Record]) -> Iterator[Record]:

@@ -1,6 +1,6 @@
 """Kafka's own command line tools against the broker: each call, and what its output must show.
 
-All of it holds for Apache Kafka 4.4.0 too: `tests/clients/run --only java-tools --bootstrap HOST:PORT`."""
+To run it against Apache Kafka: `tests/clients/run --only java-tools --bootstrap HOST:PORT`."""
 
 import contextlib
 import dataclasses
