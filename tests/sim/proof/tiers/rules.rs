@@ -54,7 +54,7 @@ fn a_node_with_another_store_frees_and_uploads_nothing() {
         );
         site.fill(0, 1, 1).await;
         until("the store is refused", async || {
-            site.metric(lost, "\"place\"") > 0
+            site.metric(lost, "\"location\"") > 0
         })
         .await;
         assert!(other.state().files.is_empty() && site.all().await.starts_with(&log));
