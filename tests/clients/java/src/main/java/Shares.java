@@ -14,7 +14,13 @@ public final class Shares {
         var renewed = new HashSet<String>();
         try (var consumer = new KafkaShareConsumer<>(config, new StringDeserializer(), new StringDeserializer())) {
             consumer.subscribe(List.of(args[1]));
+            consumer.setAcknowledgementCommitCallback((offsets, error) -> {
+                if (error != null) {
+                    System.out.println(error);
+                }
+            });
             for (int left = Integer.parseInt(args[3]); left > 0; ) {
+                int renewals = renewed.size();
                 for (var record : consumer.poll(Duration.ofMillis(100))) {
                     int count = record.deliveryCount().orElseThrow();
                     String line = record.partition() + " " + record.offset() + " " + count + " " + record.value();
@@ -32,7 +38,12 @@ public final class Shares {
                         left--;
                     }
                 }
-                consumer.commitSync().values().forEach(result -> result.ifPresent(System.out::println));
+                // commitSync forgets renewals if the broker that answers last had none, and polls then stay empty.
+                if (renewed.size() > renewals) {
+                    consumer.commitAsync();
+                } else {
+                    consumer.commitSync().values().forEach(result -> result.ifPresent(System.out::println));
+                }
             }
         }
     }
