@@ -189,6 +189,9 @@ def grow(cluster, load):
     cluster.nodes[0].kill()
     load.proceeds("while the last of the first voters is dead")
     heal(cluster, load, "the kill of the last of the first voters")
+    # The rebalance for the new nodes may still be due. It would move the leaders that the final reads choose.
+    cluster.operate("cluster", "config", "set", "cluster.auto.rebalance.enable=false")
+    cluster.operate("cluster", "health", "--watch", "--exit-when-healthy")
 
 
 SCENARIOS = {scenario.__name__.replace("_", "-"): scenario for scenario in (
