@@ -42,6 +42,14 @@ def rollbacks(pods: Pods) -> None:
     say("a harmless rollback passes")
     site.plane.helm("rollback", "streambus", secured, site.flag)
     assert spec() == expected
+    unchecked = upgrade(logins | {"auth": logins["auth"] | {"authorize": False}})
+    tiered = upgrade(logins | {"settings": {"tiering": {"url": "file:///tiers"}}})
+    is_refused(secured, "would remove tiering.url")
+    upgrade(logins | {"settings": {"tiering": {"url": "file:///tiers", "key_file": "/keys"}}})
+    is_refused(tiered, "would remove tiering.key_file")
+    # Helm keeps only ten revisions.
+    secured = upgrade(logins)
+    is_refused(unchecked, "would turn ACLs off")
     upgrade(logins | {"autoscaling": {"enabled": True}})
     is_refused(secured, "that the autoscaler has added")
     # An upgrade allows each of these changes once the StatefulSet is gone.
@@ -70,3 +78,19 @@ def pods_that_cannot_start(pods: Pods) -> None:
         site.waits_for(message)
         site.remove()
         wait_for("the end of the claims", lambda: not site.claims())
+
+
+def restart_during_a_repair(pods: Pods) -> None:
+    say("a restart leaves a held Pod alone")
+    site = Site(pods, "repairs", is_secured=True)
+    site.plane.kubectl("create", "configmap", "streambus-hold", "--from-literal=streambus-0=repair", site.flag)
+    spec = site.values | {"replicas": 1, "deletionPolicy": "Delete"}
+    site.plane.apply(resource("Cluster", site.namespace, "streambus", spec))
+    site.waits_for("node 0 is held for repair")
+    before = site.workers()
+    site.plane.kubectl("rollout", "restart", "statefulset/streambus", site.flag)
+    # The operator adds a node only if it has no Pod to replace.
+    site.change({"replicas": 2})
+    wait_for("the second Pod", lambda: 1 in site.workers())
+    assert site.workers()[0] == before[0]
+    site.remove()

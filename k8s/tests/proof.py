@@ -285,6 +285,7 @@ def main():
             mistakes.rollbacks(pods)
         if "mistakes" in options.only:
             mistakes.pods_that_cannot_start(pods)
+            mistakes.restart_during_a_repair(pods)
         if "helm" in options.only:
             by_helm(pods, options)
         if set(OPERATOR_PARTS) & set(options.only):

@@ -135,11 +135,12 @@ impl<'a> Cluster<'a> {
         Ok(claims)
     }
 
-    /// The nodes of the Pods that are ready. The map is not empty.
-    async fn brokers(
+    /// The nodes of the Pods with this state.
+    async fn brokers_in(
         &self,
         kubernetes: &Kubernetes,
         pods: &BTreeMap<u32, Value>,
+        state: PodState,
     ) -> Result<BTreeMap<u32, Broker>, Error> {
         let (tls, auth) = (&self.spec.tls, &self.spec.auth);
         let mut credentials = Credentials::default();
@@ -157,10 +158,10 @@ impl<'a> Cluster<'a> {
                 .await?;
             credentials.log_in(&auth.admin_user, password.line());
         }
-        let ready = pods
+        let chosen = pods
             .iter()
-            .filter(|(_, pod)| observe::pod_state(pod) == PodState::Ready);
-        let brokers = ready.filter_map(|(node, pod)| {
+            .filter(|(_, pod)| observe::pod_state(pod) == state);
+        let brokers = chosen.filter_map(|(node, pod)| {
             let broker = Broker {
                 address: SocketAddr::new(pod.text("/status/podIP").parse().ok()?, ADMIN_PORT),
                 host: format!("{}.{}-nodes.{}", pod.name(), self.name(), self.domain()),
@@ -168,7 +169,16 @@ impl<'a> Cluster<'a> {
             };
             Some((*node, broker))
         });
-        let brokers: BTreeMap<u32, Broker> = brokers.collect();
+        Ok(brokers.collect())
+    }
+
+    /// The nodes of the Pods that are ready. The map is not empty.
+    async fn brokers(
+        &self,
+        kubernetes: &Kubernetes,
+        pods: &BTreeMap<u32, Value>,
+    ) -> Result<BTreeMap<u32, Broker>, Error> {
+        let brokers = self.brokers_in(kubernetes, pods, PodState::Ready).await?;
         if brokers.is_empty() {
             return Err(Error::Unreachable(format!(
                 "no node of {} is ready",
@@ -281,6 +291,14 @@ async fn advance(
             .map_err(|error| error.to_string()),
         Err(error) => Err(error.to_string()),
     };
+    if facts
+        .pods
+        .values()
+        .any(|pod| pod.state == PodState::Started)
+    {
+        let started = cluster.brokers_in(kubernetes, &live.pods, PodState::Started);
+        facts.held = observe::held(started.await.unwrap_or_default()).await;
+    }
     describe(cluster, &facts, outcome);
 
     let (wanted, decision) = (&wanted?, plan::decide(&facts));
@@ -311,7 +329,7 @@ async fn advance(
         tracing::info!(cluster = name, "step: {step}");
     }
     if let Decision::Wait(why) = &decision {
-        obstacles::check_classes(kubernetes, live).await?;
+        obstacles::check_classes(kubernetes, live, &cluster.spec.storage.class_name).await?;
         if let Some(obstacle) = obstacles::first(live) {
             return Ok(Decision::Wait(format!("{why}; {obstacle}")));
         }

@@ -11,6 +11,8 @@ pub(super) struct Facts {
     pub(super) set: Option<SetFacts>,
     pub(super) pods: BTreeMap<u32, PodFacts>,
     pub(super) volumes: BTreeMap<u32, VolumeFacts>,
+    /// The nodes that a person holds for repair.
+    pub(super) held: Vec<u32>,
     /// What the nodes say, or why none could be asked.
     pub(super) brokers: Result<BrokerFacts, String>,
 }

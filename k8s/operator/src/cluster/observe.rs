@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
+use tokio::task::JoinSet;
 
 use super::facts::{
     Balance, BrokerFacts, Drain, Facts, Member, PodFacts, PodState, Role, Safety, SetFacts,
@@ -64,6 +65,7 @@ pub(super) fn of_kubernetes(cluster: &Cluster, live: &Live, wanted: &Value) -> F
             .iter()
             .map(|(node, one)| (*node, volume_facts(one)))
             .collect(),
+        held: Vec::new(),
         brokers: Err("no node is ready".to_owned()),
     }
 }
@@ -111,6 +113,16 @@ fn volume_facts(claim: &Value) -> VolumeFacts {
         state,
         is_leaving: claim.annotation(LEAVING) == "true",
     }
+}
+
+/// Those of these nodes that say that they are held for repair.
+pub(super) async fn held(started: BTreeMap<u32, Broker>) -> Vec<u32> {
+    let ask = async |(node, broker): (u32, Broker)| {
+        let report = broker.get("/health/live").await.ok()?;
+        (report["state"] == "held").then_some(node)
+    };
+    let asked: JoinSet<_> = started.into_iter().map(ask).collect();
+    asked.join_all().await.into_iter().flatten().collect()
 }
 
 /// The facts that the nodes have. `ready` are the nodes that can be asked, and is not empty.

@@ -13,15 +13,23 @@ fn unbound(live: &Live) -> impl Iterator<Item = &Value> {
 }
 
 /// Fails if a claim waits for a storage class that does not exist.
-pub(super) async fn check_classes(kubernetes: &Kubernetes, live: &Live) -> Result<(), Error> {
+pub(super) async fn check_classes(
+    kubernetes: &Kubernetes,
+    live: &Live,
+    specified: &str,
+) -> Result<(), Error> {
     for claim in unbound(live) {
         let class = claim.text("/spec/storageClassName");
         // An operator that is confined to a namespace may not read classes.
         if !class.is_empty() && matches!(kubernetes.has_storage_class(class).await, Ok(false)) {
+            let remedy = if class == specified {
+                "create the class, or for a new cluster, delete this resource and its pending \
+                 claims and create it with another storage.className"
+            } else {
+                "storage.className is another, so delete this old claim and its Pod"
+            };
             return Err(Error::Invalid(format!(
-                "there is no StorageClass {class}, so the claim {} gets no volume; create the \
-                 class, or for a new cluster, delete this resource and its pending claims and \
-                 create it with another storage.className",
+                "there is no StorageClass {class}, so the claim {} gets no volume; {remedy}",
                 claim.name()
             )));
         }

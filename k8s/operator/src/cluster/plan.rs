@@ -111,9 +111,13 @@ pub(super) fn decide(facts: &Facts) -> Decision {
         roll,
         settle,
     ];
-    let mut waits_for = None;
+    let held = facts.held.iter().min();
+    let mut waits_for = held.map(|node| format!("node {node} is held for repair"));
     for rule in rules {
         match rule(facts, set) {
+            // A repair may be running in its Pod.
+            Ok(Some(Step::Restart(node) | Step::ReplaceVolume(node) | Step::Stop(node)))
+                if facts.held.contains(&node) => {}
             Ok(Some(step)) => return Decision::Do(step),
             Ok(None) => {}
             Err(why) => waits_for = waits_for.or(Some(why)),

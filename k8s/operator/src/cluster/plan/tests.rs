@@ -45,6 +45,7 @@ fn healthy() -> Facts {
         }),
         pods: [].into(),
         volumes: [].into(),
+        held: Vec::new(),
         brokers: Ok(BrokerFacts {
             members: [].into(),
             leaderless: 0,
@@ -193,6 +194,27 @@ fn the_stateful_set_follows_the_resource() {
         ),
         (&[down::<1>], "wait: node 1 has not started"),
         (&[silent], "wait: nobody answers"),
+    ]);
+}
+
+#[test]
+fn a_held_node_keeps_its_pod_and_its_volume() {
+    fn held<const NODE: u32>(facts: &mut Facts) {
+        down::<NODE>(facts);
+        facts.pod(NODE).state = PodState::Started;
+        facts.held.push(NODE);
+    }
+    let (waits, released): (_, Change) = ("wait: node 1 is held", |facts| facts.held.clear());
+    check(&[
+        (&[held::<1>], waits),
+        (&[held::<1>, outdated], waits),
+        (&[held::<1>, outdated, released], "Restart(1)"),
+        (&[held::<1>, lost::<1>], waits),
+        (&[held::<1>, lost::<1>, released], "ReplaceVolume(1)"),
+        (&[drained, held::<3>], "wait: node 3 is held"),
+        (&[drained, held::<3>, released], "Stop(3)"),
+        (&[held::<1>, down::<2>, outdated], "Restart(2)"),
+        (&[held::<1>, wants::<5>], "ScaleUp(5)"),
     ]);
 }
 
