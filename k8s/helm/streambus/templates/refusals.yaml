@@ -71,7 +71,7 @@
   {{- end }}
   {{- range untilStep (include "streambus.replicasMax" $ | int) (int .spec.replicas) 1 }}
     {{- if not (has . $decommissioned) }}
-      {{- fail (printf "this would stop node %d with its partitions; run `streambus cluster decommission %d`, then list the node in the value decommissioned" . .) }}
+      {{- fail (printf "this would stop node %d with its partitions; run `streambus cluster decommission %d` unless it never joined, then list the node in the value decommissioned" . .) }}
     {{- end }}
   {{- end }}
   {{- $claim := (first .spec.volumeClaimTemplates).spec }}

@@ -8,6 +8,9 @@ the value of a setting that takes only true or false, and `config show` fails wi
 {{- $v := .Values }}
 {{- $name := include "streambus.name" . }}
 {{- $fixed := list $v.tls.enabled $v.clusterDomain $v.storage.size $v.storage.className | toJson | sha256sum | trunc 16 }}
+{{- $given := dict }}
+{{- include "streambus.flatten" (dict "table" $v.settings "prefix" "" "into" $given) }}
+{{- $tiers := ternary (ternary "encrypted" "plain" (hasKey $given "tiering.key_file")) "none" (hasKey $given "tiering.url") }}
 {{- /* After a failed hook, Helm keeps the rollback as pending, and refuses upgrades. */}}
 {{- $pending := printf "owner=helm,name=%s,status=pending-rollback" .Release.Name }}
 {{- $remedy := printf "run `kubectl delete secret -n %s -l %s`, then use helm upgrade" .Release.Namespace $pending }}
@@ -26,6 +29,15 @@ data:
   {{- end }}
   {{- if $v.auth.enabled }}
   logins-false: "ROLLBACK REFUSED: it would turn logins off, and open the cluster to everybody; {{ $remedy }}"
+  {{- end }}
+  {{- if and $v.auth.enabled $v.auth.authorize }}
+  acls-false: "ROLLBACK REFUSED: it would turn ACLs off, and let every user do everything; {{ $remedy }}"
+  {{- end }}
+  {{- if ne $tiers "none" }}
+  tiers-none: "ROLLBACK REFUSED: it would remove tiering.url, and uploaded records could not be read; {{ $remedy }}"
+  {{- end }}
+  {{- if eq $tiers "encrypted" }}
+  tiers-plain: "ROLLBACK REFUSED: it would remove tiering.key_file, and uploaded records could not be read; {{ $remedy }}"
   {{- end }}
   # Every hook gets this refusal, and only one with the same values finds the entry that overrides it.
   STREAMBUS_ADMIN__ENABLED: "ROLLBACK REFUSED: it would change tls.enabled, clusterDomain or storage; {{ $remedy }}"
@@ -57,6 +69,10 @@ spec:
           valueFrom: {configMapKeyRef: {name: {{ $name }}-rollback, key: replicas-{{ int $v.replicas }}, optional: true}}
         - name: STREAMBUS_SECURITY__AUTHORIZE
           valueFrom: {configMapKeyRef: {name: {{ $name }}-rollback, key: logins-{{ $v.auth.enabled }}, optional: true}}
+        - name: STREAMBUS_CLUSTER__TLS_REQUIRED
+          valueFrom: {configMapKeyRef: {name: {{ $name }}-rollback, key: acls-{{ $v.auth.authorize }}, optional: true}}
+        - name: STREAMBUS_CLUSTER__AUTO_REBALANCE
+          valueFrom: {configMapKeyRef: {name: {{ $name }}-rollback, key: tiers-{{ $tiers }}, optional: true}}
         - name: STREAMBUS_ADMIN__ENABLED
           valueFrom: {configMapKeyRef: {name: {{ $name }}-rollback, key: fixed-{{ $fixed }}, optional: true}}
 {{- end }}
