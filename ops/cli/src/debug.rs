@@ -25,7 +25,7 @@ const SECONDS_MAX: u32 = 20;
 const STDOUT: &str = "-";
 const FOLDER: &str = "streambus-bundle";
 const PARTIAL: &str = "&partial=true";
-/// The files, and their routes. The first needs an admin, and must succeed.
+/// The files, and their routes. The first needs an admin, and must succeed on a node that serves.
 const PARTS: [(&str, &str); 15] = [
     ("settings.json", "/debug/settings"),
     ("health.json", "/health"),
@@ -156,8 +156,13 @@ impl Bundle {
                 self.of_stopped_node(settings, storage, why)?
             }
             storage => {
-                let first = (PARTS[0].0, Ok(asked.map_err(CliError::Refused)?));
-                [first]
+                let first = match asked {
+                    // A held node has not read its users, so it cannot check a login.
+                    Err(_) if is_held && self.names_a_directory() => self.own_settings(settings),
+                    Err(why) if !is_held => return Err(CliError::Refused(why)),
+                    asked => asked,
+                };
+                [(PARTS[0].0, first)]
                     .into_iter()
                     .chain(storage.map(|it| ("storage.json", it)))
                     .collect()

@@ -81,22 +81,35 @@ fn a_frozen_node_counts_before_its_session_ends() {
 
 #[test]
 fn a_held_node_is_live_and_leaves_its_directory_to_the_tools() {
+    hold_and_pack("node.cores=1", "");
+}
+
+#[test]
+fn a_held_node_with_logins_has_a_bundle() {
+    hold_and_pack(
+        "node.cores=1 listeners.core.sasl=PLAIN listeners.node.sasl=PLAIN security.authorize=true \
+         security.admin_user=admin security.admin_password_file=@password",
+        " --profile=./admin",
+    );
+}
+
+fn hold_and_pack(settings: &str, login: &str) {
     let Faces {
         mut nodes,
         http,
         site,
     } = Faces::of_one("");
     let bundle = format!(
-        "debug bundle --admin {} --output b --data-dir data-0",
+        "debug bundle --admin {} --output b --data-dir data-0{login}",
         nodes[0].admin
     );
     nodes.remove(0).stop();
-    let (mut command, probes) = (
-        site.node_command(None, 0, "node.cores=1"),
-        http.outside_the_api(),
-    );
+    let (mut command, probes) = (site.node_command(None, 0, settings), http.outside_the_api());
     command.env("POD_HOLD_FILE", site.path("hold"));
-    std::fs::write(site.path("hold"), "").unwrap();
+    let profile = "user = 'admin'\npassword_file = 'password'";
+    for (name, text) in [("hold", ""), ("password", "hush-hush"), ("admin", profile)] {
+        std::fs::write(site.path(name), text).unwrap();
+    }
     std::thread::scope(|scope| {
         let starting = scope.spawn(|| site.launch(0, command));
         let probe = |name| probes.call(&format!("GET /health/{name}"), &json!(null));
@@ -114,7 +127,9 @@ fn a_held_node_is_live_and_leaves_its_directory_to_the_tools() {
             .stdout;
         let names = String::from_utf8(names).unwrap();
         assert!(
-            names.contains("storage.json") && names.contains("health.json"),
+            ["storage.json", "health.json", "settings.json"]
+                .iter()
+                .all(|name| names.contains(name)),
             "{packed:?}"
         );
     });

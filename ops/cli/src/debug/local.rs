@@ -56,21 +56,24 @@ impl Bundle {
             None => output_of(Command::new("journalctl").args(JOURNAL))
                 .map_err(|why| format!("journalctl: {why}; give --log-file")),
         };
-        let settings = settings(self.config.as_deref(), self.data_dir.as_deref());
+        let settings = self.own_settings(settings);
         if let (Err(why), Err(_)) = (&settings, &log) {
             return Err(CliError::Refused(format!(
                 "there is nothing to pack: {why}"
             )));
         }
         Ok(vec![
-            (
-                "settings.json",
-                settings.map(|all| all.to_string().into_bytes()),
-            ),
+            ("settings.json", settings),
             ("storage.json", storage),
             ("log.txt", log),
             ("the state of the running node", Err(unasked)),
         ])
+    }
+
+    /// The settings that a node would get from this machine's files.
+    pub(super) fn own_settings(&self, settings: SettingsSource) -> Result<Vec<u8>, String> {
+        let all = settings(self.config.as_deref(), self.data_dir.as_deref())?;
+        Ok(all.to_string().into_bytes())
     }
 }
 
