@@ -122,7 +122,10 @@ pub(super) fn unreadable(client: &mut Client, positions: &Offsets) -> Vec<Gap> {
         }
     });
     let gap = |(partition, offset)| {
-        let why = format!("offset {offset} cannot be read from the disk or from tiered storage");
+        let why = format!(
+            "offset {offset} cannot be read from the disk or from tiered storage \
+             (`streambus tier status` shows the store)"
+        );
         Gap::of(Part::Partition(partition), refused(why))
     };
     failed
