@@ -70,7 +70,7 @@ class Packages(unittest.TestCase):
         run("dpkg", "--extract", package, root / "packages/unpacked")
         self.assertTrue((docs / "manual/runbooks/outage.md").exists())
         for page in (root / "packages").rglob("*.md"):
-            links = re.findall(r"\]\(([^):#]+)[)#]", page.read_text())
+            links = re.findall(r"\]\(([^):#]+)[)#]", re.sub(r"`.*?`", "", page.read_text()))
             self.assertEqual([link for link in links if not (page.parent / link).exists()], [], page)
         unit = configparser.ConfigParser()
         unit.read(root / "usr/lib/systemd/system/streambus.service")
