@@ -28,8 +28,6 @@ SETTINGS = {"storage.wal_file_bytes": "4MiB", "storage.memtable_bytes": "1MiB", 
             "storage.memtables_kept_bytes": "2MiB", "storage.scrub_interval_ms": 120_000,
             "topics.retention_check_interval_ms": 5_000, "audit.file_bytes_max": "256KiB", "audit.files_max": 4}
 RETENTION_S = 180
-# .ci/released does not optimize. With more cores, six such nodes overload two CPUs.
-RELEASED_CORES = 1
 
 
 class Soak:
@@ -39,8 +37,7 @@ class Soak:
         self._store = pathlib.Path(tempfile.mkdtemp(prefix="tiers-"))
         self._tiers = {"tiering.url": self._store.as_uri(), "tiering.upload_age_ms": 5_000}
         make = BedWithDisks if FAILED_DISK in options.faults else Bed
-        cores = RELEASED_CORES if options.released else options.cores
-        settings = SETTINGS | {"node.cores": cores, "data.lanes": options.cores}
+        settings = SETTINGS | {"node.cores": options.cores, "data.lanes": options.cores}
         # A release without tiers refuses their settings.
         east = make(first, self._logs, "east", settings if options.released else settings | self._tiers)
         west = make(first, self._logs, "west", settings, is_empty=True)
@@ -97,13 +94,11 @@ class Soak:
         # The released binary writes the first backup.
         supervisor.catch_up(rounds=1)
         for step, binary in (("upgrade", new), ("way back", old), ("second upgrade", new)):
-            cores = RELEASED_CORES if step == "way back" else self._options.cores
             for number in range(3):
                 if step == "second upgrade":
                     self._beds["east"].nodes[number].configure(self._tiers)
                 with supervisor.disturbance(f"{step} of east-{number} and west-{number}"):
                     for bed in self._beds.values():
-                        bed.nodes[number].configure({"node.cores": cores})
                         Fault(supervisor, bed, bed.nodes[number]).switch_to(binary)
                         bed.await_health()
         with supervisor.disturbance("finalize"):
