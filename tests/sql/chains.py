@@ -88,6 +88,9 @@ def with_pauses(backend: Any, *_: object) -> list[str]:
     store(user, "ordered", "SELECT sym, ts, lag(qty) OVER (PARTITION BY sym ORDER BY ts) FROM trades", idle="1 second")
     counted = f"SELECT count(*) AS n FROM ({moving}) WHERE ts < {OPEN + 200 * 60_000}"
     store(user, "small", counted, "--state-limit=6MiB", "--partitions=1", idle="2 seconds")
+    # The history passes the small state in many commits, which take minutes on a busy machine.
+    for rows in (30_000, 60_000, 90_000):
+        await_read(user, "small", rows)
     failures += topics.compare("small", [{"n": 200 * 540}], is_updating=True)
     user.run("query", "pause", "clean")
     wait_until("its workers have left", lambda: has_no_members(user, "_query.clean."), PATIENCE_SECONDS)
@@ -99,6 +102,10 @@ def with_pauses(backend: Any, *_: object) -> list[str]:
     user.run("query", "delete", "clean", "--yes")
     user.run("query", "resume", "of_clean")
     return failures + [wrong for name in readers for wrong in topics.compare(f"of_{name}", volumes(210))]
+
+
+def await_read(user: Any, name: str, rows: int) -> None:
+    wait_until(f"{name} reads {rows} rows", lambda: user.call(f"GET /queries/{name}")["read"] >= rows, PATIENCE_SECONDS)
 
 
 def has_no_members(user: Any, prefix: str) -> bool:
