@@ -1,5 +1,6 @@
 """What must hold, without clients or clocks. test_checkers.py shows each checker fail."""
 
+import re
 import statistics
 from collections.abc import Callable, Mapping, Sequence
 
@@ -12,6 +13,8 @@ SAMPLES_MIN = 5
 # A figure may grow by this factor, and then by this amount. Connections move with leaders, and merges come in steps.
 GROWTH_MAX = {"memory MiB": (1.15, 16), "open files": (1.15, 32), "disk MiB": (1.2, 16), "p99 ms": (1.5, 5)}
 AHEAD_MAX = 100_000
+ALARM = re.compile(r'^streambus_(?:service_panics_total|damage_found_total|cluster_cache_losses_total'
+                   r'|audit_events_total\S*"dropped")\S* [1-9].*', re.MULTILINE)
 
 
 class Violation(Exception):
@@ -102,6 +105,11 @@ class Totals:
         require((row["records"], row["total"]) == (count, count * (count - 1) // 2), f"{row} is not exact")
         require(count > self.next[row["p"]], f"{row} follows the counts {self.next}")
         self.next[row["p"]] = count
+
+
+def alarms(metrics: str, has_failed_disk: bool) -> list[str]:
+    """The lines that a sound node never has. Bytes that a failed disk cannot read count as damage."""
+    return [line for line in ALARM.findall(metrics) if not (has_failed_disk and "damage_found" in line)]
 
 
 def judge_level(unit: str, samples: Sequence[tuple[float, float]], seconds: float) -> tuple[str, str]:

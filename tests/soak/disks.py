@@ -12,6 +12,8 @@ from launcher import Bed, Node
 
 DISK_BYTES = 2 << 30
 OWN_MOUNTS = ["unshare", "--mount"]
+# The nodes whose second disk has failed, until it is mounted again.
+FAILED: set[Node] = set()
 
 
 def is_possible() -> bool:
@@ -26,6 +28,7 @@ def directories(node: Node) -> list[pathlib.Path]:
 
 def mount(node: Node) -> None:
     subprocess.run(["mount", "-o", "loop", node.home / "second.image", node.home / "second"], check=True)
+    FAILED.discard(node)
 
 
 def unmount(node: Node) -> bool:
@@ -34,6 +37,7 @@ def unmount(node: Node) -> bool:
 
 def fail(node: Node) -> None:
     """What was not synced is lost, and each call fails until the next mount."""
+    FAILED.add(node)
     subprocess.run(["xfs_io", "-x", "-c", "shutdown", node.home / "second"], check=True)
 
 

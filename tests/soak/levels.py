@@ -4,20 +4,17 @@ import collections
 import contextlib
 import os
 import pathlib
-import re
 import time
 from collections.abc import Iterator, Mapping
 
 import disks
-from checkers import judge_level, require
+from checkers import alarms, judge_level, require
 from chores import expect
 from launcher import Bed, Node
 from load import Supervisor
 from writers import Writer
 
 MIB = 1 << 20
-ALARM = re.compile(r'^streambus_(?:service_panics_total|damage_found_total|cluster_cache_losses_total'
-                   r'|audit_events_total\S*"dropped")\S* [1-9].*', re.MULTILINE)
 
 
 def disk_bytes(directory: pathlib.Path) -> int:
@@ -36,6 +33,17 @@ def processes_of(node: Node) -> Iterator[tuple[str, pathlib.Path]]:
         with contextlib.suppress(OSError):
             if int(stat.read_text().rpartition(")")[2].split()[1]) == node.pid:
                 yield " SQL", stat.parent
+
+
+def cpu_ticks(beds: Mapping[str, Bed]) -> Iterator[tuple[str, int]]:
+    """Where CPU time has gone. That tells a node that gets slower from a machine that does."""
+    machine = pathlib.Path("/proc/stat").read_text().split()
+    yield "idle", int(machine[4]) + int(machine[5])
+    yield "stolen", int(machine[8])
+    pids = {f"{name}-0": bed.nodes[0].pid for name, bed in beds.items()} | {"the clients": os.getpid()}
+    for name, pid in pids.items():
+        with contextlib.suppress(OSError):
+            yield name, sum(map(int, pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]))
 
 
 class Levels:
@@ -70,6 +78,8 @@ class Levels:
             for name, unit, value in figures:
                 file.write(f"{seconds:.0f},{name},{unit},{value:.1f},{is_calm:d}\n")
                 self._series[unit, name] += [(seconds, value)] if is_calm else []
+            for name, ticks in cpu_ticks(self._beds):
+                file.write(f"{seconds:.0f},{name},CPU s,{ticks / os.sysconf('SC_CLK_TCK'):.2f},{is_calm:d}\n")
 
     def scrape(self, _turn: int) -> None:
         for bed in self._beds.values():
@@ -84,6 +94,8 @@ class Levels:
 
 def check_metrics(bed: Bed, node: Node) -> None:
     if node.alive():
+        had_failed = node in disks.FAILED
         text = expect(bed.operator.on(node), "GET /metrics")
         require("process_resident_memory_bytes" in text, f"{node.log.stem} has no metrics: {text:.200}")
-        require(not ALARM.search(text), f"{node.log.stem} has {ALARM.findall(text)}")
+        found = alarms(text, has_failed_disk=had_failed or node in disks.FAILED)
+        require(not found, f"{node.log.stem} has {found}")

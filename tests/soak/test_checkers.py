@@ -79,6 +79,12 @@ class Checkers(unittest.TestCase):
                 samples = [(at, value(at)) for at in range(0, seconds, every_s)]
                 self.assertEqual(checkers.judge_level(unit, samples, seconds)[0], result, unit)
 
+    def test_only_a_failed_disk_excuses_damage(self):
+        damage, panic = 'streambus_damage_found_total{core="7"} 2', "streambus_service_panics_total 1"
+        metrics = f'streambus_damage_found_total{{core="6"}} 0\n{damage}\n{panic}\n'
+        self.assertEqual(checkers.alarms(metrics, has_failed_disk=False), [damage, panic])
+        self.assertEqual(checkers.alarms(metrics, has_failed_disk=True), [panic])
+
     def supervised(self, step):
         supervisor, load = Supervisor(), Load("idle")
         load.step, load.progress = step, lambda: 0
