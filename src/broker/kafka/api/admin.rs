@@ -34,11 +34,11 @@ pub(super) async fn submit_all(call: &Call<impl Host>, commands: Vec<Command>) -
 /// refused. Returns the entries with their results, in order.
 pub(super) async fn carry_out<T>(
     call: &Call<impl Host>,
-    entries: Vec<(T, Result<Option<Command>, Refusal>)>,
+    entries: impl IntoIterator<Item = (T, Result<Option<Command>, Refusal>)>,
 ) -> Vec<(T, Result<(), Refusal>)> {
-    let mut steps = Steps::default();
+    let (entries, mut steps) = (entries.into_iter(), Steps::default());
     let mut commands = Vec::new();
-    let mut judged = Vec::with_capacity(entries.len());
+    let mut judged = Vec::with_capacity(entries.size_hint().0);
     for (entry, command) in entries {
         steps.next().await;
         let is_submitted = command.map(|command| {

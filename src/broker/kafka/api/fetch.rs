@@ -323,16 +323,24 @@ async fn read_once(
     let reading = now();
     // Reserve the room before reading, so that concurrent reads do not count on the same room.
     let _held = Tally::new(call.fetch_bytes(), pinned_bytes_max(bytes_max));
-    let mut read = call.read(items, bytes_max).await.into_iter();
+    let read = call.read(items, bytes_max).await;
     call.metrics()
         .fetch
         .read_ns
         .record(nanos(reading.elapsed()));
-    let outcomes = keys.iter().map(|key| match key {
-        Ok(_) => read.next().unwrap_or_default(),
-        Err(code) => ReadOutcome::failed(*code),
-    });
-    outcomes.collect()
+    if read.len() == keys.len() {
+        return read;
+    }
+    let (mut read, mut steps) = (read.into_iter(), Steps::default());
+    let mut outcomes = Vec::with_capacity(keys.len());
+    for key in keys {
+        steps.next().await;
+        outcomes.push(match key {
+            Ok(_) => read.next().unwrap_or_default(),
+            Err(code) => ReadOutcome::failed(*code),
+        });
+    }
+    outcomes
 }
 
 /// Whether the client must get this result at once. A replica that is not sure where its log ends
@@ -440,7 +448,11 @@ fn aborted_transactions(
 }
 
 /// A topic of the response, and the records to insert into it.
-type TopicPart<'a> = (&'a TopicRef, Vec<PartitionData<'static>>, Vec<Vec<Buf>>);
+type TopicPart<'a> = (
+    &'a TopicRef,
+    ArrayBuilder<PartitionData<'static>>,
+    Vec<Vec<Buf>>,
+);
 
 /// The leader of a partition that is led elsewhere (KIP-951).
 fn leader(
@@ -497,7 +509,8 @@ async fn answer(
             continue;
         }
         let place = *places.entry(&wanted.topic).or_insert_with(|| {
-            topics.push((&wanted.topic, Vec::new(), Vec::new()));
+            let partitions = ArrayBuilder::new(reply_to.version, FetchResponse::FLEXIBLE_FROM);
+            topics.push((&wanted.topic, partitions, Vec::new()));
             topics.len() - 1
         });
         let (topic, index) = (&wanted.topic, wanted.index);
@@ -514,7 +527,7 @@ async fn answer(
                 call.routing(|shown| shown.broker_of(copy.node, copy.lane).0)
             }),
             ..PartitionData::default()
-        });
+        })?;
         if bytes > 0 {
             topics[place].2.push(outcome.records);
         }
@@ -523,14 +536,9 @@ async fn answer(
     let mut responses = ArrayBuilder::new(reply_to.version, FetchResponse::FLEXIBLE_FROM);
     for (topic, partitions, bytes) in topics {
         records.extend(bytes);
-        let mut written = ArrayBuilder::new(reply_to.version, FetchResponse::FLEXIBLE_FROM);
         steps.next().await;
-        for partition in partitions {
-            steps.next().await;
-            written.push(partition)?;
-        }
         let mut response = FetchableTopicResponse {
-            partitions: written.finish(),
+            partitions: partitions.finish(),
             ..FetchableTopicResponse::default()
         };
         match topic {

@@ -241,8 +241,9 @@ pub(crate) async fn delete_groups<'a>(
     };
     let names = without_repeats(&request.groups_names).await;
     let results = together(GROUPS_AT_ONCE, names, &delete).await;
+    let encoding = (call.version, DeleteGroupsResponse::FLEXIBLE_FROM);
     Ok(DeleteGroupsResponse {
-        results: results.into(),
+        results: Steps::default().array(encoding, results).await?,
         ..DeleteGroupsResponse::default()
     })
 }

@@ -74,7 +74,9 @@ pub(crate) async fn describe_log_dirs(
         let topic = call.resolve(Operation::Describe, id).ok()?;
         Some(call.name_of(&topic).into())
     };
-    describe(call.version, find, &asked, &dirs).await
+    let response = describe(call.version, find, &asked, &dirs).await;
+    Steps::default().free(asked.unwrap_or_default()).await;
+    response
 }
 
 /// The data directories, with the logs of this broker as the listener shows it.

@@ -249,12 +249,12 @@ pub(crate) async fn alter_client_quotas<'a>(
     call: &Call<impl Host>,
     request: &AlterClientQuotasRequest<'a>,
 ) -> Result<AlterClientQuotasResponse<'a>, CloseReason> {
-    let twice = duplicates(request.entries.iter().filter_map(|it| entity_of(&it).ok())).await;
+    let twice = duplicates(request.entries.iter().map(|it| entity_of(&it).ok())).await;
     let (mut judged, mut steps) = (Vec::new(), Steps::default());
     for entry in &request.entries {
         steps.take(STEPS_OF_A_COMMAND).await;
         let command = entity_of(&entry).and_then(|entity| {
-            if twice.contains(&entity) {
+            if twice.contains(&Some(entity.clone())) {
                 return Err(invalid("the request names this entity twice"));
             }
             let command = match entity {

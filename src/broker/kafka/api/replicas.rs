@@ -226,6 +226,7 @@ pub(crate) async fn list_partition_reassignments(
         asked.is_none_or(|asked| asked.get(topic).is_some_and(|asked| asked.contains(&index)))
     };
     let reassignments = call.reassignments(is_asked);
+    steps.free(asked.unwrap_or_default()).await;
     let mut topics: BTreeMap<String, Vec<OngoingPartitionReassignment>> = BTreeMap::new();
     for (topic, partition_index, reassignment) in reassignments {
         steps.next().await;

@@ -171,6 +171,7 @@ pub(crate) async fn alter_offsets<'a>(
         group_id: request.group_id.clone(),
         topics: topics.collect(),
     };
+    Steps::default().take(import.topics.len()).await;
     let imported = import_progress(call, &import).await?;
     let mut response = AlterShareGroupOffsetsResponse {
         error_code: imported.error_code,

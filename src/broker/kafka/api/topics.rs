@@ -325,6 +325,7 @@ pub(crate) async fn delete_topics<'a>(
         }
     }
     let found = identified(call, &wanted).await;
+    steps.free(wanted).await;
     let mut responses = ArrayBuilder::new(version, DeleteTopicsResponse::FLEXIBLE_FROM);
     for (result, outcome) in carry_out(call, found).await {
         steps.next().await;

@@ -220,7 +220,7 @@ pub(crate) async fn alter_users(
     let entries = commands
         .into_iter()
         .map(|(name, one)| (name, one.map(Command::from).map(Some)));
-    let results = carry_out(call, entries.collect())
+    let results = carry_out(call, entries)
         .await
         .into_iter()
         .map(|(user, outcome)| {
