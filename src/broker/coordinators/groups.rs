@@ -26,6 +26,7 @@ use streambus_storage::PartitionKey;
 use super::LISTED_BYTES_MAX;
 use super::census::GroupCensus;
 use super::dead_letters::LetterReminder;
+use super::long_heartbeats;
 use super::requests::{self, Event, GroupRequest};
 use super::runtime::{CoordinatorRuntime, Effects, Place, Rules};
 use super::settings::{group_settings, own_settings};
@@ -148,7 +149,14 @@ impl GroupCoordinator {
         if core == self.shard.core() {
             return self.call_here(group, client, request).await;
         }
-        let written = request.write(group, client);
+        let written = match request {
+            GroupRequest::ConsumerGroupHeartbeat(beat) if long_heartbeats::is_long(beat) => {
+                let (api, version) = (ApiKey::ConsumerGroupHeartbeat, client.version);
+                let bytes = Box::pin(long_heartbeats::encode(beat, version)).await;
+                bytes.map(|bytes| client.sends(group, api, version, &bytes))
+            }
+            _ => request.write(group, client),
+        };
         let written = written.map_err(|_| ErrorCode::InvalidRequest)?;
         self.call_on(core, written).await
     }

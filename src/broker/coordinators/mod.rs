@@ -21,6 +21,7 @@ mod dead_letters;
 pub mod groups;
 mod lag;
 mod load;
+mod long_heartbeats;
 pub mod producer_ids;
 mod quotas;
 pub mod requests;

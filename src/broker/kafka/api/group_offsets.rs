@@ -238,7 +238,7 @@ impl<'a> RepeatFilter<'a> {
             return self.whole.insert(id.clone()).then_some(group);
         };
         let mut left = Vec::with_capacity(topics.len());
-        for topic in topics {
+        for mut topic in topics {
             self.steps.next().await;
             let mut indexes = Vec::with_capacity(topic.partition_indexes.len());
             for index in &topic.partition_indexes {
@@ -248,10 +248,11 @@ impl<'a> RepeatFilter<'a> {
                     indexes.push(index);
                 }
             }
-            left.push(OffsetFetchRequestTopics {
-                partition_indexes: indexes.into(),
-                ..topic
-            });
+            // The received array owns no memory. Freeing a copy for each topic is a long step.
+            if indexes.len() < topic.partition_indexes.len() {
+                topic.partition_indexes = indexes.into();
+            }
+            left.push(topic);
         }
         group.topics = Some(left.into());
         Some(group)

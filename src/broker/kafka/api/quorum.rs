@@ -7,9 +7,10 @@ use streambus_proto::messages::describe_quorum_response::{
     DescribeQuorumResponse, Listener, Node, PartitionData, ReplicaState, TopicData,
 };
 use streambus_proto::messages::{
-    AddRaftVoterRequest, AddRaftVoterResponse, DescribeQuorumRequest, RemoveRaftVoterRequest,
-    RemoveRaftVoterResponse,
+    AddRaftVoterRequest, AddRaftVoterResponse, DescribeQuorumRequest, Message,
+    RemoveRaftVoterRequest, RemoveRaftVoterResponse,
 };
+use streambus_proto::wire::{ArrayBuilder, EncodeError};
 
 use super::admin::shown;
 use super::cluster::node_of;
@@ -32,7 +33,7 @@ pub(crate) async fn describe_quorum(
 ) -> Result<DescribeQuorumResponse<'static>, CloseReason> {
     // As in Kafka, the request must name the single partition of the metadata log and nothing else.
     if !is_metadata_log(request) {
-        return Ok(unknown(request).await);
+        return Ok(unknown(request, call.version).await?);
     }
     let partition = call.cluster(|cluster| describe(call, cluster));
     let voters: Vec<i32> = partition
@@ -179,30 +180,30 @@ fn is_metadata_log(request: &DescribeQuorumRequest<'_>) -> bool {
         && matches!(only, (Some(partition), None) if partition.partition_index == 0)
 }
 
-async fn unknown(request: &DescribeQuorumRequest<'_>) -> DescribeQuorumResponse<'static> {
-    let mut steps = Steps::default();
-    let mut topics = Vec::with_capacity(request.topics.len());
+async fn unknown(
+    request: &DescribeQuorumRequest<'_>,
+    version: i16,
+) -> Result<DescribeQuorumResponse<'static>, EncodeError> {
+    let (flexible_from, mut steps) = (DescribeQuorumResponse::FLEXIBLE_FROM, Steps::default());
+    let mut topics = ArrayBuilder::new(version, flexible_from);
     for topic in &request.topics {
         steps.next().await;
-        let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for partition in &topic.partitions {
-            steps.next().await;
-            partitions.push(PartitionData {
-                partition_index: partition.partition_index,
-                error_code: ErrorCode::UnknownTopicOrPartition.into(),
-                error_message: Some("This server does not host this topic-partition.".into()),
-                ..PartitionData::default()
-            });
-        }
-        topics.push(TopicData {
-            topic_name: topic.topic_name.into_owned().into(),
-            partitions: partitions.into(),
+        let partitions = topic.partitions.iter().map(|partition| PartitionData {
+            partition_index: partition.partition_index,
+            error_code: ErrorCode::UnknownTopicOrPartition.into(),
+            error_message: Some("This server does not host this topic-partition.".into()),
+            ..PartitionData::default()
         });
+        let refused = TopicData {
+            partitions: steps.array((version, flexible_from), partitions).await?,
+            topic_name: topic.topic_name.into_owned().into(),
+        };
+        topics.push_with(refused.partitions.len(), refused)?;
     }
-    DescribeQuorumResponse {
-        topics: topics.into(),
+    Ok(DescribeQuorumResponse {
+        topics: topics.finish(),
         ..DescribeQuorumResponse::default()
-    }
+    })
 }
 
 #[cfg(test)]

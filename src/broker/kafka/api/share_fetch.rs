@@ -75,6 +75,10 @@ pub(crate) async fn serve(
     let (mut reply_to, mut waited) = (reply_to.in_turn(), Duration::ZERO);
     let is_fetch = request.is_fetch;
     let result = handle(call, &mut request, &mut waited).await;
+    // A refused request still has its partitions.
+    Steps::default()
+        .free(std::mem::take(&mut request.named))
+        .await;
     if let Some(trace) = &mut reply_to.trace {
         trace.excuse(waited);
     }

@@ -220,10 +220,8 @@ pub(crate) async fn describe_offsets<'a>(
         return call.refuse(request, refusal.code, NOT_FINALIZED).await;
     }
     let (room, mut steps) = (ResponseRoom::new(call), Steps::default());
-    let mut groups = ArrayBuilder::new(
-        call.version,
-        DescribeShareGroupOffsetsResponse::FLEXIBLE_FROM,
-    );
+    let flexible_from = DescribeShareGroupOffsetsResponse::FLEXIBLE_FROM;
+    let mut groups = ArrayBuilder::new(call.version, flexible_from);
     for asked in &request.groups {
         steps.next().await;
         let topics = match room.check() {
@@ -234,7 +232,9 @@ pub(crate) async fn describe_offsets<'a>(
         groups.write(&GroupOffsets {
             group_id: asked.group_id,
             error_code: topics.as_ref().err().copied().unwrap_or_default().into(),
-            topics: topics.unwrap_or_default().into(),
+            topics: steps
+                .array((call.version, flexible_from), topics.unwrap_or_default())
+                .await?,
             error_message: None,
         })?;
         room.add(groups.written_bytes() - before);
@@ -286,10 +286,11 @@ async fn offsets_of<'a>(
         named.push((topic.name, (0..found.partition_count()).collect()));
     }
     if let Some(topics) = &asked.topics {
-        named = topics
-            .iter()
-            .map(|topic| (topic.topic_name, topic.partitions.iter().collect()))
-            .collect();
+        named.clear();
+        for topic in topics {
+            steps.next().await;
+            named.push((topic.topic_name, topic.partitions.iter().collect()));
+        }
     }
     Ok(with_lags(call, named, &begun).await)
 }

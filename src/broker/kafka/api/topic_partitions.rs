@@ -30,6 +30,7 @@ pub(crate) async fn describe_topic_partitions(
 ) -> Result<DescribeTopicPartitionsResponse<'static>, CloseReason> {
     let names = names(request).await;
     let described = describe(call, request, &names);
+    Steps::default().free(names).await;
     described.map_err(|refusal| CloseReason::Protocol(refusal.to_string()))
 }
 
