@@ -1,5 +1,6 @@
 """What the stock clients of all loads have in common."""
 
+import contextlib
 import logging
 import time
 from collections.abc import Iterable, Iterator
@@ -38,6 +39,9 @@ def start_of(consumer: kafka.Consumer, topic: str, partition: int) -> kafka.Topi
         except kafka.KafkaException as error:
             require(time.monotonic() < deadline, f"{topic}-{partition} has no start: {error}")
             time.sleep(0.5)
+        # If the leader in its cache has left the cluster, librdkafka never asks for the new one.
+        with contextlib.suppress(kafka.KafkaException):
+            consumer.list_topics(topic, timeout=10)
 
 
 def without_errors(name: str, polled: Iterable[Record]) -> Iterator[Record]:

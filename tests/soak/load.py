@@ -2,6 +2,7 @@
 
 import contextlib
 import math
+import sys
 import threading
 import time
 import traceback
@@ -22,6 +23,13 @@ T = TypeVar("T")
 def say(text: str) -> None:
     """With the time in UTC, as the nodes' logs have it."""
     print(f"{time.strftime('%H:%M:%S', time.gmtime())} {time.monotonic() - BEGAN:5.0f} s  {text}\n", end="")
+
+
+def stack_of(name: str) -> str:
+    """Where the thread of that name waits."""
+    frames = sys._current_frames()
+    found = [frames[one.ident] for one in threading.enumerate() if one.name == name and one.ident in frames]
+    return "".join(line for frame in found for line in traceback.format_stack(frame))
 
 
 class Load:
@@ -66,8 +74,8 @@ class Supervisor:
         for load, (progress, since) in self._advances.items():
             if load.progress() > progress or (load.stream and progress == self.due(load.stream)):
                 self._advances[load] = load.progress(), now
-            else:
-                require(now - since < STALL_S, f"{load.name} has stayed at {progress} for {STALL_S} s")
+            elif now - since >= STALL_S:
+                raise Violation(f"{load.name} has stayed at {progress} for {STALL_S} s\n{stack_of(load.name)}")
 
     def sleep(self, seconds: float) -> None:
         end = time.monotonic() + seconds

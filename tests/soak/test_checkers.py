@@ -1,5 +1,6 @@
 """Each checker takes a sound history, and refuses each kind of wrong one."""
 
+import threading
 import time
 import unittest
 
@@ -94,6 +95,17 @@ class Checkers(unittest.TestCase):
     def test_a_load_that_stalls(self):
         supervisor = self.supervised(lambda: time.sleep(60))
         self.refuses_only_the_last(supervisor.check, [[time.monotonic()], [time.monotonic() + STALL_S + 1]])
+
+    def test_a_stall_tells_where_the_load_waits(self):
+        waits = threading.Event()
+
+        def hangs_here():
+            waits.set()
+            time.sleep(60)
+
+        supervisor = self.supervised(hangs_here)
+        waits.wait()
+        self.assertRaisesRegex(Violation, "in hangs_here", supervisor.check, time.monotonic() + STALL_S + 1)
 
     def test_a_load_that_fails(self):
         self.assertRaisesRegex(Violation, "ZeroDivision", self.supervised(lambda: 1 / 0).sleep, 60)
