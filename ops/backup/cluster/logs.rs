@@ -26,16 +26,18 @@ const FETCH: FetchBounds = FetchBounds {
 /// A topic counts as deleted after this many answers without it, which take about two seconds. One
 /// node may lag behind.
 const ABSENCES_MAX: u32 = 35;
-/// How long a survey waits for a leader. It waits as long for a topic that was just deleted.
-const SURVEY_PATIENCE: Duration = Duration::from_secs(15);
 /// How long it waits for open transactions. The markers of a commit take milliseconds.
 const MARKERS_WITHIN: Duration = Duration::from_secs(3);
 
 pub(crate) type AllBounds = BTreeMap<TopicPartition, Bounds>;
 
 /// The bounds of these partitions, with few requests.
-pub(crate) fn bounds(client: &mut Client, partitions: &[TopicPartition]) -> Gathered<AllBounds> {
-    let ranges = client.with_patience(SURVEY_PATIENCE, |client| client.log_ranges(partitions, ALL));
+pub(crate) fn bounds(
+    client: &mut Client,
+    partitions: &[TopicPartition],
+    patience: Duration,
+) -> Gathered<AllBounds> {
+    let ranges = client.with_patience(patience, |client| client.log_ranges(partitions, ALL));
     ranges.map(|all| {
         all.into_iter()
             .map(|(partition, range)| (partition, range.into()))

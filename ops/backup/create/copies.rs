@@ -1,6 +1,8 @@
 //! The copies of all partitions of one backup. A topic can be advanced more than once.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 
 use streambus_client::blocking::Client;
 use streambus_client::error::ClientError;
@@ -25,6 +27,10 @@ use crate::{Advance, BackupError, Connector, Observer, Stage, Warning, workers};
 
 /// Noting progress clones a partition's list of chunks, so a long list is noted less often.
 const NOTED_CHUNKS_RATIO: usize = 256;
+/// How long a backup waits for the leader of a partition.
+const LEADER_PATIENCE: Duration = Duration::from_secs(15);
+/// The same if its topic is gone. Where topics come and go, each attempt at a cut waits this long.
+const DELETION_PATIENCE: Duration = Duration::from_secs(2);
 
 /// What all threads of a backup share.
 pub(super) struct CopyContext<'a> {
@@ -66,6 +72,20 @@ pub(super) struct Copies<'a> {
 /// A tenth is left for clocks that differ.
 fn stay_until_ms(copied_ms: i64, retention_ms: Option<i64>) -> i64 {
     retention_ms.map_or(0, |ms| copied_ms.saturating_add(ms / 10 * 9))
+}
+
+fn present_topics(client: &mut Client) -> Result<BTreeSet<Arc<str>>, ClientError> {
+    catch_up(client)?;
+    let topics = client.retrying(Client::list_topics)?;
+    Ok(topics.into_iter().map(|topic| topic.name).collect())
+}
+
+/// Whether the cluster confirms that it has none of these topics.
+fn are_deleted(client: &mut Client, gaps: &[Gap]) -> bool {
+    let mut lacking = gaps.iter().flat_map(Gap::partitions);
+    client
+        .with_patience(DELETION_PATIENCE, present_topics)
+        .is_ok_and(|present| lacking.all(|one| !present.contains(&one.topic)))
 }
 
 impl<'a> Copies<'a> {
@@ -149,16 +169,14 @@ impl<'a> Copies<'a> {
             .iter()
             .filter(|(one, copy)| copy.absence.is_none() && is_chosen(&one.topic));
         let chosen: Vec<_> = chosen.map(|(one, _)| one.clone()).collect();
-        let (bounds, mut gaps) = logs::bounds(client, &chosen).partial();
+        let (mut bounds, mut gaps) = logs::bounds(client, &chosen, DELETION_PATIENCE).partial();
+        if !gaps.is_empty() && !are_deleted(client, &gaps) {
+            (bounds, gaps) = logs::bounds(client, &chosen, LEADER_PATIENCE).partial();
+        }
         if gaps.is_empty() {
             return Ok(bounds);
         }
-        catch_up(client)?;
-        let present: BTreeSet<_> = client
-            .retrying(Client::list_topics)?
-            .into_iter()
-            .map(|topic| topic.name)
-            .collect();
+        let present = present_topics(client)?;
         for partition in gaps.iter().flat_map(Gap::partitions) {
             let absence = if present.contains(&partition.topic) {
                 Absence::NoLeader

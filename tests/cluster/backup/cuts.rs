@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
+use std::time::Instant;
 
 use super::*;
 
@@ -103,6 +104,44 @@ fn a_cut_tears_no_transaction_unless_the_restore_says_so() {
     );
 }
 
+/// Makes a change between the survey of a backup and its cut. Returns what the backup says then.
+fn back_up_around(site: &Site, mut command: Command, change: impl FnOnce()) -> String {
+    std::fs::create_dir_all(site.path("b/leases")).unwrap();
+    File::create(site.path("b/leases/other.prune")).unwrap();
+    let mut backup = command
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut errors = BufReader::new(backup.stderr.take().unwrap()).lines();
+    assert!(errors.any(|line| line.unwrap().contains("waiting for the prune")));
+    change();
+    std::fs::remove_file(site.path("b/leases/other.prune")).unwrap();
+    let said = errors.map(Result::unwrap).collect();
+    assert!(backup.wait().unwrap().success(), "{said}");
+    said
+}
+
+#[test]
+fn a_backup_waits_for_no_leader_of_a_deleted_topic() {
+    const WAIT_FOR_A_LEADER: Duration = Duration::from_secs(15);
+    let site = Site::new(PROGRAM);
+    let mut node = Node::start(&site, 0);
+    node.good("topic create kept -p 1");
+    node.good("topic create brief -p 1");
+    node.write("kept", "a");
+    let mut deleted = Instant::now();
+    let said = back_up_around(&site, node.command("backup create --to b"), || {
+        node.client.delete_topics(&["brief"]).unwrap();
+        deleted = Instant::now();
+    });
+    let took = deleted.elapsed();
+    assert!(took < WAIT_FOR_A_LEADER, "{took:?}");
+    assert!(said.contains("topic brief was deleted during"), "{said}");
+    node.good("backup restore --from b --topic kept --as again");
+    assert_eq!(node.read("again"), "0:a");
+}
+
 #[test]
 fn groups_topics_and_partitions_are_those_of_the_cut() {
     let site = Site::new(PROGRAM);
@@ -110,23 +149,12 @@ fn groups_topics_and_partitions_are_those_of_the_cut() {
     old.good("topic create input -p 1");
     old.write("input", "a b");
     old.commit("job", "input", 1);
-    // This holds the backup between its survey and its cut.
-    std::fs::create_dir_all(site.path("b/leases")).unwrap();
-    File::create(site.path("b/leases/other.prune")).unwrap();
-    let mut backup = old
-        .command("backup create --to b")
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let mut errors = BufReader::new(backup.stderr.take().unwrap()).lines();
-    assert!(errors.any(|line| line.unwrap().contains("waiting for the prune")));
-    old.good("topic create output -p 1");
-    old.good("topic alter input --partitions 2");
-    old.write("output", "B");
-    old.commit("job", "input", 2);
-    std::fs::remove_file(site.path("b/leases/other.prune")).unwrap();
-    assert!(backup.wait().unwrap().success());
+    back_up_around(&site, old.command("backup create --to b"), || {
+        old.good("topic create output -p 1");
+        old.good("topic alter input --partitions 2");
+        old.write("output", "B");
+        old.commit("job", "input", 2);
+    });
 
     let mut new = Node::start(&site, 1);
     assert_eq!(
