@@ -8,7 +8,7 @@ import pathlib
 import shutil
 import subprocess
 
-from launcher import Bed, Node
+from launcher import Bed, Node, Settings
 
 DISK_BYTES = 2 << 30
 OWN_MOUNTS = ["unshare", "--mount"]
@@ -41,7 +41,14 @@ def fail(node: Node) -> None:
     subprocess.run(["xfs_io", "-x", "-c", "shutdown", node.home / "second"], check=True)
 
 
-class BedWithDisks(Bed):
+class SoakBed(Bed):
+    def place(self, number: int) -> tuple[str, list[str], Settings]:
+        # All loads share one Python interpreter. Among 48 cores, it would not get the CPU time to catch up.
+        host, prefix, settings = super().place(number)
+        return host, ["nice", "-n", "5", *prefix], settings
+
+
+class BedWithDisks(SoakBed):
     def add(self) -> Node:
         node = super().add()
         (node.home / "second").mkdir()

@@ -77,6 +77,10 @@ class Supervisor:
             elif now - since >= STALL_S:
                 raise Violation(f"{load.name} has stayed at {progress} for {STALL_S} s\n{stack_of(load.name)}")
 
+    def lags(self) -> dict[str, int]:
+        """The records that are due and not verified, for each load of a stream."""
+        return {load.name: self.due(load.stream) - load.progress() for load in self.loads if load.stream}
+
     def sleep(self, seconds: float) -> None:
         end = time.monotonic() + seconds
         while time.monotonic() < end:

@@ -14,7 +14,7 @@ import traceback
 
 from checkers import Violation, require
 from chores import Chore
-from disks import BedWithDisks
+from disks import BedWithDisks, SoakBed
 from faults import FAILED_DISK, FAULTS, Fault, schedule
 from launcher import Bed, wait_until
 from levels import Levels
@@ -36,7 +36,7 @@ class Soak:
         first = options.released or options.broker
         self._store = pathlib.Path(tempfile.mkdtemp(prefix="tiers-"))
         self._tiers = {"tiering.url": self._store.as_uri(), "tiering.upload_age_ms": 5_000}
-        make = BedWithDisks if FAILED_DISK in options.faults else Bed
+        make = BedWithDisks if FAILED_DISK in options.faults else SoakBed
         settings = SETTINGS | {"node.cores": options.cores, "data.lanes": options.cores}
         # A release without tiers refuses their settings.
         east = make(first, self._logs, "east", settings if options.released else settings | self._tiers)
@@ -47,6 +47,9 @@ class Soak:
     def run(self) -> int:
         try:
             return self._run()
+        except Violation:
+            say(f"the lags of the loads: {self._supervisor.lags()}")
+            raise
         finally:
             self._check_nodes()
 
