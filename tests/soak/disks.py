@@ -8,7 +8,7 @@ import pathlib
 import shutil
 import subprocess
 
-from launcher import Bed, Node, Settings
+from launcher import Bed, Node
 
 DISK_BYTES = 2 << 30
 OWN_MOUNTS = ["unshare", "--mount"]
@@ -41,14 +41,7 @@ def fail(node: Node) -> None:
     subprocess.run(["xfs_io", "-x", "-c", "shutdown", node.home / "second"], check=True)
 
 
-class SoakBed(Bed):
-    def place(self, number: int) -> tuple[str, list[str], Settings]:
-        # All loads share one Python interpreter. Among 48 cores, it would not get the CPU time to catch up.
-        host, prefix, settings = super().place(number)
-        return host, ["nice", "-n", "5", *prefix], settings
-
-
-class BedWithDisks(SoakBed):
+class BedWithDisks(Bed):
     def add(self) -> Node:
         node = super().add()
         (node.home / "second").mkdir()

@@ -14,7 +14,7 @@ import traceback
 
 from checkers import Violation, require
 from chores import Chore
-from disks import BedWithDisks, SoakBed
+from disks import BedWithDisks
 from faults import FAILED_DISK, FAULTS, Fault, schedule
 from launcher import Bed, wait_until
 from levels import Levels
@@ -36,13 +36,13 @@ class Soak:
         first = options.released or options.broker
         self._store = pathlib.Path(tempfile.mkdtemp(prefix="tiers-"))
         self._tiers = {"tiering.url": self._store.as_uri(), "tiering.upload_age_ms": 5_000}
-        make = BedWithDisks if FAILED_DISK in options.faults else SoakBed
+        make = BedWithDisks if FAILED_DISK in options.faults else Bed
         settings = SETTINGS | {"node.cores": options.cores, "data.lanes": options.cores}
         # A release without tiers refuses their settings.
         east = make(first, self._logs, "east", settings if options.released else settings | self._tiers)
         west = make(first, self._logs, "west", settings, is_empty=True)
         self._beds = {"east": east.__enter__(), "west": west.__enter__()}
-        self._workload = Workload(self._supervisor, self._beds["east"], self._beds["west"], RETENTION_S)
+        self._workload = Workload(self._supervisor, east, west, RETENTION_S, options.thin)
 
     def run(self) -> int:
         try:

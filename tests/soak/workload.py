@@ -18,8 +18,9 @@ LOCAL_RETENTION_S = 20
 
 
 class Workload:
-    def __init__(self, supervisor: Supervisor, east: Bed, west: Bed, retention_s: int) -> None:
+    def __init__(self, supervisor: Supervisor, east: Bed, west: Bed, retention_s: int, thin: int) -> None:
         self._supervisor, self._east, self._west, self._retention_s = supervisor, east, west, retention_s
+        self._thin = thin
         self._streams: list[tuple[User, Stream]] = []
         self._chores = Chores(supervisor, east, west, self._streams)
 
@@ -27,8 +28,13 @@ class Workload:
         settings += (f"retention.ms={self._retention_s * 1_000}", "min.insync.replicas=2")
         user.run("topic", "create", topic, "-p", partitions, *(f"--set={one}" for one in settings))
 
+    def _stream(self, topic: str, rate: int, pad_bytes: int = Stream.pad_bytes, *, is_compacted: bool = False,
+                schema_id: int | None = None) -> Stream:
+        """A thin stream has about as many bytes, so that memtables and caches still fill in the warm-up."""
+        return Stream(topic, rate // self._thin, self._retention_s, pad_bytes * self._thin, is_compacted, schema_id)
+
     def _write(self, user: User, stream: Stream, codec: str) -> None:
-        self._supervisor.start(Writer(self._supervisor, user, stream, codec))
+        self._supervisor.start(Writer(self._supervisor, user, stream, codec, pause_s=0.2 * self._thin))
         self._streams.append((user, stream))
 
     def _follow(self, stream: Stream) -> None:
@@ -55,14 +61,14 @@ class Workload:
         self._west.operator.run("mirror", "create", "dr", "--source-profile", operator.profile(),
                                 "--topics=events,payments,accounts,totals,tick.*")
 
-        events = Stream("events", 50, self._retention_s, pad_bytes=1_000)
-        payments = Stream("payments", 10, self._retention_s, schema_id=schema["id"])
-        accounts = Stream("accounts", 20, self._retention_s, pad_bytes=200, is_compacted=True)
-        orders = Stream("orders", 20, self._retention_s)
+        events = self._stream("events", 50, pad_bytes=1_000)
+        payments = self._stream("payments", 10, schema_id=schema["id"])
+        accounts = self._stream("accounts", 20, pad_bytes=200, is_compacted=True)
+        orders = self._stream("orders", 20)
         self._write(operator, events, "none")
         self._write(operator, accounts, "zstd")
         self._write(tenant, orders, "lz4")
-        start(Transactor(self._supervisor, operator, payments, seed))
+        start(Transactor(self._supervisor, operator, payments, seed, pause_s=0.4 * self._thin))
         self._streams.append((operator, payments))
         for stream in (events, payments, accounts):
             self._follow(stream)
@@ -85,7 +91,7 @@ class Workload:
                    "errors.deadletterqueue.copy.record.enable=true")
         self._west.operator.run("mirror", "update", "dr", "--deletions=true", f"--tenants={TENANT}",
                                 f"--exclude={TENANT}/brief-.*")
-        ticks, jobs = Stream("ticks", 30, self._retention_s), Stream("jobs", 10, self._retention_s)
+        ticks, jobs = self._stream("ticks", 30), self._stream("jobs", 10)
         self._write(operator, ticks, "snappy")
         self._write(tenant, jobs, "gzip")
         self._follow(ticks)
@@ -100,7 +106,7 @@ class Workload:
         operator.run("cluster", "config", "set", f"internal.topics.{majority}")
         for name, settings in (("majority", [majority]), ("tiered", [*tiers]), ("both", [majority, *tiers])):
             self._create(operator, f"ticks-{name}", *settings)
-            stream = Stream(f"ticks-{name}", 10, self._retention_s, pad_bytes=1_000)
+            stream = self._stream(f"ticks-{name}", 10, pad_bytes=1_000)
             self._write(operator, stream, "none")
             self._follow(stream)
 

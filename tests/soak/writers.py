@@ -20,10 +20,10 @@ class Writer(Load):
 
     stream: Stream
 
-    def __init__(self, supervisor: Supervisor, user: User, stream: Stream, codec: str) -> None:
+    def __init__(self, supervisor: Supervisor, user: User, stream: Stream, codec: str, pause_s: float) -> None:
         super().__init__(f"writer of {stream.topic}", stream)
         self.latencies_s: collections.deque[float] = collections.deque(maxlen=10_000)
-        self._supervisor, self._order = supervisor, Order()
+        self._supervisor, self._order, self._pause_s = supervisor, Order(), pause_s
         self._producer = kafka.Producer(config(user, self.name, enable_idempotence=True, message_timeout_ms=0,
                                                compression_type=codec) | {"on_delivery": self._delivered})
 
@@ -40,7 +40,7 @@ class Writer(Load):
             self.stream.sent = number + 1
             send(self._producer, self.stream, number, number)
         # A record's latency runs until its report is polled.
-        end = time.monotonic() + 0.2
+        end = time.monotonic() + self._pause_s
         while (left_s := end - time.monotonic()) > 0.001:
             self._producer.poll(left_s)
 
@@ -53,9 +53,9 @@ class Transactor(Load):
 
     stream: Stream
 
-    def __init__(self, supervisor: Supervisor, user: User, stream: Stream, seed: int) -> None:
+    def __init__(self, supervisor: Supervisor, user: User, stream: Stream, seed: int, pause_s: float) -> None:
         super().__init__(f"transactions of {stream.topic}", stream)
-        self._supervisor, self._user, self._dice = supervisor, user, random.Random(seed)
+        self._supervisor, self._user, self._dice, self._pause_s = supervisor, user, random.Random(seed), pause_s
         self._producer = self._connect()
 
     def _connect(self) -> kafka.Producer:
@@ -65,7 +65,7 @@ class Transactor(Load):
         return producer
 
     def step(self) -> None:
-        time.sleep(0.4)
+        time.sleep(self._pause_s)
         numbers = range(self.stream.acknowledged, self._supervisor.due(self.stream))
         if not numbers:
             return
