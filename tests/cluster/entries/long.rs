@@ -84,11 +84,5 @@ fn long_names_do_not_make_long_steps() {
         topic_data: vec![topic; 3_000].into(),
         ..Default::default()
     };
-    // A virtual machine may take 6 ms for the first touch of a huge page, and this request fills
-    // fifty. A repeat gets pages that the host has provided. A long step of ours shows each time.
-    let frame = encode(&produce, 9, 1, "test").unwrap().bytes;
-    let tries = [(); 4].map(|()| stall_of(&broker, &frame));
-    assert!(tries.iter().all(|(answer, _)| answer.is_none()));
-    let is_short = tries.iter().any(|(_, stall)| *stall <= stall_max());
-    assert!(is_short, "{tries:?}");
+    assert_eq!(in_short_steps(&broker, &produce, 9), None);
 }
