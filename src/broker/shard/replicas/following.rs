@@ -432,8 +432,8 @@ impl FollowerSide {
             }
             Err(AppendError::Full) => return ReplicateOutcome::Full(Rc::clone(hosted.lane())),
             Err(refused) => {
-                // A full disk is logged where it is found.
-                if !matches!(refused, AppendError::NoSpace) {
+                // A full or failed disk is logged where it is found. A stop also closes the lane.
+                if !matches!(refused, AppendError::NoSpace | AppendError::Failed) {
                     tracing::warn!(partition = %key, error = %refused, "a batch of the leader was not copied; comparing the logs again");
                 }
                 drop(hosted);
