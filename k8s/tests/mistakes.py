@@ -81,16 +81,17 @@ def pods_that_cannot_start(pods: Pods) -> None:
 
 
 def restart_during_a_repair(pods: Pods) -> None:
-    say("a restart leaves a held Pod alone")
+    say("a restart leaves a held Pod alone, although the operator cannot log in")
     site = Site(pods, "repairs", is_secured=True)
     site.plane.kubectl("create", "configmap", "streambus-hold", "--from-literal=streambus-0=repair", site.flag)
     spec = site.values | {"replicas": 1, "deletionPolicy": "Delete"}
     site.plane.apply(resource("Cluster", site.namespace, "streambus", spec))
     site.waits_for("node 0 is held for repair")
     before = site.workers()
+    site.plane.kubectl("delete", "secret/admin", site.flag)
     site.plane.kubectl("rollout", "restart", "statefulset/streambus", site.flag)
     # The operator adds a node only if it has no Pod to replace.
     site.change({"replicas": 2})
     wait_for("the second Pod", lambda: 1 in site.workers())
-    assert site.workers()[0] == before[0]
+    assert site.workers().get(0) == before[0] and not before[0].stopped_at
     site.remove()

@@ -46,6 +46,10 @@ rules:
   - apiGroups: [storage.k8s.io]
     resources: [storageclasses]
     verbs: [get]
+  # Only the one that holds Pods for repair.
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [get]
   # The Secrets that resources name: passwords, and the authority of a cluster's certificates.
   - apiGroups: [""]
     resources: [secrets]

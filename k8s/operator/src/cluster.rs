@@ -135,12 +135,16 @@ impl<'a> Cluster<'a> {
         Ok(claims)
     }
 
-    /// The nodes of the Pods with this state.
-    async fn brokers_in(
+    /// The name of the `ConfigMap` whose keys are the Pods to hold for repair.
+    fn hold_name(&self) -> String {
+        format!("{}-hold", self.name())
+    }
+
+    /// The nodes of the Pods that are ready. The map is not empty.
+    async fn brokers(
         &self,
         kubernetes: &Kubernetes,
         pods: &BTreeMap<u32, Value>,
-        state: PodState,
     ) -> Result<BTreeMap<u32, Broker>, Error> {
         let (tls, auth) = (&self.spec.tls, &self.spec.auth);
         let mut credentials = Credentials::default();
@@ -158,10 +162,10 @@ impl<'a> Cluster<'a> {
                 .await?;
             credentials.log_in(&auth.admin_user, password.line());
         }
-        let chosen = pods
+        let ready = pods
             .iter()
-            .filter(|(_, pod)| observe::pod_state(pod) == state);
-        let brokers = chosen.filter_map(|(node, pod)| {
+            .filter(|(_, pod)| observe::pod_state(pod) == PodState::Ready);
+        let brokers = ready.filter_map(|(node, pod)| {
             let broker = Broker {
                 address: SocketAddr::new(pod.text("/status/podIP").parse().ok()?, ADMIN_PORT),
                 host: format!("{}.{}-nodes.{}", pod.name(), self.name(), self.domain()),
@@ -169,16 +173,7 @@ impl<'a> Cluster<'a> {
             };
             Some((*node, broker))
         });
-        Ok(brokers.collect())
-    }
-
-    /// The nodes of the Pods that are ready. The map is not empty.
-    async fn brokers(
-        &self,
-        kubernetes: &Kubernetes,
-        pods: &BTreeMap<u32, Value>,
-    ) -> Result<BTreeMap<u32, Broker>, Error> {
-        let brokers = self.brokers_in(kubernetes, pods, PodState::Ready).await?;
+        let brokers: BTreeMap<u32, Broker> = brokers.collect();
         if brokers.is_empty() {
             return Err(Error::Unreachable(format!(
                 "no node of {} is ready",
@@ -291,14 +286,7 @@ async fn advance(
             .map_err(|error| error.to_string()),
         Err(error) => Err(error.to_string()),
     };
-    if facts
-        .pods
-        .values()
-        .any(|pod| pod.state == PodState::Started)
-    {
-        let started = cluster.brokers_in(kubernetes, &live.pods, PodState::Started);
-        facts.held = observe::held(started.await.unwrap_or_default()).await;
-    }
+    facts.held = observe::held(kubernetes, cluster, live).await?;
     describe(cluster, &facts, outcome);
 
     let (wanted, decision) = (&wanted?, plan::decide(&facts));

@@ -32,6 +32,7 @@ pub(crate) struct Kind {
 impl Kind {
     pub(crate) const CLUSTER: Kind = Kind::own("StreamBusCluster");
     pub(crate) const CLAIM: Kind = Kind::new("v1", "PersistentVolumeClaim");
+    pub(crate) const CONFIG_MAP: Kind = Kind::new("v1", "ConfigMap");
     pub(crate) const EVENT: Kind = Kind::new("v1", "Event");
     pub(crate) const POD: Kind = Kind::new("v1", "Pod");
     pub(crate) const SECRET: Kind = Kind::new("v1", "Secret");

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
-use tokio::task::JoinSet;
 
 use super::facts::{
     Balance, BrokerFacts, Drain, Facts, Member, PodFacts, PodState, Role, Safety, SetFacts,
@@ -14,7 +13,7 @@ use super::objects::REVISION;
 use super::{Cluster, LEAVING, REBALANCE, REPLACE};
 use crate::brokers::Broker;
 use crate::error::Error;
-use crate::kubernetes::Object as _;
+use crate::kubernetes::{Kind, Kubernetes, Object as _};
 
 /// `kubectl rollout restart` puts this annotation into the template of the `StatefulSet`.
 const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
@@ -115,14 +114,25 @@ fn volume_facts(claim: &Value) -> VolumeFacts {
     }
 }
 
-/// Those of these nodes that say that they are held for repair.
-pub(super) async fn held(started: BTreeMap<u32, Broker>) -> Vec<u32> {
-    let ask = async |(node, broker): (u32, Broker)| {
-        let report = broker.get("/health/live").await.ok()?;
-        (report["state"] == "held").then_some(node)
-    };
-    let asked: JoinSet<_> = started.into_iter().map(ask).collect();
-    asked.join_all().await.into_iter().flatten().collect()
+/// The nodes that are held for repair. They are not asked: one that cannot be reached is held too.
+pub(super) async fn held(
+    kubernetes: &Kubernetes,
+    cluster: &Cluster<'_>,
+    live: &Live,
+) -> Result<Vec<u32>, Error> {
+    let is_started = |pod: &Value| pod_state(pod) == PodState::Started;
+    if !live.pods.values().any(is_started) {
+        return Ok(Vec::new());
+    }
+    let map = kubernetes
+        .get(Kind::CONFIG_MAP, cluster.namespace(), &cluster.hold_name())
+        .await?
+        .unwrap_or_default();
+    let is_named =
+        |name: &str| map["data"][name].is_string() || map["binaryData"][name].is_string();
+    let pods = live.pods.iter();
+    let held = pods.filter(|(_, pod)| is_started(pod) && is_named(pod.name()));
+    Ok(held.map(|(node, _)| *node).collect())
 }
 
 /// The facts that the nodes have. `ready` are the nodes that can be asked, and is not empty.

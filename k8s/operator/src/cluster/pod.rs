@@ -233,7 +233,7 @@ fn add_volumes(cluster: &Cluster, files: &[Value], pod: &mut Value) {
             mounts.push(json!({"name": name, "mountPath": folder, "readOnly": true}));
         }
     }
-    let hold = format!("{}-hold", cluster.name());
+    let hold = cluster.hold_name();
     volumes.push(json!({"name": "hold", "configMap": {"name": hold, "optional": true}}));
     mounts.push(json!({"name": "hold", "mountPath": HOLD_FOLDER, "readOnly": true}));
     pod["volumes"] = Value::Array(volumes);
