@@ -120,7 +120,8 @@ class ControlPlane:
         files = ("--root-ca-file=apiserver.crt", f"--flex-volume-plugin-dir={self.folder}/plugins")
         self.spawn("kube-controller-manager", *alone, f"--controllers={CONTROLLERS}", *files)
         if with_kubelets:
-            self.spawn("kube-scheduler", *alone)
+            # The scheduler can miss that a claim is bound. By default, it looks again after five minutes.
+            self.spawn("kube-scheduler", *alone, "--pod-max-in-unschedulable-pods-duration=10s")
 
     def flags_for_kubelets(self) -> list[str]:
         """Makes the certificate that the API server shows to kubelets, for `kubectl exec` and `logs`."""

@@ -25,11 +25,12 @@ PACKAGES = {
     "ip": "iproute2",
     "strip": "binutils",
 }
-# A kubelet sets these at its start. It gets plain files in their place.
-KUBELET_SYSCTLS = (
-    "vm/overcommit_memory", "vm/panic_on_oom", "kernel/panic", "kernel/panic_on_oops",
-    "kernel/keys/root_maxkeys", "kernel/keys/root_maxbytes",
-)  # fmt: skip
+# A kubelet sets these at its start, so it gets plain files in their place. They have its values already:
+# while one kubelet writes such a file, another one finds it empty and exits.
+KUBELET_SYSCTLS = {
+    "vm/overcommit_memory": 1, "vm/panic_on_oom": 0, "kernel/panic": 10, "kernel/panic_on_oops": 1,
+    "kernel/keys/root_maxkeys": 1_000_000, "kernel/keys/root_maxbytes": 25_000_000,
+}  # fmt: skip
 FOLDER_VARIABLE = "POD_SANDBOX_FOLDER"
 
 
@@ -114,9 +115,9 @@ def hide_host(folder: Path) -> None:
     for path in Path("/proc/sys").iterdir():
         if path.name != "net":
             run("mount", "--bind", "-o", "ro", path, path)
-    for name in KUBELET_SYSCTLS:
+    for name, value in KUBELET_SYSCTLS.items():
         copy = folder / name.replace("/", ".")
-        copy.write_text(Path("/proc/sys", name).read_text())
+        copy.write_text(f"{value}\n")
         run("mount", "--bind", copy, f"/proc/sys/{name}")
     run("mount", "-t", "tmpfs", "tmpfs", "/run")
     # With systemd, this is a link into the /run that is now hidden.
