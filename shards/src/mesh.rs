@@ -56,11 +56,15 @@ pub enum Traffic {
     Wait,
     /// Requests that the node itself depends on. Clients must not be able to block them.
     Control,
+    /// Requests for the coordinators of groups. Members wait for each other, but not for fetches.
+    Groups,
+    /// Requests for the coordinators of transactions. Appends wait for them, and fetches for those.
+    Transactions,
 }
 
 impl Traffic {
     /// The number of kinds.
-    const KINDS: usize = 3;
+    const KINDS: usize = 5;
 }
 
 /// The limits between two cores.
@@ -76,12 +80,12 @@ struct Size {
 /// few requests, and as many commands as the controller accepts.
 const REAL: Size = Size {
     ring_places: 256,
-    tickets_max: [1 << 18, 1 << 20, 1 << 13],
+    tickets_max: [1 << 18, 1 << 20, 1 << 13, 1 << 20, 1 << 20],
 };
 /// Small values, so that a simulation often reaches every limit.
 const SIMULATED: Size = Size {
     ring_places: 8,
-    tickets_max: [1 << 10, 64, 64],
+    tickets_max: [1 << 10, 64, 64, 64, 64],
 };
 
 fn size() -> &'static Size {

@@ -168,7 +168,7 @@ mod tests {
     use super::*;
     use crate::mesh::CoreId;
 
-    const MAX: TicketsMax = [2, 1, 1];
+    const MAX: TicketsMax = [2, 1, 1, 1, 1];
 
     fn poll(tickets: &mut Tickets<u8>, ticket: Ticket) -> Poll<Result<u8, CoreStopped>> {
         tickets.poll(ticket, &mut Context::from_waker(Waker::noop()))

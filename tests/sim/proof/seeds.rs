@@ -19,14 +19,14 @@ const DISKS_SEEDS: u64 = 16;
 const TIERED_SEEDS: usize = 20;
 /// One in this many seeds runs twice.
 const TWICE_ONE_OF: u64 = 10;
-/// Names the first and last of other seeds to run, such as `5000-5999`.
+/// Names another seed to run, or the first and last, such as `5000-5999`.
 const OTHER_SEEDS: &str = "STREAMBUS_SEEDS";
 
 /// The seeds to run.
 pub(crate) fn seeds() -> Vec<u64> {
     if let Ok(range) = std::env::var(OTHER_SEEDS) {
-        let (first, last) = range.split_once('-').expect("two numbers, as in 5000-5999");
-        let number = |text: &str| -> u64 { text.parse().expect("a number") };
+        let (first, last) = range.split_once('-').unwrap_or((&range, &range));
+        let number = |text: &str| -> u64 { text.parse().expect("a seed, or two as in 5000-5999") };
         return (number(first)..=number(last)).collect();
     }
     let mut seeds = seeds_that_failed();

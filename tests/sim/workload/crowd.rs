@@ -1,10 +1,12 @@
 //! A crowd of fetches that wait for records which never come, on every core for partitions of the
 //! other one: more than one core may wait for at another. Beside them topics must still come and
-//! go.
+//! go, and coordinators must answer.
 
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_client::versions::TransactionVersion;
 use streambus_proto::ids::TopicId;
 use streambus_proto::messages::FetchRequest;
 use streambus_proto::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -12,8 +14,9 @@ use streambus_shards::{Task, now, sleep, spawn, timeout};
 
 use super::{CREATE_TRIES, Scene};
 use crate::checkers::Breach;
-use crate::client::{Client, ClientConfig};
+use crate::client::{Client, ClientConfig, Transactional, group_name};
 use crate::cluster::NODE_PORT;
+use crate::history::Recorder;
 
 /// Nobody writes to it. Each lane has some of its partitions.
 const TOPIC: &str = "quiet";
@@ -25,6 +28,10 @@ const WAIT_MS: i32 = 20_000;
 const TOPIC_LIMIT: Duration = Duration::from_secs(10);
 /// Topics that come and go.
 const ROUNDS: usize = 3;
+/// Groups and transactional ids that nothing else uses. Both cores coordinate some of them.
+const SUBJECTS: Range<u32> = 200..206;
+/// How long a coordinator may take when all is well.
+const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 
 /// Fetches until the seed's work is over.
 pub(super) async fn run(scene: Rc<Scene>, client: Rc<Client>) {
@@ -97,4 +104,35 @@ pub(super) async fn topics_come_and_go(scene: &Rc<Scene>) -> Result<(), Breach> 
         Ok(())
     };
     scene.world.spawn_on(host, working).await
+}
+
+/// Asks the coordinators of groups and transactions beside the crowd, when all is well.
+///
+/// # Errors
+/// If one takes too long.
+pub(super) async fn coordinators_answer(scene: &Rc<Scene>) -> Result<(), Breach> {
+    let (host, client) = scene.client();
+    let asking = async move {
+        let unwatched = Recorder::new();
+        for subject in SUBJECTS {
+            let name = group_name(subject);
+            let answered = async {
+                let started =
+                    Transactional::start(Rc::clone(&client), &name, TransactionVersion::V2, 1_000);
+                let has_started = started.await.is_ok();
+                let read = || client.committed(subject, &[], false, &unwatched);
+                while read().await.is_err() {
+                    sleep(client.config().retry_pause).await;
+                }
+                has_started
+            };
+            if timeout(ANSWER_LIMIT, answered).await != Ok(true) {
+                return Err(Breach::liveness(format!(
+                    "a coordinator of {name} did not answer beside {FETCHES} fetches that wait"
+                )));
+            }
+        }
+        Ok(())
+    };
+    scene.world.spawn_on(host, asking).await
 }

@@ -42,8 +42,7 @@ impl Ask for Coordinate {
     /// loading it.
     type Answer = Result<Box<Answer>, ErrorCode>;
 
-    /// Members of a group wait for each other.
-    const TRAFFIC: Traffic = Traffic::Wait;
+    const TRAFFIC: Traffic = Traffic::Groups;
 
     async fn run(self, shard: Rc<Shard>) -> Self::Answer {
         match shard.coordinators.observers.of(self.0.topic).pop() {

@@ -58,7 +58,7 @@ impl Ask for Transact {
     type Answer = Box<TransactOutcome>;
 
     /// A producer's next transaction waits for the markers of the previous one.
-    const TRAFFIC: Traffic = Traffic::Wait;
+    const TRAFFIC: Traffic = Traffic::Transactions;
 
     async fn run(self, shard: Rc<Shard>) -> Box<TransactOutcome> {
         let (id, request) = *self.0;
