@@ -46,7 +46,7 @@ rules:
   - apiGroups: [storage.k8s.io]
     resources: [storageclasses]
     verbs: [get]
-  # Only the one that holds Pods for repair.
+  # It reads NAME-hold of each cluster. A rule cannot match a suffix, so this covers all names.
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [get]
