@@ -59,7 +59,7 @@ pub(super) async fn read_everything(
     sleep(scene.work.time(WORK_ON_MS.0, WORK_ON_MS.1)).await;
     if scene.mix.has_crowd {
         crowd::topics_come_and_go(scene).await?;
-        // Other seeds have no internal topics, so their disks can be empty in the end.
+        // This creates internal topics, and the disks of some other seeds must end empty.
         if scene.mix.has_transactions {
             crowd::coordinators_answer(scene).await?;
         }
