@@ -1,7 +1,8 @@
 //! A program for each release of the client, which must compile unchanged.
 //!
-//! It calls each function, builds each struct, matches each enum and implements each trait that the
-//! release exposes, also from other crates. Nothing calls the program, so it needs no machine code.
+//! With the earlier ones, it calls each function, builds each struct, matches each enum and
+//! implements each trait that the release exposes, also from other crates. Nothing calls a program,
+//! so it needs no machine code.
 //!
 //! If one does not compile, your change breaks users of that release: add an item, and leave the
 //! released one as it is. The script `generate` writes the program of a new release.
@@ -20,6 +21,8 @@ use std::process::Command;
 
 #[rustfmt::skip]
 mod v0_3_0;
+#[rustfmt::skip]
+mod v0_4_0;
 
 #[test]
 fn the_program_of_each_release_is_compiled_and_unchanged() {
