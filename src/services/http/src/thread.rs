@@ -108,8 +108,11 @@ pub fn start(config: &OpsConfig, handles: Handles) -> Result<OpsThread, OpsError
         .map(|address| (address, CONNECTIONS_MAX));
     let service = Service::new("http", &admin.registry);
     let mut ops = spawn(&service, "ops", port, router, handles.tls)?;
+    // Not on the new thread, which may run only after the first scrape.
+    let cores = 0..admin.health.cores();
+    let stalls: Vec<_> = cores.map(|core| admin.registry.core_stalls(core)).collect();
     ops.watching = Some(service.supervise("watch", move |stop| {
-        watch(&admin, stop);
+        watch(&admin, stop, |core| stalls[core].increment(1));
         Ok(())
     })?);
     Ok(ops)
@@ -182,16 +185,14 @@ fn bind(address: SocketAddr) -> io::Result<(SocketAddr, TcpListener)> {
 }
 
 /// Watches the cores. On a thread of its own, this takes half the wake-ups of tokio's timer.
-fn watch(admin: &Admin, stop: &StopSignal) {
+fn watch(admin: &Admin, stop: &StopSignal, count_stall: impl Fn(usize)) {
     let start = Instant::now();
     let mut watch = Watch::new(&admin.health, start.elapsed());
-    let cores = 0..admin.health.cores();
-    let stalls: Vec<_> = cores.map(|core| admin.registry.core_stalls(core)).collect();
     while stop.sleep(WATCH_EVERY) {
         for change in watch.look(&admin.health, start.elapsed()) {
             match change {
                 Change::Stalled(core) => {
-                    stalls[core].increment(1);
+                    count_stall(core);
                     tracing::error!(core, "a core does not respond");
                 }
                 Change::Recovered(core) => tracing::warn!(core, "a core responds again"),
