@@ -15,6 +15,7 @@ use crate::process::Broker;
 use crate::records::{PRODUCE, offset_of, request, send};
 use crate::wire::Wire;
 use streambus_harness::topics::create;
+use streambus_shards::probe::thread_cpu_time;
 
 const INVALID_TIMESTAMP: i16 = 32;
 const MESSAGE_TOO_LARGE: i16 = 10;
@@ -281,14 +282,14 @@ fn bomb(now: i64) -> Vec<u8> {
     builder.build()
 }
 
-/// How long it takes here to decompress the batch and look at its records, the best of three times.
+/// The CPU time that it takes here to decompress the batch and look at its records, the best of three times.
 fn time_to_look_into(bomb: &[u8]) -> Duration {
     let look = |_| {
-        let began = Instant::now();
+        let began = thread_cpu_time();
         let batch = BatchView::produced(bomb).unwrap();
         let mut scan = RecordScan::new(&batch, DecompressLimits::default()).unwrap();
         while scan.step(|_| ControlFlow::Continue(())).unwrap() == Progress::More {}
-        began.elapsed()
+        thread_cpu_time().saturating_sub(began)
     };
     (0..3).map(look).min().unwrap()
 }

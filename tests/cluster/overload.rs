@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use streambus_client::blocking::{Client, ClientConfig};
 use streambus_client::partition::TopicPartition;
 use streambus_client::producer::ProducerConfig;
+use streambus_harness::benchmark;
 use streambus_harness::topics::fill;
 use streambus_proto::messages::{FetchRequest, MetadataRequest, fetch_request as fetch};
 use streambus_shards::probe;
@@ -102,17 +103,15 @@ fn unfinished_requests_cost_little_and_end_by_their_deadline() {
         grown < 1_000 * (64 << 10),
         "{grown} bytes for 1,000 unfinished requests"
     );
-    assert!(
-        crowded < 2 * alone + Duration::from_millis(25),
-        "p99 of others went from {alone:?} to {crowded:?}"
-    );
+    benchmark::assert_below(crowded, 2 * alone + Duration::from_millis(25));
     let mut drips = 0;
     while slow[0].raw(&[0]).is_ok() {
         drips += 1;
         assert!(began.elapsed() < PATIENCE, "still open after {drips} drips");
         std::thread::sleep(Duration::from_millis(50));
     }
-    assert!(drips > 5, "closed after {drips} drips: too early");
+    let open_for = began.elapsed();
+    assert!(open_for >= Duration::from_secs(3), "closed at {open_for:?}");
     for wire in &mut slow {
         assert_eq!(wire.receive(), None, "each is closed");
     }
@@ -311,11 +310,8 @@ fn fetches_that_wait_at_another_core_hold_up_nobody() {
         }
         producer.flush().unwrap();
     }
-    let took = began.elapsed();
-    assert!(
-        took < Duration::from_secs(4),
-        "{took:?} for eight producers"
-    );
+    benchmark::assert_below(began.elapsed(), Duration::from_secs(4));
+    assert!(parked.iter().all(Wire::is_silent), "a fetch made room");
 }
 
 #[test]

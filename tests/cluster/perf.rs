@@ -7,11 +7,12 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use serde_json::Value;
+use streambus_harness::benchmark;
 use streambus_harness::metrics::{counter, scrape};
 use streambus_harness::skips::skip;
 
 use crate::cli::{CommandOutput, client};
-use crate::process::{Broker, eventually, signal, within};
+use crate::process::{Broker, eventually, signal};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 /// Ends a closed loop by its bytes, so that a slow machine measures some records too.
@@ -248,11 +249,8 @@ fn a_sick_follower_delays_only_topics_that_wait_for_all() {
     };
     assert!(figure("paused-follower", "all", "produce_max_ms") >= 150.0);
     assert!(figure("slow-follower", "all", "produce_p50_ms") >= 50.0);
-    // Other tests may hold the disk up for longer than a run.
-    within(Duration::from_mins(5), || {
-        let ms = figure("slow-follower", "majority", "produce_p50_ms");
-        (ms < 50.0).then_some(()).ok_or(format!("{ms} ms"))
-    });
+    let ms = figure("slow-follower", "majority", "produce_p50_ms");
+    benchmark::assert_below(Duration::from_secs_f64(ms / 1e3), Duration::from_millis(50));
 }
 
 #[test]
@@ -293,6 +291,11 @@ fn spawn(words: &str) -> Running {
 #[test]
 fn an_agent_of_the_last_release_works() {
     run_with_released_agent("STREAMBUS_RELEASED_BINARY", false);
+}
+
+#[test]
+fn an_agent_of_the_third_release_works() {
+    run_with_released_agent("STREAMBUS_THIRD_RELEASED_BINARY", false);
 }
 
 #[test]

@@ -276,29 +276,30 @@ fn a_node_shows_what_its_file_says_of_it() {
 fn a_connection_has_as_many_requests_under_way_as_is_set() {
     // Proves that a produce request behind a waiting fetch is handled at once, which ends the
     // fetch. With one request at a time the fetch waits until its timeout.
-    let ends_early = |settings: &[(&str, &str)]| {
+    let gets_the_record = |settings: &[(&str, &str)], wait_ms| {
         let home = tempfile::tempdir().unwrap();
         let broker = Broker::start(home.path(), settings);
         let mut wire = Wire::connect(broker.core);
         create(&mut wire, "rows", &[]);
         let fetch = FetchRequest {
             min_bytes: 1,
-            ..greedy("rows", 1, 1, 2_000)
+            ..greedy("rows", 1, 1, wait_ms)
         };
-        let began = Instant::now();
         wire.send(&fetch, FETCH).unwrap();
         // Its answer comes behind the fetch's.
         wire.send(&request("rows", &batch(now_ms())), PRODUCE)
             .unwrap();
-        wire.receive().unwrap();
-        began.elapsed() < Duration::from_secs(2)
+        wire.answer::<FetchRequest<'_>, _>(FETCH, |answer| {
+            let topic = answer.responses.iter().next().unwrap();
+            topic.partitions.iter().next().unwrap().high_watermark == 1
+        })
     };
-    assert!(ends_early(&[]));
+    assert!(gets_the_record(&[], i32::MAX));
     let one = (
         "STREAMBUS_LIMITS__IN_FLIGHT_REQUESTS_PER_CONNECTION_MAX",
         "1",
     );
-    assert!(!ends_early(&[one]));
+    assert!(!gets_the_record(&[one], 2_000));
 }
 
 #[test]
@@ -315,11 +316,9 @@ fn as_many_fetches_wait_as_is_set() {
     );
     let mut wire = Wire::connect(broker.core);
     assert_eq!(created_by_default(&mut wire, "quiet"), 0);
-    let mut waits = |partitions| {
-        let began = Instant::now();
-        wire.ask(&greedy("quiet", partitions, 1, 1_000), FETCH, |_| ());
-        began.elapsed() >= Duration::from_secs(1)
-    };
-    assert!(waits(10));
-    assert!(!waits(11));
+    let began = Instant::now();
+    wire.ask(&greedy("quiet", 10, 1, 1_000), FETCH, |_| ());
+    assert!(began.elapsed() >= Duration::from_secs(1));
+    // If it waited, the read would time out.
+    wire.ask(&greedy("quiet", 11, 1, i32::MAX), FETCH, |_| ());
 }

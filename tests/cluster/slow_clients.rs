@@ -17,6 +17,7 @@ use crate::hostile::exchange;
 use crate::overload::{FETCH, greedy};
 use crate::process::{Broker, command, other_binary, spawn_stoppable};
 use crate::wire::{PATIENCE, Wire};
+use streambus_harness::benchmark;
 use streambus_harness::metrics::{counter, scrape};
 use streambus_harness::topics::fill;
 
@@ -324,7 +325,8 @@ fn a_stop_under_load_ends_soon_after_the_last_answer() {
         (last.max().unwrap(), ended)
     });
     let after = ended.saturating_duration_since(last_answer);
-    assert!(after < soon, "{after:?} after the last answer");
+    assert!(after < PATIENCE, "{after:?} after the last answer");
+    benchmark::assert_below(after, soon);
 }
 
 #[test]

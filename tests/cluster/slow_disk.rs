@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use streambus_client::blocking::{Acks, Client, ClientConfig};
 use streambus_client::consumer::Isolation;
 use streambus_client::partition::TopicPartition;
+use streambus_harness::benchmark;
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 
 use crate::process::{Broker, eventually};
@@ -18,7 +19,7 @@ use crate::volume::{Volume, or_skip};
 const BYTES_PER_SECOND: u64 = 1 << 20;
 const BATCHES: usize = 12;
 const VALUE_BYTES: usize = 256 << 10;
-/// Answers that need no disk come within this, on a machine that also runs other tests.
+/// Answers that need no disk come within this.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
 /// A control group that slows the writes of a process to one device. Dropped, it lets them go.
@@ -97,7 +98,7 @@ fn slow_disk_delays_its_producers_and_nobody_else() {
     let bootstrap = broker.core.to_string();
     let mut client = Client::connect(&bootstrap, ClientConfig::default()).unwrap();
     client.create_topic("slow", 1, 1).unwrap();
-    let before = produce(&bootstrap);
+    produce(&bootstrap);
     let throttle = match Throttle::on(broker.id(), volume.device_numbers()) {
         Ok(throttle) => throttle,
         Err(reason) => {
@@ -115,8 +116,7 @@ fn slow_disk_delays_its_producers_and_nobody_else() {
         let begun = Instant::now();
         client.metadata(None).unwrap();
         let text = health(broker.admin);
-        let took = begun.elapsed();
-        assert!(took < ANSWER_MAX, "answers took {took:?}");
+        benchmark::assert_below(begun.elapsed(), ANSWER_MAX);
         assert!(text.starts_with("HTTP/1.1 200"), "{text}");
         answers += 1;
     }
@@ -125,11 +125,7 @@ fn slow_disk_delays_its_producers_and_nobody_else() {
     assert!(during > at_least, "the disk was not slow: {during:?}");
     assert!(answers > 10, "{answers} answers in {during:?}");
     drop(throttle);
-    let after = produce(&bootstrap);
-    assert!(
-        after < during / 2,
-        "before {before:?}, during {during:?}, after {after:?}"
-    );
+    benchmark::assert_below(produce(&bootstrap), during / 2);
     broker.kill();
 }
 

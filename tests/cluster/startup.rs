@@ -5,6 +5,7 @@ use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, Instant};
 
+use streambus_harness::benchmark;
 use streambus_harness::skips::skip;
 
 use crate::process::{Broker, refused, refused_under};
@@ -47,13 +48,10 @@ fn second_broker_on_one_directory_is_refused_with_the_first_ones_process() {
     // With its own ports, and with the first node's, as after a second `start`: either way the
     // error names the directory.
     for settings in [&[][..], &same[..]] {
-        // It waits neither for the lock nor for a port. A busy machine delays some tries.
-        let at_once = |_| {
-            let began = Instant::now();
-            let ended = refused(home.path(), settings);
-            (began.elapsed() < Duration::from_millis(500)).then_some(ended)
-        };
-        let (output, errors) = (0..20).find_map(at_once).expect("it ends at once");
+        // It waits neither for the lock nor for a port.
+        let began = Instant::now();
+        let (output, errors) = refused(home.path(), settings);
+        benchmark::assert_below(began.elapsed(), Duration::from_millis(500));
         assert_eq!(output.status.code(), Some(1), "{errors}");
         let line = line_of(&errors);
         assert!(

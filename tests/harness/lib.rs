@@ -7,6 +7,7 @@
 )]
 
 pub mod bed;
+pub mod benchmark;
 pub mod command;
 pub mod http;
 pub mod metrics;

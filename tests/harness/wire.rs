@@ -39,6 +39,14 @@ impl Wire {
         self.stream.local_addr().unwrap()
     }
 
+    /// Whether the connection is open, and has nothing to read.
+    pub fn is_silent(&self) -> bool {
+        self.stream.set_nonblocking(true).unwrap();
+        let peeked = self.stream.peek(&mut [0]);
+        self.stream.set_nonblocking(false).unwrap();
+        peeked.is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock)
+    }
+
     /// Goes on with TLS, trusting the authority in this file.
     pub fn secured(self, ca_file: &Path) -> TlsWire {
         let config = tls::client_from_files(Some(ca_file), None).unwrap();
