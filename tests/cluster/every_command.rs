@@ -1,8 +1,10 @@
 //! What holds for every command. These tests find the commands in the program's help, so they
 //! cover a new one too.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -50,25 +52,34 @@ const ARGUMENTS: &[(&str, &str)] = &[
 
 /// A command without verbs below it.
 pub(crate) struct Leaf {
-    pub(crate) name: String,
-    help: String,
+    pub(crate) name: &'static str,
+    help: &'static str,
 }
 
-/// All commands below the one with this name.
-pub(crate) fn leaves(name: &str) -> Vec<Leaf> {
-    let mut asked = Command::new(PROGRAM);
-    asked.args(name.split_whitespace()).arg("--help");
-    let help = CommandOutput::from(asked.output().unwrap()).out;
-    let Some((_, verbs)) = help.split_once("\nCommands:\n") else {
-        let name = name.trim().to_owned();
-        return vec![Leaf { name, help }];
-    };
-    let lines = verbs.lines().take_while(|line| !line.is_empty());
+/// The help of the program and of each command, by name. Each takes a process, so tests share them.
+pub(crate) static HELP: LazyLock<BTreeMap<String, String>> = LazyLock::new(|| {
+    let (mut found, mut names) = (BTreeMap::new(), vec![String::new()]);
+    while let Some(name) = names.pop() {
+        let mut asked = Command::new(PROGRAM);
+        asked.args(name.split_whitespace()).arg("--help");
+        let ran = CommandOutput::from(asked.output().unwrap());
+        assert_eq!(ran.code, Some(0), "{name}: {ran:?}");
+        names.extend(verbs(&ran.out).map(|verb| format!("{name} {verb}")));
+        found.insert(name.trim().to_owned(), ran.out);
+    }
+    found
+});
+
+fn verbs(help: &str) -> impl Iterator<Item = &str> {
+    let lines = help.lines().skip_while(|line| *line != "Commands:").skip(1);
+    let lines = lines.take_while(|line| !line.is_empty());
     let verbs = lines.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
-    let verbs = verbs.filter(|verb| !verb.is_empty());
-    verbs
-        .flat_map(|verb| leaves(&format!("{name} {verb}")))
-        .collect()
+    verbs.filter(|verb| !verb.is_empty())
+}
+
+pub(crate) fn leaves() -> impl Iterator<Item = Leaf> {
+    let all = HELP.iter().map(|(name, help)| Leaf { name, help });
+    all.filter(|leaf| verbs(leaf.help).next().is_none())
 }
 
 impl Leaf {
@@ -156,7 +167,7 @@ fn with_closed_pipes(command: &mut Command) -> &mut Command {
 fn every_command_that_reads_prints_json() {
     let site = Site::new(PROGRAM);
     let broker = prepared(&site);
-    let readers: Vec<Leaf> = leaves("").into_iter().filter(Leaf::only_reads).collect();
+    let readers: Vec<Leaf> = leaves().filter(Leaf::only_reads).collect();
     assert!(readers.len() > 20, "{}", readers.len());
     for leaf in readers {
         let name = &leaf.name;
@@ -184,7 +195,7 @@ fn a_closed_pipe_changes_no_exit_code() {
     // something lack their arguments here, and fail.
     let site = Site::new(PROGRAM);
     let broker = prepared(&site);
-    for leaf in leaves("") {
+    for leaf in leaves() {
         let mut runs = vec![&["--help"][..], &["--no-such-flag"]];
         if !leaf.is_long() {
             runs.push(&[]);
@@ -227,7 +238,7 @@ fn bash_completes_every_command() {
             _streambus "$0"
             echo "${COMPREPLY[*]}"
         done"#;
-    let names: Vec<String> = leaves("").into_iter().map(|leaf| leaf.name).collect();
+    let names: Vec<&str> = leaves().map(|leaf| leaf.name).collect();
     let typed = names.iter().map(|name| &name[..name.len() - 1]);
     let mut bash = Command::new("bash");
     bash.args(["-c", script, PROGRAM]).args(typed);

@@ -21,6 +21,8 @@ use crate::process::{Broker, eventually};
 
 /// More than enough on a busy machine.
 const PATIENCE: Duration = Duration::from_mins(1);
+/// By default a classic group waits three seconds for more first members.
+const NO_DELAY: [(&str, &str); 1] = [("STREAMBUS_GROUPS__INITIAL_REBALANCE_DELAY_MS", "0")];
 const PARTITIONS: i32 = 4;
 const PROTOCOLS: [GroupProtocol; 3] = [
     GroupProtocol::Consumer,
@@ -93,7 +95,7 @@ fn members_share_a_topic_in_every_protocol() {
     // Proves: one member reads all partitions, a second one takes half of them and goes on where
     // the first has committed, and the first gets them back when the second leaves.
     let home = tempfile::tempdir().unwrap();
-    let broker = Broker::start(home.path(), &[]);
+    let broker = Broker::start(home.path(), &NO_DELAY);
     for protocol in PROTOCOLS {
         let mut first = client(broker.core);
         first.create_topic("orders-1", PARTITIONS, 1).unwrap();
@@ -175,7 +177,7 @@ fn an_application_steers_what_it_reads() {
     // Proves: pause, resume, seek, a commit that nobody waits for, and what the listener hears when
     // a topic goes and when the group gives the member up.
     let home = tempfile::tempdir().unwrap();
-    let broker = Broker::start(home.path(), &[]);
+    let broker = Broker::start(home.path(), &NO_DELAY);
     let mut client = client(broker.core);
     client.create_topic("orders-1", PARTITIONS, 1).unwrap();
     produce(broker.core, "a");

@@ -79,14 +79,14 @@ fn assert_none_lacks_a_row(lacking: &[String]) {
 #[test]
 fn each_command_has_a_row() {
     let (rows, mut lacking) = (proofs(), Vec::new());
-    for leaf in leaves("") {
+    for leaf in leaves() {
         let uses_a_cluster = leaf.has("--bootstrap") || leaf.has("--admin");
         let proves = |row: &Row| {
             format!("{} ", row.call).starts_with(&format!("{} ", leaf.name))
                 && !(row.who == Who::Local && uses_a_cluster)
         };
-        if !rows.iter().any(proves) && !STARTERS.contains(&&*leaf.name) {
-            lacking.push(leaf.name);
+        if !rows.iter().any(proves) && !STARTERS.contains(&leaf.name) {
+            lacking.push(leaf.name.to_owned());
         }
     }
     assert_none_lacks_a_row(&lacking);

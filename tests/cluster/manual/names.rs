@@ -97,17 +97,10 @@ fn flags_in(help: &str) -> impl Iterator<Item = &str> {
 
 /// The flags of all commands.
 pub(super) fn all_flags() -> BTreeSet<String> {
-    let (mut found, mut paths) = (BTreeSet::new(), vec![String::new()]);
-    while let Some(path) = paths.pop() {
-        let help = help(&path.split_whitespace().collect::<Vec<_>>()).unwrap();
-        found.extend(flags_in(&help).map(str::to_owned));
-        let listed = help.lines().skip_while(|line| *line != "Commands:").skip(1);
-        let listed = listed.take_while(|line| !line.is_empty());
-        let verbs = listed.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
-        let verbs = verbs.filter(|verb| !verb.is_empty());
-        paths.extend(verbs.map(|verb| format!("{path} {verb}")));
-    }
-    found
+    let all = crate::every_command::HELP.values();
+    all.flat_map(|help| flags_in(help))
+        .map(str::to_owned)
+        .collect()
 }
 
 /// What the page names although it does not exist. `flags` are those of all commands.
