@@ -200,7 +200,12 @@ fn upgrade<U: Upgraded>(nodes: &mut U, released: &Path, known: Versions, load: &
 
 #[test]
 fn the_last_release_is_upgraded_under_load_with_its_services() {
-    prove("STREAMBUS_RELEASED_BINARY", 3, BedWithServices::found);
+    prove("STREAMBUS_RELEASED_BINARY", 4, BedWithServices::found);
+}
+
+#[test]
+fn the_third_release_is_upgraded_under_load_with_its_services_and_refuses_afterwards() {
+    prove("STREAMBUS_THIRD_RELEASED_BINARY", 3, BedWithServices::found);
 }
 
 #[test]

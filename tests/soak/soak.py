@@ -7,6 +7,7 @@ import logging
 import os
 import pathlib
 import random
+import subprocess
 import sys
 import tempfile
 import time
@@ -39,7 +40,8 @@ class Soak:
         make = BedWithDisks if FAILED_DISK in options.faults else Bed
         settings = SETTINGS | {"node.cores": options.cores, "data.lanes": options.cores}
         # A release without tiers refuses their settings.
-        east = make(first, self._logs, "east", settings if options.released else settings | self._tiers)
+        knows_tiers = "tiering" in subprocess.check_output([first, "config", "show"], text=True)
+        east = make(first, self._logs, "east", settings | self._tiers if knows_tiers else settings)
         west = make(first, self._logs, "west", settings, is_empty=True)
         self._beds = {"east": east.__enter__(), "west": west.__enter__()}
         self._workload = Workload(self._supervisor, east, west, RETENTION_S, options.thin)
@@ -63,15 +65,14 @@ class Soak:
         with supervisor.disturbance("the loads of cluster version 2 start"):
             self._workload.start_version_2(self._options.seed)
         # Each load that the release can carry goes through the upgrade.
-        lacks_loads = version(self._beds["east"]) < 3
-        if self._options.released and lacks_loads:
+        released = version(self._beds["east"]) if self._options.released else None
+        for needed, start in ((3, self._workload.start_version_3), (4, self._workload.start_version_4)):
+            if released == needed - 1:
+                self._upgrade()
+            with supervisor.disturbance(f"the loads of cluster version {needed} start"):
+                start()
+        if released and released >= 4:
             self._upgrade()
-        with supervisor.disturbance("the loads of cluster version 3 start"):
-            self._workload.start_version_3()
-        if self._options.released and not lacks_loads:
-            self._upgrade()
-        with supervisor.disturbance("the loads of cluster version 4 start"):
-            self._workload.start_version_4()
         levels = Levels(supervisor, self._beds, self._store, self._logs / "samples.csv")
         supervisor.start(Chore("samples", 5, levels.sample), Chore("metrics", 10, levels.scrape))
         faults = self._inject_faults()

@@ -5,9 +5,9 @@ use streambus_harness::site::Site;
 use super::*;
 
 #[test]
-fn a_later_setting_costs_neither_a_restore_nor_a_mirror_its_topic() {
-    let Some(released) = std::env::var_os("STREAMBUS_RELEASED_BINARY") else {
-        return skip("STREAMBUS_RELEASED_BINARY is not set");
+fn a_later_setting_costs_a_cluster_of_the_third_release_no_restored_or_mirrored_topic() {
+    let Some(released) = std::env::var_os("STREAMBUS_THIRD_RELEASED_BINARY") else {
+        return skip("STREAMBUS_THIRD_RELEASED_BINARY is not set");
     };
     let released = std::fs::canonicalize(released).unwrap();
     let site = Site::new(PROGRAM);
