@@ -29,6 +29,7 @@ mod rig;
 mod scale;
 mod seeds;
 mod shares;
+mod sweep;
 mod tiers;
 mod transactions;
 mod versions;

@@ -16,7 +16,7 @@ use streambus_tests::history::ReadValue;
 use streambus_tests::planted::{BUGS, until_caught};
 
 use crate::rig::{Rig, TOPIC, clustered_with, of_releases, with_observers};
-use crate::seeds::seeds;
+use crate::seeds::swept;
 
 /// The default of `cluster.restart_wait_ms`.
 const WAIT: Duration = Duration::from_secs(5);
@@ -166,7 +166,7 @@ fn random_seeds_restore_a_disk_so_that_records_are_at_risk() {
         .iter()
         .find(|bug| bug.name == "lead-without-comparing")
         .unwrap();
-    let caught = until_caught(bug, seeds().into_iter().filter(|seed| (bug.seeds)(*seed)));
+    let caught = until_caught(bug, swept(1).filter(|seed| (bug.seeds)(*seed)));
     println!("seed {}", caught.expect("no seed loses a record").seed);
 }
 
