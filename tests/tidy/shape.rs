@@ -119,6 +119,30 @@ fn files_stay_short() {
 }
 
 #[test]
+fn each_slow_test_exists() {
+    // Proves that no line of tests/slow.txt is stale, and that none leaves out a second test.
+    let text = fs::read_to_string(root().join("tests/slow.txt")).expect("the list exists");
+    let all: Vec<_> = FOLDERS.into_iter().flat_map(sources).collect();
+    let rows = text
+        .lines()
+        .filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let names_one = |row: &&str| {
+        let name = row.rsplit([' ', ':']).next().unwrap_or_default();
+        let (start, whole) = (format!("fn {name}"), format!("#[test]\nfn {name}()"));
+        let mut files = all.iter().filter(|source| source.text.contains(&start));
+        files
+            .next()
+            .is_some_and(|it| it.text.contains(&whole) && it.text.matches(&start).count() == 1)
+            && files.next().is_none()
+    };
+    let stale: Vec<String> = rows
+        .filter(|row| !names_one(row))
+        .map(str::to_owned)
+        .collect();
+    assert_none("tests/slow.txt must name exactly one test", &stale);
+}
+
+#[test]
 fn architecture_stays_a_short_read() {
     // Proves that ARCHITECTURE.md has less than 200 lines.
     let text = fs::read_to_string(root().join("ARCHITECTURE.md")).expect("ARCHITECTURE.md exists");
