@@ -282,7 +282,7 @@ fn bomb(now: i64) -> Vec<u8> {
     builder.build()
 }
 
-/// The CPU time that it takes here to decompress the batch and look at its records, the best of three times.
+/// The CPU time to decompress the batch and look at its records here, the best of three times.
 fn time_to_look_into(bomb: &[u8]) -> Duration {
     let look = |_| {
         let began = thread_cpu_time();

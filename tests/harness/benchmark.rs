@@ -1,7 +1,7 @@
 //! Bounds on the clock's time, which a busy machine would break.
 //!
-//! The stage `stalls` of `.ci/run` judges them. It runs each module that names this one, one test at
-//! a time. Elsewhere such a test checks all but these bounds.
+//! The stage `timings` of `.ci/run` judges them. It runs each module that names this one, one test
+//! at a time. Elsewhere such a test checks all but these bounds.
 
 use std::time::Duration;
 
