@@ -237,6 +237,7 @@ pub fn run(
         queries: services.queries.clone(),
         store: services.store.clone(),
         metadata: Box::new(|_: &Image| {}),
+        lanes: None,
     };
     let plan = NodePlan {
         cores,

@@ -193,7 +193,9 @@ fn better_leader(
     }
     // A leader that has just restarted keeps its partitions. A silent one loses them by its fence.
     // A leader that is unneeded hands over by itself.
-    if !image.is_led(place) || unneeded.contains(&place.leader) {
+    // One whose links keep it from comparing logs gives way to a better connected one.
+    let is_cut_off = place.is_electing() && image.cut_off_from(place.leader).next().is_some();
+    if !(image.is_led(place) || is_cut_off) || unneeded.contains(&place.leader) {
         return None;
     }
     // A first replica further back in the set may have had a torn tail. Its leader moves it to the

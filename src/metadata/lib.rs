@@ -54,7 +54,7 @@ pub use dead_letters::{DeadLetterRefusal, DeadLetterTarget};
 pub use delta::{Change, Delta, MetadataIndex};
 pub use image::{ConfigScope, Image, PartitionPlace, Replica, Topic};
 pub use majority::{PlacedSlack, SlackChange};
-pub use members::{JoinRequest, next_voter, replace_voter};
+pub use members::{JoinRequest, next_voter, replace_voter, spread_votes};
 pub use node::{CLUSTER_ENDPOINT, Endpoint, Member, NodeId, Registration};
 pub use reassignments::{Destination, Election, Reassignment};
 pub use record::RecordError;
@@ -62,5 +62,7 @@ pub use table::{Edit, Listed, Record, Table};
 pub use tables::core_moves::{MoveStage, MoveStep};
 pub use tables::node_disks::DiskState;
 pub use takeover::take_over;
-pub use versions::{FIRST_VERSION, FOURTH_VERSION, SECOND_VERSION, THIRD_VERSION, Versions};
+pub use versions::{
+    FIFTH_VERSION, FIRST_VERSION, FOURTH_VERSION, SECOND_VERSION, THIRD_VERSION, Versions,
+};
 pub use view::{Identity, NodeFile, NodeView, ShownSettings};

@@ -66,10 +66,20 @@ impl Image {
         (replicas >= REPLICAS_MIN).then_some(replicas / 2 + 1)
     }
 
-    /// Whether too few members are in service to find all committed records.
+    /// Whether the leader reaches too few members to find all committed records.
     pub fn lacks_members(&self, place: &PartitionPlace) -> bool {
-        let serves = |node: &NodeId| self.replica_serves(place, *node);
-        place.is_electing() && place.members().filter(serves).count() <= place.slack()
+        let is_reached = |node: &NodeId| {
+            self.replica_serves(place, *node) && !self.is_link_broken(place.leader, *node)
+        };
+        place.is_electing() && place.members().filter(is_reached).count() <= place.slack()
+    }
+
+    /// The fewest sound replicas in service that have each committed record.
+    pub fn holders(&self, key: PartitionKey, place: &PartitionPlace) -> usize {
+        let holds =
+            |node: &NodeId| self.replica_serves(place, *node) && self.damage(key, *node).is_none();
+        let members = place.members().filter(holds).count();
+        members.saturating_sub(place.slack())
     }
 
     /// Whether the members in service would still have each committed record without this node.

@@ -277,13 +277,49 @@ pub fn replace_voter(image: &Image, node: NodeId) -> Option<crate::Command> {
     if image.voters().len().is_multiple_of(2) {
         return Some(crate::commands::DropVote { node }.into());
     }
-    let ready = image.observers().iter().find(|member| {
-        !image.is_set(member.node, NO_VOTE)
-            && image.voter_availability(member.node) == crate::NodeAvailability::Full
-    });
-    ready.map(|member| crate::Command::Promote {
-        raft_id: member.raft_id,
+    let raft_id = best_observer(image, Some(node))?.raft_id;
+    Some(crate::Command::Promote { raft_id })
+}
+
+/// The next step that moves a vote out of a rack whose loss would stop the cluster. The
+/// `controller` keeps its own.
+pub fn spread_votes(image: &Image, controller: NodeId) -> Option<crate::Command> {
+    let (voters, in_rack) = (image.voters(), |node| votes_in_rack(image, node, None));
+    let nodes = || voters.iter().map(|voter| voter.node);
+    let node = nodes()
+        .filter(|node| *node != controller)
+        .max_by_key(|node| in_rack(*node))?;
+    let most = in_rack(node);
+    if most < 2 || 2 * most < voters.len() || !nodes().all(|node| is_fit(image, node)) {
+        return None;
+    }
+    if voters.len().is_multiple_of(2) {
+        let is_alone = nodes().filter(|other| in_rack(*other) == most).count() == most;
+        return (is_alone && most < voters.len())
+            .then(|| crate::commands::DropVote { node }.into());
+    }
+    let best = best_observer(image, None).filter(|it| in_rack(it.node) + 1 < most);
+    best.map(|it| crate::Command::Promote {
+        raft_id: it.raft_id,
     })
+}
+
+fn is_fit(image: &Image, node: NodeId) -> bool {
+    image.voter_availability(node) == crate::NodeAvailability::Full
+}
+
+/// The observer that may vote, and whose rack has the fewest votes without that of `dead`.
+fn best_observer(image: &Image, dead: Option<NodeId>) -> Option<&Member> {
+    let observers = image.observers().iter();
+    let ready = observers.filter(|it| !image.is_set(it.node, NO_VOTE) && is_fit(image, it.node));
+    ready.min_by_key(|it| votes_in_rack(image, it.node, dead))
+}
+
+/// The voters in the rack of a node. A node without a rack shares none.
+fn votes_in_rack(image: &Image, node: NodeId, without: Option<NodeId>) -> usize {
+    let (voters, rack) = (image.voters().iter(), image.rack(node));
+    let others = voters.filter(|voter| rack.is_some() && Some(voter.node) != without);
+    others.filter(|it| image.rack(it.node) == rack).count()
 }
 
 /// The Raft number of the observer that should get a vote next. `is_current` tells whether a node
@@ -301,9 +337,11 @@ pub fn next_voter(
     let ready = image.observers().iter();
     let ready = ready.filter(|member| !image.is_set(member.node, NO_VOTE));
     let ready = ready.filter(|member| image.serves(member.node) && is_current(member));
-    let ready: Vec<u64> = ready.map(|member| member.raft_id).collect();
+    let ready: Vec<&Member> = ready.collect();
     let grows = voters + missing <= voters_max && ready.len() >= missing;
-    ready.first().copied().filter(|_| grows)
+    let best = ready.iter().filter(|_| grows);
+    let best = best.min_by_key(|member| votes_in_rack(image, member.node, None));
+    best.map(|member| member.raft_id)
 }
 
 #[cfg(test)]

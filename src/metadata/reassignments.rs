@@ -251,7 +251,8 @@ fn with_replicas(
     (mut target, reassignment): (Vec<Replica>, Reassignment),
 ) -> Result<Vec<Change>, Refusal> {
     let topic = image.topic_by_id(id).expect("it has the partition");
-    if !reassignment.has_enough_replicas(image, topic, place) {
+    // Without an ISR no replica is removed. An added node may have kept the last records.
+    if !place.in_sync.is_empty() && !reassignment.has_enough_replicas(image, topic, place) {
         let message = "too few of the replicas that would remain are in sync; try again later";
         let code = ErrorCode::EligibleLeadersNotAvailable;
         return Err(Refusal::new(code, message));

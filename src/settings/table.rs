@@ -142,7 +142,12 @@ pub fn topics() -> impl ExactSizeIterator<Item = &'static Setting> {
 pub fn of_topic(own: &ConfigMap) -> impl Iterator<Item = &'static Setting> {
     let is_ours = |name: &str| {
         validation::is_setting(name)
-            || [caching::WRITE_CACHING, quorum::COMMIT_QUORUM].contains(&name)
+            || [
+                caching::WRITE_CACHING,
+                quorum::COMMIT_QUORUM,
+                crate::tiering::CONFLICT_WINNER,
+            ]
+            .contains(&name)
     };
     let is_listed = move |name: &str| !is_ours(name) || own.contains_key(name);
     let listed = TOPICS.iter().filter(move |(name, _)| is_listed(name));

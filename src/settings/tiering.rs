@@ -3,7 +3,7 @@
 use crate::layers::ConfigMap;
 use crate::section::section;
 use crate::topics::TopicSettings;
-use crate::value::Bound::{Any, AtLeast, Between, TextBytes};
+use crate::value::Bound::{Any, AtLeast, Between, OneOf, TextBytes};
 use crate::value::Kind;
 use crate::{
     Effect::Tested, Preset, Scope, Scope::Cluster, Scope::File, Setting, SettingError, caching,
@@ -17,6 +17,8 @@ pub const ENABLE: &str = "remote.storage.enable";
 pub const COPY_DISABLE: &str = "remote.log.copy.disable";
 /// The topic setting that allows turning tiering off.
 pub const DELETE_ON_DISABLE: &str = "remote.log.delete.on.disable";
+/// The topic setting that ends a conflict between the store and the disks.
+pub const CONFLICT_WINNER: &str = "remote.log.conflict.winner";
 /// The local retention that equals the total one.
 const AS_THE_TOTAL: i64 = -2;
 
@@ -86,7 +88,14 @@ pub(crate) const SETTINGS: &[Setting] = &[
     switch(Scope::Topic(COPY_DISABLE, &[]), "uploads_pause_and_tiering_ends",
         "Whether uploads pause. Uploaded records stay readable. The local retention must equal the total one, or be -2."),
     switch(Scope::Topic(DELETE_ON_DISABLE, &[]), "uploads_pause_and_tiering_ends",
-        "Whether remote.storage.enable may be turned off. That deletes all uploaded records."),
+        "Whether remote.storage.enable may be turned off. That deletes the records that no disk has."),
+    Setting {
+        kind: Kind::String,
+        bound: OneOf(&["none", "store", "disks"]),
+        preset: Preset::Text("none"),
+        ..switch(Scope::Topic(CONFLICT_WINNER, &[]), "after_a_conflict_both_histories_stay_until_one_is_chosen",
+            "Which records stay if the store and the disks have different ones at the same offsets, as after a restore. With none, both stay and uploads stop. It needs cluster version 5.")
+    },
 ];
 
 /// Whether one of the switches above is on.

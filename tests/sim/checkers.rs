@@ -3,6 +3,7 @@
 
 pub mod commits;
 mod compacted;
+pub mod custody;
 pub mod disk;
 pub mod liveness;
 pub mod log_model;
@@ -21,6 +22,8 @@ use crate::history::History;
 pub enum Rule {
     /// What was acknowledged is there at the end, unless somebody asked for it to go.
     LostWrite,
+    /// No deletion takes the last copy of what was acknowledged, unless somebody asked for it.
+    LastCopy,
     /// What a reader saw is there at the end, unless somebody asked for it to go.
     Vanished,
     /// What was deleted by its key does not come back.

@@ -9,8 +9,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use streambus::node::{PreparedNode, Start, Surroundings, prepare, run_core, take_listeners};
+use streambus::shard::LaneWatch;
 use streambus::shard::asks::{AnyAnswer, AnyAsk};
 use streambus_metadata::{Image, Versions};
+use streambus_proto::partition::PartitionKey;
 use streambus_settings::node::{Advertise, ListenerConfig};
 use streambus_settings::{Config, TextList};
 use streambus_shards::sim::{HostId, Kill, Process, World};
@@ -18,7 +20,9 @@ use streambus_shards::sync::Notify;
 use streambus_shards::{CoreContext, halt, now, sleep};
 use streambus_telemetry::{Health, Registry, State};
 
+use crate::checkers::custody::Ledger;
 use crate::checkers::disk::FileOnDisk;
+use crate::history::Log;
 use crate::store::SimStore;
 
 /// Where every node keeps its data.
@@ -47,6 +51,7 @@ pub struct Node {
     starts: Cell<u32>,
     images: Images,
     store: RefCell<Option<SimStore>>,
+    lanes: RefCell<Option<LaneWatch>>,
 }
 
 type Images = Arc<Mutex<SeenImages>>;
@@ -119,6 +124,7 @@ impl Node {
             starts: Cell::default(),
             images: Images::default(),
             store: RefCell::default(),
+            lanes: RefCell::default(),
         }
     }
 
@@ -198,6 +204,35 @@ impl Node {
         });
     }
 
+    /// Has it show its lanes to a ledger, from the next start on.
+    ///
+    /// # Panics
+    /// The node does, if another one has panicked with the ledger.
+    pub fn account_to(&self, ledger: Arc<Mutex<Ledger>>) {
+        let host = self.host.0;
+        let watch: LaneWatch = Arc::new(move |image, number, lane, is_opened| {
+            let (shelf, mut ledger) = (
+                (host, number),
+                ledger.lock().expect("nobody panics with it"),
+            );
+            let logs = lane.partitions().into_iter().filter_map(|key| {
+                let (topic, partition, ends) = (key.topic, key.index, lane.ends(key)?);
+                Some((Log { topic, partition }, ends.start..ends.durable_end))
+            });
+            if is_opened {
+                return ledger.opened(shelf, logs.collect());
+            }
+            for log in ledger.logs(shelf) {
+                let (topic, index) = (log.topic, log.partition);
+                let head = image.tier_head(PartitionKey { topic, index });
+                ledger.stored(log, image.index().0, head.start..head.end);
+            }
+            let at = World::current().map(|world| world.elapsed());
+            ledger.committed(shelf, logs.collect(), at.unwrap_or_default());
+        });
+        self.lanes.replace(Some(watch));
+    }
+
     /// Plays a release that knows these versions, from the next start on.
     pub fn install(&self, oldest: u8, newest: u8) {
         self.versions.set(Versions { oldest, newest });
@@ -218,6 +253,7 @@ impl Node {
             Arc::clone(&health),
             registry.clone(),
             self.store.borrow().clone(),
+            self.lanes.borrow().clone(),
         );
         let images = Arc::clone(&self.images);
         let body = move |context: CoreContext<AnyAsk, AnyAnswer>| {
@@ -367,7 +403,7 @@ impl Node {
 async fn begin(
     config: Config,
     versions: Versions,
-    (health, registry, store): (Arc<Health>, Registry, Option<SimStore>),
+    (health, registry, store, lanes): (Arc<Health>, Registry, Option<SimStore>, Option<LaneWatch>),
     images: Images,
     beginning: &NodeStart,
 ) {
@@ -383,6 +419,7 @@ async fn begin(
         queries: None,
         guard: streambus::kafka::Guard::default(),
         open_files: None,
+        lanes,
         sockets: Arc::default(),
         began: now(),
         ready: Box::new(|_| {}),

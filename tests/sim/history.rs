@@ -248,6 +248,8 @@ pub struct Topic {
     pub partitions: i32,
     /// Whether the broker may delete its old records by itself.
     pub retention: bool,
+    /// Whether somebody has asked to turn its tiering off. That deletes what no disk has.
+    pub may_leave_tier: bool,
     /// Whether it keeps only the newest record of each key: its records have [keys](key_of).
     pub compacted: bool,
     /// Its `delete.retention.ms`, if it has one.
@@ -394,7 +396,8 @@ impl History {
     /// Whether a log may have deleted old records, and with them the broker's producer state.
     pub fn forgets_producers(&self, log: Log) -> bool {
         let topic = self.topics.get(&log.topic);
-        topic.is_some_and(|topic| topic.retention) || self.cuts.iter().any(|cut| cut.log == log)
+        topic.is_some_and(|topic| topic.retention || topic.may_leave_tier)
+            || self.cuts.iter().any(|cut| cut.log == log)
     }
 
     /// When a send was promised to stay, and its offset if the broker named it. `acks=1` promises

@@ -6,6 +6,7 @@
 //! | [`cluster`] | brokers, each on a host of its own, running the code that ships |
 //! | [`store`] | their object store, with its faults |
 //! | `swarm` | what a seed draws: operations, rates, sizes, faults |
+//! | `commands` | each command that changes the metadata, and how seeds come to give it |
 //! | `workload` | a seed from beginning to end, one file an operation |
 //! | [`run`] | runs seeds, judges them, reports them |
 //! | [`speed`] | how fast virtual time passes |
@@ -19,6 +20,7 @@
 pub mod checkers;
 pub mod client;
 pub mod cluster;
+mod commands;
 mod dice;
 pub mod history;
 pub mod planted;
@@ -29,5 +31,6 @@ mod swarm;
 mod workload;
 
 pub use swarm::{
-    FIRST_CACHING_SEED, FIRST_CLUSTER_SEED, FIRST_DISKS_SEED, FIRST_SHARE_SEED, TIER_SEEDS,
+    FIRST_CACHING_SEED, FIRST_CLUSTER_SEED, FIRST_DISKS_SEED, FIRST_MIXED_SEED, FIRST_SHARE_SEED,
+    TIER_SEEDS,
 };

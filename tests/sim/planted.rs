@@ -6,7 +6,8 @@ use crate::checkers::Rule;
 use crate::run::{Outcome, run_seed};
 use crate::swarm::{
     FIRST_CLUSTER_SEED, compacts, decays, has_commits, has_crowd, has_members, has_share_group,
-    has_transactions, may_restore, repeats,
+    has_snapshots, has_tiers, has_transactions, has_two_disks, is_lean, is_mixed, may_restore,
+    repeats, rewinds,
 };
 
 /// A bug in the broker's code, behind [`planted::on`].
@@ -88,7 +89,7 @@ const fn bug_of_shares(name: &'static str, breaks: Rule, within: u64) -> Bug {
 }
 
 /// Every bug that seeds must find.
-pub const BUGS: [Bug; 39] = [
+pub const BUGS: [Bug; 43] = [
     bug("acknowledge-before-sync", Rule::LostWrite, 100),
     bug("skip-wal-crc", Rule::Garbage, 400),
     bug_of_decay("skip-table-crc", Rule::Garbage, 40),
@@ -133,6 +134,22 @@ pub const BUGS: [Bug; 39] = [
     Bug {
         seeds: may_restore,
         ..bug("lead-without-comparing", Rule::LostWrite, 200)
+    },
+    Bug {
+        seeds: |seed| is_lean(seed) && has_two_disks(seed),
+        ..bug("drop-a-replica-without-proof", Rule::LastCopy, 300)
+    },
+    Bug {
+        seeds: |seed| is_mixed(seed) && has_tiers(seed),
+        ..bug("tier-ends-at-once", Rule::LastCopy, 300)
+    },
+    Bug {
+        seeds: rewinds,
+        ..bug("tier-checks-by-the-clock", Rule::LostWrite, 50)
+    },
+    Bug {
+        seeds: |seed| has_snapshots(seed) && compacts(seed),
+        ..bug("continue-an-earlier-log", Rule::Resurrected, 300)
     },
 ];
 

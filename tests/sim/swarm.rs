@@ -5,6 +5,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use streambus_metadata::{FIRST_VERSION, FOURTH_VERSION};
 use streambus_settings::Config;
 
 use crate::cluster::{DATA_DIR, SECOND_DIR};
@@ -13,6 +14,42 @@ use crate::history::Acks;
 
 /// Seeds from this one on have a cluster. Lower ones have a node that is alone.
 pub const FIRST_CLUSTER_SEED: u64 = 1_000_000;
+
+/// Seeds from this one on have any mix of all features, and an operator. The ranges below it have
+/// few features each. They stay, because kept seeds are in them.
+pub const FIRST_MIXED_SEED: u64 = 12_000_000;
+
+pub(crate) fn is_mixed(seed: u64) -> bool {
+    seed >= FIRST_MIXED_SEED
+}
+
+/// Whether a mixed seed has a feature, as this percentage of them do. Its number and the feature's
+/// name decide. So a new feature changes no other, and a search can choose seeds without a run.
+pub(crate) fn mixes(seed: u64, feature: &str, percent: u64) -> bool {
+    // The steps of SplitMix64.
+    let stir = |state: u64, byte: u8| {
+        let state = (state ^ u64::from(byte)).wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let state = (state ^ (state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let state = (state ^ (state >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        state ^ (state >> 31)
+    };
+    is_mixed(seed) && feature.bytes().fold(stir(seed, 0), stir) % 100 < percent
+}
+
+/// Whether a seed may lose a disk while its partitions have no third replica.
+pub(crate) fn is_lean(seed: u64) -> bool {
+    mixes(seed, "lean", 30)
+}
+
+/// Whether the log of the metadata is so short that a node which was away gets a snapshot.
+pub(crate) fn has_snapshots(seed: u64) -> bool {
+    mixes(seed, "snapshots", 50)
+}
+
+/// Whether all disks go back in time at the end of a seed with tiers.
+pub(crate) fn rewinds(seed: u64) -> bool {
+    has_tiers(seed) && mixes(seed, "rewinds", 30)
+}
 
 /// The million seeds from this one on have topics with `write.caching`, unless they upgrade. Only
 /// one of their nodes crashes, so no record may be lost.
@@ -23,7 +60,9 @@ fn caches(seed: u64) -> bool {
     (is_in_range && !upgrades(seed))
         || ((has_share_group(seed) || has_two_disks(seed) || is_tiered_cluster(seed))
             && seed % 7 == 3
-            && !has_majority(seed))
+            && !has_majority(seed)
+            && !is_mixed(seed))
+        || mixes(seed, "caching", 15)
 }
 
 /// The million seeds from this one on have a share group, unless they upgrade.
@@ -32,6 +71,9 @@ pub const FIRST_SHARE_SEED: u64 = 8_000_000;
 /// Whether a seed has a share group.
 pub(crate) fn has_share_group(seed: u64) -> bool {
     let is_in_range = (FIRST_SHARE_SEED..FIRST_SHARE_SEED + 1_000_000).contains(&seed);
+    if is_mixed(seed) {
+        return mixes(seed, "shares", 15);
+    }
     (is_in_range && !upgrades(seed))
         || (has_majority(seed) && seed % 8 == 3)
         || (is_tiered_cluster(seed) && seed % 8 < 2)
@@ -40,9 +82,10 @@ pub(crate) fn has_share_group(seed: u64) -> bool {
 /// The million seeds from this one on have two disks in each node, unless they upgrade.
 pub const FIRST_DISKS_SEED: u64 = 9_000_000;
 
-fn has_two_disks(seed: u64) -> bool {
+pub(crate) fn has_two_disks(seed: u64) -> bool {
     ((FIRST_DISKS_SEED..FIRST_DISKS_SEED + 1_000_000).contains(&seed) && !upgrades(seed))
         || (is_tiered_cluster(seed) && seed % 11 > 8)
+        || mixes(seed, "disks", 45)
 }
 
 /// The million seeds from this one on commit on a majority, unless they upgrade.
@@ -51,6 +94,7 @@ const FIRST_MAJORITY_SEED: u64 = 10_000_000;
 pub(crate) fn has_majority(seed: u64) -> bool {
     ((FIRST_MAJORITY_SEED..FIRST_MAJORITY_SEED + 1_000_000).contains(&seed) && !upgrades(seed))
         || (is_tiered_cluster(seed) && seed % 11 < 4)
+        || mixes(seed, "majority", 30)
 }
 
 /// These seeds have tiered topics, unless they upgrade: on one node, and in a cluster. Some of the
@@ -58,7 +102,7 @@ pub(crate) fn has_majority(seed: u64) -> bool {
 pub const TIER_SEEDS: [Range<u64>; 2] = [900_000..FIRST_CLUSTER_SEED, 11_000_000..12_000_000];
 
 pub(crate) fn has_tiers(seed: u64) -> bool {
-    TIER_SEEDS[0].contains(&seed) || is_tiered_cluster(seed)
+    TIER_SEEDS[0].contains(&seed) || is_tiered_cluster(seed) || mixes(seed, "tiers", 40)
 }
 
 fn is_tiered_cluster(seed: u64) -> bool {
@@ -68,8 +112,16 @@ fn is_tiered_cluster(seed: u64) -> bool {
 /// What a cluster is made with.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ClusterMix {
-    /// Its nodes. All of them vote.
+    /// Its nodes.
     pub(crate) nodes: u8,
+    /// How many of them vote.
+    voters: u8,
+    /// The nodes are in these racks in turn.
+    racks: usize,
+    /// Whether the controller replaces what is dead at once.
+    heals: bool,
+    /// See [`has_snapshots`].
+    has_snapshots: bool,
     /// The replicas of each partition.
     pub(crate) replicas: i16,
     /// `min.insync.replicas` of all topics.
@@ -83,8 +135,13 @@ pub(crate) struct ClusterMix {
 impl ClusterMix {
     fn draw(work: &Dice) -> ClusterMix {
         let pause = work.time(200, 3_000);
+        let nodes = *work.one_of(&[3, 3, 3, 5]);
         ClusterMix {
-            nodes: *work.one_of(&[3, 3, 3, 5]),
+            nodes,
+            voters: nodes,
+            racks: nodes.into(),
+            heals: false,
+            has_snapshots: false,
             replicas: *work.one_of(&[2, 3, 3, 3]),
             in_sync_min: work.count(1, 2),
             lag_max_ms: *work.one_of(&[1_000, 10_000]),
@@ -92,9 +149,40 @@ impl ClusterMix {
         }
     }
 
-    /// Puts it into a node's settings.
-    pub(crate) fn configure(&self, config: &mut Config) {
-        config.cluster.voters = self.nodes.into();
+    /// The same for a mixed seed.
+    fn mixed(self, seed: u64) -> ClusterMix {
+        let nodes = self.nodes.max(3 + u8::from(mixes(seed, "spare", 30)));
+        ClusterMix {
+            nodes,
+            voters: if nodes == 5 && mixes(seed, "voters", 50) {
+                5
+            } else {
+                3
+            },
+            racks: if mixes(seed, "racks", 50) {
+                3
+            } else {
+                nodes.into()
+            },
+            heals: mixes(seed, "healing", 30),
+            has_snapshots: has_snapshots(seed),
+            replicas: if is_lean(seed) { 2 } else { self.replicas },
+            in_sync_min: if is_lean(seed) { 2 } else { self.in_sync_min },
+            ..self
+        }
+    }
+
+    /// Puts it into the settings of the node with this number.
+    pub(crate) fn configure(&self, number: usize, config: &mut Config) {
+        config.cluster.voters = self.voters.into();
+        config.cluster.seeds.0.truncate(self.voters.into());
+        config.node.rack = Some(format!("rack-{}", number % self.racks));
+        if self.heals {
+            config.cluster.heal_after_ms = 1;
+        }
+        if self.has_snapshots {
+            config.data.metadata_log_bytes = 32 << 10;
+        }
         // Only one node may lose records. The faults choose it.
         config.cluster.repair_at_start = false;
         config.cluster.replica_lag_max_ms = self.lag_max_ms;
@@ -274,6 +362,8 @@ pub(crate) enum FaultKind {
     CutLink,
     /// The link between two nodes is slow for a while, so that followers lag.
     SlowLink,
+    /// A node of a cluster stays down for seconds.
+    Outage,
 }
 
 /// Every kind that a healthy disk meets.
@@ -333,7 +423,7 @@ const COMPACTS_ONE_OF: u64 = 7;
 
 /// Whether topics of a seed keep only the newest record of each key.
 pub(crate) fn compacts(seed: u64) -> bool {
-    seed % COMPACTS_ONE_OF == 4
+    seed % COMPACTS_ONE_OF == 4 || mixes(seed, "compaction", 20)
 }
 
 /// What such a topic is made with, beside what was drawn: it is compacted while the seed works, and
@@ -397,8 +487,15 @@ pub(crate) fn has_members(seed: u64) -> bool {
 
 /// Whether the cluster of a seed begins at version 1, and is upgraded: one in nine, by its number.
 /// These are seeds whose disks refuse, because other disk faults may need version 2.
-pub(crate) fn upgrades(seed: u64) -> bool {
-    seed >= FIRST_CLUSTER_SEED && refuses(seed) && seed % 9 < 5
+fn upgrades(seed: u64) -> bool {
+    (FIRST_CLUSTER_SEED..FIRST_MIXED_SEED).contains(&seed) && refuses(seed) && seed % 9 < 5
+}
+
+/// The version at which the cluster of a seed begins, unless that is the newest. An upgrade kills a
+/// node, which `write.caching` does not allow.
+pub(crate) fn upgrades_from(seed: u64) -> Option<u8> {
+    let is_released = mixes(seed, "upgrade", 20) && !caches(seed);
+    (upgrades(seed).then_some(FIRST_VERSION)).or(is_released.then_some(FOURTH_VERSION))
 }
 
 /// One seed in this many has transactions. The seed's number decides, so that others stay the same.
@@ -523,10 +620,17 @@ impl Mix {
             mix.lose_answers();
         }
         if seed >= FIRST_CLUSTER_SEED {
-            let cluster = ClusterMix::draw(work);
+            let mut cluster = ClusterMix::draw(work);
+            if is_mixed(seed) {
+                cluster = cluster.mixed(seed);
+            }
             mix.make_cluster(cluster, faults);
-            if has_two_disks(seed) {
-                // A disk that has failed is suspect, so it can't stand in for one that is lost.
+            if is_mixed(seed) {
+                mix.faults.kinds.push(FaultKind::Outage);
+                mix.faults
+                    .kinds
+                    .extend(is_lean(seed).then_some(FaultKind::Wipe));
+            } else if has_two_disks(seed) {
                 mix.faults.kinds.retain(|kind| *kind != FaultKind::Wipe);
             }
             // Only one disk may lose records, and only if another one has each committed record.
@@ -536,7 +640,7 @@ impl Mix {
                 mix.make_caching(cluster);
             }
             if has_majority(seed) {
-                mix.make_majority(cluster, seed);
+                mix.make_majority(mix.cluster.unwrap_or(cluster), seed);
             }
         }
         mix
@@ -555,7 +659,9 @@ impl Mix {
             FaultKind::KillPower,
         ];
         self.faults.kinds.extend(kinds);
-        for topic in &mut self.topics {
+        // No topic may have both, so the first one keeps its caching.
+        for topic in self.topics.iter_mut().skip(self.caches.into()) {
+            topic.configs.retain(|(name, _)| *name != "write.caching");
             topic.configs.push(("commit.quorum", "majority".to_owned()));
         }
     }

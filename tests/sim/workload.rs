@@ -10,9 +10,11 @@ mod faults;
 mod fetch;
 mod finale;
 mod members;
+mod operator;
 mod produce;
 mod replicas;
 mod restore;
+mod rewind;
 mod share_group;
 mod sharers;
 mod tiers;
@@ -23,6 +25,7 @@ mod upgrade;
 use std::cell::{Cell, RefCell};
 use std::net::IpAddr;
 use std::rc::Rc;
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use streambus_client::partition::TopicPartition;
@@ -30,6 +33,7 @@ use streambus_proto::ids::TopicId;
 use streambus_shards::sim::{HostId, World};
 use streambus_shards::{Task, sleep, spawn, timeout};
 
+use crate::checkers::custody::Ledger;
 use crate::checkers::shares::Loans;
 use crate::checkers::{Breach, Rule, check, check_transactions};
 use crate::client::{Client, ClientConfig};
@@ -37,7 +41,9 @@ use crate::cluster::{CORE_PORT, NODE_PORT, Node, small_config};
 use crate::dice::Dice;
 use crate::history::Recorder;
 use crate::store::SimStore;
-use crate::swarm::{FaultKind, Mix, has_majority, has_share_group, has_tiers, upgrades};
+use crate::swarm::{
+    FaultKind, Mix, has_majority, has_share_group, has_tiers, is_mixed, rewinds, upgrades_from,
+};
 
 pub(crate) use faults::PANIC;
 
@@ -52,6 +58,9 @@ pub(crate) struct Scene {
     pub(crate) mix: Mix,
     pub(crate) nodes: Vec<Node>,
     store: SimStore,
+    ledger: Arc<Mutex<Ledger>>,
+    /// What the faults share with the operator and the finale.
+    luck: faults::Luck,
     pub(crate) recorder: Recorder,
     /// What transactions did. Their logs have markers and aborted records, and rules of their own.
     pub(crate) copies: Recorder,
@@ -114,6 +123,10 @@ impl Scene {
         Client::new(addresses, config)
     }
 
+    fn ledger(&self) -> MutexGuard<'_, Ledger> {
+        self.ledger.lock().expect("nobody panics with it")
+    }
+
     /// The node that the next fault strikes.
     pub(crate) fn any_node(&self) -> &Node {
         match self.nodes.as_slice() {
@@ -172,11 +185,16 @@ pub(crate) async fn run(world: World) -> Vec<Breach> {
         Some(cluster) => Node::cluster(&world, small_config, cluster.nodes),
         None => vec![Node::new(&world, small_config, 0)],
     };
-    for node in &nodes {
+    let ledger = Arc::default();
+    for (number, node) in nodes.iter().enumerate() {
         world.panic_is_death(node.host());
         node.configure(|config| mix.node.configure(config));
         if let Some(cluster) = mix.cluster {
-            node.configure(|config| cluster.configure(config));
+            node.configure(|config| cluster.configure(number, config));
+            // With `write.caching`, the last copy may be in memory.
+            if !mix.caches {
+                node.account_to(Arc::clone(&ledger));
+            }
         }
     }
     let scene = Rc::new(Scene {
@@ -184,6 +202,8 @@ pub(crate) async fn run(world: World) -> Vec<Breach> {
         mix,
         nodes,
         store: SimStore::default(),
+        ledger,
+        luck: faults::Luck::default(),
         recorder: Recorder::new(),
         copies: Recorder::new(),
         loans: RefCell::default(),
@@ -208,7 +228,10 @@ pub(crate) async fn run(world: World) -> Vec<Breach> {
     scene.recorder.with(|history| history.images = images);
     breaches.extend(scene.recorder.with(|history| check(history)));
     breaches.extend(scene.copies.with(|history| check_transactions(history)));
-    if breaches.is_empty() {
+    breaches.extend(scene.recorder.with(|history| scene.ledger().check(history)));
+    if breaches.is_empty() && rewinds(scene.world.seed()) {
+        breaches.extend(rewind::run(&scene).await.err());
+    } else if breaches.is_empty() {
         breaches.extend(finale::delete_everything(&scene).await);
         breaches.extend(tiers::at_rest(&scene).await);
     }
@@ -222,9 +245,9 @@ pub(crate) async fn run(world: World) -> Vec<Breach> {
 }
 
 async fn act(scene: &Rc<Scene>) -> Result<(), Breach> {
-    let is_upgraded = upgrades(scene.world.seed());
-    if is_upgraded {
-        upgrade::prepare(scene);
+    let old_version = upgrades_from(scene.world.seed());
+    if let Some(version) = old_version {
+        upgrade::prepare(scene, version);
     }
     if has_tiers(scene.world.seed()) {
         tiers::prepare(scene);
@@ -269,7 +292,11 @@ async fn act(scene: &Rc<Scene>) -> Result<(), Breach> {
         let changing = replicas::keep_changing_quorums(Rc::clone(scene));
         tasks.push(scene.world.spawn_on(scene.client().0, changing));
     }
-    let upgrading = is_upgraded.then(|| upgrade::begin(scene));
+    if is_mixed(scene.world.seed()) {
+        let operating = operator::run(Rc::clone(scene));
+        tasks.push(scene.world.spawn_on(scene.client().0, operating));
+    }
+    let upgrading = old_version.map(|_| upgrade::begin(scene));
     let backup = faults::run(scene).await;
     drop(upgrading);
     finale::read_everything(scene, tasks, backup).await

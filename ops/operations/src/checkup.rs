@@ -77,6 +77,11 @@ impl Checkup {
         self.has(FULL_DISK)
     }
 
+    /// Whether it keeps logs that are no longer replicas.
+    pub(crate) fn has_former_replica(&self) -> bool {
+        self.has("former_replica")
+    }
+
     /// Whether it and another node in service do not reach each other.
     pub(crate) fn has_broken_link(&self) -> bool {
         self.has("broken_link")

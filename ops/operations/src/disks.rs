@@ -1,19 +1,24 @@
 //! Shows the disks of the nodes, and moves all replicas away from one.
 
 use std::path::Path;
+use std::thread::sleep;
 
 use streambus_client::blocking::{Client, ConfigChange, ConfigOperation, ConfigResource, NodeDisk};
 use streambus_client::error::ClientError;
 use streambus_settings::cluster::CORDONED;
 use streambus_settings::units::count;
 
-use crate::checkup::briefly;
-use crate::mover::carry_out;
+use crate::checkup::{Checkup, briefly};
+use crate::health::PartitionList;
+use crate::mover::{LOOK_EVERY, carry_out};
 use crate::nodes::Node;
 use crate::survey::{Plan, Survey};
 use crate::{ErrorKind, Hint, PlannedReassignment, Result, Watcher};
 
 const TOO_OLD: &str = "its release does not report disks; upgrade it";
+const FAILED: &str = "failed";
+/// Ten seconds.
+const LOOKS_WITHOUT_SOURCE_MAX: u32 = 20;
 
 /// The disks of all nodes, as far as they answer.
 #[derive(Debug, Default)]
@@ -137,7 +142,7 @@ impl ChosenDisk {
         Ok(moves)
     }
 
-    /// Moves the replicas of a cordoned disk away, and waits for that.
+    /// Moves the replicas of a cordoned disk away, and waits until the new ones have the records.
     pub fn drain(&self, client: &mut Client, watcher: &mut Watcher<'_>) -> Result<()> {
         let mut goes_on = true;
         let mut watching = |line: &str| {
@@ -145,15 +150,60 @@ impl ChosenDisk {
             goes_on
         };
         carry_out(client, &mut watching, |survey| self.left(survey))?;
-        let now = ChosenDisk::find(client, self.node.number, &self.disk().path)?;
-        if now.disk().replica_count == 0 || !goes_on {
-            return Ok(());
+        // An election takes a moment, so a partition may lack a leader at some looks.
+        let mut looks_without_source = 0;
+        while goes_on {
+            let now = ChosenDisk::find(client, self.node.number, &self.disk().path)?;
+            let [copying, sourceless] = now.unfinished(client)?;
+            let (path, left) = (&self.disk().path, now.disk().replica_count);
+            let failure = if sourceless.count() > 0 {
+                looks_without_source += 1;
+                (looks_without_source > LOOKS_WITHOUT_SOURCE_MAX).then(|| format!(
+                    "no leader is left to copy from, so {path} may have the last records of {}; keep the disk, and bring it or another replica back",
+                    sourceless.to_text()
+                ))
+            } else if copying.count() > 0 {
+                looks_without_source = 0;
+                None
+            } else if left > 0 {
+                let left = count(left, "replica");
+                Some(format!(
+                    "{path} still has {left}; try again, as a user who may describe all topics"
+                ))
+            } else {
+                break;
+            };
+            if let Some(message) = failure {
+                return Err(ErrorKind::Conflict.because(message).hinting(Hint::Health));
+            }
+            let all = (copying.count() + sourceless.count()) as u64;
+            goes_on = watcher(&format!("{} to copy", count(all, "partition")));
+            sleep(LOOK_EVERY);
         }
-        Err(ErrorKind::Conflict.because(format!(
-            "{} still has {}: their partitions have no leader to copy from, or the user may not describe their topics",
-            self.disk().path,
-            count(now.disk().replica_count, "replica")
-        )).hinting(Hint::Health))
+        Ok(())
+    }
+
+    /// The partitions that may still need this disk: those with a leader, and those without one.
+    ///
+    /// A replica leaves a failed disk at once, and is filled afterwards. Nothing says where it came
+    /// from, so each replica of the node counts that is not in sync.
+    fn unfinished(&self, client: &mut Client) -> Result<[PartitionList; 2]> {
+        let may_have_left =
+            self.disk().state == FAILED || Checkup::of(client, &self.node).has_former_replica();
+        let survey = Survey::take(client)?;
+        let node = survey.node_of(self.node.ids.start);
+        let mut lists: [PartitionList; 2] = Default::default();
+        for (one, planned) in survey.partitions.iter().zip(&survey.layout.partitions) {
+            let disk = one.disks.iter().find(|(at, _)| Some(*at) == node);
+            let is_filled =
+                disk.is_none_or(|(node, disk)| survey.disks[*node][*disk].state != FAILED);
+            let is_behind = planned.behind.iter().any(|at| Some(*at) == node);
+            let is_stuck = !one.has_leader && disk.is_some_and(|(_, disk)| *disk == self.at);
+            if is_stuck || (may_have_left && is_filled && is_behind) {
+                lists[usize::from(!one.has_leader)].add(&one.name.topic, one.name.index);
+            }
+        }
+        Ok(lists)
     }
 
     fn left(&self, survey: &Survey) -> Result<Plan> {
@@ -170,7 +220,7 @@ impl ChosenDisk {
                 "no other disk of node {number} and no further node may take {name}: each is cordoned, has failed or lacks room; uncordon a disk, free space, or add a node"
             ))
         })?;
-        let has_failed = survey.disks[node][self.at].state == "failed";
+        let has_failed = survey.disks[node][self.at].state == FAILED;
         planned.retain(|it| !has_failed || survey.partitions[it.partition].has_leader);
         planned.sort_by_key(|it| it.partition);
         Ok(survey.with_waiting(survey.moves(planned), |one| {

@@ -42,6 +42,30 @@ pub fn some_of(items: impl ExactSizeIterator<Item = impl ToString>) -> String {
     shown.chain(rest).collect::<Vec<_>>().join(", ")
 }
 
+/// A rack whose loss would stop the quorum of a cluster with several racks, with its first voter.
+fn crowded_rack(nodes: &[Node]) -> Option<(i32, HealthProblem)> {
+    fn rack(node: &Node) -> Option<&str> {
+        node.brokers.first()?.rack.as_deref()
+    }
+    let voters: Vec<&Node> = nodes.iter().filter(|node| node.votes()).collect();
+    voters.iter().find_map(|first| {
+        let name = rack(first)?;
+        let here = voters.iter().filter(|node| rack(node) == Some(name));
+        let here: Vec<i32> = here.map(|node| node.number).collect();
+        let has_others = nodes.iter().filter_map(rack).any(|other| other != name);
+        (has_others && 2 * here.len() >= voters.len()).then(|| {
+            let message = format!(
+                "rack {name} has {} of {} voters ({}), so its loss stops the cluster; spread the votes over three racks",
+                here.len(),
+                voters.len(),
+                some_of(here.iter())
+            );
+            let (code, is_severe) = ("quorum_rack".to_owned(), false);
+            (first.number, HealthProblem { code, is_severe, message })
+        })
+    })
+}
+
 /// What is wrong with the nodes and partitions.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct HealthReport {
@@ -61,7 +85,8 @@ pub struct HealthReport {
     pub full_disks: Vec<i32>,
     /// What nodes in service say of themselves, and those that do not answer.
     pub problems: Vec<(i32, HealthProblem)>,
-    /// Disks and links that have long been much slower than the others. They leave it healthy.
+    /// Disks and links that have long been much slower than the others, and a quorum that one rack
+    /// can stop. They leave it healthy.
     pub outliers: Vec<(i32, HealthProblem)>,
     /// The voters, if no controller answers.
     pub silent_voters: Option<Vec<i32>>,
@@ -101,6 +126,7 @@ impl HealthReport {
                 .problems
                 .extend(checkup.problems.into_iter().map(|one| (node.number, one)));
         }
+        report.outliers.extend(crowded_rack(&nodes));
         if topics.is_none() {
             let voters = nodes.iter().filter(|node| node.role == Role::Voter);
             report.silent_voters = Some(voters.map(|node| node.number).collect());
@@ -132,5 +158,43 @@ impl HealthReport {
             && self.nodes_down.is_empty()
             && self.problems.is_empty()
             && self.silent_voters.is_none()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use streambus_client::router::Broker;
+    use streambus_proto::ids::BrokerId;
+
+    use super::*;
+
+    #[test]
+    fn a_quorum_that_one_rack_can_stop_is_named() {
+        // Each letter is the rack of a node, in upper case for an observer.
+        for (racks, expected) in [
+            ("abc", None),
+            ("aaa", None),
+            ("aabbc", None),
+            ("abaC", Some("rack a has 2 of 3 voters (0, 2)")),
+            ("abbc", Some("rack b has 2 of 4 voters (1, 2)")),
+            ("aaaB", Some("rack a has 3 of 3 voters (0, 1, 2)")),
+        ] {
+            let nodes = (0..).zip(racks.chars()).map(|(number, rack)| Node {
+                number,
+                ids: BrokerId(number)..BrokerId(number + 1),
+                brokers: vec![Broker {
+                    id: BrokerId(number),
+                    host: String::new(),
+                    port: 1,
+                    rack: Some(rack.to_lowercase().to_string()),
+                }],
+                role: [Role::Voter, Role::Observer][usize::from(rack.is_uppercase())],
+            });
+            let found = crowded_rack(&nodes.collect::<Vec<_>>());
+            let said = found
+                .as_ref()
+                .and_then(|it| it.1.message.split(", so").next());
+            assert_eq!(said, expected, "{racks}");
+        }
     }
 }

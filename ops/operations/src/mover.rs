@@ -15,7 +15,7 @@ use crate::survey::{Move, Plan, Survey};
 use crate::{ErrorKind, Hint, Result};
 
 /// How often to look whether partitions have moved.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// The most partitions that are copied at a time, so that clients are served meanwhile.
 const COPYING_MAX: usize = 50;
 /// How often one reassignment is asked for. That outlasts the election of a controller.

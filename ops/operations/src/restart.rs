@@ -10,12 +10,13 @@ use streambus_client::blocking::Client;
 use streambus_client::router::Topic;
 use streambus_proto::acl::ResourceType;
 use streambus_proto::ids::BrokerId;
-use streambus_settings::quorum::COMMIT_QUORUM;
+use streambus_settings::quorum::{COMMIT_QUORUM, INTERNAL_COMMIT_QUORUM, REPLICAS_MIN};
 use streambus_settings::topics::IN_SYNC_MIN;
 
 use crate::checkup::Checkup;
 use crate::health::PartitionList;
 use crate::nodes::{Node, Role, known_topics};
+use crate::settings::SettingsOwner;
 use crate::{Result, acls, settings};
 
 /// The verdict on one node.
@@ -95,6 +96,15 @@ impl RestartSafety {
         }
         let topics = topics.unwrap_or_default();
         let sets = settings::of_topics(client, &topics, &[IN_SYNC_MIN, COMMIT_QUORUM])?;
+        // If the cluster does not say, the quorum counts that needs more replicas.
+        let is_internal_majority = topics.iter().any(|topic| topic.is_internal)
+            && SettingsOwner::Cluster
+                .list(client, false)
+                .ok()
+                .is_none_or(|all| {
+                    let mut own = all.iter().filter(|it| it.name == INTERNAL_COMMIT_QUORUM);
+                    own.any(|it| it.value.as_deref() == Some("majority"))
+                });
         let minimums = topics.iter().filter_map(|topic| {
             let set = sets.get(&*topic.name)?;
             let replicas = topic
@@ -102,7 +112,12 @@ impl RestartSafety {
                 .values()
                 .map(|one| one.replicas.len())
                 .min();
-            let majority = replicas.filter(|_| set.value(COMMIT_QUORUM) == Some("majority"));
+            let is_majority = set
+                .value(COMMIT_QUORUM)
+                .map_or(topic.is_internal && is_internal_majority, |own| {
+                    own == "majority"
+                });
+            let majority = replicas.filter(|all| is_majority && *all >= REPLICAS_MIN);
             let least: usize = set.value(IN_SYNC_MIN)?.parse().ok()?;
             Some((
                 topic.name.to_string(),

@@ -20,6 +20,7 @@ use streambus_metadata::{Command, Decision, Delta, Image, NodeFile, Refusal, app
 
 use streambus_shards::sleep;
 use streambus_shards::sync::either;
+use streambus_telemetry::Health;
 
 use super::MetadataScrub;
 use super::log::{LogError, MetadataLog, Room};
@@ -159,7 +160,7 @@ impl Controller {
         &self,
         mut image: Image,
         mut log: MetadataLog,
-        mut scrub: MetadataScrub,
+        (mut scrub, health): (MetadataScrub, &Health),
         publisher: &impl Publish,
     ) -> Result<(), LogError> {
         loop {
@@ -167,7 +168,10 @@ impl Controller {
             let done = match scrub.left() {
                 Some(Duration::ZERO) => log.scrub(&mut scrub, &image).await,
                 _ if !self.waiting.borrow().is_empty() => {
-                    self.round(&mut image, &mut log, publisher).await
+                    health.note_metadata_write();
+                    let done = self.round(&mut image, &mut log, publisher).await;
+                    health.note_metadata_write();
+                    done
                 }
                 left => {
                     either(came, sleep(left.unwrap_or(Duration::from_hours(24)))).await;

@@ -44,7 +44,7 @@ use streambus_shards::sync::{Slot, either};
 use streambus_shards::{Instant, now, rng_u64, sleep};
 use streambus_storage::StorageError;
 use streambus_storage::journal::{EntryId, Journal};
-use streambus_telemetry::Registry;
+use streambus_telemetry::{Health, Registry};
 
 use super::controller::too_large;
 use super::log::LogError;
@@ -144,7 +144,7 @@ impl Quorum {
 
     /// Takes part until the disk fails, a core is stuck for good, or another version wrote
     /// something that this one cannot read. Returns the reason. The process must end then.
-    pub async fn run(mut self, mut scrub: super::MetadataScrub) -> String {
+    pub async fn run(mut self, mut scrub: super::MetadataScrub, health: Arc<Health>) -> String {
         if let [only] = self.image.borrow().voters()
             && only.raft_id == self.id()
         {
@@ -161,9 +161,11 @@ impl Quorum {
             self.look_after_nodes();
             self.serve_commands();
             if self.raft.has_ready() {
+                health.note_metadata_write();
                 if let Err(failed) = self.carry_out().await {
                     return failed;
                 }
+                health.note_metadata_write();
                 continue;
             }
             if let Err(error) = self.raft.mut_store().scrub(&mut scrub).await {

@@ -121,9 +121,9 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
         log.into_journal(),
         &start.around.registry,
     );
-    let scrub = MetadataScrub::of(config);
+    let (scrub, health) = (MetadataScrub::of(config), Arc::clone(&start.around.health));
     let quorum = Cell::new(Some(spawn(async move {
-        halt::<()>(&Box::pin(quorum.run(scrub)).await).await;
+        halt::<()>(&Box::pin(quorum.run(scrub, health)).await).await;
     })));
     let thread = Rc::new(ControlThread {
         start,

@@ -72,6 +72,9 @@ async fn open_and_serve(
         metrics,
         space,
     );
+    if let Some(watch) = &start.around.lanes {
+        shard.watch_lanes(Arc::clone(watch));
+    }
     if let Some(validators) = &start.around.validators {
         shard.writers.validation.validate_with(&**validators);
     }
@@ -193,8 +196,12 @@ fn begin_control(
     spawn_in(Queue::Background, upkeep::keep_forgetting(Rc::clone(shard))).detach();
     spawn_in(Queue::Background, keep_rebalancing(Rc::clone(shard))).detach();
     let (publisher, scrub) = (Rc::clone(shard), MetadataScrub::of(&start.config));
+    let health = Arc::clone(&start.around.health);
     spawn(async move {
-        let Err(failed) = controller.run(image, log, scrub, &publisher).await else {
+        let Err(failed) = controller
+            .run(image, log, (scrub, &health), &publisher)
+            .await
+        else {
             return;
         };
         halt::<()>(&failed.to_string()).await;
@@ -323,6 +330,7 @@ async fn report(shard: Rc<Shard>, start: Arc<Start>) {
     let core = usize::from(shard.core().0);
     let health = &start.around.health;
     let of_node = (core == 0).then(|| metadata_metrics(&start));
+    let mut last_write = (None, now());
     loop {
         health.beat(core);
         if let Some(metrics) = &of_node {
@@ -338,8 +346,15 @@ async fn report(shard: Rc<Shard>, start: Arc<Start>) {
         upkeep::tend_lanes(&shard);
         upkeep::report(&shard);
         shard.image(|image| (start.around.metadata)(image));
-        let mut troubles = shard.upkeep.figures.troubles();
+        let mut troubles = shard.troubles();
         if let Some(metrics) = &of_node {
+            let write = health.metadata_write();
+            if write.is_none() || write != last_write.0 {
+                last_write = (write, now());
+            }
+            let hangs = last_write.1.elapsed() > upkeep::HANGS_AFTER;
+            let directory = hangs.then(|| start.config.data.dir.clone());
+            troubles.hung_disks.extend(directory);
             let failed = start.disks.failed_directories();
             troubles.failed_disks = failed.map(|it| it.display().to_string()).collect();
             metrics

@@ -38,7 +38,7 @@ pub(super) async fn open_lanes(
     for number in lanes_of(start, core).filter(|lane| !start.disks.is_offline(*lane)) {
         let (directory, disk, began) =
             (start.disks.lane(number), start.disks.disk_of(number), now());
-        let (lane, recovery) = match open_lane(start, image, number).await {
+        let (lane, recovery, is_known) = match open_lane(start, image, number).await {
             Ok(opened) => opened,
             Err(Unopened::Lost(reason)) if disk > 0 && image.version() >= FOURTH_VERSION => {
                 start.disks.fail(disk, &reason);
@@ -57,7 +57,7 @@ pub(super) async fn open_lanes(
             quarantined,
         } = recovery;
         for found in &partitions {
-            check_partition(found, number, image, start).map_err(|reason| {
+            check_partition(found, (number, is_known), image, start).map_err(|reason| {
                 format!(
                     "partition {} in {} {reason}",
                     found.key,
@@ -122,12 +122,13 @@ pub(super) fn disks_of(start: &Start, lanes: &[OpenedLane]) -> Vec<DiskSpace> {
     disks.collect()
 }
 
-/// Opens a lane. Repairs it first if it is damaged and other nodes have its records.
+/// Opens a lane. Repairs it first if it is damaged and other nodes have its records. Also returns
+/// whether its id shows that the node has had it under this number.
 async fn open_lane(
     start: &Start,
     image: &Image,
     number: u16,
-) -> Result<(Rc<Lane>, Recovery), Unopened> {
+) -> Result<(Rc<Lane>, Recovery, bool), Unopened> {
     let (config, directory) = (&start.config, start.disks.lane(number));
     let known = image.lane_partitions(start.identity.node);
     let known = known.get(usize::from(number)).copied().unwrap_or(0);
@@ -174,17 +175,16 @@ async fn open_lane(
         _ if is_damage(&error) => Unopened::Lost(said(error.to_string())),
         _ => refused(error.to_string()),
     })?;
-    if start.cluster.is_some() || start.disks.is_several() {
-        check_identity(start, number, lane.id())
+    let is_known = (start.cluster.is_some() || start.disks.is_several())
+        && check_identity(start, number, lane.id())
             .await
             .map_err(refused)?;
-    }
     if let Some(member) = &start.cluster {
         member
             .has_torn_tail
             .fetch_or(recovery.cut_bytes > 0, Ordering::Release);
     }
-    Ok((lane, recovery))
+    Ok((lane, recovery, is_known))
 }
 
 /// Whether the disk had failed when the node joined, so that the lane has never had records.
@@ -207,7 +207,8 @@ fn is_damage(error: &StorageError) -> bool {
 
 /// Checks that a lane is the one that this node had at its last start. With another one, the node
 /// would lead its partitions without their records, and the other replicas would remove theirs.
-async fn check_identity(start: &Start, number: u16, id: u64) -> Result<(), String> {
+/// Returns `false` for one that is accepted as new.
+async fn check_identity(start: &Start, number: u16, id: u64) -> Result<bool, String> {
     let (directory, path) = (start.disks.lane(number), start.disks.id_file(number));
     let may_be_new = start
         .cluster
@@ -215,12 +216,15 @@ async fn check_identity(start: &Start, number: u16, id: u64) -> Result<(), Strin
         .is_some_and(|member| member.may_have_new_lanes);
     let id = format!("{id:016x}\n").into_bytes();
     let failed = |error| format!("{}: {error}", path.display());
+    let noted = disk::read_file(&path).await;
+    if noted.as_ref().is_ok_and(|noted| *noted == id) {
+        return Ok(true);
+    }
     if !disk::exists(&path) || may_be_new {
-        return disk::replace_file(&path, id).await.map_err(failed);
+        let written = disk::replace_file(&path, id).await;
+        return written.map(|()| false).map_err(failed);
     }
-    if disk::read_file(&path).await.map_err(failed)? == id {
-        return Ok(());
-    }
+    noted.map_err(failed)?;
     Err(format!(
         "{} is not the lane that this node had before: mount the right disk; if it is lost, move this directory away, and `streambus storage repair` creates an empty one",
         directory.display()
@@ -230,18 +234,13 @@ async fn check_identity(start: &Start, number: u16, id: u64) -> Result<(), Strin
 /// Checks that a recovered partition belongs to the lane, and that this build can serve it.
 fn check_partition(
     found: &RecoveredPartition,
-    lane: u16,
+    (lane, is_known): (u16, bool),
     image: &Image,
     start: &Start,
 ) -> Result<(), String> {
     let node = start.identity.node;
-    // While a disk is away, its replicas may get other lanes. The lane's id has shown what it is.
-    let may_have_left = image.disks(node).is_some()
-        && start
-            .cluster
-            .as_ref()
-            .is_some_and(|member| !member.may_have_new_lanes);
-    let has_moved = may_have_left
+    // In a cluster, a lane may keep a former replica for long.
+    let has_moved = (is_known && start.cluster.is_some())
         || image
             .table::<CoreMove>()
             .contains_key(&(found.key, node, lane));

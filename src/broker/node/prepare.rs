@@ -63,6 +63,8 @@ pub struct Surroundings {
     pub ready: Box<dyn Fn(Ready) + Send + Sync>,
     /// Called regularly on every core, with its metadata. The simulator compares the cores.
     pub metadata: Box<dyn Fn(&Image) + Send + Sync>,
+    /// Only the simulator has one.
+    pub lanes: Option<crate::shard::LaneWatch>,
     /// The versions that the node knows. The simulator plays other releases too.
     pub versions: Versions,
     /// How its connections are secured.

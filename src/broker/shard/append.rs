@@ -7,12 +7,13 @@
 //! whose records must be scanned waits in the line of its partition. A batch that finds its lane
 //! full waits in the line of the lane. Further queues are in `verify.rs` and `scans.rs`.
 
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::{LeaderEpoch, Offset};
+use streambus_proto::ids::{LeaderEpoch, Offset, ProducerId};
 use streambus_proto::records::{self, BatchView};
 use streambus_proto::validation::TopicValidation;
 use streambus_shards::sync::{Line, Place};
@@ -65,6 +66,8 @@ pub(super) enum AppendState {
         /// The answer for the client.
         appended: AppendReceipt,
     },
+    /// The same for a batch that repeats one of this producer, whose transaction has ended.
+    Repeated(Box<(Goal, AppendReceipt, ProducerId)>),
 }
 
 /// What a partition must reach before something in its log is acknowledged.
@@ -246,10 +249,7 @@ impl Appender {
             && let Admission::Append { .. } =
                 admission(&led.partition, item.origin, &facts, usize::MAX)
         {
-            self.producers
-                .keep_order(&mut led.partition, item.key, &facts);
-            let topic = TopicRef::Id(item.key.topic);
-            self.refused.remember(topic, item.key.index, &item.records);
+            return self.put_off(&mut led, item, &facts, refusal);
         }
         AppendState::Refused(refusal)
     }
@@ -294,9 +294,32 @@ impl Appender {
         loop {
             match self.try_append(item, batch) {
                 Ok(pending) => return pending,
-                Err(lane) => lane.writable().await,
+                Err(lane) => {
+                    if let Err(refusal) = self.space.wait_for_room(&lane).await {
+                        let led = self.partitions.led_mut(item.key);
+                        return match led {
+                            Some(mut led) => self.put_off(&mut led, item, &batch.facts, refusal),
+                            None => AppendState::Refused(self.not_led(item)),
+                        };
+                    }
+                }
             }
         }
+    }
+
+    /// Refuses a batch that its producer will send again. No later one may take its place.
+    fn put_off(
+        &self,
+        led: &mut HostedPartition,
+        item: &AppendItem,
+        facts: &BatchFacts,
+        refusal: AppendRefusal,
+    ) -> AppendState {
+        self.producers
+            .keep_order(&mut led.partition, item.key, facts);
+        let topic = TopicRef::Id(item.key.topic);
+        self.refused.remember(topic, item.key.index, &item.records);
+        AppendState::Refused(refusal)
     }
 
     /// Tries to append a batch. Returns its lane if the lane is full.
@@ -322,11 +345,7 @@ impl Appender {
             Admission::Append { base_offset } => {
                 // Checked only here, because a duplicate is answered even if the disk has no space.
                 if let Some(refusal) = self.passing_refusal(&led, item) {
-                    self.producers
-                        .keep_order(&mut led.partition, item.key, facts);
-                    let topic = TopicRef::Id(item.key.topic);
-                    self.refused.remember(topic, item.key.index, &item.records);
-                    return Ok(AppendState::Refused(refusal));
+                    return Ok(self.put_off(&mut led, item, facts, refusal));
                 }
                 return self.write(&mut led, item, batch, base_offset);
             }
@@ -337,16 +356,18 @@ impl Appender {
                 if planted::on("retry-at-zero") {
                     base_offset = Offset(0);
                 }
-                AppendState::Committing {
-                    goal: led.goal(item, end_offset),
-                    appended: AppendReceipt {
-                        base_offset,
-                        log_append_time_ms: -1,
-                        log_start: led.log_start(),
-                        record_count: 0,
-                    },
-                }
+                let (goal, appended) = led.original(item, base_offset..end_offset);
+                AppendState::Committing { goal, appended }
             }
+            Admission::DuplicateOfEnded {
+                base_offset,
+                end_offset,
+            } => {
+                let (goal, appended) = led.original(item, base_offset..end_offset);
+                let producer = facts.producer.expect("it is a duplicate").producer_id;
+                AppendState::Repeated(Box::new((goal, appended, producer)))
+            }
+            Admission::ReusedSequence => AppendState::Refused(reused_sequence()),
             Admission::TooLarge => AppendState::Refused(too_large(facts.size_bytes, bytes_max)),
             Admission::OutOfOrderSequence { expected } => {
                 AppendState::Refused(self.out_of_order(&led, item, expected))
@@ -385,7 +406,9 @@ impl Appender {
                 self.space.refusal(led.lane(), &self.metrics)
             }
         };
-        no_space.or_else(|| lacks_replicas(led, item.acks))
+        no_space
+            .or_else(|| self.space.hang_refusal(led.lane()))
+            .or_else(|| lacks_replicas(led, item.acks))
     }
 
     /// The refusal of a batch whose sequence is not the next one.
@@ -555,9 +578,29 @@ impl Appender {
                     };
                     reached.map(|()| appended)
                 }
+                AppendState::Repeated(original) => Box::pin(self.unless_aborted(*original)).await,
             });
         }
         outcomes
+    }
+
+    /// Answers a repeated batch with its original, if the log shows that this was not aborted.
+    async fn unless_aborted(
+        &self,
+        (goal, original, producer): (Goal, AppendReceipt, ProducerId),
+    ) -> AppendOutcome {
+        self.reached(goal).await?;
+        let led = self.partitions.led(goal.key);
+        // Compaction forgets aborted transactions.
+        let led = led.filter(|led| !led.settings().cleanup_policy.compact);
+        let reader = led.map(|led| led.reader(goal.key));
+        let (reader, from) = (reader.ok_or_else(reused_sequence)?, original.base_offset);
+        let aborted = reader.aborted(&self.partitions, from, goal.offset).await;
+        let is_committed = aborted.is_ok_and(|all| {
+            let mut own = all.iter().filter(|it| it.producer_id == producer);
+            !own.any(|it| (it.first_offset..it.last_offset).contains(&from))
+        });
+        is_committed.then_some(original).ok_or_else(reused_sequence)
     }
 
     /// Waits until a partition has reached a goal. Fails instead of waiting for space on a full
@@ -588,7 +631,10 @@ impl Appender {
                 Some(led) if goal.end == End::HighWatermark && !led.has_enough_replicas() => {
                     return Err(ErrorCode::NotEnoughReplicasAfterAppend.into());
                 }
-                Some(led) => led.waiters().reach(goal.end, goal.offset),
+                Some(led) => match self.space.hang_refusal(led.lane()) {
+                    Some(refusal) => return Err(refusal),
+                    None => led.waiters().reach(goal.end, goal.offset),
+                },
             };
             let Some(deadline) = goal.deadline else {
                 reached.await;
@@ -694,6 +740,17 @@ impl HostedPartition {
         }
     }
 
+    /// What the duplicate of the batch at these offsets waits for, and its answer.
+    fn original(&self, item: &AppendItem, offsets: Range<Offset>) -> (Goal, AppendReceipt) {
+        let receipt = AppendReceipt {
+            base_offset: offsets.start,
+            log_append_time_ms: -1,
+            log_start: self.log_start(),
+            record_count: 0,
+        };
+        (self.goal(item, offsets.end), receipt)
+    }
+
     /// What a batch of the log waits for that ends before `offset`.
     fn goal(&self, item: &AppendItem, offset: Offset) -> Goal {
         Goal {
@@ -745,6 +802,12 @@ fn admission(
         }
         admission => admission,
     }
+}
+
+/// See [`Admission::ReusedSequence`].
+fn reused_sequence() -> AppendRefusal {
+    let message = "an earlier transaction of this producer has used this sequence; abort the transaction, and begin it again";
+    AppendRefusal::new(ErrorCode::UnknownProducerId, message.to_owned())
 }
 
 /// The refusal of a batch that is in memory while the disk has no space for its log file.

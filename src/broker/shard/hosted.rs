@@ -1,5 +1,6 @@
 //! The partitions that this core hosts: those whose logs are on its lanes.
 
+mod former;
 mod hosting;
 mod traffic;
 
@@ -59,6 +60,9 @@ pub(super) struct HostedPartition {
     caching: Caching,
     /// The offset from which a repair may have dropped records.
     hole: Option<Offset>,
+    /// Whether the log may be of an earlier assignment. The other replicas have not kept tombstones
+    /// for it, and it may have missed a failback.
+    is_outdated: bool,
     /// Requests that wait for the partition to reach an offset.
     waiters: Rc<Waiters>,
     /// The queue of batches whose records are scanned, markers that wait, and what follows them.
@@ -223,16 +227,22 @@ impl HostedPartition {
         let (hole, log_start) = (self.hole?, self.partition.log_start());
         let is_compacted = self.settings.cleanup_policy.compact;
         let cut = if is_compacted { log_start } else { hole };
-        let is_complete = image.with(|image| {
-            let place = image
-                .topic_by_id(key.topic)
-                .and_then(|topic| topic.partition(key.index));
-            place.is_some_and(|place| place.is_complete_on(image.node()))
-        });
-        if is_complete || cut.max(log_start) >= self.partition.log_end() {
+        if image.is_complete(key) || cut.max(log_start) >= self.partition.log_end() {
             self.hole = None;
         }
         self.hole.map(|_| cut)
+    }
+
+    /// Whether the log must begin anew before it may get into the ISR. One that has won an election
+    /// stays.
+    pub(super) fn must_begin_anew(&mut self, image: &CoreImage, key: PartitionKey) -> bool {
+        self.is_outdated = self.is_outdated && !image.is_complete(key);
+        self.is_outdated
+    }
+
+    /// The log is being emptied.
+    pub(super) fn begins_anew(&mut self) {
+        self.is_outdated = false;
     }
 
     /// The end of the records before the first hole.
@@ -246,7 +256,8 @@ impl HostedPartition {
 
     /// Whether the log lacks no record before its end.
     pub(super) fn is_whole(&mut self, image: &CoreImage, key: PartitionKey) -> bool {
-        self.first_hole(image, key).is_none() || self.hole == Some(Holes::AT_THE_END)
+        !self.must_begin_anew(image, key)
+            && (self.first_hole(image, key).is_none() || self.hole == Some(Holes::AT_THE_END))
     }
 }
 

@@ -113,6 +113,14 @@ impl CoreImage {
         })
     }
 
+    /// Whether the replica on this node is in the ISR or eligible.
+    pub(super) fn is_complete(&self, key: PartitionKey) -> bool {
+        self.with(|image| {
+            let place = image.place(key);
+            place.is_some_and(|place| place.is_complete_on(image.node()))
+        })
+    }
+
     /// The number of replicas of a partition, without those that a reassignment adds.
     pub(super) fn settled_replicas(&self, key: PartitionKey) -> usize {
         self.with(|image| image.settled_replicas(key.topic, key.index))

@@ -60,15 +60,20 @@ impl LaneObserver for LaneOwner {
                 if !is_reported {
                     hosted.tell_replicas(*key);
                 }
+            } else {
+                let former = self.shard.hosting.former();
+                former.durable((*key, self.lane), ends.durable_end);
             }
         }
     }
 
     fn snapshot(&self, key: PartitionKey) -> Snapshot {
-        let Some(mut hosted) = self.hosted(key) else {
+        let hosted = self.hosted(key);
+        let hosted = hosted.map(|hosted| RefMut::map(hosted, |it| &mut it.partition));
+        let former = || self.shard.hosting.former().partition((key, self.lane));
+        let Some(mut partition) = hosted.or_else(former) else {
             return Snapshot::default();
         };
-        let partition = &mut hosted.partition;
         let (start, end) = (partition.log_start(), partition.log_end());
         let aborted = partition
             .aborted_since_snapshot(start, end)
@@ -101,6 +106,12 @@ impl LaneObserver for LaneOwner {
 
     fn measured(&self, commit: CommitMeasurement) {
         self.shard.upkeep.figures.committed(commit);
+        if let Some(watch) = self.shard.lane_watch.get()
+            && let Some(lane) = self.shard.lanes.get(self.lane)
+        {
+            self.shard
+                .image(|image| watch(image, self.lane, lane, false));
+        }
         if traces::tracer().is_some() {
             self.shard.writers.appender.trace_commit(commit.sync);
             traces::work("storage.commit", commit.sync, |span| {

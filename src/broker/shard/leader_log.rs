@@ -141,6 +141,7 @@ impl LeaderLog {
             match begun?.done().await {
                 AppendState::Committing { goal, .. } => Ok(goal.offset),
                 AppendState::Refused(refusal) => Err(refusal),
+                AppendState::Repeated(_) => unreachable!("a coordinator's batch has no sequence"),
             }
         }
     }

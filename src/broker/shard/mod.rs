@@ -16,6 +16,7 @@
 //! | how anyone reads records | `reader` | `PartitionReader` |
 //! | what a fetch may see | `asks/read` | `Fetcher` |
 //! | which partitions are here, and who leads them | `hosted`, `roles`, `lease` | `Partitions`, `Hosting`, `Observers`, `NodeLease` |
+//! | when a log that is no longer a replica goes | `hosted/former` | `FormerReplicas` |
 //! | by which time data and tokens expire | `clock` | `CoreClock` |
 //! | which disks there are | `lanes`, `lane_owner`, `upkeep/space`, `disk_failures` | `Lanes`, `Space` |
 //! | how a partition gets to other nodes | [`replicas`] | `LeaderSide`, `FollowerSide`, `LogChecks`, `LogCuts`, `CacheMarks` |
@@ -69,11 +70,13 @@ mod waiters;
 #[cfg(test)]
 pub(crate) mod tests;
 
+use std::cell::OnceCell;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use streambus_shards::{CoreId, Mesh};
 use streambus_storage::Lane;
-use streambus_telemetry::CoreMetrics;
+use streambus_telemetry::{CoreMetrics, Troubles};
 
 use crate::control::Controller;
 use asks::{AnyAnswer, AnyAsk, Fetcher};
@@ -102,6 +105,9 @@ use tiers::Tiers;
 pub use upkeep::{DiskSpace, Space};
 pub(crate) use upkeep::{gauge, nanos};
 
+/// Sees a lane with its number, and whether it was just opened. The simulator checks deletions so.
+pub type LaneWatch = Arc<dyn Fn(&NodeView, u16, &Lane, bool) + Send + Sync>;
+
 /// The parts of one core. The shard itself only starts and stops them, passes on the events of the
 /// metadata and the lanes, and routes asks. Each part keeps its state private.
 pub struct Shard {
@@ -111,6 +117,7 @@ pub struct Shard {
     metrics: Rc<CoreMetrics>,
     lanes: Rc<Lanes>,
     partitions: Rc<Partitions>,
+    lane_watch: OnceCell<LaneWatch>,
     hosting: Rc<Hosting>,
     moves: Rc<CoreMoves>,
     copies: Rc<Copies>,
@@ -135,7 +142,8 @@ impl Shard {
     /// Takes over the lanes of a core, with the current image.
     ///
     /// Partitions of deleted topics are dropped. Their deletion is already durable in the metadata.
-    /// Partitions of topics that the image never knew are kept and logged.
+    /// Partitions of topics that the image never knew are kept and logged. Those that have left
+    /// their lanes become former replicas.
     pub fn new(
         mesh: Mesh<AnyAsk, AnyAnswer>,
         image: NodeView,
@@ -151,7 +159,7 @@ impl Shard {
         }
         let mut recovered = RecoveredPartitions::default();
         let mut lanes = Lanes::default();
-        let (mut dead, mut handovers) = (Vec::new(), Vec::new());
+        let (mut dead, mut handovers, mut moved) = (Vec::new(), Vec::new(), Vec::new());
         for OpenedLane {
             number,
             lane,
@@ -165,10 +173,12 @@ impl Shard {
                 let moving = image.table::<CoreMove>().get(&(key, image.node(), number));
                 // The controller may have made this copy the replica already.
                 let is_handover = moving.is_some_and(|it| it.stage == MoveStage::HandingOver);
-                if !is_handover && (has_moved || image.deleted_topics().contains(&key.topic)) {
-                    tracing::info!(partition = %key, has_moved, "a lane has a partition that was deleted or has moved; it is dropped");
+                if image.deleted_topics().contains(&key.topic) {
+                    tracing::info!(partition = %key, "a lane has a partition that was deleted; it is dropped");
                     lanes.begin_dropping(key, number);
                     dead.push((key, number));
+                } else if has_moved && !is_handover {
+                    moved.push((number, found));
                 } else {
                     handovers.extend(is_handover.then_some(key));
                     recovered.insert((key, number), found);
@@ -181,11 +191,16 @@ impl Shard {
         for key in handovers {
             shard.moves.recovered(key);
         }
+        for (lane, found) in moved {
+            shard.hosting.found_former(lane, found);
+        }
+        let found: Vec<_> = recovered.keys().map(|(key, _)| *key).collect();
         let topics: Vec<Rc<Topic>> = shard.image(|image| image.topics().cloned().collect());
         for topic in &topics {
             // Nobody observes the topic yet. Later observers are informed when they register.
             shard.hosting.host(topic, 0..i32::MAX, &mut recovered);
         }
+        found.into_iter().for_each(|key| shard.hosting.doubt(key));
         for (key, _) in recovered.keys() {
             tracing::warn!(partition = %key, "a lane has a partition of an unknown topic; it is kept, and not served");
         }
@@ -265,6 +280,31 @@ impl Shard {
         self.replicas.log_reports.absorbed(delta, self);
         self.coordinators.observers.absorbed(delta, &deleted);
         self.lifecycle.cluster_changed();
+    }
+
+    /// The problems of this core, for the health report.
+    pub(crate) fn troubles(&self) -> Troubles {
+        let of_partitions = [
+            self.replicas.checks.trouble(),
+            self.tiers.trouble(),
+            self.hosting.former().trouble(),
+        ];
+        Troubles {
+            damage: self.lanes.damage(),
+            low_space: self.space.low(),
+            clock_jump_ms: self.clock.jump_ms(),
+            failed_disks: Vec::new(),
+            hung_disks: self.space.hung(),
+            partitions: of_partitions.into_iter().flatten().collect(),
+        }
+    }
+
+    /// Has a lane shown to `watch` now, and after each of its commits.
+    pub(crate) fn watch_lanes(&self, watch: LaneWatch) {
+        for (number, lane) in self.lanes.working() {
+            self.image(|image| watch(image, number, lane, true));
+        }
+        self.lane_watch.get_or_init(|| watch);
     }
 
     /// The metrics of this core.

@@ -167,6 +167,7 @@ pub(super) fn assemble(
     Shard {
         mesh,
         controller,
+        lane_watch: std::cell::OnceCell::new(),
         hosting: Rc::new(Hosting::new(
             &base,
             &producers,

@@ -9,6 +9,9 @@
 //!
 //! A node has each stage on its disk before its cores act on it. So after a crash, the old lane
 //! takes no record that the new one could lack. The handover begins and ends with a leader epoch.
+//!
+//! A replica that can't be copied changes its lane at once, and its leader fills it. The node keeps
+//! the old log until that is done, and may go back to it for an unclean election.
 
 use std::ops::RangeInclusive;
 
@@ -19,6 +22,7 @@ use streambus_proto::partition::PartitionKey;
 
 use crate::derived::AsPlain;
 use crate::reassignments::free_lane;
+use crate::tables::LogPoll;
 use crate::{
     Change, Decide, Destination, DiskState, Image, MetadataIndex, NodeFile, NodeId, PartitionPlace,
     Record, Refusal, Replica,
@@ -44,7 +48,7 @@ pub enum MoveStage {
     Copying,
     /// The replica stands still until the lane has all of them.
     HandingOver,
-    /// The lane has records that nobody needs.
+    /// What the lane has is of an earlier assignment, even if the replica is there again.
     Dropping,
 }
 
@@ -81,6 +85,12 @@ impl Image {
         reassignment.is_some_and(|it| it.adding().any(|new| new == node))
     }
 
+    /// Whether a log in this lane is of an earlier assignment, unless its node has just begun it.
+    pub fn is_outdated(&self, lane: OtherLane) -> bool {
+        let record = self.table::<CoreMove>().get(&lane);
+        record.is_some_and(|record| record.stage == MoveStage::Dropping)
+    }
+
     /// The partitions with replicas that move to other cores, in order.
     pub fn moving_between_cores(&self) -> Vec<PartitionKey> {
         let records = self.table::<CoreMove>().iter();
@@ -112,11 +122,45 @@ pub enum MoveStep {
     Back,
 }
 
+impl AdvanceCoreMove {
+    /// Asks that a replica goes back to a lane which has kept more of its records. No stage begins
+    /// at index 0, so earlier releases refuse this.
+    pub fn resume(lane: OtherLane) -> AdvanceCoreMove {
+        AdvanceCoreMove {
+            lane,
+            since: MetadataIndex(0),
+            step: MoveStep::Back,
+        }
+    }
+
+    /// Only during the poll of an unclean election, which goes on.
+    fn resumed(&self, image: &Image) -> Option<Vec<Change>> {
+        let (key, node, lane) = self.lane;
+        let (poll, place) = LogPoll::of(image, key)?;
+        let may_change = place.lane_on(node)? != lane
+            && !place.is_complete_on(node)
+            && poll.log_of(image, node).is_none()
+            && usize::from(lane) < image.lane_partitions(node).len();
+        let (mut poll, mut place) = may_change.then(|| (poll.clone(), place.touched()))?;
+        let ended = give_up(image, key, node, &mut place);
+        let marked = switch(image, self.lane, &mut place);
+        poll.leader_epoch = place.leader_epoch.0;
+        let (id, index) = (key.topic, key.index);
+        let changed = [Change::PartitionChanged { id, index, place }];
+        let changes = changed.into_iter().chain(ended);
+        Some(changes.chain([marked, Change::put(key, poll)]).collect())
+    }
+}
+
 impl Decide for AdvanceCoreMove {
     const MAY_REPEAT: bool = true;
 
     fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
         use MoveStage::{Copying, Dropping, HandingOver};
+        let is_resumed = *self == AdvanceCoreMove::resume(self.lane);
+        if let Some(changes) = is_resumed.then(|| self.resumed(image)).flatten() {
+            return Ok(changes);
+        }
         let (key, node, lane) = self.lane;
         let record = image.table::<CoreMove>().get(&self.lane);
         let record = record.filter(|record| record.since == self.since);
@@ -158,8 +202,17 @@ fn begin(image: &Image, lane: OtherLane, stage: MoveStage) -> Change {
     Change::put(lane, CoreMove { stage, since })
 }
 
+/// Gives a replica another lane without a copy. That lane may have an older log of the partition.
+fn switch(image: &Image, to: OtherLane, place: &mut PartitionPlace) -> Change {
+    for replica in place.replicas.iter_mut().filter(|one| one.node == to.1) {
+        replica.lane = to.2;
+    }
+    next_leader_epoch(place);
+    begin(image, to, MoveStage::Dropping)
+}
+
 /// A partition without an ISR has no leader to stop, and its wait for logs ends with its epoch.
-fn next_leader_epoch(place: &mut PartitionPlace) {
+pub(super) fn next_leader_epoch(place: &mut PartitionPlace) {
     if !place.in_sync.is_empty() {
         place.leader_epoch = LeaderEpoch(place.leader_epoch.0 + 1);
     }
@@ -192,7 +245,7 @@ pub(crate) fn redirect<'a>(
         Some(Change::PartitionChanged { place, .. }) => (place.clone(), 0..1),
         _ => (place.touched(), 0..0),
     };
-    let (mut edits, mut has_switched) = (Vec::new(), false);
+    let mut edits = Vec::new();
     for (node, destination) in wanted {
         let allows = |lane| destination.is_some_and(|destination| destination.allows(lane));
         if image.core_move(key, node).is_some_and(|(to, _)| allows(to)) {
@@ -205,16 +258,12 @@ pub(crate) fn redirect<'a>(
         };
         let to = (key, node, free_lane(image, destination)?);
         if begins_empty(image, place, lane, to)? {
-            for replica in next.replicas.iter_mut().filter(|one| one.node == node) {
-                replica.lane = to.2;
-            }
-            next_leader_epoch(&mut next);
-            has_switched = true;
+            edits.push(switch(image, to, &mut next));
         } else {
             edits.push(begin(image, to, MoveStage::Copying));
         }
     }
-    if has_switched || !edits.is_empty() {
+    if !edits.is_empty() {
         let (id, index, place) = (key.topic, key.index, next);
         changes.splice(replaced, [Change::PartitionChanged { id, index, place }]);
         changes.extend(edits);
@@ -233,19 +282,15 @@ fn begins_empty(
     let (key, node, _) = to;
     // Without an ISR, an unclean election may still need its records.
     let is_needed = place.is_complete_on(node) || !image.is_led(place);
-    // A start would drop a replica in a lane that has such a record.
-    let is_free = !image.table::<CoreMove>().contains_key(&to);
     if image.lane_state(node, lane) != DiskState::Failed {
         let is_new = image.disks(node).is_some() && image.is_being_added(key, node);
-        return Ok(is_new && is_free && !is_needed);
+        return Ok(is_new && !is_needed);
     }
-    let why = match (is_needed, is_free) {
-        (false, true) => return Ok(true),
-        (false, false) => "an earlier move is still ending; try again",
-        (true, _) => "the partition has no leader to copy from; bring the disk back, or elect one",
-    };
+    if !is_needed {
+        return Ok(true);
+    }
     let message = format!(
-        "the disk of the replica on node {} has failed, and {why}",
+        "the disk of the replica on node {} has failed, and the partition has no leader to copy from; bring the disk back, or elect one",
         node.0
     );
     Err(Refusal::new(ErrorCode::KafkaStorageError, message))

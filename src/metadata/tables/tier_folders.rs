@@ -1,18 +1,26 @@
 //! Which topics are tiered, and which have left files in the store.
+//!
+//! A replica may start later than the others, and need the store for records that those have. So a
+//! topic whose tiering is turned off keeps its folder until each leader has released its head: see
+//! `streambus_rules::partition::custody::TierExit`.
 
 use rkyv::{Archive, Deserialize, Serialize};
+use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
+use streambus_proto::partition::PartitionKey;
 use streambus_proto::recovery::{InternalTopic, is_query_state};
 use streambus_settings::layers::ConfigMap;
 use streambus_settings::tiering::{
-    self, COPY_DISABLE, DELETE_ON_DISABLE, ENABLE, SYSTEM_ENABLE, is_on,
+    self, CONFLICT_WINNER, COPY_DISABLE, DELETE_ON_DISABLE, ENABLE, SYSTEM_ENABLE, is_on,
 };
 use streambus_settings::topics::TopicSettings;
 
-use super::TierHead;
+use super::{TierHead, core_moves};
 use crate::derived::AsPlain;
-use crate::{Change, Decide, FOURTH_VERSION, Image, NodeFile, Record, Refusal};
+use crate::{
+    Change, Decide, FIFTH_VERSION, FOURTH_VERSION, Image, NodeFile, Record, Refusal, places,
+};
 
 /// The most folders that wait for their removal: 3 MB of a snapshot.
 const RETIRED_MAX: usize = 100_000;
@@ -37,6 +45,21 @@ impl Image {
             .range((id, 0)..=(id, u64::MAX))
             .next_back()?;
         (!last.is_retired).then_some(*era)
+    }
+
+    /// Whether the tiering of a topic is turned off, and a replica may still need the store.
+    pub fn is_leaving_tier(&self, id: TopicId) -> bool {
+        let topic = self.topic_by_id(id).filter(|_| self.tier_era(id).is_some());
+        topic.is_some_and(|topic| !is_on(&topic.configs, ENABLE))
+    }
+
+    /// Whether a replica of a topic may have less than another one, and the store the difference.
+    fn may_need_store(&self, topic: TopicId) -> bool {
+        if planted::on("tier-ends-at-once") {
+            return false;
+        }
+        let is_shared = |key: PartitionKey| self.place(key).is_some_and(|it| it.replicas.len() > 1);
+        TierHead::keys_of(self, topic).any(|key| is_shared(key) && !self.tier_head(key).is_empty())
     }
 }
 
@@ -67,7 +90,11 @@ pub(crate) fn follow_topics(
     let mut added = Vec::new();
     for change in changes.iter() {
         let (id, is_tiered) = match change {
-            Change::TopicDeleted { id } => (*id, false),
+            Change::TopicDeleted { id } => {
+                let era = image.tier_era(*id).into_iter();
+                added.extend(era.flat_map(|era| retire(image, (*id, era))));
+                continue;
+            }
             Change::TopicCreated {
                 id, name, configs, ..
             } => (*id, check(image, (*id, name), configs, file)?),
@@ -84,15 +111,35 @@ pub(crate) fn follow_topics(
                     TierFolder { is_retired: false },
                 ));
             }
-            Some(era) if !is_tiered => {
-                added.push(Change::put((id, era), TierFolder { is_retired: true }));
-                added.extend(TierHead::keys_of(image, id).map(Change::remove::<TierHead>));
+            Some(era) if !is_tiered && !image.may_need_store(id) => {
+                added.extend(retire(image, (id, era)));
+            }
+            Some(_) if !is_tiered && !image.is_leaving_tier(id) => {
+                added.extend(next_epochs(image, id));
             }
             _ => {}
         }
     }
     changes.append(&mut added);
     Ok(())
+}
+
+/// Gives up the files of a topic.
+pub(super) fn retire(image: &Image, folder: (TopicId, u64)) -> impl Iterator<Item = Change> {
+    let heads = TierHead::keys_of(image, folder.0).map(Change::remove::<TierHead>);
+    let retired = Change::put(folder, TierFolder { is_retired: true });
+    [retired].into_iter().chain(heads)
+}
+
+/// A follower that reports its start in the new epoch knows that it must free nothing more.
+fn next_epochs(image: &Image, id: TopicId) -> impl Iterator<Item = Change> {
+    let topic = image.topic_by_id(id).into_iter();
+    let all = topic.flat_map(|topic| places::of(topic));
+    all.map(move |(_, index, place)| {
+        let mut place = place.touched();
+        core_moves::next_leader_epoch(&mut place);
+        Change::PartitionChanged { id, index, place }
+    })
 }
 
 /// Whether a topic is tiered with these settings.
@@ -104,8 +151,17 @@ fn check(
 ) -> Result<bool, Refusal> {
     let refused = |message: &str| Err(Refusal::new(ErrorCode::InvalidConfig, message));
     let was_tiered = image.tier_era(id).is_some();
+    if own.contains_key(CONFLICT_WINNER) {
+        image.require_version(FIFTH_VERSION)?;
+    }
+    let settings = || TopicSettings::resolve(&file.layers(image), own);
     if !is_on(own, ENABLE) {
-        if was_tiered && !is_on(own, DELETE_ON_DISABLE) {
+        if was_tiered && image.may_need_store(id) && settings().cleanup_policy.compact {
+            return refused(
+                "cleanup.policy=compact is refused while the topic has records in the store; set remote.storage.enable=false first, and wait until `streambus tier status` shows off",
+            );
+        }
+        if was_tiered && !image.is_leaving_tier(id) && !is_on(own, DELETE_ON_DISABLE) {
             return refused(
                 "remote.storage.enable=false deletes all uploaded records, so it needs remote.log.delete.on.disable=true; to keep them and only pause uploads, set remote.log.copy.disable=true",
             );
@@ -123,7 +179,7 @@ fn check(
             "remote.storage.enable=true is refused for an internal topic: the cluster must work while the store is away",
         );
     }
-    let settings = TopicSettings::resolve(&file.layers(image), own);
+    let settings = settings();
     if settings.cleanup_policy.compact {
         return refused(
             "remote.storage.enable=true is refused for a compacted topic: uploaded records are never compacted; set cleanup.policy=delete",

@@ -1,6 +1,6 @@
 //! What the store has of each tiered partition. An upload counts once a head names it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rkyv::{Archive, Deserialize, Serialize};
 use streambus_planted as planted;
@@ -8,6 +8,7 @@ use streambus_proto::ids::{LeaderEpoch, Offset, TopicId};
 use streambus_proto::partition::PartitionKey;
 
 use super::mirror_steps::{MirrorStep, with_epoch};
+use super::tier_folders::retire;
 use crate::derived::AsPlain;
 use crate::{Change, Decide, Image, NodeFile, Record, Refusal};
 
@@ -100,6 +101,26 @@ pub enum HeadChange {
 }
 
 impl HeadChange {
+    /// No replica needs the store, and tiering is turned off. No manifest has generation 0, so
+    /// earlier releases ignore this.
+    pub fn release() -> HeadChange {
+        HeadChange::Extend(TierHead::default())
+    }
+
+    /// The same for a topic whose tiering is turned off. A head that is empty stays so.
+    fn applied_while_leaving(self, old: TierHead, is_cutting: bool) -> Option<TierHead> {
+        let new = match self.applied(old, is_cutting) {
+            None if self == HeadChange::release() && !is_cutting => old,
+            Some(new) if old.is_empty() && matches!(self, HeadChange::Extend(_)) => new,
+            other => return other,
+        };
+        Some(TierHead {
+            end: new.end.min(new.start),
+            last_epoch: None,
+            ..new
+        })
+    }
+
     /// The head afterwards. `None` if the change does not fit this one.
     fn applied(self, old: TierHead, is_cutting: bool) -> Option<TierHead> {
         let follows = |new: &TierHead| new.generation == old.generation + 1;
@@ -148,6 +169,7 @@ impl Decide for ChangeTierHeads {
 
     fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
         let (mut heads, mut others) = (BTreeMap::new(), BTreeMap::new());
+        let mut leaving = BTreeSet::new();
         for &HeadRequest {
             key,
             era,
@@ -169,10 +191,13 @@ impl Decide for ChangeTierHeads {
                 .copied()
                 .unwrap_or_else(|| image.tier_head(key));
             let is_cutting = matches!(MirrorStep::of(image, key), Some(MirrorStep::Cutting(_)));
-            let Some(new) = change
-                .applied(old, is_cutting)
-                .filter(|_| place.leader_epoch == leader_epoch)
-            else {
+            let new = if image.is_leaving_tier(key.topic) {
+                leaving.insert((key.topic, era));
+                change.applied_while_leaving(old, is_cutting)
+            } else {
+                change.applied(old, is_cutting)
+            };
+            let Some(new) = new.filter(|_| place.leader_epoch == leader_epoch) else {
                 continue;
             };
             heads.insert(key, new);
@@ -192,8 +217,16 @@ impl Decide for ChangeTierHeads {
                 HeadChange::Trim(_) | HeadChange::Extend(_) => None,
             };
         }
+        let head_of = |key| heads.get(&key).copied().unwrap_or(image.tier_head(key));
+        leaving.retain(|(topic, _)| {
+            let changed = heads.keys().copied().filter(|key| key.topic == *topic);
+            let mut keys = TierHead::keys_of(image, *topic).chain(changed);
+            keys.all(|key| head_of(key).is_empty())
+        });
+        heads.retain(|key, _| leaving.iter().all(|(topic, _)| *topic != key.topic));
+        let retired = leaving.iter().flat_map(|folder| retire(image, *folder));
         let heads = heads.into_iter().map(|(key, head)| Change::put(key, head));
-        Ok(heads.chain(others.into_values()).collect())
+        Ok(heads.chain(others.into_values()).chain(retired).collect())
     }
 }
 

@@ -14,7 +14,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use streambus_proto::ids::Offset;
+use streambus_proto::ids::{LeaderEpoch, Offset};
 
 use super::epochs::LogTail;
 
@@ -152,6 +152,44 @@ impl<N: Copy + Ord> LogCheck<N> {
         heard.count() >= slack
     }
 
+    /// The replicas that count in an election for which too few members are left, as after disks
+    /// have failed and come back. `None` unless all replicas have answered, and no more of them are
+    /// emptied or repaired than the quorum survives.
+    ///
+    /// A replica whose last epoch is before `stale_before` may have stopped being a member with the
+    /// uncommitted records of an earlier leader. Only an operator may let such a log win.
+    pub fn stand_ins(
+        &self,
+        own: OwnLog,
+        (slack, stale_before): (usize, Option<LeaderEpoch>),
+        others: &[OtherReplica<N>],
+    ) -> Option<Vec<OtherReplica<N>>> {
+        let mut found = Vec::new();
+        for other in others {
+            let ComparedLog {
+                tail, log_start, ..
+            } = *self.log_of(other)?;
+            let is_emptied = tail.end == Offset(0) && own.tail.end > Offset(0);
+            if !other.is_complete && (log_start.is_none() || is_emptied) {
+                continue;
+            }
+            if !other.is_complete && own.tail.epoch < tail.epoch && tail.epoch < stale_before {
+                return None;
+            }
+            found.push(OtherReplica {
+                is_complete: true,
+                ..*other
+            });
+        }
+        (found.len() >= slack).then_some(found)
+    }
+
+    /// The replicas that have not described their logs.
+    pub fn silent(&self, others: &[OtherReplica<N>]) -> Vec<N> {
+        let silent = others.iter().filter(|other| self.log_of(other).is_none());
+        silent.map(|other| other.node).collect()
+    }
+
     /// What a replica has said since its node's latest start.
     fn log_of(&self, replica: &OtherReplica<N>) -> Option<&ComparedLog> {
         let log = self.logs.get(&replica.node);
@@ -225,6 +263,34 @@ mod tests {
             check.compared(1, log);
             let successor = check.successor(own(is_suspect), &[other(1, is_complete)]);
             assert_eq!(successor.map(|one| one.has_lost), expected, "row {row}");
+        }
+    }
+
+    #[test]
+    fn former_members_stand_in_if_all_answer_and_enough_are_whole() {
+        let (whole, later) = (log((3, 90), Some(10), None), log((4, 90), Some(10), None));
+        let (emptied, repaired) = (log((-1, 0), Some(0), None), log((3, 90), None, None));
+        // Each row: the logs of two replicas that are no members, the epoch of the last renewal
+        // without them, and how many stand in.
+        for (logs, stale_before, expected) in [
+            ([Some(whole), Some(later)], None, Some(2)),
+            ([Some(whole), None], None, None),
+            ([Some(whole), Some(emptied)], None, Some(1)),
+            ([Some(repaired), Some(emptied)], None, None),
+            ([Some(whole), Some(later)], Some(5), None),
+            ([Some(whole), Some(later)], Some(4), Some(2)),
+        ] {
+            let mut check = LogCheck::default();
+            for (node, log) in (1..).zip(logs).filter_map(|(node, log)| Some((node, log?))) {
+                check.compared(node, log);
+            }
+            let terms = (1, stale_before.map(LeaderEpoch));
+            let found = check.stand_ins(own(false), terms, &[other(1, false), other(2, false)]);
+            assert_eq!(
+                found.map(|all| all.len()),
+                expected,
+                "{logs:?} {stale_before:?}"
+            );
         }
     }
 

@@ -12,7 +12,8 @@
 //!   So no member has the log of an earlier leader that could replace what this one commits. That
 //!   is the loss in Figure 8 of the Raft paper, and the renewal takes the place of Raft's empty
 //!   entry without using an offset.
-//! * A member that loses its records stops being one, which keeps the slack true.
+//! * A member that loses its records stops being one, which keeps the slack true. If too few
+//!   are left, the logs of all replicas decide: see [`super::log_check::LogCheck::stand_ins`].
 //! * The leader lowers the slack only after the ISR has what the lower one promises. It gives the
 //!   slack up before it hands over, and before replicas are removed.
 //!

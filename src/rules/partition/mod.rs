@@ -15,6 +15,7 @@
 //!    answer.
 
 mod aborted;
+pub mod custody;
 mod epochs;
 pub mod log_check;
 pub mod majority;
@@ -67,6 +68,19 @@ pub enum Admission {
         /// The offset after the original's last record.
         end_offset: Offset,
     },
+    /// The batch has the sequences of one whose transaction has ended. Answer as for a duplicate
+    /// only if that transaction is known to be committed, and otherwise as for
+    /// [`Admission::ReusedSequence`].
+    DuplicateOfEnded {
+        /// The offset of the original's first record.
+        base_offset: Offset,
+        /// The offset after the original's last record.
+        end_offset: Offset,
+    },
+    /// `UNKNOWN_PRODUCER_ID`: a transaction that has ended has used this sequence. The batch may be
+    /// a late retry, or a new one of a client that has gone back after an abort. After this code,
+    /// clients abort and begin a new epoch.
+    ReusedSequence,
     /// The batch begins a transaction here. Ask the coordinator, then call
     /// [`Partition::admit_verified`].
     VerifyFirst(VerificationGuard),
@@ -297,8 +311,18 @@ impl Partition {
             return append;
         };
         let producer = self.producers.get(written.producer_id);
+        let has_ended = || producer.is_some_and(|producer| producer.has_ended(written));
         match producer.map_or(Verdict::New, |producer| producer.check(written)) {
             Verdict::New => {}
+            Verdict::Duplicate {
+                base_offset,
+                last_offset,
+            } if has_ended() => {
+                return Admission::DuplicateOfEnded {
+                    base_offset,
+                    end_offset: last_offset.next(),
+                };
+            }
             Verdict::Duplicate {
                 base_offset,
                 last_offset,
@@ -315,6 +339,7 @@ impl Partition {
                 let ask = || self.refuse_transactional(written, producer, verified);
                 return match of_transaction.then(ask).flatten() {
                     Some(ask @ Admission::VerifyFirst(_)) => ask,
+                    _ if has_ended() => Admission::ReusedSequence,
                     _ => Admission::OutOfOrderSequence { expected },
                 };
             }

@@ -170,6 +170,17 @@ impl Producer {
         }
     }
 
+    /// Whether a transaction that has ended has used the first sequence of a transactional batch.
+    pub(super) fn has_ended(&self, batch: &ProducerBatch) -> bool {
+        let (Some(sequence), Some(marker)) = (batch.base_sequence, self.last_marker) else {
+            return false;
+        };
+        let mut ended = self.window.iter().filter(|it| it.base_offset < marker.end);
+        batch.transactional
+            && batch.producer_epoch == self.epoch
+            && ended.any(|known| known.contains(sequence))
+    }
+
     /// Starts a higher epoch, in which sequences begin at 0.
     fn begin_epoch(&mut self, epoch: ProducerEpoch) {
         self.epoch = epoch;

@@ -311,6 +311,12 @@ impl<N: Copy + Ord> Replicas<N> {
         follower.is_some_and(|one| std::mem::replace(&mut one.log_start, log_start) != log_start)
     }
 
+    /// The local start that a follower has reported in this epoch.
+    pub fn start_of(&self, node: N) -> Option<Offset> {
+        let follower = self.followers.get(&node)?;
+        follower.durable_end.map(|_| follower.log_start)
+    }
+
     /// Records before this offset were deleted. No replica that has them gets into the ISR.
     pub fn delete_before(&mut self, offset: Offset) {
         self.deleted = self.deleted.max(offset);

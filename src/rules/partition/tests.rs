@@ -437,6 +437,37 @@ fn a_refused_batch_fences_nobody() {
 }
 
 #[test]
+fn a_sequence_of_an_ended_transaction_is_no_plain_retry() {
+    let (mut partition, first) = (empty(), transactional(1, 0, 0));
+    append_verified(&mut partition, &first);
+    let (base_offset, end_offset) = (Offset(0), Offset(1));
+    assert!(matches!(
+        append(&mut partition, &first),
+        Admission::Duplicate { .. }
+    ));
+    end(&mut partition, &marker(1, 0, ControlKind::Abort, 70));
+    let repeated = Admission::DuplicateOfEnded {
+        base_offset,
+        end_offset,
+    };
+    assert_eq!(append(&mut partition, &first), repeated);
+    let mut longer = first;
+    (
+        longer.record_count,
+        longer.producer.as_mut().unwrap().record_count,
+    ) = (2, 2);
+    assert_eq!(
+        append_verified(&mut partition, &longer),
+        Admission::ReusedSequence
+    );
+    // The client aborts, and begins a new epoch.
+    assert_eq!(
+        append_verified(&mut partition, &transactional(1, 1, 0)),
+        at(2)
+    );
+}
+
+#[test]
 fn a_marker_that_comes_twice_ends_one_transaction() {
     // Proves that a late copy leaves the next transaction of a producer open that keeps its epoch,
     // also after an operator ended one with a wrong coordinator epoch, and after a restart.

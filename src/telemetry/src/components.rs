@@ -2,7 +2,7 @@
 //! change neither liveness nor readiness.
 
 use crate::families::{self, Family};
-use crate::health::{Health, OtherCluster, PeerTroubles, State, Troubles};
+use crate::health::{Health, OtherCluster, PartitionProblem, PeerTroubles, State, Troubles};
 use crate::registry::Registry;
 
 /// The network is degraded once this percentage of `limits.connections_max` is open.
@@ -93,10 +93,12 @@ pub fn own_problems(
             }
         },
     };
-    let storage = if facts.troubles.low_space.is_some() && facts.troubles.failed_disks.is_empty() {
-        "full_disk"
-    } else {
-        "storage"
+    let troubles = &facts.troubles;
+    let storage = match troubles.low_space {
+        _ if !troubles.failed_disks.is_empty() => "storage",
+        _ if !troubles.hung_disks.is_empty() => "hung_disk",
+        Some(_) => "full_disk",
+        None => "storage",
     };
     let judged = [
         (storage, facts.storage()),
@@ -114,7 +116,39 @@ pub fn own_problems(
     let found = judged
         .into_iter()
         .filter_map(|(code, problem)| problem.map(|(status, reason)| (code, status, reason)));
-    found.collect()
+    let of_partitions = troubles.partitions.iter().map(|one| {
+        let (code, status, what, remedy) = described(one.kind);
+        let (count, example) = (one.count, &one.example);
+        let reason = format!("{what}: {count}, such as {example}; {remedy}");
+        (code, status, reason)
+    });
+    found.chain(of_partitions).collect()
+}
+
+/// The code of a problem, its weight, its partitions in words, and the remedy.
+fn described(
+    problem: PartitionProblem,
+) -> (&'static str, ComponentStatus, &'static str, &'static str) {
+    match problem {
+        PartitionProblem::Election => (
+            "election",
+            ComponentStatus::Unhealthy,
+            "partitions whose elections can't compare enough logs",
+            "bring back those nodes, disks or links, or run an unclean election",
+        ),
+        PartitionProblem::TierConflict => (
+            "tier_conflict",
+            ComponentStatus::Degraded,
+            "partitions that upload nothing, because the store has other records at their offsets",
+            "both histories stay until remote.log.conflict.winner of the topic is store or disks",
+        ),
+        PartitionProblem::FormerReplica => (
+            "former_replica",
+            ComponentStatus::Degraded,
+            "former replicas that stay on the disks, because too few others have their records",
+            "they go once their partitions are in sync, and an unclean election can use them",
+        ),
+    }
 }
 
 type Problem = Option<(ComponentStatus, String)>;
@@ -161,6 +195,12 @@ impl NodeFacts<'_> {
         if let Some(directory) = self.troubles.failed_disks.first() {
             return unhealthy(format!(
                 "the disk of {directory} has failed, so its replicas are offline"
+            ));
+        }
+        if !self.troubles.hung_disks.is_empty() {
+            return unhealthy(format!(
+                "the disk of {} hangs: a write has not ended for seconds; look at the kernel's log",
+                self.troubles.hung_disks.join(" and of ")
             ));
         }
         if let Some(low) = &self.troubles.low_space {
@@ -300,6 +340,11 @@ impl NodeFacts<'_> {
         let counted = problems.into_iter().find_map(|(family, status, what)| {
             let count = (self.total)(family);
             (count > 0).then(|| (status, format!("{what}: {count}")))
+        });
+        let counted = counted.or_else(|| {
+            let first = self.troubles.partitions.first()?;
+            let (_, status, what, _) = described(first.kind);
+            Some((status, format!("{what}: {}", first.count)))
         });
         match self.state {
             State::Ready | State::Draining => counted.or_else(|| self.outliers()),

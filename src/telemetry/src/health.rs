@@ -84,6 +84,8 @@ pub struct Health {
     other_cluster: Mutex<Option<OtherCluster>>,
     /// The same holds for this.
     peers: Mutex<PeerTroubles>,
+    /// Counts each begin and each end of a write, so it is odd during one.
+    metadata_writes: AtomicU64,
 }
 
 /// What a node has found by comparing itself with the others.
@@ -118,6 +120,32 @@ pub struct Troubles {
     pub clock_jump_ms: Option<i64>,
     /// The data directories whose disks have failed.
     pub failed_disks: Vec<String>,
+    /// Those whose disks do not answer.
+    pub hung_disks: Vec<String>,
+    /// Partitions that may need an operator. There is at most one entry for each kind.
+    pub partitions: Vec<PartitionTrouble>,
+}
+
+/// Partitions with the same problem.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PartitionTrouble {
+    /// The problem.
+    pub kind: PartitionProblem,
+    /// How many have it.
+    pub count: usize,
+    /// One of them, with the details. Only clients with a right to the cluster see its name.
+    pub example: String,
+}
+
+/// See [`PartitionTrouble`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PartitionProblem {
+    /// An election can't compare enough logs.
+    Election,
+    /// The store and the disks have different records at the same offsets.
+    TierConflict,
+    /// A lane keeps a log that is no longer a replica.
+    FormerReplica,
 }
 
 impl Troubles {
@@ -180,6 +208,7 @@ impl Health {
             cores: (0..cores).map(|_| CoreHealth::default()).collect(),
             other_cluster: Mutex::default(),
             peers: Mutex::default(),
+            metadata_writes: AtomicU64::default(),
         }
     }
 
@@ -259,11 +288,30 @@ impl Health {
             }
             all.clock_jump_ms = all.clock_jump_ms.or(own.clock_jump_ms);
             all.failed_disks.extend(own.failed_disks.iter().cloned());
+            all.hung_disks.extend(own.hung_disks.iter().cloned());
+            for one in &own.partitions {
+                match all.partitions.iter_mut().find(|it| it.kind == one.kind) {
+                    Some(same) => same.count += one.count,
+                    None => all.partitions.push(one.clone()),
+                }
+            }
             let spaces = [all.low_space.take(), own.low_space.clone()];
             let low = spaces.into_iter().flatten();
             all.low_space = low.min_by_key(|low| low.free_bytes);
         }
+        all.hung_disks.sort_unstable();
+        all.hung_disks.dedup();
         all
+    }
+
+    /// Records that a write of the metadata begins, or ends.
+    pub fn note_metadata_write(&self) {
+        self.metadata_writes.fetch_add(1, Relaxed);
+    }
+
+    /// A number that identifies the running write of the metadata, if there is one.
+    pub fn metadata_write(&self) -> Option<u64> {
+        Some(self.metadata_writes.load(Relaxed)).filter(|count| count % 2 == 1)
     }
 
     /// Records whether another cluster calls this node.

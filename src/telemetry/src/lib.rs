@@ -42,7 +42,10 @@ pub use doorbell::Doorbell;
 pub use error::{LogError, os_reason};
 pub use families::metric_names;
 pub use group_metrics::{CoreGroups, GroupLags};
-pub use health::{DamageReport, Health, LowSpace, OtherCluster, PeerTroubles, State, Troubles};
+pub use health::{
+    DamageReport, Health, LowSpace, OtherCluster, PartitionProblem, PartitionTrouble, PeerTroubles,
+    State, Troubles,
+};
 pub use histogram::Histogram;
 pub use load_metrics::{CoordinatorMetrics, GROUP_STATES, LoadMetrics, ShareMetrics};
 pub use mirror_metrics::MirrorMetrics;

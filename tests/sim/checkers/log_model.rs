@@ -209,7 +209,7 @@ impl<'h> Model<'h> {
 /// How far the log's first offset may have moved; `None` where the broker itself may move it.
 fn log_start_allowed(history: &History, log: Log) -> Option<Offset> {
     let topic = history.topics.get(&log.topic);
-    if topic.is_none_or(|topic| topic.retention) {
+    if topic.is_none_or(|topic| topic.retention || topic.may_leave_tier) {
         return None;
     }
     let cuts = history.cuts.iter().filter(|cut| cut.log == log);

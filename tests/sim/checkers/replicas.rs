@@ -1,5 +1,6 @@
 //! At rest, all replicas of a partition have the same committed batches.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use streambus_proto::ids::{BrokerId, LeaderEpoch, Offset};
@@ -29,6 +30,22 @@ pub struct Replica {
     pub offsets: Range<Offset>,
     /// Its batches, in order.
     pub batches: Vec<StoredBatch>,
+    /// The offset of the newest record of each key. `None` if that is a tombstone.
+    pub keys: BTreeMap<Vec<u8>, Option<Offset>>,
+}
+
+/// Finds a key that has a value on one replica of a compacted log, and none on another.
+pub fn check_keys(log: Log, replicas: &[Replica]) -> Option<Breach> {
+    let start = replicas.iter().map(|replica| replica.offsets.start).max()?;
+    replicas.iter().find_map(|one| {
+        let mut values = one.keys.iter().filter(|(_, at)| **at >= Some(start));
+        values.find_map(|(key, at)| {
+            let other = replicas.iter().find(|it| it.keys.get(key) != Some(at))?;
+            let (one, other) = (one.broker, other.broker);
+            let what = format!("broker {one} has {key:?} at {at:?} of {log}, and {other} has not");
+            Some(Breach::new(Rule::Resurrected, what))
+        })
+    })
 }
 
 /// Compares the replicas of a log. Each replica of a compacted log removes records at its own pace.

@@ -4,9 +4,12 @@ use std::time::Duration;
 
 use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::{Offset, TopicId};
+use streambus_proto::ids::{BrokerId, Offset, TopicId};
 use streambus_proto::messages::alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
+};
+use streambus_proto::messages::create_partitions_request::{
+    CreatePartitionsRequest, CreatePartitionsTopic,
 };
 use streambus_proto::messages::create_topics_request::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
@@ -17,6 +20,7 @@ use streambus_proto::messages::delete_records_request::{
 use streambus_proto::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
 use streambus_proto::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
 use streambus_proto::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
+use streambus_proto::messages::{AddRaftVoterRequest, ElectLeadersRequest, RemoveRaftVoterRequest};
 use streambus_shards::sleep;
 
 use super::{CallError, Client};
@@ -60,6 +64,7 @@ impl Client {
                         compacted: configs.iter().any(|(key, value)| {
                             *key == "cleanup.policy" && value.contains("compact")
                         }),
+                        may_leave_tier: false,
                         delete_invoked: None,
                     };
                     recorder.with(|history| {
@@ -204,6 +209,62 @@ impl Client {
             }
         }
         Ok(())
+    }
+
+    /// Raises the number of a topic's partitions.
+    ///
+    /// # Errors
+    /// [`CallError`]: the request may have had its effect or not.
+    pub async fn create_partitions(&self, name: &str, count: i32) -> Result<(), CallError> {
+        let topic = CreatePartitionsTopic {
+            name: name.into(),
+            count,
+            assignments: None,
+        };
+        let request = CreatePartitionsRequest {
+            topics: vec![topic].into(),
+            timeout_ms: ADMIN_TIMEOUT_MS,
+            validate_only: false,
+        };
+        let reply = self.call(None, &request).await?;
+        let code = reply.read()?.results.iter().next().map(|it| it.error_code);
+        CallError::check(code.unwrap_or_default())
+    }
+
+    /// Asks for an election in all partitions: an unclean one, or that of the preferred replicas.
+    ///
+    /// # Errors
+    /// [`CallError`]: the request may have had its effect or not.
+    pub async fn elect(&self, is_unclean: bool) -> Result<(), CallError> {
+        let request = ElectLeadersRequest {
+            election_type: is_unclean.into(),
+            topic_partitions: None,
+            timeout_ms: 1_000,
+        };
+        self.call(None, &request).await.map(drop)
+    }
+
+    /// Gives the node of a broker a vote, or takes it away.
+    ///
+    /// # Errors
+    /// [`CallError`]: the request may have had its effect or not.
+    pub async fn set_vote(&self, broker: BrokerId, votes: bool) -> Result<(), CallError> {
+        let (cluster_id, voter_id) = (None, broker.0);
+        CallError::check(if votes {
+            let request = AddRaftVoterRequest {
+                cluster_id,
+                voter_id,
+                ..Default::default()
+            };
+            self.call(None, &request).await?.read()?.error_code
+        } else {
+            let request = RemoveRaftVoterRequest {
+                cluster_id,
+                voter_id,
+                ..Default::default()
+            };
+            self.call(None, &request).await?.read()?.error_code
+        })
     }
 
     /// Raises the version of the cluster. Returns the reason if that is refused.

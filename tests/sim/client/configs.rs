@@ -54,6 +54,19 @@ impl Client {
         self.configure(resource, setting).await
     }
 
+    /// Takes a value back.
+    ///
+    /// # Errors
+    /// [`CallError`]: the request may have had its effect or not.
+    pub async fn unset(&self, resource: (i8, &str), name: &str) -> Result<(), CallError> {
+        let setting = AlterableConfig {
+            name: name.into(),
+            config_operation: 1,
+            value: None,
+        };
+        self.configure(resource, setting).await
+    }
+
     async fn configure<'a>(
         &self,
         (resource_type, name): (i8, &'a str),

@@ -1,5 +1,7 @@
 //! Reads each replica of a partition by itself, as consumers in the racks of the replicas do.
 
+use std::collections::BTreeMap;
+
 use streambus_client::router::Topic;
 use streambus_proto::ids::{BrokerId, Offset};
 use streambus_proto::messages::FetchRequest;
@@ -7,7 +9,7 @@ use streambus_proto::messages::alter_replica_log_dirs_request::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
 };
 use streambus_proto::messages::fetch_request::{FetchPartition, FetchTopic};
-use streambus_proto::records::Batches;
+use streambus_proto::records::{Batches, DecompressLimits};
 
 use super::{CallError, Client};
 use crate::checkers::replicas::{Replica, StoredBatch};
@@ -88,6 +90,7 @@ impl Client {
             .and_then(|one| one.rack.clone());
         let rack = rack.unwrap_or_default();
         let (mut batches, mut next) = (Vec::new(), Offset(0));
+        let (mut keys, mut scratch) = (BTreeMap::new(), Vec::new());
         loop {
             let reply = self.call(Some(broker), &request(&rack, log, next)).await?;
             let answer = reply.read()?;
@@ -103,6 +106,12 @@ impl Client {
             let records = data.records.bytes().unwrap_or_default();
             for batch in Batches::new(records).map_while(Result::ok) {
                 next = batch.next_offset();
+                let read = batch.records(&mut scratch, DecompressLimits::default());
+                for record in read.into_iter().flatten().flatten() {
+                    if let Some(key) = record.key {
+                        keys.insert(key.to_vec(), record.value.map(|_| record.offset));
+                    }
+                }
                 batches.push(StoredBatch {
                     end: next,
                     leader_epoch: batch.partition_leader_epoch(),
@@ -117,6 +126,7 @@ impl Client {
                     broker,
                     offsets,
                     batches,
+                    keys,
                 });
             }
         }

@@ -91,6 +91,7 @@ fn sound() -> History {
         partitions: 1,
         retention: false,
         compacted: false,
+        may_leave_tier: false,
         delete_invoked: None,
     };
     let reads = |reader| (0..10).map(move |n| read(reader, n, u32::try_from(n).unwrap()));
@@ -139,6 +140,7 @@ fn copies_of_a_compacted_log_may_differ_only_by_what_compaction_removed() {
     let copy = |batches: &[(i64, i32, u32, bool)]| Replica {
         broker: BrokerId(0),
         offsets: Offset(0)..Offset(4),
+        keys: [].into(),
         batches: batches
             .iter()
             .map(|&(end, epoch, crc, is_whole)| StoredBatch {

@@ -331,6 +331,39 @@ fn a_full_or_slow_disk_gives_up_only_its_own_work() {
 }
 
 #[test]
+fn a_hung_disk_is_named_and_holds_up_no_other() {
+    for leads in [true, false] {
+        led_from_both_disks(0, move |rig| async move {
+            if !leads {
+                rig.move_to(&[1, 0, 2]).await;
+                sleep(Duration::from_secs(7)).await;
+            }
+            let disk = rig.world.disk(rig.node.host());
+            disk.slow(SECOND, 1_000_000);
+            // That is more than the memtables of the lane hold.
+            for _ in 0..3 {
+                rig.write(1_500).await;
+            }
+            sleep(Duration::from_secs(12)).await;
+            rig.write(30).await;
+            assert_eq!(rig.isr_sizes().await, [2, 2, 3]);
+            assert_eq!(rig.node.health().unwrap().troubles().hung_disks, [SECOND]);
+        });
+    }
+}
+
+#[test]
+fn a_hung_disk_of_the_metadata_is_named() {
+    clustered(0, 3, |rig| async move {
+        let metadata = Path::new(DATA_DIR).join("metadata");
+        rig.world.disk(rig.node.host()).slow(metadata, 1_000_000);
+        rig.nth(1).kill(Kill::Power);
+        sleep(Duration::from_secs(10)).await;
+        assert_eq!(rig.node.health().unwrap().troubles().hung_disks, [DATA_DIR]);
+    });
+}
+
+#[test]
 fn replicas_move_between_the_disks_of_one_core_while_the_power_fails() {
     for seed in 0..4 {
         let nodes = |world: &World| with_two_disks(vec![Node::new(world, one_lane, 0)]);

@@ -70,10 +70,9 @@ fn a_dead_node_is_replaced_if_asked() {
                 (vec![0, 1, 2], vec![0, 1, 2])
             );
             sleep(HEALED).await;
-            assert_eq!(
-                (rig.holders().await, rig.voters().await),
-                (vec![1, 2, 3, 4], vec![1, 2, 3])
-            );
+            assert_eq!(rig.holders().await, [1, 2, 3, 4]);
+            // The observer that has joined first gets the vote.
+            assert!(matches!(rig.voters().await[..], [1, 2, 3 | 4]));
             assert_eq!(rig.isr_sizes().await, [3; 3]);
             // The cluster survives the next failure, and the first node may come back.
             rig.nth(1).kill(Kill::Power);
@@ -81,6 +80,24 @@ fn a_dead_node_is_replaced_if_asked() {
             rig.all_is_well(3).await;
         });
     }
+}
+
+#[test]
+fn a_vote_goes_to_the_rack_that_has_lost_one() {
+    with_observers(0, |rig| async move {
+        // The voters are in the racks 0, 1 and 2.
+        for (nth, rack) in [(3, "rack-1"), (4, "rack-0")] {
+            rig.nth(nth)
+                .configure(|config| config.node.rack = Some(rack.to_owned()));
+        }
+        rig.nth(3).start();
+        assert_eq!(rig.nth(3).ready().await, Ok(()));
+        rig.five_nodes().await;
+        rig.set((OF_BROKER, ""), HEAL, "1000").await;
+        rig.node.kill(Kill::Power);
+        sleep(HEALED).await;
+        assert_eq!(rig.voters().await, [1, 2, 4]);
+    });
 }
 
 async fn nothing_is_replaced(rig: Rc<Rig>, is_planned: bool) {

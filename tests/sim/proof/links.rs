@@ -186,7 +186,8 @@ fn a_lasting_outlier_is_named_and_stays_in_sync() {
             .disk(rig.nth(3).host())
             .slow(rig.node.lane_dir(0), 300);
         let began = now();
-        while began.elapsed().as_secs() < 40 {
+        // One packet in a thousand takes seconds, and the link then counts as broken for a while.
+        while began.elapsed().as_secs() < 40 || !rig.peers(1).unreached.is_empty() {
             let is_named = (1..4).any(|nth| !rig.peers(nth).outliers.is_empty());
             assert!(!is_named || began.elapsed().as_secs() >= 14, "too early");
             rig.write(3).await;

@@ -6,6 +6,7 @@ mod answers;
 mod caching;
 mod checkers;
 mod cluster;
+mod custody;
 mod damage;
 mod disks;
 mod failover;

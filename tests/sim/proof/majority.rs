@@ -12,6 +12,7 @@ use streambus_proto::ids::Offset;
 use streambus_proto::messages::ElectLeadersRequest;
 use streambus_shards::sim::{Kill, World};
 use streambus_shards::{now, sleep, timeout};
+use streambus_telemetry::PartitionProblem;
 use streambus_tests::client::{Client, ClientConfig};
 use streambus_tests::cluster::{CORE_PORT, DATA_DIR, Node};
 use streambus_tests::history::Acks;
@@ -297,6 +298,21 @@ fn an_unclean_election_ends_the_wait() {
     });
 }
 
+#[test]
+fn an_election_across_a_broken_link_is_named_and_can_be_ended() {
+    on_a_majority((0, 3), &[], |rig| async move {
+        rig.cut(B, C);
+        rig.cut_power(&[A]);
+        sleep(SETTLED).await;
+        assert_eq!(rig.leaders_of(TOPIC).await, [-1; 3]);
+        assert_eq!(rig.troubled(PartitionProblem::Election), 3);
+        rig.elect_uncleanly_at(0).await;
+        sleep(SETTLED).await;
+        assert!(!rig.leaders_of(TOPIC).await.contains(&-1));
+        rig.mend().await;
+    });
+}
+
 async fn a_holder_is_emptied(rig: Rc<Rig>) {
     rig.write_without(B).await;
     rig.cut_power(&[A]);
@@ -421,7 +437,7 @@ rule!(
     "TwoValues"
 );
 
-const COMPACTED: &[(&str, &str)] = &[
+pub(crate) const COMPACTED: &[(&str, &str)] = &[
     ("cleanup.policy", "compact"),
     ("delete.retention.ms", "0"),
     ("max.compaction.lag.ms", "50"),

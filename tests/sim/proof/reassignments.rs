@@ -17,7 +17,7 @@ use crate::cluster::draw;
 use crate::rig::{Rig, TOPIC, clustered, growing, with_observers};
 
 /// Kafka's numbers for the owners of settings.
-const OF_TOPIC: i8 = 2;
+pub(crate) const OF_TOPIC: i8 = 2;
 pub(crate) const OF_BROKER: i8 = 4;
 
 impl Rig {

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use streambus_planted::plant;
 use streambus_proto::ids::BrokerId;
-use streambus_proto::messages::ElectLeadersRequest;
 use streambus_shards::sim::{Backup, Kill};
 use streambus_shards::{now, sleep, timeout};
 use streambus_tests::checkers::Rule;
@@ -98,15 +97,8 @@ impl Rig {
             vec![self.nth(nth).bootstrap(CORE_PORT)],
             ClientConfig::default(),
         );
-        let electing = async move {
-            let unclean = ElectLeadersRequest {
-                election_type: 1,
-                topic_partitions: None,
-                timeout_ms: 1_000,
-            };
-            client.call(None, &unclean).await.unwrap();
-        };
-        self.on_client(electing).await;
+        self.on_client(async move { client.elect(true).await.unwrap() })
+            .await;
     }
 
     async fn set_in_sync_min(&self, replicas: &'static str) {

@@ -33,7 +33,7 @@ impl Rig {
         open
     }
 
-    async fn configure_groups(&self, groups: Vec<String>, is_set: bool) {
+    pub(crate) async fn configure_groups(&self, groups: Vec<String>, is_set: bool) {
         let client = Rc::clone(&self.client);
         self.on_client(async move {
             for group in groups {
@@ -80,9 +80,9 @@ fn a_new_node_leaves_an_old_cluster_at_its_version() {
 fn a_node_that_is_alone_finalizes_by_itself() {
     rigged(0, async |rig: Rc<Rig>| {
         assert!(rig.is_past_version_1().await);
-        assert_eq!(rig.install(&rig.node, 1, 4).await, Ok(()));
+        assert_eq!(rig.install(&rig.node, 1, 5).await, Ok(()));
         let refusal = rig.finalize(3).await.unwrap();
-        assert!(refusal.contains("has finalized version 4"), "{refusal}");
+        assert!(refusal.contains("has finalized version 5"), "{refusal}");
     });
 }
 

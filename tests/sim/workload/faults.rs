@@ -5,12 +5,14 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_client::router::Topic;
 use streambus_shards::sim::{DiskFaults, HostId, Kill, OTHER_THREADS};
+use streambus_shards::sync::{Notify, either};
 use streambus_shards::{Task, now, sleep, spawn, timeout};
 
 use super::{Scene, decay, restore};
 use crate::cluster::{DATA_DIR, Node, SECOND_DIR};
-use crate::swarm::{FaultKind, MIN_FREE_BYTES};
+use crate::swarm::{FaultKind, MIN_FREE_BYTES, is_mixed};
 
 /// What a panic of ours says.
 pub(crate) const PANIC: &str = "a panic that the simulator asked for";
@@ -20,6 +22,29 @@ const CLOCK_JUMP_MS: u64 = 3_600_000;
 const STOP_LIMIT: Duration = Duration::from_secs(10);
 /// Faults of one seed, at most.
 const FAULTS_MAX: u32 = 200;
+
+/// What the faults of a seed are about to do, and have done.
+#[derive(Default)]
+pub(super) struct Luck {
+    /// The node that the next fault strikes, and whether the loss of its disk would be worst now.
+    aim: Cell<Option<(usize, bool)>>,
+    aimed: Notify,
+    /// The node that is not started for a while.
+    pub(super) held_down: Cell<Option<HostId>>,
+    pub(super) has_wiped: Cell<bool>,
+}
+
+/// Has the next fault strike a leader of a topic, and at once. `is_only_source` says that a replica
+/// has just begun to copy from it.
+pub(super) fn aim_at_leader(scene: &Scene, topic: &Topic, is_only_source: bool) {
+    let leaders = topic.partitions.values().filter_map(|it| it.leader);
+    let leaders: Vec<usize> = leaders.filter_map(|id| id.0.try_into().ok()).collect();
+    if !leaders.is_empty() {
+        let node = *scene.trouble.one_of(&leaders);
+        scene.luck.aim.set(Some((node, is_only_source)));
+        scene.luck.aimed.notify_all();
+    }
+}
 
 /// Has faults happen for the length of the seed's work. Returns the copy of a disk that goes back
 /// in time afterwards.
@@ -42,7 +67,7 @@ pub(super) async fn run(scene: &Rc<Scene>) -> Option<restore::Snapshot> {
         let longest = u64::try_from(scene.mix.faults.pause_max.as_nanos()).unwrap_or(u64::MAX);
         let pause = Duration::from_nanos(scene.trouble.between(1, longest));
         let left = end.since(now());
-        sleep(pause.min(left)).await;
+        either(sleep(pause.min(left)), scene.luck.aimed.notified()).await;
         restore::back_up_if_due(scene, end.since(now()), &mut backup);
         if let [only] = scene.nodes.as_slice()
             && !only.is_alive()
@@ -53,12 +78,24 @@ pub(super) async fn run(scene: &Rc<Scene>) -> Option<restore::Snapshot> {
             break;
         }
         if !scene.mix.faults.kinds.is_empty() {
-            let kind = *scene.trouble.one_of(&scene.mix.faults.kinds);
-            happen(scene, kind, &passing).await;
+            let (kind, node) = next_fault(scene);
+            happen(scene, (kind, node), &passing).await;
         }
     }
     drop(passing);
     backup
+}
+
+fn next_fault(scene: &Scene) -> (FaultKind, &Node) {
+    let (kinds, aim) = (&scene.mix.faults.kinds, scene.luck.aim.take());
+    let mut kind = *scene.trouble.one_of(kinds);
+    // A seed loses one disk, so most keep that for a bad moment.
+    if aim.is_some_and(|(_, is_worst)| is_worst) && kinds.contains(&FaultKind::Wipe) {
+        kind = FaultKind::Wipe;
+    } else if kind == FaultKind::Wipe && is_mixed(scene.world.seed()) && scene.trouble.percent(70) {
+        kind = FaultKind::Outage;
+    }
+    (kind, victim(scene, kind, aim.map(|(node, _)| node)))
 }
 
 /// Faults that end by themselves after a while, unless all end before.
@@ -90,7 +127,7 @@ async fn keep_restarting(scene: Rc<Scene>, number: usize) {
         if node.has_failed_disk() && scene.trouble.percent(1) {
             node.kill(Kill::Process);
         }
-        if !node.is_alive() {
+        if !node.is_alive() && scene.luck.held_down.get() != Some(node.host()) {
             restart(&scene, node).await;
         }
     }
@@ -118,7 +155,7 @@ async fn restart(scene: &Rc<Scene>, node: &Node) {
 }
 
 /// Topics with `write.caching` may lose records if several nodes crash.
-fn victim(scene: &Scene, kind: FaultKind) -> &Node {
+fn victim(scene: &Scene, kind: FaultKind, aim: Option<usize>) -> &Node {
     let keeps_memory = matches!(
         kind,
         FaultKind::Stop
@@ -131,11 +168,11 @@ fn victim(scene: &Scene, kind: FaultKind) -> &Node {
     if scene.mix.caches && !keeps_memory {
         return &scene.nodes[0];
     }
-    scene.any_node()
+    let aimed = aim.and_then(|node| scene.nodes.get(node));
+    aimed.unwrap_or_else(|| scene.any_node())
 }
 
-async fn happen(scene: &Rc<Scene>, kind: FaultKind, passing: &TransientFaults) {
-    let node = victim(scene, kind);
+async fn happen(scene: &Rc<Scene>, (kind, node): (FaultKind, &Node), passing: &TransientFaults) {
     let (world, host) = (&scene.world, node.host());
     let disk = world.disk(host);
     let lane = node.lane_dir(scene.trouble.count(0, scene.mix.node.lanes - 1));
@@ -196,6 +233,7 @@ async fn happen(scene: &Rc<Scene>, kind: FaultKind, passing: &TransientFaults) {
         FaultKind::CutLink | FaultKind::SlowLink => strike_link(scene, host, kind, passing),
         FaultKind::Blackout => blackout(scene, &disk).await,
         FaultKind::Wipe => wipe(scene, node, passing),
+        FaultKind::Outage => outage(scene, node, passing),
     }
 }
 
@@ -246,6 +284,16 @@ fn wipe(scene: &Scene, node: &Node, passing: &TransientFaults) {
         let disk = scene.world.disk(node.host());
         disk.mend();
         disk.lose_files(DATA_DIR);
+        scene.ledger().wiped(node.host().0);
+        scene.luck.has_wiped.set(true);
+    }
+}
+
+fn outage(scene: &Rc<Scene>, node: &Node, passing: &TransientFaults) {
+    if scene.luck.held_down.get().is_none() {
+        node.kill(Kill::Power);
+        scene.luck.held_down.set(Some(node.host()));
+        passing.undo_after(scene, |scene| scene.luck.held_down.set(None));
     }
 }
 

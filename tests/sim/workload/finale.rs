@@ -21,6 +21,10 @@ use crate::swarm::has_share_group;
 const WORK_ON_MS: (u64, u64) = (200, 1_500);
 /// How long what went wrong before the healing may still take to end the node's process.
 const SETTLE: Duration = Duration::from_secs(2);
+/// The seconds after which no election is to come without an operator, and after which the operator
+/// gives up.
+const CLEAN_ELECTIONS_END: u32 = 8;
+const ELECTIONS_END: u32 = 40;
 /// How long clients may take to end: the longest is a producer's flush.
 const CLIENTS_END: Duration = Duration::from_mins(4);
 /// How long the reading of one log may take.
@@ -43,6 +47,9 @@ pub(super) async fn read_everything(
     backup: Option<restore::Snapshot>,
 ) -> Result<(), Breach> {
     faults::heal(scene);
+    if scene.luck.has_wiped.get() && scene.mix.node.has_two_disks {
+        elect_where_needed(scene).await;
+    }
     revive(scene).await?;
     sleep(SETTLE).await;
     revive(scene).await?;
@@ -113,6 +120,42 @@ pub(super) async fn delete_everything(scene: &Rc<Scene>) -> Vec<Breach> {
     match left {
         Some(name) => vec![Breach::liveness(format!("{name} could not be deleted"))],
         None => disk_at_rest(scene).await,
+    }
+}
+
+/// A disk that has failed is suspect, so it stands in for a lost one only if an operator says so.
+/// It has all that was acknowledged, so that must lose nothing.
+async fn elect_where_needed(scene: &Rc<Scene>) {
+    let (host, client) = scene.client();
+    let mut is_well = false;
+    for second in 0..ELECTIONS_END {
+        // The wiped node refuses to start while it was the last one in an ISR.
+        for node in &scene.nodes {
+            if node.has_failed_disk() {
+                faults::stop(node).await;
+            }
+            if !node.is_alive() {
+                is_well = false;
+                node.start();
+            }
+        }
+        let (client, world) = (Rc::clone(&client), scene.world.clone());
+        let looking = async move {
+            let topics = client.all_topics().await.unwrap_or_default();
+            let mut partitions = topics.iter().flat_map(|topic| topic.partitions.values());
+            let are_led = !topics.is_empty() && partitions.all(|one| one.leader.is_some());
+            if !are_led && second >= CLEAN_ELECTIONS_END {
+                world.note("an unclean election");
+                // The next look shows what it has done.
+                let _ = client.elect(true).await;
+            }
+            are_led
+        };
+        let are_led = scene.world.spawn_on(host, looking).await;
+        if are_led && std::mem::replace(&mut is_well, true) {
+            return;
+        }
+        sleep(Duration::from_secs(1)).await;
     }
 }
 

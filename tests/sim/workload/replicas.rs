@@ -133,6 +133,10 @@ async fn compare(scene: &Scene, client: &Client) -> Result<(), Breach> {
             }
             let is_compacted = scene.recorder.with(|history| history.is_compacted(log));
             replicas::check(log, &read, is_compacted || topic.is_internal).map_or(Ok(()), Err)?;
+            // The manual's page on restores says that an old copy may bring keys back.
+            if is_compacted && scene.recorder.with(|it| it.copy_of_last_run.is_none()) {
+                replicas::check_keys(log, &read).map_or(Ok(()), Err)?;
+            }
         }
     }
     Ok(())

@@ -8,7 +8,7 @@ use streambus_shards::{now, sleep};
 use super::Scene;
 use crate::checkers::{Breach, Rule};
 use crate::store::StoreFaults;
-use crate::swarm::has_tiers;
+use crate::swarm::{has_tiers, is_mixed};
 
 /// How long the files of deleted topics may stay.
 const EMPTY_WITHIN: Duration = Duration::from_mins(2);
@@ -37,11 +37,18 @@ pub(super) fn configs(
 ) -> Vec<(&'static str, String)> {
     let mut configs = own.to_vec();
     if has_tiers(scene.world.seed()) && !own.iter().any(|(_, value)| value.contains("compact")) {
-        let local = [
+        let mut local = vec![
             ("local.retention.bytes", "0"),
             ("local.retention.bytes", "1000"),
             ("local.retention.ms", "500"),
         ];
+        // Then only the replicas that are added need the store.
+        let long = is_mixed(scene.world.seed()).then_some([("local.retention.ms", "600000"); 2]);
+        local.extend(
+            long.into_iter()
+                .flatten()
+                .filter(|_| !own.iter().any(|it| it.0 == "retention.ms")),
+        );
         let added = [
             ("remote.storage.enable", "true"),
             *scene.work.one_of(&local),

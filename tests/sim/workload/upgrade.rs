@@ -1,5 +1,5 @@
-//! A cluster begins at version 1, and is upgraded under load and faults. Nothing here draws a
-//! number.
+//! A cluster begins at an earlier version, and is upgraded under load and faults. Nothing here
+//! draws a number.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -19,12 +19,13 @@ const PAUSE: Duration = Duration::from_millis(100);
 const GROUPS: u32 = 3;
 
 fn old_node(scene: &Scene) -> &Node {
-    scene.nodes.last().expect("a cluster has nodes")
+    let founder = scene.nodes.iter().rfind(|node| node.is_founder());
+    founder.expect("a cluster has founders")
 }
 
-/// Lets one founder have the first release.
-pub(super) fn prepare(scene: &Scene) {
-    old_node(scene).install(FIRST_VERSION, FIRST_VERSION);
+/// Lets one founder have the release with this version.
+pub(super) fn prepare(scene: &Scene, version: u8) {
+    old_node(scene).install(FIRST_VERSION, version);
 }
 
 /// Upgrades that node and finalizes, until the task is dropped. Faults may keep it from finishing.

@@ -140,7 +140,15 @@ fn the_controller_decides_in_order_and_answers_when_every_core_knows() {
             let (controller, cores) = (Rc::clone(&controller), Rc::clone(&cores));
             spawn(async move {
                 controller
-                    .run(image, log, MetadataScrub::default(), &cores)
+                    .run(
+                        image,
+                        log,
+                        (
+                            MetadataScrub::default(),
+                            &streambus_telemetry::Health::new(1),
+                        ),
+                        &cores,
+                    )
                     .await
             })
         };
@@ -227,8 +235,19 @@ fn a_change_without_space_is_refused_and_a_later_one_is_made() {
             let controller = Rc::new(Controller::default());
             let runs = Rc::clone(&controller);
             let cores = Rc::new(Cores::default());
-            spawn(async move { runs.run(image, log, MetadataScrub::default(), &cores).await })
-                .detach();
+            spawn(async move {
+                runs.run(
+                    image,
+                    log,
+                    (
+                        MetadataScrub::default(),
+                        &streambus_telemetry::Health::new(1),
+                    ),
+                    &cores,
+                )
+                .await
+            })
+            .detach();
             let mut number = 0;
             let refused = loop {
                 number += 1;
@@ -262,7 +281,15 @@ fn a_raised_size_is_that_of_the_next_file() {
             let cores = Rc::new(Cores::default());
             spawn(async move {
                 controller
-                    .run(image, log, MetadataScrub::default(), &cores)
+                    .run(
+                        image,
+                        log,
+                        (
+                            MetadataScrub::default(),
+                            &streambus_telemetry::Health::new(1),
+                        ),
+                        &cores,
+                    )
                     .await
             })
         };

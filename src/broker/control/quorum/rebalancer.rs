@@ -73,6 +73,7 @@ impl Rebalancer {
         self.wants_usage = false;
         let heal_after = unless_zero(settings.heal_after_ms).filter(|_| weighs);
         let mut commands = self.heal(image, heal_after, usage.as_ref(), (&mut note.moving, now));
+        commands.extend(heal_after.and_then(|_| self.healer.vote(image, file.node)));
         let interval = unless_zero(settings.rebalance_interval_ms).filter(|_| weighs);
         self.rests_since = interval.and(self.rests_since.or(Some(now)));
         let is_time = interval
@@ -122,11 +123,9 @@ impl Rebalancer {
                 self.healer.plan(image, usage, now);
             }
         }
-        let mut commands = begin(image, &mut self.healer.waiting, moving, |_, place| {
+        begin(image, &mut self.healer.waiting, moving, |_, place| {
             image.is_led(place)
-        });
-        commands.extend(self.healer.vote(image));
-        commands
+        })
     }
 
     /// Whether a plan would last. It does not while a node is down, or is being emptied.

@@ -156,7 +156,10 @@ fn a_command_waits_for_a_controller_as_long_as_is_set() {
         let scope = ConfigScope::Cluster;
         commit(&mut quorum, &[Change::BrokerConfigsSet { scope, configs }]).await;
         let handle = Rc::clone(&quorum.handle);
-        let _running = spawn(quorum.run(crate::control::MetadataScrub::default()));
+        let _running = spawn(quorum.run(
+            crate::control::MetadataScrub::default(),
+            Arc::new(Health::new(1)),
+        ));
         let began = now();
         let refusal = handle.submit(Command::BalanceLeaders).await.unwrap_err();
         assert!(refusal.message.contains("no controller"), "{refusal}");
@@ -207,9 +210,12 @@ fn a_node_ends_if_a_core_absorbs_no_metadata() {
             quorum.handle.publish_answer(slot, decision);
         }
         assert!(
-            Box::pin(quorum.run(crate::control::MetadataScrub::default()))
-                .await
-                .contains("a core is stuck")
+            Box::pin(quorum.run(
+                crate::control::MetadataScrub::default(),
+                Arc::new(Health::new(1))
+            ))
+            .await
+            .contains("a core is stuck")
         );
     });
 }

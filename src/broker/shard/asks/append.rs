@@ -180,7 +180,7 @@ impl PendingAppends {
         let batches = here.flat_map(|(places, pending)| places.iter().zip(pending));
         let refused = batches.filter_map(|(place, pending)| match pending {
             AppendState::Refused(refusal) => Some((*place, refusal)),
-            AppendState::Committing { .. } => None,
+            AppendState::Committing { .. } | AppendState::Repeated(_) => None,
         });
         refused.collect()
     }
@@ -194,7 +194,7 @@ impl PendingAppends {
                 let named = named.map(|record| size_of_val(record) + record.1.len());
                 refusal.message.len() + named.sum::<usize>()
             }
-            AppendState::Committing { .. } => 0,
+            AppendState::Committing { .. } | AppendState::Repeated(_) => 0,
         };
         pending.map(bytes).sum()
     }

@@ -312,7 +312,7 @@ impl MirrorWriter {
             let mut end = self.start_empty_log(item, expected).await?;
             for batch in Batches::new(&item.records).flatten() {
                 while let Some(full) = self.try_append(key, end, &batch)? {
-                    full.writable().await;
+                    self.space.wait_for_room(&full).await?;
                 }
                 end = batch.next_offset();
                 work.yield_if_needed().await;

@@ -22,9 +22,7 @@ impl Question for DescribeTier {
     type Answer = TierStatus;
 
     async fn answer(self, shard: &Rc<Shard>) -> Result<TierStatus, ErrorCode> {
-        Ok(shard
-            .partitions
-            .led_in_epoch(self.0, -1)?
-            .tier_status(self.0))
+        let hosted = shard.partitions.led_in_epoch(self.0, -1)?;
+        Ok(shard.image(|image| hosted.tier_status(self.0, image)))
     }
 }

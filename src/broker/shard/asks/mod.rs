@@ -15,6 +15,7 @@ mod describe_tier;
 mod disk_rooms;
 mod dropping_topics;
 mod find_epoch_end;
+mod find_former_replicas;
 mod find_key;
 mod find_offset;
 mod find_transactions;
@@ -65,6 +66,7 @@ pub(crate) use disk_rooms::disk_rooms;
 pub use disk_rooms::{DiskRoom, DiskRooms};
 pub use dropping_topics::DroppingTopics;
 pub use find_epoch_end::FindEpochEnd;
+pub use find_former_replicas::{FindFormerReplicas, FoundReplica};
 pub use find_key::FindKey;
 pub use find_offset::{EARLIEST, FindOffset, FoundOffset, LATEST};
 pub use find_transactions::{DescribeTransaction, ListTransactions};
@@ -172,6 +174,7 @@ asks! {
     DroppingTopics(DroppingTopics),
     ExchangeQuotas(Box<ExchangeQuotas>),
     FindEpochEnd(Vec<FindEpochEnd>),
+    FindFormerReplicas(FindFormerReplicas),
     FindKey(Vec<FindKey>),
     FindOffset(Vec<FindOffset>),
     AwaitStart(AwaitStart),

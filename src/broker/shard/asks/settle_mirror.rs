@@ -168,7 +168,7 @@ async fn abort_mirrored(
                 }
             }
         };
-        full.writable().await;
+        shard.space.wait_for_room(&full).await?;
     }
 }
 

@@ -22,6 +22,7 @@ use crate::shard::parts::BaseParts;
 use crate::shard::producers::KnownProducers;
 use crate::shard::remote::Markers;
 use crate::shard::roles::Observers;
+use crate::shard::upkeep::Space;
 use crate::shard::waiters::End;
 use crate::shard::{LongWork, Shard};
 
@@ -88,6 +89,7 @@ pub(in crate::shard) struct MarkerWriter {
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
     lease: Rc<NodeLease>,
+    space: Rc<Space>,
     producers: Rc<KnownProducers>,
     observers: Rc<Observers>,
 }
@@ -102,6 +104,7 @@ impl MarkerWriter {
             image: Rc::clone(&base.image),
             partitions: Rc::clone(&base.partitions),
             lease: Rc::clone(&base.lease),
+            space: Rc::clone(&base.space),
             producers: Rc::clone(producers),
             observers: Rc::clone(observers),
         }
@@ -134,7 +137,11 @@ impl MarkerWriter {
         loop {
             match self.try_write(place, end, epoch_is_new) {
                 Ok(outcome) => return outcome,
-                Err(full) => full.writable().await,
+                Err(full) => self
+                    .space
+                    .wait_for_room(&full)
+                    .await
+                    .map_err(|it| it.code)?,
             }
         }
     }

@@ -26,6 +26,8 @@ const HANDOVER_MAX: Duration = Duration::from_secs(5);
 const RETRY_AFTER: Duration = Duration::from_secs(10);
 /// How long it rests while a lane or the controller is busy.
 const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(20);
+/// How long it rests while its lane keeps a former replica.
+const KEPT_LOOK_AFTER: Duration = Duration::from_millis(250);
 /// How often a handover looks whether the copy is durable.
 const POLL_EVERY: Duration = Duration::from_millis(1);
 /// The least time between two warnings of a core.
@@ -123,6 +125,7 @@ impl Mover {
             }
             MoveStage::HandingOver => self.hand_over(job).await,
             _ if is_dropping => Some(LOOK_AGAIN_AFTER),
+            _ if self.keeps_old_log(job) => Some(KEPT_LOOK_AFTER),
             MoveStage::Dropping => self.advance(job, MoveStep::Forward).await,
             MoveStage::Copying if self.needs_later_version(key) => {
                 self.advance(job, MoveStep::Back).await
@@ -138,6 +141,16 @@ impl Mover {
                 Err(MoveObstacle::Failed(reason)) => Some(self.failed(key, &reason)),
             },
         }
+    }
+
+    /// Whether the lane still has a log of an earlier assignment.
+    fn keeps_old_log(&self, job: MoveJob) -> bool {
+        let (shard, hosted) = (&self.shard, self.shard.partitions.get_mut(job.key));
+        let own = hosted.filter(|hosted| hosted.lane_number() == job.lane);
+        shard.hosting.former().has((job.key, job.lane))
+            || own.is_some_and(|mut it| {
+                it.is_being_cut() || it.must_begin_anew(&shard.image, job.key)
+            })
     }
 
     /// With another number of cores, this one may have the replica already. An earlier release

@@ -1,9 +1,10 @@
 //! Makes the hosted partitions follow the metadata. Only this module adds or removes one.
 
-use std::cell::RefMut;
+use std::cell::{Cell, RefMut};
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use streambus_metadata::tables::{MirrorTopic, TierFolder, TierHead};
 use streambus_metadata::{Change, Delta, PartitionPlace, Topic};
@@ -12,16 +13,19 @@ use streambus_proto::ids::{Offset, TopicId};
 use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_rules::partition::Partition;
 use streambus_rules::partition::producers::Producers;
+use streambus_settings::tiering::{DELETE_ON_DISABLE, is_on};
 use streambus_settings::topics::TopicSettings;
 use streambus_settings::validation;
-use streambus_shards::{spawn, wall_ms, yield_if_needed};
+use streambus_shards::{sleep, spawn, wall_ms, yield_if_needed};
 use streambus_storage::RecoveredPartition;
 use streambus_telemetry::{CoreMetrics, TopicMetrics};
 
+use super::former::{FormerReplica, FormerReplicas, LogInLane};
 use super::{HostedPartition, Partitions, RecoveredPartitions, TrafficMarks, saved_producers};
 use crate::shard::core_moves::{Copies, CoreMoves, Holding};
 use crate::shard::image::CoreImage;
 use crate::shard::lanes::Lanes;
+use crate::shard::lifecycle::Lifecycle;
 use crate::shard::parts::{BaseParts, ReplicaParts};
 use crate::shard::producers::KnownProducers;
 use crate::shard::refused::RefusedBatches;
@@ -34,6 +38,8 @@ use crate::shard::upkeep::InSyncKeeper;
 
 /// The partitions that get new settings in one step, about 100 µs.
 const REFRESHED_AT_ONCE: i32 = 256;
+/// How often former replicas are judged while there are any. A new lease brings no delta.
+const JUDGE_EVERY: Duration = Duration::from_millis(200);
 
 /// What the partitions of a topic share.
 struct TopicParts {
@@ -44,6 +50,9 @@ struct TopicParts {
 
 /// Adds and removes the partitions of one core, and gives them their roles and settings.
 pub(in crate::shard) struct Hosting {
+    former: FormerReplicas,
+    is_judging: Cell<bool>,
+    lifecycle: Rc<Lifecycle>,
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
     lanes: Rc<Lanes>,
@@ -69,6 +78,9 @@ impl Hosting {
         replicas: &ReplicaParts,
     ) -> Hosting {
         Hosting {
+            former: FormerReplicas::new(base, &replicas.checks),
+            is_judging: Cell::default(),
+            lifecycle: Rc::clone(&base.lifecycle),
             image: Rc::clone(&base.image),
             partitions: Rc::clone(&base.partitions),
             lanes: Rc::clone(&base.lanes),
@@ -86,13 +98,62 @@ impl Hosting {
         }
     }
 
+    pub(in crate::shard) fn former(&self) -> &FormerReplicas {
+        &self.former
+    }
+
+    /// Takes over what a lane has of a partition that is no longer in it.
+    pub(in crate::shard) fn found_former(self: &Rc<Self>, lane: u16, found: RecoveredPartition) {
+        let key = found.key;
+        let place = self.image.with(|image| image.place(key).cloned());
+        let place = place.expect("only a known partition has moved");
+        let role = Role::Follower(place.leader_epoch, place.leader);
+        let former = FormerReplica::recovered(partition(role, &place, Some(found)));
+        self.former.keep((key, lane), former);
+        self.begin_judging();
+    }
+
+    /// Call this if the core may have missed that a replica has left and come back: at a start, and
+    /// for a snapshot. A replica that has come back stays among the added ones until it is in sync.
+    /// Most of those have never left, so a log goes on if comparing its epochs is enough.
+    pub(in crate::shard) fn doubt(&self, key: PartitionKey) {
+        let Some(mut hosted) = self.partitions.get_mut(key) else {
+            return;
+        };
+        if planted::on("continue-an-earlier-log") {
+            return;
+        }
+        let lane = hosted.lane_number;
+        hosted.is_outdated |= self.image.with(|image| {
+            let (node, moving) = (image.node(), image.reassignment(key.topic, key.index));
+            let may_differ = |topic: &Rc<Topic>| {
+                image.topic_settings(topic).cleanup_policy.compact
+                    || image.table::<MirrorTopic>().contains_key(&key.topic)
+                    || is_on(&topic.configs, DELETE_ON_DISABLE)
+            };
+            image.is_outdated((key, node, lane))
+                || (moving.is_some_and(|it| !it.before.contains(&node))
+                    && image.topic_by_id(key.topic).is_some_and(may_differ))
+        });
+    }
+
     /// Follows a delta that the image has absorbed. `deleted` are the topics that it deleted.
     pub(in crate::shard) fn absorbed(self: &Rc<Self>, delta: &Delta, deleted: &[Rc<Topic>]) {
         for topic in deleted {
             let events = self.drop_topic(topic);
             self.observers.tell(&topic.name, &events);
         }
+        let is_snapshot = delta.after.next() != delta.index;
         for change in &delta.changes {
+            // The removal of a replica begins a leader epoch, and so does another lane.
+            if let (true, Change::PartitionChanged { id, index, place }) = (is_snapshot, change) {
+                let (topic, index) = (*id, *index);
+                let key = PartitionKey { topic, index };
+                let known = self.partitions.get(key).map(|hosted| hosted.role.epoch());
+                if known != Some(place.leader_epoch) {
+                    self.doubt(key);
+                }
+            }
             match change {
                 Change::TopicCreated { id, .. } | Change::TopicConfigsSet { id, .. } => {
                     self.refresh(*id, 0..i32::MAX);
@@ -188,6 +249,8 @@ impl Hosting {
             };
             let [own, copy] = self.moves.held_here(key, place);
             events.extend(self.follow_lanes(key, own, copy));
+            // A copy is trusted only in the process that wrote it.
+            let copy = copy.filter(|(lane, _)| !self.former.has((key, *lane)));
             let copies = (&*self.copies.partitions, &*self.copies.producers);
             if let Some((mut hosted, role)) =
                 self.entry(copies, (key, place), copy, &parts, recovered)
@@ -273,7 +336,10 @@ impl Hosting {
                 self.producers.all_entered(key, &hosted.partition);
                 self.partitions.0.borrow_mut().insert(key, hosted);
             }
-            Some(_) => self.give_up_copy(key),
+            Some(_) => self
+                .take_copy(key)
+                .into_iter()
+                .for_each(|it| self.leave(key, *it)),
             None => {}
         }
         events
@@ -291,8 +357,17 @@ impl Hosting {
         // One that has left the lane and comes back is hosted once its old records are gone.
         let (lane_number, role) = held.filter(|(lane, _)| !self.lanes.is_dropping(key, *lane))?;
         let lane = self.lanes.get(lane_number)?;
+        let resumed = self.former.resume((key, lane_number));
+        if self.former.has((key, lane_number)) {
+            return None;
+        }
         let new = || {
-            let partition = partition(role, place, recovered.remove(&(key, lane_number)));
+            let (is_outdated, hole) = (resumed.is_some(), resumed.as_ref().and_then(|it| it.hole));
+            let mut partition = resumed.map_or_else(
+                || partition(role, place, recovered.remove(&(key, lane_number))),
+                |former| former.partition,
+            );
+            partition.begin_epoch(role.epoch());
             producers.all_entered(key, &partition);
             Box::new(HostedPartition {
                 role,
@@ -301,7 +376,8 @@ impl Hosting {
                 replicas: ReplicaRole::None,
                 is_being_cut: false,
                 is_proven: !self.checks.is_starting(),
-                hole: None,
+                hole,
+                is_outdated,
                 tier: None,
                 is_behind_tier: false,
                 caching: Caching::Off,
@@ -333,7 +409,11 @@ impl Hosting {
             index,
         });
         let keys = keys.inspect(|key| self.give_up_copy(*key));
-        keys.flat_map(|key| self.give_up(key)).collect()
+        let events = keys.flat_map(|key| self.give_up(key)).collect();
+        for log in self.former.of_topic(topic.id) {
+            self.drop_if_proven(log);
+        }
+        events
     }
 
     /// Removes what is in lanes whose disks have failed.
@@ -347,7 +427,7 @@ impl Hosting {
         }
     }
 
-    /// Removes a replica if this core hosts it, and frees its space.
+    /// Removes a replica if this core hosts it.
     fn give_up(self: &Rc<Self>, key: PartitionKey) -> Vec<RoleEvent> {
         let Some(hosted) = self.partitions.0.borrow_mut().remove(&key) else {
             return Vec::new();
@@ -358,11 +438,47 @@ impl Hosting {
             self.marks.keep(key.topic);
         }
         self.marks.caching(key.topic, false);
-        self.drop_partition(key, hosted.lane_number);
-        RoleEvent::between(key, Some(hosted.role), None).collect()
+        let role = hosted.role;
+        self.leave(key, *hosted);
+        RoleEvent::between(key, Some(role), None).collect()
     }
 
-    /// The same for the copy of a move.
+    /// Frees the space of a log that is no longer hosted, as soon as that is safe.
+    fn leave(self: &Rc<Self>, key: PartitionKey, hosted: HostedPartition) {
+        let log = (key, hosted.lane_number);
+        self.former.keep(log, FormerReplica::of(hosted));
+        if !self.drop_if_proven(log) {
+            self.begin_judging();
+        }
+    }
+
+    fn drop_if_proven(self: &Rc<Self>, (key, lane): LogInLane) -> bool {
+        let may_go = self.former.release((key, lane));
+        if may_go {
+            self.drop_partition(key, lane);
+        }
+        may_go
+    }
+
+    fn begin_judging(self: &Rc<Self>) {
+        if self.is_judging.replace(true) {
+            return;
+        }
+        let hosting = Rc::clone(self);
+        spawn(async move {
+            while !hosting.former.all().is_empty() && !hosting.lifecycle.is_stopping() {
+                for log in hosting.former.all() {
+                    hosting.drop_if_proven(log);
+                    yield_if_needed().await;
+                }
+                sleep(JUDGE_EVERY).await;
+            }
+            hosting.is_judging.set(false);
+        })
+        .detach();
+    }
+
+    /// Drops the copy of a move, which its replica or the topic's deletion makes needless.
     pub(in crate::shard) fn give_up_copy(self: &Rc<Self>, key: PartitionKey) {
         if let Some(hosted) = self.take_copy(key) {
             self.drop_partition(key, hosted.lane_number);

@@ -2,12 +2,12 @@
 //! [`streambus_metadata::tables::awaited_logs`] and [`streambus_metadata::tables::log_polls`].
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_metadata::Delta;
-use streambus_metadata::commands::{AnswerPolls, ReportLogs};
+use streambus_metadata::commands::{AdvanceCoreMove, AnswerPolls, ReportLogs};
 use streambus_metadata::tables::awaited_logs::{LogReport, ReportedLog};
 use streambus_metadata::tables::log_polls::{PollAnswer, PolledLog};
 use streambus_metadata::tables::{AwaitedLogs, LogPoll, UncleanElection};
@@ -19,6 +19,8 @@ use streambus_telemetry::CoreMetrics;
 
 use super::{Caching, LogChecks};
 use crate::control::Submit;
+use crate::shard::Shard;
+use crate::shard::asks::FindFormerReplicas;
 use crate::shard::hosted::Partitions;
 use crate::shard::image::CoreImage;
 use crate::shard::parts::BaseParts;
@@ -50,11 +52,7 @@ impl LogReporter {
     }
 
     /// Looks for waits that begin or end. Call this after the roles have changed.
-    pub(in crate::shard) fn absorbed(
-        self: &Rc<Self>,
-        delta: &Delta,
-        controller: &(impl Submit + Clone + 'static),
-    ) {
+    pub(in crate::shard) fn absorbed(self: &Rc<Self>, delta: &Delta, controller: &Rc<Shard>) {
         if self.checks.is_starting() {
             return;
         }
@@ -80,10 +78,7 @@ impl LogReporter {
     }
 
     /// Reports in the background, until no partition waits.
-    pub(super) fn report_awaited_logs(
-        self: &Rc<Self>,
-        controller: &(impl Submit + Clone + 'static),
-    ) {
+    pub(super) fn report_awaited_logs(self: &Rc<Self>, controller: &Rc<Shard>) {
         let is_idle = self.image.with(|image| {
             image.table::<AwaitedLogs>().is_empty() && image.table::<LogPoll>().is_empty()
         });
@@ -92,7 +87,7 @@ impl LogReporter {
         }
     }
 
-    async fn keep_reporting_logs(self: Rc<Self>, controller: impl Submit) {
+    async fn keep_reporting_logs(self: Rc<Self>, controller: Rc<Shard>) {
         loop {
             let (keys, polled): (Vec<_>, Vec<_>) = self.image.with(|image| {
                 (
@@ -117,7 +112,8 @@ impl LogReporter {
                 yield_if_needed().await;
             }
             for some in polled.chunks(REPORTS_MAX) {
-                let answers: Vec<_> = some.iter().filter_map(|key| self.answer(*key)).collect();
+                let answers = some.iter().filter_map(|key| self.answer(*key)).collect();
+                let answers = resume_longer_logs(&controller, answers).await;
                 if !answers.is_empty() {
                     // After a refusal, the next look answers again.
                     let _ = controller.submit(AnswerPolls { answers }.into()).await;
@@ -194,4 +190,30 @@ impl LogReporter {
             })
         })
     }
+}
+
+/// Has replicas go back to former ones of this node that reach further. Those answer for themselves
+/// then. Returns the other answers.
+async fn resume_longer_logs(shard: &Rc<Shard>, answers: Vec<PollAnswer>) -> Vec<PollAnswer> {
+    if answers.is_empty() {
+        return answers;
+    }
+    let found = shard.ask_all(&FindFormerReplicas).await;
+    let found: BTreeSet<_> = found.into_iter().flatten().flatten().collect();
+    // The last one of a partition reaches furthest.
+    let best: BTreeMap<_, _> = found.into_iter().map(|it| (it.key, it)).collect();
+    let mut others = Vec::new();
+    for answer in answers {
+        let (key, log) = (answer.key, answer.log);
+        let longer = best
+            .get(&key)
+            .filter(|it| it.reach > (log.last_epoch, log.end));
+        let resume = longer.map(|it| AdvanceCoreMove::resume((key, log.node, it.lane)));
+        let is_resumed = match resume {
+            Some(resume) => shard.submit(resume.into()).await.is_ok(),
+            None => false,
+        };
+        others.extend((!is_resumed).then_some(answer));
+    }
+    others
 }

@@ -9,7 +9,7 @@
 //! [`streambus_rules::partition::majority`].
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -17,12 +17,13 @@ use streambus_metadata::tables::UncleanElection;
 use streambus_metadata::{Command, Image, InSyncChange, NodeId, NodeView, PartitionPlace};
 use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::Offset;
+use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
 use streambus_rules::partition::log_check::{ComparedLog, OtherReplica, OwnLog, Successor};
 use streambus_rules::partition::{LogTail, first_missing};
 use streambus_shards::sync::{Notify, either};
 use streambus_shards::{now, sleep, spawn, yield_if_needed};
+use streambus_telemetry::{PartitionProblem, PartitionTrouble};
 
 use super::{Comparison, FollowingNode, ReplicaRole};
 use crate::control::Submit;
@@ -63,6 +64,8 @@ pub(crate) struct LogChecks {
     /// The partitions with news since the last look.
     due: RefCell<BTreeSet<PartitionKey>>,
     came: Notify,
+    /// The elections that have lasted longer than `wait`, with the nodes that have not answered.
+    stuck: RefCell<BTreeMap<PartitionKey, Vec<NodeId>>>,
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
     observers: Rc<Observers>,
@@ -76,6 +79,7 @@ impl LogChecks {
             wait: Cell::default(),
             due: RefCell::default(),
             came: Notify::default(),
+            stuck: RefCell::default(),
             image: Rc::clone(&base.image),
             partitions: Rc::clone(&base.partitions),
             observers: Rc::clone(observers),
@@ -85,6 +89,22 @@ impl LogChecks {
     /// Whether a partition that is new to the core may be older than this start.
     pub(in crate::shard) fn is_starting(&self) -> bool {
         self.is_starting.get()
+    }
+
+    /// What health says of elections.
+    pub(in crate::shard) fn trouble(&self) -> Option<PartitionTrouble> {
+        let stuck = self.stuck.borrow();
+        let (key, silent) = stuck.first_key_value()?;
+        let silent: Vec<_> = silent.iter().map(|it| format!("node {}", it.0)).collect();
+        let why = match silent.join(" and of ") {
+            nodes if nodes.is_empty() => "too many of whose replicas have lost records".to_owned(),
+            nodes => format!("which lacks the log of {nodes}"),
+        };
+        Some(PartitionTrouble {
+            kind: PartitionProblem::Election,
+            count: stuck.len(),
+            example: format!("{}, {why}", self.image.name_of(*key)),
+        })
     }
 
     fn look_at(&self, key: PartitionKey) {
@@ -232,6 +252,7 @@ impl LogChecks {
 
     /// `None` if the metadata no longer let this core lead the partition.
     fn check(&self, key: PartitionKey) -> Option<CheckStep> {
+        self.stuck.borrow_mut().remove(&key);
         let mut hosted = self.partitions.get_mut(key)?;
         let is_proven = hosted.is_proven();
         let own = OwnLog {
@@ -262,12 +283,21 @@ impl LogChecks {
         unheard.retain(|_| !is_proven);
         let is_over = led.check.waited(now().since_start()) >= self.wait.get();
         let is_electing = led.awaits_members;
+        let all = others.clone();
         if !planted::on("hear-an-emptied-replica") && is_electing {
             others.retain(|other| other.is_complete);
         }
         let mut is_sure = !is_electing || led.check.outnumbers(place.slack(), &others);
         if planted::on("lead-after-the-wait") {
             is_sure |= is_over;
+        }
+        if !is_sure {
+            let terms = (place.slack(), self.stale_before(key, &place));
+            if let Some(stand_ins) = led.check.stand_ins(own, terms, &all) {
+                (others, is_sure) = (stand_ins, true);
+            } else if is_over {
+                self.stuck.borrow_mut().insert(key, led.check.silent(&all));
+            }
         }
         if !is_sure || !(unheard.is_empty() || is_over) {
             return Some(CheckStep::Wait);
@@ -293,6 +323,13 @@ impl LogChecks {
         // With slack, a member may lack committed records without having lost any.
         let change = InSyncChange::succession(key, &place, successor, has_lost && !is_electing);
         Some(CheckStep::Yield(change))
+    }
+
+    /// The epoch of the last renewal of the slack, unless all replicas were members then.
+    fn stale_before(&self, key: PartitionKey, place: &PartitionPlace) -> Option<LeaderEpoch> {
+        let majority = self.image.settled_replicas(key) / 2 + 1;
+        let slack = place.slack?;
+        (place.slack() + majority < place.replicas.len()).then_some(slack.leader_epoch)
     }
 
     fn begin_leading(&self, key: PartitionKey) {

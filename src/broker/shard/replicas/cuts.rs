@@ -90,6 +90,9 @@ impl LogCuts {
         (cut, inherited): (Cut, Vec<u8>),
     ) {
         hosted.begin_cut(key);
+        if matches!(cut, Cut::All(_)) {
+            hosted.begins_anew();
+        }
         let (cuts, lane) = (Rc::clone(self), Rc::clone(hosted.lane()));
         let high_watermark = hosted.partition.high_watermark();
         // Identifies the partition, which may leave this node and come back meanwhile.

@@ -10,6 +10,7 @@ use streambus_planted as planted;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
 use streambus_proto::records::{BatchView, EndTransactionMarker, RecordsError};
+use streambus_rules::partition::custody::Proof;
 use streambus_rules::partition::{Overlap, first_foreign};
 use streambus_shards::{now, sleep, spawn, yield_if_needed};
 use streambus_storage::{AppendError, Lane};
@@ -312,10 +313,18 @@ impl FollowerSide {
         if planted::on("keep-the-holes") {
             hole = None;
         }
+        let is_outdated = hosted.must_begin_anew(&self.image, key);
         let Some(followed) = followed(&mut hosted, &source.outbox, leader_epoch) else {
             return false;
         };
+        // Batches prove that the leader has all records that the cuts below remove.
         match followed.step {
+            Step::Asked if is_outdated => {
+                tracing::info!(partition = %key, "a replica may have the log of an earlier assignment; it begins anew");
+                self.cuts
+                    .cut_as_follower(&mut hosted, key, Cut::All(leaders_start));
+                false
+            }
             Step::Asked if begins_anew => {
                 tracing::info!(partition = %key, from = base.0, log_end = end.0, "the leader has deleted all records of a replica; it begins anew");
                 self.cuts.cut_as_follower(&mut hosted, key, Cut::All(base));
@@ -356,7 +365,7 @@ impl FollowerSide {
         let mut is_lasting = self
             .partitions
             .get(key)
-            .is_some_and(|it| self.lacks_space(&it, key));
+            .is_some_and(|it| self.lacks_space(&it, key) || self.space.is_spared(it.lane()));
         if let Some(mut hosted) = self.partitions.get_mut(key)
             && let Some(followed) = followed(&mut hosted, &outbox, leader_epoch)
         {
@@ -396,7 +405,13 @@ impl FollowerSide {
             match self.try_replicate(source, key, leader_epoch, (batch, marker)) {
                 ReplicateOutcome::Appended => return Ok(true),
                 ReplicateOutcome::NoMore => return Ok(false),
-                ReplicateOutcome::Full(lane) => lane.writable().await,
+                ReplicateOutcome::Full(lane) => {
+                    // The connection also has the partitions of other disks.
+                    if self.space.wait_for_room(&lane).await.is_err() {
+                        self.ask_later(source, key, leader_epoch);
+                        return Ok(false);
+                    }
+                }
             }
         }
     }
@@ -533,7 +548,7 @@ impl FollowerSide {
                 (Cut::From(first), if is_compacted { end } else { first })
             }
         };
-        if lacks_from < kept_until {
+        if !Proof::Leader(lacks_from).lets_go(Offset(0)..kept_until) {
             if !std::mem::replace(&mut followed.has_refused, true) {
                 self.log_refused_cut(key, lacks_from, kept_until);
             }

@@ -82,6 +82,7 @@ pub(crate) fn cut_out(shard: &Rc<Shard>, Holes { path, mut first }: Holes) {
         if let Some(mut hosted) = shard.partitions.get_mut(*key) {
             hosted.note_hole(*start);
         }
+        shard.hosting.former().note_hole(*key, *start);
     }
     let shard = Rc::clone(shard);
     let removing = async move {
@@ -89,9 +90,10 @@ pub(crate) fn cut_out(shard: &Rc<Shard>, Holes { path, mut first }: Holes) {
         let mut written = first.len();
         while written > 0 {
             sleep(LOOK_EVERY).await;
-            first.retain(|key, _| {
+            first.retain(|key, start| {
                 let hosted = shard.partitions.get_mut(*key);
                 hosted.is_some_and(|mut hosted| hosted.first_hole(&shard.image, *key).is_some())
+                    || shard.hosting.former().note_hole(*key, *start)
             });
             // If the old file stays, records may be copied once more after a restart.
             let shortened = match first.len() {

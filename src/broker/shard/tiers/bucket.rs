@@ -1,6 +1,6 @@
 //! The requests of one core to the store: their deadlines, their bounds and their metrics.
 
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -48,6 +48,8 @@ pub(super) struct Bucket {
     upload_pace: TransferPace,
     download_pace: TransferPace,
     place_check: Permits,
+    /// When a request last succeeded, or found that a file is missing.
+    answered: Cell<Option<Instant>>,
     /// The last result of [`Bucket::check_place`], and until when it counts.
     place: RefCell<Option<(Instant, Result<(), TierFailure>)>>,
 }
@@ -63,12 +65,21 @@ impl Bucket {
             upload_pace: TransferPace::default(),
             download_pace: TransferPace::default(),
             place_check: Permits::default(),
+            answered: Cell::default(),
             place: RefCell::default(),
         }
     }
 
     pub(super) fn connect(&self, store: &Arc<dyn ObjectStore>) {
         self.store.get_or_init(|| Arc::clone(store));
+    }
+
+    /// How long the store has answered nothing since a caller began to wait.
+    pub(super) fn silence_since(&self, since: Instant) -> Duration {
+        self.answered
+            .get()
+            .map_or(since, |at| at.max(since))
+            .elapsed()
     }
 
     /// Logs and counts a new failure.
@@ -100,7 +111,15 @@ impl Bucket {
         let store = self.store.get().ok_or_else(unset)?;
         self.metrics.tiers.requests[verb as usize].increment(1);
         let limit = ANSWER_WITHIN + Duration::from_secs(bytes / BYTES_PER_SECOND_MIN);
-        let (cause, why) = match timeout(limit, begin(&**store)).await {
+        let answer = timeout(limit, begin(&**store)).await;
+        let is_missing = |error: &std::io::Error| FailureCause::of(error) == FailureCause::Missing;
+        if answer
+            .as_ref()
+            .is_ok_and(|it| it.as_ref().err().is_none_or(is_missing))
+        {
+            self.answered.set(Some(now()));
+        }
+        let (cause, why) = match answer {
             Ok(Ok(answer)) => return Ok(answer),
             Ok(Err(error)) if matches!(verb, StoreVerb::Read) => {
                 (FailureCause::of(&error), error.to_string())

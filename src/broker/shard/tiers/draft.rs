@@ -3,13 +3,13 @@
 use std::cell::Ref;
 use std::rc::Rc;
 
+use streambus_metadata::tables::TierHead;
 use streambus_metadata::tables::tier_heads::HeadChange;
-use streambus_metadata::tables::{MirrorTopic, TierHead};
 use streambus_planted as planted;
 use streambus_proto::ids::LeaderEpoch;
 use streambus_settings::{recovery, table};
 use streambus_shards::{Task, rng_u64, sleep, spawn};
-use streambus_tiers::{Entry, FileId, ListedFile, Manifest, TopicFacts};
+use streambus_tiers::{Entry, FileId, Manifest, TopicFacts};
 
 use super::cache::Urgency;
 use super::commits::ASK_AGAIN_AFTER;
@@ -82,10 +82,8 @@ impl TierLeader {
     /// Begins the next manifest as a copy of the current one.
     pub(super) async fn draft(&self) -> Result<ManifestDraft<'_>, TierFailure> {
         let log = &self.log;
+        self.reconcile().await?;
         log.tiers.bucket.check_place().await?;
-        if log.schedule.borrow().reconciled_in != Some(self.epoch) {
-            self.reconcile().await?;
-        }
         let head = log.head();
         if head.generation > 0 && log.current().is_none() {
             // An operator gives up a lost manifest by deleting its records.
@@ -103,87 +101,36 @@ impl TierLeader {
         let mut manifest = log.current().as_deref().cloned().unwrap_or_default();
         let replaced =
             Vec::from_iter((head.generation > 0).then(|| log.folder.manifest(FileId::of(&head))));
-        manifest.id = FileId {
-            generation: head.generation + 1,
-            random: rng_u64(),
-        };
         manifest.start_at(self.led()?.log_start());
-        Ok(ManifestDraft {
+        Ok(self.draft_of(head.generation + 1, manifest, replaced))
+    }
+
+    /// Begins the manifest after one that the head does not name.
+    pub(super) fn draft_after(
+        &self,
+        mut manifest: Manifest,
+    ) -> Result<ManifestDraft<'_>, TierFailure> {
+        let replaced = vec![self.log.folder.manifest(manifest.id)];
+        manifest.start = manifest.start.max(self.led()?.log_start());
+        Ok(self.draft_of(manifest.id.generation + 1, manifest, replaced))
+    }
+
+    fn draft_of(
+        &self,
+        generation: u64,
+        mut manifest: Manifest,
+        replaced: Vec<String>,
+    ) -> ManifestDraft<'_> {
+        let random = rng_u64();
+        manifest.id = FileId { generation, random };
+        ManifestDraft {
             leader: self,
             manifest,
             writes: Vec::new(),
             written: Vec::new(),
             replaced,
             is_public: false,
-        })
-    }
-
-    /// Takes over a later manifest, if the metadata are an older copy. One of the next generation
-    /// usually is the remainder of a leader that has failed, so that needs more evidence.
-    async fn reconcile(&self) -> Result<(), TierFailure> {
-        let (log, bucket, head) = (&self.log, &self.log.tiers.bucket, self.log.head());
-        let (mut later, mut has_own) = (Vec::<FileId>::new(), head.generation == 0);
-        let note = async |names: Vec<String>| {
-            let files = names.iter().filter_map(|name| ListedFile::parse(name));
-            later.extend(files.filter(|file| !file.is_unfinished).map(|file| file.id));
-            has_own |= later.contains(&FileId::of(&head));
-            let newest = later.iter().map(|id| id.generation).max();
-            later.retain(|id| id.generation > head.generation && Some(id.generation) == newest);
-            Ok(())
-        };
-        bucket.list(&log.folder.folders()[0], note).await?;
-        let local_start = self.led()?.partition.log_start();
-        let is_proven = !has_own || later.iter().any(|id| id.generation > head.generation + 1);
-        if planted::on("tier-trusts-an-old-head")
-            || !(is_proven || head.settled_end() < local_start || log.is_unchecked())
-        {
-            later.clear();
         }
-        let mut heads = Vec::new();
-        for id in later {
-            heads.push(bucket.manifest(&log.folder, || id).await?.head());
-        }
-        heads.retain(|it| is_proven || self.lacks(it));
-        if let Some(found) = heads.into_iter().max_by_key(|it| it.end) {
-            let partition = self.shard.image.name_of(log.key());
-            tracing::warn!(
-                partition,
-                known_end = head.end.0,
-                end = found.end.0,
-                "the store has later uploads than the metadata know, as after a restore from a copy; the uploaded records win"
-            );
-            log.change_head(&self.shard, self.epoch, HeadChange::Adopt(found))
-                .await;
-            return Err(TierFailure::outdated());
-        }
-        log.set_checked();
-        let mut schedule = log.schedule.borrow_mut();
-        schedule.reconciled_in = Some(self.epoch);
-        schedule.sweep_after(log.tiers.settings.get().clean_up_after);
-        Ok(())
-    }
-
-    /// Whether a manifest has committed records that this log has freed or lost.
-    fn lacks(&self, found: &TierHead) -> bool {
-        let (key, Ok(led)) = (self.log.key(), self.led()) else {
-            return false;
-        };
-        let (start, tail) = (
-            led.partition.log_start(),
-            led.tail_at(key, led.partition.log_end()),
-        );
-        let has_freed =
-            self.log.head().settled_end().max(found.start) < start && start <= found.end;
-        // A failback or an unclean election shortens a log on purpose.
-        let was_mirror = self
-            .shard
-            .image(|image| image.table::<MirrorTopic>().contains_key(&key.topic));
-        let may_be_cut = was_mirror || self.shard.image.may_be_dropped(key, found.last_epoch);
-        has_freed
-            || (self.log.is_unchecked()
-                && tail.end < found.end
-                && tail.epoch <= found.last_epoch
-                && !may_be_cut)
     }
 }
 

@@ -22,6 +22,8 @@ pub(super) enum FailureCause {
     Late,
     /// The leader, the head or the log start has changed.
     Outdated,
+    /// The store has another history than the disks.
+    Conflict,
 }
 
 /// Whoever meets the cause logs and counts it. Others pass it on.

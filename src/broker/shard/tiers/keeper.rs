@@ -7,11 +7,15 @@ use std::time::Duration;
 use streambus_metadata::tables::TierFolder;
 use streambus_metadata::tables::tier_heads::HeadChange;
 use streambus_metadata::{Change, Delta};
+use streambus_planted as planted;
 use streambus_proto::partition::PartitionKey;
+use streambus_rules::partition::custody::TierExit;
 use streambus_shards::{CoreId, Queue, now, sleep, spawn, spawn_in, timeout, yield_if_needed};
+use streambus_telemetry::{PartitionProblem, PartitionTrouble};
 
 use super::draft::TierLeader;
 use super::log::TieredLog;
+use super::reconcile::HeadCheck;
 use super::replica::TierStatus;
 use super::schedule::Orphans;
 use super::sweep::keep_cleaning;
@@ -23,24 +27,25 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// How long a leader that restarts its log waits for the producers. An election needs no store.
 const PRODUCERS_WAIT: Duration = Duration::from_secs(2);
 
-/// How long producers wait for a silent store after a start.
-const CHECK_WAIT_MAX: Duration = Duration::from_secs(3);
+/// A store counts as away once it has answered nothing for this long while a check waits.
+const SILENCE_MAX: Duration = Duration::from_secs(3);
+/// How long a start waits for the checks, so that a fast store costs producers no retry.
+const START_WAIT_MAX: Duration = Duration::from_millis(500);
 const CHECK_LOOK: Duration = Duration::from_millis(5);
 
-/// Lets the keeper run once a topic is tiered. Call this when the metadata are current. It
-/// returns when the leaders have compared their heads with the store, or have given up.
+/// Lets the keeper run once a topic is tiered. Call this when the metadata are current.
 pub(crate) async fn begin(shard: &Rc<Shard>) {
     shard.tiers.has_begun.set(true);
     start_if_needed(shard);
-    let keys = shard.tiers.keys.borrow().clone();
-    let is_unchecked = |key| {
-        shard
-            .partitions
-            .led(key)
-            .is_some_and(|led| led.awaits_store())
-    };
+    let (keys, began) = (shard.tiers.keys.borrow().clone(), now());
     for key in keys {
-        while is_unchecked(key) && !shard.lifecycle.is_stopping() {
+        let waits = || {
+            shard
+                .partitions
+                .led(key)
+                .is_some_and(|it| it.awaits_store())
+        };
+        while waits() && began.elapsed() < START_WAIT_MAX {
             sleep(CHECK_LOOK).await;
         }
     }
@@ -87,8 +92,10 @@ async fn keep(shard: Rc<Shard>) {
     while !shard.lifecycle.is_stopping() {
         let keys: Vec<PartitionKey> = shard.tiers.keys.borrow().iter().copied().collect();
         let (mut all, mut stalled) = (TierStatus::default(), 0_u32);
+        let mut conflicts = Vec::new();
         for key in keys {
             if let Some(one) = look(&shard, key) {
+                conflicts.extend((one.state == "conflict").then_some(key));
                 all.local_bytes += one.local_bytes;
                 all.remote_bytes += one.remote_bytes;
                 all.waiting_bytes += one.waiting_bytes;
@@ -104,6 +111,12 @@ async fn keep(shard: Rc<Shard>) {
         metrics.waiting_bytes.set(gauge(all.waiting_bytes));
         metrics.waiting_seconds.set(all.waited.as_secs_f64());
         metrics.stalled.set(stalled);
+        let trouble = conflicts.first().map(|key| PartitionTrouble {
+            kind: PartitionProblem::TierConflict,
+            count: conflicts.len(),
+            example: shard.image.name_of(*key),
+        });
+        shard.tiers.conflicts.replace(trouble);
         shard.tiers.cache.drop_idle();
         sleep(LOOK_EVERY.min(shard.tiers.settings.get().age / 2)).await;
     }
@@ -118,13 +131,8 @@ fn look(shard: &Rc<Shard>, key: PartitionKey) -> Option<TierStatus> {
     {
         spawn(restart(Rc::clone(shard), Rc::clone(&log))).detach();
     }
-    if log.is_unchecked() && (hosted.is_led() || hosted.is_replicating()) {
-        let mut schedule = log.schedule.borrow_mut();
-        if schedule.serves_since.get_or_insert_with(now).elapsed() > CHECK_WAIT_MAX
-            || schedule.failure.is_some()
-        {
-            log.set_checked();
-        }
+    if log.check() == HeadCheck::Awaited && !is_check_awaited(&log, &hosted) {
+        log.set_check(HeadCheck::Deferred);
     }
     if !hosted.is_being_cut() && !hosted.is_behind_tier {
         hosted.follow_trim(key);
@@ -138,7 +146,24 @@ fn look(shard: &Rc<Shard>, key: PartitionKey) -> Option<TierStatus> {
         });
     }
     lead(shard, &log, &hosted);
-    Some(hosted.tier_status(key))
+    Some(shard.image(|image| hosted.tier_status(key, image)))
+}
+
+/// Whether producers should still wait for the check of a head. Taking records earlier loses none:
+/// it only risks a conflict.
+fn is_check_awaited(log: &TieredLog, hosted: &HostedPartition) -> bool {
+    let mut schedule = log.schedule.borrow_mut();
+    if !hosted.is_led() {
+        schedule.awaited_since = None;
+        // A record of the present epoch shows that its leader does not wait either.
+        let last = || hosted.tail_at(log.key(), hosted.partition.log_end()).epoch;
+        return !hosted.is_replicating() || last() != Some(hosted.role().epoch());
+    }
+    let since = *schedule.awaited_since.get_or_insert_with(now);
+    if planted::on("tier-checks-by-the-clock") {
+        return since.elapsed() < SILENCE_MAX;
+    }
+    log.tiers.bucket.silence_since(since) < SILENCE_MAX && !schedule.keeps_failing()
 }
 
 fn lead(shard: &Rc<Shard>, log: &Rc<TieredLog>, led: &HostedPartition) {
@@ -150,7 +175,22 @@ fn lead(shard: &Rc<Shard>, log: &Rc<TieredLog>, led: &HostedPartition) {
     };
     let may_begin = log.schedule.borrow().may_begin();
     let has_work = may_begin && leader().has_work(led);
+    let exit = match shard.image(|image| led.tier_exit(log.key(), image)) {
+        // A restored head may be wrong about what the store has.
+        _ if matches!(log.check(), HeadCheck::Conflict(_)) || led.awaits_store() => None,
+        Some(TierExit::Trim(start)) => Some(HeadChange::Trim(start)),
+        Some(TierExit::Release) => Some(HeadChange::release()),
+        Some(TierExit::Unheard(_) | TierExit::Late(..)) | None => None,
+    };
     let mut schedule = log.schedule.borrow_mut();
+    if let Some(change) = exit.filter(|_| !std::mem::replace(&mut schedule.is_exiting, true)) {
+        let TierLeader { shard, log, .. } = leader();
+        spawn(async move {
+            log.change_head(&shard, epoch, change).await;
+            log.schedule.borrow_mut().is_exiting = false;
+        })
+        .detach();
+    }
     if has_work {
         schedule.is_busy = true;
         let leader = leader();

@@ -16,6 +16,7 @@ use streambus_tiers::{FileId, Manifest, PartitionFolder, TopicFolder};
 use super::Tiers;
 use super::bucket::FAILURE_LASTS;
 use super::failure::{FailureCause, TierFailure};
+use super::reconcile::HeadCheck;
 use super::schedule::UploadSchedule;
 
 /// How often a reader looks without a wake-up. That keeps its download in the queue.
@@ -38,9 +39,8 @@ pub(in crate::shard) struct TieredLog {
     verified_end: Cell<Offset>,
     /// The local records before this offset are damaged or may differ, so the store serves them.
     distrusted_end: Cell<Offset>,
-    /// Whether the head is from the disk, which may be an older copy. A leader takes no records
-    /// then, because the store may have others at their offsets.
-    is_unchecked: Cell<bool>,
+    /// A head from the disk may be an older copy.
+    check: Cell<HeadCheck>,
     is_loading: Cell<bool>,
     load_failure: RefCell<Option<(Instant, TierFailure)>>,
     /// The last failed download: when, and the end of its file.
@@ -63,7 +63,11 @@ impl TieredLog {
             manifest: RefCell::default(),
             verified_end: Cell::default(),
             distrusted_end: Cell::default(),
-            is_unchecked: Cell::new(!tiers.has_begun.get()),
+            check: Cell::new(if tiers.has_begun.get() {
+                HeadCheck::Deferred
+            } else {
+                HeadCheck::Awaited
+            }),
             is_loading: Cell::new(false),
             read_failure: RefCell::default(),
             load_failure: RefCell::default(),
@@ -85,6 +89,10 @@ impl TieredLog {
 
     pub(super) fn set_head(&self, head: TierHead) {
         let old = self.head.replace(head);
+        if old.generation != head.generation && self.tiers.has_begun.get() {
+            // Only a leader that has looked at the store writes a manifest.
+            self.set_check(HeadCheck::Done);
+        }
         if old.first_generation != head.first_generation {
             self.manifest.take();
             self.verified_end.take();
@@ -97,12 +105,24 @@ impl TieredLog {
         }
     }
 
-    pub(in crate::shard) fn is_unchecked(&self) -> bool {
-        self.is_unchecked.get()
+    pub(super) fn check(&self) -> HeadCheck {
+        self.check.get()
     }
 
-    pub(super) fn set_checked(&self) {
-        self.is_unchecked.set(false);
+    pub(super) fn is_unchecked(&self) -> bool {
+        self.check() != HeadCheck::Done
+    }
+
+    /// Returns the former state.
+    pub(super) fn set_check(&self, check: HeadCheck) -> HeadCheck {
+        self.schedule.borrow_mut().awaited_since = None;
+        if check == HeadCheck::Done && self.is_unchecked() {
+            // It may be that of another history.
+            let generation = self.head().generation;
+            let mut known = self.manifest.borrow_mut();
+            known.take_if(|it| it.id.generation > generation);
+        }
+        self.check.replace(check)
     }
 
     /// Has the store serve all that it has.

@@ -9,6 +9,7 @@
 //! | what a replica knows of the store | `log`, `replica` |
 //! | how records are downloaded | `reading`, `cache` |
 //! | what is due, and what a replica frees | `keeper`, `schedule`, `retention` |
+//! | what follows a restore of the disks | `reconcile` |
 //! | how a leader uploads | `upload`, `draft`, `commits` |
 //! | how it erases deleted records, and cuts for a failback | `rewrite` |
 //! | how files are deleted | `garbage`, `sweep` |
@@ -23,6 +24,7 @@ mod keeper;
 mod log;
 mod permits;
 mod reading;
+mod reconcile;
 mod replica;
 mod retention;
 mod rewrite;
@@ -38,7 +40,7 @@ use std::time::Duration;
 
 use streambus_proto::partition::PartitionKey;
 use streambus_settings::Config;
-use streambus_telemetry::CoreMetrics;
+use streambus_telemetry::{CoreMetrics, PartitionTrouble};
 use streambus_tiers::ObjectStore;
 
 use super::image::CoreImage;
@@ -79,6 +81,9 @@ pub(crate) struct Tiers {
     writers: Permits,
     upload_bytes: Permits,
     sweeps: Permits,
+    checks: Permits,
+    /// The conflicts at the keeper's last look.
+    conflicts: RefCell<Option<PartitionTrouble>>,
     /// Whether the cluster has accepted this start of the node.
     has_begun: Cell<bool>,
     has_keeper: Cell<bool>,
@@ -97,9 +102,16 @@ impl Tiers {
             writers: Permits::default(),
             upload_bytes: Permits::default(),
             sweeps: Permits::default(),
+            checks: Permits::default(),
+            conflicts: RefCell::default(),
             has_begun: Cell::new(false),
             has_keeper: Cell::new(false),
         }
+    }
+
+    /// What health says of the partitions that this core leads.
+    pub(super) fn trouble(&self) -> Option<PartitionTrouble> {
+        self.conflicts.borrow().clone()
     }
 
     /// Takes the settings and the store of the node. Without a store, each request fails.

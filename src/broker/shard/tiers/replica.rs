@@ -4,17 +4,20 @@ use std::rc::Rc;
 use std::task::{Poll, ready};
 use std::time::Duration;
 
-use streambus_metadata::NodeView;
 use streambus_metadata::tables::{TierHead, UncleanElection};
+use streambus_metadata::{NodeId, NodeView};
 use streambus_planted as planted;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
+use streambus_rules::partition::custody::TierExit;
 use streambus_settings::tiering::{COPY_DISABLE, is_on};
 use streambus_tiers::TopicFolder;
 
 use super::Tiers;
 use super::log::{Polled, TieredLog};
+use super::reconcile::HeadCheck;
 use crate::shard::hosted::HostedPartition;
+use crate::shard::replicas::ReplicaRole;
 use crate::shard::roles::Role;
 
 /// An upload is overdue this long after it was due.
@@ -23,7 +26,7 @@ const STALLED_AFTER: Duration = Duration::from_mins(1);
 /// What operators see of a partition.
 #[derive(Debug, Clone, Default)]
 pub struct TierStatus {
-    /// `off`, `ok`, `paused`, `failing` or `stalled`.
+    /// `off`, `ok`, `paused`, `ending`, `conflict`, `failing` or `stalled`.
     pub state: &'static str,
     /// Why uploads or reads fail, if that is known.
     pub problem: Option<String>,
@@ -60,8 +63,10 @@ impl HostedPartition {
         });
         log.set_head(head);
         let topic = image.topic_by_id(key.topic);
-        log.schedule.borrow_mut().is_paused =
-            topic.is_some_and(|it| is_on(&it.configs, COPY_DISABLE));
+        let mut schedule = log.schedule.borrow_mut();
+        schedule.is_leaving = image.is_leaving_tier(key.topic);
+        schedule.is_paused =
+            schedule.is_leaving || topic.is_some_and(|it| is_on(&it.configs, COPY_DISABLE));
     }
 
     /// Keeps a log from leading if it is shorter than the store's, or differs from it.
@@ -88,7 +93,28 @@ impl HostedPartition {
 
     /// Whether it takes no records until it has compared its head with the store.
     pub(in crate::shard) fn awaits_store(&self) -> bool {
-        self.tier.as_ref().is_some_and(|log| log.is_unchecked())
+        let check = self.tier.as_ref().map(|log| log.check());
+        matches!(check, Some(HeadCheck::Awaited | HeadCheck::Adopting))
+    }
+
+    /// The next step of a leader whose tiering is turned off. `None` if there is none.
+    pub(super) fn tier_exit(
+        &self,
+        key: PartitionKey,
+        image: &NodeView,
+    ) -> Option<TierExit<NodeId>> {
+        let (log, own) = (self.tier.as_ref()?, self.partition.log_start());
+        if !log.schedule.borrow().is_leaving || log.head().is_empty() {
+            return None;
+        }
+        let start_of = |node| match &self.replicas {
+            _ if node == image.node() => Some(own.max(log.distrusted_end())),
+            ReplicaRole::Led(led) => led.replicas.start_of(node),
+            ReplicaRole::None | ReplicaRole::Followed(_) => None,
+        };
+        let replicas = image.place(key)?.replicas.iter();
+        let starts: Vec<_> = replicas.map(|it| (it.node, start_of(it.node))).collect();
+        Some(TierExit::next(log.head().start, &starts))
     }
 
     /// The head of the partition. That of an untiered one is empty.
@@ -181,7 +207,7 @@ impl HostedPartition {
     }
 
     /// The status of a leader.
-    pub(in crate::shard) fn tier_status(&self, key: PartitionKey) -> TierStatus {
+    pub(in crate::shard) fn tier_status(&self, key: PartitionKey, image: &NodeView) -> TierStatus {
         let (start, head, local) = (self.log_start(), self.tier_head(), &self.partition);
         let mut status = TierStatus {
             state: "off",
@@ -197,6 +223,7 @@ impl HostedPartition {
         };
         let Some(log) = &self.tier else { return status };
         status.waiting_bytes = self.waiting_bytes(log);
+        let exit = self.tier_exit(key, image);
         let mut schedule = log.schedule.borrow_mut();
         status.waited = schedule.waited(status.offsets[2]..local.high_watermark());
         status.is_stalled = status.waited > log.tiers.settings.get().age + STALLED_AFTER;
@@ -206,11 +233,22 @@ impl HostedPartition {
             .or_else(|| log.read_problem())
             .map(|it| it.to_string());
         status.state = match status.problem {
+            _ if matches!(log.check(), HeadCheck::Conflict(_)) => "conflict",
             Some(_) => "failing",
+            None if schedule.is_leaving => "ending",
             None if schedule.is_paused => "paused",
             None if status.is_stalled => "stalled",
             None => "ok",
         };
+        status.problem = status.problem.or(match exit {
+            Some(TierExit::Unheard(NodeId(node))) => Some(format!(
+                "the replica on node {node} may have records that the others lack; start that node, or move the replica"
+            )),
+            Some(TierExit::Late(NodeId(node), Offset(start))) => Some(format!(
+                "the replica on node {node} needs the store for the records before offset {start}; wait for retention, delete them, or move the replica"
+            )),
+            Some(TierExit::Trim(_) | TierExit::Release) | None => None,
+        });
         if status.is_stalled && local.last_stable_offset() <= status.offsets[2] {
             status
                 .problem

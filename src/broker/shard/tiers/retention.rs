@@ -7,6 +7,7 @@ use std::time::Duration;
 use streambus_planted as planted;
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
+use streambus_rules::partition::custody::Proof;
 use streambus_storage::RetentionUnit;
 
 use super::log::TieredLog;
@@ -80,7 +81,9 @@ impl TieredLog {
             return;
         }
         let mut limits = hosted.settings().local_retention();
-        if shard.space.is_tight(&lane) {
+        if self.schedule.borrow().is_leaving {
+            limits = (None, None);
+        } else if shard.space.is_tight(&lane) {
             let half = lane.size_bytes(key).unwrap_or(0) / 2;
             // The first range may be more than half.
             let frees = lane.surplus_end(key, (None, Some(half)), upto, 0).is_some();
@@ -96,10 +99,10 @@ impl TieredLog {
             end.unwrap_or_default().max(self.distrusted_end().min(upto))
         };
         let mut end = surplus(upto);
-        if end > verified.max(local_start) {
+        if !Proof::Store(verified).lets_go(local_start..end) {
             // Its failure is logged, and the next look tries again.
             let _ = self.load(VERIFY_AGAIN_AFTER);
-            end = surplus(verified);
+            end = surplus(verified.min(upto));
         }
         hosted.free_before(key, end);
     }

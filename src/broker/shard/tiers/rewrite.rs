@@ -142,6 +142,21 @@ impl ManifestDraft<'_> {
         if end >= head.settled_end() {
             return Ok(offset);
         }
+        self.truncate(end).await?;
+        self.manifest.start = head.start.min(end);
+        self.commit(HeadChange::Cut).await?;
+        Ok(leader.log.head().end)
+    }
+
+    /// Gives up the history that the store has after `fork`, so that the disks' one follows.
+    pub(super) async fn end_at_the_fork(&mut self, fork: Offset) -> Result<(), TierFailure> {
+        self.truncate(fork).await?;
+        self.commit(HeadChange::Adopt).await
+    }
+
+    /// Removes the records from `end` on.
+    async fn truncate(&mut self, end: Offset) -> Result<(), TierFailure> {
+        let leader = self.leader;
         let mut open = OpenTransactions::default();
         while let Some(last) = self
             .manifest
@@ -175,11 +190,9 @@ impl ManifestDraft<'_> {
             end.max(self.manifest.entries.last().map_or(end, |last| last.end)),
             open,
         );
-        self.manifest.start = head.start.min(end);
         // The sweep finds the objects of the pages that were dropped whole.
         self.sweep_later();
-        self.commit(HeadChange::Cut).await?;
-        Ok(leader.log.head().end)
+        Ok(())
     }
 
     /// The last stable offset of a log that ends at `offset`, as far as that is in the store.

@@ -30,6 +30,10 @@ pub(super) enum Orphans {
 )]
 pub(super) struct UploadSchedule {
     pub(super) is_paused: bool,
+    /// Whether tiering is turned off, and a replica may still need the store.
+    pub(super) is_leaving: bool,
+    /// Whether the leader asks for the next step of that.
+    pub(super) is_exiting: bool,
     /// Whether a task writes to the store.
     pub(super) is_busy: bool,
     /// Whether one prepares the restart of the log.
@@ -45,8 +49,8 @@ pub(super) struct UploadSchedule {
     pub(super) erase_at: Option<Instant>,
     pub(super) has_failed_to_erase: bool,
     pub(super) orphans: Orphans,
-    /// When the replica began to lead or to copy, after a start.
-    pub(super) serves_since: Option<Instant>,
+    /// Since when producers wait for the check of the head.
+    pub(super) awaited_since: Option<Instant>,
     /// That of the last attempt.
     pub(super) failure: Option<TierFailure>,
     /// The last pause, and its end.
@@ -80,6 +84,11 @@ impl UploadSchedule {
             .counted
             .get_or_insert_with(|| (start, count(), appended));
         bytes + appended - then
+    }
+
+    /// Whether the last four attempts have failed.
+    pub(super) fn keeps_failing(&self) -> bool {
+        self.pause.is_some_and(|(pause, _)| pause >= 8 * PAUSES[0])
     }
 
     pub(super) fn may_begin(&self) -> bool {

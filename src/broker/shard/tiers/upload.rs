@@ -79,12 +79,15 @@ impl TierLeader {
         !schedule.is_described
             || manifest.start < head.start
             || manifest.end < led.partition.log_start()
+            // Tiering was turned on again after the release of the head.
+            || (head.end < manifest.end && !schedule.is_leaving)
             || (has_deleted && erase_at <= now())
             || first.is_some_and(|it| it.end <= head.start && self.log.tiers.garbage.has_room())
     }
 
     /// Does what is due, with one manifest. Returns whether more is due at once.
     pub(super) async fn work(&self) -> Result<bool, TierFailure> {
+        self.reconcile().await?;
         let _permit = self.log.tiers.writers.take(1, WRITERS_MAX).await;
         let mut draft = self.draft().await?;
         let worked = draft.extend().await;

@@ -7,11 +7,9 @@ use std::time::Duration;
 use streambus_shards::ThreadUsage;
 use streambus_shards::disk::DiskActivity;
 use streambus_storage::{CommitMeasurement, LaneStats, SlowCommit};
-use streambus_telemetry::{CoreMetrics, Troubles};
+use streambus_telemetry::CoreMetrics;
 
-use super::Space;
 use crate::shard::Shard;
-use crate::shard::clock::CoreClock;
 use crate::shard::hosted::Partitions;
 use crate::shard::image::CoreImage;
 use crate::shard::lanes::Lanes;
@@ -28,11 +26,9 @@ pub(crate) struct ShardMetrics {
     full_counted: Cell<u64>,
     /// What the thread had used at the last report.
     usage_counted: Cell<ThreadUsage>,
-    clock: Rc<CoreClock>,
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
     lanes: Rc<Lanes>,
-    space: Rc<Space>,
     metrics: Rc<CoreMetrics>,
     producers: Rc<KnownProducers>,
     observers: Rc<Observers>,
@@ -49,11 +45,9 @@ impl ShardMetrics {
             hops_counted: Cell::default(),
             full_counted: Cell::default(),
             usage_counted: Cell::default(),
-            clock: Rc::clone(&base.clock),
             image: Rc::clone(&base.image),
             partitions: Rc::clone(&base.partitions),
             lanes: Rc::clone(&base.lanes),
-            space: Rc::clone(&base.space),
             metrics: Rc::clone(&base.metrics),
             producers: Rc::clone(producers),
             observers: Rc::clone(observers),
@@ -147,16 +141,6 @@ impl ShardMetrics {
         // In a cluster, `keep_in_sync` counts the leaders, because it visits them anyway.
         if self.image.with(|image| image.voters().is_empty()) {
             load.leaders.set(replicas);
-        }
-    }
-
-    /// Problems of this core for the health report.
-    pub(crate) fn troubles(&self) -> Troubles {
-        Troubles {
-            damage: self.lanes.damage(),
-            low_space: self.space.low(),
-            clock_jump_ms: self.clock.jump_ms(),
-            failed_disks: Vec::new(),
         }
     }
 }

@@ -16,5 +16,5 @@ pub(super) use metrics::ShardMetrics;
 pub(crate) use metrics::{gauge, nanos, report};
 pub(super) use retention::Retention;
 pub(crate) use shortfalls::keep_logging_shortfalls;
-pub(crate) use space::tend_lanes;
 pub use space::{DiskSpace, Space};
+pub(crate) use space::{HANGS_AFTER, tend_lanes};

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
-use streambus_metadata::THIRD_VERSION;
+use streambus_metadata::{DiskState, THIRD_VERSION};
 use streambus_proto::error_code::ErrorCode;
-use streambus_shards::{CoreId, Instant, disk, now};
+use streambus_shards::{CoreId, Instant, disk, now, spawn, timeout};
 use streambus_storage::{Lane, LaneConditions};
 use streambus_telemetry::{CoreMetrics, LowSpace};
 
@@ -31,6 +31,9 @@ const DEAD_PERCENT_BY_FILL: [(u64, u64); 4] = [(0, 50), (60, 15), (80, 8), (92, 
 
 /// The fill from which local retention no longer keeps uploaded records.
 const TIGHT_PERCENT: u64 = 90;
+
+/// A disk hangs if a commit, or a wait for room in a lane, takes this long.
+pub(crate) const HANGS_AFTER: Duration = Duration::from_secs(3);
 
 /// What has changed since the last look at the free space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -131,10 +134,29 @@ impl Watermark {
 /// Tells the lanes of the cluster's version and of the free space. Call it about once a second.
 pub(crate) fn tend_lanes(shard: &Shard) {
     let may_write_once = shard.image(|image| image.version()) >= THIRD_VERSION;
-    for (_, lane) in shard.lanes.working() {
-        let watermark = shard.space.disk(lane).watermark.get();
-        lane.tend(watermark.conditions(may_write_once));
+    let space = &shard.space;
+    let has_others = shard.image(|image| image.disks(image.node()).is_some());
+    space.has_other_disks.set(has_others);
+    for (number, lane) in shard.lanes.working() {
+        let disk = space.disk(lane);
+        lane.tend(disk.watermark.get().conditions(may_write_once));
+        let state = shard.image(|image| image.lane_state(image.node(), number));
+        disk.is_slow.set(state == DiskState::Slow);
     }
+    for disk in space.working() {
+        let hangs =
+            disk.has_stuck_lane.get() || disk.lanes.iter().any(|it| it.commit_time() > HANGS_AFTER);
+        disk.hangs.set(hangs);
+        if hangs && has_others {
+            shard.wake_writers();
+        }
+    }
+}
+
+/// The refusal of a batch for a disk that holds up others. It may still be committed.
+fn unanswered() -> AppendRefusal {
+    let message = "the disk of the partition hangs or is very slow; send the batch again";
+    AppendRefusal::new(ErrorCode::KafkaStorageError, message.to_owned())
 }
 
 /// The free space of the disks that have a core's lanes, as of the last look.
@@ -144,6 +166,8 @@ pub struct Space {
     looked: Cell<Instant>,
     /// The positions of the node's disks that have failed.
     failed: RefCell<Vec<usize>>,
+    /// Whether the node has several. Connections then carry the batches of more than one.
+    has_other_disks: Cell<bool>,
 }
 
 /// The free space of one data directory.
@@ -153,6 +177,10 @@ pub struct DiskSpace {
     directory: PathBuf,
     lanes: Vec<Rc<Lane>>,
     watermark: Cell<Watermark>,
+    is_slow: Cell<bool>,
+    hangs: Cell<bool>,
+    /// Whether a lane has had no room for [`HANGS_AFTER`], and still has none.
+    has_stuck_lane: Rc<Cell<bool>>,
 }
 
 impl Space {
@@ -175,6 +203,7 @@ impl Space {
             disks,
             looked: Cell::new(now()),
             failed: RefCell::default(),
+            has_other_disks: Cell::default(),
         }
     }
 
@@ -191,8 +220,57 @@ impl Space {
         self.disk(lane).position
     }
 
+    pub(in crate::shard) fn directory_of(&self, lane: &Rc<Lane>) -> String {
+        self.disk(lane).directory.display().to_string()
+    }
+
+    /// The directories whose disks hang.
+    pub(in crate::shard) fn hung(&self) -> Vec<String> {
+        let hung = self.working().filter(|disk| disk.hangs.get());
+        hung.map(|it| it.directory.display().to_string()).collect()
+    }
+
+    /// The refusal of a request that would wait for a disk that hangs, and hold up other disks.
+    pub(in crate::shard) fn hang_refusal(&self, lane: &Rc<Lane>) -> Option<AppendRefusal> {
+        (self.has_other_disks.get() && self.disk(lane).hangs.get()).then(unanswered)
+    }
+
+    /// Whether nobody waits for room in a lane, because its disk hangs or is slow.
+    pub(in crate::shard) fn is_spared(&self, lane: &Rc<Lane>) -> bool {
+        let disk = self.disk(lane);
+        self.has_other_disks.get() && (disk.hangs.get() || disk.is_slow.get())
+    }
+
+    /// Waits until a full lane should be tried again, unless that would hold up other disks.
+    pub(in crate::shard) async fn wait_for_room(
+        &self,
+        lane: &Rc<Lane>,
+    ) -> Result<(), AppendRefusal> {
+        if !self.has_other_disks.get() {
+            lane.writable().await;
+            return Ok(());
+        }
+        if self.is_spared(lane) {
+            return Err(unanswered());
+        }
+        if timeout(HANGS_AFTER, lane.writable()).await.is_ok() {
+            return Ok(());
+        }
+        let (disk, lane) = (self.disk(lane), Rc::clone(lane));
+        disk.hangs.set(true);
+        if !disk.has_stuck_lane.replace(true) {
+            let is_stuck = Rc::clone(&disk.has_stuck_lane);
+            let ending = async move {
+                lane.writable().await;
+                is_stuck.set(false);
+            };
+            spawn(ending).detach();
+        }
+        Err(unanswered())
+    }
+
     /// What operators see while batches are refused: the disk with the least space.
-    pub(super) fn low(&self) -> Option<LowSpace> {
+    pub(in crate::shard) fn low(&self) -> Option<LowSpace> {
         let low = |disk: &DiskSpace| disk.watermark.get().low(&disk.directory.to_string_lossy());
         self.working()
             .filter_map(low)
@@ -307,6 +385,9 @@ impl DiskSpace {
             directory,
             lanes,
             watermark: Cell::new(Watermark::new(min_free_bytes)),
+            is_slow: Cell::default(),
+            hangs: Cell::default(),
+            has_stuck_lane: Rc::default(),
         }
     }
 

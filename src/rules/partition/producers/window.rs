@@ -30,6 +30,10 @@ impl WindowBatch {
         add_sequence(self.base_sequence, self.record_count - 1)
     }
 
+    pub(super) fn contains(&self, sequence: i32) -> bool {
+        sequence.wrapping_sub(self.base_sequence) & i32::MAX < self.record_count
+    }
+
     pub(super) fn next_sequence(&self) -> i32 {
         add_sequence(self.base_sequence, self.record_count)
     }

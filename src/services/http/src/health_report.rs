@@ -11,6 +11,7 @@ pub(crate) fn report(health: &Health, registry: &Registry) -> Value {
         low_space,
         clock_jump_ms,
         failed_disks,
+        ..
     } = troubles;
     let other_cluster = health.other_cluster();
     let components = components(health, registry).map(|one| {

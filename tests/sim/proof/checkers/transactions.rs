@@ -59,6 +59,7 @@ fn sound() -> History {
         partitions: 2,
         retention: false,
         compacted: false,
+        may_leave_tier: false,
         delete_invoked: None,
     };
     let reads = |reader| {

@@ -232,6 +232,117 @@ fn older_metadata_take_over_what_the_store_has() {
     proves(scenario, &[("tier-trusts-an-old-head", "records are lost")]);
 }
 
+impl TieredSite {
+    /// Uploads 5 records, copies the disks, uploads 20 more, and restores the disks with these
+    /// faults of the store. Returns the log that the store has.
+    async fn rewind(&self, world: &World, faults: StoreFaults) -> Vec<u8> {
+        self.upload(5).await;
+        let disks = || self.nodes.iter().map(|node| world.disk(node.host()));
+        let copies: Vec<_> = disks().map(|disk| disk.back_up(DATA_DIR)).collect();
+        let log = self.upload(20).await;
+        self.nodes.iter().for_each(|node| node.kill(Kill::Power));
+        disks()
+            .zip(&copies)
+            .for_each(|(disk, copy)| disk.restore(copy));
+        self.store.state().faults = faults;
+        self.revive();
+        log
+    }
+}
+
+#[test]
+fn a_check_that_makes_progress_is_awaited() {
+    let scenario = |world: World| async move {
+        let site = TieredSite::with_topic(&world).await;
+        let slow = StoreFaults {
+            delay: Duration::from_secs(2),
+            ..StoreFaults::default()
+        };
+        let log = site.rewind(&world, slow).await;
+        let first = site
+            .again()
+            .produce(0, &batch(&["new"], None).build())
+            .await;
+        assert!(first.unwrap() >= 25, "offsets are given out again");
+        site.heal();
+        assert!(site.upload(0).await.starts_with(&log));
+    };
+    proves(scenario, &[("tier-checks-by-the-clock", "given out again")]);
+}
+
+#[test]
+fn after_a_conflict_both_histories_stay_until_one_is_chosen() {
+    let scenario = |world: World| async move {
+        let site = TieredSite::with_topic(&world).await;
+        let away = StoreFaults {
+            failing_percent: 100,
+            ..StoreFaults::default()
+        };
+        let stored = site.rewind(&world, away).await;
+        site.again().fill(0, 3, 2).await;
+        site.heal();
+        let conflicts = async || {
+            let leader = &site.nodes[site.leader(0).await];
+            leader.health().unwrap().troubles().partitions.len()
+        };
+        until("health names it", async || conflicts().await == 1).await;
+        let files = site.store.names("");
+        site.black_out();
+        pass(30).await;
+        site.fill(0, 1, 2).await;
+        let own = site.all().await;
+        assert_eq!(
+            (site.offset(LATEST).await, site.store.names("")),
+            (9, files)
+        );
+        let (winner, expected) = if world.seed() == 1 {
+            ("store", stored)
+        } else {
+            ("disks", own)
+        };
+        site.set(("remote.log.conflict.winner", winner)).await;
+        until("it ends", async || conflicts().await == 0).await;
+        pass(2).await;
+        site.freed().await;
+        site.assert_stored(&expected).await;
+    };
+    proves(scenario, &[]);
+}
+
+#[test]
+fn tiering_ends_only_when_each_replica_has_what_any_has() {
+    let scenario = |world: World| async move {
+        let site = TieredSite::start(&world, |_| {}).await;
+        site.topic(1, &[TIERED, ("remote.log.delete.on.disable", "true")])
+            .await;
+        assert!(
+            site.client
+                .reassign_topic(TOPIC, 1, &[1_000, 2_000], 300)
+                .await
+        );
+        site.fill(0, 50, 1).await;
+        let log = site.all().await;
+        // The leader frees its disk, and its follower does not.
+        site.nodes[2].stop().await;
+        site.set(NOTHING_LOCAL).await;
+        site.freed().await;
+        site.set(("local.retention.bytes", "-2")).await;
+        site.revive();
+        pass(5).await;
+        site.set(("remote.storage.enable", "false")).await;
+        pass(15).await;
+        assert_eq!(site.offset(EARLIEST).await, 0, "records are lost");
+        assert!(site.all().await == log && !site.store.names("").is_empty());
+        assert!(site.client.reassign_topic(TOPIC, 1, &[2_000], 300).await);
+        until("the store is empty", async || {
+            site.store.names("").is_empty()
+        })
+        .await;
+        site.assert_stored(&log).await;
+    };
+    proves(scenario, &[("tier-ends-at-once", "records are lost")]);
+}
+
 #[test]
 fn retention_counts_each_byte_once_needs_no_store_and_erases() {
     let scenario = |world: World| async move {

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use streambus_metadata::{Command, DiskState, Image, NodeId, PartitionPlace, replace_voter};
+use streambus_metadata::{
+    Command, DiskState, Image, NodeId, PartitionPlace, replace_voter, spread_votes,
+};
 use streambus_planted as planted;
 
 use super::layout::ImageLayout;
@@ -110,9 +112,10 @@ impl Healer {
         }
     }
 
-    /// The next step that moves the vote of the dead node.
-    pub(super) fn vote(&self, image: &Image) -> Option<Command> {
-        let (node, _) = self.due.iter().find(|(_, lane)| lane.is_none())?;
-        replace_voter(image, *node)
+    /// The next step that moves the vote of the dead node, or one of a rack with too many.
+    pub(super) fn vote(&self, image: &Image, controller: NodeId) -> Option<Command> {
+        let dead = self.due.iter().find(|(_, lane)| lane.is_none());
+        let replacing = dead.and_then(|(node, _)| replace_voter(image, *node));
+        replacing.or_else(|| spread_votes(image, controller))
     }
 }

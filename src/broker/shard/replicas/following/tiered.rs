@@ -5,6 +5,7 @@ use std::rc::Rc;
 use streambus_planted as planted;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
+use streambus_rules::partition::custody::Proof;
 use streambus_shards::{sleep, spawn};
 
 use super::{FollowerSide, LONG_PAUSE, Step, followed};
@@ -61,9 +62,10 @@ impl FollowerSide {
         (start, mut producers): (Offset, Vec<u8>),
     ) {
         let hosted = self.partitions.get_mut(key);
-        if let Some(mut hosted) =
-            hosted.filter(|it| !it.is_being_cut() && it.partition.log_end() <= start)
-        {
+        let hosted = hosted.filter(|it| {
+            !it.is_being_cut() && Proof::Store(start).lets_go(Offset(0)..it.partition.log_end())
+        });
+        if let Some(mut hosted) = hosted {
             tracing::info!(partition = %key, offset = start.0, "a replica begins after the uploaded records");
             if planted::on("tier-forgets-the-producers") {
                 producers.clear();

@@ -169,6 +169,7 @@ impl Leader {
                 return None;
             }
             Admission::OutOfOrderSequence { .. } => Reply::Retry,
+            Admission::DuplicateOfEnded { .. } | Admission::ReusedSequence => Reply::Retry,
             Admission::FencedProducer => Reply::Refused(Refusal::Fenced),
             other => panic!("{other:?} for {waiting:?} in {}", self.index),
         };

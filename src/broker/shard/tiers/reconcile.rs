@@ -1,0 +1,207 @@
+//! Compares a head with the store, because the metadata may be an older copy.
+//!
+//! A leader takes no records until then, unless the store is away. If the store later turns out to
+//! have other records at the same offsets, both histories stay until an operator chooses one.
+
+use std::rc::Rc;
+
+use streambus_metadata::tables::tier_heads::HeadChange;
+use streambus_metadata::tables::{MirrorTopic, TierHead};
+use streambus_planted as planted;
+use streambus_proto::ids::Offset;
+use streambus_proto::records::Batches;
+use streambus_settings::tiering::CONFLICT_WINNER;
+use streambus_shards::Buf;
+use streambus_tiers::{FileId, ListedFile, Manifest};
+
+use super::draft::TierLeader;
+use super::failure::{FailureCause, TierFailure};
+use super::log::TieredLog;
+
+/// The checks of a core that run at a time. They do not wait for uploads.
+const CHECKS_MAX: usize = 32;
+
+/// Whether the store is known to have no later uploads than a head names.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum HeadCheck {
+    /// Not yet, and producers wait while the store answers.
+    Awaited,
+    /// Not yet, but the partition takes records.
+    Deferred,
+    /// It has later ones. Producers wait until the head names them.
+    Adopting,
+    /// It has other records than the disks, from this offset on at the earliest.
+    Conflict(Offset),
+    Done,
+}
+
+impl TierLeader {
+    /// Does the comparison, once in each leader epoch.
+    pub(super) async fn reconcile(&self) -> Result<(), TierFailure> {
+        let log = &self.log;
+        if log.schedule.borrow().reconciled_in == Some(self.epoch) {
+            return Ok(());
+        }
+        let _permit = log.tiers.checks.take(1, CHECKS_MAX).await;
+        log.tiers.bucket.check_place().await?;
+        if let Some((found, is_needed)) = self.later_manifest().await? {
+            let log_end = self.led()?.partition.log_end();
+            if Box::pin(self.differs_from(&found, log_end)).await? {
+                return Box::pin(self.settle_conflict(found)).await;
+            }
+            if is_needed {
+                if log_end < found.end && log_end < self.led()?.partition.log_end() {
+                    // The new records were not compared.
+                    log.set_check(HeadCheck::Awaited);
+                    return Err(TierFailure::outdated());
+                }
+                return self.adopt(found.head()).await;
+            }
+        }
+        log.set_check(HeadCheck::Done);
+        let mut schedule = log.schedule.borrow_mut();
+        schedule.reconciled_in = Some(self.epoch);
+        schedule.sweep_after(log.tiers.settings.get().clean_up_after);
+        Ok(())
+    }
+
+    /// The manifest after the head's that reaches furthest, and whether the log needs it. One of
+    /// the next generation usually is the remainder of a leader that has failed, so that needs more
+    /// evidence.
+    async fn later_manifest(&self) -> Result<Option<(Manifest, bool)>, TierFailure> {
+        let (log, bucket, head) = (&self.log, &self.log.tiers.bucket, self.log.head());
+        let (mut later, mut has_own) = (Vec::<FileId>::new(), head.generation == 0);
+        let note = async |names: Vec<String>| {
+            let files = names.iter().filter_map(|name| ListedFile::parse(name));
+            later.extend(files.filter(|file| !file.is_unfinished).map(|file| file.id));
+            has_own |= later.contains(&FileId::of(&head));
+            let newest = later.iter().map(|id| id.generation).max();
+            later.retain(|id| id.generation > head.generation && Some(id.generation) == newest);
+            Ok(())
+        };
+        bucket.list(&log.folder.folders()[0], note).await?;
+        let local_start = self.led()?.partition.log_start();
+        let is_proven = !has_own || later.iter().any(|id| id.generation > head.generation + 1);
+        if planted::on("tier-trusts-an-old-head")
+            || !(is_proven || head.settled_end() < local_start || log.is_unchecked())
+        {
+            later.clear();
+        }
+        let mut found = Vec::new();
+        for id in later {
+            let manifest = bucket.manifest(&log.folder, || id).await?;
+            let is_needed = is_proven || self.lacks(&manifest.head());
+            if is_needed || self.may_be_lost(&manifest.head()) {
+                found.push((manifest, is_needed));
+            }
+        }
+        Ok(found.into_iter().max_by_key(|(it, _)| it.end))
+    }
+
+    /// Whether a restore may have cost this log the records of a manifest. A failback or an unclean
+    /// election shortens a log on purpose.
+    fn may_be_lost(&self, found: &TierHead) -> bool {
+        let key = self.log.key();
+        let was_mirror = self
+            .shard
+            .image(|image| image.table::<MirrorTopic>().contains_key(&key.topic));
+        self.log.is_unchecked()
+            && !was_mirror
+            && !self.shard.image.may_be_dropped(key, found.last_epoch)
+    }
+
+    /// Whether a manifest has committed records that this log has freed or lost.
+    fn lacks(&self, found: &TierHead) -> bool {
+        let (key, Ok(led)) = (self.log.key(), self.led()) else {
+            return false;
+        };
+        let (start, tail) = (
+            led.partition.log_start(),
+            led.tail_at(key, led.partition.log_end()),
+        );
+        let has_freed =
+            self.log.head().settled_end().max(found.start) < start && start <= found.end;
+        has_freed
+            || (tail.end < found.end && tail.epoch <= found.last_epoch && self.may_be_lost(found))
+    }
+
+    /// Whether the disk and a later manifest have different records. Histories never meet again,
+    /// so the last batch that both have decides. Leader epochs don't: a restore uses them again.
+    async fn differs_from(&self, found: &Manifest, log_end: Offset) -> Result<bool, TierFailure> {
+        let (log, local_start) = (&self.log, self.led()?.partition.log_start());
+        let end = log_end.min(found.end);
+        if planted::on("tier-checks-by-the-clock")
+            || end <= log.head().settled_end().max(local_start)
+        {
+            return Ok(false);
+        }
+        // The other history has deleted these offsets, so nothing shows that they are the same.
+        if end <= found.start {
+            return Ok(true);
+        }
+        let other = TieredLog::new(
+            &log.tiers,
+            log.folder.topic.clone(),
+            log.folder.index,
+            found.head(),
+        );
+        let (other, last) = (Rc::new(other), Offset(end.0 - 1)..end);
+        other.keep(found.clone());
+        let stored = other.until_ready(None, || other.poll_batches(last.clone(), 1));
+        let stored = stored.await?.batches.bufs;
+        Ok(first_batch(&stored) != first_batch(&self.read_local(last, 1).await?))
+    }
+
+    async fn settle_conflict(&self, found: Manifest) -> Result<(), TierFailure> {
+        let (log, key) = (&self.log, self.log.key());
+        let fork = log.head().settled_end();
+        if log.set_check(HeadCheck::Conflict(fork)) != HeadCheck::Conflict(fork) {
+            tracing::error!(
+                partition = self.shard.image.name_of(key),
+                from = fork.0,
+                store_end = found.end.0,
+                "the store and the disks have different records at the same offsets, as after a restore from a copy; both stay, and uploads stop; see ops/manual/tiered-storage.md"
+            );
+        }
+        // The head's own manifest may be gone. This one has the same records before the fork.
+        log.keep(found.clone());
+        let winner = self.shard.image(|image| {
+            let topic = image.topic_by_id(key.topic)?;
+            topic.configs.get(CONFLICT_WINNER).cloned()
+        });
+        match winner.as_deref().map(str::trim) {
+            Some("store") => self.adopt(found.head()).await,
+            Some("disks") => {
+                let mut draft = self.draft_after(found)?;
+                let cut = draft.end_at_the_fork(fork).await;
+                cut.inspect_err(|_| draft.give_up())?;
+                Err(TierFailure::outdated())
+            }
+            _ => Err(FailureCause::Conflict.because(format!(
+                "the store has other records than the disks between offsets {} and {}; set {CONFLICT_WINNER} to store or disks",
+                fork.0, found.end.0
+            ))),
+        }
+    }
+
+    /// That begins a leader epoch, so it always fails.
+    async fn adopt(&self, found: TierHead) -> Result<(), TierFailure> {
+        let log = &self.log;
+        log.set_check(HeadCheck::Adopting);
+        tracing::warn!(
+            partition = self.shard.image.name_of(log.key()),
+            known_end = log.head().end.0,
+            end = found.end.0,
+            "the store has later uploads than the metadata know, as after a restore from a copy; the log goes on after them"
+        );
+        log.change_head(&self.shard, self.epoch, HeadChange::Adopt(found))
+            .await;
+        Err(TierFailure::outdated())
+    }
+}
+
+/// The offset and the checksum of the first batch.
+fn first_batch(slices: &[Buf]) -> Option<(Offset, u32)> {
+    let mut batches = slices.iter().flat_map(|it| Batches::new(it)).flatten();
+    batches.next().map(|it| (it.base_offset(), it.crc()))
+}

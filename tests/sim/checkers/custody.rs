@@ -1,0 +1,114 @@
+//! No deletion takes the last copy of an acknowledged record. A disk counts while it is away.
+//!
+//! The nodes show each lane after each commit. So a deletion is seen when it happens, even if the
+//! record could not have been read at that time anyway.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use streambus_proto::ids::Offset;
+
+use super::{Breach, Rule};
+use crate::history::{History, Log};
+
+/// A node, and one of its lanes.
+pub type Shelf = (u16, u16);
+
+/// Which disks have which offsets.
+#[derive(Debug, Default)]
+pub struct Ledger {
+    shelves: BTreeMap<Shelf, BTreeMap<Log, Range<Offset>>>,
+    /// The offset before which the store has the records of a log, or has had them until a user
+    /// deleted them. With the index of the metadata that say so.
+    settled: BTreeMap<Log, (u64, Offset)>,
+    /// The offset before which a user has deleted the records of a tiered log.
+    trimmed: BTreeMap<Log, Offset>,
+    losses: Vec<Loss>,
+}
+
+/// Offsets that no disk and no store has any more.
+#[derive(Debug)]
+struct Loss {
+    at: Duration,
+    shelf: Shelf,
+    log: Log,
+    offsets: Range<Offset>,
+}
+
+/// What is left of some ranges without the offsets of `other`.
+fn without(ranges: Vec<Range<Offset>>, other: &Range<Offset>) -> Vec<Range<Offset>> {
+    let parts = ranges.into_iter().flat_map(|it| {
+        let before = it.start..it.end.min(other.start);
+        [before, it.start.max(other.end)..it.end]
+    });
+    parts.filter(|it| !it.is_empty()).collect()
+}
+
+impl Ledger {
+    /// The logs that a lane had when it was last seen.
+    pub fn logs(&self, shelf: Shelf) -> Vec<Log> {
+        let logs = self.shelves.get(&shelf).into_iter();
+        logs.flat_map(|logs| logs.keys().copied()).collect()
+    }
+
+    /// Notes what the metadata with this index say that the store has of a log.
+    pub fn stored(&mut self, log: Log, index: u64, offsets: Range<Offset>) {
+        let settled = self.settled.entry(log).or_default();
+        *settled = (index, offsets.end).max(*settled);
+        let trimmed = self.trimmed.entry(log).or_default();
+        *trimmed = offsets.start.max(*trimmed);
+    }
+
+    /// Notes what a lane has at a start. What it lacks then, a fault has taken.
+    pub fn opened(&mut self, shelf: Shelf, logs: BTreeMap<Log, Range<Offset>>) {
+        self.shelves.insert(shelf, logs);
+    }
+
+    /// Notes what a lane has after a commit.
+    pub fn committed(&mut self, shelf: Shelf, logs: BTreeMap<Log, Range<Offset>>, at: Duration) {
+        for (log, had) in self.shelves.insert(shelf, logs).unwrap_or_default() {
+            let settled = self.settled.get(&log).map_or(Offset(0), |(_, end)| *end);
+            let elsewhere =
+                Offset(0)..settled.max(self.trimmed.get(&log).copied().unwrap_or(settled));
+            let copies = self.shelves.values().filter_map(|logs| logs.get(&log));
+            let lost = copies.fold(without(vec![had], &elsewhere), without);
+            self.losses.extend(lost.into_iter().map(|offsets| Loss {
+                at,
+                shelf,
+                log,
+                offsets,
+            }));
+        }
+    }
+
+    /// A node has lost its disks.
+    pub fn wiped(&mut self, node: u16) {
+        self.shelves.retain(|(owner, _), _| *owner != node);
+    }
+
+    /// Finds the first loss of a record that was acknowledged by then, and that no user gave up.
+    pub fn check(&self, history: &History) -> Option<Breach> {
+        self.losses.iter().find_map(|loss| {
+            let topic = history.topics.get(&loss.log.topic)?;
+            if topic.retention || topic.delete_invoked.is_some_and(|at| at <= loss.at) {
+                return None;
+            }
+            let cuts = history.cuts.iter().filter(|cut| cut.log == loss.log);
+            let cut = cuts.filter(|cut| cut.invoked <= loss.at).map(|cut| cut.before);
+            let cut = cut.max().unwrap_or_default();
+            let mut sends = history.sends.iter().filter(|send| send.log == loss.log);
+            let (value, offset) = sends.find_map(|send| {
+                let (at, offset) = history.promise(send)?;
+                let offset = offset.filter(|it| loss.offsets.contains(it) && *it >= cut)?;
+                (at <= loss.at).then_some((send.value, offset))
+            })?;
+            let Loss { at, log, .. } = loss;
+            let (node, lane) = loss.shelf;
+            let what = format!(
+                "at {at:?}, lane {lane} of host {node} deleted the last copy of {value}, at {offset} of {log}"
+            );
+            Some(Breach::new(Rule::LastCopy, what))
+        })
+    }
+}

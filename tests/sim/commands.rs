@@ -1,0 +1,144 @@
+//! Each command that changes the metadata, and how seeds come to give it.
+
+/// What the operator of a seed does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Operation {
+    Reassign,
+    Cancel,
+    Detour,
+    Drain,
+    Uncordon,
+    Maintenance,
+    ElectPreferred,
+    Vote,
+    Heal,
+    Rebalance,
+    Throttle,
+    Tier,
+    AddPartition,
+    ConfigureGroup,
+}
+
+/// The commands of the operator. An operation that stands twice is drawn twice as often.
+pub(crate) const DRAWN: [(&str, &[Operation]); 8] = {
+    use Operation::{
+        AddPartition, Cancel, ConfigureGroup, Detour, Drain, ElectPreferred, Heal, Maintenance,
+        Reassign, Rebalance, Throttle, Tier, Uncordon, Vote,
+    };
+    [
+        ("ReassignPartition", &[Reassign, Cancel, Detour, Detour]),
+        ("MoveToDisk", &[Drain]),
+        ("ElectLeader", &[ElectPreferred]),
+        ("SetVote", &[Vote]),
+        ("CreatePartitions", &[AddPartition]),
+        ("AlterTopicConfig", &[Tier, Tier, Throttle]),
+        (
+            "AlterBrokerConfig",
+            &[Uncordon, Maintenance, Heal, Rebalance],
+        ),
+        ("AlterGroupConfig", &[ConfigureGroup]),
+    ]
+};
+
+/// The commands that follow from other work of a seed, or from its faults.
+#[cfg(test)]
+const CAUSED: [(&str, &[&str]); 10] = [
+    (
+        "topics that come and go",
+        &["CreateTopic", "DeleteTopic", "ForgetTopics", "Barrier"],
+    ),
+    ("producers", &["AllocateProducerIds"]),
+    ("upgrades", &["FinalizeVersion"]),
+    (
+        "nodes that end, start and lose their disks",
+        &[
+            "RegisterNode",
+            "SetFenced",
+            "ChangeInSync",
+            "BalanceLeaders",
+            "SuspectNode",
+            "LongestLease",
+            "Join",
+            "Promote",
+            "SpreadInternalTopics",
+        ],
+    ),
+    (
+        "healing and rebalances",
+        &["DropVote", "NoteRebalance", "AdvanceCoreMove"],
+    ),
+    ("disks that fail or decay", &["ReportDisks", "ReportDamage"]),
+    (
+        "unclean elections after a lost disk",
+        &["AnswerPolls", "ClosePolls"],
+    ),
+    ("caching", &["LoseCache", "ReportLogs"]),
+    ("majorities and broken links", &["SetSlack", "ReportLinks"]),
+    ("tiers", &["ChangeTierHeads", "ForgetTierFolder"]),
+];
+
+/// The commands that no seed gives, with the reason.
+#[cfg(test)]
+const EXCUSED: [(&str, &[&str]); 4] = [
+    (
+        "they change who may ask, or how fast, and no replica",
+        &[
+            "CreateAcls",
+            "DeleteAcls",
+            "AlterUser",
+            "CreateToken",
+            "SetTokenExpiry",
+            "AlterTenant",
+            "AlterClientQuota",
+            "AlterAddressQuota",
+            "ClaimRegistryTopic",
+        ],
+    ),
+    ("it deletes topics as DeleteTopic does", &["DeleteTenant"]),
+    (
+        "they need a second cluster; proof/mirror draws them with faults",
+        &[
+            "AlterMirrorLink",
+            "CreateMirror",
+            "AlterMirror",
+            "PrepareMirror",
+            "SettleMirror",
+        ],
+    ),
+    (
+        "the node must have no replica; proof/failover removes nodes while others fail",
+        &["RemoveNode"],
+    ),
+];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The names in the two lists of the metadata's source.
+    fn commands() -> Vec<&'static str> {
+        let variants = include_str!("../../src/metadata/command.rs").lines();
+        let variants = variants.skip_while(|line| *line != "pub enum Command {");
+        let variants = variants.take_while(|line| *line != "}").filter_map(|line| {
+            let name = line.strip_prefix("    ")?.split([' ', '(', ',']).next()?;
+            name.starts_with(char::is_uppercase).then_some(name)
+        });
+        let derived = include_str!("../../src/metadata/commands.rs").lines();
+        let derived = derived.filter(|line| line.contains(" => ") && !line.contains("tests::"));
+        let derived = derived.filter_map(|line| line.split("::").nth(1)?.split(' ').next());
+        variants
+            .filter(|name| *name != "Derived")
+            .chain(derived)
+            .collect()
+    }
+
+    #[test]
+    fn each_command_is_drawn_or_excused() {
+        let others = CAUSED.iter().chain(&EXCUSED).flat_map(|(_, names)| *names);
+        let mut listed: Vec<&str> = others.copied().chain(DRAWN.map(|(name, _)| name)).collect();
+        let mut commands = commands();
+        listed.sort_unstable();
+        commands.sort_unstable();
+        assert_eq!(listed, commands);
+    }
+}
