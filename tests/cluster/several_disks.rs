@@ -104,6 +104,41 @@ fn a_node_outlives_its_disk_which_then_returns_or_is_healed() {
 }
 
 #[test]
+fn a_drain_fails_if_its_copies_lose_their_source() {
+    let site = Site::new(PROGRAM);
+    let [own, second] = [site.data(0), site.path("second")].map(|it| it.display().to_string());
+    let two = format!("{SMALL} data.dirs={own},{second}");
+    let [first, source, third] =
+        together(|node| site.member(node, if node == 0 { &two } else { SMALL }));
+    let ask = |line: &str| says(third.core, line, "");
+    ask(&format!("disk drain 0 {own}"));
+    ask(
+        "topic create lines --partitions=1 --replication-factor=2 --set follower.replication.throttled.replicas=*",
+    );
+    ask("partition move lines 0 --to-nodes=1,0");
+    ask("cluster health --watch --exit-when-healthy");
+    ask(&format!("disk uncordon 0 {own}"));
+    let lines = format!("{}\n", "x".repeat(100_000)).repeat(50);
+    says(third.core, "topic produce lines", &lines);
+    ask("cluster config set follower.replication.throttled.rate=1000");
+    first.stop();
+    std::fs::rename(&second, site.path("unmounted")).unwrap();
+    let _first = site.member(0, &two);
+    await_listed(third.core, &format!("{second} failed 1"));
+    let broker = third.core;
+    let drained = std::thread::scope(|scope| {
+        let draining = scope.spawn(|| run(broker, &["disk", "drain", "0", &second], b""));
+        await_listed(broker, &format!("{second} failed, cordoned 0"));
+        source.kill();
+        draining.join().unwrap()
+    });
+    assert!(
+        drained.errors.contains("the last records of lines (0)"),
+        "{drained:?}"
+    );
+}
+
+#[test]
 fn a_rebalance_gives_a_small_disk_only_what_fits() {
     let Some(volume) = or_skip("a small disk", Volume::ext4(80 << 20)) else {
         return;

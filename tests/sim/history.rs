@@ -482,6 +482,9 @@ pub fn payload(value: Value, bytes: usize) -> Vec<u8> {
 
 /// Keys of a compacted topic's records.
 const KEYS: u64 = 32;
+/// Producers from this number on use each key only for a while. Otherwise a later record would hide
+/// that a deleted key has come back.
+pub const FIRST_DRIFTING_PRODUCER: u32 = 1_001;
 /// One in this many keyed records is a tombstone.
 const TOMBSTONE_ONE_OF: u64 = 8;
 
@@ -494,7 +497,11 @@ fn mixed(value: Value) -> u64 {
 
 /// The key of the record that says `value` in a compacted topic.
 pub fn key_of(value: Value) -> [u8; 1] {
-    [u8::try_from(mixed(value) % KEYS).expect("there are fewer keys")]
+    let key = match value.producer.checked_sub(FIRST_DRIFTING_PRODUCER) {
+        Some(nth) => u64::from(64 * nth + value.sequence / 64) + mixed(value) % 16,
+        None => mixed(value) % KEYS,
+    };
+    [key.to_le_bytes()[0]]
 }
 
 /// Whether that record is a tombstone: it deletes its key, and says its value in a header.

@@ -1,5 +1,7 @@
 //! Soaks and replays seeds of the simulated world.
 
+mod broker_log;
+
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -40,6 +42,9 @@ struct Sim {
     /// with --seed: print what happened to the world, even if all is well
     #[argh(switch)]
     trace: bool,
+    /// add the log lines of the nodes to the events
+    #[argh(switch)]
+    log: bool,
     /// how many threads run seeds; each has worlds of its own
     #[argh(option, default = "2")]
     threads: usize,
@@ -54,6 +59,9 @@ struct Sim {
 fn main() -> ExitCode {
     let Command::Sim(sim) = argh::from_env::<Arguments>().command;
     run::hide_planned_panics();
+    if sim.log {
+        tracing::subscriber::set_global_default(broker_log::BrokerLog).expect("it is the first");
+    }
     if sim.speed {
         println!("{}", speed::measure(SPEED_LENGTH));
         return ExitCode::SUCCESS;

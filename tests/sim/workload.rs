@@ -39,7 +39,7 @@ use crate::checkers::{Breach, Rule, check, check_transactions};
 use crate::client::{Client, ClientConfig};
 use crate::cluster::{CORE_PORT, NODE_PORT, Node, small_config};
 use crate::dice::Dice;
-use crate::history::Recorder;
+use crate::history::{FIRST_DRIFTING_PRODUCER, Recorder};
 use crate::store::SimStore;
 use crate::swarm::{
     FaultKind, Mix, has_majority, has_share_group, has_tiers, is_mixed, rewinds, upgrades_from,
@@ -308,7 +308,12 @@ fn begin(scene: &Rc<Scene>) -> Vec<Task<()>> {
     let mut spawn = |host, task: std::pin::Pin<Box<dyn Future<Output = ()>>>| {
         tasks.push(scene.world.spawn_on(host, task));
     };
-    for (number, mix) in (1_u32..).zip(scene.mix.producers.clone()) {
+    let first = if is_mixed(scene.world.seed()) {
+        FIRST_DRIFTING_PRODUCER
+    } else {
+        1
+    };
+    for (number, mix) in (first..).zip(scene.mix.producers.clone()) {
         let (host, client) = scene.client();
         spawn(
             host,

@@ -80,6 +80,24 @@ fn a_frozen_node_counts_before_its_session_ends() {
 }
 
 #[test]
+fn a_restart_must_leave_the_majority_of_an_internal_topic() {
+    let mut faces = Faces::of_three("groups.offsets_topic_num_partitions=1");
+    faces.good("topic create t --set min.insync.replicas=1");
+    faces.write("t", 0, "a");
+    faces.good("topic consume t --group=g");
+    faces.good("topic alter __consumer_offsets --set min.insync.replicas=1");
+    faces.good("cluster health --watch --exit-when-healthy");
+    faces.nodes.remove(2).stop();
+    let (route, short) = ("/nodes/1/restart-safety", "/partitions/under_min_isr");
+    faces.http.until(route, "/reasons/0/code", &json!("quorum"));
+    faces.http.until(route, short, &json!({}));
+    faces.good("cluster config set internal.topics.commit.quorum=majority");
+    faces
+        .http
+        .until(route, short, &json!({"__consumer_offsets": [0]}));
+}
+
+#[test]
 fn a_held_node_is_live_and_leaves_its_directory_to_the_tools() {
     hold_and_pack("node.cores=1", "");
 }

@@ -92,7 +92,7 @@ fn next_fault(scene: &Scene) -> (FaultKind, &Node) {
     // A seed loses one disk, so most keep that for a bad moment.
     if aim.is_some_and(|(_, is_worst)| is_worst) && kinds.contains(&FaultKind::Wipe) {
         kind = FaultKind::Wipe;
-    } else if kind == FaultKind::Wipe && is_mixed(scene.world.seed()) && scene.trouble.percent(70) {
+    } else if kind == FaultKind::Wipe && is_mixed(scene.world.seed()) && scene.trouble.percent(85) {
         kind = FaultKind::Outage;
     }
     (kind, victim(scene, kind, aim.map(|(node, _)| node)))

@@ -12,7 +12,7 @@ use streambus_shards::{sleep, timeout};
 
 use super::{Scene, faults};
 use crate::client::{CallError, Client};
-use crate::cluster::{DATA_DIR, NODE_PORT, SECOND_DIR};
+use crate::cluster::{DATA_DIR, NODE_PORT, Node, SECOND_DIR};
 use crate::commands::{DRAWN, Operation};
 use crate::swarm::{FaultKind, has_share_group, has_tiers};
 
@@ -42,7 +42,12 @@ pub(super) async fn run(scene: Rc<Scene>) {
         if scene.healed.get() {
             break;
         }
-        let operation = *scene.work.one_of(&known);
+        let is_urgent = scene.nodes.iter().any(Node::has_failed_disk) && scene.work.percent(60);
+        let operation = if is_urgent {
+            Operation::Drain
+        } else {
+            *scene.work.one_of(&known)
+        };
         let patience = match operation {
             Operation::Detour => scene.work.time(1_000, 6_000),
             _ if scene.work.percent(15) => scene.work.time(0, 10),
@@ -123,7 +128,7 @@ async fn operate(
         }
         Operation::Cancel => client.try_reassign(name, partitions, None).await?,
         Operation::Drain => {
-            return drain(scene, client, node, topics).await;
+            return drain(scene, client, node, (topics, topic)).await;
         }
         Operation::Uncordon => client.unset((BROKER, &broker), CORDONED).await?,
         Operation::Maintenance => client.set((BROKER, &broker), (MAINTENANCE, flag)).await?,
@@ -207,7 +212,7 @@ async fn drain(
     scene: &Scene,
     client: &Client,
     any: i32,
-    topics: &[Topic],
+    (topics, last): (&[Topic], &Topic),
 ) -> Result<(), CallError> {
     let failed = (0..).zip(&scene.nodes).find(|(_, it)| it.has_failed_disk());
     let (node, [from, to]) = match failed {
@@ -227,15 +232,17 @@ async fn drain(
             .set((BROKER, &node.to_string()), (CORDONED, from))
             .await?;
     }
-    let last = scene.work.one_of(topics);
     for topic in topics.iter().filter(|it| it.id != last.id).chain([last]) {
         let partitions = topic.partitions.keys().copied().collect();
         client
             .move_to_disk(node, (&topic.name, partitions), to)
             .await?;
     }
+    let mut led = last.clone();
+    led.partitions
+        .retain(|_, it| it.replicas.contains(&BrokerId(node)) && it.leader != Some(BrokerId(node)));
     if scene.trouble.percent(70) {
-        faults::aim_at_leader(scene, last, failed.is_some());
+        faults::aim_at_leader(scene, &led, failed.is_some());
     }
     Ok(())
 }

@@ -109,6 +109,10 @@ pub(super) async fn at_rest(scene: &Scene, client: &Client) -> Result<(), Breach
     loop {
         let compared = compare(scene, client).await;
         if compared.is_ok() || now() >= end {
+            for node in scene.nodes.iter().filter(|_| compared.is_err()) {
+                let troubles = node.health().map(|health| health.troubles());
+                scene.world.note(format!("{troubles:?}"));
+            }
             return compared;
         }
         sleep(Duration::from_secs(1)).await;
@@ -119,14 +123,19 @@ async fn compare(scene: &Scene, client: &Client) -> Result<(), Breach> {
     let failed = |error: CallError| Breach::liveness(format!("a replica can't be read: {error}"));
     for topic in client.all_topics().await.map_err(failed)? {
         for partition in topic.partitions.values() {
-            if partition.in_sync.len() < partition.replicas.len() {
-                let what = format!("replicas of {} are not in sync: {partition:?}", topic.name);
-                return Err(Breach::liveness(what));
-            }
             let log = Log {
                 topic: topic.id,
                 partition: partition.index,
             };
+            if partition.in_sync.len() < partition.replicas.len() {
+                let mut found = Vec::new();
+                for broker in &partition.replicas {
+                    found.push(client.read_replica(*broker, log).await.map(|it| it.offsets));
+                }
+                let name = &topic.name;
+                let what = format!("replicas of {name} are not in sync: {partition:?}, {found:?}");
+                return Err(Breach::liveness(what));
+            }
             let mut read = Vec::new();
             for broker in &partition.replicas {
                 read.push(client.read_replica(*broker, log).await.map_err(failed)?);

@@ -119,6 +119,14 @@ impl HostedPartition {
     /// Lets a leader delete what the head has deleted. Its followers follow it.
     pub(in crate::shard) fn follow_trim(&mut self, key: PartitionKey) {
         if self.is_led() {
+            // Only committed records are deleted. After a start, a short ISR would not show that,
+            // and no follower could join it, because it has those records.
+            let committed = self.tier_head().start.min(self.partition.durable_end());
+            if committed > self.partition.high_watermark() {
+                self.advance(key, |partition| {
+                    partition.advance_high_watermark(committed);
+                });
+            }
             self.free_before(key, self.log_start().min(self.synced_end()));
         }
     }
