@@ -198,7 +198,9 @@ impl LedGroup {
         if planted::on("share-ignores-a-cut-log") {
             end = progress.end;
         }
-        if end.max(led.log_start().0) < progress.end {
+        // The epochs of deleted records are gone, but some of those still need their dead letters.
+        end = end.max(led.log_start().0.min(progress.end));
+        if end < progress.end {
             tracing::info!(group = self.logged_id(), partition = %share.key, from = progress.end, to = end, "a share group goes back, because the log does not have the records that it has seen");
         }
         progress.truncate(end);
