@@ -68,6 +68,10 @@ impl Reassignment {
         place: &PartitionPlace,
         in_sync_min: usize,
     ) -> Vec<NodeId> {
+        // The store keeps only what some replica has, so the removal of one could delete records.
+        if image.is_leaving_tier(topic.id) {
+            return Vec::new();
+        }
         if self.has_caught_up(image, place, in_sync_min.max(minimum(image, topic))) {
             return self.removing(place).collect();
         }

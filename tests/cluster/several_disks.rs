@@ -123,7 +123,7 @@ fn a_drain_fails_if_its_copies_lose_their_source() {
     ask("cluster config set follower.replication.throttled.rate=1000");
     first.stop();
     std::fs::rename(&second, site.path("unmounted")).unwrap();
-    let _first = site.member(0, &two);
+    let first = site.member(0, &two);
     await_listed(third.core, &format!("{second} failed 1"));
     let broker = third.core;
     let drained = std::thread::scope(|scope| {
@@ -136,6 +136,13 @@ fn a_drain_fails_if_its_copies_lose_their_source() {
         drained.errors.contains("the last records of lines (0)"),
         "{drained:?}"
     );
+    first.stop();
+    std::fs::rename(site.path("unmounted"), &second).unwrap();
+    let _first = site.member(0, &two);
+    let (named, verdict) = (format!("lines-0 in {second}"), ["cluster", "health"]);
+    eventually("health names it", || {
+        run(broker, &verdict, b"").out.contains(&named)
+    });
 }
 
 #[test]

@@ -211,7 +211,7 @@ impl Node {
     pub fn account_to(&self, ledger: Arc<Mutex<Ledger>>) {
         let host = self.host.0;
         let watch: LaneWatch = Arc::new(move |image, number, lane, is_opened| {
-            let (shelf, mut ledger) = (
+            let (place, mut ledger) = (
                 (host, number),
                 ledger.lock().expect("nobody panics with it"),
             );
@@ -220,15 +220,15 @@ impl Node {
                 Some((Log { topic, partition }, ends.start..ends.durable_end))
             });
             if is_opened {
-                return ledger.opened(shelf, logs.collect());
+                return ledger.opened(place, logs.collect());
             }
-            for log in ledger.logs(shelf) {
+            for log in ledger.logs(place) {
                 let (topic, index) = (log.topic, log.partition);
                 let head = image.tier_head(PartitionKey { topic, index });
                 ledger.stored(log, image.index().0, head.start..head.end);
             }
             let at = World::current().map(|world| world.elapsed());
-            ledger.committed(shelf, logs.collect(), at.unwrap_or_default());
+            ledger.committed(place, logs.collect(), at.unwrap_or_default());
         });
         self.lanes.replace(Some(watch));
     }

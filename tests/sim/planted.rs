@@ -5,8 +5,8 @@ use streambus_planted as planted;
 use crate::checkers::Rule;
 use crate::run::{Outcome, run_seed};
 use crate::swarm::{
-    FIRST_CLUSTER_SEED, compacts, decays, has_commits, has_crowd, has_members, has_share_group,
-    has_snapshots, has_tiers, has_transactions, has_two_disks, is_lean, is_mixed, may_restore,
+    FIRST_CLUSTER_SEED, compacts, decays, forgets_quickly, has_commits, has_crowd, has_members,
+    has_share_group, has_tiers, has_transactions, has_two_disks, is_lean, is_mixed, may_restore,
     repeats, rewinds,
 };
 
@@ -148,7 +148,7 @@ pub const BUGS: [Bug; 43] = [
         ..bug("tier-checks-by-the-clock", Rule::LostWrite, 50)
     },
     Bug {
-        seeds: |seed| has_snapshots(seed) && compacts(seed),
+        seeds: forgets_quickly,
         ..bug("continue-an-earlier-log", Rule::Resurrected, 300)
     },
 ];

@@ -42,8 +42,13 @@ pub(crate) fn is_lean(seed: u64) -> bool {
 }
 
 /// Whether the log of the metadata is so short that a node which was away gets a snapshot.
-pub(crate) fn has_snapshots(seed: u64) -> bool {
+fn has_snapshots(seed: u64) -> bool {
     mixes(seed, "snapshots", 50)
+}
+
+/// Whether a node that is away for a second misses tombstones and changes of the metadata.
+pub(crate) fn forgets_quickly(seed: u64) -> bool {
+    has_snapshots(seed) && compacts(seed) && mixes(seed, "forgetting", 50)
 }
 
 /// Whether all disks go back in time at the end of a seed with tiers.
@@ -430,6 +435,7 @@ pub(crate) fn compacts(seed: u64) -> bool {
 /// its tombstones go at once, soon or not at all.
 fn compaction(seed: u64, topic: usize) -> Vec<(&'static str, String)> {
     let turn = usize::try_from(seed / COMPACTS_ONE_OF).unwrap_or_default() + topic;
+    let turn = if forgets_quickly(seed) { 0 } else { turn };
     let policy = ["compact", "compact", "compact,delete", "delete"][turn % 4];
     let delete_retention_ms = ["0", "300", "3600000"][turn % 3];
     let max_lag_ms = ["100", "1000", "9223372036854775807"][turn / 4 % 3];

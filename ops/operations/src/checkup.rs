@@ -77,9 +77,10 @@ impl Checkup {
         self.has(FULL_DISK)
     }
 
-    /// Whether it keeps logs that are no longer replicas.
-    pub(crate) fn has_former_replica(&self) -> bool {
-        self.has("former_replica")
+    /// What it says about logs that it keeps, although they are no longer replicas.
+    pub(crate) fn former_replicas(&self) -> Option<&str> {
+        let found = self.problems.iter().find(|it| it.code == "former_replica");
+        found.map(|it| &*it.message)
     }
 
     /// Whether it and another node in service do not reach each other.

@@ -154,7 +154,9 @@ impl ChosenDisk {
         let mut looks_without_source = 0;
         while goes_on {
             let now = ChosenDisk::find(client, self.node.number, &self.disk().path)?;
-            let [copying, sourceless] = now.unfinished(client)?;
+            let checkup = Checkup::of(client, &now.node);
+            let former = checkup.former_replicas();
+            let [copying, sourceless] = now.unfinished(client, former.is_some())?;
             let (path, left) = (&self.disk().path, now.disk().replica_count);
             let failure = if sourceless.count() > 0 {
                 looks_without_source += 1;
@@ -165,6 +167,10 @@ impl ChosenDisk {
             } else if copying.count() > 0 {
                 looks_without_source = 0;
                 None
+            } else if let Some(former) = former {
+                looks_without_source += 1;
+                (looks_without_source > LOOKS_WITHOUT_SOURCE_MAX)
+                    .then(|| format!("keep {path} for now, because its node has {former}"))
             } else if left > 0 {
                 let left = count(left, "replica");
                 Some(format!(
@@ -176,8 +182,10 @@ impl ChosenDisk {
             if let Some(message) = failure {
                 return Err(ErrorKind::Conflict.because(message).hinting(Hint::Health));
             }
-            let all = (copying.count() + sourceless.count()) as u64;
-            goes_on = watcher(&format!("{} to copy", count(all, "partition")));
+            goes_on = watcher(&format!(
+                "{} to copy",
+                count(copying.count() as u64, "partition")
+            ));
             sleep(LOOK_EVERY);
         }
         Ok(())
@@ -187,9 +195,8 @@ impl ChosenDisk {
     ///
     /// A replica leaves a failed disk at once, and is filled afterwards. Nothing says where it came
     /// from, so each replica of the node counts that is not in sync.
-    fn unfinished(&self, client: &mut Client) -> Result<[PartitionList; 2]> {
-        let may_have_left =
-            self.disk().state == FAILED || Checkup::of(client, &self.node).has_former_replica();
+    fn unfinished(&self, client: &mut Client, has_former: bool) -> Result<[PartitionList; 2]> {
+        let may_have_left = self.disk().state == FAILED || has_former;
         let survey = Survey::take(client)?;
         let node = survey.node_of(self.node.ids.start);
         let mut lists: [PartitionList; 2] = Default::default();

@@ -72,9 +72,7 @@ async fn open_and_serve(
         metrics,
         space,
     );
-    if let Some(watch) = &start.around.lanes {
-        shard.watch_lanes(Arc::clone(watch));
-    }
+    shard.watch_lanes(start.around.lanes.clone());
     if let Some(validators) = &start.around.validators {
         shard.writers.validation.validate_with(&**validators);
     }

@@ -200,7 +200,9 @@ impl Shard {
             // Nobody observes the topic yet. Later observers are informed when they register.
             shard.hosting.host(topic, 0..i32::MAX, &mut recovered);
         }
-        found.into_iter().for_each(|key| shard.hosting.doubt(key));
+        for key in found {
+            shard.hosting.doubt(key);
+        }
         for (key, _) in recovered.keys() {
             tracing::warn!(partition = %key, "a lane has a partition of an unknown topic; it is kept, and not served");
         }
@@ -300,7 +302,8 @@ impl Shard {
     }
 
     /// Has a lane shown to `watch` now, and after each of its commits.
-    pub(crate) fn watch_lanes(&self, watch: LaneWatch) {
+    pub(crate) fn watch_lanes(&self, watch: Option<LaneWatch>) {
+        let Some(watch) = watch else { return };
         for (number, lane) in self.lanes.working() {
             self.image(|image| watch(image, number, lane, true));
         }

@@ -146,8 +146,8 @@ impl AdvanceCoreMove {
         let marked = switch(image, self.lane, &mut place);
         poll.leader_epoch = place.leader_epoch.0;
         let (id, index) = (key.topic, key.index);
-        let changed = [Change::PartitionChanged { id, index, place }];
-        let changes = changed.into_iter().chain(ended);
+        let placed = [Change::PartitionChanged { id, index, place }];
+        let changes = placed.into_iter().chain(ended);
         Some(changes.chain([marked, Change::put(key, poll)]).collect())
     }
 }

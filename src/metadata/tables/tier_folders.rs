@@ -158,7 +158,7 @@ fn check(
     if !is_on(own, ENABLE) {
         if was_tiered && image.may_need_store(id) && settings().cleanup_policy.compact {
             return refused(
-                "cleanup.policy=compact is refused while the topic has records in the store; set remote.storage.enable=false first, and wait until `streambus tier status` shows off",
+                "cleanup.policy=compact is refused while the topic has records in the store; it needs remote.storage.enable=false, and the state off in `streambus tier status`",
             );
         }
         if was_tiered && !image.is_leaving_tier(id) && !is_on(own, DELETE_ON_DISABLE) {

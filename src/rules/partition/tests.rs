@@ -223,11 +223,8 @@ fn a_transaction_begins_with_a_verified_batch() {
         Admission::OutsideTransaction
     );
     end(&mut partition, &marker(1, 0, ControlKind::Commit, 70));
-    assert_eq!(
-        append(&mut partition, &first),
-        retried,
-        "also after its end"
-    );
+    let repeated = append(&mut partition, &first);
+    assert!(matches!(repeated, Admission::DuplicateOfEnded { .. }));
     assert_eq!(append(&mut partition, &outside), at(3));
 }
 

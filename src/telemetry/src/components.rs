@@ -146,7 +146,7 @@ fn described(
             "former_replica",
             ComponentStatus::Degraded,
             "former replicas that stay on the disks, because too few others have their records",
-            "they go once their partitions are in sync, and an unclean election can use them",
+            "they go once their partitions are in sync; to use them, see ops/manual/last-copy.md",
         ),
     }
 }

@@ -13,12 +13,12 @@ use super::{Breach, Rule};
 use crate::history::{History, Log};
 
 /// A node, and one of its lanes.
-pub type Shelf = (u16, u16);
+pub type LaneOfHost = (u16, u16);
 
 /// Which disks have which offsets.
 #[derive(Debug, Default)]
 pub struct Ledger {
-    shelves: BTreeMap<Shelf, BTreeMap<Log, Range<Offset>>>,
+    lanes: BTreeMap<LaneOfHost, BTreeMap<Log, Range<Offset>>>,
     /// The offset before which the store has the records of a log, or has had them until a user
     /// deleted them. With the index of the metadata that say so.
     settled: BTreeMap<Log, (u64, Offset)>,
@@ -31,7 +31,7 @@ pub struct Ledger {
 #[derive(Debug)]
 struct Loss {
     at: Duration,
-    shelf: Shelf,
+    place: LaneOfHost,
     log: Log,
     offsets: Range<Offset>,
 }
@@ -47,8 +47,8 @@ fn without(ranges: Vec<Range<Offset>>, other: &Range<Offset>) -> Vec<Range<Offse
 
 impl Ledger {
     /// The logs that a lane had when it was last seen.
-    pub fn logs(&self, shelf: Shelf) -> Vec<Log> {
-        let logs = self.shelves.get(&shelf).into_iter();
+    pub fn logs(&self, place: LaneOfHost) -> Vec<Log> {
+        let logs = self.lanes.get(&place).into_iter();
         logs.flat_map(|logs| logs.keys().copied()).collect()
     }
 
@@ -61,21 +61,26 @@ impl Ledger {
     }
 
     /// Notes what a lane has at a start. What it lacks then, a fault has taken.
-    pub fn opened(&mut self, shelf: Shelf, logs: BTreeMap<Log, Range<Offset>>) {
-        self.shelves.insert(shelf, logs);
+    pub fn opened(&mut self, place: LaneOfHost, logs: BTreeMap<Log, Range<Offset>>) {
+        self.lanes.insert(place, logs);
     }
 
     /// Notes what a lane has after a commit.
-    pub fn committed(&mut self, shelf: Shelf, logs: BTreeMap<Log, Range<Offset>>, at: Duration) {
-        for (log, had) in self.shelves.insert(shelf, logs).unwrap_or_default() {
+    pub fn committed(
+        &mut self,
+        place: LaneOfHost,
+        logs: BTreeMap<Log, Range<Offset>>,
+        at: Duration,
+    ) {
+        for (log, had) in self.lanes.insert(place, logs).unwrap_or_default() {
             let settled = self.settled.get(&log).map_or(Offset(0), |(_, end)| *end);
             let elsewhere =
                 Offset(0)..settled.max(self.trimmed.get(&log).copied().unwrap_or(settled));
-            let copies = self.shelves.values().filter_map(|logs| logs.get(&log));
+            let copies = self.lanes.values().filter_map(|logs| logs.get(&log));
             let lost = copies.fold(without(vec![had], &elsewhere), without);
             self.losses.extend(lost.into_iter().map(|offsets| Loss {
                 at,
-                shelf,
+                place,
                 log,
                 offsets,
             }));
@@ -84,7 +89,7 @@ impl Ledger {
 
     /// A node has lost its disks.
     pub fn wiped(&mut self, node: u16) {
-        self.shelves.retain(|(owner, _), _| *owner != node);
+        self.lanes.retain(|(owner, _), _| *owner != node);
     }
 
     /// Finds the first loss of a record that was acknowledged by then, and that no user gave up.
@@ -104,7 +109,7 @@ impl Ledger {
                 (at <= loss.at).then_some((send.value, offset))
             })?;
             let Loss { at, log, .. } = loss;
-            let (node, lane) = loss.shelf;
+            let (node, lane) = loss.place;
             let what = format!(
                 "at {at:?}, lane {lane} of host {node} deleted the last copy of {value}, at {offset} of {log}"
             );

@@ -39,7 +39,9 @@ fn while_a_failed_disk_is_drained<F: Future<Output = ()> + 'static>(
 ) {
     let nodes = move |world: &World| {
         let nodes = with_two_disks(Node::cluster(world, one_lane, 3));
-        nodes.iter().for_each(|node| node.install(1, version));
+        for node in &nodes {
+            node.install(1, version);
+        }
         nodes
     };
     let configs = vec![("min.insync.replicas", "2".to_owned())];
@@ -138,7 +140,9 @@ async fn a_snapshot_hides_a_removal(rig: Rc<Rig>) {
     }
     // Otherwise the records would still come from memory.
     rig.cut_power(&[1, 2]);
-    [1, 2].into_iter().for_each(|nth| rig.nth(nth).start());
+    for nth in [1, 2] {
+        rig.nth(nth).start();
+    }
     sleep(SETTLED).await;
     let back = async |it: Rc<streambus_tests::client::Client>| {
         it.try_reassign(TOPIC, PARTITIONS, Some(&[3_000, 1_000, 2_000]))
@@ -190,9 +194,9 @@ fn a_majority_leads_again_once_its_disks_are_back() {
         rig.write(60).await;
         rig.cut_power(&[0, 1, 2]);
         let disks = [0, 1].map(|nth| rig.world.disk(rig.nth(nth).host()));
-        disks
-            .iter()
-            .for_each(|disk| disk.fail_reads(SECOND, 1_000_000));
+        for disk in &disks {
+            disk.fail_reads(SECOND, 1_000_000);
+        }
         rig.start_all();
         rig.all_serve().await;
         sleep(SETTLED).await;

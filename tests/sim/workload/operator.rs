@@ -14,7 +14,7 @@ use super::{Scene, faults};
 use crate::client::{CallError, Client};
 use crate::cluster::{DATA_DIR, NODE_PORT, Node, SECOND_DIR};
 use crate::commands::{DRAWN, Operation};
-use crate::swarm::{FaultKind, has_share_group, has_tiers};
+use crate::swarm::{FaultKind, forgets_quickly, has_share_group, has_tiers};
 
 /// Kafka's number for the settings of brokers.
 const BROKER: i8 = 4;
@@ -29,6 +29,10 @@ pub(super) async fn run(scene: Rc<Scene>) {
     let drawn = DRAWN.iter().flat_map(|(_, operations)| *operations);
     let mut known: Vec<Operation> = drawn.filter(|_| scene.work.percent(50)).copied().collect();
     known.extend([Operation::Reassign, Operation::Drain, Operation::Tier]);
+    // Only then a node can miss a detour, and keep keys that were deleted meanwhile.
+    if forgets_quickly(scene.world.seed()) {
+        known.extend([Operation::Detour; 4]);
+    }
     known.retain(|operation| is_possible(&scene, *operation));
     let (pause, mut client) = (scene.work.time(100, 1_000), scene.connections_to(NODE_PORT));
     while !scene.healed.get() {
@@ -200,6 +204,14 @@ async fn detour(scene: &Scene, client: &Client, topic: &Topic) -> Result<(), Cal
         .reassign_topic(&topic.name, partitions, &others, 50)
         .await;
     scene.pause(Duration::from_secs(2)).await;
+    if forgets_quickly(scene.world.seed()) {
+        // These fill the log of the metadata, and leave no record.
+        for turn in 0..40 {
+            client
+                .configure_group(&"g".repeat(1_000), turn % 2 == 0)
+                .await?;
+        }
+    }
     client
         .try_reassign(&topic.name, partitions, Some(&before))
         .await?;

@@ -24,11 +24,14 @@ use crate::shard::parts::BaseParts;
 use crate::shard::replicas::LogChecks;
 use crate::shard::upkeep::Space;
 
+/// The most that health names.
+const NAMED_MAX: usize = 10;
+
 /// A partition, and the number of a lane.
 pub(in crate::shard) type LogInLane = (PartitionKey, u16);
 
 /// The leader epoch of the last intact record of a log, and the offset after it.
-pub(in crate::shard) type Reach = (Option<i32>, i64);
+pub(in crate::shard) type LogReach = (Option<i32>, i64);
 
 /// See the module.
 pub(super) struct FormerReplica {
@@ -173,7 +176,7 @@ impl FormerReplicas {
     }
 
     /// How far the logs of a partition reach that could become its replica.
-    pub(in crate::shard) fn reaches(&self, key: PartitionKey) -> Vec<(Reach, u16)> {
+    pub(in crate::shard) fn reaches(&self, key: PartitionKey) -> Vec<(LogReach, u16)> {
         let kept = self.kept.borrow();
         let own = kept.range((key, 0)..=(key, u16::MAX));
         let reach = |(&(_, lane), former): (&LogInLane, &FormerReplica)| {
@@ -189,14 +192,23 @@ impl FormerReplicas {
     /// What health says of them.
     pub(in crate::shard) fn trouble(&self) -> Option<PartitionTrouble> {
         let kept = self.kept.borrow();
-        let (&(key, lane), _) = kept.first_key_value()?;
-        let (lane, name) = (self.lanes.get(lane)?, self.image.name_of(key));
-        let is_judged = self.image.with(|image| self.is_current(image));
-        is_judged.then(|| PartitionTrouble {
+        let named = kept.keys().take(NAMED_MAX).map(|log| self.name_of(*log));
+        let is_shown = !kept.is_empty() && self.image.with(|image| self.is_current(image));
+        is_shown.then(|| PartitionTrouble {
             kind: PartitionProblem::FormerReplica,
             count: kept.len(),
-            example: format!("{name} in {}", self.space.directory_of(lane)),
+            example: named.collect::<Vec<_>>().join(", "),
         })
+    }
+
+    /// Its partition and its data directory.
+    pub(super) fn name_of(&self, (key, lane): LogInLane) -> String {
+        let directory = self.lanes.get(lane).map(|it| self.space.directory_of(it));
+        format!(
+            "{} in {}",
+            self.image.name_of(key),
+            directory.unwrap_or_default()
+        )
     }
 }
 

@@ -110,7 +110,7 @@ impl Hosting {
         let role = Role::Follower(place.leader_epoch, place.leader);
         let former = FormerReplica::recovered(partition(role, &place, Some(found)));
         self.former.keep((key, lane), former);
-        self.begin_judging();
+        self.begin_judging((key, lane));
     }
 
     /// Call this if the core may have missed that a replica has left and come back: at a start, and
@@ -448,7 +448,7 @@ impl Hosting {
         let log = (key, hosted.lane_number);
         self.former.keep(log, FormerReplica::of(hosted));
         if !self.drop_if_proven(log) {
-            self.begin_judging();
+            self.begin_judging(log);
         }
     }
 
@@ -460,7 +460,12 @@ impl Hosting {
         may_go
     }
 
-    fn begin_judging(self: &Rc<Self>) {
+    fn begin_judging(self: &Rc<Self>, log: LogInLane) {
+        let partition = self.former.name_of(log);
+        tracing::info!(
+            partition,
+            "a former replica stays until others have its records"
+        );
         if self.is_judging.replace(true) {
             return;
         }

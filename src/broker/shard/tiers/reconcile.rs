@@ -170,7 +170,10 @@ impl TierLeader {
             topic.configs.get(CONFLICT_WINNER).cloned()
         });
         match winner.as_deref().map(str::trim) {
-            Some("store") => self.adopt(found.head()).await,
+            Some("store") => match self.obstacle_to(&found)? {
+                Some(why) => Err(FailureCause::Conflict.because(why)),
+                None => self.adopt(found.head()).await,
+            },
             Some("disks") => {
                 let mut draft = self.draft_after(found)?;
                 let cut = draft.end_at_the_fork(fork).await;
@@ -182,6 +185,27 @@ impl TierLeader {
                 fork.0, found.end.0
             ))),
         }
+    }
+
+    /// Why the store's history can't replace that of the disks.
+    fn obstacle_to(&self, found: &Manifest) -> Result<Option<String>, TierFailure> {
+        let led = self.led()?;
+        let (end, stable) = (led.partition.log_end(), led.partition.last_stable_offset());
+        Ok(if end >= found.end {
+            // Offsets never go back, so the rest would follow the other history.
+            Some(format!(
+                "the store can't win, because it ends at offset {} and the disks at {}; copy its records with `streambus tier recover --as`, and set {CONFLICT_WINNER} to disks",
+                found.end.0, end.0
+            ))
+        } else {
+            // A transaction must not commit the half that it writes afterwards.
+            (stable < end).then(|| {
+                format!(
+                    "the store wins once the records from offset {} on are committed or aborted",
+                    stable.0
+                )
+            })
+        })
     }
 
     /// That begins a leader epoch, so it always fails.

@@ -242,10 +242,10 @@ impl HostedPartition {
         };
         status.problem = status.problem.or(match exit {
             Some(TierExit::Unheard(NodeId(node))) => Some(format!(
-                "the replica on node {node} may have records that the others lack; start that node, or move the replica"
+                "the replica on node {node} may have records that the others lack; start that node; to give those records up, turn tiering on, move the replica, and turn it off again"
             )),
             Some(TierExit::Late(NodeId(node), Offset(start))) => Some(format!(
-                "the replica on node {node} needs the store for the records before offset {start}; wait for retention, delete them, or move the replica"
+                "the replica on node {node} needs the store for the records before offset {start}; wait for retention, or delete them; no replica is removed meanwhile"
             )),
             Some(TierExit::Trim(_) | TierExit::Release) | None => None,
         });

@@ -4,7 +4,11 @@ use serde_json::{Map, Value, json};
 use streambus_telemetry::{Health, LowSpace, Registry, State, Troubles, components};
 
 pub(crate) fn report(health: &Health, registry: &Registry) -> Value {
-    let troubles = health.troubles();
+    // Those of partitions count for the verdict on the cluster.
+    let troubles = Troubles {
+        partitions: Vec::new(),
+        ..health.troubles()
+    };
     let has_troubles = troubles.any();
     let Troubles {
         damage,

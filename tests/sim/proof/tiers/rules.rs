@@ -290,11 +290,18 @@ fn after_a_conflict_both_histories_stay_until_one_is_chosen() {
         site.black_out();
         pass(30).await;
         site.fill(0, 1, 2).await;
-        let own = site.all().await;
         assert_eq!(
             (site.offset(LATEST).await, site.store.names("")),
             (9, files)
         );
+        if world.seed() == 2 {
+            // The store can't win against a longer log: the rest of that would stay.
+            site.fill(0, 20, 2).await;
+            site.set(("remote.log.conflict.winner", "store")).await;
+            pass(30).await;
+            assert_eq!(conflicts().await, 1, "the histories are spliced");
+        }
+        let own = site.all().await;
         let (winner, expected) = if world.seed() == 1 {
             ("store", stored)
         } else {
@@ -333,7 +340,19 @@ fn tiering_ends_only_when_each_replica_has_what_any_has() {
         pass(15).await;
         assert_eq!(site.offset(EARLIEST).await, 0, "records are lost");
         assert!(site.all().await == log && !site.store.names("").is_empty());
-        assert!(site.client.reassign_topic(TOPIC, 1, &[2_000], 300).await);
+        // Without the follower, no disk would have the records.
+        assert!(!site.client.reassign_topic(TOPIC, 1, &[1_000], 300).await);
+        assert_eq!(site.offset(EARLIEST).await, 0, "records are lost");
+        site.client
+            .try_reassign(TOPIC, 1, Some(&[2_000]))
+            .await
+            .unwrap();
+        site.set(TIERED).await;
+        until("it moves", async || {
+            site.client.moving().await.ok() == Some(0)
+        })
+        .await;
+        site.set(("remote.storage.enable", "false")).await;
         until("the store is empty", async || {
             site.store.names("").is_empty()
         })

@@ -168,8 +168,9 @@ impl Leader {
                 self.hold(end_offset, waiting);
                 return None;
             }
-            Admission::OutOfOrderSequence { .. } => Reply::Retry,
-            Admission::DuplicateOfEnded { .. } | Admission::ReusedSequence => Reply::Retry,
+            Admission::OutOfOrderSequence { .. }
+            | Admission::DuplicateOfEnded { .. }
+            | Admission::ReusedSequence => Reply::Retry,
             Admission::FencedProducer => Reply::Refused(Refusal::Fenced),
             other => panic!("{other:?} for {waiting:?} in {}", self.index),
         };
