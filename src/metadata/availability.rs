@@ -193,7 +193,7 @@ fn better_leader(
     }
     // A leader that has just restarted keeps its partitions. A silent one loses them by its fence.
     // A leader that is unneeded hands over by itself.
-    // One whose links keep it from comparing logs gives way to a better connected one.
+    // A leader with broken links may be unable to compare logs, so a better connected node leads.
     let is_cut_off = place.is_electing() && image.cut_off_from(place.leader).next().is_some();
     if !(image.is_led(place) || is_cut_off) || unneeded.contains(&place.leader) {
         return None;

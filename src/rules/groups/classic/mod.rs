@@ -24,7 +24,6 @@ use streambus_proto::messages::{HeartbeatRequest, HeartbeatResponse};
 use super::{Answer, Caller, Turn};
 use crate::groups::MemberId;
 use members::Members;
-use record::LoadedGroup;
 
 pub(crate) use convert::Migrant;
 pub(crate) use join::{
@@ -86,7 +85,6 @@ pub(crate) struct ClassicGroup {
     pending: BTreeMap<MemberId, Duration>,
     /// By when all members must have asked for their assignment.
     sync_ends: Option<Duration>,
-    loaded: Option<Box<LoadedGroup>>,
 }
 
 impl ClassicGroup {
@@ -102,7 +100,6 @@ impl ClassicGroup {
             members: Members::default(),
             pending: BTreeMap::new(),
             sync_ends: None,
-            loaded: None,
         }
     }
 
@@ -180,15 +177,12 @@ impl ClassicGroup {
             .iter()
             .filter_map(|(_, member)| member.deadline());
         let pending = self.pending.values().copied();
-        let ends = phase.into_iter().chain(sessions).chain(pending);
-        ends.chain(self.loaded.as_ref().map(|it| it.look_at()))
-            .min()
+        phase.into_iter().chain(sessions).chain(pending).min()
     }
 
     /// Ends the sessions and phases whose time is up.
     pub(crate) fn elapsed(&mut self, turn: &mut Turn<'_>) {
         let (now, before) = (turn.context.now, self.members.len());
-        self.store_silence(turn);
         self.pending.retain(|_, ends| *ends > now);
         let lost = self.members.iter().filter_map(|(id, member)| {
             let ends = member.deadline()?;

@@ -1,57 +1,17 @@
 //! The record of a classic group in the log: its generation, members and assignments. Members that
 //! are still joining are not written; they join again if the coordinator restarts.
 
-use std::time::Duration;
-
 use streambus_proto::coordinators::group_metadata_value::MemberMetadata;
 use streambus_proto::coordinators::{GroupMetadataKey, GroupMetadataValue};
 
-use super::members::{ClassicMember, Members, Protocol, millis};
+use super::members::{ClassicMember, Members, Protocol};
 use super::{ClassicGroup, GroupState};
 use crate::groups::Turn;
 
 /// Like Kafka, write the newest version that older brokers can read (KIP-915).
 const VALUE_VERSION: i16 = 3;
 
-/// A group as its record has it, for the first half of a session after the log was read.
-#[derive(Debug, Clone)]
-pub(super) struct LoadedGroup {
-    group: ClassicGroup,
-    since: Duration,
-    half_ms: i32,
-}
-
-impl LoadedGroup {
-    pub(super) fn look_at(&self) -> Duration {
-        self.since + millis(self.half_ms)
-    }
-}
-
 impl ClassicGroup {
-    /// Writes the loaded record again, with shorter sessions for the members that have been silent
-    /// since. Otherwise each further coordinator would wait a whole session for them.
-    pub(super) fn store_silence(&mut self, turn: &mut Turn<'_>) {
-        let Some(mut loaded) = self.loaded.take_if(|it| it.look_at() <= turn.context.now) else {
-            return;
-        };
-        let (mut is_current, mut is_any_silent) =
-            (loaded.group.generation == self.generation, false);
-        for (id, stored) in loaded.group.members.iter_mut() {
-            match self.members.get(id).map(ClassicMember::deadline) {
-                // A later record may have replaced it.
-                None => is_current = false,
-                Some(ends) if ends == Some(stored.session_ends) => {
-                    stored.session_timeout_ms -= loaded.half_ms;
-                    is_any_silent = true;
-                }
-                Some(_) => {}
-            }
-        }
-        if is_current && is_any_silent {
-            loaded.group.store(turn);
-        }
-    }
-
     /// Writes the group's record. The group must not be in a rebalance.
     pub(crate) fn store(&self, turn: &mut Turn<'_>) {
         assert!(
@@ -139,14 +99,6 @@ impl ClassicGroup {
             if member.session_ends.is_zero() {
                 member.heard(turn.context.now);
             }
-        }
-        let shortest = self.members.iter().map(|(_, it)| it.session_timeout_ms);
-        if let Some(shortest) = shortest.min().filter(|_| self.state == GroupState::Stable) {
-            self.loaded = Some(Box::new(LoadedGroup {
-                group: self.clone(),
-                since: turn.context.now,
-                half_ms: shortest / 2,
-            }));
         }
         if let Some(next) = self.deadline() {
             turn.wake_by(next);

@@ -243,26 +243,6 @@ fn a_lost_member_makes_the_others_share_its_part() {
 }
 
 #[test]
-fn a_second_coordinator_does_not_wait_a_whole_session_for_a_silent_member() {
-    let mut stage = stage();
-    let (members, generation) = settled(&mut stage, 2);
-    // A session lasts 10 s. The second member has left.
-    for _ in 0..2 {
-        stage.restart(GroupSettings::default());
-        stage.pass(2_000);
-        assert_eq!(
-            stage.heartbeat(&members[0], generation, None),
-            ErrorCode::None
-        );
-        stage.pass(4_000);
-    }
-    assert_eq!(
-        stage.heartbeat(&members[0], generation, None),
-        ErrorCode::RebalanceInProgress
-    );
-}
-
-#[test]
 fn a_coordinator_that_starts_again_knows_its_settled_groups() {
     // Proves that replaying a group's records restores the group with its assignments, and that
     // each member then has a whole session timeout to send a heartbeat.
