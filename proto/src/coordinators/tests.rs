@@ -95,6 +95,7 @@ fn offsets_and_classic_groups_are_written_as_kafka_does() {
                 session_timeout: 6,
                 subscription: Cow::Borrowed(&[1, 2]),
                 assignment: Cow::Borrowed(&[3]),
+                silent_ms: 0,
             }]
             .into(),
         },
@@ -325,6 +326,27 @@ fn records_of_newer_software_are_distinguished_from_damage() {
         Err(DecodeError::Trailing(1))
     );
     assert!(GroupRecord::decode(&[], None).is_err());
+}
+
+#[test]
+fn the_mark_of_a_silent_member_has_golden_bytes() {
+    // The tag is ours. Kafka skips it.
+    as_kafka!(
+        GroupRecord::GroupMetadata,
+        GroupMetadataKey { group: "g".into() },
+        "0002000167",
+        GroupMetadataValue {
+            members: vec![group_metadata_value::MemberMetadata {
+                silent_ms: 5,
+                ..Default::default()
+            }]
+            .into(),
+            protocol: None,
+            leader: None,
+            ..Default::default()
+        },
+        "000401000000000000ffffffffffffffff0201000101ffffffff00000000010101904e040000000500"
+    );
 }
 
 #[test]

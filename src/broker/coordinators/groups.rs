@@ -411,6 +411,7 @@ impl LeadershipObserver for GroupCoordinator {
                     | Change::TopicDeleted { .. }
                     | Change::PartitionsAdded { .. }
                     | Change::BrokerConfigsSet { .. }
+                    | Change::VersionFinalized { .. }
             ) || GroupConfigs::changed_by(change).is_some()
         };
         let has_moved = self.shard.image(|image| image.racks_have_changed());
@@ -444,7 +445,7 @@ impl GroupRules {
     /// Applies the settings in these changes.
     fn learn(&mut self, changes: &[Change]) {
         for change in changes {
-            if let Change::BrokerConfigsSet { .. } = change {
+            if let Change::BrokerConfigsSet { .. } | Change::VersionFinalized { .. } = change {
                 // They limit the settings of single groups, so those change too.
                 self.learn_all();
             } else if let Some(group) = GroupConfigs::changed_by(change) {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use streambus_metadata::{FOURTH_VERSION, NodeView};
+use streambus_metadata::{FIFTH_VERSION, FOURTH_VERSION, NodeView};
 use streambus_rules::groups::assign::Assignor;
 use streambus_rules::groups::{GroupSettings, MigrationPolicy, OwnSettings, ShareSettings};
 use streambus_rules::transactions::TransactionSettings;
@@ -43,6 +43,7 @@ pub(super) fn group_settings(image: &NodeView) -> GroupSettings {
             groups.offsets_retention_check_interval_ms.unsigned_abs(),
         ),
         share: share_settings(image, &defaults),
+        marks_silence: image.version() >= FIFTH_VERSION,
     }
 }
 
@@ -199,6 +200,7 @@ mod tests {
             offset_metadata_max_bytes: 15,
             offsets_retention: Duration::from_mins(16),
             offsets_retention_check_interval: millis(17),
+            marks_silence: false,
             ..GroupSettings::default()
         };
         assert_eq!(group_settings(&image), expected);

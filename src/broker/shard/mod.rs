@@ -98,7 +98,7 @@ use quotas::CoreQuotas;
 pub(crate) use refused::RefusedBatches;
 pub use rights::Rights;
 pub use roles::{AnswerFuture, LeadershipObserver};
-use streambus_metadata::tables::CoreMove;
+use streambus_metadata::tables::{CoreMove, TierHead};
 use streambus_metadata::{Change, Delta, MoveStage, NodeView, Topic};
 pub use tiers::TierStatus;
 use tiers::Tiers;
@@ -282,6 +282,14 @@ impl Shard {
         self.replicas.log_reports.absorbed(delta, self);
         self.coordinators.observers.absorbed(delta, &deleted);
         self.lifecycle.cluster_changed();
+        // A head may delete records and go, without a commit in between.
+        if let Some(watch) = self.lane_watch.get()
+            && delta.edits::<TierHead>().next().is_some()
+        {
+            for (number, lane) in self.lanes.working() {
+                self.image(|image| watch(image, number, lane, false));
+            }
+        }
     }
 
     /// The problems of this core, for the health report.
@@ -301,7 +309,7 @@ impl Shard {
         }
     }
 
-    /// Has a lane shown to `watch` now, and after each of its commits.
+    /// Has a lane shown to `watch` now, after each of its commits, and when a head changes.
     pub(crate) fn watch_lanes(&self, watch: Option<LaneWatch>) {
         let Some(watch) = watch else { return };
         for (number, lane) in self.lanes.working() {

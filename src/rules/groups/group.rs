@@ -72,7 +72,7 @@ impl Group {
             && group.is_empty()
         {
             group.delete(turn);
-            let group = ClassicGroup::new(turn.context.now_ms);
+            let mut group = ClassicGroup::new(turn.context.now_ms);
             // Write the group, so that it still exists after a restart for clients that have listed
             // it.
             group.store(turn);

@@ -52,6 +52,8 @@ pub struct GroupSettings {
     pub offsets_retention_check_interval: Duration,
     /// `group.share.*`
     pub share: ShareSettings,
+    /// Whether the record of a classic group may mark silent members. It needs cluster version 5.
+    pub marks_silence: bool,
 }
 
 /// The settings of a share group that concern its members.
@@ -157,6 +159,7 @@ impl Default for GroupSettings {
                 assignment_interval: Duration::from_secs(1),
                 max_size: 200,
             },
+            marks_silence: true,
         }
     }
 }

@@ -49,7 +49,7 @@ impl ClassicGroup {
             members.insert(migrant.id, member);
         }
         let leader = members.iter().next().map(|(id, _)| id.clone());
-        let empty = ClassicGroup {
+        let mut empty = ClassicGroup {
             generation,
             protocol_type: Some(CONSUMER_PROTOCOL.into()),
             ..ClassicGroup::new(turn.context.now_ms)

@@ -102,6 +102,7 @@ impl ClassicGroup {
         } else {
             self.join_again(join, turn);
         }
+        self.store_silence(turn);
     }
 
     /// Whether one more member may join. During the join phase, only members that have joined

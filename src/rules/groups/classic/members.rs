@@ -42,6 +42,11 @@ pub(super) struct ClassicMember {
     pub(super) assignment: Box<[u8]>,
     /// When the session ends, unless the member sends a request or is waiting for the group.
     pub(super) session_ends: Duration,
+    /// The part of its session that has passed at earlier coordinators. Only a [`LoadedRecord`]
+    /// keeps it.
+    ///
+    /// [`LoadedRecord`]: super::record::LoadedRecord
+    pub(super) silent_ms: i32,
     /// Whether the member has joined and was not answered since. Its session may end while it
     /// waits: it may not know its id, and would join again as another member.
     pub(super) is_new: bool,
@@ -67,6 +72,7 @@ impl ClassicMember {
             rebalance_timeout_ms: 0,
             assignment: Box::default(),
             session_ends: Duration::ZERO,
+            silent_ms: 0,
             is_new: false,
             synced: false,
             protocols,

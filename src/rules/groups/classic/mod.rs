@@ -24,6 +24,7 @@ use streambus_proto::messages::{HeartbeatRequest, HeartbeatResponse};
 use super::{Answer, Caller, Turn};
 use crate::groups::MemberId;
 use members::Members;
+use record::LoadedRecord;
 
 pub(crate) use convert::Migrant;
 pub(crate) use join::{
@@ -85,6 +86,7 @@ pub(crate) struct ClassicGroup {
     pending: BTreeMap<MemberId, Duration>,
     /// By when all members must have asked for their assignment.
     sync_ends: Option<Duration>,
+    loaded: Option<Box<LoadedRecord>>,
 }
 
 impl ClassicGroup {
@@ -100,6 +102,7 @@ impl ClassicGroup {
             members: Members::default(),
             pending: BTreeMap::new(),
             sync_ends: None,
+            loaded: None,
         }
     }
 
@@ -143,6 +146,7 @@ impl ClassicGroup {
                 }
             }
         };
+        self.store_silence(turn);
         let response = HeartbeatResponse {
             error_code: error.into(),
             ..HeartbeatResponse::default()
@@ -177,12 +181,15 @@ impl ClassicGroup {
             .iter()
             .filter_map(|(_, member)| member.deadline());
         let pending = self.pending.values().copied();
-        phase.into_iter().chain(sessions).chain(pending).min()
+        let ends = phase.into_iter().chain(sessions).chain(pending);
+        ends.chain(self.loaded.as_ref().and_then(|it| it.mark_at))
+            .min()
     }
 
     /// Ends the sessions and phases whose time is up.
     pub(crate) fn elapsed(&mut self, turn: &mut Turn<'_>) {
         let (now, before) = (turn.context.now, self.members.len());
+        self.store_silence(turn);
         self.pending.retain(|_, ends| *ends > now);
         let lost = self.members.iter().filter_map(|(id, member)| {
             let ends = member.deadline()?;
