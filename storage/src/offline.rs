@@ -31,8 +31,8 @@ use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
 
 use self::behind::LaterCommits;
-pub use self::files::is_empty;
 use self::files::read_manifest;
+pub use self::files::{is_empty, remove_beginning};
 use self::logs::Logs;
 pub use self::repair::{begin, repair};
 use self::tables::DamagedRange;

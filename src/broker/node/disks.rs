@@ -229,6 +229,11 @@ impl Disks {
         }
         for lane in 0..lanes {
             self.place(lane);
+            // An interrupted start may have begun the lane on another disk.
+            let others = self.open().filter(|nth| *nth != self.disk_of(lane));
+            for nth in others.collect::<Vec<_>>() {
+                offline::remove_beginning(&lane_in(&self.all[nth].path, lane)).await;
+            }
         }
         for nth in self.open().filter(|nth| self.lanes_on(*nth) == 0) {
             tracing::warn!(directory = %self.all[nth].path.display(), "a directory of data.dirs has no lane, so it stays empty; raise data.lanes");
@@ -360,4 +365,36 @@ fn numbered(directory: &Path, prefix: &str) -> Result<Vec<u16>, DisksError> {
     numbers.sort_unstable();
     numbers.dedup();
     Ok(numbers)
+}
+
+#[cfg(test)]
+mod tests {
+    use streambus_metadata::NodeId;
+    use streambus_settings::TextList;
+
+    use super::*;
+    use crate::shard::tests::on_a_core;
+
+    #[test]
+    fn a_lane_that_was_begun_on_another_disk_leaves_nothing_there() {
+        on_a_core(|_| async {
+            let begun = Path::new("/first/lane-1/MANIFEST.new");
+            for directory in ["/first/lane-1", "/second"] {
+                disk::make_dir_all(Path::new(directory)).await.unwrap();
+            }
+            disk::replace_file(begun, vec![1]).await.unwrap();
+            let data = DataConfig {
+                dir: "/first".to_owned(),
+                dirs: TextList(vec!["/first".to_owned(), "/second".to_owned()]),
+                ..DataConfig::default()
+            };
+            let identity = Identity {
+                cluster_id: "test".to_owned(),
+                node: NodeId(0),
+            };
+            let mut disks = Disks::find(&data).unwrap();
+            disks.claim(&identity, 2).await.unwrap();
+            assert_eq!((disks.disk_of(1), disk::exists(begun)), (1, false));
+        });
+    }
 }

@@ -58,6 +58,15 @@ pub fn is_empty(dir: &Path) -> bool {
     !disk::exists(dir) || list(dir).is_ok_and(|found| found.iter().all(is_idle))
 }
 
+/// Removes the unfinished first manifest of a lane that was never created in `dir`.
+pub async fn remove_beginning(dir: &Path) {
+    let unfinished = dir.join(crate::names::MANIFEST_NEW);
+    if disk::exists(&unfinished) && is_empty(dir) {
+        // It is only a few bytes, and the next start tries again.
+        let _ = disk::remove_file(&unfinished).await;
+    }
+}
+
 pub(super) async fn length(path: &Path) -> Result<u64, StorageError> {
     let failed = |source| StorageError::disk(path, source);
     let file = File::open(path, OpenOptions::default()).await;
