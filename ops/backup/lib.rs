@@ -44,7 +44,8 @@ pub use notes::{Omission, RestoreFailure, Warning, never_carried};
 pub use observer::{Advance, Observer, Stage};
 pub use prune::{PruneReport, PruneRequest, prune};
 pub use recover::{
-    RecoverReport, RecoverRequest, RecoveredPartition, RecoveredTopic, RecoveryState, recover,
+    KeyUse, RecoverReport, RecoverRequest, RecoveredPartition, RecoveredTopic, RecoveryState,
+    key_uses, recover,
 };
 pub use repository::Repository;
 pub use restore::{Part, RestoreReport, RestoreRequest, RestoredTopic, TopicState, restore};

@@ -6,6 +6,7 @@
 mod catalog;
 mod copy;
 mod downloads;
+mod keys;
 mod plan;
 
 use std::ops::Range;
@@ -21,6 +22,7 @@ use crate::restore::topics::warn_of_aborted;
 use crate::{BackupError, Connector, Observer, Parallelism, Repository, Stage, Warning, workers};
 use catalog::StoredTopic;
 use copy::PartitionRecovery;
+pub use keys::{KeyUse, key_uses};
 use plan::RecoveryStep;
 
 /// What to recover.

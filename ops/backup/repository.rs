@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 
-use streambus_objects::{FileFacts, FileStore, KeyId, KeyRing};
+use streambus_objects::{FileFacts, FileStore, KeyId, KeyRing, StorePatience};
 use tokio::runtime::{Builder, Runtime};
 
 use crate::BackupError;
@@ -61,7 +61,7 @@ impl Repository {
         let keys = key_file.map(KeyRing::read).transpose()?;
         let runtime = Builder::new_current_thread().enable_all().build();
         Ok(Repository {
-            store: FileStore::open(place, may_ask_instance, keys)?,
+            store: FileStore::open(place, may_ask_instance, keys, StorePatience::Minutes)?,
             runtime: runtime.map_err(|error| BackupError::Invalid(error.to_string()))?,
             place: place.trim_end_matches('/').to_owned(),
         })
@@ -74,6 +74,10 @@ impl Repository {
 
     pub(crate) fn key_of(&self, name: &str) -> Result<Option<KeyId>, BackupError> {
         self.wait("read", name, self.store.key_of(name))
+    }
+
+    pub(crate) fn place_of_key(&self, id: Option<KeyId>) -> Option<usize> {
+        self.store.keys()?.place_of(id?)
     }
 
     pub(crate) fn place(&self) -> &str {

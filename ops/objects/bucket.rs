@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind};
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -14,7 +14,7 @@ use object_store::{Certificate, GetOptions, ObjectStore, ObjectStoreExt, RetryCo
 
 use crate::StoreRefusal::Invalid;
 use crate::credentials::{CredentialFile, FILE_VARIABLE};
-use crate::retries::{OUTAGE_MAX, RetryingConnector};
+use crate::retries::RetryingConnector;
 use crate::{FileFacts, FilePage, PAGE_FILES_MAX, StoreRefusal};
 
 /// The variables that name another server than Amazon's.
@@ -30,19 +30,31 @@ const IN_HEADERS: [&str; 4] = [
 const RETRIES_MAX: usize = 8;
 /// Those attempts take less than this.
 const REFUSED_WITHIN: Duration = Duration::from_mins(2);
+/// After a refused bulk delete, this many calls delete their files one by one. The refusal may
+/// have been the end of an outage.
+const CALLS_WITHOUT_BULK: u32 = 100;
+/// A server's word on the length of an answer allocates no more.
+const RESERVED_BYTES_MAX: u64 = 16 << 20;
 
 /// A prefix in a bucket.
 pub(super) struct Bucket {
     client: AmazonS3,
     prefix: String,
-    /// It removes many files with one request, until the server has refused that.
+    /// It removes many files with one request, unless the server has lately refused that.
     bulk: AmazonS3,
-    lacks_bulk: AtomicBool,
+    calls_without_bulk: AtomicU32,
+    /// Counts the received bytes and the removed files.
+    progress: Arc<AtomicU64>,
 }
 
 impl Bucket {
     /// Opens `BUCKET/PREFIX` with the credentials in the environment.
-    pub(super) fn open(place: &str, may_ask_instance: bool) -> Result<Self, StoreRefusal> {
+    pub(super) fn open(
+        place: &str,
+        may_ask_instance: bool,
+        outage_max: Duration,
+        progress: Arc<AtomicU64>,
+    ) -> Result<Self, StoreRefusal> {
         let (bucket, prefix) = place.split_once('/').unwrap_or((place, ""));
         let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || ".-_".contains(letter);
         if bucket.is_empty() || !bucket.chars().all(is_allowed) {
@@ -64,12 +76,15 @@ impl Bucket {
         }
         let retry = RetryConfig {
             max_retries: RETRIES_MAX,
-            retry_timeout: OUTAGE_MAX,
+            retry_timeout: outage_max,
             ..RetryConfig::default()
         };
         builder = builder
             .with_bucket_name(bucket)
-            .with_http_connector(RetryingConnector(authorities(variable("AWS_CA_BUNDLE"))?))
+            .with_http_connector(RetryingConnector(
+                authorities(variable("AWS_CA_BUNDLE"))?,
+                outage_max,
+            ))
             .with_retry(retry);
         // A bucket with Object Lock needs the checksum, and some servers refuse it.
         let calculation = variable("AWS_REQUEST_CHECKSUM_CALCULATION").unwrap_or_default();
@@ -82,7 +97,8 @@ impl Bucket {
         let refused = |error| Invalid(format!("cannot use S3: {error}"));
         Ok(Bucket {
             bulk: builder.clone().build().map_err(refused)?,
-            lacks_bulk: AtomicBool::new(false),
+            calls_without_bulk: AtomicU32::new(0),
+            progress,
             client: builder
                 .with_disable_bulk_delete(true)
                 .build()
@@ -103,15 +119,35 @@ impl Bucket {
         as_io(self.client.put(&self.path(name)?, bytes.into()).await).map(drop)
     }
 
+    /// A download that breaks goes on where it was, as long as each attempt brings bytes.
     pub(super) async fn get(&self, name: &str, range: Range<u64>) -> io::Result<Vec<u8>> {
-        let options = GetOptions {
-            range: Some(range.into()),
-            ..GetOptions::default()
-        };
-        match self.client.get_opts(&self.path(name)?, options).await {
-            // The file ends before the range: see `retries`.
-            Err(object_store::Error::Precondition { .. }) => Ok(Vec::new()),
-            found => as_io(as_io(found)?.bytes().await).map(Vec::from),
+        let (path, mut bytes, mut version) = (self.path(name)?, Vec::new(), None);
+        loop {
+            let had = bytes.len();
+            let options = GetOptions {
+                range: Some((range.start + had as u64..range.end).into()),
+                ..GetOptions::default()
+            };
+            let found = match self.client.get_opts(&path, options).await {
+                // The file ends before the range: see `retries`.
+                Err(object_store::Error::Precondition { .. }) => return Ok(bytes),
+                found => as_io(found)?,
+            };
+            if *version.get_or_insert_with(|| found.meta.e_tag.clone()) != found.meta.e_tag {
+                return Err(io::Error::other("it was replaced during its download"));
+            }
+            let expected = (found.range.end - found.range.start).min(RESERVED_BYTES_MAX);
+            bytes.reserve_exact(expected.try_into().unwrap_or(0));
+            let received = found.into_stream().try_for_each(|part| {
+                bytes.extend_from_slice(&part);
+                self.progress.fetch_add(part.len() as u64, Relaxed);
+                std::future::ready(Ok(()))
+            });
+            match as_io(received.await) {
+                Err(error) if bytes.len() == had => return Err(error),
+                Err(_) if range.start + (bytes.len() as u64) < range.end => {}
+                _ => return Ok(bytes),
+            }
         }
     }
 
@@ -119,18 +155,27 @@ impl Bucket {
         let paths = names.iter().map(|name| self.path(name));
         let paths = paths.collect::<io::Result<Vec<_>>>()?;
         let all = || stream::iter(paths.clone()).map(Ok).boxed();
-        if paths.len() > 1 && !self.lacks_bulk.load(Ordering::Relaxed) {
+        let fewer = |calls: u32| calls.checked_sub(1);
+        let tries_bulk = paths.len() > 1
+            && (self
+                .calls_without_bulk
+                .fetch_update(Relaxed, Relaxed, fewer))
+            .is_err();
+        if tries_bulk {
             let began = Instant::now();
             let removed = self.bulk.delete_stream(all()).try_collect::<Vec<_>>().await;
             // An outage is no refusal, and the caller allows for only one.
             if removed.is_ok() || began.elapsed() > REFUSED_WITHIN {
                 return as_io(removed).map(drop);
             }
-            self.lacks_bulk.store(true, Ordering::Relaxed);
         }
         let mut results = self.client.delete_stream(all());
         while let Some(result) = results.next().await {
             as_io(result).map(drop).or_else(unless_missing)?;
+            self.progress.fetch_add(1, Relaxed);
+            if tries_bulk {
+                self.calls_without_bulk.store(CALLS_WITHOUT_BULK, Relaxed);
+            }
         }
         Ok(())
     }

@@ -17,7 +17,13 @@ pub struct KeyId(pub(crate) [u8; 8]);
 
 impl fmt::Display for KeyId {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{:016x}", u64::from_be_bytes(self.0))
+        write!(out, "{:016x}", self.number())
+    }
+}
+
+impl KeyId {
+    pub(crate) fn number(self) -> u64 {
+        u64::from_be_bytes(self.0)
     }
 }
 
@@ -65,6 +71,11 @@ impl KeyRing {
     /// The key of new files.
     pub fn newest(&self) -> KeyId {
         self.0[0].0
+    }
+
+    /// The place of a key in its file, from 1 on.
+    pub fn place_of(&self, id: KeyId) -> Option<usize> {
+        Some(self.0.iter().position(|it| it.0 == id)? + 1)
     }
 
     pub(crate) fn find(&self, id: KeyId) -> io::Result<&hmac::Key> {

@@ -25,6 +25,8 @@ mod threads;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
 
 use bucket::Bucket;
 use folder::Folder;
@@ -33,6 +35,15 @@ pub use threads::StoreThreads;
 
 /// The most files of a page.
 const PAGE_FILES_MAX: usize = 1_000;
+
+/// How long a server may refuse or be away before a call fails.
+#[derive(Debug, Clone, Copy)]
+pub enum StorePatience {
+    /// For a command, which would have to begin again.
+    Minutes,
+    /// For a node, which reports the failure and tries again by itself.
+    Seconds,
+}
 
 /// Why a store cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -73,6 +84,8 @@ enum StoreBackend {
 pub struct FileStore {
     backend: StoreBackend,
     keys: Option<KeyRing>,
+    /// See [`streambus_tiers::ObjectStore::progress`].
+    progress: Arc<AtomicU64>,
 }
 
 impl FileStore {
@@ -86,13 +99,21 @@ impl FileStore {
         place: &str,
         may_ask_instance: bool,
         keys: Option<KeyRing>,
+        patience: StorePatience,
     ) -> Result<FileStore, StoreRefusal> {
+        let progress = Arc::<AtomicU64>::default();
+        let outage_max = match patience {
+            StorePatience::Minutes => Duration::from_mins(5),
+            StorePatience::Seconds => Duration::from_secs(2),
+        };
         let refused = |why: &str| {
             StoreRefusal::Invalid(format!("{why}: name a folder, or s3://BUCKET/PREFIX"))
         };
         let backend = match place.split_once("://") {
             Some(("s3", rest)) => {
-                StoreBackend::Bucket(Bucket::open(rest, may_ask_instance)?.into())
+                let opened =
+                    Bucket::open(rest, may_ask_instance, outage_max, Arc::clone(&progress));
+                StoreBackend::Bucket(opened?.into())
             }
             Some(("file", path)) if path.starts_with('/') => {
                 StoreBackend::Folder(Folder::new(path.into()))
@@ -105,13 +126,18 @@ impl FileStore {
             None if place.is_empty() => return Err(refused("the place is empty")),
             None => StoreBackend::Folder(Folder::new(place.into())),
         };
-        Ok(FileStore { backend, keys })
+        Ok(FileStore {
+            backend,
+            keys,
+            progress,
+        })
     }
 
     fn with_keys(&self, keys: KeyRing) -> FileStore {
         FileStore {
             backend: self.backend.clone(),
             keys: Some(keys),
+            progress: Arc::clone(&self.progress),
         }
     }
 

@@ -13,8 +13,6 @@ use object_store::client::{
 };
 use object_store::{Certificate, ClientOptions};
 
-/// How long a server may refuse or be away.
-pub(super) const OUTAGE_MAX: Duration = Duration::from_mins(5);
 /// How long a server may send nothing.
 const SILENCE_MAX: Duration = Duration::from_mins(1);
 /// The kernel ends an upload that does not advance. This rate only bounds the wait for a server
@@ -24,9 +22,10 @@ const UPLOAD_BYTES_PER_SECOND_MIN: u64 = 16 << 10;
 /// requests that have failed together apart.
 const PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(10)];
 
-/// Gives the library a [`RetryingService`] that also trusts these authorities.
+/// Gives the library a [`RetryingService`] that also trusts these authorities, and lets a server
+/// refuse or be away for this long.
 #[derive(Debug)]
-pub(super) struct RetryingConnector(pub(super) Vec<Certificate>);
+pub(super) struct RetryingConnector(pub(super) Vec<Certificate>, pub(super) Duration);
 
 impl HttpConnector for RetryingConnector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
@@ -40,6 +39,7 @@ impl HttpConnector for RetryingConnector {
             uploads: plain.connect(&options)?,
             downloads: plain.connect(&options.with_read_timeout(SILENCE_MAX))?,
             has_answered: AtomicBool::new(false),
+            outage_max: self.1,
         }))
     }
 }
@@ -51,6 +51,7 @@ struct RetryingService {
     downloads: HttpClient,
     /// Until then the address may be wrong, and the user should hear of that soon.
     has_answered: AtomicBool,
+    outage_max: Duration,
 }
 
 impl RetryingService {
@@ -122,7 +123,7 @@ impl HttpService for RetryingService {
                     Err(_) => self.has_answered.load(Ordering::Relaxed),
                 };
                 if !may_pass
-                    || first_failure.get_or_insert_with(Instant::now).elapsed() > OUTAGE_MAX
+                    || first_failure.get_or_insert_with(Instant::now).elapsed() > self.outage_max
                 {
                     return answer;
                 }

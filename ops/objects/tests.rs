@@ -22,7 +22,13 @@ fn ring(digits: &str) -> KeyRing {
 
 fn opened(folder: &Path, digits: &str) -> FileStore {
     let keys = (!digits.is_empty()).then(|| ring(digits));
-    FileStore::open(folder.to_str().unwrap(), false, keys).unwrap()
+    FileStore::open(
+        folder.to_str().unwrap(),
+        false,
+        keys,
+        StorePatience::Seconds,
+    )
+    .unwrap()
 }
 
 /// Numbers below a bound, which depend only on the seed.
@@ -43,7 +49,7 @@ fn an_unknown_url_is_refused_without_its_password() {
         "s3://me:hunter2@bucket/x",
         "s3://",
     ] {
-        let error = FileStore::open(place, false, None)
+        let error = FileStore::open(place, false, None, StorePatience::Seconds)
             .err()
             .unwrap()
             .to_string();

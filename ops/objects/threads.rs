@@ -3,7 +3,7 @@
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use streambus_runtime::{Executor, Service, ThreadRefused};
@@ -12,7 +12,7 @@ use streambus_tiers::{Listing, ObjectStore, StoreCall};
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
-use crate::{FileStore, KeyRing};
+use crate::{FileStore, KeyId, KeyRing};
 
 /// This many cores share a thread for writes, and one for the rest. Signing an object takes tens of
 /// milliseconds, and no download should wait for that.
@@ -28,6 +28,9 @@ pub struct StoreThreads {
     store: watch::Receiver<Arc<FileStore>>,
     executors: Vec<Executor>,
     turn: AtomicUsize,
+    progress: Arc<AtomicU64>,
+    /// The cores read it without the lock of `store`.
+    newest_key: Option<Arc<AtomicU64>>,
 }
 
 /// Ends a request that nobody waits for.
@@ -59,14 +62,20 @@ impl StoreThreads {
                 .spawn(async { rustix::process::nice(NICENESS) });
             executors.push(executor);
         }
+        let progress = Arc::clone(&store.progress);
+        let newest_key = store.keys().map(|it| Arc::new(it.newest().number().into()));
         let (current, store) = watch::channel(Arc::new(store));
-        if let Some(path) = key_file {
-            executors[0].handle().spawn(follow_keys(current, path));
+        if let Some((path, newest)) = key_file.zip(newest_key.clone()) {
+            executors[0]
+                .handle()
+                .spawn(follow_keys(current, newest, path));
         }
         Ok(StoreThreads {
             store,
             executors,
             turn: AtomicUsize::new(0),
+            progress,
+            newest_key,
         })
     }
 
@@ -80,7 +89,10 @@ impl StoreThreads {
         let current = self.store.clone();
         let task = self.executors[turn].handle().spawn(async move {
             let store = Arc::clone(&current.borrow());
-            call(store).await
+            let progress = Arc::clone(&store.progress);
+            let answer = call(store).await;
+            progress.fetch_add(answer.is_ok().into(), Ordering::Relaxed);
+            answer
         });
         let guard = AbortOnDrop(task.abort_handle());
         Box::pin(async move {
@@ -90,7 +102,7 @@ impl StoreThreads {
     }
 }
 
-async fn follow_keys(current: watch::Sender<Arc<FileStore>>, path: String) {
+async fn follow_keys(current: watch::Sender<Arc<FileStore>>, newest: Arc<AtomicU64>, path: String) {
     loop {
         tokio::time::sleep(KEYS_READ_EVERY).await;
         match KeyRing::read(&path) {
@@ -98,6 +110,7 @@ async fn follow_keys(current: watch::Sender<Arc<FileStore>>, path: String) {
                 if store.keys().map(KeyRing::newest) != Some(keys.newest()) {
                     tracing::info!(key = %keys.newest(), "tiered storage encrypts with another key");
                 }
+                newest.store(keys.newest().number(), Ordering::Relaxed);
                 *store = Arc::new(store.with_keys(keys));
             }),
             Err(error) => tracing::warn!(%error, "tiered storage keeps its last keys"),
@@ -134,5 +147,19 @@ impl ObjectStore for StoreThreads {
             false,
             |store| async move { store.remove_folder(folder).await },
         )
+    }
+
+    fn progress(&self) -> u64 {
+        self.progress.load(Ordering::Relaxed)
+    }
+
+    fn newest_key(&self) -> Option<u64> {
+        Some(self.newest_key.as_ref()?.load(Ordering::Relaxed))
+    }
+
+    fn key_of(&self, name: String) -> StoreCall<Option<u64>> {
+        self.run(false, |store| async move {
+            Ok(store.key_of(&name).await?.map(KeyId::number))
+        })
     }
 }

@@ -103,4 +103,4 @@ pub use task::{
     LastingTask, Queue, Task, spawn, spawn_begun, spawn_in, yield_if_needed, yield_now,
 };
 pub use time::{Elapsed, Instant, now, sleep, timeout, wall_ms};
-pub use usage::ThreadUsage;
+pub use usage::{CpuContention, ThreadUsage};

@@ -1,6 +1,9 @@
 //! What the calling thread has used so far: CPU time, and bytes over TCP.
 
 use std::cell::Cell;
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use crate::probe::thread_cpu_time;
@@ -44,6 +47,52 @@ impl ThreadUsage {
     pub fn busy_since(&self, before: &ThreadUsage) -> Duration {
         let spun = self.spun.saturating_sub(before.spun);
         self.cpu.saturating_sub(before.cpu).saturating_sub(spun)
+    }
+}
+
+/// How often threads of this process have reported that they wait too long for a CPU.
+static CONTENTION_REPORTS: AtomicU64 = AtomicU64::new(0);
+
+/// How long one thread waits for a CPU, and whether any thread has found that too long.
+pub struct CpuContention {
+    schedstat: File,
+    waited_ns: u64,
+    reports: u64,
+}
+
+impl CpuContention {
+    /// `None` in a simulation, or if the kernel does not count the waits.
+    pub fn of_this_thread() -> Option<CpuContention> {
+        let is_real = world::current().is_none();
+        let schedstat = is_real.then(|| File::open("/proc/thread-self/schedstat"))?;
+        let mut contention = CpuContention {
+            schedstat: schedstat.ok()?,
+            waited_ns: 0,
+            reports: CONTENTION_REPORTS.load(Relaxed),
+        };
+        contention.waited();
+        Some(contention)
+    }
+
+    /// The time since the last call in which the thread was ready, and had no CPU.
+    pub fn waited(&mut self) -> Duration {
+        let mut line = [0; 96];
+        let length = self.schedstat.read_at(&mut line, 0).unwrap_or(0);
+        let text = str::from_utf8(&line[..length]).unwrap_or_default();
+        let total = text.split(' ').nth(1).and_then(|it| it.parse().ok());
+        let total = total.unwrap_or(self.waited_ns);
+        Duration::from_nanos(total.saturating_sub(std::mem::replace(&mut self.waited_ns, total)))
+    }
+
+    /// Tells all threads that this one waits too long.
+    pub fn report(&self) {
+        CONTENTION_REPORTS.fetch_add(1, Relaxed);
+    }
+
+    /// Whether any thread has reported since the last call.
+    pub fn was_reported(&mut self) -> bool {
+        let reports = CONTENTION_REPORTS.load(Relaxed);
+        std::mem::replace(&mut self.reports, reports) != reports
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use streambus::check::{Finding, Verdict};
 use streambus::config::CorePlan;
-use streambus_objects::{FileStore, KeyRing, StoreRefusal, StoreThreads};
+use streambus_objects::{FileStore, KeyRing, StorePatience, StoreRefusal, StoreThreads};
 use streambus_settings::Config;
 use streambus_telemetry::Registry;
 
@@ -20,7 +20,12 @@ fn open(config: &Config) -> Result<Option<FileStore>, String> {
         .map(KeyRing::read)
         .transpose();
     let keys = keys.map_err(|refusal| format!("tiering.key_file: {refusal}"))?;
-    let opened = FileStore::open(url, config.tiering.instance_credentials, keys);
+    let opened = FileStore::open(
+        url,
+        config.tiering.instance_credentials,
+        keys,
+        StorePatience::Seconds,
+    );
     opened.map(Some).map_err(|refusal| match refusal {
         StoreRefusal::Invalid(why) => format!("tiering.url: {why}"),
         StoreRefusal::NoCredentials => "tiering.url: S3 needs credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_SHARED_CREDENTIALS_FILE, or tiering.instance_credentials=true for the role of this machine".to_owned(),

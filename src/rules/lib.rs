@@ -19,6 +19,7 @@
 //! | which time counts after the wall clock has jumped | [`clock`] |
 //! | when deleted topics can be forgotten | [`deletions`] |
 //! | how fast replicas may catch up | [`throttle`] |
+//! | when tiered records are uploaded, freed and downloaded | [`tiers`] |
 //! | what a mirror asks its source, and when it stops | [`mirror_pull`] |
 //! | where replicas move to even out nodes and cores | [`rebalance`] |
 //! | how transactions begin, and end in all partitions alike | [`transactions`] |
@@ -40,4 +41,5 @@ pub mod sessions;
 pub mod shares;
 pub mod slow_disks;
 pub mod throttle;
+pub mod tiers;
 pub mod transactions;

@@ -306,8 +306,6 @@ pub(crate) const ABSENT: &[Setting] = &[
 pub(crate) const FROM_FOURTH_VERSION: &[Setting] = &[
     kept(Scope::Topic("max.decompressed.message.bytes", &["max.decompressed.message.bytes"]), Kind::Int, Bound::Between(1, 2_147_483_639), "2147483639",
         "most batches are stored without being decompressed, and the others have a fixed limit"),
-    kept(Scope::Topic("remote.copy.lag.bytes", &["log.remote.copy.lag.bytes"]), Kind::Long, Bound::AtLeast(-1), "-1", TIERED),
-    kept(Scope::Topic("remote.copy.lag.ms", &["log.remote.copy.lag.ms"]), Kind::Long, Bound::AtLeast(-1), "0", TIERED),
     kept(Scope::Group("streams.rack.aware.assignment.tags", &["group.streams.rack.aware.assignment.tags"]), Kind::List, Bound::Any, "", STREAMS),
     kept(Scope::Group("streams.assignor.name", &[]), Kind::String, Bound::Any, "sticky", STREAMS),
     absent(&["group.streams.assignors"], Kind::List, Preset::Text("sticky"), STREAMS),

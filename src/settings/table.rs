@@ -125,10 +125,11 @@ pub fn brokers(is_set: impl Fn(&str) -> bool) -> impl Iterator<Item = &'static S
     listed.map(|(_, setting)| *setting)
 }
 
-/// Whether this is one of Kafka's settings without effect that needs cluster version 4.
+/// Whether this is one of Kafka's settings that needs cluster version 4.
 pub fn needs_fourth_version(name: &str) -> bool {
     let mut rows = kafka::FROM_FOURTH_VERSION.iter();
     rows.any(|row| [row.own_name(), row.broker_name()].contains(&Some(name)))
+        || tiering::is_copy_lag(name)
 }
 
 /// Kafka's topic settings, by name.

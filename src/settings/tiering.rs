@@ -41,6 +41,9 @@ section! {
         /// The memory of each core for what it downloads.
         cache_bytes: usize = 64 << 20, Between(1 << 20, 1 << 30), File,
             Tested("many_readers_share_a_bounded_cache");
+        /// Whether downloads slow down while cores that take records wait for their CPUs.
+        replay_gives_way: bool = true, Any, File,
+            Tested("a_replay_gives_way_only_while_producers_wait_for_a_cpu");
         /// A file with keys, one a line. The first encrypts new objects, and all decrypt. Changes
         /// count within ten seconds. Decide before the first upload whether to encrypt.
         key_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
@@ -111,6 +114,40 @@ impl TopicSettings {
             self.local_retention_bytes.try_into().ok(),
         )
     }
+
+    /// The same, with the total retention where it has no limit of its own.
+    pub fn effective_local_retention(&self) -> (Option<u64>, Option<u64>) {
+        let effective = |local, total| if local == AS_THE_TOTAL { total } else { local };
+        (
+            u64::try_from(effective(self.local_retention_ms, self.retention_ms)).ok(),
+            u64::try_from(effective(self.local_retention_bytes, self.retention_bytes)).ok(),
+        )
+    }
+}
+
+/// Whether this is a setting of a topic or a broker that delays uploads.
+pub fn is_copy_lag(name: &str) -> bool {
+    let own = name.strip_prefix("log.").unwrap_or(name);
+    matches!(own, "remote.copy.lag.ms" | "remote.copy.lag.bytes")
+}
+
+/// Checks the lag of a tiered topic's uploads against its local retention.
+///
+/// # Errors
+/// What contradicts, and the remedy.
+pub fn check_copy_lag(settings: &TopicSettings) -> Result<(), SettingError> {
+    let (ms, bytes) = settings.effective_local_retention();
+    for (unit, lag, local) in [
+        ("ms", settings.remote_copy_lag_ms, ms),
+        ("bytes", settings.remote_copy_lag_bytes, bytes),
+    ] {
+        if let Some(local) = local.filter(|it| u64::try_from(lag).is_ok_and(|lag| lag > *it)) {
+            return Err(SettingError::Conflict(format!(
+                "remote.copy.lag.{unit}={lag} must not be more than the local retention, which is {local}; lower it, or raise local.retention.{unit}"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Checks the local retention of a tiered topic against its total one.

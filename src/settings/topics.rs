@@ -132,6 +132,16 @@ section! {
         local_retention_bytes: i64 = -2, AtLeast(-2),
             Topic("local.retention.bytes", &["log.local.retention.bytes"]),
             Tested("the_disks_keep_the_local_retention");
+        /// How old records are before they are uploaded, unless remote.copy.lag.bytes lets them
+        /// go; 0 for no lag of either kind, -1 for the local retention. From cluster version 5 on.
+        remote_copy_lag_ms: i64 = 0, AtLeast(-1),
+            Topic("remote.copy.lag.ms", &["log.remote.copy.lag.ms"]),
+            Tested("a_lag_delays_uploads_by_time_or_by_size");
+        /// How many newer bytes records have behind them before they are uploaded, unless
+        /// remote.copy.lag.ms lets them go; 0 and -1 as there.
+        remote_copy_lag_bytes: i64 = -1, AtLeast(-1),
+            Topic("remote.copy.lag.bytes", &["log.remote.copy.lag.bytes"]),
+            Tested("a_lag_delays_uploads_by_time_or_by_size");
         /// Accepted for Kafka's tools.
         segment_bytes: i32 = 1_073_741_824, AtLeast(1_048_576), Topic("segment.bytes", &["log.segment.bytes"]),
             Absent(SEGMENTS);

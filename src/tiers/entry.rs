@@ -45,6 +45,12 @@ impl Extent {
         self.position..self.position + u64::from(self.bytes)
     }
 
+    /// The same, in a file that is in memory.
+    pub fn within(&self) -> Range<usize> {
+        let start = usize::try_from(self.position).unwrap_or(usize::MAX);
+        start..start.saturating_add(self.bytes as usize)
+    }
+
     /// Whether these are the bytes that were written.
     pub fn matches(&self, bytes: &[u8]) -> bool {
         if planted::on("tier-skips-the-checksum") {

@@ -15,7 +15,6 @@
 
 #![forbid(unsafe_code)]
 
-mod backlog;
 mod entry;
 mod manifest;
 mod names;
@@ -25,7 +24,6 @@ mod store;
 mod tests;
 mod transactions;
 
-pub use backlog::Backlog;
 pub use entry::{Entry, Extent};
 pub use manifest::{Manifest, TopicFacts};
 pub use names::{CLUSTERS, FileId, ListedFile, PartitionFolder, TopicFolder, marker_of};

@@ -35,4 +35,13 @@ pub trait ObjectStore: Send + Sync {
 
     /// Removes what a file system keeps of a folder without files.
     fn remove_folder(&self, folder: String) -> StoreCall<()>;
+
+    /// A number that changes while bytes arrive or files are removed, for any caller.
+    fn progress(&self) -> u64;
+
+    /// The id of the key that encrypts new files, if one does.
+    fn newest_key(&self) -> Option<u64>;
+
+    /// The id of the key that a file needs, if it is encrypted.
+    fn key_of(&self, name: String) -> StoreCall<Option<u64>>;
 }

@@ -1,5 +1,4 @@
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use streambus_metadata::derived::{assert_golden_lines, golden_line};
 use streambus_proto::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicId};
@@ -219,29 +218,5 @@ fn no_bytes_make_a_decoder_panic() {
                 );
             }
         },
-    );
-}
-
-#[test]
-fn a_backlog_is_never_younger_than_its_first_record() {
-    let mut backlog = Backlog::default();
-    let mut look = |start: i64, end: i64, second: i64| {
-        let waited = backlog.look(
-            Offset(start)..Offset(end),
-            Duration::from_secs(second.unsigned_abs()),
-        );
-        waited.map(|it| it.as_secs().cast_signed())
-    };
-    assert_eq!(look(0, 0, 0), None);
-    for second in 0..1_000 {
-        assert_eq!(look(0, second + 1, second), Some(second));
-    }
-    for start in [1, 500, 990] {
-        let excess = look(start, 1_000, 1_000).unwrap() - (1_000 - start);
-        assert!((0..150).contains(&excess), "{excess} at {start}");
-    }
-    assert_eq!(
-        [look(999, 1_000, 1_000), look(1_000, 1_000, 1_001)],
-        [Some(1), None]
     );
 }

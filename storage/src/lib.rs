@@ -204,6 +204,6 @@ pub use lane::{
     ReadPlan, RecoveredPartition, Recovery, TimestampHit,
 };
 pub use observer::{CommitMeasurement, LaneObserver, SlowCommit, Snapshot};
-pub use retention::RetentionUnit;
+pub use retention::{Expiry, RetentionUnit};
 pub use stats::LaneStats;
 pub use streambus_proto::partition::PartitionKey;

@@ -24,26 +24,28 @@ pub(crate) struct Limits {
 
 /// Judges timestamps by `retention.ms`. A negative timestamp is unknown, and never too old.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Expiry {
+pub struct Expiry {
     retention_ms: i64,
     now_ms: i64,
 }
 
 impl Expiry {
-    pub(crate) fn new(retention_ms: u64, now_ms: i64) -> Expiry {
+    /// The limit, at this time of the wall clock.
+    pub fn new(retention_ms: u64, now_ms: i64) -> Expiry {
         Expiry {
             retention_ms: i64::try_from(retention_ms).unwrap_or(i64::MAX),
             now_ms,
         }
     }
 
-    pub(crate) fn has_expired(self, timestamp: i64) -> bool {
+    /// Whether it is older than the limit.
+    pub fn has_expired(self, timestamp: i64) -> bool {
         timestamp >= 0 && self.now_ms.saturating_sub(timestamp) > self.retention_ms
     }
 
     /// Whether it expired more than a quarter of `retention.ms` ago. Most ranges go as a whole
     /// within that time. Deleting a part of one costs a rewrite of its table.
-    pub(crate) fn is_overdue(self, timestamp: i64) -> bool {
+    pub fn is_overdue(self, timestamp: i64) -> bool {
         let now_ms = self.now_ms.saturating_sub(self.retention_ms / 4);
         Expiry { now_ms, ..self }.has_expired(timestamp)
     }

@@ -246,6 +246,10 @@ fn objects_are_encrypted_and_keys_rotate() {
         );
     }
     assert_eq!(node.read("t"), lines(0..end));
+    let uses = site.good("tier keys --from old --key-file keys --format=json");
+    let uses: Value = uses.out.parse().unwrap();
+    let last = uses["keys"].as_array().unwrap().last().unwrap();
+    assert_eq!([&last["place"], &last["topic"]], [&json!(2), &json!("t")]);
     node.broker.stop();
 
     let other = TierNode::start(&site, 1, "");

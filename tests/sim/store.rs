@@ -7,8 +7,9 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use streambus_shards::{rng_u64, sleep};
-use streambus_tiers::{CLUSTERS, Listing, ObjectStore, StoreCall};
+use streambus_proto::ids::Offset;
+use streambus_shards::{now, rng_u64, sleep};
+use streambus_tiers::{CLUSTERS, ListedFile, Listing, ObjectStore, StoreCall};
 
 /// Few, so that listings have several parts.
 const LISTED_MAX: usize = 20;
@@ -26,6 +27,10 @@ pub struct StoreFaults {
     pub failing_percent: u64,
     /// The reads with short or wrong bytes.
     pub wrong_percent: u64,
+    /// The rate that all requests share, or 0. A removed file counts as a kilobyte.
+    pub bytes_per_second: u64,
+    /// Writes fail for objects that end after this offset.
+    pub end_max: Option<Offset>,
 }
 
 /// What a [`SimStore`] has.
@@ -37,7 +42,18 @@ pub struct StoreState {
     pub faults: StoreFaults,
     /// The bytes that were read of objects and pages.
     pub read_bytes: usize,
+    /// How many reads those were.
+    pub reads: usize,
+    /// How many files were written.
+    pub writes: usize,
+    /// The keys that the nodes have, the newest first.
+    pub keys: Vec<u64>,
+    /// The key of each encrypted file.
+    pub keys_of: BTreeMap<String, u64>,
     late: Vec<(String, Vec<u8>)>,
+    progress: u64,
+    /// When the link has sent all that is queued.
+    idle_at: Duration,
 }
 
 /// See the module. Clones are the same store.
@@ -71,6 +87,20 @@ impl SimStore {
             .collect()
     }
 
+    /// Moves bytes in small parts, in turn with all other requests.
+    async fn carry(&self, mut bytes: u64) {
+        let rate = self.state().faults.bytes_per_second;
+        while rate > 0 && bytes > 0 {
+            let (part, present) = (bytes.min(16 << 10), now().since_start());
+            let end =
+                self.state().idle_at.max(present) + Duration::from_micros(part * 1_000_000 / rate);
+            self.state().idle_at = end;
+            sleep(end.saturating_sub(present)).await;
+            self.state().progress += 1;
+            bytes -= part;
+        }
+    }
+
     /// `serve` gets the faults, and whether the request fails.
     fn call<T: 'static>(
         &self,
@@ -90,6 +120,7 @@ impl SimStore {
             if fails {
                 Err(io::Error::other("503 Slow Down"))
             } else {
+                store.state().progress += 1;
                 answer
             }
         })
@@ -98,19 +129,40 @@ impl SimStore {
 
 impl ObjectStore for SimStore {
     fn put(&self, name: String, bytes: Vec<u8>) -> StoreCall<()> {
-        self.call((&name.clone(), true), |state, _, fails| {
+        let (store, length) = (self.clone(), bytes.len() as u64);
+        let call = self.call((&name.clone(), true), |state, faults, fails| {
+            let end = ListedFile::parse(&name).and_then(|file| file.end);
+            if faults.end_max.is_some() && end > faults.end_max {
+                return Err(io::Error::other("507 Insufficient Storage"));
+            }
+            state.writes += 1;
+            state
+                .keys_of
+                .extend(state.keys.first().map(|key| (name.clone(), *key)));
             if fails && happens(70) {
                 state.late.push((name, bytes));
             } else {
                 state.files.insert(name, bytes);
             }
             Ok(())
+        });
+        Box::pin(async move {
+            store.carry(length).await;
+            call.await
         })
     }
 
     fn get(&self, name: String, range: Range<u64>) -> StoreCall<Vec<u8>> {
-        self.call((&name.clone(), false), move |state, faults, _| {
+        let store = self.clone();
+        let call = self.call((&name.clone(), false), move |state, faults, _| {
             let file = state.files.get(&name).ok_or(ErrorKind::NotFound)?;
+            if state
+                .keys_of
+                .get(&name)
+                .is_some_and(|key| !state.keys.contains(key))
+            {
+                return Err(ErrorKind::PermissionDenied.into());
+            }
             let within = |position: u64| file.len().min(position.try_into().unwrap_or(usize::MAX));
             let mut bytes = file[within(range.start)..within(range.end)].to_vec();
             if !bytes.is_empty() && happens(faults.wrong_percent) {
@@ -122,6 +174,12 @@ impl ObjectStore for SimStore {
                 }
             }
             state.read_bytes += bytes.len() * usize::from(name.contains("/data/"));
+            state.reads += usize::from(name.contains("/data/"));
+            Ok(bytes)
+        });
+        Box::pin(async move {
+            let bytes = call.await?;
+            store.carry(bytes.len() as u64).await;
             Ok(bytes)
         })
     }
@@ -141,15 +199,35 @@ impl ObjectStore for SimStore {
     }
 
     fn remove(&self, names: Vec<String>) -> StoreCall<()> {
-        self.call((&names.concat(), false), move |state, _, fails| {
+        let (store, count) = (self.clone(), names.len() as u64);
+        let call = self.call((&names.concat(), false), move |state, _, fails| {
             for name in names.iter().filter(|_| !fails || happens(50)) {
                 state.files.remove(name);
+                state.keys_of.remove(name);
             }
             Ok(())
+        });
+        Box::pin(async move {
+            store.carry(count << 10).await;
+            call.await
         })
     }
 
     fn remove_folder(&self, folder: String) -> StoreCall<()> {
         self.call((&folder, false), |_, _, _| Ok(()))
+    }
+
+    fn progress(&self) -> u64 {
+        self.state().progress
+    }
+
+    fn newest_key(&self) -> Option<u64> {
+        self.state().keys.first().copied()
+    }
+
+    fn key_of(&self, name: String) -> StoreCall<Option<u64>> {
+        self.call((&name.clone(), false), move |state, _, _| {
+            Ok(state.keys_of.get(&name).copied())
+        })
     }
 }

@@ -137,6 +137,9 @@ fn remedy(error: &OperationError) -> &'static str {
         }
         // A broker that explains its refusal also says what to do.
         (ClientError::Refused { refusal, .. }, _) if refusal.message.is_some() => "",
+        _ if cause.code() == Some(ErrorCode::KafkaStorageError) => {
+            "; a disk or the store of a tiered topic fails: see GET /api/v1/topics/TOPIC/tiers"
+        }
         (_, ErrorKind::Forbidden) => {
             "; the user lacks a right, and an admin's GET /api/v1/acls/explain shows why"
         }

@@ -8,7 +8,7 @@ use streambus_tiers::{
 
 use super::RecoverRequest;
 use crate::notes::{Notes, some_of};
-use crate::{BackupError, Repository, Warning, workers};
+use crate::{BackupError, Parallelism, Repository, Warning, workers};
 
 /// A live source may replace a manifest between its listing and its download.
 const LISTINGS_MAX: usize = 10;
@@ -72,7 +72,7 @@ pub(super) fn topics(
     request: &RecoverRequest,
     notes: &mut Notes<'_>,
 ) -> Result<Vec<StoredTopic>, BackupError> {
-    let (folders, mut flaws) = read_folders(store, cluster, request)?;
+    let (folders, mut flaws) = read_folders(store, cluster, request.parallel)?;
     let mut named = BTreeMap::new();
     for topic in folders {
         let name = topic.facts.name.clone();
@@ -111,23 +111,23 @@ pub(super) fn topics(
     Ok(named.into_values().collect())
 }
 
-/// For each folder with a missing or damaged manifest, one such error.
+/// For each folder with a manifest that is missing, damaged or needs another key, one such error.
 type Flaws = BTreeMap<TopicFolder, BackupError>;
 
 /// The folders that have a sound manifest, the oldest first.
-fn read_folders(
+pub(super) fn read_folders(
     store: &Repository,
     cluster: &str,
-    request: &RecoverRequest,
+    parallel: Parallelism,
 ) -> Result<(Vec<StoredTopic>, Flaws), BackupError> {
     let mut listed = Vec::from_iter(generations(store, &TopicFolder::all_manifests(cluster))?);
     listed.sort_by_key(|(_, generation)| generation.written_ms);
     let manifests = workers::run(
         &listed,
-        request.parallel,
+        parallel,
         || Ok(()),
         |(), (folder, generation), _| match read_current(store, folder, &generation.ids) {
-            Err(error) if error.is_no_damage() => Err(error),
+            Err(error) if error.is_outage() => Err(error),
             read => Ok(read),
         },
     )?;

@@ -1,5 +1,6 @@
-//! `streambus tier`: shows tiered topics, and recovers them from their store.
+//! `streambus tier`: shows tiered topics and their keys, and recovers them from their store.
 
+mod keys;
 mod recover;
 
 use argh::{ArgsInfo, FromArgs};
@@ -28,6 +29,7 @@ pub struct TierCommand {
 enum TierVerb {
     Status(ShowTiers),
     Recover(recover::RecoverTopics),
+    Keys(keys::ShowKeys),
 }
 
 impl TierCommand {
@@ -39,6 +41,7 @@ impl TierCommand {
         match &self.verb {
             TierVerb::Status(status) => status.run(),
             TierVerb::Recover(recover) => recover.run(),
+            TierVerb::Keys(keys) => keys.run(),
         }
     }
 }

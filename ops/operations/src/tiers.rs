@@ -1,9 +1,15 @@
 //! Tiered storage: what the disks and the store have of each partition.
 
-use streambus_client::blocking::{Client, TierState, TierStatuses};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use streambus_client::blocking::{Client, OffsetSpec, RangeCursor, TierState, TierStatuses};
+use streambus_client::consumer::{Isolation, Start};
 use streambus_client::error::ClientError;
-use streambus_client::gathered::Gathered;
+use streambus_client::gathered::{Gap, Gathered, Part};
 use streambus_client::partition::TopicPartition;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::Offset;
 
 use crate::{ErrorKind, Result, partitions, topics};
 
@@ -37,4 +43,78 @@ pub fn of_partitions(
         return Err(ErrorKind::Conflict.because(why.to_owned()));
     }
     Ok(Gathered::new(found, gaps))
+}
+
+/// The partitions whose leaders answer, but cannot read these positions from a disk or the store.
+/// It waits with the client's patience, and names none as soon as one can go on.
+pub fn unreadable(client: &mut Client, positions: &[(TopicPartition, Start)]) -> Vec<Gap> {
+    let mut failed = BTreeMap::new();
+    let refused = |why: String| ClientError::refused("", ErrorCode::KafkaStorageError, why);
+    let outcome = client.retrying(|client| {
+        for (partition, start) in positions {
+            let read = |it: &mut Client| read_at(it, partition, *start);
+            let Some((what, code)) = client.with_patience(Duration::ZERO, read) else {
+                continue;
+            };
+            match code {
+                Some(ErrorCode::KafkaStorageError) => drop(failed.insert(partition.clone(), what)),
+                // A download is under way.
+                Some(ErrorCode::OffsetNotAvailable) => {}
+                _ => return Ok(()),
+            }
+        }
+        if failed.is_empty() {
+            Ok(())
+        } else {
+            Err(refused(String::new()))
+        }
+    });
+    if outcome.is_ok() {
+        return Vec::new();
+    }
+    let asked: Vec<_> = failed.keys().cloned().collect();
+    let (statuses, _) = client.impatiently(|it| it.describe_tiers(&asked)).partial();
+    let gap = |(partition, what): (TopicPartition, String)| {
+        let problem = statuses.get(&partition).and_then(|it| it.problem.as_ref());
+        let problem = problem.map(|it| format!(": {it}")).unwrap_or_default();
+        let why = format!("{what} cannot be read from the disk or from tiered storage{problem}");
+        Gap::of(Part::Partition(partition), refused(why))
+    };
+    failed.into_iter().map(gap).collect()
+}
+
+/// The same for a reader that may only be idle. It costs one request to each leader, unless a
+/// position needs a store that fails.
+pub fn blocked_by_store(client: &mut Client, positions: &[(TopicPartition, Start)]) -> Vec<Gap> {
+    let asked: Vec<_> = positions.iter().map(|(one, _)| one.clone()).collect();
+    let (statuses, _) = client.impatiently(|it| it.describe_tiers(&asked)).partial();
+    let mut suspects = positions.to_vec();
+    suspects.retain(|(partition, start)| {
+        let failing = statuses.get(partition);
+        let failing = failing.filter(|it| it.state == TierState::Failing);
+        failing.is_some_and(|it| !matches!(start, Start::Offset(at) if *at >= it.local_start))
+    });
+    unreadable(client, &suspects)
+}
+
+/// Tries a position once. Returns its description and the error's code, unless no store is needed.
+fn read_at(
+    client: &mut Client,
+    partition: &TopicPartition,
+    start: Start,
+) -> Option<(String, Option<ErrorCode>)> {
+    let all = Isolation::ReadUncommitted;
+    let (what, error) = match start {
+        Start::Offset(offset) => {
+            let range = offset..Offset(offset.0.saturating_add(1));
+            let read = client.read_next(&mut RangeCursor::new(partition.clone(), range, all));
+            (format!("offset {offset}"), read.err())
+        }
+        Start::Timestamp(ms) => {
+            let found = client.list_offsets(&[(partition.clone(), OffsetSpec::Timestamp(ms))], all);
+            (format!("the offset of timestamp {ms}"), found.err())
+        }
+        Start::Earliest | Start::Latest => return None,
+    };
+    Some((what, error.and_then(|it| it.code())))
 }

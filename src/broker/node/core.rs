@@ -28,7 +28,7 @@ use crate::shard::asks::{AnyAnswer, AnyAsk};
 use crate::shard::remote::OtherNodes;
 use crate::shard::remote_asks::cluster_usage;
 use crate::shard::replicas::Holes;
-use crate::shard::{Shard, Space, core_moves, gauge, quotas, replicas, tiers, upkeep};
+use crate::shard::{Shard, Space, core_moves, gauge, quotas, replicas, upkeep};
 use streambus_metadata::{FIRST_VERSION, Image, NodeFile, NodeView};
 
 /// Opens the lanes of a core, serves until the node stops, and then completes open requests.
@@ -104,7 +104,7 @@ async fn open_and_serve(
         .detach();
     }
     let other_nodes = meet_other_nodes(&start, &shard, &broker).await;
-    tiers::begin(&shard).await;
+    shard.tiers.begin().await;
     spawn(core_moves::keep_moving(Rc::clone(&shard))).detach();
     serve_until_stop(&start, &shard, &broker).await;
     start.around.health.set(State::Draining);

@@ -22,7 +22,7 @@
 //! | how a partition gets to other nodes | [`replicas`] | `LeaderSide`, `FollowerSide`, `LogChecks`, `LogCuts`, `CacheMarks` |
 //! | how a mirror is written, switched and cut | `asks/append_mirrored`, `asks/settle_mirror` | `MirrorWriter` |
 //! | how a replica gets to another core or disk | `core_moves` | `CoreMoves`, `Copies` |
-//! | how records get to an object store and back | `tiers` | `Tiers`, `TieredLog` |
+//! | how records get to an object store and back | `tiers` | `TierKeeper`, `Tiers`, `TieredLog` |
 //! | what other nodes are asked | [`remote`], [`remote_asks`] | `NodeConnections` |
 //! | how records are lent to share groups | [`shares`] | `CoreShares` |
 //! | which ACLs there are | `rights` | `Rights` |
@@ -61,7 +61,7 @@ mod roles;
 mod scans;
 pub mod shares;
 mod tenant_header;
-pub(crate) mod tiers;
+mod tiers;
 pub(crate) mod upkeep;
 mod validation;
 pub(crate) mod verify;
@@ -100,8 +100,8 @@ pub use rights::Rights;
 pub use roles::{AnswerFuture, LeadershipObserver};
 use streambus_metadata::tables::{CoreMove, TierHead};
 use streambus_metadata::{Change, Delta, MoveStage, NodeView, Topic};
+use tiers::TierKeeper;
 pub use tiers::TierStatus;
-use tiers::Tiers;
 pub use upkeep::{DiskSpace, Space};
 pub(crate) use upkeep::{gauge, nanos};
 
@@ -130,7 +130,7 @@ pub struct Shard {
     pub(crate) rights: Rc<Rights>,
     pub(crate) quotas: CoreQuotas,
     pub(crate) fetcher: Fetcher,
-    pub(crate) tiers: Rc<Tiers>,
+    pub(crate) tiers: Rc<TierKeeper>,
     pub(crate) writers: WriterParts,
     pub(crate) replicas: ReplicaParts,
     pub(crate) cluster: ClusterParts,
@@ -278,7 +278,7 @@ impl Shard {
         self.moves.learn(delta);
         self.quotas.absorb(delta);
         self.hosting.absorbed(delta, &deleted);
-        tiers::tend(self, delta);
+        self.tiers.absorbed(delta);
         self.replicas.log_reports.absorbed(delta, self);
         self.coordinators.observers.absorbed(delta, &deleted);
         self.lifecycle.cluster_changed();

@@ -1,7 +1,7 @@
 //! Builds the parts of a shard, and connects them.
 //!
-//! A part has private fields, and refers only to parts that are built before it. Only `Observers`
-//! refers to the shard, weakly: a coordinator's log needs it.
+//! A part has private fields, and refers only to parts that are built before it. Only two refer to
+//! the shard, weakly: `Observers` for a coordinator's log, and `TierKeeper` for the controller.
 
 use std::rc::{Rc, Weak};
 
@@ -33,7 +33,7 @@ use super::rights::Rights;
 use super::roles::Observers;
 use super::scans::Scans;
 use super::shares::CoreShares;
-use super::tiers::Tiers;
+use super::tiers::{TierKeeper, Tiers};
 use super::upkeep::{Checkpoints, InSyncKeeper, Retention, ShardMetrics, Space};
 use super::validation::SchemaChecks;
 use super::verify::Verifications;
@@ -178,6 +178,7 @@ pub(super) fn assemble(
         rights: Rc::new(base.image.with(|image| Rights::of(image))),
         quotas: CoreQuotas::new(&base),
         fetcher: Fetcher::new(&base),
+        tiers: Rc::new(TierKeeper::new(&base, &replicas.cuts, shard)),
         upkeep: UpkeepParts {
             retention: Rc::new(Retention::new(&base, &producers)),
             checkpoints: Rc::new(Checkpoints::new(&base)),
@@ -219,6 +220,5 @@ pub(super) fn assemble(
         space: base.space,
         metrics: base.metrics,
         refused: base.refused,
-        tiers: base.tiers,
     }
 }

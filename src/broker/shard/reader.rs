@@ -11,6 +11,7 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::{self, AbortedTransaction};
 use streambus_rules::partition::producers::Producers;
+use streambus_rules::tiers::ReaderId;
 use streambus_shards::{Instant, wall_ms};
 use streambus_storage::{
     Batches, ColdRead, KeyHit, Lane, PartitionKey, ProducerReplay, ReadPlan, StorageError,
@@ -19,7 +20,7 @@ use streambus_storage::{
 
 use super::asks::ReadFrom;
 use super::hosted::{HostedPartition, Partitions};
-use super::tiers::{TieredBatches, TieredLog};
+use super::tiers::{TierAsk, TieredBatches, TieredLog};
 use crate::error;
 
 /// Reads one partition. It borrows nothing, so it may be held across an `.await`.
@@ -79,11 +80,15 @@ impl PartitionReader {
     }
 
     /// As [`PartitionReader::batches`], if the disk lacks them. Consumers call this first.
-    pub(super) fn tiered(&self, mut from: Offset, bytes_max: usize, until: Offset) -> TierRead {
+    pub(super) fn tiered(&self, mut from: Offset, ask: TierAsk, until: Offset) -> TierRead {
         while let Some((tier, end)) = self.remote(from).filter(|_| from < until) {
-            match tier.poll_batches(from..end.min(until), bytes_max) {
+            match tier.poll_batches(from..end.min(until), ask) {
                 Poll::Pending => return TierRead::Downloading,
-                Poll::Ready(Ok(gap)) if gap.batches.bytes == 0 => from = gap.batches.next_offset,
+                Poll::Ready(Ok(gap))
+                    if gap.batches.bytes == 0 && gap.batches.next_offset > from =>
+                {
+                    from = gap.batches.next_offset;
+                }
                 Poll::Ready(read) => return TierRead::Done(read.map(Box::new).map_err(Into::into)),
             }
         }
@@ -91,11 +96,11 @@ impl PartitionReader {
     }
 
     /// Waits until [`PartitionReader::tiered`] has another result.
-    pub(super) async fn downloaded(&self, from: Offset) {
+    pub(super) async fn downloaded(&self, from: Offset, reader: ReaderId) {
         if let Some((tier, end)) = self.remote(from) {
             // The read reports a failure.
             let _ = tier
-                .until_ready(None, || tier.poll_readable(from..end))
+                .until_ready(None, || tier.poll_readable(from..end, reader))
                 .await;
         }
     }

@@ -10,7 +10,7 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
 use streambus_proto::partition::PartitionKey;
 use streambus_proto::recovery::{InternalTopic, is_query_state};
-use streambus_settings::layers::ConfigMap;
+use streambus_settings::layers::{ConfigMap, Layers};
 use streambus_settings::tiering::{
     self, CONFLICT_WINNER, COPY_DISABLE, DELETE_ON_DISABLE, ENABLE, SYSTEM_ENABLE, is_on,
 };
@@ -19,7 +19,8 @@ use streambus_settings::topics::TopicSettings;
 use super::{TierHead, core_moves};
 use crate::derived::AsPlain;
 use crate::{
-    Change, Decide, FIFTH_VERSION, FOURTH_VERSION, Image, NodeFile, Record, Refusal, places,
+    Change, ConfigScope, Decide, FIFTH_VERSION, FOURTH_VERSION, Image, NodeFile, Record, Refusal,
+    places,
 };
 
 /// The most folders that wait for their removal: 3 MB of a snapshot.
@@ -101,6 +102,10 @@ pub(crate) fn follow_topics(
             Change::TopicConfigsSet { id, configs } => {
                 let name = image.topic_by_id(*id).map_or("", |topic| &topic.name);
                 (*id, check(image, (*id, name), configs, file)?)
+            }
+            Change::BrokerConfigsSet { scope, configs } => {
+                check_defaults(image, (*scope, configs), file)?;
+                continue;
             }
             _ => continue,
         };
@@ -191,5 +196,64 @@ fn check(
         ));
     }
     tiering::check_retention(&settings, is_on(own, COPY_DISABLE))?;
+    // A lag that an earlier version has stored blocks no other change.
+    let stored = image.topic_by_id(id).filter(|_| was_tiered);
+    let stored = stored.map(|it| TopicSettings::resolve(&file.layers(image), &it.configs));
+    if image.version() >= FIFTH_VERSION
+        && stored.is_none_or(|it| tiering::check_copy_lag(&it).is_ok())
+    {
+        tiering::check_copy_lag(&settings)?;
+    }
     Ok(true)
+}
+
+/// Refuses new defaults that a tiered topic would inherit, and could not have as its own settings.
+fn check_defaults(
+    image: &Image,
+    (scope, configs): (ConfigScope, &ConfigMap),
+    file: &NodeFile,
+) -> Result<(), Refusal> {
+    let mut before = file.layers(image);
+    let after = match scope {
+        ConfigScope::Cluster => Layers {
+            cluster: Some(configs),
+            ..file.layers(image)
+        },
+        ConfigScope::Node(_) => {
+            before.node = image.broker_configs(scope);
+            Layers {
+                node: Some(configs),
+                ..file.layers(image)
+            }
+        }
+    };
+    let mut folders = image.table::<TierFolder>().iter().peekable();
+    let defaults = |layers| TopicSettings::resolve(layers, &ConfigMap::new());
+    if folders.peek().is_none() || defaults(&before) == defaults(&after) {
+        return Ok(());
+    }
+    let tiered = folders.filter(|(_, folder)| !folder.is_retired);
+    for topic in tiered.filter_map(|((id, _), _)| image.topic_by_id(*id)) {
+        let conflicts = |layers| {
+            let settings = TopicSettings::resolve(layers, &topic.configs);
+            let compacts = "uploaded records are never compacted; set cleanup.policy=delete for it";
+            let is_paused = is_on(&topic.configs, COPY_DISABLE);
+            let lag = tiering::check_copy_lag(&settings).err();
+            [
+                settings.cleanup_policy.compact.then(|| compacts.to_owned()),
+                tiering::check_retention(&settings, is_paused)
+                    .err()
+                    .map(|it| it.to_string()),
+                lag.filter(|_| image.version() >= FIFTH_VERSION)
+                    .map(|it| it.to_string()),
+            ]
+        };
+        let mut pairs = conflicts(&before).into_iter().zip(conflicts(&after));
+        if let Some(why) = pairs.find_map(|(old, new)| new.filter(|_| old.is_none())) {
+            let name = &topic.name;
+            let message = format!("the tiered topic {name} would inherit this default: {why}");
+            return Err(Refusal::new(ErrorCode::InvalidConfig, message));
+        }
+    }
+    Ok(())
 }

@@ -29,21 +29,28 @@ fn no_reader_takes_a_missing_object_for_the_end() {
     node.good("group config set jobs share.auto.offset.reset=earliest");
     let (path, bytes) = stored(&site, "data").remove(0);
     fs::remove_file(&path).unwrap();
-    let readers = [&[][..], &["--group=g"], &["--share-group=jobs"]].map(|flags| {
+    let flags = [
+        &[][..],
+        &["--group=g"],
+        &["--share-group=jobs"],
+        &["--from=-2h"],
+        &["--from=-2h", "--group=h"],
+    ];
+    let readers = flags.map(|flags| {
         RunningCommand::start(
             node.broker.core,
             &[&["topic", "consume", "t"], flags].concat(),
         )
     });
-    let page = Http::to("http", &node.broker).get("/topics/t/records");
-    assert!(
-        page["items"] == json!([]) && page["next_cursor"].is_string(),
-        "{page}"
-    );
+    let http = Http::to("http", &node.broker);
+    let refusal = http.bare(503, "GET /topics/t/records").to_string();
+    assert!(refusal.contains("tiered storage: cannot read"), "{refusal}");
+    let page = http.get("/topics/t/records?partial=true");
+    assert_eq!(page["missing"][0]["parts"], json!(["t-0"]), "{page}");
     node.refuses("sql `SELECT count(*) FROM t`", "can't be read to its end");
     for ran in readers.map(RunningCommand::end_by_itself) {
         assert!(
-            ran.code == Some(1) && ran.errors.contains("offset 0 cannot be read"),
+            ran.code == Some(1) && ran.errors.contains("tiered storage: cannot read"),
             "{ran:?}"
         );
     }

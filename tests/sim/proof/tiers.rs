@@ -2,6 +2,7 @@
 
 mod limits;
 mod rules;
+mod scale;
 mod twin;
 
 use std::ops::Deref;
@@ -29,6 +30,7 @@ const LATEST_TIERED: i64 = -5;
 const PENDING: i64 = -6;
 const TIERED: (&str, &str) = ("remote.storage.enable", "true");
 const NOTHING_LOCAL: (&str, &str) = ("local.retention.bytes", "0");
+const KEEP_ALL: (&str, &str) = ("retention.ms", "-1");
 
 /// Three nodes with one store.
 struct TieredSite {

@@ -68,6 +68,7 @@ pub(super) async fn keep_failing(scene: Rc<Scene>) {
             delay: Duration::from_millis(*dice.one_of(&[0, 0, 0, 50, 50, 1_500])),
             failing_percent: *dice.one_of(&[0, 0, 0, 0, 10, 100]),
             wrong_percent: *dice.one_of(&[0, 0, 0, 20]),
+            ..StoreFaults::default()
         };
         sleep(dice.time(100, 1_000)).await;
         scene.store.land();

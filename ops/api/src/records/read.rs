@@ -117,6 +117,13 @@ async fn read_records(
         // The fetch of a new leader may end before records that were acknowledged.
         let left = ends.map(|ends| scan.offsets_before(&ends));
         let (cursor, is_at_end) = (scan.cursor.text(), seems_at_end && left == Some(0));
+        if !is_at_end && scan.scanned_records == 0 {
+            let gaps = scan.blocked(&own).await?;
+            if let Some(gap) = gaps.first().filter(|_| bound.partial != Some(true)) {
+                return Err(ApiError::unavailable(gap.to_string()));
+            }
+            scan.missing.extend(gaps.iter().map(Missing::of));
+        }
         Ok(RecordPage {
             items,
             next_cursor: (!is_at_end).then(|| cursor.clone()),

@@ -6,16 +6,18 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::Deserialize;
 use streambus_client::blocking::{Client, FetchBounds, Offsets};
 use streambus_client::consumer::{ConsumerConfig, Isolation, Start};
 use streambus_client::driver::{AsyncClient, AsyncConsumer};
+use streambus_client::gathered::Gap;
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_operations::position::Position;
 use streambus_operations::seek::SeekPlan;
-use streambus_operations::{partitions, topics};
+use streambus_operations::{partitions, tiers, topics};
 use streambus_proto::acl::AclOperation;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::{BatchView, Record};
@@ -281,6 +283,18 @@ impl Scan {
             .iter()
             .filter(|(index, _)| !self.skipped.contains(index));
         read.map(|(index, offset)| (self.partition(*index), Offset(*offset)))
+    }
+
+    /// The partitions that cannot go on because their store fails. To a fetch, they look idle.
+    pub(super) fn blocked<'s>(
+        &self,
+        session: &'s Session,
+    ) -> impl Future<Output = Result<Vec<Gap>, ApiError>> + use<'s> {
+        let places = self.places().map(|(one, at)| (one, Start::Offset(at)));
+        let places: Vec<_> = places.collect();
+        session.work(move |client, _| {
+            Ok(client.with_patience(Duration::ZERO, |it| tiers::blocked_by_store(it, &places)))
+        })
     }
 
     /// Where its partitions end now, and how many offsets open transactions hold back behind that.

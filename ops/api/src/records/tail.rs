@@ -114,6 +114,9 @@ impl Tail {
                     return Ok(());
                 }
             }
+            if let Some(gap) = self.scan.blocked(&self.session).await?.first() {
+                return Err(ApiError::unavailable(gap.to_string()));
+            }
             let places = self.scan.places();
             bookmarks.extend(
                 places.filter_map(|(one, _)| Some((one.clone(), consumer.bookmark(&one)?))),

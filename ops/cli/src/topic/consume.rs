@@ -13,6 +13,7 @@ use streambus_client::gathered::Gap;
 use streambus_client::partition::TopicPartition;
 use streambus_client::share::Acknowledgement;
 use streambus_operations::position::Position;
+use streambus_operations::tiers::unreadable;
 use streambus_operations::time::ago;
 use streambus_operations::topics;
 use streambus_proto::ids::Offset;
@@ -24,9 +25,7 @@ use super::codecs::{DecodedRecord, RecordDecoder, subject_prefix};
 use super::consume_group::Membership;
 use super::consume_share::{SPOOL_BYTES, ShareMembership, acknowledgement};
 use super::layout::Layout;
-use super::outages::{
-    Outages, note_held_back, note_open_transactions, note_truncations, unreadable,
-};
+use super::outages::{Outages, note_held_back, note_open_transactions, note_truncations};
 use super::separator::Separator;
 use super::span::{Span, chosen_partitions, in_file, offsets_at};
 use crate::connect::{BRIEF_PATIENCE, connect};
@@ -393,11 +392,7 @@ impl Consume {
             let (led, lost) = client.end_offsets(&stalled, self.isolation).partial();
             starts.retain(|(one, _)| led.contains_key(one));
             gaps.extend(lost);
-            let positions = starts.iter().filter_map(|(one, start)| match start {
-                Start::Offset(offset) => Some((one.clone(), *offset)),
-                _ => None,
-            });
-            let stuck = unreadable(client, &positions.collect());
+            let stuck = unreadable(client, &starts);
             starts.retain(|(one, _)| stuck.iter().flat_map(Gap::partitions).all(|it| it != one));
             gaps.extend(stuck);
         }
@@ -440,6 +435,7 @@ impl Consume {
             }
             if let Some(outages) = &mut outages {
                 outages.look_if_due(open.iter().map(|(one, _)| one), progress);
+                outages.note_store_if_due(open, progress);
             }
             let before = printer.printed;
             consumer.poll(&mut |partition, _, record| printer.take(partition, record))?;

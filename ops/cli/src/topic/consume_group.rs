@@ -72,6 +72,14 @@ impl Membership<'_> {
             });
             let unread: Vec<_> = unread.collect();
             outages.look_if_due(unread.iter().copied(), progress);
+            // All partitions that still look for their time have the same one.
+            let time = self.starts.first().map(|(_, start)| *start);
+            let time = time.filter(|start| matches!(start, Start::Timestamp(_)));
+            let position = |one| consumer.position(one).map(Start::Offset).or(time);
+            let positions = unread
+                .iter()
+                .filter_map(|&one| Some((one.clone(), position(one)?)));
+            let positions: Vec<_> = positions.collect();
             if !self.is_open_ended && has_partitions {
                 if unread.is_empty() {
                     break;
@@ -79,13 +87,12 @@ impl Membership<'_> {
                 if unread.iter().all(|one| outages.is_lost(one)) {
                     return Ok(outages.gaps);
                 }
-                let positions = unread
-                    .iter()
-                    .filter_map(|&one| Some((one.clone(), consumer.position(one)?)));
-                let stuck = outages.stuck_at(positions.collect());
+                let stuck = outages.stuck_at(positions);
                 if !stuck.is_empty() {
                     return Ok(stuck);
                 }
+            } else {
+                outages.note_store_if_due(&positions, progress);
             }
             if has_partitions {
                 idle_since = None;

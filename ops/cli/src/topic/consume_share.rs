@@ -7,11 +7,12 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
 use streambus_client::blocking::{Client, Offsets, ShareConsumer, SharePositions};
-use streambus_client::consumer::Isolation;
+use streambus_client::consumer::{Isolation, Start};
 use streambus_client::error::ClientError;
 use streambus_client::gathered::Gap;
 use streambus_client::partition::TopicPartition;
 use streambus_client::share::{Acknowledgement, ShareConfig};
+use streambus_operations::tiers::unreadable;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_terminal::interrupt::stop_flag;
@@ -19,7 +20,6 @@ use streambus_terminal::output::count;
 use streambus_terminal::progress::Progress;
 
 use super::consume::Printer;
-use super::outages::unreadable;
 use crate::CliError;
 
 /// After this time without records, those that are left count as held by others or delayed.
@@ -108,7 +108,10 @@ impl ShareMembership<'_> {
                         unserved = Instant::now();
                         continue;
                     }
-                    let stuck = unreadable(client, &remote);
+                    let at = |(one, offset): (&TopicPartition, &Offset)| {
+                        (one.clone(), Start::Offset(*offset))
+                    };
+                    let stuck = unreadable(client, &remote.iter().map(at).collect::<Vec<_>>());
                     if !stuck.is_empty() {
                         return Ok(stuck);
                     }

@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use streambus_client::blocking::{Client, Offsets, RangeCursor};
-use streambus_client::consumer::{Isolation, Truncation};
-use streambus_client::error::ClientError;
-use streambus_client::gathered::{Gap, Part};
+use streambus_client::blocking::Client;
+use streambus_client::consumer::{Isolation, Start, Truncation};
+use streambus_client::gathered::Gap;
 use streambus_client::partition::TopicPartition;
-use streambus_proto::error_code::ErrorCode;
+use streambus_operations::tiers::{blocked_by_store, unreadable};
 use streambus_proto::ids::Offset;
 use streambus_terminal::progress::Progress;
 
@@ -31,7 +30,9 @@ pub(super) struct Outages {
     /// What the last look lacked.
     pub(super) gaps: Vec<Gap>,
     /// The consumer's positions, and since when they have not moved.
-    positions: (Offsets, Instant),
+    positions: (Vec<(TopicPartition, Start)>, Instant),
+    /// When the store was last asked about, and whether it kept records back.
+    store: (Instant, bool),
 }
 
 impl Outages {
@@ -41,7 +42,8 @@ impl Outages {
             looked: Instant::now(),
             failures: BTreeMap::new(),
             gaps: Vec::new(),
-            positions: (Offsets::new(), Instant::now()),
+            positions: (Vec::new(), Instant::now()),
+            store: (Instant::now(), false),
         })
     }
 
@@ -75,8 +77,26 @@ impl Outages {
         (self.gaps, self.looked) = (gaps, Instant::now());
     }
 
+    /// For a command without an end: says that it waits for tiered storage, once for each outage.
+    pub(super) fn note_store_if_due(
+        &mut self,
+        positions: &[(TopicPartition, Start)],
+        progress: &Progress,
+    ) {
+        if self.store.0.elapsed() < LOOK_EVERY {
+            return;
+        }
+        let gaps = self
+            .client
+            .with_patience(Duration::ZERO, |it| blocked_by_store(it, positions));
+        if let Some(gap) = gaps.first().filter(|_| !self.store.1) {
+            progress.say(&format!("waiting: {gap}"));
+        }
+        self.store = (Instant::now(), !gaps.is_empty());
+    }
+
     /// As [`unreadable`], once these positions have stood still for a while.
-    pub(super) fn stuck_at(&mut self, positions: Offsets) -> Vec<Gap> {
+    pub(super) fn stuck_at(&mut self, positions: Vec<(TopicPartition, Start)>) -> Vec<Gap> {
         let has_moved = positions != self.positions.0;
         if !has_moved && self.positions.1.elapsed() < LOOK_EVERY {
             return Vec::new();
@@ -94,45 +114,6 @@ impl Outages {
     pub(super) fn is_lost(&self, partition: &TopicPartition) -> bool {
         self.failures.get(partition) >= Some(&LOOKS_TO_GIVE_UP)
     }
-}
-
-/// The partitions whose leaders answer, but cannot read these offsets from a disk or the store. It
-/// waits with the client's patience, and names none as soon as one can go on.
-pub(super) fn unreadable(client: &mut Client, positions: &Offsets) -> Vec<Gap> {
-    let mut failed = Offsets::new();
-    let refused = |why: String| ClientError::refused("", ErrorCode::KafkaStorageError, why);
-    let outcome = client.retrying(|client| {
-        for (partition, &offset) in positions {
-            let range = offset..Offset(offset.0.saturating_add(1));
-            let mut cursor = RangeCursor::new(partition.clone(), range, Isolation::ReadUncommitted);
-            let read = client.with_patience(Duration::ZERO, |it| it.read_next(&mut cursor));
-            match read.err().and_then(|error| error.code()) {
-                Some(ErrorCode::KafkaStorageError) => {
-                    failed.insert(partition.clone(), offset);
-                }
-                // A download is under way.
-                Some(ErrorCode::OffsetNotAvailable) => {}
-                _ => return Ok(()),
-            }
-        }
-        if failed.is_empty() {
-            Ok(())
-        } else {
-            Err(refused(String::new()))
-        }
-    });
-    let gap = |(partition, offset)| {
-        let why = format!(
-            "offset {offset} cannot be read from the disk or from tiered storage \
-             (`streambus tier status` shows the store)"
-        );
-        Gap::of(Part::Partition(partition), refused(why))
-    };
-    failed
-        .into_iter()
-        .filter(|_| outcome.is_err())
-        .map(gap)
-        .collect()
 }
 
 pub(super) fn note_truncations(truncations: Vec<Truncation>, progress: &Progress) {

@@ -175,6 +175,7 @@ impl Rig {
 
     async fn read(&self, key: PartitionKey, isolation: Isolation) -> ReadOutcome {
         let item = ReadItem {
+            reader: streambus_rules::tiers::ReaderId::default(),
             replica: ReadFrom::Leader,
             key,
             from: 0,

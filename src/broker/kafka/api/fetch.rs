@@ -38,6 +38,7 @@ use crate::shard::nanos;
 use scope::FetchScope;
 use streambus_rules::partition::Isolation;
 use streambus_rules::partition::refusals::TopicRef;
+use streambus_rules::tiers::ReaderId;
 use wait::{PartitionRead, Readiness, judge};
 
 /// The first version that names the leader of a partition that is led elsewhere.
@@ -64,6 +65,7 @@ struct FetchOptions {
     reads_any_replica: bool,
     /// Whether the client claims to be a broker.
     is_follower: bool,
+    reader: ReaderId,
 }
 
 impl FetchOptions {
@@ -102,7 +104,9 @@ impl FetchOptions {
             isolation: self.isolation,
             bytes_max: found((wanted, seen)).bytes_left(),
             replica: self.replica(call, key),
-            download: seen.is_downloading().then_some(Offset(wanted.fetch_offset)),
+            download: seen
+                .is_downloading()
+                .then_some((Offset(wanted.fetch_offset), self.reader)),
         }
     }
 
@@ -139,6 +143,7 @@ impl OwnedFetch {
             reads_any_replica: [request.replica_id, request.replica_state.replica_id]
                 .contains(&DEBUGGING_REPLICA),
             is_follower: request.replica_id.max(request.replica_state.replica_id) >= 0,
+            reader: ReaderId(call.conn.key().0),
             bytes_min: number(request.min_bytes),
             bytes_max: number(request.max_bytes).min(limits.fetch_response_bytes_max),
             isolation: match request.isolation_level {
@@ -419,6 +424,7 @@ async fn reads(
                 whole_first: true,
                 isolation: asked.isolation,
                 replica: asked.replica(call, key),
+                reader: asked.reader,
                 current_leader_epoch: wanted.current_leader_epoch,
             });
         }

@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use streambus_proto::ids::Offset;
 use streambus_rules::partition::Isolation;
+use streambus_rules::tiers::ReaderId;
 use streambus_shards::sync::{any, either};
 use streambus_shards::{Traffic, spawn};
 use streambus_storage::PartitionKey;
@@ -38,10 +39,10 @@ impl Ask for AwaitRecords {
                 return;
             };
             let end = End::seen_by(item.isolation);
-            if let Some(from) = item.download {
+            if let Some((from, id)) = item.download {
                 let (reader, fetch) = (led.reader(item.key), Rc::clone(&fetch));
                 downloads.push(spawn(async move {
-                    reader.downloaded(from).await;
+                    reader.downloaded(from, id).await;
                     fetch.found(usize::MAX);
                 }));
                 continue;
@@ -77,7 +78,7 @@ pub struct AwaitItem {
     /// Which replica serves the client.
     pub replica: ReadFrom,
     /// The offset whose download the fetch waits for, instead of new records.
-    pub download: Option<Offset>,
+    pub download: Option<(Offset, ReaderId)>,
 }
 
 impl AboutPartition for AwaitItem {

@@ -10,7 +10,7 @@ use streambus_storage::PartitionKey;
 
 use super::owners::{AboutPartition, Question};
 use crate::error;
-use crate::shard::{Shard, tiers};
+use crate::shard::Shard;
 
 /// The offset that means the high watermark.
 const HIGH_WATERMARK: i64 = -1;
@@ -98,7 +98,10 @@ impl DeleteRecords {
                 return Err(ErrorCode::NotLeaderOrFollower);
             }
         }
-        tiers::trim(shard, (key, leader_epoch), to, self.deadline).await?;
+        shard
+            .tiers
+            .trim((key, leader_epoch), to, self.deadline)
+            .await?;
         let shard = Rc::clone(shard);
         // This runs to its end even if the client disconnects, because the lane and the partition
         // must agree on the log start.

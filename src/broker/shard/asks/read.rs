@@ -9,6 +9,7 @@ use streambus_proto::ids::Offset;
 use streambus_proto::records::AbortedTransaction;
 use streambus_rules::lease::Certainty;
 use streambus_rules::partition::Isolation;
+use streambus_rules::tiers::ReaderId;
 use streambus_shards::Buf;
 use streambus_storage::{Batches, PartitionKey};
 
@@ -19,6 +20,7 @@ use crate::shard::hosted::{Partitions, in_epoch};
 use crate::shard::lease::NodeLease;
 use crate::shard::parts::BaseParts;
 use crate::shard::reader::{BatchRead, PartitionReader, TierRead};
+use crate::shard::tiers::TierAsk;
 use crate::shard::waiters::End;
 use crate::shard::{LongWork, Shard};
 
@@ -60,6 +62,8 @@ pub struct ReadItem {
     pub current_leader_epoch: i32,
     /// Which replica serves the client.
     pub replica: ReadFrom,
+    /// Whose share of the downloads it uses.
+    pub reader: ReaderId,
 }
 
 /// Which replica of a partition serves a consumer. One that names its rack reads there (KIP-392).
@@ -270,7 +274,12 @@ impl Fetcher {
         if planted::on("read-from-the-next") && from.next() < until {
             from = from.next();
         }
-        let (read, listed) = match reader.tiered(from, item.bytes_max, until) {
+        let ask = TierAsk {
+            reader: item.reader,
+            bytes_max: item.bytes_max,
+            whole_first: item.whole_first,
+        };
+        let (read, listed) = match reader.tiered(from, ask, until) {
             TierRead::Local(local) => {
                 from = local;
                 let read = match reader.batches(from, item.bytes_max, until) {

@@ -20,7 +20,7 @@ use streambus_storage::{AppendError, PartitionKey};
 use super::{AppendRefusal, Ask};
 use crate::control::Submit;
 use crate::error;
-use crate::shard::{LongWork, Shard, tiers};
+use crate::shard::{LongWork, Shard};
 
 /// A topic to settle.
 #[derive(Debug, Clone, Copy)]
@@ -91,7 +91,7 @@ async fn begin_step(
 ) -> Result<LeaderEpoch, AppendRefusal> {
     let epoch = epoch_at(shard, key, step)?;
     if let MirrorStep::Cutting(offset) = step {
-        let offset = tiers::cut(shard, (key, epoch), *offset).await?;
+        let offset = shard.tiers.cut((key, epoch), *offset).await?;
         epoch_at(shard, key, &MirrorStep::Cutting(offset))?;
         shard.replicas.cuts.cut_led_log(key, offset).await?;
         return Ok(epoch);

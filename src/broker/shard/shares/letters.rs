@@ -27,6 +27,7 @@ use super::window::BatchWindow;
 use crate::control::Submit;
 use crate::shard::quotas::messages::QuotaOwner;
 use crate::shard::remote_asks;
+use crate::shard::tiers::SHARE_GROUPS;
 
 /// A batch ends at this many letters or bytes.
 const LETTERS_MAX: usize = 256;
@@ -317,7 +318,7 @@ impl LedGroup {
                 window
             } else {
                 let reader = self.led(share)?.reader(share.key);
-                Box::pin(reader.downloaded(Offset(next))).await;
+                Box::pin(reader.downloaded(Offset(next), SHARE_GROUPS)).await;
                 self.read(share, next, READ_BYTES, Isolation::ReadUncommitted)
                     .await?
             };

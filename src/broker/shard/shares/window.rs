@@ -13,6 +13,7 @@ use super::LedGroup;
 use super::partition::{CountedBytes, LedShare};
 use crate::error;
 use crate::shard::reader::{BatchRead, TierRead};
+use crate::shard::tiers::{SHARE_GROUPS, TierAsk};
 use crate::shard::waiters::End;
 
 /// All batches of a range of offsets. It only moves forward.
@@ -93,7 +94,8 @@ impl LedGroup {
             )
         };
         // The member's other partitions do not wait for a download. Its fetch looks again soon.
-        let (read, listed) = match reader.tiered(Offset(from), bytes_max, until) {
+        let ask = TierAsk::at_least_a_batch(SHARE_GROUPS, bytes_max);
+        let (read, listed) = match reader.tiered(Offset(from), ask, until) {
             TierRead::Local(local) => {
                 let read = match reader.batches(local, bytes_max, until) {
                     BatchRead::Done(read) => read,

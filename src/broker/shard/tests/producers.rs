@@ -82,6 +82,7 @@ async fn aborted(shard: &Rc<Shard>, key: PartitionKey) -> Vec<(i64, i64)> {
     let (mut from, mut found) = (0, BTreeSet::new());
     loop {
         let item = ReadItem {
+            reader: streambus_rules::tiers::ReaderId::default(),
             replica: ReadFrom::Leader,
             key,
             from,

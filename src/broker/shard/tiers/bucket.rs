@@ -6,28 +6,32 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use streambus_metadata::tables::TierHead;
+use streambus_metadata::NodeView;
+use streambus_rules::tiers::{DeleteBatch, LinkWindow, is_overdue};
 use streambus_shards::{Instant, now, timeout};
 use streambus_telemetry::CoreMetrics;
-use streambus_tiers::{
-    CLUSTERS, Extent, FileId, Listing, Manifest, ObjectStore, PartitionFolder, StoreCall, marker_of,
-};
+use streambus_tiers::{FileId, Listing, Manifest, ObjectStore, PartitionFolder, StoreCall};
 
 use super::failure::{FailureCause, TierFailure};
+use super::marker::MarkerCheck;
 use super::permits::{Permits, TransferPace};
+use super::uptime;
 use crate::shard::image::CoreImage;
 
-/// A request has this long, and the time of its bytes at the rate below.
-const ANSWER_WITHIN: Duration = Duration::from_secs(20);
-const BYTES_PER_SECOND_MIN: u64 = 128 << 10;
+/// How often a request that waits asks whether the store makes progress.
+const PROGRESS_POLL: Duration = Duration::from_secs(1);
 /// With blocks of 1 MiB and 50 ms a request, this is more than a gigabyte a second.
 const DOWNLOADS_MAX: usize = 64;
 /// Manifests have their own bound, so that a new leader of many partitions delays no replay.
 const MANIFESTS_MAX: usize = 32;
-/// How long a look at the marker counts. A mount can go away at any time.
-const PLACE_TRUSTED_FOR: Duration = Duration::from_secs(10);
+/// Smaller transfers do not wait for larger ones.
+const SMALL_BYTES_MAX: usize = 16 << 10;
+/// How long uploads and downloads may queue on the link. Only the latter have a client that waits.
+const QUEUE_TIMES: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(2)];
 /// How long a failure is the answer, without a new request.
 pub(super) const FAILURE_LASTS: Duration = Duration::from_secs(1);
+/// How long operators see a failure of work that nobody repeats.
+pub(super) const PROBLEM_SHOWN_FOR: Duration = Duration::from_mins(1);
 
 /// In the order of the metric's labels.
 #[derive(Clone, Copy)]
@@ -38,36 +42,106 @@ enum StoreVerb {
     Delete,
 }
 
+/// One direction of the link to the store.
+struct LinkDirection {
+    window: RefCell<LinkWindow>,
+    bytes: Permits,
+    pace: TransferPace,
+}
+
+impl LinkDirection {
+    fn new(queue_time: Duration) -> LinkDirection {
+        LinkDirection {
+            window: RefCell::new(LinkWindow::new(queue_time)),
+            bytes: Permits::default(),
+            pace: TransferPace::default(),
+        }
+    }
+
+    /// Runs a transfer once the link has room. It gets the bytes that are under way, with its own.
+    async fn carry<T>(
+        &self,
+        (bytes, rate): (usize, impl Fn() -> u64),
+        transfer: impl AsyncFnOnce(u64) -> Result<T, TierFailure>,
+    ) -> Result<T, TierFailure> {
+        self.pace.pass(bytes as u64, rate).await;
+        if bytes <= SMALL_BYTES_MAX {
+            return transfer(bytes as u64).await;
+        }
+        let limit = || self.window.borrow().bytes_max();
+        let permit = self.bytes.take(bytes, limit).await;
+        let start = self.window.borrow().begin(uptime());
+        let result = transfer(permit.all_taken() as u64).await;
+        let cause = result.as_ref().err().map(|it| it.cause);
+        if matches!(cause, None | Some(FailureCause::Unreachable)) {
+            let moved = cause.is_none().then_some(bytes);
+            self.window.borrow_mut().end(start, moved, uptime());
+        }
+        result
+    }
+}
+
 /// See the module.
 pub(super) struct Bucket {
     store: OnceCell<Arc<dyn ObjectStore>>,
-    image: Rc<CoreImage>,
+    pub(super) image: Rc<CoreImage>,
     pub(super) metrics: Rc<CoreMetrics>,
+    pub(super) marker: MarkerCheck,
+    up: LinkDirection,
+    down: LinkDirection,
     downloads: Permits,
     manifests: Permits,
-    upload_pace: TransferPace,
-    download_pace: TransferPace,
-    place_check: Permits,
+    downloaded_bytes: Cell<u64>,
+    /// The bytes a second that downloads get while they give way to producers.
+    replay_rate: Cell<Option<u64>>,
     /// When a request last succeeded, or found that a file is missing.
     answered: Cell<Option<Instant>>,
-    /// The last result of [`Bucket::check_place`], and until when it counts.
-    place: RefCell<Option<(Instant, Result<(), TierFailure>)>>,
+    deletes: Cell<DeleteBatch>,
+    delete_failure: RefCell<Option<(Instant, TierFailure)>>,
 }
 
 impl Bucket {
     pub(super) fn new(image: &Rc<CoreImage>, metrics: &Rc<CoreMetrics>) -> Bucket {
+        let [up, down] = QUEUE_TIMES.map(LinkDirection::new);
         Bucket {
             store: OnceCell::new(),
             image: Rc::clone(image),
             metrics: Rc::clone(metrics),
+            marker: MarkerCheck::default(),
+            up,
+            down,
             downloads: Permits::default(),
             manifests: Permits::default(),
-            upload_pace: TransferPace::default(),
-            download_pace: TransferPace::default(),
-            place_check: Permits::default(),
+            downloaded_bytes: Cell::default(),
+            replay_rate: Cell::default(),
             answered: Cell::default(),
-            place: RefCell::default(),
+            deletes: Cell::default(),
+            delete_failure: RefCell::default(),
         }
+    }
+
+    /// See [`ObjectStore::newest_key`].
+    pub(super) fn newest_key(&self) -> Option<u64> {
+        self.store.get()?.newest_key()
+    }
+
+    pub(super) fn downloaded_bytes(&self) -> u64 {
+        self.downloaded_bytes.get()
+    }
+
+    pub(super) fn limit_replays(&self, bytes_per_second: Option<u64>) {
+        self.replay_rate.set(bytes_per_second);
+    }
+
+    /// How many names [`Bucket::remove`] should get.
+    pub(super) fn deleted_at_once(&self) -> usize {
+        self.deletes.get().names_max()
+    }
+
+    /// Why the last deletion has failed.
+    pub(super) fn delete_problem(&self) -> Option<TierFailure> {
+        let (at, failure) = self.delete_failure.borrow().clone()?;
+        (at.elapsed() < PROBLEM_SHOWN_FOR).then_some(failure)
     }
 
     pub(super) fn connect(&self, store: &Arc<dyn ObjectStore>) {
@@ -102,7 +176,7 @@ impl Bucket {
     async fn call<T>(
         &self,
         (verb, name, bytes): (StoreVerb, &str, u64),
-        begin: impl FnOnce(&dyn ObjectStore) -> StoreCall<T>,
+        send: impl FnOnce(&dyn ObjectStore) -> StoreCall<T>,
     ) -> Result<T, TierFailure> {
         let unset = || {
             FailureCause::Place
@@ -110,14 +184,33 @@ impl Bucket {
         };
         let store = self.store.get().ok_or_else(unset)?;
         self.metrics.tiers.requests[verb as usize].increment(1);
-        let limit = ANSWER_WITHIN + Duration::from_secs(bytes / BYTES_PER_SECOND_MIN);
-        let answer = timeout(limit, begin(&**store)).await;
+        let (began, mut call) = (now(), send(&**store));
+        let (mut progress, mut moved) = (store.progress(), began);
+        let unseen_bytes = if matches!(verb, StoreVerb::Write) {
+            bytes
+        } else {
+            0
+        };
+        let answer = loop {
+            let answer = timeout(PROGRESS_POLL, &mut call).await;
+            let latest = store.progress();
+            if std::mem::replace(&mut progress, latest) != latest {
+                moved = now();
+            }
+            if answer.is_ok() || is_overdue(began.elapsed(), moved.elapsed(), (bytes, unseen_bytes))
+            {
+                break answer;
+            }
+        };
         let is_missing = |error: &std::io::Error| FailureCause::of(error) == FailureCause::Missing;
         if answer
             .as_ref()
             .is_ok_and(|it| it.as_ref().err().is_none_or(is_missing))
         {
             self.answered.set(Some(now()));
+            for direction in [&self.up, &self.down] {
+                direction.window.borrow_mut().answered_in(began.elapsed());
+            }
         }
         let (cause, why) = match answer {
             Ok(Ok(answer)) => return Ok(answer),
@@ -128,8 +221,8 @@ impl Bucket {
             Err(_) => (
                 FailureCause::Unreachable,
                 format!(
-                    "the store has failed or been silent for {} s",
-                    limit.as_secs()
+                    "the store has not answered within {} s",
+                    began.elapsed().as_secs()
                 ),
             ),
         };
@@ -138,21 +231,23 @@ impl Bucket {
     }
 
     pub(super) async fn put(&self, name: &str, file: Vec<u8>) -> Result<(), TierFailure> {
-        let bytes = file.len() as u64;
+        let bytes = file.len();
         let rate = || {
-            self.image
-                .with(|image| image.settings().tiering.upload_bytes_per_second)
+            let setting = |it: &NodeView| it.settings().tiering.upload_bytes_per_second;
+            self.image.with(setting).unsigned_abs()
         };
-        self.upload_pace.pass(bytes, rate).await;
-        let call = self.call((StoreVerb::Write, name, bytes), |store| {
-            store.put(name.to_owned(), file)
-        });
-        call.await.map_err(|it| self.report(it))?;
-        self.metrics.tiers.uploaded_bytes.increment(bytes);
+        let transfer = async |under_way| {
+            let begin = |store: &dyn ObjectStore| store.put(name.to_owned(), file);
+            self.call((StoreVerb::Write, name, under_way), begin).await
+        };
+        let written = self.up.carry((bytes, rate), transfer).await;
+        written.map_err(|it| self.report(it))?;
+        self.metrics.tiers.uploaded_bytes.increment(bytes as u64);
         Ok(())
     }
 
-    async fn get(
+    /// The caller reports a failure.
+    pub(super) async fn get(
         &self,
         name: &str,
         range: Range<u64>,
@@ -162,29 +257,36 @@ impl Bucket {
             store.get(name.to_owned(), range)
         });
         let bytes = call.await?;
-        self.metrics
-            .tiers
-            .downloaded_bytes
-            .increment(bytes.len() as u64);
+        let count = bytes.len() as u64;
+        self.metrics.tiers.downloaded_bytes.increment(count);
+        self.downloaded_bytes.update(|sum| sum + count);
         Ok(bytes)
     }
 
-    /// Downloads a part of a file, and verifies it.
-    pub(super) async fn extent(&self, name: &str, extent: Extent) -> Result<Vec<u8>, TierFailure> {
-        let _permit = self.downloads.take(1, DOWNLOADS_MAX).await;
+    /// Downloads a part of a file. The caller verifies it.
+    pub(super) async fn download(
+        &self,
+        name: &str,
+        range: Range<u64>,
+    ) -> Result<Vec<u8>, TierFailure> {
+        let bytes = usize::try_from(range.end - range.start).unwrap_or(usize::MAX / 2);
         let rate = || {
-            self.image
-                .with(|image| image.settings().tiering.download_bytes_per_second)
+            let setting = |it: &NodeView| it.settings().tiering.download_bytes_per_second;
+            let most = self.image.with(setting).unsigned_abs();
+            self.replay_rate.get().map_or(most, |rate| rate.min(most))
         };
-        self.download_pace.pass(extent.bytes.into(), rate).await;
-        let bytes = self
-            .get(name, extent.range(), extent.bytes.into())
-            .await
-            .map_err(|it| self.report(it))?;
-        extent
-            .matches(&bytes)
-            .then_some(bytes)
-            .ok_or_else(|| self.damaged(name))
+        let transfer = async |under_way| {
+            let _permit = self.downloads.take(1, || DOWNLOADS_MAX).await;
+            self.get(name, range, under_way).await
+        };
+        let read = self.down.carry((bytes, rate), transfer).await;
+        read.map_err(|it| self.report(it))
+    }
+
+    /// The key that a file needs, if the store says so.
+    pub(super) async fn key_of(&self, name: &str) -> Option<u64> {
+        let begin = |store: &dyn ObjectStore| store.key_of(name.to_owned());
+        self.call((StoreVerb::Read, name, 0), begin).await.ok()?
     }
 
     /// Downloads the manifest that `id` names once it is its turn.
@@ -193,7 +295,7 @@ impl Bucket {
         folder: &PartitionFolder,
         id: impl Fn() -> FileId,
     ) -> Result<Manifest, TierFailure> {
-        let _permit = self.manifests.take(1, MANIFESTS_MAX).await;
+        let _permit = self.manifests.take(1, || MANIFESTS_MAX).await;
         let (asked, name) = (id(), folder.manifest(id()));
         match self.get(&name, 0..Manifest::BYTES_MAX, 0).await {
             Ok(bytes) => Manifest::decode(asked, &bytes).ok_or_else(|| self.damaged(&name)),
@@ -228,70 +330,27 @@ impl Bucket {
             return Ok(());
         };
         let call = self.call((StoreVerb::Delete, &first, 0), |store| store.remove(names));
-        call.await.map_err(|it| self.report(it))
+        let (removed, mut batch) = (call.await.map_err(|it| self.report(it)), self.deletes.get());
+        batch.ended(removed.is_ok());
+        self.deletes.set(batch);
+        let failure = removed.clone().err();
+        self.delete_failure.replace(failure.map(|it| (now(), it)));
+        removed
     }
 
     /// Deletes a folder with all its files.
     pub(super) async fn remove_all(&self, folder: &str) -> Result<(), TierFailure> {
-        self.list(folder, async |names| self.remove(names).await)
-            .await?;
+        let remove = async |mut names: Vec<String>| {
+            while !names.is_empty() {
+                let count = names.len().min(self.deleted_at_once());
+                self.remove(names.drain(..count).collect()).await?;
+            }
+            Ok(())
+        };
+        self.list(folder, remove).await?;
         let call = self.call((StoreVerb::Delete, folder, 0), |store| {
             store.remove_folder(folder.to_owned())
         });
         call.await.map_err(|it| self.report(it))
-    }
-
-    /// Makes sure that the store is this cluster's, and claims a new one. Call it before a change.
-    pub(super) async fn check_place(&self) -> Result<(), TierFailure> {
-        let _permit = self.place_check.take(1, 1).await;
-        let last = self.place.borrow().clone();
-        let was_good = match last {
-            Some((until, result)) if now() < until => return result,
-            last => last.is_some_and(|(_, result)| result.is_ok()),
-        };
-        let result = self.claim(was_good).await;
-        let lasts = if result.is_ok() {
-            PLACE_TRUSTED_FOR
-        } else {
-            FAILURE_LASTS
-        };
-        self.place.replace(Some((now() + lasts, result.clone())));
-        result
-    }
-
-    async fn claim(&self, was_good: bool) -> Result<(), TierFailure> {
-        let (own, has_uploads) = self.image.with(|image| {
-            let mut heads = image.table::<TierHead>().values();
-            (
-                marker_of(image.cluster_id()),
-                heads.any(|head| !head.is_empty()),
-            )
-        });
-        let wrong = |why: String| Err(self.report(FailureCause::Place.because(why)));
-        match self.get(&own, 0..own.len() as u64, 0).await {
-            Ok(_) if was_good => return Ok(()),
-            // It is written again after a start, so that it needs no retired key.
-            Ok(_) => {}
-            Err(failure) if failure.cause == FailureCause::Missing => {
-                let is_foreign = |name: &&String| **name != own && !name.contains("/.");
-                self.list(CLUSTERS, async |names| match names.iter().find(is_foreign) {
-                    Some(other) => wrong(format!("tiering.url has {}, so it belongs to another cluster; give this one a prefix of its own", other.escape_default())),
-                    None => Ok(()),
-                })
-                .await?;
-                if has_uploads {
-                    return wrong(format!(
-                        "tiering.url lacks {own}, so it is not where this cluster has uploaded; name the same store on all nodes, and check that a folder is mounted"
-                    ));
-                }
-            }
-            Err(failure) if failure.cause == FailureCause::Damaged => {
-                return wrong(format!(
-                    "{failure}; a store that began without tiering.key_file must go on without it"
-                ));
-            }
-            Err(failure) => return Err(self.report(failure)),
-        }
-        self.put(&own, own.clone().into_bytes()).await
     }
 }

@@ -2,9 +2,10 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::time::Duration;
 
+use streambus_metadata::Command;
 use streambus_metadata::commands::ChangeTierHeads;
 use streambus_metadata::tables::tier_heads::{HeadChange, HeadRequest};
 use streambus_proto::error_code::ErrorCode;
@@ -13,6 +14,7 @@ use streambus_proto::partition::PartitionKey;
 use streambus_shards::sync::Line;
 use streambus_shards::{Instant, now, sleep, timeout};
 
+use super::keeper::TierKeeper;
 use super::log::TieredLog;
 use crate::control::Submit;
 use crate::shard::Shard;
@@ -25,29 +27,43 @@ const WAITING_MAX: usize = 65_536;
 pub(super) const ASK_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
 /// See the module.
-#[derive(Default)]
 pub(super) struct HeadQueue {
+    /// Only its way to the controller is used.
+    shard: Weak<Shard>,
     waiting: RefCell<VecDeque<HeadRequest>>,
     /// The number of requests that have left the queue.
     sent: Cell<usize>,
     line: Rc<Line>,
 }
 
-impl TieredLog {
-    /// Asks once for a change. The head then shows whether it was made.
-    pub(super) async fn change_head(
+impl HeadQueue {
+    pub(super) fn new(shard: &Weak<Shard>) -> HeadQueue {
+        HeadQueue {
+            shard: Weak::clone(shard),
+            waiting: RefCell::default(),
+            sent: Cell::default(),
+            line: Rc::default(),
+        }
+    }
+
+    /// Sends a command once. The metadata then show whether it was carried out.
+    pub(super) async fn submit(&self, command: Command) {
+        if let Some(shard) = self.shard.upgrade() {
+            // The callers ask again.
+            let _ = shard.submit(command).await;
+        }
+    }
+
+    /// The same for a change of a head.
+    pub(super) async fn change(
         &self,
-        shard: &Rc<Shard>,
+        log: &TieredLog,
         leader_epoch: LeaderEpoch,
         change: HeadChange,
     ) {
-        let HeadQueue {
-            waiting,
-            sent,
-            line,
-        } = &self.tiers.heads;
+        let (waiting, sent) = (&self.waiting, &self.sent);
         if waiting.borrow().len() < WAITING_MAX {
-            let (key, era) = (self.key(), self.folder.topic.era);
+            let (key, era) = (log.key(), log.folder.topic.era);
             waiting.borrow_mut().push_back(HeadRequest {
                 key,
                 era,
@@ -55,48 +71,46 @@ impl TieredLog {
                 change,
             });
         }
-        let (number, place) = (sent.get() + waiting.borrow().len(), line.join());
+        let (number, place) = (sent.get() + waiting.borrow().len(), self.line.join());
         place.first().await;
         while sent.get() < number {
             let count = waiting.borrow().len().min(REQUESTS_MAX);
             let command = ChangeTierHeads(waiting.borrow_mut().drain(..count).collect());
             sent.update(|sent| sent + count);
-            // The callers ask again.
-            let _ = shard.submit(command.into()).await;
+            self.submit(command.into()).await;
         }
     }
 }
 
-/// Moves the log start of a partition in its head, if it is tiered. The leader of `epoch` has
-/// found that `start` is committed and durable.
-pub(in crate::shard) async fn trim(
-    shard: &Rc<Shard>,
-    (key, epoch): (PartitionKey, LeaderEpoch),
-    start: Offset,
-    deadline: Instant,
-) -> Result<(), ErrorCode> {
-    let lagging = || {
-        shard
-            .partitions
-            .get(key)?
-            .tier
-            .clone()
-            .filter(|log| log.head().start < start)
-    };
-    while let Some(log) = lagging() {
-        shard
-            .partitions
-            .led_in_epoch(key, epoch.0)
-            .map_err(|_| ErrorCode::NotLeaderOrFollower)?;
-        let asking = async {
-            log.change_head(shard, epoch, HeadChange::Trim(start)).await;
-            if lagging().is_some() {
-                sleep(ASK_AGAIN_AFTER).await;
-            }
+impl TierKeeper {
+    /// Moves the log start of a partition in its head, if it is tiered. The leader of `epoch` has
+    /// found that `start` is committed and durable.
+    pub(in crate::shard) async fn trim(
+        &self,
+        (key, epoch): (PartitionKey, LeaderEpoch),
+        start: Offset,
+        deadline: Instant,
+    ) -> Result<(), ErrorCode> {
+        let lagging = || {
+            let log = self.partitions.get(key)?.tier.clone();
+            log.filter(|log| log.head().start < start)
         };
-        timeout(deadline.since(now()), Box::pin(asking))
-            .await
-            .map_err(|_| ErrorCode::RequestTimedOut)?;
+        while let Some(log) = lagging() {
+            self.partitions
+                .led_in_epoch(key, epoch.0)
+                .map_err(|_| ErrorCode::NotLeaderOrFollower)?;
+            let asking = async {
+                self.heads
+                    .change(&log, epoch, HeadChange::Trim(start))
+                    .await;
+                if lagging().is_some() {
+                    sleep(ASK_AGAIN_AFTER).await;
+                }
+            };
+            timeout(deadline.since(now()), Box::pin(asking))
+                .await
+                .map_err(|_| ErrorCode::RequestTimedOut)?;
+        }
+        Ok(())
     }
-    Ok(())
 }

@@ -1,22 +1,23 @@
 //! The next manifest of a partition, from its first file to its commit.
 
 use std::cell::Ref;
+use std::collections::VecDeque;
 use std::rc::Rc;
 
 use streambus_metadata::tables::TierHead;
 use streambus_metadata::tables::tier_heads::HeadChange;
 use streambus_planted as planted;
 use streambus_proto::ids::LeaderEpoch;
+use streambus_rules::tiers::SweepTimer;
 use streambus_settings::{recovery, table};
 use streambus_shards::{Task, rng_u64, sleep, spawn};
-use streambus_tiers::{Entry, FileId, Manifest, TopicFacts};
+use streambus_tiers::{Entry, FileId, Manifest, ObjectWriter, TopicFacts};
 
-use super::cache::Urgency;
+use super::cache::FilePart;
 use super::commits::ASK_AGAIN_AFTER;
 use super::failure::{FailureCause, TierFailure};
+use super::keeper::TierKeeper;
 use super::log::TieredLog;
-use super::schedule::Orphans;
-use crate::shard::Shard;
 use crate::shard::hosted::HostedPartition;
 
 /// The most expired files that one manifest drops.
@@ -25,17 +26,25 @@ const EXPIRED_MAX: usize = 1_000;
 const LOCAL_RETENTION: [&str; 2] = ["local.retention.bytes", "local.retention.ms"];
 
 /// The leader of a tiered partition, in one leader epoch.
+#[derive(Clone)]
 pub(super) struct TierLeader {
-    pub(super) shard: Rc<Shard>,
+    pub(super) keeper: Rc<TierKeeper>,
     pub(super) log: Rc<TieredLog>,
     pub(super) epoch: LeaderEpoch,
+}
+
+/// The upload of a file.
+struct FileWrite {
+    task: Task<Result<(), TierFailure>>,
+    /// For an object that extends the log: the manifest without it, and its place in `written`.
+    before: Option<Box<(Manifest, usize)>>,
 }
 
 /// See the module. After a failure, call [`ManifestDraft::give_up`].
 pub(super) struct ManifestDraft<'a> {
     pub(super) leader: &'a TierLeader,
     pub(super) manifest: Manifest,
-    writes: Vec<Task<Result<(), TierFailure>>>,
+    writes: VecDeque<FileWrite>,
     /// The files that are needless without the commit, and those that are needless after it.
     written: Vec<String>,
     replaced: Vec<String>,
@@ -46,7 +55,7 @@ pub(super) struct ManifestDraft<'a> {
 impl TierLeader {
     pub(super) fn led(&self) -> Result<Ref<'_, HostedPartition>, TierFailure> {
         let led = self
-            .shard
+            .keeper
             .partitions
             .led_in_epoch(self.log.key(), self.epoch.0)
             .ok();
@@ -59,7 +68,7 @@ impl TierLeader {
     }
 
     pub(super) fn topic_facts(&self) -> TopicFacts {
-        let facts = self.shard.image(|image| {
+        let facts = self.keeper.image.with(|image| {
             let topic = image.topic_by_id(self.log.key().topic)?;
             let mut settings = topic.configs.clone();
             for name in recovery::EFFECTIVE.into_iter().chain(LOCAL_RETENTION) {
@@ -86,14 +95,16 @@ impl TierLeader {
         log.tiers.bucket.check_place().await?;
         let head = log.head();
         if head.generation > 0 && log.current().is_none() {
-            // An operator gives up a lost manifest by deleting its records.
-            log.verify().await.map(drop).or_else(|it| {
-                if it.is_loss() && head.is_empty() {
-                    Ok(())
-                } else {
-                    Err(it)
-                }
-            })?;
+            match log.verify().await {
+                // Nobody needs a manifest whose records have expired or were deleted.
+                Err(failure) if failure.concerns_the_file() && head.is_empty() => log.sweep_later(),
+                verified => drop(verified?),
+            }
+        }
+        let (id, bucket) = (FileId::of(&head), &log.tiers.bucket);
+        if bucket.newest_key().is_some() && log.leading.manifest_key.get().0 != id {
+            let key = bucket.key_of(&log.folder.manifest(id)).await;
+            log.leading.manifest_key.set((id, key));
         }
         if log.head().generation != head.generation {
             return Err(TierFailure::outdated());
@@ -126,7 +137,7 @@ impl TierLeader {
         ManifestDraft {
             leader: self,
             manifest,
-            writes: Vec::new(),
+            writes: VecDeque::new(),
             written: Vec::new(),
             replaced,
             is_public: false,
@@ -149,8 +160,23 @@ impl ManifestDraft<'_> {
             self.leader.log.folder.file(&file),
         );
         self.written.push(name.clone());
-        self.writes
-            .push(spawn(async move { bucket.put(&name, bytes).await }));
+        let task = spawn(async move { bucket.put(&name, bytes).await });
+        self.writes.push_back(FileWrite { task, before: None });
+    }
+
+    /// Begins to upload an object after the manifest's end. If that fails, the earlier ones count.
+    pub(super) fn extend_with(
+        &mut self,
+        object: ObjectWriter,
+        finish: impl FnOnce(ObjectWriter) -> (Entry, Vec<u8>),
+    ) {
+        let (first, before) = (
+            self.writes.len(),
+            (self.manifest.clone(), self.written.len()),
+        );
+        self.manifest.pass(&object);
+        self.append(finish(object));
+        self.writes[first].before = Some(Box::new(before));
     }
 
     /// Begins to upload the last object, and the pages that it fills.
@@ -167,8 +193,23 @@ impl ManifestDraft<'_> {
     }
 
     pub(super) async fn finish_writes(&mut self) -> Result<(), TierFailure> {
-        while let Some(write) = self.writes.pop() {
-            write.await?;
+        let mut before = None;
+        while let Some(write) = self.writes.pop_front() {
+            before = write.before.or(before);
+            if let Err(failure) = write.task.await {
+                // The draft goes back to the last object that is whole.
+                if let Some((manifest, count)) = before.map(|it| *it) {
+                    self.manifest = manifest;
+                    self.writes.clear();
+                    self.leader
+                        .log
+                        .tiers
+                        .garbage
+                        .add(self.written.split_off(count));
+                    self.leader.log.sweep_later();
+                }
+                return Err(failure);
+            }
         }
         Ok(())
     }
@@ -186,10 +227,8 @@ impl ManifestDraft<'_> {
     /// Replaces a page with its entries.
     pub(super) async fn open_page(&mut self, at: usize) -> Result<(), TierFailure> {
         let (log, page) = (&self.leader.log, self.manifest.entries[at]);
-        let entries = log
-            .until_ready(None, || log.poll_page(&page, Urgency::Now))
-            .await?;
-        log.tiers.cache.spend(&page, page.contents);
+        let entries = log.until_ready(None, || log.poll_page(&page)).await?;
+        log.tiers.cache.pass(FilePart::Contents.key(&page));
         self.replace(at, &entries);
         Ok(())
     }
@@ -207,7 +246,7 @@ impl ManifestDraft<'_> {
                 match self.open_page(0).await {
                     Ok(()) => continue,
                     // Uploads go on without it. A sweep finds what it has listed.
-                    Err(failure) if failure.is_loss() => self.sweep_later(),
+                    Err(failure) if failure.concerns_the_file() => self.leader.log.sweep_later(),
                     Err(failure) => return Err(failure),
                 }
             }
@@ -219,19 +258,12 @@ impl ManifestDraft<'_> {
         Ok(())
     }
 
-    pub(super) fn sweep_later(&self) {
-        let log = &self.leader.log;
-        log.schedule
-            .borrow_mut()
-            .sweep_after(log.tiers.settings.get().clean_up_after);
-    }
-
     /// Writes the manifest after its files, and has the head name it.
     pub(super) async fn commit(
         &mut self,
         change: fn(TierHead) -> HeadChange,
     ) -> Result<(), TierFailure> {
-        let TierLeader { shard, log, epoch } = self.leader;
+        let TierLeader { keeper, log, epoch } = self.leader;
         self.finish_writes().await?;
         {
             let led = self.leader.led()?;
@@ -245,6 +277,7 @@ impl ManifestDraft<'_> {
             (bytes.len() as u64) < Manifest::BYTES_MAX,
             "each list of a manifest is bounded"
         );
+        let key = log.tiers.bucket.newest_key();
         self.is_public = true;
         self.written.push(log.folder.manifest(id));
         if planted::on("tier-deletes-before-the-commit") {
@@ -257,11 +290,11 @@ impl ManifestDraft<'_> {
         // While the controller is away, a new attempt would only leave more files.
         while log.head().generation < id.generation {
             self.leader.led()?;
-            log.change_head(shard, *epoch, change(self.manifest.head()))
-                .await;
+            let change = change(self.manifest.head());
+            keeper.heads.change(log, *epoch, change).await;
             if log.head().generation < id.generation {
                 let waits = FailureCause::Late.because("an upload waits for the controller");
-                log.schedule.borrow_mut().failure = Some(waits);
+                log.leading.problem.replace(Some(waits));
                 sleep(ASK_AGAIN_AFTER).await;
             }
         }
@@ -269,10 +302,11 @@ impl ManifestDraft<'_> {
             return Err(TierFailure::outdated());
         }
         self.written.clear();
-        log.keep(std::mem::take(&mut self.manifest));
+        log.remember(std::mem::take(&mut self.manifest));
+        log.leading.manifest_key.set((id, key));
         let is_queued = log.tiers.garbage.add(std::mem::take(&mut self.replaced));
-        if !is_queued || log.schedule.borrow().orphans == Orphans::Undecided {
-            self.sweep_later();
+        if !is_queued || log.leading.sweep.get() == SweepTimer::Undecided {
+            log.sweep_later();
         }
         Ok(())
     }
@@ -282,10 +316,10 @@ impl ManifestDraft<'_> {
         if self.written.is_empty() {
             return;
         }
-        self.sweep_later();
-        let TierLeader { shard, log, .. } = self.leader;
-        let is_retired =
-            shard.image(|image| image.tier_era(log.key().topic)) != Some(log.folder.topic.era);
+        let TierLeader { keeper, log, .. } = self.leader;
+        log.sweep_later();
+        let is_retired = keeper.image.with(|image| image.tier_era(log.key().topic))
+            != Some(log.folder.topic.era);
         if is_retired || !self.is_public {
             log.tiers.garbage.add(std::mem::take(&mut self.written));
         }

@@ -61,6 +61,11 @@ impl TierFailure {
     pub(super) fn is_loss(&self) -> bool {
         matches!(self.cause, FailureCause::Missing | FailureCause::Damaged)
     }
+
+    /// The same, or the file needs a key that the node lacks.
+    pub(super) fn concerns_the_file(&self) -> bool {
+        self.is_loss() || self.cause == FailureCause::Key
+    }
 }
 
 /// Clients try again after each of these. After `OFFSET_OUT_OF_RANGE` they would skip records.

@@ -11,11 +11,9 @@ use super::bucket::Bucket;
 /// Other nodes learn of the commit within this time, and begun downloads end.
 const GRACE: Duration = Duration::from_secs(10);
 /// One request then deletes the files of several commits.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const DELETE_EVERY: Duration = Duration::from_secs(2);
 /// About 8 MB.
 const NAMES_MAX: usize = 50_000;
-/// What S3 deletes with one request.
-const DELETED_AT_ONCE: usize = 1_000;
 
 /// The files of one core that wait for their deletion, oldest first.
 #[derive(Default)]
@@ -29,35 +27,27 @@ impl Garbage {
     /// Returns whether there was room.
     pub(super) fn add(&self, names: Vec<String>) -> bool {
         let (due, has_room) = (now() + GRACE, self.has_room());
-        self.0.borrow_mut().extend(
-            names
-                .into_iter()
-                .filter(|_| has_room)
-                .map(|name| (due, name)),
-        );
+        let names = names.into_iter().filter(|_| has_room);
+        self.0.borrow_mut().extend(names.map(|name| (due, name)));
         has_room
     }
 
-    pub(super) async fn keep_deleting(&self, bucket: &Bucket) {
+    pub(super) async fn delete_when_due(&self, bucket: &Bucket) {
         loop {
-            let count = self
-                .0
-                .borrow()
-                .partition_point(|(due, _)| *due <= now())
-                .min(DELETED_AT_ONCE);
-            let names = self
-                .0
-                .borrow()
-                .iter()
-                .take(count)
-                .map(|(_, name)| name.clone())
-                .collect();
-            let is_deleted = bucket.remove(names).await.is_ok();
-            if is_deleted {
-                self.0.borrow_mut().drain(..count);
+            let (most, mut names) = (bucket.deleted_at_once(), Vec::new());
+            while names.len() < most && self.0.borrow().front().is_some_and(|it| it.0 <= now()) {
+                names.extend(self.0.borrow_mut().pop_front().map(|(_, name)| name));
             }
-            if !is_deleted || count < DELETED_AT_ONCE {
-                sleep(LOOK_EVERY).await;
+            let is_deleted = bucket.remove(names.clone()).await.is_ok();
+            let has_more = is_deleted && names.len() == most;
+            if !is_deleted {
+                // They go to the end, so that a file that the store refuses holds up no other.
+                let mut waiting = self.0.borrow_mut();
+                let due = waiting.back().map_or_else(now, |last| last.0);
+                waiting.extend(names.into_iter().map(|name| (due, name)));
+            }
+            if !has_more {
+                sleep(DELETE_EVERY).await;
             }
         }
     }

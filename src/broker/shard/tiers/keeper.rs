@@ -1,100 +1,223 @@
-//! Looks at each tiered replica of a core in turn, and begins what is due. It never waits for the
+//! Visits each tiered replica of a core in turn, and begins what is due. It never waits for the
 //! store or the controller, so one partition holds up no other.
 
-use std::rc::Rc;
+use std::cell::{Cell, RefCell};
+use std::rc::{Rc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use streambus_metadata::tables::TierFolder;
 use streambus_metadata::tables::tier_heads::HeadChange;
-use streambus_metadata::{Change, Delta};
+use streambus_metadata::{Change, Delta, NodeView};
 use streambus_planted as planted;
 use streambus_proto::partition::PartitionKey;
+use streambus_proto::recovery::InternalTopic;
 use streambus_rules::partition::custody::TierExit;
-use streambus_shards::{CoreId, Queue, now, sleep, spawn, spawn_in, timeout, yield_if_needed};
+use streambus_rules::tiers::{ReplayRate, TierJob, UploadLimits};
+use streambus_settings::Config;
+use streambus_shards::{
+    CoreId, CpuContention, Queue, now, sleep, spawn, spawn_in, timeout, yield_if_needed,
+};
 use streambus_telemetry::{PartitionProblem, PartitionTrouble};
+use streambus_tiers::ObjectStore;
 
+use super::commits::HeadQueue;
 use super::draft::TierLeader;
 use super::log::TieredLog;
+use super::permits::Permits;
 use super::reconcile::HeadCheck;
 use super::replica::TierStatus;
-use super::schedule::Orphans;
-use super::sweep::keep_cleaning;
-use crate::shard::hosted::HostedPartition;
-use crate::shard::{Shard, gauge};
+use super::{Tiers, uptime};
+use crate::shard::hosted::{HostedPartition, Partitions};
+use crate::shard::image::CoreImage;
+use crate::shard::lanes::Lanes;
+use crate::shard::lease::NodeLease;
+use crate::shard::parts::BaseParts;
+use crate::shard::replicas::LogCuts;
+use crate::shard::{CoreClock, Lifecycle, Shard, Space, gauge};
 
-/// A look costs about a microsecond, and a fast producer fills several objects in this time.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// A visit costs about a microsecond, and a fast producer fills several objects in this time.
+const VISIT_EVERY: Duration = Duration::from_millis(250);
 /// How long a leader that restarts its log waits for the producers. An election needs no store.
 const PRODUCERS_WAIT: Duration = Duration::from_secs(2);
+const CLEAN_UP_AFTER: Duration = Duration::from_mins(10);
 
 /// A store counts as away once it has answered nothing for this long while a check waits.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 /// How long a start waits for the checks, so that a fast store costs producers no retry.
 const START_WAIT_MAX: Duration = Duration::from_millis(500);
-const CHECK_LOOK: Duration = Duration::from_millis(5);
+const CHECK_POLL: Duration = Duration::from_millis(5);
 
-/// Lets the keeper run once a topic is tiered. Call this when the metadata are current.
-pub(crate) async fn begin(shard: &Rc<Shard>) {
-    shard.tiers.has_begun.set(true);
-    start_if_needed(shard);
-    let (keys, began) = (shard.tiers.keys.borrow().clone(), now());
-    for key in keys {
-        let waits = || {
-            shard
-                .partitions
-                .led(key)
-                .is_some_and(|it| it.awaits_store())
+/// Bounds the work of all leaders of a core.
+#[derive(Default)]
+pub(super) struct LeaderPermits {
+    /// The leaders that write to the store, and the bytes of their objects.
+    pub(super) writers: Permits,
+    pub(super) upload_bytes: Permits,
+    pub(super) sweeps: Permits,
+    pub(super) checks: Permits,
+    pub(super) searches: Permits,
+}
+
+/// See the module. Without a tiered topic it has no task.
+pub(crate) struct TierKeeper {
+    pub(super) tiers: Rc<Tiers>,
+    pub(super) image: Rc<CoreImage>,
+    pub(super) partitions: Rc<Partitions>,
+    pub(super) space: Rc<Space>,
+    pub(super) clock: Rc<CoreClock>,
+    pub(super) lease: Rc<NodeLease>,
+    pub(super) heads: HeadQueue,
+    pub(super) permits: LeaderPermits,
+    core: CoreId,
+    lanes: Rc<Lanes>,
+    lifecycle: Rc<Lifecycle>,
+    cuts: Rc<LogCuts>,
+    /// The conflicts at the last visit.
+    conflicts: RefCell<Option<PartitionTrouble>>,
+    is_running: Cell<bool>,
+    gives_way: Cell<bool>,
+}
+
+impl TierKeeper {
+    /// `shard` is only the way to the controller.
+    pub(in crate::shard) fn new(
+        base: &BaseParts,
+        cuts: &Rc<LogCuts>,
+        shard: &Weak<Shard>,
+    ) -> TierKeeper {
+        TierKeeper {
+            tiers: Rc::clone(&base.tiers),
+            image: Rc::clone(&base.image),
+            partitions: Rc::clone(&base.partitions),
+            space: Rc::clone(&base.space),
+            clock: Rc::clone(&base.clock),
+            lease: Rc::clone(&base.lease),
+            heads: HeadQueue::new(shard),
+            permits: LeaderPermits::default(),
+            core: base.core,
+            lanes: Rc::clone(&base.lanes),
+            lifecycle: Rc::clone(&base.lifecycle),
+            cuts: Rc::clone(cuts),
+            conflicts: RefCell::default(),
+            is_running: Cell::new(false),
+            gives_way: Cell::new(false),
+        }
+    }
+
+    /// Takes the settings and the store of the node. Without a store, each request fails.
+    pub(crate) fn configure(&self, config: &Config, store: Option<&Arc<dyn ObjectStore>>) {
+        let (tiers, settings) = (&self.tiers, &config.tiering);
+        tiers.limits.set(UploadLimits {
+            age: Duration::from_millis(settings.upload_age_ms),
+            object_bytes: settings.object_bytes,
+        });
+        let erase_within = Duration::from_millis(config.storage.erase_deadline_ms / 2);
+        tiers.clean_up_after.set(CLEAN_UP_AFTER.min(erase_within));
+        tiers.cache.limit_to(settings.cache_bytes);
+        self.gives_way.set(settings.replay_gives_way);
+        if let Some(store) = store {
+            tiers.bucket.connect(store);
+        }
+    }
+
+    /// What health says of the partitions that this core leads.
+    pub(in crate::shard) fn trouble(&self) -> Option<PartitionTrouble> {
+        self.conflicts.borrow().clone()
+    }
+
+    /// Lets the keeper run once a topic is tiered. Call this when the metadata are current.
+    pub(crate) async fn begin(self: &Rc<Self>) {
+        self.tiers.has_begun.set(true);
+        self.start_if_needed();
+        let (keys, began) = (self.tiers.keys.borrow().clone(), now());
+        for key in keys {
+            let waits = || self.partitions.led(key).is_some_and(|it| it.awaits_store());
+            while waits() && began.elapsed() < START_WAIT_MAX {
+                sleep(CHECK_POLL).await;
+            }
+        }
+    }
+
+    /// Call this after each delta.
+    pub(in crate::shard) fn absorbed(self: &Rc<Self>, delta: &Delta) {
+        self.start_if_needed();
+        let describes_topics = |change: &Change| {
+            matches!(
+                change,
+                Change::TopicConfigsSet { .. }
+                    | Change::PartitionsAdded { .. }
+                    | Change::BrokerConfigsSet { .. }
+            )
         };
-        while waits() && began.elapsed() < START_WAIT_MAX {
-            sleep(CHECK_LOOK).await;
+        if delta.changes.iter().any(describes_topics) {
+            let keys = self.tiers.keys.borrow();
+            let logs = keys.iter();
+            for log in logs.filter_map(|key| self.partitions.get(*key)?.tier.clone()) {
+                log.leading.is_described.set(false);
+            }
         }
     }
-}
 
-/// Call this after each delta.
-pub(in crate::shard) fn tend(shard: &Rc<Shard>, delta: &Delta) {
-    start_if_needed(shard);
-    let describes_topics = |change: &Change| {
-        matches!(
-            change,
-            Change::TopicConfigsSet { .. }
-                | Change::PartitionsAdded { .. }
-                | Change::BrokerConfigsSet { .. }
-        )
-    };
-    if delta.changes.iter().any(describes_topics) {
-        for log in shard
-            .tiers
-            .keys
-            .borrow()
-            .iter()
-            .filter_map(|key| shard.partitions.get(*key)?.tier.clone())
+    fn start_if_needed(self: &Rc<Self>) {
+        let is_needed = |image: &NodeView| !image.table::<TierFolder>().is_empty();
+        if self.image.with(is_needed)
+            && self.tiers.has_begun.get()
+            && !self.is_running.replace(true)
         {
-            log.schedule.borrow_mut().is_described = false;
+            spawn_in(Queue::Background, Rc::clone(self).run()).detach();
         }
     }
-}
 
-fn start_if_needed(shard: &Rc<Shard>) {
-    if shard.image(|image| image.table::<TierFolder>().is_empty())
-        || !shard.tiers.has_begun.get()
-        || shard.tiers.has_keeper.replace(true)
-    {
-        return;
+    async fn run(self: Rc<Self>) {
+        let tiers = Rc::clone(&self.tiers);
+        let _deleting = spawn(async move { tiers.garbage.delete_when_due(&tiers.bucket).await });
+        let _emptying = (self.core == CoreId(0)).then(|| spawn(Rc::clone(&self).empty_retired()));
+        let contention = CpuContention::of_this_thread().filter(|_| self.gives_way.get());
+        let _pacing = contention.map(|it| spawn(Rc::clone(&self).pace_replays(it)));
+        while !self.lifecycle.is_stopping() {
+            self.visit_all().await;
+            self.tiers.cache.expire();
+            sleep(VISIT_EVERY.min(self.tiers.limits.get().age / 2)).await;
+        }
     }
-    spawn_in(Queue::Background, keep(Rc::clone(shard))).detach();
-}
 
-async fn keep(shard: Rc<Shard>) {
-    let (tiers, metrics) = (Rc::clone(&shard.tiers), &shard.metrics.tiers);
-    let _deleting = spawn(async move { tiers.garbage.keep_deleting(&tiers.bucket).await });
-    let _cleaning = (shard.core() == CoreId(0)).then(|| spawn(keep_cleaning(Rc::clone(&shard))));
-    while !shard.lifecycle.is_stopping() {
-        let keys: Vec<PartitionKey> = shard.tiers.keys.borrow().iter().copied().collect();
+    /// Slows this core's downloads while any core that takes records waits for its CPU.
+    async fn pace_replays(self: Rc<Self>, mut contention: CpuContention) {
+        let (bucket, mut rate) = (&self.tiers.bucket, ReplayRate::default());
+        loop {
+            let (began, before) = (now(), [bucket.downloaded_bytes(), self.appended_bytes()]);
+            sleep(VISIT_EVERY).await;
+            let period = began.elapsed();
+            let ms = u64::try_from(period.as_millis()).unwrap_or(u64::MAX);
+            let per_second = |bytes: u64| bytes * 1_000 / ms.max(1);
+            let downloaded = per_second(bucket.downloaded_bytes() - before[0]);
+            let appended = per_second(self.appended_bytes().saturating_sub(before[1]));
+            if ReplayRate::is_crowded(contention.waited(), period) && appended > 0 {
+                contention.report();
+            }
+            rate.adapt(contention.was_reported(), downloaded, appended);
+            bucket.limit_replays(rate.limit());
+        }
+    }
+
+    /// What the core has appended. Committed offsets do not count: a replay writes them itself.
+    fn appended_bytes(&self) -> u64 {
+        let all = self.lanes.working();
+        let all: u64 = all.map(|(_, lane)| lane.stats().appended_bytes).sum();
+        let name = InternalTopic::OFFSETS.name();
+        let offsets = self.image.with(|image| Some(image.topic(name)?.id));
+        let keys = offsets.into_iter().flat_map(|id| self.image.keys_of(id));
+        let own = keys.filter_map(|key| Some(self.partitions.get(key)?.lane().appended_bytes(key)));
+        all.saturating_sub(own.sum())
+    }
+
+    async fn visit_all(self: &Rc<Self>) {
+        let keys: Vec<PartitionKey> = self.tiers.keys.borrow().iter().copied().collect();
         let (mut all, mut stalled) = (TierStatus::default(), 0_u32);
         let mut conflicts = Vec::new();
         for key in keys {
-            if let Some(one) = look(&shard, key) {
+            if let Some(one) = self.visit(key) {
                 conflicts.extend((one.state == "conflict").then_some(key));
                 all.local_bytes += one.local_bytes;
                 all.remote_bytes += one.remote_bytes;
@@ -102,10 +225,11 @@ async fn keep(shard: Rc<Shard>) {
                 all.waited = all.waited.max(one.waited);
                 stalled += u32::from(one.is_stalled);
             } else {
-                shard.tiers.keys.borrow_mut().remove(&key);
+                self.tiers.keys.borrow_mut().remove(&key);
             }
             yield_if_needed().await;
         }
+        let metrics = &self.tiers.bucket.metrics.tiers;
         metrics.local_bytes.set(gauge(all.local_bytes));
         metrics.remote_bytes.set(gauge(all.remote_bytes));
         metrics.waiting_bytes.set(gauge(all.waiting_bytes));
@@ -114,147 +238,127 @@ async fn keep(shard: Rc<Shard>) {
         let trouble = conflicts.first().map(|key| PartitionTrouble {
             kind: PartitionProblem::TierConflict,
             count: conflicts.len(),
-            example: shard.image.name_of(*key),
+            example: self.image.name_of(*key),
         });
-        shard.tiers.conflicts.replace(trouble);
-        shard.tiers.cache.drop_idle();
-        sleep(LOOK_EVERY.min(shard.tiers.settings.get().age / 2)).await;
+        self.conflicts.replace(trouble);
+    }
+
+    /// `None` if the partition is not tiered here.
+    fn visit(self: &Rc<Self>, key: PartitionKey) -> Option<TierStatus> {
+        let mut hosted = self.partitions.get_mut(key)?;
+        let log = hosted.tier.clone()?;
+        if must_restart(&hosted) {
+            let restart = || Rc::clone(self).restart_log(Rc::clone(&log));
+            log.start_job(TierJob::Restart, restart);
+        }
+        if log.check() == HeadCheck::Awaited && !is_check_awaited(&log, &hosted) {
+            log.set_check(HeadCheck::Deferred);
+        }
+        if !hosted.is_being_cut() && !hosted.is_behind_tier {
+            hosted.follow_trim(key);
+            self.free_uploaded(&log, &mut hosted);
+        }
+        if !hosted.is_led() {
+            let local_bytes = hosted.lane().size_bytes(key).unwrap_or(0);
+            return Some(TierStatus {
+                local_bytes,
+                ..TierStatus::default()
+            });
+        }
+        let leader = TierLeader {
+            keeper: Rc::clone(self),
+            log,
+            epoch: hosted.role().epoch(),
+        };
+        leader.start_due_jobs(&hosted);
+        Some(self.image.with(|image| hosted.tier_status(key, image)))
+    }
+
+    /// Lets the log of a leader begin anew where the uploaded records end.
+    async fn restart_log(self: Rc<Self>, log: Rc<TieredLog>) {
+        let (key, mut stored) = (log.key(), None);
+        if !log.head().is_empty() {
+            let verified = timeout(PRODUCERS_WAIT, log.verify()).await;
+            stored = verified.ok().and_then(Result::ok);
+        }
+        if let Some(mut hosted) = self.partitions.get_mut(key).filter(|it| must_restart(it)) {
+            let end = hosted.tier_head().settled_end();
+            tracing::warn!(
+                partition = self.image.name_of(key),
+                log_end = hosted.partition.log_end().0,
+                offset = end.0,
+                "the leader's log lacks uploaded records; it goes on after them"
+            );
+            let producers = stored.filter(|(at, _)| *at == end).unwrap_or_default().1;
+            self.cuts.restart_at(&mut hosted, key, (end, producers));
+        }
     }
 }
 
-/// `None` if the partition is not tiered here.
-fn look(shard: &Rc<Shard>, key: PartitionKey) -> Option<TierStatus> {
-    let mut hosted = shard.partitions.get_mut(key)?;
-    let log = hosted.tier.clone()?;
-    if must_restart(&hosted)
-        && !std::mem::replace(&mut log.schedule.borrow_mut().is_restarting, true)
-    {
-        spawn(restart(Rc::clone(shard), Rc::clone(&log))).detach();
+impl TierLeader {
+    fn start_due_jobs(&self, led: &HostedPartition) {
+        let (log, leading) = (&self.log, &self.log.leading);
+        let exit = match self.keeper.image.with(|it| led.tier_exit(log.key(), it)) {
+            // A restored head may be wrong about what the store has.
+            _ if matches!(log.check(), HeadCheck::Conflict(_)) || led.awaits_store() => None,
+            Some(TierExit::Trim(start)) => Some(HeadChange::Trim(start)),
+            Some(TierExit::Release) => Some(HeadChange::release()),
+            Some(TierExit::Unheard(_) | TierExit::Late(..)) | None => None,
+        };
+        if let Some(change) = exit {
+            log.start_job(TierJob::Exit, || self.clone().ask_once(change));
+        }
+        if leading.jobs.borrow().may_begin(TierJob::Write, uptime()) {
+            if self.has_work(led) {
+                log.start_job(TierJob::Write, || self.clone().write_all_due());
+            } else {
+                log.note_write(Ok(()));
+            }
+        }
+        if let Some((epoch, start)) = leading.expired.take() {
+            let leader = TierLeader {
+                epoch,
+                ..self.clone()
+            };
+            // After a failure, the next round of retention finds the records again.
+            spawn(leader.ask_once(HeadChange::Trim(start))).detach();
+        }
+        if let Some(limit_ms) = leading.overdue_by.take() {
+            log.start_job(TierJob::Expire, || self.clone().expire_overdue(limit_ms));
+        }
+        if leading.sweep.get().is_due(uptime()) && self.is_reconciled() {
+            log.start_job(TierJob::Sweep, || self.clone().sweep());
+        }
     }
-    if log.check() == HeadCheck::Awaited && !is_check_awaited(&log, &hosted) {
-        log.set_check(HeadCheck::Deferred);
+
+    async fn ask_once(self, change: HeadChange) {
+        self.keeper
+            .heads
+            .change(&self.log, self.epoch, change)
+            .await;
     }
-    if !hosted.is_being_cut() && !hosted.is_behind_tier {
-        hosted.follow_trim(key);
-        log.free(shard, &mut hosted);
-    }
-    if !hosted.is_led() {
-        let local_bytes = hosted.lane().size_bytes(key).unwrap_or(0);
-        return Some(TierStatus {
-            local_bytes,
-            ..TierStatus::default()
-        });
-    }
-    lead(shard, &log, &hosted);
-    Some(shard.image(|image| hosted.tier_status(key, image)))
 }
 
 /// Whether producers should still wait for the check of a head. Taking records earlier loses none:
 /// it only risks a conflict.
 fn is_check_awaited(log: &TieredLog, hosted: &HostedPartition) -> bool {
-    let mut schedule = log.schedule.borrow_mut();
+    let awaited_since = &log.leading.awaited_since;
     if !hosted.is_led() {
-        schedule.awaited_since = None;
+        awaited_since.set(None);
         // A record of the present epoch shows that its leader does not wait either.
         let last = || hosted.tail_at(log.key(), hosted.partition.log_end()).epoch;
         return !hosted.is_replicating() || last() != Some(hosted.role().epoch());
     }
-    let since = *schedule.awaited_since.get_or_insert_with(now);
+    let since = awaited_since.get().unwrap_or_else(now);
+    awaited_since.set(Some(since));
     if planted::on("tier-checks-by-the-clock") {
         return since.elapsed() < SILENCE_MAX;
     }
-    log.tiers.bucket.silence_since(since) < SILENCE_MAX && !schedule.keeps_failing()
-}
-
-fn lead(shard: &Rc<Shard>, log: &Rc<TieredLog>, led: &HostedPartition) {
-    let epoch = led.role().epoch();
-    let leader = || TierLeader {
-        shard: Rc::clone(shard),
-        log: Rc::clone(log),
-        epoch,
-    };
-    let may_begin = log.schedule.borrow().may_begin();
-    let has_work = may_begin && leader().has_work(led);
-    let exit = match shard.image(|image| led.tier_exit(log.key(), image)) {
-        // A restored head may be wrong about what the store has.
-        _ if matches!(log.check(), HeadCheck::Conflict(_)) || led.awaits_store() => None,
-        Some(TierExit::Trim(start)) => Some(HeadChange::Trim(start)),
-        Some(TierExit::Release) => Some(HeadChange::release()),
-        Some(TierExit::Unheard(_) | TierExit::Late(..)) | None => None,
-    };
-    let mut schedule = log.schedule.borrow_mut();
-    if let Some(change) = exit.filter(|_| !std::mem::replace(&mut schedule.is_exiting, true)) {
-        let TierLeader { shard, log, .. } = leader();
-        spawn(async move {
-            log.change_head(&shard, epoch, change).await;
-            log.schedule.borrow_mut().is_exiting = false;
-        })
-        .detach();
-    }
-    if has_work {
-        schedule.is_busy = true;
-        let leader = leader();
-        spawn(async move {
-            let mut worked = Ok(true);
-            while matches!(worked, Ok(true)) {
-                worked = leader.work().await;
-                leader.log.schedule.borrow_mut().failure = None;
-            }
-            leader.log.schedule.borrow_mut().ended(worked.err());
-        })
-        .detach();
-    } else if may_begin {
-        schedule.ended(None);
-    }
-    if let Some((epoch, start)) = schedule.expired.take() {
-        let TierLeader { shard, log, .. } = leader();
-        // After a failure, the next round of retention finds the records again.
-        spawn(async move {
-            log.change_head(&shard, epoch, HeadChange::Trim(start))
-                .await;
-        })
-        .detach();
-    }
-    if matches!(schedule.orphans, Orphans::SweptAt(at) if at <= now())
-        && schedule.reconciled_in == Some(epoch)
-        && !schedule.is_sweeping
-    {
-        (schedule.orphans, schedule.is_sweeping) = (Orphans::None, true);
-        spawn(leader().sweep()).detach();
-    }
+    log.tiers.bucket.silence_since(since) < SILENCE_MAX
+        && !log.leading.jobs.borrow().keeps_failing()
 }
 
 /// Other replicas have had their chance to lead with more.
 fn must_restart(hosted: &HostedPartition) -> bool {
     hosted.is_behind_tier && hosted.may_lead() && !hosted.is_being_cut()
-}
-
-/// Lets the log of a leader begin anew where the uploaded records end.
-async fn restart(shard: Rc<Shard>, log: Rc<TieredLog>) {
-    let (key, mut stored) = (log.key(), None);
-    if !log.head().is_empty() {
-        stored = timeout(PRODUCERS_WAIT, log.verify())
-            .await
-            .ok()
-            .and_then(Result::ok);
-    }
-    log.schedule.borrow_mut().is_restarting = false;
-    if let Some(mut hosted) = shard
-        .partitions
-        .get_mut(key)
-        .filter(|hosted| must_restart(hosted))
-    {
-        let end = hosted.tier_head().settled_end();
-        tracing::warn!(
-            partition = shard.image.name_of(key),
-            log_end = hosted.partition.log_end().0,
-            offset = end.0,
-            "the leader's log lacks uploaded records; it goes on after them"
-        );
-        let producers = stored.filter(|(at, _)| *at == end).unwrap_or_default().1;
-        shard
-            .replicas
-            .cuts
-            .restart_at(&mut hosted, key, (end, producers));
-    }
 }

@@ -22,15 +22,22 @@ pub(super) struct Permits {
 pub(super) struct Permit<'a>(&'a Permits, usize);
 
 impl Permits {
-    /// Waits until `amount` of `total` is free, or all of it.
-    pub(super) async fn take(&self, amount: usize, total: usize) -> Permit<'_> {
-        let (place, amount) = (self.line.join(), amount.min(total));
+    /// Waits until `amount` of `total` is free, or all of it. The total may change before a return.
+    pub(super) async fn take(&self, amount: usize, total: impl Fn() -> usize) -> Permit<'_> {
+        let place = self.line.join();
         place.first().await;
-        while self.taken.get() + amount > total {
+        while self.taken.get() > 0 && self.taken.get() + amount > total() {
             self.returned.notified().await;
         }
         self.taken.update(|taken| taken + amount);
         Permit(self, amount)
+    }
+}
+
+impl Permit<'_> {
+    /// What all permits have taken, with this one.
+    pub(super) fn all_taken(&self) -> usize {
+        self.0.taken.get()
     }
 }
 
@@ -51,14 +58,12 @@ pub(super) struct TransferPace {
 
 impl TransferPace {
     /// Waits until the rate has paid for the last transfer.
-    pub(super) async fn pass(&self, bytes: u64, bytes_per_second: impl Fn() -> i64) {
+    pub(super) async fn pass(&self, bytes: u64, bytes_per_second: impl Fn() -> u64) {
         let place = self.line.join();
         place.first().await;
         let (began, earlier) = self.last.get();
         loop {
-            let takes = Duration::from_micros(
-                earlier * 1_000_000 / bytes_per_second().unsigned_abs().max(1),
-            );
+            let takes = Duration::from_micros(earlier * 1_000_000 / bytes_per_second().max(1));
             let left = (began + takes).saturating_sub(now().since_start());
             if left.is_zero() {
                 return self.last.set((now().since_start(), bytes));

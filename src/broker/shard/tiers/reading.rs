@@ -1,5 +1,5 @@
-//! Finds records in the store. A `poll_` function goes as far as the cache reaches, and begins the
-//! next download. So one fetch waits for many partitions at once, or for none.
+//! Finds records in the store. A `poll_` function goes as far as the cache reaches, and asks for
+//! the next download. So one fetch waits for many partitions at once, or for none.
 
 use std::ops::Range;
 use std::rc::Rc;
@@ -8,17 +8,44 @@ use std::task::{Poll, ready};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::{self, AbortedTransaction};
+use streambus_rules::tiers::{DownloadNeed, ReaderId};
 use streambus_shards::{Buf, Instant, yield_if_needed};
 use streambus_storage::{Batches, Lane, TimestampHit};
-use streambus_tiers::{Block, Entry, Extent, Manifest, ObjectIndex};
+use streambus_tiers::{Block, Entry, Manifest, ObjectIndex};
 
-use super::cache::{Downloaded, Urgency};
+use super::cache::{Downloaded, FilePart, PartKey};
 use super::log::{Polled, TieredLog};
 
 /// Every timestamp is this one or later.
 pub(super) const ANY_TIME: i64 = i64::MIN;
 /// The most blocks of one read, which is one step of the core.
 const BLOCKS_MAX: usize = 32;
+/// The most downloads ahead of a reader in one partition.
+const AHEAD_MAX: usize = 64;
+
+/// The readers that are no connections.
+pub(super) const UPKEEP: ReaderId = ReaderId(1);
+const SEARCHES: ReaderId = ReaderId(2);
+pub(in crate::shard) const SHARE_GROUPS: ReaderId = ReaderId(3);
+
+/// Who reads, and how much.
+#[derive(Clone, Copy)]
+pub(in crate::shard) struct TierAsk {
+    pub(in crate::shard) reader: ReaderId,
+    pub(in crate::shard) bytes_max: usize,
+    /// Whether the first batch may exceed that.
+    pub(in crate::shard) whole_first: bool,
+}
+
+impl TierAsk {
+    pub(in crate::shard) fn at_least_a_batch(reader: ReaderId, bytes_max: usize) -> TierAsk {
+        TierAsk {
+            reader,
+            bytes_max,
+            whole_first: true,
+        }
+    }
+}
 
 /// The result of a read. Without batches, the next offset is where the search should go on.
 #[derive(Default)]
@@ -28,42 +55,47 @@ pub(in crate::shard) struct TieredBatches {
 }
 
 /// A block in memory.
-struct LoadedBlock {
+pub(super) struct LoadedBlock {
     object: Entry,
     index: Rc<ObjectIndex>,
-    block: Block,
-    bytes: Buf,
+    pub(super) block: Block,
+    pub(super) bytes: Buf,
+    /// The download that has it, and the offset after that.
+    source: (PartKey, Offset),
 }
 
+type Asker = (ReaderId, DownloadNeed);
+
 impl TieredLog {
-    fn poll_extent(
+    fn poll_part(
         self: &Rc<Self>,
         file: &Entry,
-        extent: Extent,
-        urgency: Urgency,
+        part: FilePart,
+        asker: Asker,
     ) -> Polled<Downloaded> {
-        self.tiers
-            .cache
-            .poll(self, (file, extent), urgency)
-            .unwrap_or(Poll::Pending)
+        self.poll_download(Some(part.key(file)), || {
+            self.tiers.cache.request(self, (file, part), asker)?
+        })
     }
 
-    pub(super) fn poll_page(
-        self: &Rc<Self>,
-        page: &Entry,
-        urgency: Urgency,
-    ) -> Polled<Rc<[Entry]>> {
-        self.poll_extent(page, page.contents, urgency)
+    pub(super) fn poll_page(self: &Rc<Self>, page: &Entry) -> Polled<Rc<[Entry]>> {
+        self.poll_part(page, FilePart::Contents, (UPKEEP, DownloadNeed::Index))
             .map_ok(|found| match found {
                 Downloaded::Page(entries) => entries,
                 _ => unreachable!("no other file has the id of a page"),
             })
     }
 
-    pub(super) fn poll_index(self: &Rc<Self>, object: &Entry) -> Polled<Rc<ObjectIndex>> {
-        self.poll_extent(object, object.contents, Urgency::Now)
+    /// The index of an object, and all bytes of a small one.
+    pub(super) fn poll_index(
+        self: &Rc<Self>,
+        object: &Entry,
+        asker: Asker,
+    ) -> Polled<(Rc<ObjectIndex>, Option<Buf>)> {
+        self.poll_part(object, self.tiers.cache.index_part(object), asker)
             .map_ok(|found| match found {
-                Downloaded::Index(index) => index,
+                Downloaded::Index(index) => (index, None),
+                Downloaded::Whole(index, bytes) => (index, Some(bytes)),
                 _ => unreachable!("no other file has the id of an object"),
             })
     }
@@ -73,7 +105,6 @@ impl TieredLog {
         self: &Rc<Self>,
         entries: &[Entry],
         (offsets, time_ms): (&Range<Offset>, i64),
-        urgency: Urgency,
     ) -> Polled<Option<Entry>> {
         let passed = entries.partition_point(|entry| entry.end <= offsets.start);
         let within = entries[passed..]
@@ -82,8 +113,8 @@ impl TieredLog {
         for entry in within.filter(|entry| entry.max_timestamp >= time_ms && !offsets.is_empty()) {
             let mut found = Some(*entry);
             if entry.is_page() {
-                let inner = ready!(self.poll_page(entry, urgency))?;
-                found = ready!(self.poll_object(&inner, (offsets, time_ms), urgency))?;
+                let inner = ready!(self.poll_page(entry))?;
+                found = ready!(self.poll_object(&inner, (offsets, time_ms)))?;
             }
             if found.is_some() {
                 return Poll::Ready(Ok(found));
@@ -92,63 +123,96 @@ impl TieredLog {
         Poll::Ready(Ok(None))
     }
 
-    /// The same for a block.
+    /// The first block of an object that `fits`.
+    pub(super) fn poll_block_of(
+        self: &Rc<Self>,
+        object: Entry,
+        fits: impl Fn(&Block) -> bool,
+        asker: Asker,
+    ) -> Polled<Option<LoadedBlock>> {
+        let (index, whole) = ready!(self.poll_index(&object, asker))?;
+        let Some(&block) = index.blocks.iter().find(|it| fits(it)) else {
+            if whole.is_some() {
+                self.tiers.cache.pass(FilePart::Whole.key(&object));
+            }
+            return Poll::Ready(Ok(None));
+        };
+        let (bytes, source) = if let Some(whole) = whole {
+            let source = (FilePart::Whole.key(&object), object.end);
+            (whole.slice(block.extent.within()), source)
+        } else {
+            let part = FilePart::Block(block.extent);
+            let Downloaded::Block(bytes) = ready!(self.poll_part(&object, part, asker))? else {
+                unreachable!("the index is after the blocks");
+            };
+            (bytes, (part.key(&object), block.end))
+        };
+        Poll::Ready(Ok(Some(LoadedBlock {
+            object,
+            index,
+            block,
+            bytes,
+            source,
+        })))
+    }
+
+    /// As [`TieredLog::poll_object`], for a block.
     fn poll_block(
         self: &Rc<Self>,
         manifest: &Manifest,
-        mut offsets: Range<Offset>,
-        time_ms: i64,
+        (mut offsets, time_ms): (Range<Offset>, i64),
+        asker: Asker,
     ) -> Polled<Option<LoadedBlock>> {
-        while let Some(object) =
-            ready!(self.poll_object(&manifest.entries, (&offsets, time_ms), Urgency::Now))?
-        {
-            let index = ready!(self.poll_index(&object))?;
-            let fits = |block: &&Block| block.end > offsets.start && block.max_timestamp >= time_ms;
-            if let Some(&block) = index.blocks.iter().find(fits) {
-                let Downloaded::Block(bytes) =
-                    ready!(self.poll_extent(&object, block.extent, Urgency::Now))?
-                else {
-                    unreachable!("the index is after the blocks");
-                };
-                return Poll::Ready(Ok(Some(LoadedBlock {
-                    object,
-                    index,
-                    block,
-                    bytes,
-                })));
+        while let Some(object) = ready!(self.poll_object(&manifest.entries, (&offsets, time_ms)))? {
+            let fits = |block: &Block| block.end > offsets.start && block.max_timestamp >= time_ms;
+            if let Some(found) = ready!(self.poll_block_of(object, fits, asker))? {
+                return Poll::Ready(Ok(Some(found)));
             }
             offsets.start = object.end;
         }
         Poll::Ready(Ok(None))
     }
 
-    /// Whether a read at the first of these offsets would have a result now.
-    pub(in crate::shard) fn poll_readable(self: &Rc<Self>, offsets: Range<Offset>) -> Polled<()> {
-        let manifest = ready!(self.poll_manifest(offsets.start))?;
-        self.poll_block(&manifest, offsets, ANY_TIME).map_ok(drop)
+    /// A search has got what it needs of a block.
+    pub(super) fn searched(&self, reader: ReaderId, found: &LoadedBlock) {
+        let taken = (found.bytes.len(), true);
+        self.tiers.cache.served(reader, found.source.0, taken);
     }
 
-    /// Whole batches within these offsets, from the one that contains the first. They have at most
-    /// `bytes_max` bytes, unless the first one is larger.
+    /// Whether a read at the first of these offsets would have a result now.
+    pub(in crate::shard) fn poll_readable(
+        self: &Rc<Self>,
+        offsets: Range<Offset>,
+        reader: ReaderId,
+    ) -> Polled<()> {
+        let manifest = ready!(self.poll_manifest(offsets.start))?;
+        self.poll_block(
+            &manifest,
+            (offsets, ANY_TIME),
+            (reader, DownloadNeed::Block),
+        )
+        .map_ok(drop)
+    }
+
+    /// Whole batches within these offsets, from the one that contains the first.
     pub(in crate::shard) fn poll_batches(
         self: &Rc<Self>,
         offsets: Range<Offset>,
-        bytes_max: usize,
+        ask: TierAsk,
     ) -> Polled<TieredBatches> {
         let manifest = ready!(self.poll_manifest(offsets.start))?;
-        let (mut read, mut next, mut window) = (TieredBatches::default(), offsets.start, 0);
+        let (mut read, mut next) = (TieredBatches::default(), offsets.start);
         for _ in 0..BLOCKS_MAX {
-            let (found, is_first) = (
-                self.poll_block(&manifest, next..offsets.end, ANY_TIME),
-                read.batches.bytes == 0,
+            let is_first = read.batches.bytes == 0;
+            let need = [DownloadNeed::Ahead, DownloadNeed::Block][usize::from(is_first)];
+            let (sought, left) = (
+                (next..offsets.end, ANY_TIME),
+                ask.bytes_max.saturating_sub(read.batches.bytes),
             );
-            let left = bytes_max.saturating_sub(read.batches.bytes);
-            let LoadedBlock {
-                object,
-                index,
-                block,
-                bytes,
-            } = match found {
+            if !is_first && left == 0 {
+                break;
+            }
+            let found = match self.poll_block(&manifest, sought, (ask.reader, need)) {
                 // A part of a block would be copied, so the next read gets all of it.
                 Poll::Ready(Ok(Some(found))) if is_first || found.bytes.len() <= left => found,
                 _ if !is_first => break,
@@ -157,20 +221,24 @@ impl TieredLog {
                     break;
                 }
             };
-            window = window.max(self.tiers.cache.window(&object, block.extent));
-            let Some((slice, end)) = pick(&bytes, next..offsets.end, left) else {
+            let Some((picked, end)) = pick(&found.bytes, next..offsets.end, left) else {
                 break;
             };
-            read.aborted.extend(index.aborted_within(next..end));
-            read.batches.bytes += slice.len();
-            read.batches.bufs.push(slice);
-            next = end;
-            if end < block.end {
-                break;
+            if picked.len() > left && !ask.whole_first {
+                read.batches.next_offset = next;
+                return Poll::Ready(Ok(read));
             }
-            self.tiers.cache.spend(&object, block.extent);
-            if end == object.end {
-                self.tiers.cache.spend(&object, object.contents);
+            let (cache, (key, source_end)) = (&self.tiers.cache, found.source);
+            cache.served(ask.reader, key, (picked.len(), end == source_end));
+            if end == found.object.end {
+                cache.pass(FilePart::Contents.key(&found.object));
+            }
+            read.aborted.extend(found.index.aborted_within(next..end));
+            read.batches.bytes += picked.len();
+            read.batches.bufs.push(detached(&found.bytes, picked));
+            next = end;
+            if end < found.block.end {
+                break;
             }
         }
         // Two objects list a transaction that overlaps both.
@@ -183,38 +251,47 @@ impl TieredLog {
         } else {
             next
         };
-        self.read_ahead(&manifest, next..offsets.end, window);
+        self.read_ahead(&manifest, next..offsets.end, ask.reader);
         Poll::Ready(Ok(read))
     }
 
-    /// Begins downloads until `window` are ahead, or there is no room.
+    /// Asks for as many bytes as the reader will soon take, until the cache refuses.
     fn read_ahead(
         self: &Rc<Self>,
         manifest: &Manifest,
         mut offsets: Range<Offset>,
-        window: usize,
+        reader: ReaderId,
     ) -> Option<()> {
-        let (cache, ahead, mut left) = (&self.tiers.cache, Urgency::Ahead(window), window);
+        let (cache, asker) = (&self.tiers.cache, (reader, DownloadNeed::Ahead));
+        let (mut left, mut count, mut has_gap) = (cache.bytes_ahead(reader), 0, false);
+        // A part counts if most of it is within the distance.
+        let mut ask = |object: &Entry, part: FilePart, bytes: u64, is_begun: bool| {
+            left = left.checked_sub(bytes / 2)?.saturating_sub(bytes / 2);
+            count += 1;
+            let is_asked = is_begun && count <= AHEAD_MAX && !self.has_failed(part.key(object));
+            is_asked.then(|| cache.request(self, (object, part), asker))?
+        };
         while let Poll::Ready(Ok(Some(object))) =
-            self.poll_object(&manifest.entries, (&offsets, ANY_TIME), ahead)
+            self.poll_object(&manifest.entries, (&offsets, ANY_TIME))
         {
-            // One index more than the window, or its blocks would begin a round trip late.
-            let index = cache
-                .poll(self, (&object, object.contents), ahead)
-                .filter(|_| left > 0)?;
-            if let Poll::Ready(Ok(Downloaded::Index(index))) = index {
-                let passed = index
-                    .blocks
-                    .partition_point(|block| block.end <= offsets.start);
-                for block in index.blocks[passed..].iter().take(left) {
-                    // Whoever reaches the block gets its result.
-                    let _ = cache
-                        .poll(self, (&object, block.extent), ahead)
-                        .filter(|_| block.end < offsets.end)?;
-                    left -= 1;
-                }
-            } else {
-                left = left.saturating_sub(usize::try_from(object.bytes >> 20).ok()? + 1);
+            match cache.index_part(&object) {
+                FilePart::Whole => drop(ask(&object, FilePart::Whole, object.bytes, !has_gap)?),
+                // One index more than the distance, or its blocks would begin a round trip late.
+                part => match ask(&object, part, 0, true)? {
+                    Some(Downloaded::Index(index)) if !has_gap => {
+                        let passed = index.blocks.partition_point(|it| it.end <= offsets.start);
+                        for block in &index.blocks[passed..] {
+                            let (part, bytes) = (FilePart::Block(block.extent), block.extent.bytes);
+                            ask(&object, part, bytes.into(), true)
+                                .filter(|_| block.end < offsets.end)?;
+                        }
+                    }
+                    // A reader that waits at a gap would give up the blocks behind it.
+                    _ => {
+                        has_gap = true;
+                        ask(&object, part, object.bytes, true)?;
+                    }
+                },
             }
             offsets.start = object.end;
         }
@@ -236,12 +313,13 @@ impl TieredLog {
             }
             let poll = || {
                 let manifest = ready!(self.poll_manifest(offsets.start))?;
-                self.poll_block(&manifest, offsets.clone(), time_ms)
+                let asker = (SEARCHES, DownloadNeed::Block);
+                self.poll_block(&manifest, (offsets.clone(), time_ms), asker)
                     .map_ok(|found| (manifest.end, found))
             };
             let (end, found) = self.until_ready(Some(deadline), poll).await?;
             if let Some(found) = &found {
-                self.tiers.cache.spend(&found.object, found.block.extent);
+                self.searched(SEARCHES, found);
             }
             for batch in found
                 .iter()
@@ -267,8 +345,8 @@ impl TieredLog {
     }
 }
 
-/// The batches of a block that begin before the end of `offsets`, and the offset after them.
-fn pick(block: &Buf, offsets: Range<Offset>, bytes_max: usize) -> Option<(Buf, Offset)> {
+/// Where a block has the batches that begin before the end of `offsets`, and the offset after them.
+fn pick(block: &Buf, offsets: Range<Offset>, bytes_max: usize) -> Option<(Range<usize>, Offset)> {
     let (mut picked, mut end) = (0..0, None);
     for batch in records::Batches::new(block).map_while(Result::ok) {
         let bytes = batch.as_bytes().len();
@@ -283,14 +361,14 @@ fn pick(block: &Buf, offsets: Range<Offset>, bytes_max: usize) -> Option<(Buf, O
         }
         picked.end += bytes;
     }
-    // A small slice would keep the whole block alive after the cache has counted it out.
-    let is_most = picked.len() + picked.len() / 3 >= block.backing_capacity();
-    Some((
-        if is_most {
-            block.slice(picked)
-        } else {
-            block[picked].to_vec().into()
-        },
-        end?,
-    ))
+    Some((picked, end?))
+}
+
+/// A small slice would keep the whole block alive after the cache has counted it out.
+fn detached(block: &Buf, picked: Range<usize>) -> Buf {
+    if picked.len() + picked.len() / 3 >= block.backing_capacity() {
+        block.slice(picked)
+    } else {
+        block[picked].to_vec().into()
+    }
 }

@@ -17,6 +17,7 @@ use streambus_tiers::{FileId, ListedFile, Manifest};
 use super::draft::TierLeader;
 use super::failure::{FailureCause, TierFailure};
 use super::log::TieredLog;
+use super::reading::{TierAsk, UPKEEP};
 
 /// The checks of a core that run at a time. They do not wait for uploads.
 const CHECKS_MAX: usize = 32;
@@ -36,13 +37,17 @@ pub(super) enum HeadCheck {
 }
 
 impl TierLeader {
+    pub(super) fn is_reconciled(&self) -> bool {
+        self.log.leading.reconciled_in.get() == Some(self.epoch)
+    }
+
     /// Does the comparison, once in each leader epoch.
     pub(super) async fn reconcile(&self) -> Result<(), TierFailure> {
         let log = &self.log;
-        if log.schedule.borrow().reconciled_in == Some(self.epoch) {
+        if self.is_reconciled() {
             return Ok(());
         }
-        let _permit = log.tiers.checks.take(1, CHECKS_MAX).await;
+        let _permit = self.keeper.permits.checks.take(1, || CHECKS_MAX).await;
         log.tiers.bucket.check_place().await?;
         if let Some((found, is_needed)) = self.later_manifest().await? {
             let log_end = self.led()?.partition.log_end();
@@ -59,9 +64,8 @@ impl TierLeader {
             }
         }
         log.set_check(HeadCheck::Done);
-        let mut schedule = log.schedule.borrow_mut();
-        schedule.reconciled_in = Some(self.epoch);
-        schedule.sweep_after(log.tiers.settings.get().clean_up_after);
+        log.leading.reconciled_in.set(Some(self.epoch));
+        log.sweep_later();
         Ok(())
     }
 
@@ -103,11 +107,12 @@ impl TierLeader {
     fn may_be_lost(&self, found: &TierHead) -> bool {
         let key = self.log.key();
         let was_mirror = self
-            .shard
-            .image(|image| image.table::<MirrorTopic>().contains_key(&key.topic));
+            .keeper
+            .image
+            .with(|image| image.table::<MirrorTopic>().contains_key(&key.topic));
         self.log.is_unchecked()
             && !was_mirror
-            && !self.shard.image.may_be_dropped(key, found.last_epoch)
+            && !self.keeper.image.may_be_dropped(key, found.last_epoch)
     }
 
     /// Whether a manifest has committed records that this log has freed or lost.
@@ -146,8 +151,9 @@ impl TierLeader {
             found.head(),
         );
         let (other, last) = (Rc::new(other), Offset(end.0 - 1)..end);
-        other.keep(found.clone());
-        let stored = other.until_ready(None, || other.poll_batches(last.clone(), 1));
+        other.remember(found.clone());
+        let ask = TierAsk::at_least_a_batch(UPKEEP, 1);
+        let stored = other.until_ready(None, || other.poll_batches(last.clone(), ask));
         let stored = stored.await?.batches.bufs;
         Ok(first_batch(&stored) != first_batch(&self.read_local(last, 1).await?))
     }
@@ -157,15 +163,15 @@ impl TierLeader {
         let fork = log.head().settled_end();
         if log.set_check(HeadCheck::Conflict(fork)) != HeadCheck::Conflict(fork) {
             tracing::error!(
-                partition = self.shard.image.name_of(key),
+                partition = self.keeper.image.name_of(key),
                 from = fork.0,
                 store_end = found.end.0,
                 "the store and the disks have different records at the same offsets, as after a restore from a copy; both stay, and uploads stop; see ops/manual/tiered-storage.md"
             );
         }
         // The head's own manifest may be gone. This one has the same records before the fork.
-        log.keep(found.clone());
-        let winner = self.shard.image(|image| {
+        log.remember(found.clone());
+        let winner = self.keeper.image.with(|image| {
             let topic = image.topic_by_id(key.topic)?;
             topic.configs.get(CONFLICT_WINNER).cloned()
         });
@@ -213,13 +219,13 @@ impl TierLeader {
         let log = &self.log;
         log.set_check(HeadCheck::Adopting);
         tracing::warn!(
-            partition = self.shard.image.name_of(log.key()),
+            partition = self.keeper.image.name_of(log.key()),
             known_end = log.head().end.0,
             end = found.end.0,
             "the store has later uploads than the metadata know, as after a restore from a copy; the log goes on after them"
         );
-        log.change_head(&self.shard, self.epoch, HeadChange::Adopt(found))
-            .await;
+        let change = HeadChange::Adopt(found);
+        self.keeper.heads.change(log, self.epoch, change).await;
         Err(TierFailure::outdated())
     }
 }

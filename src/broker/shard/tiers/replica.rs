@@ -1,5 +1,6 @@
 //! What the store means for the log of a hosted partition: its start, its epochs and its size.
 
+use std::ops::Range;
 use std::rc::Rc;
 use std::task::{Poll, ready};
 use std::time::Duration;
@@ -13,9 +14,9 @@ use streambus_rules::partition::custody::TierExit;
 use streambus_settings::tiering::{COPY_DISABLE, is_on};
 use streambus_tiers::TopicFolder;
 
-use super::Tiers;
-use super::log::{Polled, TieredLog};
+use super::log::{Polled, TieredLog, UploadMode};
 use super::reconcile::HeadCheck;
+use super::{Tiers, uptime};
 use crate::shard::hosted::HostedPartition;
 use crate::shard::replicas::ReplicaRole;
 use crate::shard::roles::Role;
@@ -63,10 +64,11 @@ impl HostedPartition {
         });
         log.set_head(head);
         let topic = image.topic_by_id(key.topic);
-        let mut schedule = log.schedule.borrow_mut();
-        schedule.is_leaving = image.is_leaving_tier(key.topic);
-        schedule.is_paused =
-            schedule.is_leaving || topic.is_some_and(|it| is_on(&it.configs, COPY_DISABLE));
+        log.mode.set(match topic {
+            _ if image.is_leaving_tier(key.topic) => UploadMode::Leaving,
+            Some(topic) if is_on(&topic.configs, COPY_DISABLE) => UploadMode::Paused,
+            _ => UploadMode::On,
+        });
     }
 
     /// Keeps a log from leading if it is shorter than the store's, or differs from it.
@@ -104,7 +106,7 @@ impl HostedPartition {
         image: &NodeView,
     ) -> Option<TierExit<NodeId>> {
         let (log, own) = (self.tier.as_ref()?, self.partition.log_start());
-        if !log.schedule.borrow().is_leaving || log.head().is_empty() {
+        if log.mode.get() != UploadMode::Leaving || log.head().is_empty() {
             return None;
         }
         let start_of = |node| match &self.replicas {
@@ -186,12 +188,23 @@ impl HostedPartition {
         Poll::Ready(Ok(known))
     }
 
+    /// The committed records that are not uploaded, unless a setting holds them back.
+    pub(super) fn waiting_offsets(&self, log: &TieredLog) -> Range<Offset> {
+        let from = log.head().settled_end().max(self.partition.log_start());
+        let committed = self.partition.high_watermark();
+        let end = match log.mode.get() {
+            UploadMode::On => log.leading.ripe_end.get().unwrap_or(committed),
+            UploadMode::Paused | UploadMode::Leaving => from,
+        };
+        from..end.min(committed)
+    }
+
     /// The bytes that are not uploaded.
     pub(super) fn waiting_bytes(&self, log: &TieredLog) -> u64 {
         let (lane, key) = (self.lane(), log.key());
         let from = log.head().settled_end().max(self.partition.log_start());
         let count = || lane.bytes_from(key, from);
-        log.schedule.borrow_mut().waiting_bytes(
+        log.leading.uploads.borrow_mut().waiting_bytes(
             (from, self.role().epoch()),
             lane.appended_bytes(key),
             count,
@@ -224,19 +237,19 @@ impl HostedPartition {
         let Some(log) = &self.tier else { return status };
         status.waiting_bytes = self.waiting_bytes(log);
         let exit = self.tier_exit(key, image);
-        let mut schedule = log.schedule.borrow_mut();
-        status.waited = schedule.waited(status.offsets[2]..local.high_watermark());
-        status.is_stalled = status.waited > log.tiers.settings.get().age + STALLED_AFTER;
-        status.problem = schedule
-            .failure
-            .clone()
+        let (waiting, mode) = (self.waiting_offsets(log), log.mode.get());
+        status.waited = log.leading.uploads.borrow_mut().waited(waiting, uptime());
+        status.is_stalled = status.waited > log.tiers.limits.get().age + STALLED_AFTER;
+        let written = log.leading.problem.borrow().clone();
+        status.problem = written
             .or_else(|| log.read_problem())
+            .or_else(|| log.tiers.bucket.delete_problem())
             .map(|it| it.to_string());
         status.state = match status.problem {
             _ if matches!(log.check(), HeadCheck::Conflict(_)) => "conflict",
             Some(_) => "failing",
-            None if schedule.is_leaving => "ending",
-            None if schedule.is_paused => "paused",
+            None if mode == UploadMode::Leaving => "ending",
+            None if mode == UploadMode::Paused => "paused",
             None if status.is_stalled => "stalled",
             None => "ok",
         };

@@ -7,13 +7,21 @@ use std::time::Duration;
 use streambus_planted as planted;
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
+use streambus_proto::records::{BATCH_BYTES_MIN, BatchHeader, BatchView, Batches};
 use streambus_rules::partition::custody::Proof;
-use streambus_storage::RetentionUnit;
+use streambus_rules::tiers::{DownloadNeed, LocalRetention, RetentionLimits};
+use streambus_storage::{Expiry, RetentionUnit};
+use streambus_tiers::Block;
 
-use super::log::TieredLog;
-use crate::shard::Shard;
+use super::draft::TierLeader;
+use super::failure::TierFailure;
+use super::keeper::TierKeeper;
+use super::log::{TieredLog, UploadMode};
+use super::reading::{ANY_TIME, UPKEEP};
 use crate::shard::hosted::HostedPartition;
 
+/// The partitions of a core that search for overdue records at a time.
+const SEARCHES_MAX: usize = 8;
 /// The pause after a manifest could not be read, if only local retention needs it.
 const VERIFY_AGAIN_AFTER: Duration = Duration::from_secs(5);
 
@@ -23,7 +31,7 @@ impl TieredLog {
     pub(in crate::shard) fn expire(
         &self,
         led: &HostedPartition,
-        limits: (Option<u64>, Option<u64>),
+        limits: RetentionLimits,
         now_ms: i64,
     ) {
         let head = self.head();
@@ -52,56 +60,137 @@ impl TieredLog {
         {
             self.delete_before(led, end);
         }
+        // While the disk has the first records, the lane searches them.
+        let overdue_by = limits.0.filter(|limit_ms| {
+            let (first, expiry) = (
+                self.leading.first_object.borrow(),
+                Expiry::new(*limit_ms, now_ms),
+            );
+            led.has_freed() && first.may_be_overdue(|ms| expiry.is_overdue(ms))
+        });
+        self.leading.overdue_by.set(overdue_by);
     }
 
     /// Has the keeper move the log start.
     pub(in crate::shard) fn delete_before(&self, led: &HostedPartition, start: Offset) {
         if start > led.log_start() {
-            let expired = &mut self.schedule.borrow_mut().expired;
-            *expired = Some((led.role().epoch(), start)).max(*expired);
+            let found = Some((led.role().epoch(), start));
+            self.leading.expired.update(|earlier| found.max(earlier));
+        }
+    }
+}
+
+impl TierLeader {
+    /// Deletes the expired records of the first object, once its oldest is overdue. So an object
+    /// keeps records no longer than a table does, whatever time it spans.
+    pub(super) async fn expire_overdue(self, limit_ms: u64) {
+        let _permit = self.keeper.permits.searches.take(1, || SEARCHES_MAX).await;
+        let (now_ms, history) = (
+            self.keeper.clock.early_ms(),
+            self.log.head().first_generation,
+        );
+        // A failure is logged, and the next round of retention searches again.
+        let found = self.find_first_kept(Expiry::new(limit_ms, now_ms)).await;
+        let (Ok(Some((start, oldest_ms))), Ok(led)) = (found, self.led()) else {
+            return;
+        };
+        let settings = led.settings();
+        // The settings may have changed during the search.
+        if settings.cleanup_policy.delete
+            && u64::try_from(settings.retention_ms) == Ok(limit_ms)
+            && self.log.head().first_generation == history
+        {
+            self.log.delete_before(&led, start);
+            if let Some(oldest_ms) = oldest_ms {
+                let mut first = self.log.leading.first_object.borrow_mut();
+                first.found_oldest(oldest_ms, now_ms);
+            }
         }
     }
 
-    /// Frees uploaded records beyond the local retention. A disk that fills frees half of the rest
-    /// at each look.
-    pub(super) fn free(self: &Rc<Self>, shard: &Shard, hosted: &mut HostedPartition) {
-        let (key, lane) = (self.key(), Rc::clone(hosted.lane()));
-        let (mut uploaded, mut verified) = (self.head().end, self.verified_end());
+    /// Where the log should start, and the timestamp there if the first object has it.
+    async fn find_first_kept(
+        &self,
+        expiry: Expiry,
+    ) -> Result<Option<(Offset, Option<i64>)>, TierFailure> {
+        let (log, head) = (&self.log, self.log.head());
+        let Some(manifest) = log.current() else {
+            return Ok(None);
+        };
+        let (start, all) = (head.start, head.start..head.end);
+        let first = || log.poll_object(&manifest.entries, (&all, ANY_TIME));
+        let Some(object) = log.until_ready(None, first).await? else {
+            return Ok(None);
+        };
+        // Most searches end at the first header. It has no checksum, so it deletes nothing.
+        let (name, header) = (log.folder.file(&object), 0..BATCH_BYTES_MIN as u64);
+        let header = BatchHeader::read(&log.tiers.bucket.download(&name, header).await?);
+        if let Some(header) = header.filter(|it| !expiry.is_overdue(it.max_timestamp)) {
+            return Ok(Some((start, Some(header.max_timestamp))));
+        }
+        let mut from = start;
+        loop {
+            let fits = |it: &Block| it.end > from && !expiry.has_expired(it.max_timestamp);
+            let block = || log.poll_block_of(object, fits, (UPKEEP, DownloadNeed::Block));
+            let Some(found) = log.until_ready(None, block).await? else {
+                return Ok(Some((object.end, None)));
+            };
+            log.searched(UPKEEP, &found);
+            let is_kept = |it: &BatchView<'_>| {
+                it.next_offset() > start && !expiry.has_expired(it.max_timestamp())
+            };
+            if let Some(kept) = Batches::new(&found.bytes).flatten().find(is_kept) {
+                return Ok(Some((kept.base_offset(), Some(kept.max_timestamp()))));
+            }
+            from = found.block.end;
+        }
+    }
+}
+
+impl TierKeeper {
+    /// Frees the uploaded records that [`LocalRetention`] lets go.
+    pub(super) fn free_uploaded(&self, log: &Rc<TieredLog>, hosted: &mut HostedPartition) {
+        let (key, lane) = (log.key(), Rc::clone(hosted.lane()));
+        let (mut uploaded, mut verified) = (log.head().end, log.verified_end());
         if planted::on("tier-frees-unverified") {
             verified = uploaded;
         }
-        if planted::on("tier-drops-what-waits") && shard.space.is_tight(&lane) {
+        if planted::on("tier-drops-what-waits") && self.space.is_tight(&lane) {
             (uploaded, verified) = (hosted.partition.log_end(), hosted.partition.log_end());
         }
-        let (local_start, mut upto) = (
+        let (local_start, uploaded_end) = (
             hosted.partition.log_start(),
             uploaded.min(hosted.synced_end()),
         );
-        if upto <= local_start || self.head().is_empty() || hosted.mirror.state.is_unsettled() {
+        if uploaded_end <= local_start
+            || log.head().is_empty()
+            || hosted.mirror.state.is_unsettled()
+        {
             return;
         }
-        let mut limits = hosted.settings().local_retention();
-        if self.schedule.borrow().is_leaving {
-            limits = (None, None);
-        } else if shard.space.is_tight(&lane) {
-            let half = lane.size_bytes(key).unwrap_or(0) / 2;
-            // The first range may be more than half.
-            let frees = lane.surplus_end(key, (None, Some(half)), upto, 0).is_some();
-            limits.1 = Some(limits.1.unwrap_or(half).min(if frees { half } else { 0 }));
-        } else if shard.image.is_moving(key) {
-            // The copy would begin again and again.
+        let size = || lane.size_bytes(key).unwrap_or(0);
+        let retention = LocalRetention {
+            limits: hosted.settings().local_retention(),
+            uploaded_end,
+            held_by_all: hosted.is_led().then(|| hosted.held_by_all()).flatten(),
+            bytes_on_a_tight_disk: self.space.is_tight(&lane).then(size),
+            is_leaving: log.mode.get() == UploadMode::Leaving,
+            is_moving: self.image.is_moving(key),
+        };
+        let frees = |bytes| {
+            lane.surplus_end(key, (None, Some(bytes)), uploaded_end, 0)
+                .is_some()
+        };
+        let Some((limits, upto)) = retention.bounds(frees) else {
             return;
-        } else if hosted.is_led() {
-            upto = upto.min(hosted.held_by_all().unwrap_or(upto));
-        }
+        };
         let surplus = |upto: Offset| {
-            let end = lane.surplus_end(key, limits, upto, shard.clock.early_ms());
-            end.unwrap_or_default().max(self.distrusted_end().min(upto))
+            let end = lane.surplus_end(key, limits, upto, self.clock.early_ms());
+            end.unwrap_or_default().max(log.distrusted_end().min(upto))
         };
         let mut end = surplus(upto);
         if !Proof::Store(verified).lets_go(local_start..end) {
-            // Its failure is logged, and the next look tries again.
-            let _ = self.load(VERIFY_AGAIN_AFTER);
+            log.load(VERIFY_AGAIN_AFTER);
             end = surplus(verified.min(upto));
         }
         hosted.free_before(key, end);

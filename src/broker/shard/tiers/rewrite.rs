@@ -9,64 +9,59 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
 use streambus_proto::records::Batches;
+use streambus_rules::tiers::DownloadNeed;
 use streambus_shards::{Buf, spawn, yield_if_needed};
 use streambus_tiers::{Entry, ObjectIndex, ObjectWriter, OpenTransactions};
 
-use super::cache::Urgency;
 use super::draft::{ManifestDraft, TierLeader};
 use super::failure::TierFailure;
-use super::reading::ANY_TIME;
-use super::upload::{OBJECTS_MAX, READ_BYTES};
-use crate::shard::Shard;
+use super::keeper::TierKeeper;
+use super::reading::{ANY_TIME, TierAsk, UPKEEP};
+use super::upload::READ_BYTES;
 use crate::shard::asks::AppendRefusal;
 
-/// Removes the uploaded records from `offset` on, before a leader cuts its log. Returns where it
-/// must cut. That is earlier if an uploaded transaction loses its marker: the source may have ended
-/// it the other way.
-pub(in crate::shard) async fn cut(
-    shard: &Rc<Shard>,
-    (key, epoch): (PartitionKey, LeaderEpoch),
-    offset: Offset,
-) -> Result<Offset, AppendRefusal> {
-    let log = shard.partitions.led(key).and_then(|led| led.tier.clone());
-    let Some(log) = log.filter(|log| log.head().settled_end() > Offset(0)) else {
-        return Ok(offset);
-    };
-    let leader = TierLeader {
-        shard: Rc::clone(shard),
-        log,
-        epoch,
-    };
-    // It goes on if the client gives up, or a slow store would never let it end.
-    let cutting = spawn(async move {
-        let mut draft = leader.draft().await?;
-        let cut = draft.cut(offset).await;
-        cut.inspect_err(|_| draft.give_up())
-    });
-    cutting.lasting().await.map_err(|failure| {
-        let message = format!(
-            "{} waits for its tiered storage: {failure}",
-            shard.image.name_of(key)
-        );
-        AppendRefusal::new(ErrorCode::RequestTimedOut, message)
-    })
+impl TierKeeper {
+    /// Removes the uploaded records from `offset` on, before a leader cuts its log. Returns where
+    /// it must cut. That is earlier if an uploaded transaction loses its marker: the source may
+    /// have ended it the other way.
+    pub(in crate::shard) async fn cut(
+        self: &Rc<Self>,
+        (key, epoch): (PartitionKey, LeaderEpoch),
+        offset: Offset,
+    ) -> Result<Offset, AppendRefusal> {
+        let log = self.partitions.led(key).and_then(|led| led.tier.clone());
+        let Some(log) = log.filter(|log| log.head().settled_end() > Offset(0)) else {
+            return Ok(offset);
+        };
+        let keeper = Rc::clone(self);
+        let leader = TierLeader { keeper, log, epoch };
+        // It goes on if the client gives up, or a slow store would never let it end.
+        let cutting = spawn(async move {
+            let mut draft = leader.draft().await?;
+            let cut = draft.cut(offset).await;
+            cut.inspect_err(|_| draft.give_up())
+        });
+        cutting.lasting().await.map_err(|failure| {
+            let name = self.image.name_of(key);
+            let message = format!("{name} waits for its tiered storage: {failure}");
+            AppendRefusal::new(ErrorCode::RequestTimedOut, message)
+        })
+    }
 }
 
 impl TierLeader {
     async fn index_of(&self, object: &Entry) -> Result<Rc<ObjectIndex>, TierFailure> {
-        self.log
-            .until_ready(None, || self.log.poll_index(object))
-            .await
+        let index = || self.log.poll_index(object, (UPKEEP, DownloadNeed::Block));
+        Ok(self.log.until_ready(None, index).await?.0)
     }
 
     async fn read_uploaded(
         &self,
         offsets: Range<Offset>,
     ) -> Result<(Vec<Buf>, Offset), TierFailure> {
-        let read = self
-            .log
-            .until_ready(None, || self.log.poll_batches(offsets.clone(), READ_BYTES))
-            .await?;
+        let ask = TierAsk::at_least_a_batch(UPKEEP, READ_BYTES);
+        let read = || self.log.poll_batches(offsets.clone(), ask);
+        let read = self.log.until_ready(None, read).await?;
         Ok((read.batches.bufs, read.batches.next_offset))
     }
 
@@ -109,8 +104,7 @@ impl ManifestDraft<'_> {
             .first()
             .filter(|it| !it.is_page() && it.start < start && start < it.end);
         let Some(&old) = first else { return Ok(()) };
-        let bytes = tiers.settings.get().object_bytes;
-        let _memory = tiers.upload_bytes.take(bytes, OBJECTS_MAX * bytes).await;
+        let _memory = leader.reserve(tiers.limits.get().object_bytes).await;
         let index = leader.index_of(&old).await?;
         let object = leader.part_of(&old, &index, start..old.end).await?;
         if object.offsets().end != old.end {
@@ -191,7 +185,7 @@ impl ManifestDraft<'_> {
             open,
         );
         // The sweep finds the objects of the pages that were dropped whole.
-        self.sweep_later();
+        leader.log.sweep_later();
         Ok(())
     }
 
@@ -203,7 +197,7 @@ impl ManifestDraft<'_> {
         }
         let (mut next, mut open) = (manifest.end, manifest.open.clone());
         let after = offset..manifest.end;
-        let find = || log.poll_object(&manifest.entries, (&after, ANY_TIME), Urgency::Now);
+        let find = || log.poll_object(&manifest.entries, (&after, ANY_TIME));
         if let Some(object) = log.until_ready(None, find).await? {
             (next, open) = (object.start, leader.index_of(&object).await?.open.clone());
         }

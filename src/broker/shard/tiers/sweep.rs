@@ -10,34 +10,30 @@ use streambus_metadata::commands::ForgetTierFolder;
 use streambus_metadata::tables::TierFolder;
 use streambus_planted as planted;
 use streambus_proto::ids::{Offset, TopicId};
+use streambus_rules::tiers::{SweepTimer, TierJob};
 use streambus_shards::{now, sleep, yield_if_needed};
 use streambus_tiers::{Entry, FileId, ListedFile, TopicFolder};
 
-use super::cache::Urgency;
 use super::draft::TierLeader;
 use super::failure::TierFailure;
+use super::keeper::TierKeeper;
 use super::log::{Polled, TieredLog};
-use super::schedule::Orphans;
-use crate::control::Submit;
-use crate::shard::Shard;
 
 /// How often the cleaner looks for retired folders.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_EVERY: Duration = Duration::from_secs(1);
 /// It empties a folder again at doubling intervals until this age, because uploads may land late.
 const LATE_UPLOADS_END: Duration = Duration::from_mins(10);
 
 impl TierLeader {
     /// Deletes the files of the partition that no head can name any more.
     pub(super) async fn sweep(self) {
-        let tiers = &self.log.tiers;
-        let _permit = tiers.sweeps.take(1, 1).await;
-        let swept = self.delete_orphans().await;
-        let mut schedule = self.log.schedule.borrow_mut();
-        schedule.is_sweeping = false;
-        match swept {
-            Ok(true) if schedule.orphans == Orphans::None => schedule.orphans = Orphans::Undecided,
-            Ok(_) => {}
-            Err(_) => schedule.sweep_after(tiers.settings.get().clean_up_after),
+        let timer = &self.log.leading.sweep;
+        timer.set(SweepTimer::Clean);
+        let _permit = self.keeper.permits.sweeps.take(1, || 1).await;
+        match self.delete_orphans().await {
+            Ok(true) => timer.update(SweepTimer::postponed),
+            Ok(false) => {}
+            Err(_) => self.log.sweep_later(),
         }
     }
 
@@ -71,13 +67,14 @@ impl TierLeader {
                 if planted::on("tier-sweeps-what-may-be-committed") {
                     is_decided = true;
                 }
-                is_undecided |= !is_named && !is_decided && !log.schedule.borrow().is_busy;
+                let is_writing = log.leading.jobs.borrow().is_running(TierJob::Write);
+                is_undecided |= !is_named && !is_decided && !is_writing;
                 orphans.extend((!is_named && is_decided).then_some(name));
                 yield_if_needed().await;
             }
             while !log.tiers.garbage.has_room() {
                 self.led()?;
-                sleep(LOOK_EVERY).await;
+                sleep(POLL_EVERY).await;
             }
             log.tiers.garbage.add(orphans);
             Ok(())
@@ -94,7 +91,7 @@ impl TieredLog {
     fn poll_names(self: &Rc<Self>, entries: &[Entry], (id, end): (FileId, Offset)) -> Polled<bool> {
         match entries.iter().find(|entry| entry.end >= end) {
             Some(page) if page.is_page() && page.id != id => {
-                let inner = ready!(self.poll_page(page, Urgency::Now))?;
+                let inner = ready!(self.poll_page(page))?;
                 self.poll_names(&inner, (id, end))
             }
             found => Poll::Ready(Ok(found.is_some_and(|entry| entry.id == id))),
@@ -102,46 +99,54 @@ impl TieredLog {
     }
 }
 
-/// Empties the retired folders, while this is the first node in service. Runs on one core.
-pub(super) async fn keep_cleaning(shard: Rc<Shard>) {
-    // When each folder was first seen, and its age at the next pass.
-    let mut passes = BTreeMap::new();
-    loop {
-        sleep(LOOK_EVERY).await;
-        let retired: Vec<_> = shard.image(|image| {
-            let is_first = !image
-                .nodes()
-                .any(|(node, _)| node < image.node() && image.serves(node));
-            let all = image.table::<TierFolder>().iter().take_while(|_| is_first);
-            all.filter(|(_, folder)| folder.is_retired)
-                .map(|(key, _)| *key)
-                .collect()
-        });
-        passes.retain(|key, _| retired.binary_search(key).is_ok());
-        for key in retired {
-            let (seen, due) = *passes.entry(key).or_insert((now(), Duration::ZERO));
-            let age = seen.elapsed();
-            if age >= due {
-                let is_empty = empty(&shard, key).await.is_ok();
-                passes.insert(key, (seen, age + age.clamp(LOOK_EVERY, LATE_UPLOADS_END)));
-                if is_empty && age >= LATE_UPLOADS_END {
-                    // Otherwise the next pass asks again.
-                    let _ = shard.submit(ForgetTierFolder(key).into()).await;
-                }
+impl TierKeeper {
+    /// Empties the retired folders, while this is the first node in service, and gives the marker the
+    /// newest key. Runs on one core.
+    pub(super) async fn empty_retired(self: Rc<Self>) {
+        // When each folder was first seen, and its age at the next pass.
+        let mut passes = BTreeMap::new();
+        loop {
+            sleep(POLL_EVERY).await;
+            if self.tiers.bucket.has_outdated_marker() {
+                // Its failure is logged, and the next pass tries again.
+                let _ = self.tiers.bucket.check_place().await;
             }
-            yield_if_needed().await;
+            let retired: Vec<_> = self.image.with(|image| {
+                let is_first = !image
+                    .nodes()
+                    .any(|(node, _)| node < image.node() && image.serves(node));
+                let all = image.table::<TierFolder>().iter().take_while(|_| is_first);
+                all.filter(|(_, folder)| folder.is_retired)
+                    .map(|(key, _)| *key)
+                    .collect()
+            });
+            passes.retain(|key, _| retired.binary_search(key).is_ok());
+            for key in retired {
+                let (seen, due) = *passes.entry(key).or_insert((now(), Duration::ZERO));
+                let age = seen.elapsed();
+                if age >= due {
+                    let is_empty = self.empty(key).await.is_ok();
+                    passes.insert(key, (seen, age + age.clamp(POLL_EVERY, LATE_UPLOADS_END)));
+                    if is_empty && age >= LATE_UPLOADS_END {
+                        // Otherwise the next pass asks again.
+                        self.heads.submit(ForgetTierFolder(key).into()).await;
+                    }
+                }
+                yield_if_needed().await;
+            }
         }
     }
-}
 
-async fn empty(shard: &Shard, (topic, era): (TopicId, u64)) -> Result<(), TierFailure> {
-    let bucket = &shard.tiers.bucket;
-    bucket.check_place().await?;
-    for folder in shard
-        .image(|image| TopicFolder::new(image.cluster_id(), topic, era))
-        .folders()
-    {
-        bucket.remove_all(&folder).await?;
+    async fn empty(&self, (topic, era): (TopicId, u64)) -> Result<(), TierFailure> {
+        let bucket = &self.tiers.bucket;
+        bucket.check_place().await?;
+        for folder in self
+            .image
+            .with(|image| TopicFolder::new(image.cluster_id(), topic, era))
+            .folders()
+        {
+            bucket.remove_all(&folder).await?;
+        }
+        Ok(())
     }
-    Ok(())
 }

@@ -3,24 +3,27 @@
 use std::fmt::Display;
 use std::ops::Range;
 
+use streambus_metadata::FIFTH_VERSION;
 use streambus_metadata::tables::tier_heads::HeadChange;
 use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::Batches;
-use streambus_shards::{Buf, now, yield_if_needed};
+use streambus_rules::tiers::{CopyLag, OBJECTS_MAX, UploadFacts, UploadPlan};
+use streambus_shards::{Buf, yield_if_needed};
 use streambus_storage::StorageError;
 use streambus_tiers::{ObjectWriter, OpenTransactions};
 
 use super::draft::{ManifestDraft, TierLeader};
 use super::failure::{FailureCause, TierFailure};
+use super::log::UploadMode;
+use super::permits::Permit;
+use super::uptime;
 use crate::shard::hosted::HostedPartition;
 use crate::shard::reader::BatchRead;
 
 /// The partitions of a core that write to the store at a time.
 const WRITERS_MAX: usize = 32;
-/// The full objects that a core uploads at a time, of one partition or of several.
-pub(super) const OBJECTS_MAX: usize = 4;
 /// What a consumer fetches of a partition by default.
 const BLOCK_BYTES_MAX: usize = 1 << 20;
 /// A little more than a stride of a table, which then is read once.
@@ -32,66 +35,97 @@ impl TierLeader {
         if led.mirror.state.is_unsettled() {
             return false;
         }
-        let is_reconciled = self.log.schedule.borrow().reconciled_in == Some(self.epoch);
-        !is_reconciled || self.due_records(led).is_some() || self.is_manifest_outdated(led)
+        !self.is_reconciled() || self.plan(led).is_some() || self.is_manifest_outdated(led)
     }
 
-    /// The end of the records to upload, and whether those must go too that fill no object.
-    fn due_records(&self, led: &HostedPartition) -> Option<(Offset, bool)> {
-        let (log, settings) = (&led.partition, self.log.tiers.settings.get());
-        let from = self.log.head().settled_end().max(log.log_start());
+    /// The records to upload now.
+    fn plan(&self, led: &HostedPartition) -> Option<UploadPlan> {
+        let (keeper, log, key) = (&self.keeper, &self.log, self.log.key());
         // With `write.caching`, the stable records may be in memory only.
-        let mut until = log.last_stable_offset().min(log.durable_end());
+        let mut stable_end = led.partition.last_stable_offset();
         if planted::on("tier-uploads-open-transactions") {
-            until = log.high_watermark().min(log.durable_end());
+            stable_end = led.partition.high_watermark();
         }
-        let is_full = led.waiting_bytes(&self.log) >= settings.object_bytes as u64;
-        let mut schedule = self.log.schedule.borrow_mut();
-        let is_old = schedule.waited(from..log.high_watermark()) >= settings.age;
-        let is_urgent = is_old
-            || self
-                .shard
-                .space
-                .is_nearly_full(led.lane(), &self.shard.metrics);
+        let metrics = &log.tiers.bucket.metrics;
+        let is_disk_full = keeper.space.is_nearly_full(led.lane(), metrics);
+        // Only uploaded records can be freed, so a disk that fills ends the lag.
+        let may_lag = !keeper.space.is_tight(led.lane())
+            && keeper.image.with(|image| image.version()) >= FIFTH_VERSION;
+        let settings = led.settings();
+        let lag = CopyLag(settings.remote_copy_lag_ms, settings.remote_copy_lag_bytes);
+        let lag = lag.limits(settings.effective_local_retention());
+        let ripe_end = lag.filter(|_| may_lag).map(|limits| {
+            let (end, now_ms) = (led.partition.high_watermark(), keeper.clock.early_ms());
+            let ripe = led.lane().surplus_end(key, limits, end, now_ms);
+            ripe.unwrap_or_default()
+        });
+        log.leading.ripe_end.set(ripe_end);
+        let facts = UploadFacts {
+            waiting: led.waiting_offsets(log),
+            stable_end: stable_end.min(led.partition.durable_end()),
+            bytes: led.waiting_bytes(log),
+            is_disk_full,
+        };
+        let (limits, mut timer) = (log.tiers.limits.get(), log.leading.uploads.borrow_mut());
+        let plan = timer.plan(
+            limits,
+            &facts,
+            |at| led.lane().bytes_from(key, at),
+            uptime(),
+        );
         // Until then, the marker of a transaction that seems stable may be uncommitted.
-        let is_sure = self.shard.lease.knows_the_end(led);
-        (from < until && is_sure && !schedule.is_paused && (is_full || is_urgent))
-            .then_some((until, is_urgent))
+        plan.filter(|_| keeper.lease.knows_the_end(led))
     }
 
     fn is_manifest_outdated(&self, led: &HostedPartition) -> bool {
-        let (head, mut schedule) = (self.log.head(), self.log.schedule.borrow_mut());
-        let Some(manifest) = self.log.current() else {
+        let (log, leading, head) = (&self.log, &self.log.leading, self.log.head());
+        let Some(manifest) = log.current() else {
             return head.generation > 0;
         };
-        schedule.is_described = schedule.is_described || manifest.topic == self.topic_facts();
+        let is_described = leading.is_described.get() || manifest.topic == self.topic_facts();
+        leading.is_described.set(is_described);
         let first = manifest.entries.first();
-        let has_deleted = first.is_some_and(|it| !it.is_page() && it.start < head.start);
-        // Quotas count the whole object. Rewrites that halve it cost one more upload together.
-        let is_most = first.is_some_and(|it| it.start.0.midpoint(it.end.0) < head.start.0);
-        let wait = self.log.tiers.settings.get().clean_up_after;
-        let erase_at = if is_most && !schedule.has_failed_to_erase {
-            now()
-        } else {
-            schedule.erase_at.unwrap_or(now() + wait)
-        };
-        schedule.erase_at = has_deleted.then_some(erase_at);
-        !schedule.is_described
+        let must_erase = leading.first_object.borrow_mut().is_due_for_erasure(
+            first.filter(|it| !it.is_page()).map(|it| it.start..it.end),
+            head.start,
+            (uptime(), log.tiers.clean_up_after.get()),
+        );
+        let key = log.tiers.bucket.newest_key();
+        !is_described
+            || must_erase
             || manifest.start < head.start
             || manifest.end < led.partition.log_start()
             // Tiering was turned on again after the release of the head.
-            || (head.end < manifest.end && !schedule.is_leaving)
-            || (has_deleted && erase_at <= now())
-            || first.is_some_and(|it| it.end <= head.start && self.log.tiers.garbage.has_room())
+            || (head.end < manifest.end && log.mode.get() != UploadMode::Leaving)
+            || first.is_some_and(|it| it.end <= head.start && log.tiers.garbage.has_room())
+            // Otherwise a quiet partition would need its old key forever.
+            || (key.is_some() && leading.manifest_key.get() != (manifest.id, key))
+    }
+
+    /// Writes manifests until nothing more is due, or one fails.
+    pub(super) async fn write_all_due(self) {
+        let mut written = Ok(true);
+        while matches!(written, Ok(true)) {
+            written = self.write_manifest().await;
+            self.log.leading.problem.take();
+        }
+        self.log.note_write(written.map(drop));
     }
 
     /// Does what is due, with one manifest. Returns whether more is due at once.
-    pub(super) async fn work(&self) -> Result<bool, TierFailure> {
+    async fn write_manifest(&self) -> Result<bool, TierFailure> {
         self.reconcile().await?;
-        let _permit = self.log.tiers.writers.take(1, WRITERS_MAX).await;
+        let _permit = self.keeper.permits.writers.take(1, || WRITERS_MAX).await;
         let mut draft = self.draft().await?;
         let worked = draft.extend().await;
         worked.inspect_err(|_| draft.give_up())
+    }
+
+    /// Waits until the core has memory for objects of this size.
+    pub(super) async fn reserve(&self, bytes: usize) -> Permit<'_> {
+        let all = OBJECTS_MAX * self.log.tiers.limits.get().object_bytes;
+        let memory = &self.keeper.permits.upload_bytes;
+        memory.take(bytes.min(all), || all).await
     }
 
     pub(super) fn new_object(
@@ -100,7 +134,7 @@ impl TierLeader {
         open: OpenTransactions,
         bytes: usize,
     ) -> ObjectWriter {
-        let block_bytes = BLOCK_BYTES_MAX.min(self.log.tiers.settings.get().object_bytes / 4);
+        let block_bytes = BLOCK_BYTES_MAX.min(self.log.tiers.limits.get().object_bytes / 4);
         // Growing would copy all of it in one step. Pages that stay unused cost nothing.
         ObjectWriter::new(start, open, block_bytes, bytes + 2 * READ_BYTES.min(bytes))
     }
@@ -139,7 +173,7 @@ impl TierLeader {
     }
 
     fn unreadable(&self, offset: Offset, why: &dyn Display) -> TierFailure {
-        let name = self.shard.image.name_of(self.log.key());
+        let name = self.keeper.image.name_of(self.log.key());
         let message = format!("cannot upload {name} from offset {offset}: {why}");
         self.log
             .tiers
@@ -150,21 +184,15 @@ impl TierLeader {
 
 impl ManifestDraft<'_> {
     async fn extend(&mut self) -> Result<bool, TierFailure> {
-        let (leader, tiers) = (self.leader, &self.leader.log.tiers);
-        let (due, is_outdated, local_start, waiting) = {
+        let (leader, leading) = (self.leader, &self.leader.log.leading);
+        let (plan, is_outdated, local_start) = {
             let led = leader.led()?;
-            let waiting = usize::try_from(led.waiting_bytes(&leader.log)).unwrap_or(usize::MAX);
-            (
-                leader.due_records(&led),
-                leader.is_manifest_outdated(&led),
-                led.partition.log_start(),
-                waiting,
-            )
+            let is_outdated = leader.is_manifest_outdated(&led);
+            (leader.plan(&led), is_outdated, led.partition.log_start())
         };
         if self.manifest.end < local_start {
-            let partition = leader.shard.image.name_of(leader.log.key());
             tracing::warn!(
-                partition,
+                partition = leader.keeper.image.name_of(leader.log.key()),
                 from = self.manifest.end.0,
                 to = local_start.0,
                 "neither the leader nor the store has these offsets; consumers pass over them"
@@ -172,42 +200,40 @@ impl ManifestDraft<'_> {
             self.manifest.skip_to(local_start);
         }
         self.drop_expired().await?;
-        if leader
-            .log
-            .schedule
-            .borrow_mut()
-            .erase_at
-            .take_if(|at| *at <= now())
-            .is_some()
-        {
-            // Uploads go on beside an object that is lost.
-            leader.log.schedule.borrow_mut().has_failed_to_erase = true;
+        if leading.first_object.borrow_mut().begin_erasure(uptime()) {
             Box::pin(self.erase()).await?;
-            leader.log.schedule.borrow_mut().has_failed_to_erase = false;
+            leading.first_object.borrow_mut().erased();
         }
-        let (object_bytes, from, mut is_behind) =
-            (tiers.settings.get().object_bytes, self.manifest.end, false);
-        if let Some((until, is_urgent)) = due {
-            let whole = if is_urgent {
-                waiting + READ_BYTES
-            } else {
-                waiting - waiting % object_bytes
-            };
-            let mut left = whole.min(OBJECTS_MAX * object_bytes);
-            let _memory = tiers
-                .upload_bytes
-                .take(left, OBJECTS_MAX * object_bytes)
-                .await;
-            while left > 0 && self.upload(until, left.min(object_bytes)).await? {
-                left = left.saturating_sub(object_bytes);
-            }
-            self.finish_writes().await?;
-            is_behind = left == 0 && self.manifest.end < until;
-        }
-        if is_outdated || from < self.manifest.end {
+        let from = self.manifest.end;
+        let is_behind = match plan {
+            Some(plan) => self.upload_all(plan).await,
+            None => Ok(false),
+        };
+        let end = self.manifest.end;
+        if from < end || (is_outdated && is_behind.is_ok()) {
             self.commit(HeadChange::Extend).await?;
+            if let Some(plan) = plan {
+                leading.uploads.borrow_mut().uploaded(plan, end);
+            }
         }
-        Ok(is_behind)
+        is_behind
+    }
+
+    /// Returns whether more records may be due. After a failure, the manifest has the objects that
+    /// are whole.
+    async fn upload_all(&mut self, plan: UploadPlan) -> Result<bool, TierFailure> {
+        let object_bytes = self.leader.log.tiers.limits.get().object_bytes;
+        // The size of a tail is an estimate.
+        let mut left = plan.bytes + usize::from(plan.has_tail) * READ_BYTES;
+        left = left.min(OBJECTS_MAX * object_bytes);
+        let (leader, mut has_more) = (self.leader, Ok(true));
+        let _memory = leader.reserve(left).await;
+        while left > 0 && matches!(has_more, Ok(true)) {
+            has_more = self.upload(plan.until, left.min(object_bytes)).await;
+            left = left.saturating_sub(object_bytes);
+        }
+        self.finish_writes().await?;
+        Ok(has_more? && self.manifest.end < plan.until)
     }
 
     /// Begins to upload the next object, of about this size. Returns whether there was one.
@@ -231,7 +257,7 @@ impl ManifestDraft<'_> {
         }
         let (reader, end) = (leader.led()?.reader(leader.log.key()), object.offsets().end);
         let mut aborted = reader
-            .aborted(&leader.shard.partitions, from, end)
+            .aborted(&leader.keeper.partitions, from, end)
             .await
             .map_err(|code| match code {
                 ErrorCode::KafkaStorageError => {
@@ -242,8 +268,8 @@ impl ManifestDraft<'_> {
         if planted::on("tier-lists-only-its-markers") {
             aborted.retain(|one| one.last_offset < end);
         }
-        self.manifest.pass(&object);
-        self.append(object.finish(self.new_id(), aborted, leader.shard.clock.late_ms()));
+        let (id, now_ms) = (self.new_id(), leader.keeper.clock.late_ms());
+        self.extend_with(object, |object| object.finish(id, aborted, now_ms));
         Ok(true)
     }
 }

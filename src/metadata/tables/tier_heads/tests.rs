@@ -187,9 +187,44 @@ fn tiering_is_refused_with_the_reason() {
             .message
             .contains("internal")
     );
+}
+
+#[test]
+fn a_tiered_topic_inherits_no_default_that_it_could_not_set() {
+    let mut cluster = TestCluster::new(5, 1, &[(SYSTEM_ENABLE, "true")]);
+    let own = [ON, ("local.retention.ms", "60000")];
+    cluster.create(auto(1), &own).unwrap();
+    for scope in [ConfigScope::Cluster, ConfigScope::Node(crate::NodeId(0))] {
+        for (default, reason) in [
+            (("log.cleanup.policy", "compact"), "topic t would inherit"),
+            (("log.retention.ms", "59999"), "more than retention.ms"),
+            (("log.remote.copy.lag.ms", "60001"), "the local retention"),
+            (("log.retention.ms", "60000"), ""),
+        ] {
+            let alteration = Alteration::Replace(given(&[default]));
+            match cluster.decide(&Command::AlterBrokerConfig { scope, alteration }) {
+                Ok(()) => assert_eq!(reason, "", "{default:?}"),
+                Err(it) => assert!(!reason.is_empty() && it.message.contains(reason), "{it}"),
+            }
+        }
+    }
+    let lagging = [own[0], own[1], ("remote.copy.lag.ms", "60001")];
+    assert!(alter(&mut cluster, &lagging).is_err());
+    alter(&mut cluster, &[ON, ("cleanup.policy", "delete")]).unwrap();
     cluster.set(ConfigScope::Cluster, &[("log.cleanup.policy", "compact")]);
-    let topic = cluster.0.topic_by_id(KEY.topic).unwrap();
-    assert!(!cluster.0.topic_settings(topic).cleanup_policy.compact);
+}
+
+#[test]
+fn a_default_in_the_file_compacts_no_tiered_topic() {
+    let (cluster, _) = tiered();
+    let compacting = TestCluster::new(4, 1, &[("log.cleanup.policy", "compact")]);
+    let identity = crate::Identity {
+        cluster_id: String::new(),
+        node: crate::NodeId(0),
+    };
+    let view = crate::NodeView::new((*cluster.0).clone(), identity, compacting.0.file().clone());
+    let topic = view.topic_by_id(KEY.topic).unwrap();
+    assert!(!view.topic_settings(topic).cleanup_policy.compact);
 }
 
 #[test]

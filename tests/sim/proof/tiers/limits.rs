@@ -116,7 +116,7 @@ fn uploads_and_downloads_keep_their_rates() {
 }
 
 /// Partitions with this many kilobytes each, all in the store, that node 1 leads.
-async fn one_leader(world: &World, partitions: i32, kilobytes: usize) -> TieredSite {
+pub(super) async fn one_leader(world: &World, partitions: i32, kilobytes: usize) -> TieredSite {
     let site = TieredSite::start(world, |config| config.tiering.object_bytes = 512 << 10).await;
     site.topic(partitions, &[TIERED, NOTHING_LOCAL]).await;
     assert!(

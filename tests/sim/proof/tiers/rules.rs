@@ -442,6 +442,8 @@ fn without_the_store_a_full_disk_refuses_and_drops_nothing() {
 fn a_new_replica_copies_no_history_and_knows_the_producers() {
     let scenario = |world: World| async move {
         let site = TieredSite::with_topic(&world).await;
+        // Retention would read a header of the first object.
+        site.set(KEEP_ALL).await;
         assert!(site.client.reassign_topic(TOPIC, 1, &[1_000], 300).await);
         let first = batch(&["once"], Some((site.producer_id().await, 0))).build();
         assert_eq!(site.produce(0, &first).await, Ok(0));
