@@ -152,7 +152,9 @@ async fn elect_where_needed(scene: &Rc<Scene>) {
             are_led
         };
         let are_led = scene.world.spawn_on(host, looking).await;
-        if are_led && std::mem::replace(&mut is_well, true) {
+        // Until the wiped node is fenced, it still seems to lead.
+        let is_ready = |node: &Node| node.health().is_some_and(|it| it.is_ready());
+        if are_led && scene.nodes.iter().all(is_ready) && std::mem::replace(&mut is_well, true) {
             return;
         }
         sleep(Duration::from_secs(1)).await;
