@@ -30,8 +30,13 @@ const HOLD_TIMES: [Duration; 2] = [Duration::from_secs(5), Duration::from_mins(1
 /// A reader that waits asks more often than this.
 const ASKS_WITHIN: Duration = Duration::from_millis(400);
 /// A reader may pause partitions whose blocks it holds. After the first time without records, it
-/// exceeds its window. After the second, it displaces a held block.
-const STUCK_AFTER: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(2)];
+/// exceeds its window. After the second, it displaces a held block. After the third, that may be
+/// the only block of another reader.
+const STUCK_AFTER: [Duration; 3] = [
+    Duration::from_millis(200),
+    Duration::from_secs(2),
+    Duration::from_secs(5),
+];
 /// An index stays this long, however many others wait.
 const INDEX_KEPT_FOR: Duration = Duration::from_secs(2);
 const IDLE_MAX: Duration = Duration::from_mins(1);
@@ -432,7 +437,7 @@ impl<K: Copy + Ord, V> DownloadLedger<K, V> {
             return;
         };
         if waited >= STUCK_AFTER[1] && !self.has_share(id, bytes) {
-            self.displace_for(id, now);
+            self.displace_for(id, waited >= STUCK_AFTER[2], now);
         }
         if waited >= STUCK_AFTER[0]
             && self.has_share(id, bytes)
@@ -449,10 +454,11 @@ impl<K: Copy + Ord, V> DownloadLedger<K, V> {
             .filter(move |(_, slot)| slot.state == SlotState::Held(id))
     }
 
-    /// Releases a block of the reader that holds the most. No other reader loses its only one.
-    fn displace_for(&mut self, stuck: ReaderId, now: Duration) {
+    /// Releases a block of the reader that holds the most.
+    fn displace_for(&mut self, stuck: ReaderId, takes_any: bool, now: Duration) {
         let holders = self.readers.iter();
-        let holders = holders.filter(|(id, it)| it.held.len() > usize::from(**id != stuck));
+        let holders =
+            holders.filter(|(id, it)| it.held.len() > usize::from(**id != stuck && !takes_any));
         let most = holders.max_by_key(|(_, it)| it.held_bytes);
         let oldest = most.and_then(|(id, _)| self.held_by(*id).min_by_key(|(_, it)| it.used));
         if let Some((key, _)) = oldest {

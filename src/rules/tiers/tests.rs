@@ -408,3 +408,15 @@ fn a_reader_that_pauses_its_partitions_is_not_stuck() {
     replay(&mut level, 1, 60);
     assert!(level[0].positions.iter().all(|bytes| *bytes >= 256 * KIB));
 }
+
+#[test]
+fn many_slow_readers_keep_no_other_out() {
+    // Each of these needs three minutes for its block, and together they fill the cache.
+    let mut readers = vec![ModelReader::new(1, KIB, 5); 59];
+    readers.push(ModelReader {
+        busy_until: 1_000,
+        ..ModelReader::new(1, MIB, 50_000)
+    });
+    replay(&mut readers, 0, 10);
+    assert!(readers[59].mib() > 0);
+}
