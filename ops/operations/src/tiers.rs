@@ -13,6 +13,9 @@ use streambus_proto::ids::Offset;
 
 use crate::{ErrorKind, Result, partitions, topics};
 
+/// A read that fails takes half a second, so a thousand partitions can't all be tried.
+const TRIED_MAX: usize = 8;
+
 /// The partitions of these topics, or of all tiered topics if none is named.
 pub fn status(client: &mut Client, names: &[String]) -> Result<Gathered<TierStatuses>> {
     let topics = topics::named_or_all(client, names)?;
@@ -46,12 +49,13 @@ pub fn of_partitions(
 }
 
 /// The partitions whose leaders answer, but cannot read these positions from a disk or the store.
-/// It waits with the client's patience, and names none as soon as one can go on.
+/// It waits with the client's patience, and names none as soon as one can go on. It tries only
+/// the first few, and judges the others by their status.
 pub fn unreadable(client: &mut Client, positions: &[(TopicPartition, Start)]) -> Vec<Gap> {
     let mut failed = BTreeMap::new();
     let refused = |why: String| ClientError::refused("", ErrorCode::KafkaStorageError, why);
     let outcome = client.retrying(|client| {
-        for (partition, start) in positions {
+        for (partition, start) in positions.iter().take(TRIED_MAX) {
             let read = |it: &mut Client| read_at(it, partition, *start);
             let Some((what, code)) = client.with_patience(Duration::ZERO, read) else {
                 continue;
@@ -72,8 +76,10 @@ pub fn unreadable(client: &mut Client, positions: &[(TopicPartition, Start)]) ->
     if outcome.is_ok() {
         return Vec::new();
     }
-    let asked: Vec<_> = failed.keys().cloned().collect();
-    let (statuses, _) = client.impatiently(|it| it.describe_tiers(&asked)).partial();
+    let statuses = statuses_at(client, positions);
+    let others = positions.iter().skip(TRIED_MAX);
+    let others = others.filter(|position| needs_failing_store(&statuses, position));
+    failed.extend(others.map(|(one, _)| (one.clone(), "its next record".to_owned())));
     let gap = |(partition, what): (TopicPartition, String)| {
         let problem = statuses.get(&partition).and_then(|it| it.problem.as_ref());
         let problem = problem.map(|it| format!(": {it}")).unwrap_or_default();
@@ -86,15 +92,27 @@ pub fn unreadable(client: &mut Client, positions: &[(TopicPartition, Start)]) ->
 /// The same for a reader that may only be idle. It costs one request to each leader, unless a
 /// position needs a store that fails.
 pub fn blocked_by_store(client: &mut Client, positions: &[(TopicPartition, Start)]) -> Vec<Gap> {
-    let asked: Vec<_> = positions.iter().map(|(one, _)| one.clone()).collect();
-    let (statuses, _) = client.impatiently(|it| it.describe_tiers(&asked)).partial();
-    let mut suspects = positions.to_vec();
-    suspects.retain(|(partition, start)| {
-        let failing = statuses.get(partition);
-        let failing = failing.filter(|it| it.state == TierState::Failing);
-        failing.is_some_and(|it| !matches!(start, Start::Offset(at) if *at >= it.local_start))
-    });
+    let (statuses, mut suspects) = (statuses_at(client, positions), positions.to_vec());
+    suspects.retain(|position| needs_failing_store(&statuses, position));
     unreadable(client, &suspects)
+}
+
+fn statuses_at(client: &mut Client, positions: &[(TopicPartition, Start)]) -> TierStatuses {
+    let asked: Vec<_> = positions.iter().map(|(one, _)| one.clone()).collect();
+    client
+        .impatiently(|it| it.describe_tiers(&asked))
+        .partial()
+        .0
+}
+
+fn needs_failing_store(
+    statuses: &TierStatuses,
+    (partition, start): &(TopicPartition, Start),
+) -> bool {
+    statuses.get(partition).is_some_and(|it| {
+        it.state == TierState::Failing
+            && !matches!(start, Start::Offset(at) if *at >= it.local_start)
+    })
 }
 
 /// Tries a position once. Returns its description and the error's code, unless no store is needed.

@@ -60,6 +60,35 @@ fn no_reader_takes_a_missing_object_for_the_end() {
 }
 
 #[test]
+fn a_page_names_all_partitions_that_their_store_holds_up() {
+    let site = Site::new(PROGRAM);
+    let node = TierNode::start(&site, 0, &store("old"));
+    node.good(&format!("topic create t -p 12 {TIERED}"));
+    let (mut own, all) = (
+        node.client(),
+        (0..12).map(|it| TopicPartition::new("t", it)),
+    );
+    let all: Vec<_> = all.collect();
+    own.wait_for_topic("t").unwrap();
+    for partition in &all {
+        own.produce_batch(partition, &batch(0), Acks::All).unwrap();
+    }
+    eventually("only the store has the records", || {
+        let statuses = own.describe_tiers(&all).whole().unwrap();
+        statuses.values().all(|it| it.local_start > it.log_start)
+    });
+    for (path, _) in stored(&site, "data") {
+        fs::remove_file(path).unwrap();
+    }
+    let http = Http::to("http", &node.broker);
+    http.until(
+        "/topics/t/records?partial=true",
+        "/missing/11/parts",
+        &json!(["t-11"]),
+    );
+}
+
+#[test]
 fn a_partition_that_waits_for_the_store_is_not_idle() {
     let site = Site::new(PROGRAM);
     let node = TierNode::start(&site, 0, &store("old"));

@@ -118,7 +118,7 @@ async fn read_records(
         let left = ends.map(|ends| scan.offsets_before(&ends));
         let (cursor, is_at_end) = (scan.cursor.text(), seems_at_end && left == Some(0));
         if !is_at_end && scan.scanned_records == 0 {
-            let gaps = scan.blocked(&own).await?;
+            let gaps = scan.blocked(&own).await;
             if let Some(gap) = gaps.first().filter(|_| bound.partial != Some(true)) {
                 return Err(ApiError::unavailable(gap.to_string()));
             }

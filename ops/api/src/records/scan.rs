@@ -289,12 +289,14 @@ impl Scan {
     pub(super) fn blocked<'s>(
         &self,
         session: &'s Session,
-    ) -> impl Future<Output = Result<Vec<Gap>, ApiError>> + use<'s> {
+    ) -> impl Future<Output = Vec<Gap>> + use<'s> {
         let places = self.places().map(|(one, at)| (one, Start::Offset(at)));
         let places: Vec<_> = places.collect();
-        session.work(move |client, _| {
+        let asking = session.work(move |client, _| {
             Ok(client.with_patience(Duration::ZERO, |it| tiers::blocked_by_store(it, &places)))
-        })
+        });
+        // A busy node must not end a read that would have gone on. The next round asks again.
+        async { asking.await.unwrap_or_default() }
     }
 
     /// Where its partitions end now, and how many offsets open transactions hold back behind that.

@@ -114,7 +114,7 @@ impl Tail {
                     return Ok(());
                 }
             }
-            if let Some(gap) = self.scan.blocked(&self.session).await?.first() {
+            if let Some(gap) = self.scan.blocked(&self.session).await.first() {
                 return Err(ApiError::unavailable(gap.to_string()));
             }
             let places = self.scan.places();
