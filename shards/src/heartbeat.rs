@@ -75,22 +75,27 @@ struct Core {
 
 impl Core {
     fn counts(&self) -> Option<Counts> {
-        let mut line = [0; 80];
-        let count = self.counts.as_ref()?.read_at(&mut line, 0).ok()?;
-        Counts::parse(std::str::from_utf8(&line[..count]).ok()?)
+        Counts::read(self.counts.as_ref()?)
     }
 }
 
 /// The kernel's counters for a thread.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Counts {
+pub(crate) struct Counts {
     /// The total time that it waited for a CPU.
-    waited: Duration,
+    pub(crate) waited: Duration,
     /// How often it was put on a CPU.
     runs: u64,
 }
 
 impl Counts {
+    /// Reads a thread's `schedstat`.
+    pub(crate) fn read(schedstat: &File) -> Option<Counts> {
+        let mut line = [0; 80];
+        let count = schedstat.read_at(&mut line, 0).ok()?;
+        Counts::parse(std::str::from_utf8(&line[..count]).ok()?)
+    }
+
     /// Parses a line of `schedstat`: nanoseconds on a CPU, nanoseconds of waiting for one, number
     /// of runs.
     fn parse(line: &str) -> Option<Counts> {

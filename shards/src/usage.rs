@@ -2,10 +2,10 @@
 
 use std::cell::Cell;
 use std::fs::File;
-use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use crate::heartbeat::Counts;
 use crate::probe::thread_cpu_time;
 use crate::sim::world;
 
@@ -56,7 +56,7 @@ static CONTENTION_REPORTS: AtomicU64 = AtomicU64::new(0);
 /// How long one thread waits for a CPU, and whether any thread has found that too long.
 pub struct CpuContention {
     schedstat: File,
-    waited_ns: u64,
+    waited: Duration,
     reports: u64,
 }
 
@@ -67,7 +67,7 @@ impl CpuContention {
         let schedstat = is_real.then(|| File::open("/proc/thread-self/schedstat"))?;
         let mut contention = CpuContention {
             schedstat: schedstat.ok()?,
-            waited_ns: 0,
+            waited: Duration::ZERO,
             reports: CONTENTION_REPORTS.load(Relaxed),
         };
         contention.waited();
@@ -76,12 +76,8 @@ impl CpuContention {
 
     /// The time since the last call in which the thread was ready, and had no CPU.
     pub fn waited(&mut self) -> Duration {
-        let mut line = [0; 96];
-        let length = self.schedstat.read_at(&mut line, 0).unwrap_or(0);
-        let text = str::from_utf8(&line[..length]).unwrap_or_default();
-        let total = text.split(' ').nth(1).and_then(|it| it.parse().ok());
-        let total = total.unwrap_or(self.waited_ns);
-        Duration::from_nanos(total.saturating_sub(std::mem::replace(&mut self.waited_ns, total)))
+        let total = Counts::read(&self.schedstat).map_or(self.waited, |it| it.waited);
+        total.saturating_sub(std::mem::replace(&mut self.waited, total))
     }
 
     /// Tells all threads that this one waits too long.
