@@ -24,8 +24,6 @@ pub struct Ledger {
     settled: BTreeMap<Log, (u64, Offset)>,
     /// The offset before which a user has deleted the records of a tiered log.
     trimmed: BTreeMap<Log, Offset>,
-    /// The offsets that a lane has cut from a log that it keeps.
-    cuts: Vec<(Log, Range<Offset>)>,
     losses: Vec<Loss>,
 }
 
@@ -75,8 +73,6 @@ impl Ledger {
         at: Duration,
     ) {
         for (log, had) in self.lanes.insert(place, logs).unwrap_or_default() {
-            let kept = self.lanes[&place].get(&log).filter(|it| it.end < had.end);
-            self.cuts.extend(kept.map(|it| (log, it.end..had.end)));
             let settled = self.settled.get(&log).map_or(Offset(0), |(_, end)| *end);
             let elsewhere =
                 Offset(0)..settled.max(self.trimmed.get(&log).copied().unwrap_or(settled));
@@ -89,18 +85,6 @@ impl Ledger {
                 offsets,
             }));
         }
-    }
-
-    /// Whether only this node has offsets that another one has cut, to copy them again from it. A
-    /// replica that copies counts as no copy, so the loss of this node would be one fault too many.
-    pub fn is_only_source(&self, node: u16) -> bool {
-        self.cuts.iter().any(|(log, cut)| {
-            let (own, others): (Vec<_>, Vec<_>) = self.lanes.iter().partition(|it| it.0.0 == node);
-            let copies = others.into_iter().filter_map(|(_, logs)| logs.get(log));
-            let lacking = copies.fold(vec![cut.clone()], without);
-            let mut own = own.into_iter().filter_map(|(_, logs)| logs.get(log));
-            own.any(|it| without(lacking.clone(), it) != lacking)
-        })
     }
 
     /// A node has lost its disks.

@@ -279,7 +279,7 @@ fn damage(scene: &Rc<Scene>, node: &Node, kind: FaultKind, passing: &TransientFa
 }
 
 fn wipe(scene: &Scene, node: &Node, passing: &TransientFaults) {
-    if !scene.ledger().is_only_source(node.host().0) && !passing.has_lost_a_disk.replace(true) {
+    if !passing.has_lost_a_disk.replace(true) {
         node.kill(Kill::Power);
         let disk = scene.world.disk(node.host());
         disk.mend();
