@@ -32,6 +32,7 @@ const ARGUMENTS: &[(&str, &str)] = &[
     ("topic trim", "t --before=0 --dry-run"),
     ("backup list", "--from=b"),
     ("backup verify", "--from=b"),
+    ("tier keys", "--from=store"),
     ("group describe", "g"),
     ("group config get", "g"),
     ("query describe", "q"),
@@ -123,6 +124,8 @@ impl Leaf {
 fn prepared(site: &Site) -> Broker {
     let home = site.path("");
     Broker::start(&home.join("stopped"), &[]).stop();
+    std::fs::create_dir_all(home.join("store/clusters")).unwrap();
+    std::fs::write(home.join("store/clusters/c"), "clusters/c").unwrap();
     let broker = site.start(
         0,
         "security.authorize=true security.super_users=User:ANONYMOUS admin.anonymous=change",
