@@ -4,10 +4,10 @@
 //! |---|---|
 //! | when records are uploaded, and how many | [`UploadTimer`], [`CopyLag`] |
 //! | which uploaded records a replica frees | [`LocalRetention`] |
-//! | when expired and deleted records leave the store | [`FirstObject`], [`SweepTimer`], [`DeleteBatch`] |
+//! | when needless bytes leave the store | [`FirstObject`], [`SweepTimer`], [`DeleteBatch`] |
 //! | which work of a partition may begin | [`TierJobs`] |
 //! | what is downloaded, read ahead and evicted | [`DownloadLedger`] |
-//! | how many transfers run, how fast, and how long | [`LinkWindow`], [`ReplayRate`], [`is_overdue`] |
+//! | how transfers share the link | [`LinkWindow`], [`ReplayRate`], [`is_overdue`] |
 
 mod cleanup;
 mod downloads;

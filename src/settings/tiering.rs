@@ -42,8 +42,8 @@ section! {
         cache_bytes: usize = 64 << 20, Between(1 << 20, 1 << 30), File,
             Tested("many_readers_share_a_bounded_cache");
         /// Whether downloads slow down while cores that take records wait for their CPUs.
-        replay_gives_way: bool = true, Any, File,
-            Tested("a_replay_gives_way_only_while_producers_wait_for_a_cpu");
+        throttle_replays: bool = true, Any, File,
+            Tested("a_replay_is_throttled_only_while_producers_wait_for_a_cpu");
         /// A file with keys, one a line. The first encrypts new objects, and all decrypt. Changes
         /// count within ten seconds. Decide before the first upload whether to encrypt.
         key_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,

@@ -103,9 +103,9 @@ struct CachePart<K> {
 
 #[derive(Debug)]
 struct LedgerReader<K, V> {
-    /// The order of `wanted`. It may have keys that have left that.
+    /// The order of `requests`. It may have keys that have left that.
     queue: VecDeque<K>,
-    wanted: BTreeMap<K, LedgerSlot<V>>,
+    requests: BTreeMap<K, LedgerSlot<V>>,
     held: BTreeSet<K>,
     held_bytes: usize,
     loading: usize,
@@ -154,7 +154,7 @@ impl<K, V> LedgerReader<K, V> {
     fn new(now: Duration) -> Self {
         LedgerReader {
             queue: VecDeque::new(),
-            wanted: BTreeMap::new(),
+            requests: BTreeMap::new(),
             held: BTreeSet::new(),
             held_bytes: 0,
             loading: 0,
@@ -381,7 +381,7 @@ impl<K: Copy + Ord, V> DownloadLedger<K, V> {
 
     fn may_read_ahead(&mut self, id: ReaderId, bytes: usize, now: Duration) -> bool {
         let reader = self.reader(id);
-        reader.wanted.is_empty() && reader.has_window(0, now) && self.has_share(id, bytes)
+        reader.requests.is_empty() && reader.has_window(0, now) && self.has_share(id, bytes)
     }
 
     /// A reader asks for a part that is here, or on its way.
@@ -415,10 +415,10 @@ impl<K: Copy + Ord, V> DownloadLedger<K, V> {
         now: Duration,
     ) {
         let reader = self.reader(id);
-        if let Some(wanted) = reader.wanted.get_mut(&key) {
-            wanted.used = now;
+        if let Some(queued) = reader.requests.get_mut(&key) {
+            queued.used = now;
         } else if reader.queue.len() < QUEUED_MAX {
-            reader.wanted.insert(key, slot());
+            reader.requests.insert(key, slot());
             reader.queue.push_back(key);
             if !self.turns.contains(&id) {
                 self.turns.push_back(id);
@@ -432,7 +432,7 @@ impl<K: Copy + Ord, V> DownloadLedger<K, V> {
         while self.admit_next(id, now) {}
         let reader = self.reader(id);
         let (is_stuck, waited) = (reader.loading == 0, reader.pace.waited);
-        let queued = reader.wanted.get(&key).filter(|_| is_stuck);
+        let queued = reader.requests.get(&key).filter(|_| is_stuck);
         let Some(bytes) = queued.map(|it| it.bytes) else {
             return;
         };
@@ -441,7 +441,7 @@ impl<K: Copy + Ord, V> DownloadLedger<K, V> {
         }
         if waited >= STUCK_AFTER[0]
             && self.has_share(id, bytes)
-            && let Some(slot) = self.reader(id).wanted.remove(&key)
+            && let Some(slot) = self.reader(id).requests.remove(&key)
         {
             self.admit(key, slot, now);
         }
@@ -488,9 +488,9 @@ impl<K: Copy + Ord, V> DownloadLedger<K, V> {
             let has_begun = self.slots.contains_key(&key);
             let reader = self.reader(id);
             let hold_time = reader.pace.hold_time;
-            let wanted = reader.wanted.get(&key);
-            let wanted = wanted.filter(|it| !has_begun && now.saturating_sub(it.used) < hold_time);
-            let bytes = wanted.map(|it| it.bytes);
+            let queued = reader.requests.get(&key);
+            let queued = queued.filter(|it| !has_begun && now.saturating_sub(it.used) < hold_time);
+            let bytes = queued.map(|it| it.bytes);
             if let Some(bytes) = bytes
                 && !(reader.has_window(FIRST_WINDOW, now) && self.has_share(id, bytes))
             {
@@ -498,7 +498,7 @@ impl<K: Copy + Ord, V> DownloadLedger<K, V> {
             }
             let reader = self.reader(id);
             reader.queue.pop_front();
-            if let Some(slot) = reader.wanted.remove(&key).filter(|_| bytes.is_some()) {
+            if let Some(slot) = reader.requests.remove(&key).filter(|_| bytes.is_some()) {
                 self.admit(key, slot, now);
                 return true;
             }

@@ -240,7 +240,7 @@ fn the_window_follows_the_link() {
 }
 
 #[test]
-fn a_replay_gives_way_only_while_producers_wait_for_a_cpu() {
+fn a_replay_is_throttled_only_while_producers_wait_for_a_cpu() {
     let mut rate = ReplayRate::default();
     // The wait in 250 ms, and the MiB a second that were downloaded, appended and then allowed.
     for (waited, downloaded, appended, expected) in [

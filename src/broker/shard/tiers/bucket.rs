@@ -92,7 +92,7 @@ pub(super) struct Bucket {
     downloads: Permits,
     manifests: Permits,
     downloaded_bytes: Cell<u64>,
-    /// The bytes a second that downloads get while they give way to producers.
+    /// The bytes a second that downloads get while they are throttled for producers.
     replay_rate: Cell<Option<u64>>,
     /// When a request last succeeded, or found that a file is missing.
     answered: Cell<Option<Instant>>,

@@ -76,7 +76,7 @@ pub(crate) struct TierKeeper {
     /// The conflicts at the last visit.
     conflicts: RefCell<Option<PartitionTrouble>>,
     is_running: Cell<bool>,
-    gives_way: Cell<bool>,
+    throttles_replays: Cell<bool>,
 }
 
 impl TierKeeper {
@@ -101,7 +101,7 @@ impl TierKeeper {
             cuts: Rc::clone(cuts),
             conflicts: RefCell::default(),
             is_running: Cell::new(false),
-            gives_way: Cell::new(false),
+            throttles_replays: Cell::new(false),
         }
     }
 
@@ -115,7 +115,7 @@ impl TierKeeper {
         let erase_within = Duration::from_millis(config.storage.erase_deadline_ms / 2);
         tiers.clean_up_after.set(CLEAN_UP_AFTER.min(erase_within));
         tiers.cache.limit_to(settings.cache_bytes);
-        self.gives_way.set(settings.replay_gives_way);
+        self.throttles_replays.set(settings.throttle_replays);
         if let Some(store) = store {
             tiers.bucket.connect(store);
         }
@@ -173,7 +173,7 @@ impl TierKeeper {
         let tiers = Rc::clone(&self.tiers);
         let _deleting = spawn(async move { tiers.garbage.delete_when_due(&tiers.bucket).await });
         let _emptying = (self.core == CoreId(0)).then(|| spawn(Rc::clone(&self).empty_retired()));
-        let contention = CpuContention::of_this_thread().filter(|_| self.gives_way.get());
+        let contention = CpuContention::of_this_thread().filter(|_| self.throttles_replays.get());
         let _pacing = contention.map(|it| spawn(Rc::clone(&self).pace_replays(it)));
         while !self.lifecycle.is_stopping() {
             self.visit_all().await;

@@ -6,7 +6,8 @@
 //!
 //! | To find out | Look in |
 //! |---|---|
-//! | how the store is called, and whether it is the right one | `bucket`, `failure`, `permits`, `marker` |
+//! | how the store is called | `bucket`, `failure`, `permits` |
+//! | whether it is the right one | `marker` |
 //! | what a replica knows of the store | `log`, `replica` |
 //! | how records are downloaded | `reading`, `cache` |
 //! | how work begins, and what a replica frees | `keeper`, `retention` |

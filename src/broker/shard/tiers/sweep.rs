@@ -100,8 +100,8 @@ impl TieredLog {
 }
 
 impl TierKeeper {
-    /// Empties the retired folders, while this is the first node in service, and gives the marker the
-    /// newest key. Runs on one core.
+    /// Empties the retired folders, while this is the first node in service, and gives the marker
+    /// the newest key. Runs on one core.
     pub(super) async fn empty_retired(self: Rc<Self>) {
         // When each folder was first seen, and its age at the next pass.
         let mut passes = BTreeMap::new();
