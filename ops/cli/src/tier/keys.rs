@@ -20,7 +20,7 @@ pub(super) struct ShowKeys {
     /// AWS variables
     #[argh(option)]
     from: String,
-    /// the cluster's tiering.key_file; without it, topics are shown by their ids
+    /// the cluster's key file; without it, topics are shown by their ids
     #[argh(option)]
     key_file: Option<String>,
     /// how many files are read at once (default: 4)
