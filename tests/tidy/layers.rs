@@ -105,14 +105,14 @@ const SHARDS: Layers = Layers {
     rows: &[
         &["affinity", "atomics", "probe", "resources", "rng", "sync"],
         &[
-            "activity", "doorbell", "off_core", "polls", "ring", "seccomp", "usage",
+            "activity", "doorbell", "off_core", "polls", "ring", "seccomp",
         ],
         &["scheduler"],
         &["real_task"],
         &["task"],
         &["time"],
         &["heap", "heartbeat", "sockets", "timers"],
-        &["ring_memory"],
+        &["ring_memory", "usage"],
         &["backend", "file_threads", "uring"],
         &["spin"],
         &["buffer", "epoll", "mesh"],
