@@ -2,21 +2,52 @@
 
 use std::fs::{self, File};
 use std::net::{SocketAddr, TcpStream};
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 
+use streambus_harness::bed::RECOVERY_TIME_MAX;
+
 use crate::cli::good;
-use crate::process::eventually;
+use crate::process::{eventually, within};
 
 /// Below the ports that the system chooses, and those that other tests claim.
 const FIRST_PORT: u16 = 17_092;
 
 /// Gets Ctrl-C when it is dropped.
-struct Dev(Child);
+struct Dev {
+    process: Child,
+    log: PathBuf,
+}
+
+impl Dev {
+    fn start(home: &Path, arguments: &str, variables: &[(&str, &str)]) -> Dev {
+        let log = home.join("log");
+        let process = Command::new(env!("CARGO_BIN_EXE_streambus"))
+            .args(arguments.split(' '))
+            // With the usual sizes, these tests write 1.6 GB before their nodes serve.
+            .env("STREAMBUS_STORAGE__WAL_FILE_BYTES", "4MiB")
+            .env("STREAMBUS_STORAGE__MEMTABLE_BYTES", "16MiB")
+            .envs(variables.iter().copied())
+            .current_dir(home)
+            .stderr(File::create(&log).unwrap())
+            .spawn()
+            .unwrap();
+        Dev { process, log }
+    }
+
+    fn await_line(&self, part: &str) {
+        within(RECOVERY_TIME_MAX, || {
+            let log = fs::read_to_string(&self.log).unwrap();
+            let lacks = || format!("no `{part}` in:\n{log}");
+            log.contains(part).then_some(()).ok_or_else(lacks)
+        });
+    }
+}
 
 impl Drop for Dev {
     fn drop(&mut self) {
-        crate::process::signal(self.0.id(), "INT");
-        assert!(self.0.wait().unwrap().success() || std::thread::panicking());
+        crate::process::signal(self.process.id(), "INT");
+        assert!(self.process.wait().unwrap().success() || std::thread::panicking());
     }
 }
 
@@ -24,15 +55,9 @@ impl Drop for Dev {
 fn one_command_starts_three_nodes_and_ctrl_c_stops_all() {
     let local = |port| SocketAddr::from(([127, 0, 0, 1], port));
     let home = tempfile::tempdir().unwrap();
-    let log = home.path().join("log");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_streambus"));
-    command.args(["dev", "-n", "3", "--port", &FIRST_PORT.to_string()]);
-    command
-        .current_dir(home.path())
-        .stderr(File::create(&log).unwrap());
-    let dev = Dev(command.spawn().unwrap());
+    let dev = Dev::start(home.path(), &format!("dev -n 3 --port {FIRST_PORT}"), &[]);
     for part in ["3 nodes at", "node 0 | ", "node 1 | ", "node 2 | "] {
-        eventually(part, || fs::read_to_string(&log).unwrap().contains(part));
+        dev.await_line(part);
     }
     let nodes = [0, 100, 200].map(|step| local(FIRST_PORT + step));
     let created = good(nodes[0], &["topic", "create", "hello"], b"").errors;
@@ -50,19 +75,10 @@ fn one_command_starts_three_nodes_and_ctrl_c_stops_all() {
 #[test]
 fn a_secure_cluster_serves_only_its_admin() {
     let (home, port) = (tempfile::tempdir().unwrap(), FIRST_PORT + 10);
-    let (log, first) = (
-        home.path().join("log"),
-        SocketAddr::from(([127, 0, 0, 1], port)),
-    );
-    let mut command = Command::new(env!("CARGO_BIN_EXE_streambus"));
-    command.args(["dev", "--secure", "--port", &port.to_string()]);
-    command
-        .current_dir(home.path())
-        .stderr(File::create(&log).unwrap());
-    let _dev = Dev(command.spawn().unwrap());
+    let first = SocketAddr::from(([127, 0, 0, 1], port));
+    let dev = Dev::start(home.path(), &format!("dev --secure --port {port}"), &[]);
     let profile = "streambus-dev/security/admin.profile";
-    let hint = format!("--profile {profile}");
-    eventually(&hint, || fs::read_to_string(&log).unwrap().contains(&hint));
+    dev.await_line(&format!("--profile {profile}"));
     let profile = format!("--profile={}", home.path().join(profile).display());
     good(first, &["topic", "create", "hello", &profile], b"");
     good(first, &["topic", "produce", "hello", &profile], b"world");
@@ -79,21 +95,13 @@ fn a_secure_cluster_serves_only_its_admin() {
 #[test]
 fn the_nodes_share_a_folder_for_tiered_storage() {
     let (home, port) = (tempfile::tempdir().unwrap(), FIRST_PORT + 20);
-    let (log, store) = (home.path().join("log"), home.path().join("store"));
-    let mut command = Command::new(env!("CARGO_BIN_EXE_streambus"));
-    command
-        .args(["dev", "--port", &port.to_string()])
-        .env(
-            "STREAMBUS_TIERING__URL",
-            format!("file://{}", store.display()),
-        )
-        .env("STREAMBUS_TIERING__UPLOAD_AGE_MS", "100")
-        .current_dir(home.path())
-        .stderr(File::create(&log).unwrap());
-    let _dev = Dev(command.spawn().unwrap());
-    eventually("all serve", || {
-        fs::read_to_string(&log).unwrap().contains("3 nodes at")
-    });
+    let url = format!("file://{}", home.path().join("store").display());
+    let variables = [
+        ("STREAMBUS_TIERING__URL", url.as_str()),
+        ("STREAMBUS_TIERING__UPLOAD_AGE_MS", "100"),
+    ];
+    let dev = Dev::start(home.path(), &format!("dev --port {port}"), &variables);
+    dev.await_line("3 nodes at");
     let run = |line: &str, input: &[u8]| {
         good(
             ([127, 0, 0, 1], port).into(),
