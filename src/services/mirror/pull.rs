@@ -93,7 +93,12 @@ impl Dispatcher {
             .filter(|topic| topic.state == MirrorState::Mirroring);
         let mirroring: BTreeSet<TopicId> = mirroring.map(|topic| topic.id).collect();
         let mut slots: Vec<Arc<Slot>> = lock(&self.link.slots).values().cloned().collect();
-        slots.retain(|slot| mirroring.contains(&slot.local_id) && !self.link.is_paused());
+        let is_paused =
+            |slot: &mut Arc<Slot>| !mirroring.contains(&slot.local_id) || self.link.is_paused();
+        // Without a fetcher, no broken connection shows that the source has restarted.
+        for slot in slots.extract_if(.., is_paused) {
+            slot.state().pull.doubt();
+        }
         if slots.is_empty() {
             self.fetchers.clear();
             return Ok(());
@@ -291,6 +296,7 @@ impl Dispatcher {
         let mut routes: BTreeMap<String, Vec<Arc<Slot>>> = BTreeMap::new();
         for slot in slots {
             let Some(topic) = topics.get(&slot.partition.topic) else {
+                slot.state().pull.doubt();
                 continue;
             };
             let partition = topic.partitions.get(&slot.partition.index);
@@ -298,6 +304,7 @@ impl Dispatcher {
             let leader =
                 partition.and_then(|it| Some((brokers.get(&it.leader?)?, it.leader_epoch)));
             let Some((leader, leader_epoch)) = leader else {
+                slot.state().pull.doubt();
                 continue;
             };
             let mut state = slot.state();

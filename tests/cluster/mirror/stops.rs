@@ -83,6 +83,8 @@ fn a_source_that_goes_back_to_an_older_disk_stops_the_mirror() {
         mirror.await_records(topic, &source);
     }
     mirror.good("mirror pause dr");
+    // The last fetch should end before the source does, so that no failure warns the mirror.
+    std::thread::sleep(std::time::Duration::from_secs(2));
     source.kill();
     std::fs::remove_dir_all(&data).unwrap();
     std::fs::rename(&older, &data).unwrap();
