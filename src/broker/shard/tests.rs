@@ -43,7 +43,9 @@ use streambus_settings::layers::ConfigMap;
 const INTERNAL: &str = "__transaction_state";
 
 /// Runs `body` with a core that has one lane and no topic.
-pub(crate) fn on_a_core<F: Future<Output = ()> + 'static>(body: fn(Rc<Shard>) -> F) {
+pub(crate) fn on_a_core<F: Future<Output = ()> + 'static>(
+    body: impl Fn(Rc<Shard>) -> F + Copy + Send + 'static,
+) {
     for seed in 0..5 {
         let report = run(Simulation::new(seed), move |world| async move {
             let host = world.add_host(IpAddr::from([10, 0, 0, 1]));

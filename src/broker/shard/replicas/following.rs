@@ -3,16 +3,17 @@
 mod committed;
 mod tiered;
 
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_planted as planted;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
-use streambus_proto::records::{BatchView, EndTransactionMarker, RecordsError};
+use streambus_proto::records::{BatchView, Batches, EndTransactionMarker, RecordsError};
 use streambus_rules::partition::custody::Proof;
 use streambus_rules::partition::{Overlap, first_foreign};
-use streambus_shards::{now, sleep, spawn, yield_if_needed};
+use streambus_shards::{Buf, now, sleep, spawn, yield_if_needed};
 use streambus_storage::{AppendError, Lane};
 use streambus_telemetry::CoreMetrics;
 
@@ -119,6 +120,25 @@ fn checked_batch(
         return Err(RecordsError::Invalid("leader epoch of the future"));
     }
     Ok((batch, behind))
+}
+
+/// Whether batches reach the end of the committed offsets, and compaction has removed nothing from
+/// them. Only a batch of the leader's own epoch shows that its high watermark is current.
+fn has_every_record(
+    parts: &[Buf],
+    (leader_epoch, committed): (LeaderEpoch, Range<Offset>),
+) -> bool {
+    // The leader sends nothing only to a follower that has its whole log.
+    let (mut next, mut is_current) = (committed.start, true);
+    for batch in parts.iter().flat_map(|part| Batches::new(part)) {
+        let Ok(batch) = batch else { return false };
+        let end = Offset(next.0.saturating_add(batch.record_count().into()));
+        if batch.verify().is_err() || batch.base_offset() != next || batch.next_offset() != end {
+            return false;
+        }
+        (next, is_current) = (end, batch.partition_leader_epoch() == leader_epoch);
+    }
+    is_current && next >= committed.end
 }
 
 /// The result of an attempt to append a batch of the leader.
@@ -251,12 +271,10 @@ impl FollowerSide {
                 // A log may start within a batch.
                 let base =
                     { next.as_ref() }.map_or(from, |(first, _)| first.base_offset().min(from));
-                if !self.begin_replicating(
-                    source,
-                    key,
-                    leader_epoch,
-                    (from, base, positions.log_start),
-                ) {
+                let offsets = (from, base, positions.log_start);
+                let is_all =
+                    || has_every_record(&batches, (leader_epoch, from..positions.high_watermark));
+                if !self.begin_replicating(source, (key, leader_epoch), offsets, is_all) {
                     return Ok(());
                 }
                 // Before the batches: if the disk is full, only a new log start frees space.
@@ -294,13 +312,14 @@ impl FollowerSide {
     }
 
     /// Whether batches continue the log. The leader has read them at `from`, and they begin at
-    /// `base`. The first ones show that the leader has compared the logs.
+    /// `base`. The first ones show that the leader has compared the logs. `is_all` says whether
+    /// they have each record that was committed since `from`.
     fn begin_replicating(
         self: &Rc<Self>,
         source: &Source,
-        key: PartitionKey,
-        leader_epoch: LeaderEpoch,
+        (key, leader_epoch): (PartitionKey, LeaderEpoch),
         (from, base, leaders_start): (Offset, Offset, Offset),
+        is_all: impl FnOnce() -> bool,
     ) -> bool {
         let Some(mut hosted) = self.partitions.get_mut(key) else {
             return false;
@@ -313,6 +332,8 @@ impl FollowerSide {
         if planted::on("keep-the-holes") {
             hole = None;
         }
+        // A log that lacks only its end can't have missed a tombstone then, so it stays a copy.
+        hole.take_if(|_| from == end && hosted.is_whole(&self.image, key) && is_all());
         let is_outdated = hosted.must_begin_anew(&self.image, key);
         let Some(followed) = followed(&mut hosted, &source.outbox, leader_epoch) else {
             return false;

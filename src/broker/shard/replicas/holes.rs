@@ -6,7 +6,8 @@
 //!
 //! A compacted log is copied again from its start, also if it lost only its end. The leader may
 //! have cleaned away the tombstones and markers that belong to the records before the hole. The
-//! same holds for a directory that is an older copy: its replicas have [`Holes::AT_THE_END`].
+//! same holds for a disk that may be an older copy: its replicas have [`Holes::AT_THE_END`]. Those
+//! stay if the leader's first batches have every record that they lack.
 //!
 //! A replica that counts as complete keeps its holes: it is the only one, or won an unclean
 //! election.

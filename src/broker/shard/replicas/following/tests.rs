@@ -7,6 +7,7 @@ use streambus_shards::timeout;
 
 use super::*;
 use crate::shard::Shard;
+use crate::shard::replicas::Holes;
 use crate::shard::tests::{absorb, batch, log, move_to, on_a_core};
 
 const EPOCH: LeaderEpoch = LeaderEpoch(4);
@@ -66,16 +67,20 @@ impl Follower {
     }
 }
 
-/// One batch from `base` to `end`, which the leader has read at `from`.
-fn read_at(from: i64, (base, end): (i64, i64), epoch: i32) -> Content {
+fn batch_at((base, end): (i64, i64), epoch: i32) -> Buf {
     let values: Vec<&str> = (base..end).map(|_| "value").collect();
     let mut bytes = batch(&values).to_vec();
     set_base_offset(&mut bytes, Offset(base));
     set_partition_leader_epoch(&mut bytes, LeaderEpoch(epoch));
+    bytes.into()
+}
+
+/// One batch with these offsets, which the leader has read at `from`.
+fn read_at(from: i64, offsets: (i64, i64), epoch: i32) -> Content {
     Content::Batches {
         from: Offset(from),
         positions: Positions::default(),
-        batches: vec![bytes.into()],
+        batches: vec![batch_at(offsets, epoch)],
     }
 }
 
@@ -130,6 +135,47 @@ fn an_empty_replica_forgets_the_epoch_of_its_deleted_records() {
         }
         assert_eq!(follower.reconnect().await, Some(2));
     });
+}
+
+#[test]
+fn a_compacted_replica_that_may_be_old_stays_only_if_it_gets_every_later_record() {
+    // It ends at 2. The columns: its hole, the leader's batches with their epochs, the leader's
+    // high watermark, and whether the log stays.
+    let end = Holes::AT_THE_END;
+    let rows: [(_, &[_], _, _); 7] = [
+        (end, &[], 2, true),
+        (end, &[((2, 4), 3), ((4, 5), 4)], 5, true),
+        (end, &[((2, 3), 4), ((4, 5), 4)], 5, false),
+        (end, &[((2, 4), 4)], 5, false),
+        (end, &[((2, 4), 3)], 4, false),
+        (end, &[], 3, false),
+        (Offset(1), &[], 2, false),
+    ];
+    for (hole, sent, high_watermark, stays) in rows {
+        on_a_core(move |shard| async move {
+            let follower = Follower::new(shard).await;
+            let (shard, key) = (&follower.shard, follower.key);
+            let configs = [("cleanup.policy".into(), "compact".into())].into();
+            let id = key.topic;
+            absorb(shard, Change::TopicConfigsSet { id, configs });
+            follower.receive(read_at(0, (0, 2), 0)).await;
+            sleep(Duration::from_secs(1)).await;
+            shard.partitions.get_mut(key).unwrap().note_hole(hole);
+            assert_eq!(follower.reconnect().await, Some(2));
+            let batches = sent.iter().map(|(span, epoch)| batch_at(*span, *epoch));
+            let content = Content::Batches {
+                from: Offset(2),
+                positions: Positions {
+                    high_watermark: Offset(high_watermark),
+                    ..Positions::default()
+                },
+                batches: batches.collect(),
+            };
+            follower.receive(content).await;
+            let expected = (!stays).then_some(0);
+            assert_eq!(follower.next_comparison().await, expected, "{sent:?}");
+        });
+    }
 }
 
 #[test]
