@@ -149,6 +149,8 @@ async fn a_snapshot_hides_a_removal(rig: Rc<Rig>) {
             .await
     };
     rig.ask(back).await.unwrap();
+    // A snapshot names new settings before new places.
+    rig.set((OF_TOPIC, TOPIC), "retention.ms", "86400000").await;
     for is_set in [true, false] {
         let groups = (0..200).map(|number| format!("{number:01000}"));
         rig.configure_groups(groups.collect(), is_set).await;

@@ -144,9 +144,10 @@ impl Hosting {
             self.observers.tell(&topic.name, &events);
         }
         let is_snapshot = delta.after.next() != delta.index;
-        for change in &delta.changes {
-            // The removal of a replica begins a leader epoch, and so does another lane.
-            if let (true, Change::PartitionChanged { id, index, place }) = (is_snapshot, change) {
+        // The removal of a replica begins a leader epoch, and so does another lane. This comes
+        // first, because any change of a topic gives its partitions their new epochs.
+        for change in delta.changes.iter().filter(|_| is_snapshot) {
+            if let Change::PartitionChanged { id, index, place } = change {
                 let (topic, index) = (*id, *index);
                 let key = PartitionKey { topic, index };
                 let known = self.partitions.get(key).map(|hosted| hosted.role.epoch());
@@ -154,6 +155,8 @@ impl Hosting {
                     self.doubt(key);
                 }
             }
+        }
+        for change in &delta.changes {
             match change {
                 Change::TopicCreated { id, .. } | Change::TopicConfigsSet { id, .. } => {
                     self.refresh(*id, 0..i32::MAX);
