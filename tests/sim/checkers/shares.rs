@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use super::{Breach, Rule};
 
-/// Kafka's number for an acceptance.
+/// Kafka's number for an offset without a record.
+pub const GAP: i8 = 0;
+/// For an acceptance.
 pub const ACCEPT: i8 = 1;
 /// For a release.
 pub const RELEASE: i8 = 2;
@@ -49,16 +51,22 @@ pub fn check(
             let is_meanwhile = |other: &Loan| {
                 loan.fetched.end < other.fetched.start && other.fetched.end < confirmed.start
             };
-            require(!all.iter().any(is_meanwhile), Rule::LentTwice, place);
+            // Anybody may name a finished offset as a gap, so that proves no lock.
+            let was_held = loan.kind != Some(GAP);
+            require(
+                !was_held || !all.iter().any(is_meanwhile),
+                Rule::LentTwice,
+                place,
+            );
             require(
                 loan.kind != Some(REJECT) || letters.contains(place),
                 Rule::Skipped,
                 place,
             );
             if loan.kind != Some(RELEASE) {
-                ends += 1;
+                ends += usize::from(was_held);
                 require(
-                    ends == 1 && all.iter().all(|other| other.fetched.start < confirmed.end),
+                    ends <= 1 && all.iter().all(|other| other.fetched.start < confirmed.end),
                     Rule::Redelivered,
                     place,
                 );

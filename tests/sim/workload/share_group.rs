@@ -10,7 +10,7 @@ use streambus_shards::{sleep, timeout};
 
 use super::{CREATE_TRIES, Scene};
 use crate::checkers::Breach;
-use crate::checkers::shares::{ACCEPT, Loan, REJECT, RELEASE, check};
+use crate::checkers::shares::{ACCEPT, GAP, Loan, REJECT, RELEASE, check};
 use crate::client::{Acquired, CallError, Client, ShareMember};
 use crate::history::Recorder;
 
@@ -84,7 +84,7 @@ async fn work(scene: &Scene, member: &mut ShareMember, partition: i32) {
     let (mut held, mut fetched): (Vec<Acquired>, Range<Duration>) = Default::default();
     for records in [most, most, 0] {
         let kind = |one: &Acquired| match scene.work.between(0, 39) {
-            _ if !one.has_record => Some(0),
+            _ if !one.has_record => Some(GAP),
             0 if is_careless => None,
             1 | 2 if is_careless => Some(REJECT),
             3..8 if is_careless => Some(RELEASE),

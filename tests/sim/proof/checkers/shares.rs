@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use streambus_tests::checkers::Rule::{LentTwice, Redelivered, Skipped};
-use streambus_tests::checkers::shares::{ACCEPT, Loan, REJECT, RELEASE, check};
+use streambus_tests::checkers::shares::{ACCEPT, GAP, Loan, REJECT, RELEASE, check};
 
 #[test]
 fn each_rule_of_share_groups_is_checked() {
@@ -32,6 +32,12 @@ fn each_rule_of_share_groups_is_checked() {
             vec![(0, ACCEPT, Some(8)), (4, ACCEPT, None)],
             false,
             vec![LentTwice],
+        ),
+        (vec![(0, GAP, Some(8)), (4, GAP, Some(6))], true, vec![]),
+        (
+            vec![(0, GAP, Some(2)), (4, ACCEPT, None)],
+            true,
+            vec![Redelivered],
         ),
     ] {
         let loans = deliveries.iter().map(|(at, kind, confirmed)| Loan {
