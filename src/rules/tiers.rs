@@ -21,4 +21,6 @@ pub use cleanup::{DeleteBatch, FirstObject, LocalRetention, RetentionLimits, Swe
 pub use downloads::{DownloadLedger, DownloadNeed, DownloadRequest, ReaderId};
 pub use jobs::{TierJob, TierJobs};
 pub use link::{LinkWindow, ReplayRate, TransferStart, is_overdue};
-pub use uploads::{CopyLag, OBJECTS_MAX, UploadFacts, UploadLimits, UploadPlan, UploadTimer};
+pub use uploads::{
+    CopyLag, DiskRoom, OBJECTS_MAX, UploadFacts, UploadLimits, UploadPlan, UploadTimer,
+};

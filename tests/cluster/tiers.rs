@@ -272,6 +272,19 @@ fn objects_are_encrypted_and_keys_rotate() {
 }
 
 #[test]
+fn a_default_in_the_file_compacts_no_tiered_topic_and_is_named() {
+    let site = Site::new(PROGRAM);
+    TierNode::filled(&site, "").broker.stop();
+    let settings = format!("{} topics.cleanup_policy=compact", store("old"));
+    let node = TierNode::start(&site, 0, &settings);
+    let is_named = |it: &TierStatus| it.problem.iter().any(|it| it.contains("nothing expires"));
+    await_status(&mut node.client(), "t", is_named);
+    assert_eq!(node.read("t"), lines(0..100));
+    node.good("topic alter t -c cleanup.policy=delete");
+    await_status(&mut node.client(), "t", |it| it.problem.is_none());
+}
+
+#[test]
 fn a_store_that_cannot_be_used_ends_the_start() {
     let site = Site::new(PROGRAM);
     for (settings, words) in [

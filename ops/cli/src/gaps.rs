@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 use streambus_client::blocking::Client;
 use streambus_client::gathered::Gap;
 use streambus_operations::acls;
+use streambus_operations::tiers::UNREADABLE;
 use streambus_proto::acl::ResourceType;
 use streambus_terminal::output::plain;
 
@@ -15,9 +16,14 @@ pub(crate) fn check(gaps: &[Gap]) -> Result<(), CliError> {
         return Ok(());
     }
     let gaps: Vec<String> = gaps.iter().map(Gap::to_string).collect();
+    let gaps = plain(&gaps.join("; "));
+    let more = if gaps.contains(UNREADABLE) {
+        "`streambus tier status` and "
+    } else {
+        ""
+    };
     Err(CliError::Refused(format!(
-        "the answer is not whole: {}; see `streambus cluster health`",
-        plain(&gaps.join("; "))
+        "the answer is not whole: {gaps}; see {more}`streambus cluster health`"
     )))
 }
 

@@ -15,6 +15,8 @@ use crate::{ErrorKind, Result, partitions, topics};
 
 /// A read that fails takes half a second, so a thousand partitions can't all be tried.
 const TRIED_MAX: usize = 8;
+/// What each gap of [`unreadable`] says.
+pub const UNREADABLE: &str = "cannot be read from the disk or from tiered storage";
 
 /// The partitions of these topics, or of all tiered topics if none is named.
 pub fn status(client: &mut Client, names: &[String]) -> Result<Gathered<TierStatuses>> {
@@ -57,13 +59,16 @@ pub fn unreadable(client: &mut Client, positions: &[(TopicPartition, Start)]) ->
     let outcome = client.retrying(|client| {
         for (partition, start) in positions.iter().take(TRIED_MAX) {
             let read = |it: &mut Client| read_at(it, partition, *start);
-            let Some((what, code)) = client.with_patience(Duration::ZERO, read) else {
-                continue;
-            };
+            let mut tried = client.with_patience(Duration::ZERO, read);
+            // The try may have ended just as the leader began a failing download again.
+            if let Some((_, Some(ErrorCode::OffsetNotAvailable))) = tried {
+                tried = client.with_patience(Duration::ZERO, read);
+            }
+            let Some((what, code)) = tried else { continue };
             match code {
                 Some(ErrorCode::KafkaStorageError) => drop(failed.insert(partition.clone(), what)),
-                // A download is under way.
-                Some(ErrorCode::OffsetNotAvailable) => {}
+                // A download is under way. The caller's own blocks go if it stays away for long.
+                Some(ErrorCode::OffsetNotAvailable) if !failed.is_empty() => {}
                 _ => return Ok(()),
             }
         }
@@ -77,13 +82,16 @@ pub fn unreadable(client: &mut Client, positions: &[(TopicPartition, Start)]) ->
         return Vec::new();
     }
     let statuses = statuses_at(client, positions);
-    let others = positions.iter().skip(TRIED_MAX);
-    let others = others.filter(|position| needs_failing_store(&statuses, position));
-    failed.extend(others.map(|(one, _)| (one.clone(), "its next record".to_owned())));
+    // A try may also have met the next download of a file that fails.
+    let is_held_up = |position: &&_| needs_failing_store(&statuses, position);
+    for (partition, _) in positions.iter().filter(is_held_up) {
+        let unnamed = || "its next record".to_owned();
+        failed.entry(partition.clone()).or_insert_with(unnamed);
+    }
     let gap = |(partition, what): (TopicPartition, String)| {
         let problem = statuses.get(&partition).and_then(|it| it.problem.as_ref());
         let problem = problem.map(|it| format!(": {it}")).unwrap_or_default();
-        let why = format!("{what} cannot be read from the disk or from tiered storage{problem}");
+        let why = format!("{what} {UNREADABLE}{problem}");
         Gap::of(Part::Partition(partition), refused(why))
     };
     failed.into_iter().map(gap).collect()

@@ -37,47 +37,54 @@ fn a_backlog_is_never_younger_than_its_first_record() {
 
 #[test]
 fn uploads_are_full_or_old_or_make_room() {
+    use DiskRoom::{Enough, Little, Spent};
     let limits = UploadLimits {
         age: ms(60_000),
         object_bytes: 16 * MIB,
     };
-    // Each offset has a KiB. A row has the second, the stable and the waiting KiB, whether the disk
-    // is full, and the KiB to upload.
-    let tables: [&[_]; 5] = [
+    // Each offset has a KiB. A row has the second, the stable and the waiting KiB, the room on the
+    // disk, and the KiB to upload.
+    let tables: [&[_]; 6] = [
         &[
-            (0, 5, 5, false, 0),
-            (59, 9, 9, false, 0),
-            (60, 9, 9, false, 9),
+            (0, 5, 5, Enough, 0),
+            (59, 9, 9, Enough, 0),
+            (60, 9, 9, Enough, 9),
         ],
         &[
-            (0, 40_000, 40_000, false, 32_768),
-            (1, 99_000, 99_000, false, 65_536),
+            (0, 40_000, 40_000, Enough, 32_768),
+            (1, 99_000, 99_000, Enough, 65_536),
         ],
         // An open transaction lets a little through at a time.
         &[
-            (0, 5, 90_000, false, 0),
-            (60, 5, 90_000, false, 5),
-            (61, 5, 90_000, false, 0),
-            (90, 5, 90_000, false, 5),
+            (0, 5, 90_000, Enough, 0),
+            (60, 5, 90_000, Enough, 5),
+            (61, 5, 90_000, Enough, 0),
+            (90, 5, 90_000, Enough, 5),
         ],
-        &[(0, 63, 63, true, 0), (1, 5, 9_000, true, 0)],
+        &[(0, 63, 63, Little, 0), (1, 5, 9_000, Little, 0)],
         &[
-            (0, 64, 64, true, 64),
-            (1, 1_000, 1_000, true, 0),
-            (2, 1_024, 1_024, true, 1_024),
-            (11, 64, 64, true, 0),
-            (12, 64, 64, true, 64),
+            (0, 64, 64, Little, 64),
+            (1, 1_000, 1_000, Little, 0),
+            (2, 1_024, 1_024, Little, 1_024),
+            (11, 64, 64, Little, 0),
+            (12, 64, 64, Little, 64),
+        ],
+        &[
+            (0, 30, 30, Spent, 30),
+            (9, 30, 30, Spent, 0),
+            (10, 30, 30, Spent, 30),
+            (20, 0, 30, Spent, 0),
         ],
     ];
     for table in tables {
         let (mut timer, mut start) = (UploadTimer::default(), 0);
-        for &(second, stable, waiting, is_disk_full, expected) in table {
+        for &(second, stable, waiting, room, expected) in table {
             let bytes_from = |at: Offset| i64::unsigned_abs(start + waiting - at.0) << 10;
             let facts = UploadFacts {
                 waiting: Offset(start)..Offset(start + waiting),
                 stable_end: Offset(start + stable),
                 bytes: bytes_from(Offset(start)),
-                is_disk_full,
+                room,
             };
             let plan = timer.plan(limits, &facts, bytes_from, ms(1_000 * second));
             let kib = plan.map_or(0, |it| it.bytes / KIB);

@@ -15,6 +15,7 @@ pub const OBJECTS_MAX: usize = 4;
 /// With more, records in the middle of a backlog count as older than they are.
 const MARKS_MAX: usize = 16;
 /// On a full disk, a tail goes with the first size at once, and with the second after this pause.
+/// While the disk refuses records, no tail can grow, so any size goes after the pause.
 const EARLY_BYTES: [u64; 2] = [1 << 20, 64 << 10];
 const EARLY_PAUSE: Duration = Duration::from_secs(10);
 
@@ -52,8 +53,19 @@ pub struct UploadFacts {
     pub stable_end: Offset,
     /// The bytes from the first waiting record to the log end.
     pub bytes: u64,
-    /// Whether the disk refuses records, or soon will.
-    pub is_disk_full: bool,
+    /// How much room their disk has.
+    pub room: DiskRoom,
+}
+
+/// Whether a disk takes more records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DiskRoom {
+    /// It does.
+    Enough,
+    /// It will soon refuse them.
+    Little,
+    /// It refuses them.
+    Spent,
 }
 
 /// The uploads for one manifest.
@@ -130,10 +142,10 @@ impl UploadTimer {
         let has_paused = |pause| self.last_tail.is_none_or(|at| at + pause <= now);
         // Behind a chain of long transactions, the first record is always old.
         let may_age = has_paused(limits.age / 2);
-        let least = if facts.is_disk_full {
-            EARLY_BYTES[usize::from(has_paused(EARLY_PAUSE))].min(full)
-        } else {
-            full
+        let least = match (facts.room, has_paused(EARLY_PAUSE)) {
+            (DiskRoom::Enough, _) => full,
+            (DiskRoom::Spent, true) => 1,
+            (_, has_paused) => EARLY_BYTES[usize::from(has_paused)].min(full),
         };
         let is_old = self.waited(facts.waiting.clone(), now) >= limits.age && may_age;
         if until <= facts.waiting.start || (facts.bytes < least && !is_old) {
@@ -143,7 +155,8 @@ impl UploadTimer {
             facts.bytes.saturating_sub(bytes_from(until)),
             OBJECTS_MAX as u64 * full,
         );
-        let has_tail = ready < most && (is_old || (facts.is_disk_full && ready >= least));
+        let makes_room = facts.room != DiskRoom::Enough && ready >= least;
+        let has_tail = ready < most && (is_old || makes_room);
         let bytes = if has_tail { ready } else { ready / full * full };
         (has_tail || bytes > 0).then(|| UploadPlan {
             until,

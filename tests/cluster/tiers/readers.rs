@@ -54,6 +54,8 @@ fn no_reader_takes_a_missing_object_for_the_end() {
             "{ran:?}"
         );
     }
+    // Without other readers, the page's own fetches decide when a download begins again.
+    http.bare(503, "GET /topics/t/records");
     fs::write(path, bytes).unwrap();
     assert_eq!(node.read("t --group=g"), lines(0..100));
     assert_eq!(node.read("t --share-group=jobs"), lines(0..100));
@@ -63,7 +65,7 @@ fn no_reader_takes_a_missing_object_for_the_end() {
 fn a_page_names_all_partitions_that_their_store_holds_up() {
     let site = Site::new(PROGRAM);
     let node = TierNode::start(&site, 0, &store("old"));
-    node.good(&format!("topic create t -p 12 {TIERED}"));
+    node.good("topic create t -p 12 -c remote.storage.enable=true -c local.retention.bytes=0");
     let (mut own, all) = (
         node.client(),
         (0..12).map(|it| TopicPartition::new("t", it)),

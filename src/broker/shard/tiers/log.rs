@@ -18,6 +18,7 @@ use streambus_tiers::{FileId, Manifest, PartitionFolder, TopicFolder};
 use super::bucket::{FAILURE_LASTS, PROBLEM_SHOWN_FOR};
 use super::cache::PartKey;
 use super::failure::{FailureCause, TierFailure};
+use super::reading::FinishedSearch;
 use super::reconcile::HeadCheck;
 use super::{Tiers, uptime};
 
@@ -91,6 +92,7 @@ pub(in crate::shard) struct TieredLog {
     /// `None` stands for the manifest.
     failures: RefCell<BTreeMap<Option<PartKey>, FailedDownload>>,
     downloaded: Notify,
+    pub(super) last_search: Cell<Option<FinishedSearch>>,
     pub(super) mode: Cell<UploadMode>,
     pub(super) leading: LeaderState,
 }
@@ -117,6 +119,7 @@ impl TieredLog {
             is_loading: Cell::new(false),
             failures: RefCell::default(),
             downloaded: Notify::new(),
+            last_search: Cell::default(),
             mode: Cell::default(),
             leading: LeaderState::default(),
         }

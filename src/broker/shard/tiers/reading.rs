@@ -11,7 +11,7 @@ use streambus_proto::records::{self, AbortedTransaction};
 use streambus_rules::tiers::{DownloadNeed, ReaderId};
 use streambus_shards::{Buf, Instant, yield_if_needed};
 use streambus_storage::{Batches, Lane, TimestampHit};
-use streambus_tiers::{Block, Entry, Manifest, ObjectIndex};
+use streambus_tiers::{Block, Entry, FileId, Manifest, ObjectIndex};
 
 use super::cache::{Downloaded, FilePart, PartKey};
 use super::log::{Polled, TieredLog};
@@ -62,6 +62,25 @@ pub(super) struct LoadedBlock {
     pub(super) bytes: Buf,
     /// The download that has it, and the offset after that.
     source: (PartKey, Offset),
+}
+
+/// The last search by time that has found a record. A client that asks for many partitions repeats
+/// all of them if one is late, and their blocks need not fit into the cache together.
+#[derive(Clone, Copy)]
+pub(super) struct FinishedSearch {
+    manifest: FileId,
+    from: Offset,
+    time_ms: i64,
+    hit: TimestampHit,
+}
+
+impl FinishedSearch {
+    /// Whether a search from there, for that time, has the same result.
+    fn answers(&self, manifest: FileId, from: Offset, time_ms: i64) -> bool {
+        self.manifest == manifest
+            && (self.from..=self.hit.offset).contains(&from)
+            && (self.time_ms..=self.hit.timestamp).contains(&time_ms)
+    }
 }
 
 type Asker = (ReaderId, DownloadNeed);
@@ -300,6 +319,31 @@ impl TieredLog {
 
     /// The first record within these offsets that has this timestamp or a later one.
     pub(in crate::shard) async fn find_time(
+        self: &Rc<Self>,
+        lane: &Lane,
+        (offsets, time_ms): (Range<Offset>, i64),
+        deadline: Instant,
+    ) -> Result<Option<TimestampHit>, ErrorCode> {
+        let (head, end) = (self.head(), offsets.end);
+        let (manifest, from) = (FileId::of(&head), offsets.start.max(head.start));
+        let known = self.last_search.get();
+        if let Some(known) = known.filter(|it| it.answers(manifest, from, time_ms)) {
+            return Ok(Some(known.hit).filter(|hit| hit.offset < end));
+        }
+        let found = self.search(lane, (from..end, time_ms), deadline).await?;
+        // A search skips the records that are deleted meanwhile.
+        if let Some(hit) = found.filter(|_| self.head().start <= from) {
+            self.last_search.set(Some(FinishedSearch {
+                manifest,
+                from,
+                time_ms,
+                hit,
+            }));
+        }
+        Ok(found)
+    }
+
+    async fn search(
         self: &Rc<Self>,
         lane: &Lane,
         (mut offsets, time_ms): (Range<Offset>, i64),

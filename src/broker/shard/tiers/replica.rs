@@ -262,6 +262,13 @@ impl HostedPartition {
             )),
             Some(TierExit::Trim(_) | TierExit::Release) | None => None,
         });
+        let policy = self.settings().cleanup_policy;
+        if policy.compact {
+            let effect = ["nothing expires", "nothing is compacted"][usize::from(policy.delete)];
+            status.problem.get_or_insert_with(|| {
+                format!("it inherits cleanup.policy=compact from a default, and {effect}; set cleanup.policy=delete on the topic")
+            });
+        }
         if status.is_stalled && local.last_stable_offset() <= status.offsets[2] {
             status
                 .problem

@@ -9,7 +9,7 @@ use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::Batches;
-use streambus_rules::tiers::{CopyLag, OBJECTS_MAX, UploadFacts, UploadPlan};
+use streambus_rules::tiers::{CopyLag, DiskRoom, OBJECTS_MAX, UploadFacts, UploadPlan};
 use streambus_shards::{Buf, yield_if_needed};
 use streambus_storage::StorageError;
 use streambus_tiers::{ObjectWriter, OpenTransactions};
@@ -47,7 +47,13 @@ impl TierLeader {
             stable_end = led.partition.high_watermark();
         }
         let metrics = &log.tiers.bucket.metrics;
-        let is_disk_full = keeper.space.is_nearly_full(led.lane(), metrics);
+        let room = if !keeper.space.is_nearly_full(led.lane(), metrics) {
+            DiskRoom::Enough
+        } else if keeper.space.refusal(led.lane(), metrics).is_none() {
+            DiskRoom::Little
+        } else {
+            DiskRoom::Spent
+        };
         // Only uploaded records can be freed, so a disk that fills ends the lag.
         let may_lag = !keeper.space.is_tight(led.lane())
             && keeper.image.with(|image| image.version()) >= FIFTH_VERSION;
@@ -64,7 +70,7 @@ impl TierLeader {
             waiting: led.waiting_offsets(log),
             stable_end: stable_end.min(led.partition.durable_end()),
             bytes: led.waiting_bytes(log),
-            is_disk_full,
+            room,
         };
         let (limits, mut timer) = (log.tiers.limits.get(), log.leading.uploads.borrow_mut());
         let plan = timer.plan(

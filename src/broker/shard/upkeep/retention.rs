@@ -131,7 +131,8 @@ fn clean(
     is_moving: bool,
 ) {
     let settings = hosted.settings();
-    if !settings.cleanup_policy.compact {
+    // The default in a node's file passes no guard.
+    if !settings.cleanup_policy.compact || hosted.tier.is_some() {
         return hosted.lane().clean_no_more(key);
     }
     let jump_ms = Some(late_ms.saturating_sub(now_ms)).filter(|ms| *ms >= JUMP_MS_MIN);

@@ -59,6 +59,24 @@ fn a_slow_link_fails_no_transfer() {
 }
 
 #[test]
+fn a_search_that_is_repeated_downloads_nothing() {
+    passes(1, |world: World| async move {
+        let site = one_leader(&world, 48, 240).await;
+        let mut reads = Vec::new();
+        for time_ms in [0, 1] {
+            for index in 0..48 {
+                let found = patiently(async || site.try_offset(index, time_ms).await);
+                assert_eq!(found.await.unwrap().0, 0);
+            }
+            reads.push(site.store.state().reads);
+        }
+        assert_eq!(reads[0], reads[1]);
+        site.delete_before(5).await;
+        assert_eq!(site.offset(1).await, 5);
+    });
+}
+
+#[test]
 fn whole_objects_count_when_a_later_one_fails() {
     passes(1, |world: World| async move {
         let site = TieredSite::start(&world, |_| {}).await;
