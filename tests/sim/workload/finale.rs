@@ -15,7 +15,7 @@ use crate::checkers::{Breach, disk};
 use crate::client::{Client, Reader};
 use crate::cluster::Node;
 use crate::history::{History, Log, Pass, Recorder};
-use crate::swarm::has_share_group;
+use crate::swarm::{has_share_group, is_mixed};
 
 /// How long clients work on after healing.
 const WORK_ON_MS: (u64, u64) = (200, 1_500);
@@ -47,7 +47,9 @@ pub(super) async fn read_everything(
     backup: Option<restore::Snapshot>,
 ) -> Result<(), Breach> {
     faults::heal(scene);
-    if scene.luck.has_wiped.get() && scene.mix.node.has_two_disks {
+    let may_be_suspect =
+        scene.mix.node.has_two_disks || (scene.mix.caches && is_mixed(scene.world.seed()));
+    if scene.luck.has_wiped.get() && may_be_suspect {
         elect_where_needed(scene).await;
     }
     revive(scene).await?;
@@ -124,7 +126,8 @@ pub(super) async fn delete_everything(scene: &Rc<Scene>) -> Vec<Breach> {
 }
 
 /// A disk that has failed is suspect, so it stands in for a lost one only if an operator says so.
-/// It has all that was acknowledged, so that must lose nothing.
+/// It has all that was acknowledged, so that must lose nothing. A replica that has lost its cache
+/// is suspect too.
 async fn elect_where_needed(scene: &Rc<Scene>) {
     let (host, client) = scene.client();
     let mut is_well = false;
