@@ -35,6 +35,7 @@ pub(super) async fn run(scene: Rc<Scene>) {
     }
     known.retain(|operation| is_possible(&scene, *operation));
     let (pause, mut client) = (scene.work.time(100, 1_000), scene.connections_to(NODE_PORT));
+    let mut is_abandoned = false;
     while !scene.healed.get() {
         scene.pause(pause).await;
         // The client tries another node after each failure.
@@ -64,13 +65,22 @@ pub(super) async fn run(scene: Rc<Scene>) {
         if operation == Operation::Detour {
             scene.luck.held_down.set(None);
         }
-        if done.is_err() {
+        is_abandoned = done.is_err();
+        if is_abandoned {
             client = scene.connections_to(NODE_PORT);
         }
     }
     // Replicas that are cordoned or throttled for good would never be in sync.
-    while put_back(&scene, &client).await.is_err() && !scene.over.get() {
-        sleep(client.config().retry_pause).await;
+    let undo = async || {
+        while put_back(&scene, &client).await.is_err() && !scene.over.get() {
+            sleep(client.config().retry_pause).await;
+        }
+    };
+    undo().await;
+    // The last command may still be on its way to the controller.
+    if is_abandoned {
+        sleep(Duration::from_secs(1)).await;
+        undo().await;
     }
 }
 
