@@ -558,11 +558,13 @@ impl Appender {
 
     /// The refusal of a batch whose producer has to send a refused one again first.
     fn follows_refused(&self, item: &AppendItem, expected: i32) -> Option<AppendRefusal> {
-        let first = self
-            .image
-            .with(|image| self.refused.awaited(image, item.key, &item.records))?;
-        let message = format!("sequence {first} of this producer was refused; send both again");
-        (first == expected).then(|| AppendRefusal::new(ErrorCode::NotLeaderOrFollower, message))
+        let (key, refused) = (item.key, &self.refused);
+        let was_refused = self.image.with(|image| {
+            let topic = image.topic_by_id(key.topic);
+            topic.is_some_and(|topic| refused.includes(topic, key.index, &item.records, expected))
+        });
+        let message = format!("sequence {expected} of this producer was refused; send both again");
+        was_refused.then(|| AppendRefusal::new(ErrorCode::NotLeaderOrFollower, message))
     }
 
     /// Waits until each batch is committed, or can never be.

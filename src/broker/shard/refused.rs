@@ -41,6 +41,21 @@ impl RefusedBatches {
         )
     }
 
+    /// Whether this core may have refused the `expected` sequence of the batch's producer.
+    pub(super) fn includes(
+        &self,
+        topic: &Topic,
+        index: i32,
+        records: &[u8],
+        expected: i32,
+    ) -> bool {
+        let (refusals, named) = (self.0.borrow(), (topic.id, &topic.name));
+        let span = |batch| refusals.span(named, index, &batch, now().since_start());
+        sequence(records)
+            .and_then(span)
+            .is_some_and(|span| span.contains(&expected))
+    }
+
     /// Forgets the refusals of a topic that is deleted.
     pub(super) fn forget_topic(&self, topic: &Topic) {
         let mut refusals = self.0.borrow_mut();

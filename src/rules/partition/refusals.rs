@@ -8,6 +8,7 @@
 //! are refused too, with an error that makes the client send them again.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -57,6 +58,8 @@ struct RefusedSequence {
     epoch: ProducerEpoch,
     /// The lowest refused sequence.
     sequence: i32,
+    /// The highest. The lowest may have been appended since.
+    highest: i32,
     /// When a batch was last refused.
     at: Duration,
     /// Its position among all refusals, ordered by time.
@@ -92,8 +95,12 @@ impl Refusals {
             topic: self.lasting(topic),
             index,
         };
-        let known = self.by_key.get(&key).filter(|known| known.is_awaited(now));
-        if let Some(known) = known {
+        let (known, mut highest) = (self.by_key.get_mut(&key), batch.base_sequence);
+        if let Some(known) = known.filter(|known| known.is_awaited(now)) {
+            if batch.producer_epoch == known.epoch {
+                highest = highest.max(known.highest);
+                known.highest = highest;
+            }
             let earlier_incarnation = batch.producer_epoch < known.epoch;
             let later_batch =
                 batch.producer_epoch == known.epoch && batch.base_sequence > known.sequence;
@@ -117,6 +124,7 @@ impl Refusals {
             RefusedSequence {
                 epoch: batch.producer_epoch,
                 sequence: batch.base_sequence,
+                highest,
                 at: now,
                 order,
             },
@@ -128,11 +136,23 @@ impl Refusals {
     /// producer.
     pub fn awaited(
         &self,
-        (id, name): (TopicId, &Rc<str>),
+        topic: (TopicId, &Rc<str>),
         index: i32,
         batch: &Sequence,
         now: Duration,
     ) -> Option<i32> {
+        Some(*self.span(topic, index, batch, now)?.start())
+    }
+
+    /// The lowest and the highest refused sequence of this batch's producer, if the lowest is
+    /// before the batch.
+    pub fn span(
+        &self,
+        (id, name): (TopicId, &Rc<str>),
+        index: i32,
+        batch: &Sequence,
+        now: Duration,
+    ) -> Option<RangeInclusive<i32>> {
         let topics = [TopicRef::Id(id), TopicRef::Name(Rc::clone(name))];
         let refused = topics.into_iter().filter_map(|topic| {
             let producer = batch.producer_id.0;
@@ -144,9 +164,10 @@ impl Refusals {
         });
         refused
             .filter(|refused| refused.epoch == batch.producer_epoch && refused.is_awaited(now))
-            .map(|refused| refused.sequence)
-            .filter(|sequence| *sequence < batch.base_sequence)
-            .min()
+            .filter(|refused| refused.sequence < batch.base_sequence)
+            .map(|refused| (refused.sequence, refused.highest))
+            .reduce(|one, other| (one.0.min(other.0), one.1.max(other.1)))
+            .map(|(lowest, highest)| lowest..=highest)
     }
 
     /// Forgets the refusals from before a topic was deleted, because their batches could have been

@@ -114,6 +114,11 @@ async fn refused_in_order(shard: Rc<Shard>) {
     }
     // Nothing was refused before this gap.
     assert_eq!(send(5).await, Some(ErrorCode::OutOfOrderSequenceNumber));
+    // The first refusal is still remembered when the second comes.
+    min_replicas("2");
+    assert_eq!(send(3).await, Some(ErrorCode::NotEnoughReplicas));
+    min_replicas("1");
+    assert_eq!(send(4).await, Some(ErrorCode::NotLeaderOrFollower));
 }
 
 #[test]
