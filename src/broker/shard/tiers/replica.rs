@@ -262,12 +262,12 @@ impl HostedPartition {
             )),
             Some(TierExit::Trim(_) | TierExit::Release) | None => None,
         });
-        let policy = self.settings().cleanup_policy;
-        if policy.compact {
-            let effect = ["nothing expires", "nothing is compacted"][usize::from(policy.delete)];
-            status.problem.get_or_insert_with(|| {
-                format!("it inherits cleanup.policy=compact from a default, and {effect}; set cleanup.policy=delete on the topic")
-            });
+        // The default in a node's file passes no guard.
+        let topic = image.topic_by_id(key.topic);
+        let inherits = topic.is_some_and(|it| !it.configs.contains_key("cleanup.policy"));
+        if inherits && !self.settings().cleanup_policy.delete {
+            let why = "it inherits a cleanup.policy without delete, so nothing expires; set cleanup.policy=delete on the topic";
+            status.problem.get_or_insert_with(|| why.to_owned());
         }
         if status.is_stalled && local.last_stable_offset() <= status.offsets[2] {
             status

@@ -131,8 +131,7 @@ fn clean(
     is_moving: bool,
 ) {
     let settings = hosted.settings();
-    // The default in a node's file passes no guard.
-    if !settings.cleanup_policy.compact || hosted.tier.is_some() {
+    if !settings.cleanup_policy.compact {
         return hosted.lane().clean_no_more(key);
     }
     let jump_ms = Some(late_ms.saturating_sub(now_ms)).filter(|ms| *ms >= JUMP_MS_MIN);
