@@ -115,12 +115,19 @@ fn a_dry_run_names_the_error_of_the_link() {
     }
 }
 
+/// A query that lacks a schema pauses between its tries.
+fn after_retries(what: &str, mut holds: impl FnMut() -> bool) {
+    crate::process::within(streambus_harness::bed::RECOVERY_TIME_MAX, || {
+        holds().then_some(()).ok_or_else(|| what.to_owned())
+    });
+}
+
 #[test]
 fn a_query_waits_for_a_schema_that_may_come_and_for_no_other() {
     let (mut source, mirror) = with_schemas_behind();
     mirror.create_query("INSERT INTO out SELECT * FROM t");
     let has_rows = |rows: &str| mirror.good("topic consume out").out.replace('\n', "") == rows;
-    eventually("the query says what it waits for", || {
+    after_retries("the query says what it waits for", || {
         let query = mirror.json("query describe q");
         assert_eq!(query["rejected"], 0);
         query.to_string().contains("needs schema 2")
@@ -135,7 +142,7 @@ fn a_query_waits_for_a_schema_that_may_come_and_for_no_other() {
     source.restart(ABOVE_ACLS);
     source.write("t", "\0\0\0\0\x63\x02");
     source.encode(r#"{"b":3}"#);
-    eventually("only the record of no schema is rejected", || {
+    after_retries("only the record of no schema is rejected", || {
         has_rows(r#"{"a":1}{"b":2}{"b":3}"#) && mirror.json("query describe q")["rejected"] == 1
     });
 }
@@ -145,10 +152,10 @@ fn a_failover_ends_the_wait_of_a_query() {
     let (_source, mirror) = with_schemas_behind();
     mirror.create_query("INSERT INTO out SELECT * FROM t");
     let query = || mirror.json("query describe q");
-    eventually("it waits", || query()["state"] == "failing");
+    after_retries("it waits", || query()["state"] == "failing");
     mirror.good("mirror failover dr");
     mirror.encode(r#"{"a":3}"#);
-    eventually("it goes on", || query()["written"] == 2);
+    after_retries("it goes on", || query()["written"] == 2);
     assert_eq!(query()["rejected"], 1);
 }
 

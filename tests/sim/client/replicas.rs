@@ -16,6 +16,8 @@ use crate::checkers::replicas::{Replica, StoredBatch};
 use crate::history::Log;
 
 const FETCH_BYTES_MAX: i32 = 1 << 20;
+/// After this many, the replica counts as ending there.
+const EMPTY_ANSWERS_MAX: u32 = 10;
 
 impl Client {
     /// All topics, with the broker's own.
@@ -90,7 +92,7 @@ impl Client {
             .and_then(|one| one.rack.clone());
         let rack = rack.unwrap_or_default();
         let (mut batches, mut next) = (Vec::new(), Offset(0));
-        let (mut keys, mut scratch) = (BTreeMap::new(), Vec::new());
+        let (mut keys, mut scratch, mut empty_answers) = (BTreeMap::new(), Vec::new(), 0);
         loop {
             let reply = self.call(Some(broker), &request(&rack, log, next)).await?;
             let answer = reply.read()?;
@@ -120,7 +122,10 @@ impl Client {
                         && !batch.attributes().has_delete_horizon(),
                 });
             }
-            if next == from {
+            // An answer is also empty while its records are being downloaded.
+            empty_answers = if next == from { empty_answers + 1 } else { 0 };
+            if next == from && (next.0 >= data.high_watermark || empty_answers >= EMPTY_ANSWERS_MAX)
+            {
                 let offsets = Offset(data.log_start_offset)..Offset(data.high_watermark);
                 return Ok(Replica {
                     broker,
