@@ -32,6 +32,8 @@ pub(super) struct Luck {
     /// The node that is not started for a while.
     pub(super) held_down: Cell<Option<HostId>>,
     pub(super) has_wiped: Cell<bool>,
+    /// Whether a node repairs its lanes by itself.
+    pub(super) has_repairs: Cell<bool>,
 }
 
 /// Has the next fault strike a leader of a topic, and at once. `is_only_source` says that a replica
@@ -271,6 +273,7 @@ fn damage(scene: &Rc<Scene>, node: &Node, kind: FaultKind, passing: &TransientFa
     if may_lose_records && !passing.has_lost_a_disk.replace(true) {
         // This node loses records by its repairs, so no node loses its disk.
         node.configure(|config| config.cluster.repair_at_start = true);
+        scene.luck.has_repairs.set(true);
     }
     decay::happen(scene, node, kind);
     passing.undo_after(scene, move |scene| {

@@ -47,9 +47,13 @@ pub(super) async fn read_everything(
     backup: Option<restore::Snapshot>,
 ) -> Result<(), Breach> {
     faults::heal(scene);
-    let may_be_suspect =
-        scene.mix.node.has_two_disks || (scene.mix.caches && is_mixed(scene.world.seed()));
-    if scene.luck.has_wiped.get() && may_be_suspect {
+    let (luck, loses_caches) = (
+        &scene.luck,
+        scene.mix.caches && is_mixed(scene.world.seed()),
+    );
+    if (luck.has_wiped.get() && (scene.mix.node.has_two_disks || loses_caches))
+        || (luck.has_repairs.get() && loses_caches)
+    {
         elect_where_needed(scene).await;
     }
     revive(scene).await?;
