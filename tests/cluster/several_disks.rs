@@ -111,7 +111,9 @@ fn a_drain_fails_if_its_copies_lose_their_source() {
     let [first, source, third] =
         together(|node| site.member(node, if node == 0 { &two } else { SMALL }));
     let ask = |line: &str| says(third.core, line, "");
-    ask(&format!("disk drain 0 {own}"));
+    eventually("the third node knows that the first one serves", || {
+        run(third.core, &["disk", "drain", "0", &own], b"").code == Some(0)
+    });
     ask(
         "topic create lines --partitions=1 --replication-factor=2 --set follower.replication.throttled.replicas=*",
     );
