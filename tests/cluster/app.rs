@@ -10,6 +10,7 @@ mod metrics;
 #[path = "../../proto/client/examples/orders.rs"]
 #[expect(dead_code, reason = "its `main` reads the command line")]
 mod orders;
+mod positions;
 mod silent_leader;
 #[path = "../../proto/client/examples/tracing.rs"]
 #[expect(dead_code, reason = "its `main` reads the command line")]
@@ -23,13 +24,15 @@ use std::task::Poll;
 use std::time::Duration;
 
 use streambus_client::app::{
-    Cluster, ConsumedRecord, ConsumerEvent, ConsumerOptions, OutgoingRecord, StreamConsumer,
+    Cluster, ConsumedRecord, ConsumerEvent, ConsumerOptions, OutgoingRecord, ProducerOptions,
+    StreamConsumer,
 };
 use streambus_client::consumer::Start;
 use streambus_client::driver::{ConfigChange, ConfigOperation, ConfigOwner, NewTopic};
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
-use streambus_client::partitioner::Partitioner;
+use streambus_client::partitioner::{KeyHash, Partitioner};
+use streambus_client::produce::Acks;
 use streambus_client::producer::{AppendError, DeliveryError, ProducerConfig};
 use streambus_client::share::ShareConfig;
 use streambus_client::trace::TraceContext;
@@ -181,6 +184,53 @@ fn tasks_share_a_producer_and_each_record_learns_its_offset() {
         }
         assert_eq!(producer.stats().stored_records, 4_000);
         assert!(consumer.lags().values().all(|lag| *lag == 0));
+    });
+}
+
+#[test]
+fn sends_keep_the_order_of_their_first_polls_with_each_kind_of_acks() {
+    on_a_node("order", async |cluster, topic| {
+        let mut consumer = cluster
+            .consumer(ConsumerOptions::of_topics(&[topic]))
+            .unwrap();
+        for acks in [Acks::All, Acks::Leader, Acks::None] {
+            let mut options = ProducerOptions::default();
+            (options.acks, options.key_hash) = (acks, KeyHash::Crc32);
+            options.config.buffered_bytes_max = 1 << 10;
+            let (producer, mut sends) = (&cluster.producer_with(options), Vec::new());
+            for number in 0..200 {
+                let mut send = Box::pin(async move {
+                    let text = format!("{number:020}");
+                    let record = OutgoingRecord::to(topic).key("123456789").value(&text);
+                    producer.send(record).await.unwrap().await.unwrap()
+                });
+                assert!(
+                    poll_fn(|cx| Poll::Ready(send.as_mut().poll(cx)))
+                        .await
+                        .is_pending()
+                );
+                sends.insert(0, send);
+            }
+            poll_fn(|cx| {
+                sends.retain_mut(|send| {
+                    let ended = send.as_mut().poll(cx);
+                    ended
+                        .map(|it| assert_eq!(it.offset.is_none(), acks == Acks::None))
+                        .is_pending()
+                });
+                if sends.is_empty() {
+                    Poll::Ready(())
+                } else {
+                    Poll::Pending
+                }
+            })
+            .await;
+            for expected in 0..200 {
+                let record = consumer.recv().await.unwrap();
+                // The key's CRC-32 is 0xCBF43926.
+                assert_eq!((number(&record), record.partition().index), (expected, 2));
+            }
+        }
     });
 }
 

@@ -342,6 +342,8 @@ impl ProfileFile {
             let path = self
                 .path("token_file")?
                 .ok_or_else(|| lacks("token_file"))?;
+            // The client would try again, and name the broker as the cause.
+            read_secret(&path)?;
             return Ok(Some(Login::token(move || {
                 let token = read_secret(&path).map_err(|error| error.to_string())?;
                 Ok(token.trim().to_owned())

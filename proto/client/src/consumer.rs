@@ -188,6 +188,10 @@ impl Consumer {
         }
     }
 
+    pub(crate) fn config(&self) -> &ConsumerConfig {
+        &self.config
+    }
+
     /// Adds a partition, or moves to another place in one it has.
     pub fn assign(&mut self, partition: TopicPartition, start: Start) {
         let trail = match (start, self.bookmark(&partition)) {
@@ -248,6 +252,20 @@ impl Consumer {
         self.partitions.keys()
     }
 
+    /// The partitions that are not paused, and have no request under way.
+    pub(crate) fn idle_partitions(&self) -> impl Iterator<Item = &TopicPartition> {
+        let idle = self
+            .partitions
+            .iter()
+            .filter(|(_, it)| !it.asked && !it.is_paused);
+        idle.map(|(partition, _)| partition)
+    }
+
+    /// Where the last fetch since a seek has seen a partition end.
+    pub(crate) fn end(&self, partition: &TopicPartition) -> Option<Offset> {
+        self.partitions.get(partition)?.high_watermark
+    }
+
     /// The offset of the next record to be read; `None` until it was found.
     pub fn position(&self, partition: &TopicPartition) -> Option<Offset> {
         self.partitions.get(partition)?.offset()
@@ -287,13 +305,9 @@ impl Consumer {
         leader: impl FnMut(&TopicPartition) -> Option<BrokerId>,
         now_ms: u64,
     ) -> BTreeMap<BrokerId, Vec<(TopicPartition, Offset)>> {
-        let fetches = self.take(leader, now_ms, |partition, assigned| {
+        let mut fetches = self.take(leader, now_ms, |partition, assigned| {
             Some((partition.clone(), assigned.offset()?))
         });
-        self.turned(fetches)
-    }
-
-    fn turned<T>(&mut self, mut fetches: BTreeMap<BrokerId, Vec<T>>) -> BTreeMap<BrokerId, Vec<T>> {
         for (broker, partitions) in &mut fetches {
             let turn = self.turns.entry(*broker).or_default();
             *turn = (*turn + 1) % partitions.len().max(1);
@@ -448,6 +462,36 @@ impl Consumer {
             }
         }
         Ok(count)
+    }
+
+    /// Moves a position behind batches that the caller reads itself.
+    pub(crate) fn pass<'b>(
+        &mut self,
+        partition: &TopicPartition,
+        batches: impl Iterator<Item = BatchView<'b>>,
+        end: Offset,
+    ) {
+        let Some(assigned) = self.partitions.get_mut(partition) else {
+            return;
+        };
+        assigned.high_watermark = Some(end);
+        for batch in batches {
+            if let Position::At(position) = &mut assigned.position {
+                assigned.trail.read(
+                    batch.partition_leader_epoch(),
+                    batch.base_offset().max(*position),
+                );
+                *position = batch.next_offset().max(*position);
+            }
+        }
+    }
+
+    /// The next time after `now_ms` at which a pause ends.
+    pub(crate) fn next_time_ms(&self, now_ms: u64) -> u64 {
+        let times = self.partitions.values().map(|it| it.paused_until_ms);
+        times
+            .filter(|at_ms| *at_ms > now_ms)
+            .fold(u64::MAX, u64::min)
     }
 
     /// When a pause ends, if nothing is under way; `None` if there is no pause.

@@ -5,6 +5,7 @@
 //! Applications use `app`, which runs them in the background. It needs the feature `tokio`.
 
 #![forbid(unsafe_code)]
+#![warn(unnameable_types)]
 #![cfg_attr(not(feature = "tokio"), allow(dead_code, reason = "`app` uses it"))]
 
 #[cfg(feature = "tokio")]
@@ -14,6 +15,7 @@ pub mod category;
 pub mod connection;
 pub mod consumer;
 pub mod driver;
+mod engine;
 pub mod error;
 pub mod gathered;
 pub mod inbound;
@@ -32,6 +34,13 @@ pub mod share;
 pub mod trace;
 pub mod transactional;
 pub mod versions;
+
+#[cfg(feature = "tokio")]
+pub use futures_core;
+/// The types of logins that this API names.
+pub use streambus_auth as auth;
+/// The ids, records, error codes and messages that this API names.
+pub use streambus_proto as proto;
 
 /// The guide's example is compiled with the tests.
 #[cfg(all(doctest, feature = "tokio"))]

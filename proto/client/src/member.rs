@@ -340,19 +340,67 @@ impl Member {
         gone.map(|(name, _)| name.clone()).collect()
     }
 
-    /// A heartbeat, if one is due, for an owner that cannot give its partitions up yet.
-    pub(crate) fn keep_alive(&mut self, now_ms: u64) -> Option<GroupRequest> {
-        if now_ms < self.base.due_at_ms.max(self.base.paused_until_ms) {
-            return None;
+    pub(crate) fn is_classic(&self) -> bool {
+        matches!(self.protocol, Protocol::Classic(_))
+    }
+
+    /// Whether its requests may wait for other members.
+    pub(crate) fn is_joining(&self) -> bool {
+        matches!(&self.protocol, Protocol::Classic(classic) if !classic.is_settled())
+    }
+
+    /// Reads other topics from the next rebalance on. No answer may be awaited.
+    ///
+    /// # Errors
+    /// As [`Member::new`].
+    pub fn subscribe(&mut self, subscription: Subscription) -> Result<(), GroupError> {
+        match &mut self.protocol {
+            Protocol::Consumer(consumer) => consumer.has_resubscribed = true,
+            Protocol::Classic(classic) => classic.subscribe(&mut self.base, &subscription)?,
         }
-        // A refusal names no time for the next one.
-        self.base.due_at_ms = now_ms + HOLDING_INTERVAL_MS;
-        Some(match &self.protocol {
-            Protocol::Consumer(_) => {
-                GroupRequest::ConsumerHeartbeat(consumer::heartbeat(&self.base))
+        self.base.config.subscription = subscription;
+        self.hurry();
+        Ok(())
+    }
+
+    pub(crate) fn has_change(&self) -> bool {
+        self.base.owned != self.base.assigned
+    }
+
+    /// The half of [`Member::next`] that changes the partitions.
+    pub(crate) fn take_change(&mut self) -> Option<Step> {
+        self.base.change()
+    }
+
+    /// The owner has stopped reading these partitions, whatever the group has said meanwhile.
+    pub(crate) fn give_up(&mut self, partitions: &[TopicPartition]) {
+        for partition in partitions {
+            self.base.owned.remove(partition);
+        }
+        self.hurry();
+    }
+
+    /// The other half. While a change waits for the owner, the member only sends heartbeats.
+    pub(crate) fn next_request(&mut self, now_ms: u64) -> Step {
+        if !self.has_change() {
+            return self.next(now_ms);
+        }
+        let due_ms = self.base.due_at_ms.max(self.base.paused_until_ms);
+        match &self.protocol {
+            _ if self.base.is_fenced => Step::Wait(u64::MAX),
+            _ if now_ms < due_ms => Step::Wait(due_ms),
+            Protocol::Consumer(consumer) => Step::Ask(consumer.heartbeat(&self.base)),
+            Protocol::Classic(_) => {
+                Step::Ask(GroupRequest::Heartbeat(classic::heartbeat(&self.base)))
             }
-            Protocol::Classic(_) => GroupRequest::Heartbeat(classic::heartbeat(&self.base)),
-        })
+        }
+    }
+
+    /// Notes that the next request was sent. A refusal names no time for the one after it.
+    pub(crate) fn asked(&mut self, now_ms: u64) {
+        if self.has_change() {
+            self.base.due_at_ms = now_ms + HOLDING_INTERVAL_MS;
+        }
     }
 
     /// How it takes part in its group.

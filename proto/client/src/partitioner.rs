@@ -1,11 +1,30 @@
-//! Chooses the partition of a record. Records with the same key go where the Java client sends
-//! them. Records without a key go to each partition in turn.
+//! Chooses the partition of a record. Records with the same key go where the Java client or
+//! librdkafka sends them. Records without a key go to each partition in turn.
+
+/// How a key chooses its partition. All producers of a topic should agree on it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum KeyHash {
+    /// As in the Java client, and in librdkafka's `murmur2_random`.
+    #[default]
+    Murmur2,
+    /// As in librdkafka's default, `consistent_random`. An empty key counts as none.
+    Crc32,
+}
+
+impl KeyHash {
+    /// Whether this key chooses the partition.
+    pub(crate) fn counts(self, key: Option<&[u8]>) -> bool {
+        key.is_some_and(|key| self == KeyHash::Murmur2 || !key.is_empty())
+    }
+}
 
 /// Chooses partitions of one topic.
 #[derive(Debug)]
 pub struct Partitioner {
     partitions: usize,
     next: usize,
+    hash: KeyHash,
 }
 
 impl Partitioner {
@@ -15,14 +34,25 @@ impl Partitioner {
         Self {
             partitions,
             next: 0,
+            hash: KeyHash::default(),
         }
+    }
+
+    /// Hashes keys in this way.
+    #[must_use]
+    pub fn with_hash(self, hash: KeyHash) -> Self {
+        Self { hash, ..self }
     }
 
     /// The index of the partition for a record with this key.
     pub fn choose(&mut self, key: Option<&[u8]>) -> usize {
-        if let Some(key) = key {
-            // Like the Java client, drop the sign bit. Negating would fail for the smallest number.
-            return (murmur2(key) & 0x7fff_ffff) as usize % self.partitions;
+        if let Some(key) = key.filter(|_| self.hash.counts(key)) {
+            let hash = match self.hash {
+                // Like the Java client, drop the sign bit. Negating would fail for the smallest number.
+                KeyHash::Murmur2 => murmur2(key) & 0x7fff_ffff,
+                KeyHash::Crc32 => crc32fast::hash(key),
+            };
+            return hash as usize % self.partitions;
         }
         let chosen = self.next;
         self.next = (chosen + 1) % self.partitions;
@@ -74,6 +104,14 @@ mod tests {
         ] {
             assert_eq!(murmur2(key.as_bytes()).cast_signed(), wanted, "{key}");
         }
+    }
+
+    #[test]
+    fn keys_can_hash_as_in_librdkafka() {
+        let mut partitioner = Partitioner::new(1_000).with_hash(KeyHash::Crc32);
+        // The check value of CRC-32 has its highest bit set, and that bit counts.
+        assert_eq!(partitioner.choose(Some(b"123456789")), 0xcbf4_3926 % 1_000);
+        assert_eq!([0; 2].map(|_| partitioner.choose(Some(b""))), [0, 1]);
     }
 
     #[test]

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{BrokerId, LeaderEpoch, Offset, TopicId};
-use streambus_proto::messages::ProduceRequest;
 use streambus_proto::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use streambus_proto::messages::produce_response::TopicProduceResponse;
+use streambus_proto::messages::{InitProducerIdRequest, ProduceRequest};
 use streambus_proto::wire::{DecodeError, Records};
 
 use crate::error::Refusal;
@@ -67,6 +67,15 @@ pub fn produce_request<'n>(
         acks: acks.to_wire(),
         timeout_ms: REPLICATION_TIMEOUT_MS,
         topic_data: topic_data.collect(),
+    }
+}
+
+/// Asks for the identity of a producer without transactions.
+pub(crate) fn identity_request() -> InitProducerIdRequest<'static> {
+    InitProducerIdRequest {
+        transactional_id: None,
+        transaction_timeout_ms: i32::MAX,
+        ..Default::default()
     }
 }
 
@@ -152,7 +161,10 @@ pub fn results_of(
     let mut results = Vec::with_capacity(batches.len());
     for topic in &answer.responses {
         for result in &topic.partition_responses {
-            let Some(batch) = find_batch(batches, &topic, result.index) else {
+            // Brokers mostly answer in the order of the request.
+            let (earlier, later) = batches.split_at(results.len().min(batches.len()));
+            let find = |some| find_batch(some, &topic, result.index);
+            let Some(batch) = find(later).or_else(|| find(earlier)) else {
                 continue;
             };
             results.push(BatchAnswer {

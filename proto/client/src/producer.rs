@@ -6,22 +6,28 @@
 //!
 //! Order and duplicates: a batch gets its sequence when it is first handed out and keeps it in
 //! every retry, so the broker tells a retry from a new batch. A retry goes alone: nothing else of
-//! its partition is in flight beside it. A gap in the sequences (a batch given up) ends the
-//! producer's identity: a new one is asked for, and what is certain not to be stored is sent
-//! under it; what may be stored is reported as of unknown fate, never sent twice.
+//! its partition is in flight beside it. A batch that is given up concerns only its own partition,
+//! unless it belongs to a transaction. What may be stored is never sent under another identity.
 
-use std::collections::{BTreeMap, VecDeque};
+mod queue;
+
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{BrokerId, Offset, ProducerEpoch, ProducerId};
-use streambus_proto::records::{BatchBuilder, Codec, NewRecord, set_producer};
+use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 
 use crate::partition::TopicPartition;
 use crate::reaction::{Reaction, reaction};
+use queue::{Batch, Content, Queue, SequenceGap};
 
 /// A request takes no further batch once it has this size. Brokers accept 100 MiB.
 const REQUEST_BYTES: usize = 4 << 20;
+/// After this long without a batch, a leader may have forgotten the producer.
+const REMEMBERED_MS: u64 = 60_000;
+/// A batch takes no records after this part of its delivery timeout, which they would share.
+const OPEN_PARTS: u64 = 10;
 
 /// How a producer collects and retries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -137,39 +143,8 @@ pub struct Delivery {
     pub result: Result<Option<Offset>, DeliveryError>,
 }
 
-#[derive(Debug)]
-enum Content {
-    /// Takes records. Only the last batch of a queue is open.
-    Open(BatchBuilder),
-    /// Full or due, not sent yet: its sequence comes with the first sending.
-    Closed(BatchBuilder),
-    Sealed(Arc<[u8]>),
-}
-
-#[derive(Debug)]
-struct Batch {
-    id: BatchId,
-    content: Content,
-    record_count: i32,
-    buffered_bytes: usize,
-    created_ms: u64,
-    /// Whom it was sent to, while the answer is awaited.
-    in_flight: Option<BrokerId>,
-    sendings: u32,
-    /// A sending ended without an answer.
-    maybe_stored: bool,
-}
-
-#[derive(Debug, Default)]
-struct Queue {
-    /// In the order of their sequences.
-    batches: VecDeque<Batch>,
-    next_sequence: i32,
-    paused_until_ms: u64,
-    /// Its leader may not know the producer's id yet. It would then accept any sequence, also that
-    /// of a batch behind one that it has just refused.
-    is_unproven: bool,
-}
+/// A batch that was handed out, with its partition and its bytes.
+pub(crate) type SealedBatch = (BatchId, TopicPartition, Arc<Vec<u8>>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Identity {
@@ -190,7 +165,10 @@ pub struct Producer {
     begins_alone: bool,
     last_id: Option<ProducerId>,
     identity: Identity,
+    /// The partitions that have batches.
     queues: BTreeMap<TopicPartition, Queue>,
+    /// The others. They keep their sequences, and cost no time.
+    resting: BTreeMap<TopicPartition, Queue>,
     /// Where each batch is; as many as there are batches.
     partitions: BTreeMap<BatchId, TopicPartition>,
     next_batch: u64,
@@ -212,6 +190,7 @@ impl Producer {
                 Identity::NotUsed
             },
             queues: BTreeMap::new(),
+            resting: BTreeMap::new(),
             partitions: BTreeMap::new(),
             next_batch: 0,
             buffered_bytes: 0,
@@ -235,7 +214,12 @@ impl Producer {
         self
     }
 
-    /// The identity of the next batches, if there is one.
+    pub(crate) fn config(&self) -> &ProducerConfig {
+        &self.config
+    }
+
+    /// The identity that it was given, if there is one. Outside of transactions, a partition goes
+    /// on in a later epoch after one of its batches was given up.
     pub fn identity(&self) -> Option<(ProducerId, ProducerEpoch)> {
         match self.identity {
             Identity::Held(id, epoch) => Some((id, epoch)),
@@ -255,28 +239,34 @@ impl Producer {
             self.in_flight, 0,
             "an identity changes only while nothing is in flight"
         );
+        let batches = self.queues.values().flat_map(|queue| &queue.batches);
+        let doubtful: Vec<_> = batches
+            .filter(|it| it.maybe_stored)
+            .map(|it| it.id)
+            .collect();
+        let end = |id| {
+            let (partition, place) = self.find(id)?;
+            self.end(&partition, place, Err(DeliveryError::Unknown))
+        };
+        let given_up = doubtful.into_iter().filter_map(end).collect();
         self.identity = Identity::Held(id, epoch);
-        let (mut given_up, is_new) = (Vec::new(), self.last_id.replace(id) != Some(id));
-        for (partition, queue) in &mut self.queues {
+        let is_new = self.last_id.replace(id) != Some(id);
+        for queue in self.queues.values_mut().chain(self.resting.values_mut()) {
             queue.is_unproven |= is_new && self.begins_alone;
-            queue.next_sequence = 0;
-            for mut batch in std::mem::take(&mut queue.batches) {
-                if batch.maybe_stored {
-                    self.buffered_bytes -= batch.buffered_bytes;
-                    self.partitions.remove(&batch.id);
-                    given_up.push(batch.end(partition, Err(DeliveryError::Unknown)));
-                    continue;
-                }
-                if let Content::Sealed(bytes) = &mut batch.content {
-                    let mut again = bytes.to_vec();
-                    set_producer(&mut again, id, epoch, queue.next_sequence);
-                    *bytes = again.into();
-                    queue.next_sequence = sequence_after(queue.next_sequence, batch.record_count);
-                }
-                queue.batches.push_back(batch);
-            }
+            queue.begin_anew(0);
         }
         given_up
+    }
+
+    /// These topics are new, so their leaders do not know the producer.
+    pub(crate) fn doubt_topics(&mut self, topics: &[Arc<str>]) {
+        for topic in topics {
+            let [first, last] = [0, i32::MAX].map(|it| TopicPartition::new(Arc::clone(topic), it));
+            let resting = self.resting.range_mut(&first..=&last);
+            for (_, queue) in self.queues.range_mut(&first..=&last).chain(resting) {
+                queue.is_unproven = self.begins_alone;
+            }
+        }
     }
 
     /// Takes a record.
@@ -290,48 +280,93 @@ impl Producer {
         now_ms: u64,
     ) -> Result<Ticket, AppendError> {
         let alone = BatchBuilder::new(self.config.codec).len_with(record);
-        if alone > self.config.record_bytes_max {
-            return Err(AppendError::TooLarge(alone));
-        }
-        if self.buffered_bytes + alone > self.config.buffered_bytes_max {
-            return Err(AppendError::Full);
-        }
-        if !self.queues.contains_key(partition) {
-            let queue = Queue {
-                is_unproven: self.begins_alone,
-                ..Queue::default()
-            };
-            self.queues.insert(partition.clone(), queue);
-        }
-        let queue = self.queues.get_mut(partition).expect("inserted above");
-        let bytes_max = self.config.batch_bytes_max;
-        let room = queue.batches.back().is_some_and(|batch| {
-            matches!(&batch.content, Content::Open(open) if open.len_with(record) <= bytes_max)
-        });
-        if !room {
-            queue.close_last();
-            let id = BatchId(self.next_batch);
-            self.next_batch += 1;
-            self.partitions.insert(id, partition.clone());
-            let mut builder = BatchBuilder::new(self.config.codec);
+        self.check_room(alone)?;
+        let config = &self.config;
+        let open_ms = config
+            .linger_ms
+            .max(config.delivery_timeout_ms / OPEN_PARTS);
+        let has_room = |batch: &&mut Batch| {
+            matches!(&batch.content, Content::Open(open) if open.len_with(record) <= config.batch_bytes_max)
+                && now_ms.saturating_sub(batch.created_ms) <= open_ms
+        };
+        let last = self
+            .queues
+            .get_mut(partition)
+            .and_then(|it| it.batches.back_mut());
+        let batch = if let Some(batch) = last.filter(has_room) {
+            batch
+        } else {
+            let mut builder = BatchBuilder::new(config.codec);
             if self.is_transactional {
                 builder.set_transactional();
             }
-            queue.batches.push_back(Batch::new(id, builder, now_ms));
-        }
-        let batch = queue.batches.back_mut().expect("pushed above");
+            self.begin_batch(partition, Content::Open(builder), now_ms)
+        };
         let Content::Open(builder) = &mut batch.content else {
             unreachable!("the last batch is open: it had room or was just made")
         };
-        let offset_delta = builder.record_count();
-        builder.push(record);
-        self.buffered_bytes += builder.len() - batch.buffered_bytes;
-        batch.buffered_bytes = builder.len();
-        batch.record_count = builder.record_count();
-        Ok(Ticket {
+        let ticket = Ticket {
             batch: batch.id,
-            offset_delta,
-        })
+            offset_delta: builder.record_count(),
+        };
+        builder.push(record);
+        let added = builder.len() - batch.buffered_bytes;
+        (batch.buffered_bytes, batch.record_count) = (builder.len(), builder.record_count());
+        self.buffered_bytes += added;
+        Ok(ticket)
+    }
+
+    /// Takes the records of a builder as one batch, and empties the builder.
+    pub(crate) fn append_batch(
+        &mut self,
+        partition: &TopicPartition,
+        builder: &mut BatchBuilder,
+        now_ms: u64,
+    ) -> Result<BatchId, AppendError> {
+        let (bytes, record_count) = (builder.len(), builder.record_count());
+        self.check_room(bytes)?;
+        self.buffered_bytes += bytes;
+        let batch = self.begin_batch(partition, Content::Built(builder.build()), now_ms);
+        (batch.buffered_bytes, batch.record_count) = (bytes, record_count);
+        Ok(batch.id)
+    }
+
+    fn check_room(&self, bytes: usize) -> Result<(), AppendError> {
+        // A record above the buffer's size would wait for room forever.
+        if bytes
+            > self
+                .config
+                .record_bytes_max
+                .min(self.config.buffered_bytes_max)
+        {
+            return Err(AppendError::TooLarge(bytes));
+        }
+        let has_room = self.buffered_bytes + bytes <= self.config.buffered_bytes_max;
+        has_room.then_some(()).ok_or(AppendError::Full)
+    }
+
+    fn begin_batch(
+        &mut self,
+        partition: &TopicPartition,
+        content: Content,
+        now_ms: u64,
+    ) -> &mut Batch {
+        let id = BatchId(self.next_batch);
+        self.next_batch += 1;
+        self.partitions.insert(id, partition.clone());
+        let queue = self.queues.entry(partition.clone()).or_insert_with(|| {
+            let rested = self.resting.remove(partition);
+            let is_known = rested
+                .as_ref()
+                .is_some_and(|it| now_ms < it.used_ms + REMEMBERED_MS);
+            let mut queue = rested.unwrap_or_default();
+            queue.is_unproven |= self.begins_alone && !is_known;
+            queue
+        });
+        queue.close_last();
+        queue.used_ms = now_ms;
+        queue.batches.push_back(Batch::new(id, content, now_ms));
+        queue.batches.back_mut().expect("pushed above")
     }
 
     /// Hands out what is to be sent now: full batches, those that waited `linger_ms`, retries after
@@ -347,85 +382,62 @@ impl Producer {
         if self.identity == Identity::Wanted {
             return Vec::new();
         }
-        let identity = self.identity();
-        let mut sends = Vec::new();
-        for (partition, queue) in &mut self.queues {
-            let due = queue.due(self.config, flush, now_ms);
-            if due == 0 {
-                continue;
-            }
+        let (identity, mut sends) = (self.identity(), Vec::new());
+        for (partition, queue) in self.queues.iter_mut().filter(|(_, it)| it.has_unsent()) {
             let Some(broker) = leader(partition) else {
                 continue;
             };
-            // To another leader a batch would overtake those that are still under way to the one
-            // before.
-            if queue.in_flight_to().is_some_and(|other| other != broker) {
-                continue;
-            }
-            for _ in 0..due {
-                let Some(batch) = queue
-                    .batches
-                    .iter_mut()
-                    .find(|batch| batch.in_flight.is_none())
-                else {
-                    break;
-                };
-                let bytes = batch.seal(identity, &mut queue.next_sequence);
-                batch.in_flight = Some(broker);
-                batch.sendings += 1;
-                self.in_flight += 1;
+            while let Some(place) = queue.next(&self.config, (broker, flush), now_ms) {
+                let (batch, bytes) = queue.send(place, broker, identity);
                 sends.push(ReadyBatch {
-                    batch: batch.id,
+                    batch,
                     broker,
                     partition: partition.clone(),
-                    bytes,
+                    bytes: bytes[..].into(),
                 });
             }
         }
+        self.in_flight += sends.len();
         sends
     }
 
-    /// Hands out one request for a broker: at most one batch of each partition that it `leads`, the
-    /// oldest first. With `at_once`, batches do not linger.
-    pub(crate) fn take_request(
+    /// Hands out one request for each leader: at most one batch of a partition, in the order of the
+    /// partitions. `route` names a leader that has room, and whether its batches go at once.
+    pub(crate) fn take_requests(
         &mut self,
-        (broker, leads): (BrokerId, impl Fn(&TopicPartition) -> bool),
-        at_once: bool,
+        mut route: impl FnMut(&TopicPartition) -> Option<(BrokerId, bool)>,
         now_ms: u64,
-    ) -> Vec<ReadyBatch> {
-        if self.identity == Identity::Wanted {
-            return Vec::new();
-        }
-        let (identity, mut ready) = (self.identity(), Vec::new());
-        for (partition, queue) in &mut self.queues {
-            if let Some(place) = queue.batches.iter().position(|it| it.in_flight.is_none())
-                && leads(partition)
-                && queue.in_flight_to().is_none_or(|other| other == broker)
-                && queue.due(self.config, at_once, now_ms) > 0
+    ) -> BTreeMap<BrokerId, Vec<SealedBatch>> {
+        let (identity, mut due) = (self.identity(), BTreeMap::<_, Vec<_>>::new());
+        for (partition, queue) in self.queues.iter_mut().filter(|(_, it)| it.has_unsent()) {
+            if let Some(route) = route(partition).filter(|_| self.identity != Identity::Wanted)
+                && let Some(place) = queue.next(&self.config, route, now_ms)
             {
-                ready.push((partition, queue, place));
+                due.entry(route.0)
+                    .or_default()
+                    .push((partition, queue, place));
             }
         }
-        ready.sort_unstable_by_key(|(_, queue, place)| queue.batches[*place].id);
-        let (mut sends, mut request_bytes) = (Vec::new(), 0);
-        for (partition, queue, place) in ready {
-            if request_bytes >= REQUEST_BYTES {
-                break;
+        let request = |(broker, mut due): (BrokerId, Vec<(&TopicPartition, &mut Queue, usize)>)| {
+            let size =
+                |(_, queue, place): &(_, &mut Queue, usize)| queue.batches[*place].buffered_bytes;
+            if due.iter().map(size).sum::<usize>() > REQUEST_BYTES {
+                due.sort_unstable_by_key(|(_, queue, place)| queue.batches[*place].id);
+                let mut bytes = 0;
+                due.retain(|one| {
+                    bytes += size(one);
+                    bytes - size(one) < REQUEST_BYTES
+                });
+                due.sort_unstable_by_key(|(partition, ..)| *partition);
             }
-            let batch = &mut queue.batches[place];
-            let bytes = batch.seal(identity, &mut queue.next_sequence);
-            (batch.in_flight, batch.sendings) = (Some(broker), batch.sendings + 1);
-            self.in_flight += 1;
-            request_bytes += bytes.len();
-            let (batch, partition) = (batch.id, partition.clone());
-            sends.push(ReadyBatch {
-                batch,
-                broker,
-                partition,
-                bytes,
+            self.in_flight += due.len();
+            let batches = due.into_iter().map(|(partition, queue, place)| {
+                let (batch, bytes) = queue.send(place, broker, identity);
+                (batch, partition.clone(), bytes)
             });
-        }
-        sends
+            (broker, batches.collect())
+        };
+        due.into_iter().map(request).collect()
     }
 
     /// Ends the linger of all batches. Returns an id above all of theirs.
@@ -434,10 +446,9 @@ impl Producer {
         BatchId(self.next_batch)
     }
 
-    /// The partitions that wait for an answer of this broker.
-    pub(crate) fn in_flight_to(&self, broker: BrokerId) -> impl Iterator<Item = &TopicPartition> {
-        let queues = self.queues.iter();
-        queues.filter_map(move |(name, queue)| (queue.in_flight_to()? == broker).then_some(name))
+    /// The first batch of a partition that has not ended.
+    pub(crate) fn oldest(&self, partition: &TopicPartition) -> Option<BatchId> {
+        Some(self.queues.get(partition)?.batches.front()?.id)
     }
 
     /// Whether a batch before one of these has failed since they were handed out. Ask this after
@@ -449,7 +460,7 @@ impl Producer {
             let batches = queue.into_iter().flat_map(|queue| &queue.batches);
             batches
                 .take_while(|batch| batch.id != send.batch)
-                .any(|batch| batch.in_flight.is_none())
+                .any(|batch| batch.in_flight.is_none() && batch.gap == SequenceGap::None)
         })
     }
 
@@ -457,10 +468,9 @@ impl Producer {
     /// will be handed out again. The caller refreshes its metadata if the outcome asks for it:
     /// see [`crate::reaction::Reaction`].
     pub fn finished(&mut self, id: BatchId, outcome: BatchResult, now_ms: u64) -> Option<Delivery> {
-        let partition = self.partitions.get(&id)?.clone();
+        let (partition, place) = self.find(id)?;
         let queue = self.queues.get_mut(&partition)?;
-        let place = queue.batches.iter().position(|batch| batch.id == id)?;
-        let batch = queue.batches.get_mut(place)?;
+        let batch = &mut queue.batches[place];
         batch.in_flight.take()?;
         self.in_flight -= 1;
         let retry = match outcome {
@@ -473,8 +483,14 @@ impl Producer {
             BatchResult::Refused(ErrorCode::DuplicateSequenceNumber) => {
                 return self.end(&partition, place, Ok(None));
             }
-            // Out of order behind a batch that is to be retried, or behind the gap that one left
-            // which was given up: this one follows.
+            BatchResult::Refused(ErrorCode::OutOfOrderSequenceNumber)
+                if batch.gap != SequenceGap::None =>
+            {
+                batch.maybe_stored &= batch.gap == SequenceGap::Possible;
+                queue.leave_gap(place);
+                return None;
+            }
+            // Out of order behind a batch that is to be retried, or that has ended the identity.
             BatchResult::Refused(ErrorCode::OutOfOrderSequenceNumber) => {
                 place > 0 || self.identity == Identity::Wanted
             }
@@ -493,50 +509,79 @@ impl Producer {
         let BatchResult::Refused(code) = outcome else {
             return None;
         };
-        let error = if batch.maybe_stored {
-            // An earlier sending may have got through: this refusal is not of that one.
-            DeliveryError::Unknown
-        } else {
-            DeliveryError::Refused(code)
-        };
-        self.lose_identity();
-        self.end(&partition, place, Err(error))
+        if matches!(
+            code,
+            ErrorCode::InvalidProducerEpoch | ErrorCode::ProducerFenced
+        ) {
+            self.lose_identity();
+        }
+        self.fail(&partition, place, DeliveryError::Refused(code))
     }
 
-    /// Gives up what has waited longer than `delivery_timeout_ms` and is not in flight.
+    fn find(&self, id: BatchId) -> Option<(TopicPartition, usize)> {
+        let partition = self.partitions.get(&id)?;
+        let mut batches = self.queues.get(partition)?.batches.iter();
+        Some((partition.clone(), batches.position(|batch| batch.id == id)?))
+    }
+
+    /// Gives a batch up. If an earlier sending may have got through, the error is `Unknown`.
+    fn fail(
+        &mut self,
+        partition: &TopicPartition,
+        place: usize,
+        error: DeliveryError,
+    ) -> Option<Delivery> {
+        let (identity, queue) = (self.identity(), self.queues.get_mut(partition)?);
+        let batch = &queue.batches[place];
+        let error = if batch.maybe_stored {
+            DeliveryError::Unknown
+        } else {
+            error
+        };
+        if let Some((_, epoch)) = identity.filter(|_| batch.is_sealed()) {
+            if self.is_transactional || epoch.0.saturating_add(queue.epochs_spent) >= i16::MAX - 1 {
+                self.lose_identity();
+            } else {
+                queue.leave_gap(place);
+            }
+        }
+        self.end(partition, place, Err(error))
+    }
+
+    /// Gives up what has waited longer than `delivery_timeout_ms` and is not in flight, and what
+    /// may be stored and cannot be sent again. Call it after each round of answers.
     pub fn expire(&mut self, now_ms: u64) -> Vec<Delivery> {
         self.give_up_older(self.config.delivery_timeout_ms, now_ms)
     }
 
-    /// Gives up what is not in flight and as old as `timeout`.
-    fn give_up_older(&mut self, timeout: u64, now_ms: u64) -> Vec<Delivery> {
-        let mut expired = Vec::new();
-        for (partition, queue) in &self.queues {
-            for batch in &queue.batches {
-                if batch.in_flight.is_none() && now_ms.saturating_sub(batch.created_ms) >= timeout {
-                    expired.push((partition.clone(), batch.id));
+    /// As [`Producer::expire`], with this timeout. The answers to its batches are not awaited.
+    pub(crate) fn expire_even_in_flight(&mut self, timeout_ms: u64, now_ms: u64) -> Vec<Delivery> {
+        for queue in self.queues.values_mut() {
+            for batch in queue
+                .batches
+                .iter_mut()
+                .take_while(|it| it.is_older(timeout_ms, now_ms))
+            {
+                if batch.in_flight.take().is_some() {
+                    batch.maybe_stored = true;
+                    self.in_flight -= 1;
                 }
             }
         }
+        self.give_up_older(timeout_ms, now_ms)
+    }
+
+    fn give_up_older(&mut self, timeout_ms: u64, now_ms: u64) -> Vec<Delivery> {
+        let overdue = |queue: &Queue| queue.overdue(timeout_ms, now_ms);
+        let queues = self
+            .queues
+            .iter()
+            .filter(|(_, queue)| overdue(queue).is_some());
         let mut deliveries = Vec::new();
-        for (partition, id) in expired {
-            let Some(queue) = self.queues.get(&partition) else {
-                continue;
-            };
-            let Some(place) = queue.batches.iter().position(|batch| batch.id == id) else {
-                continue;
-            };
-            let batch = queue.batches.get(place).expect("found above");
-            let sealed = matches!(batch.content, Content::Sealed(_));
-            let error = if batch.maybe_stored {
-                DeliveryError::Unknown
-            } else {
-                DeliveryError::Expired
-            };
-            if sealed {
-                self.lose_identity();
+        for partition in queues.map(|(it, _)| it.clone()).collect::<Vec<_>>() {
+            while let Some(place) = self.queues.get(&partition).and_then(overdue) {
+                deliveries.extend(self.fail(&partition, place, DeliveryError::Expired));
             }
-            deliveries.extend(self.end(&partition, place, Err(error)));
         }
         deliveries
     }
@@ -549,27 +594,46 @@ impl Producer {
     /// When to call [`Producer::take_ready`] or [`Producer::expire`] next if no answer comes
     /// before; `None` if nothing waits.
     pub fn wake_at_ms(&self) -> Option<u64> {
-        self.wake_for(|_| true)
-    }
-
-    /// As [`Producer::wake_at_ms`], for some partitions.
-    pub(crate) fn wake_for(&self, counts: impl Fn(&TopicPartition) -> bool) -> Option<u64> {
-        let waiting = self.queues.iter().filter_map(|(partition, queue)| {
-            let batch = queue
-                .batches
-                .iter()
-                .find(|batch| batch.in_flight.is_none())
-                .filter(|_| counts(partition))?;
+        let waiting = self.queues.values().filter_map(|queue| {
+            let batch = queue.batches.iter().find(|it| it.in_flight.is_none())?;
             let due = match batch.content {
-                Content::Open(_) => batch.created_ms + self.config.linger_ms,
-                Content::Closed(_) | Content::Sealed(_) => 0,
+                Content::Open(_) => batch.created_ms.saturating_add(self.config.linger_ms),
+                _ => 0,
             };
-            let expiry = batch
-                .created_ms
-                .saturating_add(self.config.delivery_timeout_ms);
-            Some(due.max(queue.paused_until_ms).min(expiry))
+            Some(due.max(queue.paused_until_ms).min(self.deadline_of(batch)))
         });
         waiting.min()
+    }
+
+    fn deadline_of(&self, batch: &Batch) -> u64 {
+        batch
+            .created_ms
+            .saturating_add(self.config.delivery_timeout_ms)
+    }
+
+    /// When the oldest batch is given up.
+    pub(crate) fn deadline_ms(&self) -> u64 {
+        let oldest = self
+            .partitions
+            .values()
+            .next()
+            .and_then(|it| self.queues[it].batches.front());
+        oldest.map_or(u64::MAX, |batch| self.deadline_of(batch))
+    }
+
+    /// The next time after `now_ms` at which a pause, a linger or a batch ends.
+    pub(crate) fn next_time_ms(&self, now_ms: u64) -> u64 {
+        let times = self.queues.values().flat_map(|queue| {
+            let open = queue
+                .batches
+                .back()
+                .filter(|it| matches!(it.content, Content::Open(_)));
+            let lingered = open.map_or(0, |it| it.created_ms.saturating_add(self.config.linger_ms));
+            [queue.paused_until_ms, lingered]
+        });
+        times
+            .filter(|at_ms| *at_ms > now_ms)
+            .fold(self.deadline_ms(), u64::min)
     }
 
     /// Bytes held, sent or not.
@@ -589,10 +653,7 @@ impl Producer {
 
     /// The partitions that hold something, for whoever keeps the metadata fresh.
     pub fn waiting_partitions(&self) -> impl Iterator<Item = &TopicPartition> {
-        self.queues
-            .iter()
-            .filter(|(_, queue)| !queue.batches.is_empty())
-            .map(|(name, _)| name)
+        self.queues.keys()
     }
 
     fn lose_identity(&mut self) {
@@ -610,113 +671,16 @@ impl Producer {
         let queue = self.queues.get_mut(partition)?;
         queue.is_unproven &= result.is_err();
         let batch = queue.batches.remove(place)?;
+        if queue.batches.is_empty() {
+            self.resting.extend(self.queues.remove_entry(partition));
+        }
         self.buffered_bytes -= batch.buffered_bytes;
-        self.partitions.remove(&batch.id);
-        Some(batch.end(partition, result))
-    }
-}
-
-impl Queue {
-    fn close_last(&mut self) {
-        if let Some(last) = self.batches.back_mut() {
-            last.close();
-        }
-    }
-
-    /// The broker that has yet to answer: one at a time.
-    fn in_flight_to(&self) -> Option<BrokerId> {
-        self.batches.iter().find_map(|batch| batch.in_flight)
-    }
-
-    /// How many of the batches that are not in flight may go now.
-    fn due(&mut self, config: ProducerConfig, flush: bool, now_ms: u64) -> usize {
-        if now_ms < self.paused_until_ms {
-            return 0;
-        }
-        if let Some(last) = self.batches.back_mut()
-            && (flush || now_ms.saturating_sub(last.created_ms) >= config.linger_ms)
-        {
-            last.close();
-        }
-        let in_flight = self
-            .batches
-            .iter()
-            .filter(|batch| batch.in_flight.is_some())
-            .count();
-        // A batch that failed once goes alone, so that none passes it.
-        let retrying = self
-            .batches
-            .iter()
-            .any(|batch| batch.sendings > u32::from(batch.in_flight.is_some()));
-        if retrying {
-            return usize::from(in_flight == 0);
-        }
-        let ready = self.batches.iter().filter(|batch| batch.is_ready()).count();
-        let in_flight_max = if self.is_unproven {
-            1
-        } else {
-            config.in_flight_max
-        };
-        ready.min(in_flight_max.saturating_sub(in_flight))
-    }
-}
-
-impl Batch {
-    fn new(id: BatchId, builder: BatchBuilder, now_ms: u64) -> Self {
-        Batch {
-            id,
-            content: Content::Open(builder),
-            record_count: 0,
-            buffered_bytes: 0,
-            created_ms: now_ms,
-            in_flight: None,
-            sendings: 0,
-            maybe_stored: false,
-        }
-    }
-
-    fn is_ready(&self) -> bool {
-        self.in_flight.is_none() && !matches!(self.content, Content::Open(_))
-    }
-
-    fn close(&mut self) {
-        if let Content::Open(builder) = &mut self.content {
-            let builder = std::mem::replace(builder, BatchBuilder::new(Codec::None));
-            self.content = Content::Closed(builder);
-        }
-    }
-
-    /// Writes the batch the first time, under the next sequence; later the same bytes again.
-    fn seal(
-        &mut self,
-        identity: Option<(ProducerId, ProducerEpoch)>,
-        next_sequence: &mut i32,
-    ) -> Arc<[u8]> {
-        let bytes: Arc<[u8]> = match &mut self.content {
-            Content::Sealed(bytes) => return Arc::clone(bytes),
-            Content::Open(builder) | Content::Closed(builder) => {
-                if let Some((id, epoch)) = identity {
-                    builder.set_producer(id, epoch, *next_sequence);
-                    *next_sequence = sequence_after(*next_sequence, self.record_count);
-                }
-                builder.build().into()
-            }
-        };
-        self.content = Content::Sealed(Arc::clone(&bytes));
-        bytes
-    }
-
-    fn end(
-        self,
-        partition: &TopicPartition,
-        result: Result<Option<Offset>, DeliveryError>,
-    ) -> Delivery {
-        Delivery {
-            batch: self.id,
-            partition: partition.clone(),
-            record_count: self.record_count,
+        Some(Delivery {
+            batch: batch.id,
+            partition: self.partitions.remove(&batch.id)?,
+            record_count: batch.record_count,
             result,
-        }
+        })
     }
 }
 
@@ -732,11 +696,6 @@ fn may_be_stored(code: ErrorCode) -> bool {
             | ErrorCode::UnknownTopicId
             | ErrorCode::UnknownTopicOrPartition
     )
-}
-
-/// Sequences go from `i32::MAX` to 0.
-fn sequence_after(sequence: i32, record_count: i32) -> i32 {
-    sequence.wrapping_add(record_count) & i32::MAX
 }
 
 #[cfg(test)]

@@ -53,7 +53,7 @@ impl Retry {
     }
 }
 
-fn pause(category: Category, waited: Duration, patience: Duration) -> Option<Duration> {
+pub(crate) fn pause(category: Category, waited: Duration, patience: Duration) -> Option<Duration> {
     let pause_max = match category {
         Category::Retriable => RETRIABLE_PAUSE_MAX,
         Category::Transient => TRANSIENT_PAUSE_MAX,

@@ -26,6 +26,12 @@ pub struct Broker {
     pub rack: Option<String>,
 }
 
+impl Broker {
+    pub(crate) fn address(&self) -> (String, u16) {
+        (self.host.clone(), self.port)
+    }
+}
+
 /// What is known of a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Partition {
@@ -130,16 +136,6 @@ impl Router {
     /// All brokers, by id.
     pub fn brokers(&self) -> impl Iterator<Item = &Broker> {
         self.brokers.values()
-    }
-
-    /// What it knows besides topics.
-    pub(crate) fn brokers_only(&self) -> ClusterView {
-        ClusterView {
-            cluster_id: self.cluster_id.clone(),
-            controller: self.controller,
-            brokers: self.brokers().cloned().collect(),
-            topics: Vec::new(),
-        }
     }
 
     /// A broker by its id.

@@ -6,11 +6,14 @@ use std::fmt;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use kerberos::Tickets;
+#[cfg(unix)]
+use kerberos::tickets::Tickets;
 pub use kerberos::{Kerberos, KerberosCredentials};
 use streambus_auth::SaslMechanism;
 pub use streambus_auth::scram::Hash;
 pub use streambus_auth::{Mechanism, rustls};
+
+use crate::driver::Pending;
 
 /// How a client secures its connections. The default uses neither TLS nor a login.
 #[derive(Debug, Clone, Default)]
@@ -51,10 +54,80 @@ impl Security {
 pub struct Login(pub(crate) Arc<Secret>);
 
 pub(crate) enum Secret {
-    Plain { user: String, password: String },
+    Plain {
+        user: String,
+        password: String,
+    },
     Scram(ScramSecret),
+    #[cfg(unix)]
     Kerberos(Arc<Tickets>),
-    Token(Box<dyn Fn() -> Result<String, String> + Send + Sync>),
+    /// This system has no GSSAPI, so each login fails.
+    #[cfg(not(unix))]
+    Kerberos(()),
+    Token(Box<dyn Fn() -> Pending<'static, Result<BearerToken, String>> + Send + Sync>),
+}
+
+/// A token for OAUTHBEARER.
+#[derive(Clone)]
+pub struct BearerToken {
+    token: String,
+    extensions: Vec<(String, String)>,
+}
+
+impl BearerToken {
+    /// The token, without the word `Bearer`.
+    pub fn new(token: impl Into<String>) -> BearerToken {
+        BearerToken {
+            token: token.into(),
+            extensions: Vec::new(),
+        }
+    }
+
+    /// Adds a SASL extension (KIP-342), such as `logicalCluster`.
+    #[must_use]
+    pub fn with_extension(
+        mut self,
+        name: impl Into<String>,
+        value: impl Into<String>,
+    ) -> BearerToken {
+        self.extensions.push((name.into(), value.into()));
+        self
+    }
+
+    /// The first message of the login (RFC 7628), or why there is none.
+    pub(crate) fn message(&self) -> Result<Vec<u8>, String> {
+        // This byte separates the fields.
+        if self.token.contains('\x01') {
+            return Err("the token has a control character".to_owned());
+        }
+        let mut fields = vec!["n,,".to_owned(), format!("auth=Bearer {}", self.token)];
+        for (name, value) in &self.extensions {
+            if name.is_empty() || name == "auth" || !name.bytes().all(|it| it.is_ascii_alphabetic())
+            {
+                return Err(format!(
+                    "extension {name:?} is refused: use letters only, and not `auth`"
+                ));
+            }
+            if value.is_empty()
+                || !value
+                    .bytes()
+                    .all(|it| it.is_ascii_graphic() || b" \t\r\n".contains(&it))
+            {
+                return Err(format!(
+                    "the value of extension {name} is refused: use printable ASCII"
+                ));
+            }
+            fields.push(format!("{name}={value}"));
+        }
+        Ok((fields.join("\x01") + "\x01\x01").into())
+    }
+}
+
+/// Shows no secret.
+impl fmt::Debug for BearerToken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("BearerToken").finish_non_exhaustive()
+    }
 }
 
 pub(crate) struct ScramSecret {
@@ -93,14 +166,28 @@ impl Login {
         })))
     }
 
-    /// OAUTHBEARER. `token` is called for each login, also when a session is renewed.
+    /// OAUTHBEARER. `token` is called for each login, also when a session is renewed. If it fails,
+    /// the connection fails like one that was cut, and the next one calls it again.
     pub fn token(token: impl Fn() -> Result<String, String> + Send + Sync + 'static) -> Login {
-        Login(Arc::new(Secret::Token(Box::new(token))))
+        Login::async_token(move || std::future::ready(token().map(BearerToken::new)))
     }
 
-    /// GSSAPI. The first connection loads the system's library, `libgssapi_krb5.so.2`.
+    /// As [`Login::token`], with a future that has eight seconds, and with SASL extensions.
+    pub fn async_token<F>(token: impl Fn() -> F + Send + Sync + 'static) -> Login
+    where
+        F: Future<Output = Result<BearerToken, String>> + Send + 'static,
+    {
+        Login(Arc::new(Secret::Token(Box::new(move || Box::pin(token())))))
+    }
+
+    /// GSSAPI. The first connection loads the system's library, `libgssapi_krb5.so.2`. Without Unix,
+    /// each connection is refused.
     pub fn kerberos(settings: Kerberos) -> Login {
-        Login(Arc::new(Secret::Kerberos(Arc::new(Tickets::new(settings)))))
+        #[cfg(unix)]
+        let tickets = Arc::new(Tickets::new(settings));
+        #[cfg(not(unix))]
+        let tickets = drop(settings);
+        Login(Arc::new(Secret::Kerberos(tickets)))
     }
 
     /// The name of its mechanism in SASL.
@@ -131,6 +218,32 @@ impl fmt::Debug for Login {
                 write!(f, "login of {user:?} with {mechanism}")
             }
             Secret::Token(_) | Secret::Kerberos(_) => write!(f, "login with {mechanism}"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_token_or_extension_adds_a_field() {
+        let message = |token, name, value| {
+            BearerToken::new(token)
+                .with_extension(name, value)
+                .message()
+        };
+        assert_eq!(
+            message("t", "pool", "a b").unwrap(),
+            b"n,,\x01auth=Bearer t\x01pool=a b\x01\x01"
+        );
+        for (token, name, value) in [
+            ("t\x01", "a", "b"),
+            ("t", "auth", "b"),
+            ("t", "a=", "b"),
+            ("t", "a", "b\x01c=d"),
+        ] {
+            assert!(message(token, name, value).is_err(), "{name}");
         }
     }
 }

@@ -20,6 +20,7 @@ use streambus_proto::messages::{
 use streambus_proto::wire::Array;
 
 use crate::consumer::Bookmark;
+use crate::driver::leaders::by_topic;
 use crate::member::GroupMetadata;
 use crate::partition::TopicPartition;
 use crate::reaction::{Reaction, reaction};
@@ -163,7 +164,7 @@ impl Participants {
 
     fn topics_to_add(&self) -> Array<'_, AddPartitionsToTxnTopic<'_>> {
         let partitions = self.new_partitions.iter().map(|it| (it, it.index));
-        let topics = by_topic(partitions).into_iter();
+        let topics = by_topic(partitions);
         let topics = topics.map(|(name, partitions)| AddPartitionsToTxnTopic {
             name: name.into(),
             partitions: partitions.into(),
@@ -175,21 +176,23 @@ impl Participants {
 fn topics_to_commit(
     offsets: &BTreeMap<TopicPartition, Bookmark>,
 ) -> Array<'_, TxnOffsetCommitRequestTopic<'_>> {
-    let partitions = offsets.iter().map(|(partition, bookmark)| {
-        let committed = TxnOffsetCommitRequestPartition {
+    let mut topics: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (partition, bookmark) in offsets {
+        let topic = topics.entry((&*partition.topic, bookmark.topic_id()));
+        topic.or_default().push(TxnOffsetCommitRequestPartition {
             partition_index: partition.index,
             committed_offset: bookmark.offset().0,
             committed_leader_epoch: bookmark.committed_epoch().map_or(-1, |epoch| epoch.0),
             committed_metadata: Some("".into()),
-        };
-        (partition, committed)
-    });
-    let topics = by_topic(partitions).into_iter();
-    let topics = topics.map(|(name, partitions)| TxnOffsetCommitRequestTopic {
-        name: name.into(),
-        partitions: partitions.into(),
-        ..TxnOffsetCommitRequestTopic::default()
-    });
+        });
+    }
+    let topics = topics
+        .into_iter()
+        .map(|((name, id), partitions)| TxnOffsetCommitRequestTopic {
+            name: name.into(),
+            topic_id: id.unwrap_or_default(),
+            partitions: partitions.into(),
+        });
     topics.collect()
 }
 
@@ -290,6 +293,11 @@ impl Transactions {
         Ok(())
     }
 
+    /// Notes that a producer has taken a record for the open transaction.
+    pub(crate) fn wrote(&mut self) {
+        self.participants.have_begun = true;
+    }
+
     /// Commits offsets of a group in the transaction: of each partition the next one to be read.
     ///
     /// # Errors
@@ -318,7 +326,17 @@ impl Transactions {
         Ok(())
     }
 
-    fn check_open(&self) -> Result<(), TransactionError> {
+    /// Whether all offsets that are to be committed know the ids of their topics.
+    pub(crate) fn commits_by_id(&self) -> bool {
+        let mut all = self
+            .participants
+            .offsets
+            .iter()
+            .flat_map(|(_, it)| it.values());
+        all.all(|bookmark| bookmark.topic_id().is_some())
+    }
+
+    pub(crate) fn check_open(&self) -> Result<(), TransactionError> {
         match self.stage {
             TransactionStage::Open => Ok(()),
             TransactionStage::Failed(code) => Err(TransactionError::Abortable(code)),
@@ -522,7 +540,8 @@ impl Transactions {
             (ErrorCode::ProducerFenced | ErrorCode::InvalidProducerEpoch, _) => {
                 TransactionError::Fenced
             }
-            _ if reaction(code) != Reaction::GiveUp => {
+            // Offsets of a deleted topic can never be committed.
+            _ if reaction(code) != Reaction::GiveUp && code != ErrorCode::UnknownTopicId => {
                 // A coordinator that is replaced does not know whether its last record survives.
                 self.is_in_doubt |= self.commits_now();
                 return TransactionError::Retriable(code);
@@ -540,17 +559,6 @@ impl Transactions {
         self.stage = TransactionStage::Over(error);
         error
     }
-}
-
-/// Groups what belongs to partitions by the names of their topics.
-fn by_topic<'p, T>(
-    of_partitions: impl Iterator<Item = (&'p TopicPartition, T)>,
-) -> BTreeMap<&'p str, Vec<T>> {
-    let mut by_topic: BTreeMap<&str, Vec<T>> = BTreeMap::new();
-    for (partition, item) in of_partitions {
-        by_topic.entry(&partition.topic).or_default().push(item);
-    }
-    by_topic
 }
 
 fn identity(id: i64, epoch: i16) -> Option<(ProducerId, ProducerEpoch)> {

@@ -6,13 +6,13 @@ use streambus_client::transactional::TransactionError;
 
 use super::*;
 
-const PROTOCOLS: [GroupProtocol; 3] = [
+pub(super) const PROTOCOLS: [GroupProtocol; 3] = [
     GroupProtocol::Consumer,
     GroupProtocol::Classic(Assignor::Range),
     GroupProtocol::Classic(Assignor::CooperativeSticky),
 ];
 
-fn member(topic: &str, protocol: GroupProtocol) -> MemberConfig {
+pub(super) fn member(topic: &str, protocol: GroupProtocol) -> MemberConfig {
     let group = format!("{topic}-{protocol:?}");
     MemberConfig {
         protocol,

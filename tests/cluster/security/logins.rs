@@ -5,6 +5,7 @@ use std::time::{Duration, Instant, SystemTime};
 use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::json;
+use streambus_client::security::BearerToken;
 use streambus_harness::metrics::scrape;
 use streambus_proto::messages::{ApiVersionsRequest, MetadataRequest};
 use streambus_proto::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
@@ -61,17 +62,28 @@ fn a_client_logs_in_over_tls_with_each_mechanism() {
     admin.create_topic("t", 1, 1).unwrap();
     admin.create_acls(&[acl("allow a=,ü all topic t")]).unwrap();
     let (good, mut written) = (token.clone(), Vec::new());
+    let extended = BearerToken::new(token(600)).with_extension("pool", "a");
     for (login, bytes) in [
         (Login::plain("a=,ü", PASSWORD), 1),
         (scram("a=,ü"), 16 << 10),
         (Login::scram(Hash::Sha512, "a=,ü", PASSWORD), 1_000_000),
         (Login::token(move || Ok(good(600))), 250 << 10),
+        (
+            Login::async_token(move || std::future::ready(Ok(extended.clone()))),
+            2,
+        ),
     ] {
         let mut client = connect(broker.core, site.tls().with_login(login)).unwrap();
         written.push((0..=250).cycle().take(bytes).collect::<Vec<u8>>());
         produce(&mut client, "t", written.last().unwrap()).unwrap();
         assert!(consume(&mut client, "t") == written, "{bytes}");
     }
+    let away = Login::token(|| Err("the issuer is away".to_owned()));
+    let error = connect(broker.core, site.tls().with_login(away)).unwrap_err();
+    assert!(
+        error.may_pass() && error.to_string().contains("the issuer is away"),
+        "{error}"
+    );
     let stranger = Site::with_certificates(PROGRAM)
         .tls()
         .with_login(scram("admin"));

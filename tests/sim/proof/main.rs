@@ -5,6 +5,7 @@
 mod answers;
 mod caching;
 mod checkers;
+mod client_model;
 mod cluster;
 mod custody;
 mod damage;

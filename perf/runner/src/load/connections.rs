@@ -4,12 +4,17 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use rustix::process::{Resource, getrlimit};
+use streambus_client::blocking::finish;
+use streambus_client::driver::{FetchBounds, FetchPosition, Stream, fetch_request};
+use streambus_client::partition::TopicPartition;
+use streambus_client::request::encode;
+use streambus_proto::ids::{Offset, TopicId};
 
-use super::consumer::request;
+use super::consumer::{BOUNDS, isolation};
 use super::shared::{NAP, Shared};
 use super::{Job, Tally, Work, by_leader};
-use crate::connect::{Link, REQUEST_TIMEOUT};
-use crate::error::PerfError;
+use crate::connect::{CLIENT_ID, REQUEST_TIMEOUT};
+use crate::error::{Context, PerfError};
 
 /// A closed connection keeps its port for a minute, and Linux has 28,000 of them by default.
 const SHORT_CONNECTIONS_MAX: u64 = 20_000;
@@ -19,6 +24,8 @@ const REFUSAL_TIMEOUT: Duration = Duration::from_secs(2);
 const DESCRIPTORS_SPARE: u64 = 500;
 /// Fetches that a stalled consumer sends. Their answers exceed the buffers of any socket.
 const STALLED_FETCHES: usize = 8;
+/// Their version names topics. Kafka has it since 2.7.
+const STALLED_VERSION: i16 = 12;
 
 pub(super) fn work(job: &Job) -> Vec<Work> {
     let connections = &job.workload.connections;
@@ -41,7 +48,7 @@ fn connect_and_close(shared: &Shared, tally: &mut Tally) -> Result<(), PerfError
     for leader in shared.routes.leaders.iter().cycle().take(count as usize) {
         shared.go_on()?;
         let began = shared.now_ns();
-        drop(shared.endpoint.link(leader, REQUEST_TIMEOUT)?);
+        drop(shared.endpoint.open(leader, REQUEST_TIMEOUT)?);
         let now = shared.now_ns();
         // A connection that outlasts the window counts, or a stall at the end would not show.
         if !shared.measures(began) {
@@ -70,7 +77,7 @@ fn hold_idle(shared: &Shared, tally: &mut Tally) -> Result<(), PerfError> {
             "the run ended before the broker refused one".clone_into(&mut end);
             break;
         }
-        match shared.endpoint.link(leader, REFUSAL_TIMEOUT) {
+        match shared.endpoint.open(leader, REFUSAL_TIMEOUT) {
             Ok(link) => held.push(link),
             Err(error) => {
                 end = format!("the next one failed: {error}");
@@ -96,17 +103,32 @@ fn stall(shared: &Shared, _: &mut Tally) -> Result<(), PerfError> {
     {
         shared.go_on()?;
         let leader = &shared.routes.leaders[own[0] as usize];
-        let mut link = shared.endpoint.link(leader, REQUEST_TIMEOUT)?;
-        let fetch = request(shared, own.iter().map(|one| (*one, 0)), Duration::ZERO);
+        let mut link = shared.endpoint.open(leader, REQUEST_TIMEOUT)?;
+        let position = |index: &u32| FetchPosition {
+            partition: TopicPartition::new(shared.job.topic.as_str(), index.cast_signed()),
+            topic_id: TopicId::ZERO,
+            leader_epoch: None,
+            offset: Offset(0),
+        };
+        let bounds = FetchBounds {
+            wait_ms_max: 0,
+            ..BOUNDS
+        };
+        let fetch = fetch_request(
+            &own.iter().map(position).collect::<Vec<_>>(),
+            isolation(shared),
+            bounds,
+        );
+        let frame = encode(&fetch, STALLED_VERSION, 0, CLIENT_ID).cannot("write a fetch")?;
         // The broker may close such a connection. That is its defence, and no failure.
-        let _ = (0..STALLED_FETCHES).try_for_each(|_| link.outbox.send(&fetch, &[]).map(drop));
+        let _ = finish(link.write(&[&frame.bytes[..]; STALLED_FETCHES]));
         held.push(link);
     }
     hold(shared, held)
 }
 
 /// Keeps connections open until the window ends.
-fn hold(shared: &Shared, links: Vec<Link>) -> Result<(), PerfError> {
+fn hold(shared: &Shared, links: Vec<Box<dyn Stream>>) -> Result<(), PerfError> {
     while !shared.is_over() {
         shared.go_on()?;
         sleep(NAP);

@@ -24,7 +24,7 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
-use crate::connect::{Address, Endpoint, REQUEST_TIMEOUT, Routes};
+use crate::connect::{Address, Endpoint, Routes};
 use crate::error::{Context, PerfError};
 use crate::units::nanos;
 use crate::workload::Workload;
@@ -128,7 +128,7 @@ impl Crew {
         endpoint: Endpoint,
         lines: Option<Arc<Lines>>,
     ) -> Result<Crew, PerfError> {
-        let routes = endpoint.routes(&job.topic, &[], REQUEST_TIMEOUT)?;
+        let routes = endpoint.routes(&job.topic)?;
         let partitions = routes.leaders.len();
         let fits = |count: usize| count == partitions;
         let has_backlog = !job.backlog.is_empty();

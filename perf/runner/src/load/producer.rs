@@ -3,24 +3,20 @@
 //! It makes records only when a request can leave, so a slow broker costs no memory. Partitions
 //! take turns, a batch each, unless the keys are random.
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use streambus_client::driver::TransportError;
-use streambus_client::error::ClientError;
+use streambus_client::blocking::{Acks, BlockingProducer};
+use streambus_client::partition::TopicPartition;
+use streambus_client::producer::{BatchId, DeliveryError, ProducerConfig};
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::{ProducerEpoch, ProducerId};
-use streambus_proto::messages::ProduceRequest;
-use streambus_proto::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use streambus_proto::records::BatchBuilder;
-use streambus_proto::wire::Records;
 
 use super::payload::Stamp;
 use super::schedule::Schedule;
-use super::shared::{Links, NAP, Shared, refusal, wall_clock_ms};
+use super::shared::{NAP, PATIENCE, RETRY_PAUSE, Shared, stopped_serving, wall_clock_ms};
 use super::{Tally, Volume, mix};
-use crate::connect::REQUEST_TIMEOUT;
 use crate::error::PerfError;
 use crate::units::{SECOND_NS, nanos};
 use crate::verify::Written;
@@ -36,33 +32,29 @@ pub(super) const GRACE_NS: u64 = SECOND_NS;
 struct Batch {
     /// Its partition's place in [`Producer::written`].
     place: usize,
-    bytes: Vec<u8>,
+    /// The number of its request.
+    request: u64,
     volume: Volume,
     /// The number of its first record in the schedule.
     first: u64,
     made_ns: u64,
 }
 
-/// A request that waits for its answer.
-struct Flight {
-    batches: Vec<Batch>,
-    version: i16,
-    sent: Instant,
-}
-
 struct Producer<'s> {
     shared: &'s Shared,
     tally: &'s mut Tally,
-    links: Links<'s>,
-    identity: Option<(ProducerId, ProducerEpoch)>,
+    client: BlockingProducer<'s>,
+    names: Vec<TopicPartition>,
     schedule: Option<Schedule>,
     written: Vec<Written>,
     /// The place of the partition whose turn it is.
     turn: usize,
     /// The number of records made so far.
     made: u64,
-    /// The oldest first.
-    flights: VecDeque<Flight>,
+    batches: BTreeMap<BatchId, Batch>,
+    /// How many of them each request has left, and the number of the next request.
+    flights: BTreeMap<u64, usize>,
+    requests: u64,
     builder: BatchBuilder,
     scratch: Vec<u8>,
 }
@@ -75,7 +67,21 @@ pub(super) fn produce(
     schedule: Option<Schedule>,
 ) -> Result<(), PerfError> {
     let workload = &shared.job.workload;
-    let identity = || shared.endpoint.client()?.init_producer_id();
+    let (mut client, names) = shared.client(partitions)?;
+    let config = ProducerConfig {
+        idempotent: workload.produce.is_idempotent,
+        record_bytes_max: usize::MAX,
+        buffered_bytes_max: usize::MAX,
+        in_flight_max: workload.produce.in_flight as usize,
+        retry_pause_ms: RETRY_PAUSE.as_millis() as u64,
+        delivery_timeout_ms: PATIENCE.as_millis() as u64,
+        ..ProducerConfig::default()
+    };
+    let acks = if workload.produce.acks == 1 {
+        Acks::Leader
+    } else {
+        Acks::All
+    };
     let nothing = |partition: &u32| Written {
         writer,
         partition: *partition,
@@ -84,32 +90,26 @@ pub(super) fn produce(
     let mut producer = Producer {
         shared,
         tally,
-        identity: workload.produce.is_idempotent.then(identity).transpose()?,
-        links: Links::open(shared, partitions)?,
+        client: client.producer(config).with_acks(acks),
+        names,
         schedule,
         written: partitions.iter().map(nothing).collect(),
         turn: usize::from(writer) % partitions.len(),
         made: 0,
-        flights: VecDeque::new(),
+        batches: BTreeMap::new(),
+        flights: BTreeMap::new(),
+        requests: 0,
         builder: BatchBuilder::new(workload.codec()),
         scratch: Vec::new(),
     };
     producer.tally.events.in_flight = workload.produce.in_flight.into();
+    // It gets its identity now, so that no record waits for that.
+    producer.client.poll()?;
     shared.wait_for_start()?;
-    loop {
+    while producer.step()? {
         shared.go_on()?;
-        match producer.step() {
-            Ok(true) => {}
-            Ok(false) => break,
-            Err(error @ ClientError::Refused { .. }) if shared.job.expects_refusal => {
-                shared.end_window();
-                producer.tally.events.refusals += 1;
-                producer.note_refusal(&error);
-                break;
-            }
-            Err(error) => producer.resend(error)?,
-        }
     }
+    producer.tally.events.retries += producer.client.retries();
     if let Some(schedule) = schedule {
         count_unsent(shared, producer.tally, &schedule, producer.made);
     }
@@ -143,21 +143,19 @@ pub(super) fn count_unsent(shared: &Shared, tally: &mut Tally, schedule: &Schedu
 
 impl Producer<'_> {
     /// Sends a request, or waits for an answer or for the next record. Returns false at the end.
-    fn step(&mut self) -> Result<bool, ClientError> {
+    fn step(&mut self) -> Result<bool, PerfError> {
         let now = self.shared.now_ns();
         let next = self.next_request(now);
         let has_room = self.flights.len() < self.shared.job.workload.produce.in_flight as usize;
         let wait = match next {
             Some((time, records)) if has_room && time <= now => {
-                let batches = if self.shared.job.workload.produce.has_random_keys {
-                    self.make_keyed_batches(records, now)
+                self.requests += 1;
+                if self.shared.job.workload.produce.has_random_keys {
+                    self.make_keyed_batches(records, now);
                 } else {
-                    self.make_batches(records, now)
-                };
-                self.send(batches)?;
-                // An answer that waits unread would count as the broker's latency.
-                while self.flights.len() > 1 && self.receive(Duration::ZERO)? {}
-                return Ok(true);
+                    self.make_batches(records, now);
+                }
+                return self.exchange(Duration::ZERO);
             }
             Some((time, _)) if has_room => Duration::from_nanos(time - now).min(NAP),
             None if self.flights.is_empty() => return Ok(false),
@@ -165,10 +163,9 @@ impl Producer<'_> {
         };
         if self.flights.is_empty() {
             sleep(wait);
-        } else {
-            self.receive(wait)?;
+            return Ok(true);
         }
-        Ok(true)
+        self.exchange(wait)
     }
 
     /// When the next request leaves, and how many records are due now. `None` after the last.
@@ -197,32 +194,26 @@ impl Producer<'_> {
     }
 
     /// Makes the batches of a request, with at most `records` in all.
-    fn make_batches(&mut self, mut records: u64, now: u64) -> Vec<Batch> {
+    fn make_batches(&mut self, mut records: u64, now: u64) {
         let batch_records = self.shared.job.workload.produce.batch_records;
         let batches_max = batch_records.map_or(self.written.len().min(REQUEST_BATCHES_MAX), |_| 1);
-        let first = self.written[self.turn].partition;
-        let (mut batches, mut bytes) = (Vec::new(), 0);
-        loop {
-            let batch =
+        let mut bytes = 0;
+        for _ in 0..batches_max {
+            let volume =
                 self.make_batch(records.min(batch_records.map_or(u64::MAX, u64::from)), now);
-            let volume = batch.volume;
-            batches.push(batch);
             (records, bytes) = (records - volume.records, bytes + volume.bytes);
             self.turn = (self.turn + 1) % self.written.len();
-            let next = self.written[self.turn].partition;
-            let goes_on = self.shared.may_send_more(volume.bytes)
-                && records > 0
-                && batches.len() < batches_max
-                && bytes + volume.bytes <= REQUEST_BYTES
-                && self.links.leader(next) == self.links.leader(first);
-            if !goes_on {
-                return batches;
+            if !self.shared.may_send_more(volume.bytes)
+                || records == 0
+                || bytes + volume.bytes > REQUEST_BYTES
+            {
+                return;
             }
         }
     }
 
     /// The same for random keys. The request leaves when one of its batches is full.
-    fn make_keyed_batches(&mut self, records: u64, now: u64) -> Vec<Batch> {
+    fn make_keyed_batches(&mut self, records: u64, now: u64) {
         let workload = &self.shared.job.workload;
         let most = records
             .min(REQUEST_BYTES / workload.records.bytes_max)
@@ -232,13 +223,11 @@ impl Producer<'_> {
             .batch_records
             .map_or(REQUEST_BATCHES_MAX, |_| 1);
         let (full, writer) = (workload.batch_records(), u64::from(self.written[0].writer));
-        let leader = |place: usize| self.links.leader(self.written[place].partition);
         let (mut counts, mut places) = (vec![0; self.written.len()], Vec::new());
         for record in self.made..self.made + most {
             let place = (mix(writer << 48 | record) % counts.len() as u64) as usize;
             if counts[place] == 0 {
-                let is_elsewhere = |first: &usize| leader(*first) != leader(place);
-                if places.len() == batches_max || places.first().is_some_and(is_elsewhere) {
+                if places.len() == batches_max {
                     break;
                 }
                 places.push(place);
@@ -247,23 +236,17 @@ impl Producer<'_> {
             }
             counts[place] += 1;
         }
-        let batches = places.into_iter().map(|place| {
+        for place in places {
             self.turn = place;
-            let batch = self.make_batch(counts[place], now);
-            self.shared.may_send_more(batch.volume.bytes);
-            batch
-        });
-        batches.collect()
+            let volume = self.make_batch(counts[place], now);
+            self.shared.may_send_more(volume.bytes);
+        }
     }
 
     /// Makes a batch with at least one record, for the partition whose turn it is.
-    fn make_batch(&mut self, records_max: u64, now: u64) -> Batch {
+    fn make_batch(&mut self, records_max: u64, now: u64) -> Volume {
         let (payload, written) = (&self.shared.payload, &mut self.written[self.turn]);
         let bytes_max = self.shared.job.workload.produce.batch_bytes as usize;
-        if let Some((id, epoch)) = self.identity {
-            let sequence = (written.sent & 0x7fff_ffff) as i32;
-            self.builder.set_producer(id, epoch, sequence);
-        }
         let (timestamp, mut volume) = (wall_clock_ms(), Volume::default());
         loop {
             let number = self.made + volume.records;
@@ -285,112 +268,65 @@ impl Producer<'_> {
         }
         written.sent += volume.records;
         self.made += volume.records;
-        Batch {
+        let batch = Batch {
             place: self.turn,
-            bytes: self.builder.build(),
+            request: self.requests,
             volume,
             first: self.made - volume.records,
             made_ns: now,
-        }
-    }
-
-    /// Sends batches that have one leader. They are in flight also if that fails.
-    fn send(&mut self, batches: Vec<Batch>) -> Result<(), ClientError> {
-        let partition = |batch: &Batch| self.written[batch.place].partition;
-        let data = batches.iter().map(|batch| PartitionProduceData {
-            index: partition(batch).cast_signed(),
-            records: Records::Splice(batch.bytes.len()),
-        });
-        let topic = TopicProduceData {
-            name: self.shared.job.topic.as_str().into(),
-            topic_id: self.shared.routes.topic_id,
-            partition_data: data.collect(),
         };
-        let request = ProduceRequest {
-            transactional_id: None,
-            acks: self.shared.job.workload.produce.acks,
-            timeout_ms: REQUEST_TIMEOUT.as_millis() as i32,
-            topic_data: vec![topic].into(),
-        };
-        let spliced: Vec<&[u8]> = batches.iter().map(|batch| &batch.bytes[..]).collect();
-        let link = self.links.of(partition(&batches[0]));
-        let version = link.and_then(|link| link.outbox.send(&request, &spliced));
-        self.flights.push_back(Flight {
-            batches,
-            version: *version.as_ref().unwrap_or(&0),
-            sent: Instant::now(),
-        });
-        version.map(drop)
+        let id = self
+            .client
+            .offer_batch(&self.names[self.turn], &mut self.builder);
+        self.batches
+            .insert(id.ok().flatten().expect("its buffer has no limit"), batch);
+        *self.flights.entry(self.requests).or_default() += 1;
+        volume
     }
 
-    /// Waits at most `wait` for the answer to the oldest request. Returns whether it came.
-    fn receive(&mut self, wait: Duration) -> Result<bool, ClientError> {
-        let flight = self.flights.front_mut().expect("a request is in flight");
-        let partition = self.written[flight.batches[0].place].partition;
-        let link = self.links.of(partition)?;
-        if !link.receive(wait)? {
-            let is_late = flight.sent.elapsed() > self.shared.job.workload.timeout();
-            return (!is_late)
-                .then_some(false)
-                .ok_or(TransportError::TimedOut.into());
-        }
-        let (now, mut outcome) = (self.shared.now_ns(), Ok(true));
-        let answer = link.inbox.take::<ProduceRequest<'_>>(flight.version)?;
-        for topic in &answer.responses {
-            for result in &topic.partition_responses {
-                let (index, code) = (result.index, result.error_code);
-                if code != 0 && code != ErrorCode::DuplicateSequenceNumber.code() {
-                    let refused = refusal(index, code, result.error_message.as_deref());
-                    outcome = refused.map(|()| true);
-                    continue;
-                }
-                let partition = |batch: &Batch| self.written[batch.place].partition.cast_signed();
-                if let Some(place) = flight
-                    .batches
-                    .iter()
-                    .position(|one| partition(one) == index)
-                {
-                    let batch = flight.batches.swap_remove(place);
-                    self.written[batch.place].acknowledged += batch.volume.records;
-                    count(self.shared, self.tally, self.schedule, &batch, now);
-                }
+    /// Sends the new batches, and waits at most `wait` for answers. Returns whether it goes on.
+    fn exchange(&mut self, wait: Duration) -> Result<bool, PerfError> {
+        self.client.turn_within(true, wait)?;
+        let (now, mut failure) = (self.shared.now_ns(), None);
+        for end in self.client.take_delivered() {
+            let batch = self.batches.remove(&end.batch).expect("it was offered");
+            *self.flights.entry(batch.request).or_default() -= 1;
+            if self.flights[&batch.request] == 0 {
+                self.flights.remove(&batch.request);
+            }
+            failure = failure.or(end.result.err());
+            if end.result.is_ok() {
+                self.written[batch.place].acknowledged += batch.volume.records;
+                count(self.shared, self.tally, self.schedule, &batch, now);
             }
         }
-        if flight.batches.is_empty() {
-            self.flights.pop_front();
-        } else if outcome.is_ok() {
-            let why = "the broker's answer leaves out a partition";
-            return Err(ClientError::GaveUp(why.to_owned()));
-        }
-        outcome
-    }
-
-    /// Sends all batches in flight again, one at a time and in their order.
-    fn resend(&mut self, error: ClientError) -> Result<(), PerfError> {
-        let since = Instant::now();
-        self.tally.events.retries += 1;
-        self.links.renew(error, since)?;
-        let flights = std::mem::take(&mut self.flights);
-        let mut waiting: VecDeque<_> = flights.into_iter().flat_map(|one| one.batches).collect();
-        while let Some(batch) = waiting.pop_front() {
-            let mut outcome = self.send(vec![batch]);
-            while outcome.is_ok() && !self.flights.is_empty() {
-                self.shared.go_on()?;
-                outcome = self.receive(NAP).map(drop);
+        match (self.client.last_refusal(), failure) {
+            (Some((_, refusal)), _) if self.shared.job.expects_refusal => {
+                self.shared.end_window();
+                self.tally.events.refusals += 1;
+                self.tally.notes.push(format!(
+                    "the broker refused a write with {}",
+                    refusal.code.name()
+                ));
+                Ok(false)
             }
-            if let Err(error) = outcome {
-                let unanswered = self.flights.drain(..).flat_map(|one| one.batches);
-                unanswered.for_each(|batch| waiting.push_front(batch));
-                self.links.renew(error, since)?;
+            (_, None) => Ok(true),
+            // Batches are sent again in their order, so only a broker that has lost some finds a gap.
+            (Some((partition, refusal)), _)
+                if refusal.code == ErrorCode::OutOfOrderSequenceNumber =>
+            {
+                Err(PerfError::Void(format!(
+                    "the broker has lost acknowledged records: {partition}: {refusal}"
+                )))
             }
-        }
-        Ok(())
-    }
-
-    fn note_refusal(&mut self, error: &ClientError) {
-        if let ClientError::Refused { refusal, .. } = error {
-            let note = format!("the broker refused a write with {}", refusal.code.name());
-            self.tally.notes.push(note);
+            (Some((partition, refusal)), Some(error))
+                if !refusal.code.is_retriable() || matches!(error, DeliveryError::Refused(_)) =>
+            {
+                Err(refusal.clone().of(partition.to_string()).into())
+            }
+            _ => Err(stopped_serving(
+                self.client.trouble().unwrap_or("no answer in time"),
+            )),
         }
     }
 }

@@ -1,6 +1,5 @@
 //! What the threads of a crew share: the job, the clock and a few counters.
 
-use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
@@ -9,11 +8,12 @@ use std::sync::{Arc, OnceLock};
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime};
 
-use streambus_client::error::ClientError;
+use streambus_client::blocking::Client;
+use streambus_client::partition::TopicPartition;
 
 use super::payload::{Lines, Payload};
 use super::{Job, Tally, Volume, Window};
-use crate::connect::{Address, Endpoint, Link, Routes};
+use crate::connect::{Endpoint, Routes, address_text};
 use crate::error::PerfError;
 use crate::stalls::{STALL_NS, Span};
 use crate::units::nanos;
@@ -23,7 +23,7 @@ pub(super) const PATIENCE: Duration = Duration::from_mins(1);
 /// The longest wait of a thread before it looks whether the run has ended.
 pub(super) const NAP: Duration = Duration::from_millis(50);
 /// The pause before a retry. It bounds how exactly a failover is timed.
-const RETRY_PAUSE: Duration = Duration::from_millis(10);
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
 /// A [`Volume`] that threads add to.
 #[derive(Debug, Default)]
@@ -107,6 +107,21 @@ impl Shared {
             endpoint,
             routes,
         }
+    }
+
+    /// A client for partitions of one leader, and their names. Its first connection serves them.
+    pub(super) fn client(
+        &self,
+        partitions: &[u32],
+    ) -> Result<(Client, Vec<TopicPartition>), PerfError> {
+        let leader = address_text(&self.routes.leaders[partitions[0] as usize]);
+        let addresses = format!("{leader},{}", self.endpoint.bootstrap);
+        let mut client = self
+            .endpoint
+            .client_at(&addresses, self.job.workload.timeout())?;
+        let topic = client.wait_for_topic(&self.job.topic)?.name;
+        let name = |index: &u32| TopicPartition::new(Arc::clone(&topic), index.cast_signed());
+        Ok((client, partitions.iter().map(name).collect()))
     }
 
     /// Ends all threads. The first failure is the one that is reported.
@@ -238,94 +253,10 @@ pub(super) fn wall_clock_ms() -> i64 {
     i64::try_from(since_1970.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// One thread's connections. It has one, until a failover spreads its partitions.
-#[derive(Debug)]
-pub(super) struct Links<'s> {
-    shared: &'s Shared,
-    /// The leader of each of the thread's partitions.
-    leaders: BTreeMap<u32, Address>,
-    open: BTreeMap<Address, Link>,
-}
-
-impl<'s> Links<'s> {
-    pub(super) fn open(shared: &'s Shared, partitions: &[u32]) -> Result<Self, PerfError> {
-        let leader = |partition: &u32| shared.routes.leaders[*partition as usize].clone();
-        let mut links = Links {
-            shared,
-            leaders: partitions.iter().map(|one| (*one, leader(one))).collect(),
-            open: BTreeMap::new(),
-        };
-        links.of(partitions[0])?;
-        Ok(links)
-    }
-
-    pub(super) fn leader(&self, partition: u32) -> &Address {
-        &self.leaders[&partition]
-    }
-
-    /// The connection to the leader of a partition.
-    pub(super) fn of(&mut self, partition: u32) -> Result<&mut Link, ClientError> {
-        let leader = &self.leaders[&partition];
-        if !self.open.contains_key(leader) {
-            let timeout = self.shared.job.workload.timeout();
-            let link = self.shared.endpoint.link(leader, timeout)?;
-            self.open.insert(leader.clone(), link);
-        }
-        Ok(self.open.get_mut(leader).expect("it was inserted above"))
-    }
-
-    /// Closes all connections after `error`, and looks for the leaders again. Fails if a retry
-    /// cannot help, or if the trouble that began at `since` has lasted too long.
-    pub(super) fn renew(&mut self, error: ClientError, since: Instant) -> Result<(), PerfError> {
-        let shared = self.shared;
-        shared.go_on()?;
-        let may_pass = match &error {
-            ClientError::Refused { refusal, .. } => refusal.code.is_retriable(),
-            ClientError::Transport(_) => true,
-            _ => false,
-        };
-        // Batches are sent again in their order, so only a broker that has lost some finds a gap.
-        if let ClientError::Refused { refusal, .. } = &error
-            && refusal.code == streambus_proto::error_code::ErrorCode::OutOfOrderSequenceNumber
-        {
-            return Err(PerfError::Void(format!(
-                "the broker has lost acknowledged records: {error}"
-            )));
-        }
-        if !may_pass {
-            return Err(error.into());
-        }
-        if since.elapsed() > PATIENCE {
-            let seconds = PATIENCE.as_secs();
-            return Err(PerfError::Failed(format!(
-                "the broker stopped serving during the run, and was not back after {seconds} s: {error}"
-            )));
-        }
-        self.open.clear();
-        sleep(RETRY_PAUSE);
-        // Without an answer the old leaders stay, and the next attempt fails and comes back here.
-        let (known, timeout) = (&shared.routes.leaders, shared.job.workload.timeout());
-        if let Ok(routes) = shared.endpoint.routes(&shared.job.topic, known, timeout) {
-            for (partition, leader) in &mut self.leaders {
-                if let Some(new) = routes.leaders.get(*partition as usize) {
-                    leader.clone_from(new);
-                }
-            }
-        }
-        Ok(())
-    }
-}
-
-/// The error for a code in an answer, if it is one.
-pub(super) fn refusal(partition: i32, code: i16, message: Option<&str>) -> Result<(), ClientError> {
-    if code == 0 {
-        return Ok(());
-    }
-    Err(ClientError::Refused {
-        what: format!("partition {partition}"),
-        refusal: streambus_client::error::Refusal {
-            code: streambus_proto::error_code::ErrorCode::from_i16(code),
-            message: message.map(str::to_owned),
-        },
-    })
+/// The failure of a thread that has made no progress for [`PATIENCE`].
+pub(super) fn stopped_serving(why: &str) -> PerfError {
+    let seconds = PATIENCE.as_secs();
+    PerfError::Failed(format!(
+        "the broker stopped serving during the run, and was not back after {seconds} s: {why}"
+    ))
 }

@@ -1,42 +1,40 @@
 //! A consumer that is a stream of records. It fetches and stays in its group in the background.
 
 mod cursor;
-mod fetcher;
 mod group;
-mod manager;
+mod inbox;
 mod options;
-mod session;
 mod state;
+mod taker;
+mod task;
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll};
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
-use tokio::sync::{Notify, mpsc, oneshot};
-use tokio::task::{AbortHandle, JoinHandle};
+use tokio::sync::{Notify, oneshot};
 
-use super::record::{Chunk, ConsumedRecord};
-use super::{Cluster, lock, stopped, try_lock};
-use crate::consumer::{Bookmark, ConsumeError, Consumer, Start, Truncation};
-use crate::driver::group_consumer::random;
-use crate::error::{ClientError, Refusal};
-use crate::member::Member;
+use super::record::ConsumedRecord;
+use super::{Cluster, stopped};
+use crate::consumer::{Bookmark, Consumer, Start, Truncation};
+use crate::engine::group::Bookmarks;
+use crate::engine::{Network, lock};
+use crate::error::ClientError;
+use crate::member::{GroupMetadata, Member, MemberConfig, Subscription};
 use crate::partition::TopicPartition;
 use crate::transactional::TransactionError;
-use cursor::ReadCursor;
-pub(super) use cursor::TakenPositions;
-use group::{CommitCall, GroupTask, fenced};
-use manager::ConsumerManager;
+use cursor::{ReadCursor, TakenPositions};
+use group::{CommitCall, GroupPart, LAST_COMMIT_MS, fenced};
+use inbox::Inbox;
 pub use options::ConsumerOptions;
 use options::Source;
-use state::{Inbox, Reading, ReadyChunk};
-
-/// After this many records, the other tasks of the thread get a turn.
-const POLLS_PER_TURN: u64 = 128;
+use state::Reading;
+use taker::Taker;
+use task::ConsumerTask;
 
 /// What has happened to a consumer besides records.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,78 +52,85 @@ pub enum ConsumerEvent {
     Reset(TopicPartition, Offset),
     /// This topic does not exist. The consumer waits for it.
     MissingTopic(Arc<str>),
+    /// The group wants these partitions back, and no further record of them comes. Commit what you
+    /// have finished: they go to other members with your next call for a record or an item. Only a
+    /// caller of [`StreamConsumer::next_item`] gets this.
+    Revoking(Vec<TopicPartition>),
+    /// All records of a partition that the last fetch knew of are returned, up to this offset. Only
+    /// [`StreamConsumer::next_item`] returns this.
+    End(TopicPartition, Offset),
 }
 
-/// What the handle and the tasks of one consumer share. Lock `reading` before `inbox`.
+/// What [`StreamConsumer::next_item`] returns.
+#[derive(Debug, Clone)]
+pub enum ConsumerItem {
+    /// The next record.
+    Record(ConsumedRecord),
+    /// Something else has happened.
+    Event(ConsumerEvent),
+}
+
+/// What the handle and the task of one consumer share. Lock `reading` before `inbox`.
 #[derive(Debug)]
 struct ConsumerHub {
-    cluster: Cluster,
+    network: Network,
     options: ConsumerOptions,
     ahead_bytes_max: usize,
     reading: Mutex<Reading>,
     inbox: Mutex<Inbox>,
-    /// The inbox has room again.
-    room: Notify,
-    /// Wakes the manager.
-    manage: Notify,
+    /// The inbox may have events.
+    has_events: AtomicBool,
+    /// Wakes the task.
+    wake: Notify,
     /// How often the application has asked for a record.
     polls: AtomicU64,
+    /// Whether it has asked for events too, the last time.
+    has_hook: AtomicBool,
+    /// How many events `Revoking` it has finished.
+    released: AtomicU64,
 }
 
 impl ConsumerHub {
-    /// As [`ConsumerHub::report`], and a refusal names its partition.
-    fn report_for(&self, partition: &TopicPartition, outcome: Result<(), ClientError>) {
-        self.report(outcome.map_err(|error| {
-            match error {
-                ClientError::Consume(ConsumeError::Refused(code)) => Refusal {
-                    code,
-                    message: None,
-                }
-                .of(partition.to_string()),
-                other => other,
+    fn report(&self, error: ClientError) {
+        tracing::warn!(%error, "a consumer cannot go on with all partitions");
+        lock(&self.inbox).push(Err(error));
+    }
+
+    fn tell(&self, event: ConsumerEvent) {
+        match &event {
+            ConsumerEvent::Lost(_) | ConsumerEvent::Truncated(_) | ConsumerEvent::Reset(..) => {
+                tracing::warn!(?event, "a consumer may skip or repeat records");
             }
-        }));
-    }
-
-    fn report(&self, outcome: Result<(), ClientError>) {
-        if let Err(error) = outcome {
-            lock(&self.inbox).push(Err(error));
+            _ => tracing::info!(?event, "a consumer's partitions change"),
         }
+        let mut inbox = lock(&self.inbox);
+        self.has_events.store(true, Relaxed);
+        inbox.tell(event);
     }
 }
 
-/// The chunk whose records the application is taking.
+/// The positions of a consumer that a transaction commits.
 #[derive(Debug)]
-struct OpenChunk {
-    chunk: Arc<Chunk>,
-    cursor: Arc<ReadCursor>,
-    /// Its epochs, until the cursor has them.
-    epochs: Option<Bookmark>,
-    end: Offset,
-    next: usize,
+pub(super) struct TransactionPositions {
+    hub: Arc<ConsumerHub>,
+    /// The member at the time when it had these partitions.
+    member: Option<GroupMetadata>,
+    taken: TakenPositions,
 }
 
-enum Polled {
-    Record(ConsumedRecord),
-    Failure(ClientError),
-    Empty,
-    /// A task holds a lock for a moment.
-    Busy,
-}
+impl TransactionPositions {
+    pub(super) fn to_commit(&self) -> Option<(GroupMetadata, Bookmarks)> {
+        let member = self
+            .member
+            .clone()
+            .filter(|_| !self.taken.places.is_empty());
+        Some((member?, self.taken.bookmarks()))
+    }
 
-#[derive(Debug)]
-struct AbortOnDrop(AbortHandle);
-
-impl Drop for AbortOnDrop {
-    fn drop(&mut self) {
-        self.0.abort();
+    pub(super) fn note_commit(&self) {
+        lock(&self.hub.reading).note_commit(&self.taken, true);
     }
 }
-
-type GroupHandle = (
-    mpsc::Sender<CommitCall>,
-    JoinHandle<Result<(), ClientError>>,
-);
 
 /// The records of some partitions, each partition in order. The stream never ends.
 ///
@@ -135,11 +140,7 @@ type GroupHandle = (
 #[derive(Debug)]
 pub struct StreamConsumer {
     hub: Arc<ConsumerHub>,
-    open: Option<OpenChunk>,
-    polls: u64,
-    is_manual: bool,
-    group: Option<GroupHandle>,
-    _manager: AbortOnDrop,
+    taker: Taker,
 }
 
 impl Cluster {
@@ -148,11 +149,9 @@ impl Cluster {
     /// # Errors
     /// [`ClientError::Group`] if its pattern is invalid.
     pub fn consumer(&self, options: ConsumerOptions) -> Result<StreamConsumer, ClientError> {
+        let network = self.network();
         let member = match &options.source {
-            Source::Group(config) => {
-                let member = Member::new(config.clone(), random())?;
-                Some(member.with_instance_id(options.instance_id.clone()))
-            }
+            Source::Group(config) => Some(Member::new(config.clone(), network.transport.random())?),
             Source::Topics(_) | Source::Partitions(_) => None,
         };
         let mut reading = Reading::new(
@@ -165,34 +164,21 @@ impl Cluster {
             }
         }
         let hub = Arc::new(ConsumerHub {
-            cluster: self.clone(),
+            network,
             ahead_bytes_max: options.ahead_bytes_max.max(1),
             options,
             reading: Mutex::new(reading),
             inbox: Mutex::default(),
-            room: Notify::new(),
-            manage: Notify::new(),
+            has_events: AtomicBool::new(false),
+            wake: Notify::new(),
             polls: AtomicU64::new(0),
+            has_hook: AtomicBool::new(false),
+            released: AtomicU64::new(0),
         });
-        let manager = self
-            .runtime
-            .spawn(ConsumerManager::new(Arc::clone(&hub)).run());
-        let group = member.map(|member| {
-            let (calls, called) = mpsc::channel(1);
-            (
-                calls,
-                self.runtime
-                    .spawn(GroupTask::new(Arc::clone(&hub), member).run(called)),
-            )
-        });
-        Ok(StreamConsumer {
-            is_manual: hub.options.is_manual(),
-            hub,
-            open: None,
-            polls: 0,
-            group,
-            _manager: AbortOnDrop(manager.abort_handle()),
-        })
+        let group = member.map(|member| GroupPart::new(Arc::clone(&hub), member));
+        (self.spawn)(Box::pin(ConsumerTask::new(Arc::clone(&hub), group).run()));
+        let taker = Taker::new(hub.options.is_manual());
+        Ok(StreamConsumer { hub, taker })
     }
 }
 
@@ -207,110 +193,113 @@ impl StreamConsumer {
         std::future::poll_fn(|cx| self.poll_recv(cx))
     }
 
+    /// As [`StreamConsumer::recv`], with the events between the records. A rebalance then waits for
+    /// your reaction to [`ConsumerEvent::Revoking`], and not for your commits.
+    ///
+    /// # Errors
+    /// As [`StreamConsumer::recv`].
+    pub fn next_item(&mut self) -> impl Future<Output = Result<ConsumerItem, ClientError>> + '_ {
+        std::future::poll_fn(|cx| self.taker.take(&self.hub, Some(cx.waker()), true))
+    }
+
     /// The next record, if one is here. It waits for no other task, allocates nothing, and needs
     /// no runtime on its thread.
     ///
     /// # Errors
     /// As [`StreamConsumer::recv`].
     pub fn try_recv(&mut self) -> Result<Option<ConsumedRecord>, ClientError> {
-        match self.take(None) {
-            Polled::Record(record) => Ok(Some(record)),
-            Polled::Failure(error) => Err(error),
-            Polled::Empty | Polled::Busy => Ok(None),
+        match self.taker.take_record(&self.hub, None) {
+            Poll::Ready(taken) => taken.map(Some),
+            Poll::Pending => Ok(None),
         }
     }
 
     fn poll_recv(&mut self, cx: &Context<'_>) -> Poll<Result<ConsumedRecord, ClientError>> {
-        match self.take(Some(cx.waker())) {
-            Polled::Record(record) => return Poll::Ready(Ok(record)),
-            Polled::Failure(error) => return Poll::Ready(Err(error)),
-            Polled::Busy => cx.waker().wake_by_ref(),
-            Polled::Empty => {}
-        }
-        Poll::Pending
-    }
-
-    fn take(&mut self, waker: Option<&Waker>) -> Polled {
-        self.polls += 1;
-        self.hub.polls.store(self.polls, Relaxed);
-        // Heartbeats may need this thread, and a full inbox never makes it wait.
-        if waker.is_some() && self.polls.is_multiple_of(POLLS_PER_TURN) {
-            return Polled::Busy;
-        }
-        loop {
-            if let Some(open) = &mut self.open {
-                if !self.is_manual {
-                    open.cursor.settle(open.cursor.taken());
-                }
-                if let Some(polled) = open.take() {
-                    return polled;
-                }
-                self.open = None;
-            }
-            let Some(mut inbox) = try_lock(&self.hub.inbox) else {
-                return Polled::Busy;
-            };
-            let was_full = inbox.bytes >= self.hub.ahead_bytes_max;
-            let item = inbox.pop();
-            let has_room = was_full && inbox.bytes < self.hub.ahead_bytes_max;
-            let ReadyChunk {
-                chunk, cursor, end, ..
-            } = match item {
-                Some(Ok(ready)) => ready,
-                Some(Err(error)) => return Polled::Failure(error),
-                None if inbox.has_stopped => return Polled::Failure(stopped()),
-                None => {
-                    inbox.waker = waker.cloned();
-                    return Polled::Empty;
-                }
-            };
-            drop(inbox);
-            if has_room {
-                self.hub.room.notify_waiters();
-            }
-            self.open = Some(OpenChunk {
-                chunk,
-                cursor,
-                end: end.offset(),
-                epochs: Some(end),
-                next: 0,
-            });
-        }
+        self.taker.take_record(&self.hub, Some(cx.waker()))
     }
 
     /// Commits all records that it has returned, and waits for the coordinator.
     ///
     /// # Errors
     /// [`ClientError::Group`], with `Fenced` if another member may read some of them again.
-    /// [`ClientError::Refused`] if it is in no group.
+    /// [`ClientError::Refused`] if it is in no group, or after the client's patience: with
+    /// `REQUEST_TIMED_OUT` the offsets may be stored, and with `COORDINATOR_NOT_AVAILABLE` they are
+    /// not.
     pub async fn commit(&mut self) -> Result<(), ClientError> {
-        let Some((calls, _)) = &self.group else {
-            let why = "this consumer is in no group; store its bookmarks yourself";
-            return Err(ClientError::refused(
-                "commit",
-                ErrorCode::InvalidGroupId,
-                why,
-            ));
-        };
-        let began_ms = self.hub.cluster.now_ms();
-        let positions = lock(&self.hub.reading).positions(ReadCursor::taken);
-        if !self.is_manual {
-            positions.settle();
-        }
-        let (reply, answer) = oneshot::channel();
-        let call = CommitCall {
-            positions,
-            reply,
-            began_ms,
-        };
-        calls.send(call).await.map_err(|_| stopped())?;
-        let committed = answer.await.unwrap_or_else(|_| Err(stopped()));
-        let has_lost = std::mem::take(&mut lock(&self.hub.reading).has_lost_records);
-        committed.and(if has_lost { Err(fenced()) } else { Ok(()) })
+        let is_manual = self.hub.options.is_manual();
+        let committed = self.call(|reading| {
+            let positions = reading.positions(ReadCursor::taken);
+            if !is_manual {
+                positions.settle();
+            }
+            Ok(positions)
+        });
+        let committed = committed.await;
+        let has_lost =
+            committed.is_ok() && std::mem::take(&mut lock(&self.hub.reading).has_lost_records);
+        if has_lost { Err(fenced()) } else { committed }
     }
 
-    pub(super) fn positions_for_transaction(&self) -> Result<TakenPositions, TransactionError> {
-        if !self.is_manual {
+    /// Commits these positions, such as [those behind records](ConsumedRecord::bookmark) that other
+    /// tasks have finished. A rewind then goes there. It needs `commit_every: None`.
+    ///
+    /// # Errors
+    /// As [`StreamConsumer::commit`]. If it does not read one of the partitions now, it commits
+    /// nothing, and fails with `Fenced`.
+    pub async fn commit_bookmarks(
+        &mut self,
+        bookmarks: BTreeMap<TopicPartition, Bookmark>,
+    ) -> Result<(), ClientError> {
+        let refuse = |why| {
+            Err(ClientError::refused(
+                "commit",
+                ErrorCode::InvalidRequest,
+                why,
+            ))
+        };
+        if self.hub.options.commit_every.is_some() {
+            return refuse(
+                "automatic commits would replace it; set `commit_every` to `None`".to_owned(),
+            );
+        }
+        if let Some((partition, at)) = bookmarks.iter().find(|(_, at)| at.offset().0 < 0) {
+            return refuse(format!("offset {} of {partition} is negative", at.offset()));
+        }
+        self.call(|reading| reading.chosen(bookmarks).ok_or_else(fenced))
+            .await
+    }
+
+    async fn call(
+        &self,
+        positions: impl FnOnce(&Reading) -> Result<TakenPositions, ClientError>,
+    ) -> Result<(), ClientError> {
+        let (reply, answer) = oneshot::channel();
+        {
+            let mut reading = lock(&self.hub.reading);
+            if reading.member.is_none() {
+                let why = "this consumer is in no group; store its bookmarks yourself";
+                return Err(ClientError::refused(
+                    "commit",
+                    ErrorCode::InvalidGroupId,
+                    why,
+                ));
+            }
+            let (positions, deadline_ms) = (positions(&reading)?, self.hub.network.deadline_ms());
+            reading.call = Some(CommitCall {
+                positions,
+                reply,
+                deadline_ms,
+            })
+            .filter(|_| !reading.has_stopped);
+        }
+        self.hub.wake.notify_one();
+        answer.await.unwrap_or_else(|_| Err(stopped()))
+    }
+
+    pub(super) fn positions_for_transaction(
+        &self,
+    ) -> Result<TransactionPositions, TransactionError> {
+        if !self.hub.options.is_manual() {
             let why = "a transaction needs a consumer in a group, with `commit_every: None`";
             return Err(TransactionError::WrongState(why));
         }
@@ -318,22 +307,66 @@ impl StreamConsumer {
         if reading.has_lost_records {
             return Err(TransactionError::Abortable(ErrorCode::UnknownMemberId));
         }
-        Ok(reading.positions(ReadCursor::taken))
+        let mut taken = reading.positions(ReadCursor::taken);
+        let mut obsolete = taken
+            .places
+            .extract_if(.., |it, (_, at)| at.is_obsolete(it, &reading.router));
+        if obsolete.any(|(partition, _)| !reading.partitions[&partition].is_settled()) {
+            return Err(TransactionError::Abortable(ErrorCode::UnknownTopicId));
+        }
+        drop(obsolete);
+        let (hub, member) = (Arc::clone(&self.hub), reading.member.clone());
+        Ok(TransactionPositions { hub, member, taken })
     }
 
-    /// Goes back to the last commit, as after an aborted transaction. With automatic commits, it
-    /// returns only the last record again.
+    /// Goes back to the last commit, as after an aborted transaction. Without one, it goes to where
+    /// reading began. A seek moves neither. With automatic commits, it returns only the last record
+    /// again.
     pub fn rewind(&mut self) {
-        let hub = Arc::clone(&self.hub);
-        let reading = &mut *lock(&hub.reading);
+        let reading = &mut *lock(&self.hub.reading);
         reading.has_lost_records = false;
-        for (partition, (cursor, _)) in reading.positions(ReadCursor::taken).places {
-            if !cursor.is_settled() {
-                cursor.rewind();
-                self.discard(&partition);
-                reading.refetch(&partition);
+        for partition in reading.own() {
+            if reading.rewind(&partition, self.hub.options.is_manual()) {
+                self.taker.discard(&self.hub, &partition);
             }
         }
+    }
+
+    /// Reads other topics. In a group, the partitions change with the rebalance that follows.
+    ///
+    /// # Errors
+    /// [`ClientError::Group`] if a classic group's pattern is invalid. [`ClientError::Refused`] for
+    /// a pattern without a group, and for a consumer of single partitions.
+    pub fn subscribe(&mut self, subscription: Subscription) -> Result<(), ClientError> {
+        let reading = &mut *lock(&self.hub.reading);
+        match (&self.hub.options.source, &subscription) {
+            (Source::Group(config), _) => {
+                let subscription = subscription.clone();
+                Member::new(
+                    MemberConfig {
+                        subscription,
+                        ..config.clone()
+                    },
+                    0,
+                )?;
+            }
+            (Source::Topics(_), Subscription::Topics(names)) => {
+                let mut gone = reading.own();
+                gone.retain(|it| !names.iter().any(|name| **name == *it.topic));
+                reading.remove(&gone);
+            }
+            _ => {
+                let why = "without a group, only a consumer of `of_topics` can subscribe, by names";
+                return Err(ClientError::refused(
+                    "subscription",
+                    ErrorCode::InvalidRequest,
+                    why,
+                ));
+            }
+        }
+        reading.subscription = Some(subscription);
+        self.hub.wake.notify_one();
+        Ok(())
     }
 
     /// Moves to another place in a partition that it reads. Returns whether it does.
@@ -347,51 +380,44 @@ impl StreamConsumer {
     }
 
     fn reposition(&mut self, partition: &TopicPartition, at: Result<Bookmark, Start>) -> bool {
-        let hub = Arc::clone(&self.hub);
-        let mut reading = lock(&hub.reading);
+        let mut reading = lock(&self.hub.reading);
         let is_own = reading
             .partitions
             .get(partition)
             .is_some_and(|own| !own.is_leaving);
         if is_own {
-            self.discard(partition);
-            reading.place(partition, at);
+            self.taker.discard(&self.hub, partition);
+            reading.seek(partition, at);
         }
         is_own
     }
 
-    /// Returns no more records of a partition until it is resumed. The group leaves it here.
+    /// Returns no more records of a partition until it is resumed, also after a rebalance. The
+    /// group leaves it here.
     pub fn pause(&mut self, partition: &TopicPartition) {
-        let hub = Arc::clone(&self.hub);
-        let mut reading = lock(&hub.reading);
-        reading.hold(partition, |own| own.is_paused = true);
-        self.discard(partition);
+        let mut reading = lock(&self.hub.reading);
+        reading.paused.insert(partition.clone());
+        reading.pause_or_resume(partition);
+        self.taker.discard(&self.hub, partition);
         reading.refetch(partition);
     }
 
     /// Reads a partition again.
     pub fn resume(&mut self, partition: &TopicPartition) {
-        lock(&self.hub.reading).hold(partition, |own| own.is_paused = false);
-        self.hub.manage.notify_one();
+        let mut reading = lock(&self.hub.reading);
+        reading.paused.remove(partition);
+        reading.pause_or_resume(partition);
+        self.hub.wake.notify_one();
     }
 
-    /// Forgets what was fetched ahead of a partition.
-    fn discard(&mut self, partition: &TopicPartition) {
-        if let Some(open) = self
-            .open
-            .as_mut()
-            .filter(|it| it.chunk.partition == *partition)
-        {
-            (open.next, open.epochs) = (open.chunk.len(), None);
-        }
-        lock(&self.hub.inbox).discard(partition);
-        self.hub.room.notify_waiters();
-        self.hub.manage.notify_one();
+    /// The partitions that are paused, also those that other members read now.
+    pub fn paused(&self) -> Vec<TopicPartition> {
+        lock(&self.hub.reading).paused.iter().cloned().collect()
     }
 
     /// The partitions that it reads now.
     pub fn partitions(&self) -> Vec<TopicPartition> {
-        lock(&self.hub.reading).partitions.keys().cloned().collect()
+        lock(&self.hub.reading).own()
     }
 
     /// The positions behind the records that it has returned.
@@ -414,55 +440,40 @@ impl StreamConsumer {
     /// Why records may be missing now, such as a broker that is away. `None`: the partitions are
     /// only quiet. It takes a second longer than `fetch.wait_ms_max` to notice a frozen broker.
     pub fn trouble(&self) -> Option<String> {
-        lock(&self.hub.reading).trouble(self.hub.cluster.now_ms())
+        lock(&self.hub.reading).trouble.clone()
     }
 
     /// Takes the last 1,000 events, the oldest first.
     pub fn take_events(&mut self) -> Vec<ConsumerEvent> {
-        lock(&self.hub.reading).events.drain(..).collect()
+        self.taker.take_events(&self.hub)
     }
 
     /// Leaves the group. With automatic commits, it first commits all records that it has returned.
     ///
     /// # Errors
-    /// As [`StreamConsumer::commit`].
-    pub async fn close(mut self) -> Result<(), ClientError> {
-        let commits = self.group.is_some() && !self.is_manual;
-        let committed = if commits { self.commit().await } else { Ok(()) };
-        let Some((calls, task)) = self.group.take() else {
-            return Ok(());
-        };
-        drop(calls);
-        committed.and(task.await.unwrap_or_else(|_| Err(stopped())))
+    /// As [`StreamConsumer::commit`]. Both steps together end within the client's patience.
+    pub async fn close(self) -> Result<(), ClientError> {
+        let (reply, answer) = oneshot::channel();
+        {
+            let mut reading = lock(&self.hub.reading);
+            if !self.hub.options.is_manual() {
+                reading.positions(ReadCursor::taken).settle();
+            }
+            let closing = (self.hub.network.deadline_ms(), Some(reply));
+            reading.closing = Some(closing).filter(|_| !reading.has_stopped);
+        }
+        self.hub.wake.notify_one();
+        answer.await.unwrap_or_else(|_| Err(stopped()))
     }
 }
 
-impl OpenChunk {
-    /// `None` once it is used up, or its partition is gone.
-    fn take(&mut self) -> Option<Polled> {
-        if self.epochs.is_some() {
-            if self.cursor.is_closed() {
-                return None;
-            }
-            let Some(mut epochs) = try_lock(&self.cursor.epochs) else {
-                return Some(Polled::Busy);
-            };
-            *epochs = self.epochs.take()?;
-            if self.chunk.len() == 0 {
-                self.cursor.pass(self.end);
-            }
-        }
-        let index = self.next;
-        let behind = match self.chunk.len().checked_sub(index + 1)? {
-            // Markers and aborted records may follow the last record.
-            0 => self.end,
-            _ => Offset(self.chunk.offset(index).0 + 1),
-        };
-        self.next += 1;
-        self.cursor.take(behind).then(|| {
-            let chunk = Arc::clone(&self.chunk);
-            Polled::Record(ConsumedRecord { chunk, index })
-        })
+impl Drop for StreamConsumer {
+    fn drop(&mut self) {
+        let deadline_ms = self.hub.network.now_ms() + LAST_COMMIT_MS;
+        lock(&self.hub.reading)
+            .closing
+            .get_or_insert((deadline_ms, None));
+        self.hub.wake.notify_one();
     }
 }
 
@@ -471,71 +482,5 @@ impl futures_core::Stream for StreamConsumer {
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         self.get_mut().poll_recv(cx).map(Some)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use streambus_proto::records::{Headers, Record};
-
-    use super::*;
-
-    /// The records 10 to 1,009, and a marker behind them.
-    fn open_chunk() -> OpenChunk {
-        let mut chunk = Chunk::new(TopicPartition::new("t", 0), None);
-        for offset in (10..1_010).map(Offset) {
-            let (key, value, headers) = (None, Some(&b"v"[..]), Headers::default());
-            chunk.push(&Record {
-                offset,
-                offset_delta: 0,
-                timestamp: 0,
-                key,
-                value,
-                headers,
-            });
-        }
-        OpenChunk {
-            chunk: Arc::new(chunk),
-            cursor: ReadCursor::at(Bookmark::new(Offset(10), None)),
-            epochs: Some(Bookmark::new(Offset(1_011), None)),
-            end: Offset(1_011),
-            next: 0,
-        }
-    }
-
-    #[test]
-    fn taking_a_record_allocates_nothing() {
-        let (mut open, mut count) = (open_chunk(), 0);
-        let allocations = allocation_counter::measure(|| {
-            while let Some(Polled::Record(record)) = open.take() {
-                count += record.value().unwrap().len();
-            }
-        });
-        assert_eq!((count, allocations.count_total), (1_000, 0));
-        assert_eq!(open.cursor.taken(), Offset(1_011));
-    }
-
-    #[test]
-    fn a_rewind_after_a_cut_goes_back_to_the_cut() {
-        let cursor = ReadCursor::at(Bookmark::new(Offset(100), None));
-        assert!(cursor.take(Offset(150)));
-        cursor.pass(Offset(80));
-        assert!(cursor.take(Offset(90)));
-        cursor.rewind();
-        assert_eq!(cursor.taken(), Offset(80));
-    }
-
-    #[test]
-    fn no_record_leaves_a_closed_partition() {
-        let mut open = open_chunk();
-        assert!(open.take().is_some());
-        open.cursor.close();
-        assert!(open.take().is_none());
-        assert_eq!(
-            (open.cursor.taken(), open.cursor.is_settled()),
-            (Offset(11), false)
-        );
-        open.cursor.rewind();
-        assert!(open.cursor.is_closed() && open.cursor.is_settled());
     }
 }

@@ -2,15 +2,17 @@
 
 use std::time::Duration;
 
-use super::consumer::TakenPositions;
+use super::consumer::TransactionPositions;
 use super::{
-    Cluster, DeliveryFuture, OutgoingRecord, ProducerStats, SharedProducer, StreamConsumer, lock,
+    Cluster, DeliveryFuture, OutgoingRecord, ProducerOptions, ProducerStats, SharedProducer,
+    StreamConsumer,
 };
-use crate::driver::AsyncClient;
-use crate::driver::transactional::{coordinate, failure_code};
+use crate::driver::fencing::SILENCE_MS;
+use crate::engine::lock;
+use crate::engine::transactor::Transactor;
 use crate::error::ClientError;
 use crate::producer::ProducerConfig;
-use crate::transactional::{TransactionError, Transactions};
+use crate::transactional::TransactionError;
 
 /// Writes in transactions, and sends in the background.
 ///
@@ -20,12 +22,9 @@ use crate::transactional::{TransactionError, Transactions};
 #[derive(Debug)]
 pub struct ExactlyOnceProducer {
     batches: SharedProducer,
-    client: AsyncClient,
-    core: Transactions,
-    /// Still set after a call was dropped, whose request may have left.
-    is_asking: bool,
+    transactor: Transactor,
     /// What the open transaction commits for consumers.
-    positions: Vec<TakenPositions>,
+    positions: Vec<TransactionPositions>,
 }
 
 impl Cluster {
@@ -40,14 +39,26 @@ impl Cluster {
         timeout: Duration,
         config: ProducerConfig,
     ) -> Result<ExactlyOnceProducer, ClientError> {
-        let mut client = self.client();
-        let mut core = client.transactions(id, timeout).await?;
-        coordinate(&mut client, &mut core).await?;
+        self.exactly_once_producer_with(id, timeout, config.into())
+            .await
+    }
+
+    /// As [`Cluster::exactly_once_producer`], with another hash of keys.
+    ///
+    /// # Errors
+    /// As [`Cluster::exactly_once_producer`].
+    pub async fn exactly_once_producer_with(
+        &self,
+        id: &str,
+        timeout: Duration,
+        options: ProducerOptions,
+    ) -> Result<ExactlyOnceProducer, ClientError> {
+        let network = self.network();
+        let mut transactor = Transactor::connect(network.clone(), id, timeout).await?;
+        let transactional = (id.to_owned(), transactor.core().version());
         Ok(ExactlyOnceProducer {
-            batches: self.start_producer(config, Some((id.to_owned(), core.version()))),
-            client,
-            core,
-            is_asking: false,
+            batches: self.start_producer(network, options, Some(transactional)),
+            transactor,
             positions: Vec::new(),
         })
     }
@@ -59,16 +70,11 @@ impl ExactlyOnceProducer {
     /// # Errors
     /// [`ClientError::Transaction`].
     pub async fn begin(&mut self) -> Result<(), ClientError> {
-        self.note_dropped_call();
-        self.core.begin()?;
-        self.coordinate().await?;
-        let mut outbox = lock(&self.batches.hub().outbox);
-        if let Some((id, epoch)) = self.core.identity()
-            && outbox.core.identity() != Some((id, epoch))
-        {
-            let given_up = outbox.core.set_identity(id, epoch);
-            assert!(given_up.is_empty(), "no batch is left of the last one");
-        }
+        self.transactor.core().begin()?;
+        self.transactor.coordinate().await?;
+        lock(&self.batches.hub().intake)
+            .outbox
+            .adopt(self.transactor.core().identity());
         Ok(())
     }
 
@@ -78,34 +84,41 @@ impl ExactlyOnceProducer {
     /// Also [`ClientError::Transaction`].
     pub async fn send(
         &mut self,
-        record: OutgoingRecord<'_>,
+        mut record: OutgoingRecord<'_>,
     ) -> Result<DeliveryFuture, ClientError> {
         self.check_batches()?;
-        let partition = self.batches.partition_for(&record).await?;
-        self.core.write_to(&partition)?;
-        self.coordinate().await?;
-        self.batches.send(record.partition(partition.index)).await
+        self.transactor.core().check_open()?;
+        if self.transactor.adds_partitions() {
+            let partition = self.batches.partition_for(&record).await?;
+            self.transactor.add(&partition).await?;
+            record = record.partition(partition.index);
+        }
+        let delivery = self.batches.send(record).await?;
+        self.transactor.core().wrote();
+        Ok(delivery)
     }
 
     /// Adds the positions behind all records that the consumer has returned.
     ///
     /// # Errors
-    /// [`TransactionError::Abortable`] if the consumer has lost a partition since its last commit.
+    /// [`TransactionError::Abortable`] if the consumer has lost a partition since its last commit,
+    /// or has returned records of a topic that is deleted.
     /// [`TransactionError::WrongState`] unless it is in a group and has `commit_every: None`.
     pub async fn send_positions(&mut self, consumer: &StreamConsumer) -> Result<(), ClientError> {
         self.check_batches()?;
         let positions = match consumer.positions_for_transaction() {
             Err(TransactionError::Abortable(code)) => {
-                self.core.batch_failed(code);
+                self.transactor.core().batch_failed(code);
                 return Err(TransactionError::Abortable(code).into());
             }
             positions => positions?,
         };
-        if let Some(member) = positions.member.clone().filter(|_| !positions.is_empty()) {
-            self.core.commit_bookmarks(member, positions.bookmarks())?;
+        self.transactor.core().check_open()?;
+        if let Some((member, bookmarks)) = positions.to_commit() {
+            self.transactor.core().commit_bookmarks(member, bookmarks)?;
             self.positions.push(positions);
         }
-        self.coordinate().await
+        self.transactor.coordinate().await
     }
 
     /// Commits once all records are stored.
@@ -116,9 +129,11 @@ impl ExactlyOnceProducer {
     pub async fn commit(&mut self) -> Result<(), ClientError> {
         self.batches.drain().await;
         self.check_batches()?;
-        self.core.end(true)?;
-        self.coordinate().await?;
-        self.positions.drain(..).for_each(|taken| taken.settle());
+        self.transactor.core().end(true)?;
+        self.transactor.coordinate().await?;
+        self.positions
+            .drain(..)
+            .for_each(|taken| taken.note_commit());
         Ok(())
     }
 
@@ -127,31 +142,29 @@ impl ExactlyOnceProducer {
     /// # Errors
     /// [`ClientError::Transaction`].
     pub async fn abort(&mut self) -> Result<(), ClientError> {
-        self.note_dropped_call();
         // A part of its records may be given up below, so it must not be committed any more.
-        self.core.doom();
-        let has_identity = self.batches.hub().until(|outbox| {
-            let unsent = outbox.core.give_up();
-            outbox.end(unsent);
-            outbox.failure = None;
-            outbox
-                .core
-                .is_idle()
-                .then(|| outbox.core.identity().is_some())
-        });
-        if !has_identity.await {
-            // A batch that was sent may still arrive.
-            self.core.lost();
+        self.transactor.core().doom();
+        let hub = self.batches.hub();
+        hub.give_up(false);
+        // An answer spares the coordinator a new epoch. A silent leader is not waited for.
+        tokio::select! {
+            biased;
+            () = hub.until(|intake| intake.outbox.core.in_flight() == 0) => {}
+            () = hub.network.transport.sleep(Duration::from_millis(SILENCE_MS)) => {}
         }
-        self.core.end(false)?;
+        if !hub.give_up(true) {
+            // A batch that was sent may still arrive.
+            self.transactor.core().lost();
+        }
+        self.transactor.core().end(false)?;
         self.positions.clear();
-        self.coordinate().await
+        self.transactor.coordinate().await
     }
 
     /// Whether the transaction may be committed although its commit has failed or was dropped.
     /// Committing again finds it out.
     pub fn is_in_doubt(&self) -> bool {
-        self.core.is_in_doubt() || self.is_asking && self.core.commits_now()
+        self.transactor.is_in_doubt()
     }
 
     /// Its counters.
@@ -159,32 +172,12 @@ impl ExactlyOnceProducer {
         self.batches.stats()
     }
 
-    fn note_dropped_call(&mut self) {
-        if std::mem::take(&mut self.is_asking) {
-            self.core.lost();
-        }
-    }
-
     /// Fails the transaction if a batch was given up.
     fn check_batches(&mut self) -> Result<(), ClientError> {
-        self.note_dropped_call();
-        let failure = lock(&self.batches.hub().outbox)
+        let failure = lock(&self.batches.hub().intake)
             .failure
             .as_ref()
             .map(|it| it.error);
-        failure.map(failure_code).map_or(Ok(()), |code| {
-            self.core.batch_failed(code);
-            Err(TransactionError::Abortable(code).into())
-        })
-    }
-
-    async fn coordinate(&mut self) -> Result<(), ClientError> {
-        if self.core.next_request().is_none() {
-            return Ok(());
-        }
-        self.is_asking = true;
-        let outcome = coordinate(&mut self.client, &mut self.core).await;
-        self.is_asking = false;
-        outcome
+        self.transactor.check(failure)
     }
 }

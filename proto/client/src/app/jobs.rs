@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 use streambus_proto::ids::Offset;
 use tokio::sync::{Notify, mpsc, oneshot};
 
-use super::leaders::TICK;
 use super::record::{Chunk, ConsumedRecord};
 use super::{Cluster, lock, stopped, try_lock};
 use crate::driver::AsyncShareConsumer;
 use crate::driver::fencing::SILENCE_MS;
+use crate::engine::{Network, TICK};
 use crate::error::ClientError;
 use crate::partition::TopicPartition;
 use crate::share::{Acknowledgement, ShareConfig};
@@ -116,19 +116,20 @@ impl Cluster {
         let ((commits, calls), (has_left, left)) = (mpsc::channel(1), oneshot::channel());
         let mut task = JobTask {
             hub: Arc::clone(&hub),
+            network: self.network(),
             calls,
             failure: None,
         };
         let (mut client, group) = (self.client(), group.to_owned());
         let topics: Vec<String> = topics.iter().map(|name| (*name).to_owned()).collect();
-        self.runtime.spawn(async move {
+        (self.spawn)(Box::pin(async move {
             let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
             let outcome = task
                 .run(client.share_consumer(&group, &topics, config))
                 .await;
             // The stream may have been dropped.
             let _ = has_left.send(outcome);
-        });
+        }));
         // Acknowledgements may wait for the open fetch, before the next fetch waits too.
         let waits_ms = 2 * u64::try_from(config.wait_ms_max).unwrap_or(0);
         JobStream {
@@ -232,6 +233,7 @@ impl futures_core::Stream for JobStream {
 
 struct JobTask {
     hub: Arc<JobHub>,
+    network: Network,
     calls: mpsc::Receiver<CommitReply>,
     /// The first acknowledgement that has failed since the last commit.
     failure: Option<ClientError>,
@@ -265,7 +267,7 @@ impl JobTask {
                 () = std::future::ready(()), if goes_on => continue,
                 () = self.hub.wake.notified() => continue,
                 () = member.await_receipts(), if awaits_receipts => continue,
-                () = tokio::time::sleep(TICK) => continue,
+                () = self.network.transport.sleep(TICK) => continue,
             };
             self.take_verdicts(&mut member);
             let committed = member.commit().await;
@@ -316,7 +318,7 @@ impl JobTask {
             queue.waker.take().into_iter().for_each(Waker::wake);
         }
         if has_failed {
-            tokio::time::sleep(TICK).await;
+            self.network.transport.sleep(TICK).await;
         }
     }
 }

@@ -1,34 +1,42 @@
 //! Producers and consumers for applications. They work in tasks of the tokio runtime.
 //!
-//! Each leader has a task and a connection of its own, so a quiet or frozen one delays no other.
-//! Another task finds the leaders. You may drop any future of this module at any point.
+//! Each has one task, and a connection to each leader. So a quiet or frozen leader delays no other.
+//! You may drop any future of this module at any point.
 
 mod consumer;
 mod exactly_once;
 mod jobs;
-mod leaders;
 mod producer;
 mod record;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
+use std::sync::{Arc, Mutex, MutexGuard, TryLockError};
 
 use tokio::runtime::Handle;
 
-use crate::driver::{AsyncClient, ClientConfig, Secured, Tcp, Transport};
+use crate::driver::{AsyncClient, ClientConfig, Pending, Secured, Tcp, Transport};
+use crate::engine::{Network, lock};
 use crate::error::ClientError;
 use crate::security::Security;
-pub use consumer::{ConsumerEvent, ConsumerOptions, StreamConsumer};
+pub use consumer::{ConsumerEvent, ConsumerItem, ConsumerOptions, StreamConsumer};
 pub use exactly_once::ExactlyOnceProducer;
 pub use jobs::{Job, JobStream};
-pub use producer::{DeliveryFuture, OutgoingRecord, ProducerStats, Receipt, SharedProducer};
+pub use producer::{
+    DeliveryFuture, OutgoingRecord, ProducerOptions, ProducerStats, Receipt, SharedProducer,
+};
 pub use record::ConsumedRecord;
 
 /// A cluster that has answered. It makes producers and consumers, on any thread.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct Cluster {
     /// It has no connection. Each task copies it.
     seed: Arc<AsyncClient>,
-    runtime: Handle,
+    spawn: Arc<dyn Fn(Pending<'static, ()>) + Send + Sync>,
+}
+
+impl std::fmt::Debug for Cluster {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Cluster").field(&self.seed).finish()
+    }
 }
 
 impl Cluster {
@@ -63,10 +71,27 @@ impl Cluster {
         config: ClientConfig,
         transport: Arc<dyn Transport>,
     ) -> Result<Cluster, ClientError> {
+        let runtime = Handle::current();
+        Cluster::connect_on(bootstrap, config, transport, move |task| {
+            drop(runtime.spawn(task));
+        })
+        .await
+    }
+
+    /// As [`Cluster::connect_over`], without a tokio runtime. `spawn` must run each task to its end.
+    ///
+    /// # Errors
+    /// As [`Cluster::connect_with`].
+    pub async fn connect_on(
+        bootstrap: &str,
+        config: ClientConfig,
+        transport: Arc<dyn Transport>,
+        spawn: impl Fn(Pending<'static, ()>) + Send + Sync + 'static,
+    ) -> Result<Cluster, ClientError> {
         let client = AsyncClient::connect(bootstrap, config, transport).await?;
         Ok(Cluster {
             seed: Arc::new(client.twin()),
-            runtime: Handle::current(),
+            spawn: Arc::new(spawn),
         })
     }
 
@@ -75,21 +100,9 @@ impl Cluster {
         self.seed.twin()
     }
 
-    /// A client whose calls have one attempt, for a task with a loop of its own.
-    fn impatient_client(&self) -> AsyncClient {
-        let mut client = self.client();
-        client.set_patience(std::time::Duration::ZERO);
-        client
+    fn network(&self) -> Network {
+        self.client().network()
     }
-
-    fn now_ms(&self) -> u64 {
-        self.seed.now_ms()
-    }
-}
-
-/// No code of the application runs under these locks, so only our own bug poisons one.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn try_lock<T>(mutex: &Mutex<T>) -> Option<MutexGuard<'_, T>> {
@@ -103,8 +116,4 @@ fn try_lock<T>(mutex: &Mutex<T>) -> Option<MutexGuard<'_, T>> {
 /// The error of a call whose background task is gone.
 fn stopped() -> ClientError {
     ClientError::GaveUp("it is closed, or its runtime has stopped".to_owned())
-}
-
-fn millis(time: std::time::Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }

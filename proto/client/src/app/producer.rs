@@ -2,97 +2,128 @@
 
 mod outgoing;
 mod state;
-mod tasks;
+mod task;
+mod topics;
+mod waiting;
 
+use std::future::poll_fn;
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
+use std::task::Poll;
 
-use streambus_proto::records::NewRecord;
 use tokio::sync::Notify;
 
-use super::{Cluster, lock, millis, try_lock};
-use crate::driver::producer::wall_ms;
+use super::{Cluster, try_lock};
+use crate::driver::fencing::SILENCE_MS;
+use crate::engine::sender::{Outbox, Sender};
+use crate::engine::{Network, lock, millis};
 use crate::error::ClientError;
 use crate::partition::TopicPartition;
-use crate::producer::{Delivery, Producer, ProducerConfig};
+use crate::partitioner::KeyHash;
+use crate::produce::Acks;
+use crate::producer::{Producer, ProducerConfig};
 use crate::versions::TransactionVersion;
 pub use outgoing::{DeliveryFuture, OutgoingRecord, Receipt};
 pub use state::ProducerStats;
-use state::{AppendAttempt, Outbox};
-use tasks::ProducerManager;
+use state::{AppendAttempt, Intake};
+use task::ProducerTask;
 
-/// What the handles and the tasks of one producer share.
+/// The settings of a producer. Begin with the default, or with a [`ProducerConfig`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ProducerOptions {
+    /// How it collects and retries.
+    pub config: ProducerConfig,
+    /// Who must have a batch. Other than [`Acks::All`] turns idempotence off, so a retry may store a
+    /// record twice or out of order. Transactions always use [`Acks::All`].
+    pub acks: Acks,
+    /// How a key chooses its partition.
+    pub key_hash: KeyHash,
+}
+
+impl From<ProducerConfig> for ProducerOptions {
+    fn from(config: ProducerConfig) -> ProducerOptions {
+        ProducerOptions {
+            config,
+            ..ProducerOptions::default()
+        }
+    }
+}
+
+/// What the handles and the task of one producer share.
 #[derive(Debug)]
 pub(super) struct ProducerHub {
-    cluster: Cluster,
-    pub(super) outbox: Mutex<Outbox>,
-    /// Batches have ended, or topics were looked up.
-    changed: Notify,
-    /// Wakes the manager.
-    manage: Notify,
-    /// A sender on the caller's thread needs a turn. Its turn clears this, so a record after a
-    /// pause does not wait for a round of the runtime.
-    should_yield: AtomicBool,
-    in_flight_max: usize,
-    transactional: Option<(String, TransactionVersion)>,
+    pub(super) network: Network,
+    pub(super) intake: Mutex<Intake>,
+    /// Batches have ended.
+    has_ended: Notify,
+    /// Wakes the task.
+    wake: Notify,
+}
+
+/// A send's place among those that wait for its topic.
+struct SendTicket<'a>(&'a ProducerHub, (&'a str, u64));
+
+impl Drop for SendTicket<'_> {
+    fn drop(&mut self) {
+        lock(&self.0.intake)
+            .waiting
+            .leave(self.1, self.0.network.now_ms());
+    }
 }
 
 impl ProducerHub {
-    fn end(&self, outbox: &mut Outbox, ended: Vec<Delivery>) {
-        outbox.end(ended);
-        // Only the abort of the transaction brings a new identity, so nothing else can be sent.
-        if self.transactional.is_some() && outbox.core.identity().is_none() {
-            let rest = outbox.core.give_up();
-            outbox.end(rest);
-        }
-        self.changed.notify_waiters();
-    }
-
-    /// Repeats `attempt` after each change, until it has a result.
-    pub(super) async fn until<T>(&self, mut attempt: impl FnMut(&mut Outbox) -> Option<T>) -> T {
+    /// Waits until batches have ended so that `holds`.
+    pub(super) async fn until(&self, holds: impl Fn(&Intake) -> bool) {
         loop {
-            let changed = pin!(self.changed.notified());
-            let result = attempt(&mut lock(&self.outbox));
-            match result {
-                Some(result) => return result,
-                None => changed.await,
+            let has_ended = pin!(self.has_ended.notified());
+            if holds(&lock(&self.intake)) {
+                return;
             }
+            has_ended.await;
         }
     }
 
-    fn append(
-        &self,
-        outbox: &mut Outbox,
-        outgoing: &OutgoingRecord<'_>,
-        since_ms: u64,
-    ) -> Result<Option<DeliveryFuture>, ClientError> {
-        let record = NewRecord {
-            timestamp: outgoing.timestamp.unwrap_or_else(wall_ms),
-            key: outgoing.key,
-            value: outgoing.value,
-            headers: &outgoing.all_headers(),
-        };
-        self.attempt(since_ms, |attempt| {
-            outbox.append(outgoing, &record, attempt)
-        })
+    /// Gives up the batches of an aborted transaction. Returns whether their identity still holds.
+    pub(super) fn give_up(&self, even_in_flight: bool) -> bool {
+        let intake = &mut *lock(&self.intake);
+        if even_in_flight {
+            intake.outbox.give_up();
+        } else {
+            let unsent = intake.outbox.core.give_up();
+            intake.outbox.end(unsent);
+        }
+        intake.end_batches();
+        intake.failure = None;
+        intake.outbox.core.identity().is_some()
     }
 
-    fn attempt<T>(&self, since_ms: u64, work: impl FnOnce(&mut AppendAttempt) -> T) -> T {
-        let now_ms = self.cluster.now_ms();
-        let mut attempt = AppendAttempt {
+    fn attempt(&self, since_ms: Option<u64>) -> AppendAttempt<'_> {
+        let now_ms = self.network.now_ms();
+        AppendAttempt {
             now_ms,
-            since_ms,
-            ..AppendAttempt::default()
-        };
-        let outcome = work(&mut attempt);
-        if attempt.needs_manager {
-            self.manage.notify_one();
+            since_ms: since_ms.unwrap_or(now_ms),
+            wake: &self.wake,
         }
-        if attempt.has_begun_batch {
-            self.should_yield.store(true, Relaxed);
-        }
-        outcome
+    }
+
+    /// Repeats `work` in the ticket's turn, until it has a result.
+    async fn in_turn<T>(
+        &self,
+        ticket: SendTicket<'_>,
+        mut work: impl FnMut(&mut Intake, AppendAttempt<'_>) -> Result<Option<T>, ClientError>,
+    ) -> Result<T, ClientError> {
+        let since_ms = self.network.now_ms();
+        poll_fn(|cx| {
+            let (attempt, mut intake) = (self.attempt(Some(since_ms)), lock(&self.intake));
+            if !intake.waiting.poll(ticket.1, cx.waker(), attempt.now_ms)? {
+                return Poll::Pending;
+            }
+            work(&mut intake, attempt)
+                .transpose()
+                .map_or(Poll::Pending, Poll::Ready)
+        })
+        .await
     }
 }
 
@@ -102,7 +133,8 @@ struct ProducerOwner(Arc<ProducerHub>);
 
 impl Drop for ProducerOwner {
     fn drop(&mut self) {
-        lock(&self.0.outbox).is_closed = true;
+        lock(&self.0.intake).is_closed = true;
+        self.0.wake.notify_one();
     }
 }
 
@@ -115,39 +147,51 @@ impl Cluster {
     /// A producer for any topic. A record lingers only while an earlier request to its leader is
     /// under way.
     pub fn producer(&self, config: ProducerConfig) -> SharedProducer {
-        self.start_producer(config, None)
+        self.producer_with(config.into())
+    }
+
+    /// As [`Cluster::producer`], with other acknowledgements or another hash of keys.
+    pub fn producer_with(&self, options: ProducerOptions) -> SharedProducer {
+        self.start_producer(self.network(), options, None)
     }
 
     pub(super) fn start_producer(
         &self,
-        mut config: ProducerConfig,
+        network: Network,
+        ProducerOptions {
+            mut config,
+            acks,
+            key_hash,
+        }: ProducerOptions,
         transactional: Option<(String, TransactionVersion)>,
     ) -> SharedProducer {
-        // A larger record would wait for room forever.
-        config.record_bytes_max = config.record_bytes_max.min(config.buffered_bytes_max);
-        let requests_max = self.seed.config.connection.in_flight_max;
-        config.in_flight_max = config.in_flight_max.min(requests_max).max(1);
-        let core = match transactional {
-            Some(_) => Producer::transactional(config),
-            None => Producer::new(config),
+        config.in_flight_max = config.in_flight_max.max(1);
+        let mut sender = Sender::new(&network).in_background(config.in_flight_max);
+        let core = if transactional.is_some() {
+            Producer::transactional(config)
+        } else {
+            (sender.acks, config.idempotent) = (acks, config.idempotent && acks == Acks::All);
+            Producer::new(config)
         };
-        let patience_ms = millis(self.seed.config.patience);
+        sender.transactional = transactional;
+        let (mut intake, patience_ms) = (
+            Intake::new(Outbox::new(core)),
+            millis(network.config.patience),
+        );
+        intake.waiting.patience_ms = patience_ms.max(30 * SILENCE_MS);
+        let topics = &mut intake.topics;
+        (topics.key_hash, topics.batch_bytes, topics.patience_ms) =
+            (key_hash, config.batch_bytes_max, patience_ms);
+        topics.random = usize::try_from(network.transport.random() % (1 << 31)).unwrap_or(0);
         let hub = Arc::new(ProducerHub {
-            cluster: self.clone(),
-            outbox: Mutex::new(Outbox::new(
-                core.beginning_alone(),
-                config.batch_bytes_max,
-                patience_ms,
-            )),
-            changed: Notify::new(),
-            manage: Notify::new(),
-            should_yield: AtomicBool::new(false),
-            in_flight_max: config.in_flight_max,
-            transactional,
+            network,
+            intake: Mutex::new(intake),
+            has_ended: Notify::new(),
+            wake: Notify::new(),
         });
-        self.runtime
-            .spawn(ProducerManager::new(Arc::clone(&hub)).run());
-        SharedProducer(Arc::new(ProducerOwner(hub)))
+        let owner = ProducerOwner(Arc::clone(&hub));
+        (self.spawn)(Box::pin(ProducerTask { hub, sender }.run()));
+        SharedProducer(Arc::new(owner))
     }
 }
 
@@ -159,21 +203,39 @@ impl SharedProducer {
     /// Takes a record, and returns the future of its delivery. It waits while the buffer is full,
     /// and for the partitions of a new topic. If you drop it before, the record is not taken.
     ///
+    /// The sends of a topic keep the order of their first polls. So poll or drop each that you have
+    /// begun: later ones wait for it.
+    ///
     /// # Errors
     /// [`ClientError::Append`] if the record is too large. [`ClientError::Refused`] if the topic or
-    /// the partition does not exist, or may not be seen. [`ClientError::GaveUp`] after a close.
+    /// the partition does not exist, or may not be seen. [`ClientError::GaveUp`] after a close, or if
+    /// no broker names the topic's partitions within the client's patience.
     pub async fn send(&self, record: OutgoingRecord<'_>) -> Result<DeliveryFuture, ClientError> {
         let hub = self.hub();
-        if hub.should_yield.load(Relaxed) {
-            hub.should_yield.store(false, Relaxed);
-            tokio::task::yield_now().await;
-        }
-        if let Some(delivery) = hub.append(&mut lock(&hub.outbox), &record, u64::MAX)? {
-            return Ok(delivery);
-        }
-        let since_ms = hub.cluster.now_ms();
+        let (ticket, yields) = {
+            let (attempt, mut intake) = (hub.attempt(None), lock(&hub.intake));
+            // The task may need this thread. A record after a pause does not wait for that.
+            let yields = intake
+                .due_since_ms
+                .is_some_and(|since_ms| since_ms + 1 < attempt.now_ms);
+            if !yields
+                && !intake.waiting.has(record.topic)
+                && let Some(delivery) = intake.append(&record, attempt)?
+            {
+                return Ok(delivery);
+            }
+            (intake.waiting.join(record.topic, attempt.now_ms), yields)
+        };
+        let ticket = SendTicket(hub, (record.topic, ticket));
         // Boxed, because the caller moves this future for each record.
-        Box::pin(hub.until(|outbox| hub.append(outbox, &record, since_ms).transpose())).await
+        Box::pin(async move {
+            if yields {
+                tokio::task::yield_now().await;
+            }
+            hub.in_turn(ticket, |intake, attempt| intake.append(&record, attempt))
+                .await
+        })
+        .await
     }
 
     /// As [`SharedProducer::send`], but it waits for no other task, and needs no runtime.
@@ -186,7 +248,10 @@ impl SharedProducer {
         record: OutgoingRecord<'_>,
     ) -> Result<Option<DeliveryFuture>, ClientError> {
         let hub = self.hub();
-        try_lock(&hub.outbox).map_or(Ok(None), |mut outbox| hub.append(&mut outbox, &record, 0))
+        let intake = try_lock(&hub.intake).filter(|it| !it.waiting.has(record.topic));
+        intake.map_or(Ok(None), |mut intake| {
+            intake.append(&record, hub.attempt(Some(0)))
+        })
     }
 
     /// Chooses the partition that [`SharedProducer::send`] would.
@@ -195,16 +260,12 @@ impl SharedProducer {
         record: &OutgoingRecord<'_>,
     ) -> Result<TopicPartition, ClientError> {
         let hub = self.hub();
-        let since_ms = hub.cluster.now_ms();
-        let choose = |outbox: &mut Outbox| {
-            let index = hub.attempt(since_ms, |attempt| outbox.choose(record, attempt));
-            Some(
-                index
-                    .transpose()?
-                    .map(|index| outbox.partition(record.topic, index)),
-            )
-        };
-        hub.until(choose).await
+        let ticket = lock(&hub.intake)
+            .waiting
+            .join(record.topic, hub.network.now_ms());
+        let ticket = SendTicket(hub, (record.topic, ticket));
+        hub.in_turn(ticket, |intake, attempt| intake.choose(record, attempt))
+            .await
     }
 
     /// Waits until each record that was taken before is stored or given up.
@@ -214,22 +275,14 @@ impl SharedProducer {
     /// clone.
     pub async fn flush(&self) -> Result<(), ClientError> {
         self.drain().await;
-        let failure = lock(&self.hub().outbox).failure.take();
+        let failure = lock(&self.hub().intake).failure.take();
         failure.map_or(Ok(()), |error| Err(error.into()))
     }
 
     pub(super) async fn drain(&self) {
-        let next = {
-            let mut outbox = lock(&self.hub().outbox);
-            if outbox.core.is_idle() {
-                return;
-            }
-            outbox.posts.wake_all();
-            outbox.core.close_batches()
-        };
-        self.hub()
-            .until(|outbox| outbox.has_ended(next).then_some(()))
-            .await;
+        let next = lock(&self.hub().intake).outbox.core.close_batches();
+        self.hub().wake.notify_one();
+        self.hub().until(|intake| intake.has_ended(next)).await;
     }
 
     /// Flushes. From now on, all clones refuse records.
@@ -237,16 +290,12 @@ impl SharedProducer {
     /// # Errors
     /// As [`SharedProducer::flush`].
     pub async fn close(self) -> Result<(), ClientError> {
-        lock(&self.hub().outbox).is_closed = true;
+        lock(&self.hub().intake).is_closed = true;
         self.flush().await
     }
 
     /// Its counters.
     pub fn stats(&self) -> ProducerStats {
-        let outbox = lock(&self.hub().outbox);
-        ProducerStats {
-            buffered_bytes: outbox.core.buffered_bytes(),
-            ..outbox.stats.clone()
-        }
+        lock(&self.hub().intake).stats()
     }
 }

@@ -4,14 +4,12 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use streambus_proto::ids::Offset;
-use streambus_proto::messages::FetchRequest;
 use streambus_proto::records::{Header, Record};
 
+use crate::consumer::Bookmark;
+use crate::driver::fetch::FetchReply;
 use crate::partition::TopicPartition;
-use crate::request::Reply;
 use crate::trace::TraceContext;
-
-pub(super) type FetchReply = Arc<Reply<FetchRequest<'static>>>;
 
 /// A place in the answer's frame, or behind it in the copied bytes.
 #[derive(Debug, Clone, Copy)]
@@ -38,6 +36,8 @@ struct ChunkEntry {
 #[derive(Debug)]
 pub(super) struct Chunk {
     pub(super) partition: TopicPartition,
+    /// The position behind it. Markers and aborted records may follow its last record.
+    pub(super) end: Bookmark,
     reply: Option<FetchReply>,
     /// What is not in the frame, because it was compressed.
     copied: Vec<u8>,
@@ -49,11 +49,20 @@ impl Chunk {
     pub(super) fn new(partition: TopicPartition, reply: Option<FetchReply>) -> Chunk {
         Chunk {
             partition,
+            end: Bookmark::new(Offset(0), None),
             reply,
             copied: Vec::new(),
             entries: Vec::new(),
             headers: Vec::new(),
         }
+    }
+
+    pub(super) fn ending_at(mut self, end: Option<Bookmark>) -> Arc<Chunk> {
+        self.end = end.expect("a partition that was read has a position");
+        if self.entries.is_empty() {
+            self.reply = None;
+        }
+        Arc::new(self)
     }
 
     pub(super) fn push(&mut self, record: &Record<'_>) {
@@ -133,6 +142,11 @@ impl ConsumedRecord {
     #[inline]
     pub fn offset(&self) -> Offset {
         self.entry().offset
+    }
+
+    /// The position behind it, for [`commit_bookmarks`](super::StreamConsumer::commit_bookmarks).
+    pub fn bookmark(&self) -> Bookmark {
+        self.chunk.end.at(Offset(self.offset().0 + 1))
     }
 
     /// Milliseconds since 1970.

@@ -6,11 +6,11 @@ use std::fmt;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::{BatchView, Record};
 
-use super::{Client, FetchBounds, RebalanceListener, finish};
+use super::{Client, FetchBounds, FetchedBatches, RebalanceListener, finish};
 use crate::consumer::{Bookmark, ConsumerConfig, Start, Truncation};
 use crate::driver::{AsyncConsumer, AsyncGroupConsumer};
 use crate::error::ClientError;
-use crate::member::{GroupMetadata, MemberConfig, Strategy};
+use crate::member::{GroupMetadata, MemberConfig, Strategy, Subscription};
 use crate::partition::TopicPartition;
 
 /// An [`AsyncConsumer`] whose calls block.
@@ -121,6 +121,9 @@ impl BlockingConsumer<'_> {
         look fn bookmark(partition: &TopicPartition) -> Option<Bookmark>;
         change fn take_truncations() -> Vec<Truncation>;
         look fn at_end() -> bool;
+        wait fn poll_batches(found: &mut Vec<FetchedBatches>) -> Result<(), ClientError>;
+        wait fn fetch_ahead();
+        look fn trouble() -> Option<String>;
     }
 }
 
@@ -175,8 +178,8 @@ impl<'c> GroupConsumer<'c> {
         offsets: &BTreeMap<TopicPartition, Offset>,
         on_end: impl FnOnce(Result<(), ClientError>) + 'c,
     ) {
-        let begun = finish(self.driver.begin_commit(offsets));
         self.call_on_ends();
+        let begun = finish(self.driver.begin_commit(offsets));
         match begun {
             Ok(()) => self.on_ends.push_back(Box::new(on_end)),
             Err(error) => on_end(Err(error)),
@@ -210,6 +213,7 @@ impl<'c> GroupConsumer<'c> {
         change fn seek(partition: &TopicPartition, start: Start);
         change fn pause(partition: &TopicPartition);
         change fn resume(partition: &TopicPartition);
+        change fn subscribe(subscription: Subscription);
         look fn metadata() -> GroupMetadata;
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use streambus_proto::ids::Offset;
-use streambus_proto::records::NewRecord;
+use streambus_proto::records::{BatchBuilder, NewRecord};
 
 use super::{Acks, Client, finish};
 use crate::consumer::Bookmark;
@@ -12,7 +12,7 @@ use crate::driver::{AsyncProducer, AsyncTransactionalProducer};
 use crate::error::{ClientError, Refusal};
 use crate::member::GroupMetadata;
 use crate::partition::TopicPartition;
-use crate::producer::{Delivery, ProducerConfig, Ticket};
+use crate::producer::{BatchId, Delivery, ProducerConfig, Ticket};
 
 /// An [`AsyncProducer`] whose calls block.
 #[derive(Debug)]
@@ -64,9 +64,14 @@ impl BlockingProducer<'_> {
             partition: &TopicPartition, record: &NewRecord<'_>
         ) -> Result<bool, ClientError>;
         wait fn turn_within(flush: bool, wait: Duration) -> Result<(), ClientError>;
+        change fn offer_batch(
+            partition: &TopicPartition, builder: &mut BatchBuilder
+        ) -> Result<Option<BatchId>, ClientError>;
         look fn is_idle() -> bool;
+        look fn retries() -> u64;
         look fn trouble() -> Option<&str>;
         look fn refusal() -> Option<&(TopicPartition, Refusal)>;
+        look fn last_refusal() -> Option<&(TopicPartition, Refusal)>;
         look fn first_invalid() -> Option<&str>;
         change fn give_up();
         wait fn poll() -> Result<(), ClientError>;

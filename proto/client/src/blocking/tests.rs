@@ -263,11 +263,14 @@ fn a_refusal_that_names_the_new_leader_is_followed() {
 }
 
 #[test]
-fn producers_that_are_dropped_leave_a_bounded_trace() {
-    // Answers that nobody takes are kept up to a bound, and never taken for another's.
+fn producers_leave_their_idle_connections_to_the_next_user() {
     let (listener, address) = listen();
+    let (greeted, connections) = mpsc::channel();
     let script = move |header: &RequestHeader<'_>, _: &[u8]| match api(header) {
-        ApiKey::ApiVersions => versions(header),
+        ApiKey::ApiVersions => {
+            greeted.send(()).unwrap();
+            versions(header)
+        }
         ApiKey::Metadata => metadata(header, &[address], 1, 0),
         _ => produced(header, ErrorCode::None, -1, -1),
     };
@@ -282,18 +285,18 @@ fn producers_that_are_dropped_leave_a_bounded_trace() {
     };
     let partition = TopicPartition::new("t", 0);
     let batch = streambus_proto::records::BatchBuilder::new(Codec::None).build();
-    for _ in 0..10 {
+    for round in 0..10 {
         let mut producer = client.producer(plain);
         producer.send(&partition, None, b"v").unwrap();
-        producer.poll().unwrap();
-        assert!(
-            client
-                .produce_batch(&partition, &batch, Acks::All)
-                .unwrap()
-                .is_some()
-        );
+        // The last one goes with a request under way. Nobody takes that answer for another.
+        if round < 9 {
+            producer.flush().unwrap();
+        }
+        drop(producer);
+        let receipt = client.produce_batch(&partition, &batch, Acks::All);
+        assert!(receipt.unwrap().is_some());
     }
-    assert!(client.driver.early_len(BrokerId(1)) <= 3);
+    assert!(connections.try_iter().count() <= 3);
 }
 
 #[test]

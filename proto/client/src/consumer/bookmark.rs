@@ -5,11 +5,15 @@
 
 use streambus_proto::ids::{LeaderEpoch, Offset, TopicId};
 
+use crate::partition::TopicPartition;
+use crate::router::Router;
+
 /// A cut rarely reaches back further than one change of leader.
 const EPOCHS_MAX: usize = 16;
 
 /// Where a reader goes on in a partition. To keep it, store [`Bookmark::offset`] and
-/// [`Bookmark::leader_epoch`].
+/// [`Bookmark::leader_epoch`]. One that a consumer has made belongs to its topic, and does not count
+/// for a later topic of that name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bookmark {
     pub(super) offset: Offset,
@@ -48,9 +52,29 @@ impl Bookmark {
         let mut trail = self.trail.clone();
         trail.cut_at(offset);
         if offset > self.offset || trail.is_void || trail.epochs.is_empty() {
-            trail = EpochTrail::default();
+            trail = EpochTrail {
+                topic: trail.topic.filter(|_| !trail.is_void),
+                ..EpochTrail::default()
+            };
         }
         Bookmark { offset, trail }
+    }
+
+    /// The id of its topic. Old brokers name none.
+    pub(crate) fn topic_id(&self) -> Option<TopicId> {
+        self.trail.topic.filter(|id| *id != TopicId::ZERO)
+    }
+
+    /// Makes it belong to this topic, unless it has one.
+    pub(crate) fn in_topic(mut self, topic: Option<TopicId>) -> Bookmark {
+        self.trail.topic = self.trail.topic.or(topic);
+        self
+    }
+
+    /// Whether the router has seen its topic deleted, or replaced.
+    pub(crate) fn is_obsolete(&self, partition: &TopicPartition, router: &Router) -> bool {
+        self.topic_id()
+            .is_some_and(|id| router.topic(&partition.topic).map(|it| it.id) != Some(id))
     }
 
     /// The epoch for a group. A mirrored batch may have a higher one than its partition, and a
@@ -84,6 +108,8 @@ pub(crate) enum Standing {
 pub(super) struct EpochTrail {
     /// Each with the first offset that was read in it, in order.
     epochs: Vec<(LeaderEpoch, Offset)>,
+    /// The topic that has these records.
+    pub(super) topic: Option<TopicId>,
     /// The leader that is known to have these records.
     pub(super) checked: Option<Leadership>,
     /// The position is lost. The caller has got an error, and will choose another.
@@ -112,10 +138,11 @@ impl EpochTrail {
     }
 
     pub(super) fn standing(&mut self, position: Offset, now: Leadership) -> Standing {
-        match self.checked {
-            Some(checked) if checked == now => return Standing::Sound,
-            Some(checked) if checked.topic != now.topic => return Standing::Replaced,
-            _ => {}
+        if *self.topic.get_or_insert(now.topic) != now.topic {
+            return Standing::Replaced;
+        }
+        if self.checked == Some(now) {
+            return Standing::Sound;
         }
         // Old brokers name no epochs.
         if let Some(epoch) = self.epoch_before(position).filter(|_| now.epoch.0 >= 0) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use streambus_proto::ids::{BrokerId, LeaderEpoch, Offset};
+use streambus_proto::ids::{BrokerId, LeaderEpoch, Offset, TopicId};
 
 use super::bookmark::{Bookmark, Leadership, Standing};
 use super::{ConsumeError, Consumer, Position, Reset, Start};
@@ -65,6 +65,17 @@ impl Consumer {
         self.place(partition, Start::Offset(bookmark.offset), bookmark.trail);
     }
 
+    /// Makes a position belong to this topic, unless it has one.
+    pub(crate) fn bind(&mut self, partition: &TopicPartition, topic: Option<TopicId>) {
+        if let Some(assigned) = self
+            .partitions
+            .get_mut(partition)
+            .filter(|it| it.offset().is_some())
+        {
+            assigned.trail.topic = assigned.trail.topic.or(topic);
+        }
+    }
+
     /// Takes the truncations that were noticed so far.
     pub fn take_truncations(&mut self) -> Vec<Truncation> {
         std::mem::take(&mut self.truncations)
@@ -74,9 +85,10 @@ impl Consumer {
     pub(crate) fn take_checks(
         &mut self,
         router: &Router,
+        is_free: impl Fn(&BrokerId) -> bool,
         now_ms: u64,
     ) -> BTreeMap<BrokerId, Vec<PositionCheck>> {
-        let leader = |partition: &TopicPartition| router.leader(partition);
+        let leader = |partition: &TopicPartition| router.leader(partition).filter(&is_free);
         self.take(leader, now_ms, |partition, assigned| {
             let (offset, leadership) = (assigned.offset()?, leadership(router, partition)?);
             let standing = assigned.trail.standing(offset, leadership);
@@ -96,12 +108,11 @@ impl Consumer {
         source: impl FnMut(&TopicPartition) -> Option<BrokerId>,
         now_ms: u64,
     ) -> BTreeMap<BrokerId, Vec<CheckedPosition>> {
-        let fetches = self.take(source, now_ms, |partition, assigned| {
+        self.take(source, now_ms, |partition, assigned| {
             let (offset, leadership) = (assigned.offset()?, leadership(router, partition)?);
             let is_sound = assigned.trail.standing(offset, leadership) == Standing::Sound;
             is_sound.then(|| (partition.clone(), offset, leadership))
-        });
-        self.turned(fetches)
+        })
     }
 
     /// Takes the leader's answer: its last epoch that is not above the position's, and where that
@@ -153,8 +164,6 @@ impl Consumer {
 
 #[cfg(test)]
 mod tests {
-    use streambus_proto::ids::TopicId;
-
     use super::*;
     use crate::consumer::ConsumerConfig;
     use crate::router::{Broker, ClusterView, Partition, Topic};
@@ -206,7 +215,10 @@ mod tests {
     }
 
     fn check(consumer: &mut Consumer, router: &Router) -> Option<PositionCheck> {
-        consumer.take_checks(router, 0).remove(&BrokerId(1))?.pop()
+        consumer
+            .take_checks(router, |_| true, 0)
+            .remove(&BrokerId(1))?
+            .pop()
     }
 
     #[test]

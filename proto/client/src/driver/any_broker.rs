@@ -1,7 +1,7 @@
 //! The connection for requests that any broker answers, and how it leaves a frozen node.
 //!
 //! A frozen node accepts connections and answers nothing. So the others are tried after a short
-//! silence, and only then does each address get its whole timeout.
+//! silence, and only then does an address get its whole timeout.
 
 use std::time::Duration;
 
@@ -15,8 +15,6 @@ use crate::error::ClientError;
 
 /// After this many silent addresses, the client's own network is the likely cause.
 const SILENT_IN_A_ROW_MAX: usize = 4;
-/// The silent addresses that are remembered.
-const SILENT_MAX: usize = 16;
 
 /// Whether any broker gives the same answer, and asking twice does no harm.
 pub(super) fn is_for_any(key: ApiKey) -> bool {
@@ -37,7 +35,7 @@ impl AsyncClient {
     /// Connects to the first that answers of the bootstrap addresses and the brokers known.
     pub(super) fn link_to_any(&mut self) -> Pending<'_, Result<Link, ClientError>> {
         Box::pin(async move {
-            let (config, mut addresses) = (self.link_config(), self.addresses());
+            let (config, mut addresses) = (self.config.of_link(), self.pool.addresses());
             let mut last = ClientError::GaveUp("no broker's address is known".to_owned());
             if addresses.len() > 1 && config.connection.request_timeout_ms > SILENCE_MS {
                 match self.link_in_a_hurry(&mut addresses).await {
@@ -45,28 +43,22 @@ impl AsyncClient {
                     Err(error) => last = error,
                 }
             }
+            // Otherwise a silent cluster would cost the timeout once for each of its brokers.
+            let end_ms = self
+                .now_ms()
+                .saturating_add(config.connection.request_timeout_ms);
             for (host, port) in addresses {
                 match Link::open(&*self.transport, &host, port, &config, self.clock).await {
                     Ok(link) => return Ok(link),
                     Err(error) => last = error,
                 }
+                if config.connection.request_timeout_ms > SILENCE_MS && self.now_ms() >= end_ms {
+                    self.pool.note_silent((host, port));
+                    break;
+                }
             }
             Err(last)
         })
-    }
-
-    /// Each address once. Those that were silent come last.
-    pub(super) fn addresses(&self) -> Vec<Address> {
-        let known = self.router.brokers().enumerate();
-        let mut known: Vec<_> = known.collect();
-        // Neighbours are often cores of one node. This order jumps between the nodes.
-        known.sort_by_key(|(place, _)| place.reverse_bits());
-        let known = known.into_iter().map(|(_, it)| (it.host.clone(), it.port));
-        let mut seen = std::collections::BTreeSet::new();
-        let all = self.bootstrap.iter().cloned().chain(known);
-        let mut all: Vec<_> = all.filter(|address| seen.insert(address.clone())).collect();
-        all.sort_by_key(|address| self.silent.iter().position(|silent| silent == address));
-        all
     }
 
     /// Gives each address a short time. Removes those that fail for another reason.
@@ -79,7 +71,7 @@ impl AsyncClient {
             let opened = match self.greet(address).await {
                 Ok(Some((link, asked))) => link.finish(&*self.transport, asked).await,
                 Ok(None) => {
-                    self.note_silent(address.clone());
+                    self.pool.note_silent(address.clone());
                     place += 1;
                     continue;
                 }
@@ -99,7 +91,7 @@ impl AsyncClient {
         let short = Duration::from_millis(SILENCE_MS);
         let config = LinkConfig {
             connect_timeout: self.config.connect_timeout.min(short),
-            ..self.link_config()
+            ..self.config.of_link()
         };
         let begun = Link::begin(&*self.transport, host, *port, &config, self.clock).await;
         let (mut link, asked) = match begun {
@@ -109,14 +101,6 @@ impl AsyncClient {
         link.set_write_timeout(self.config.connect_timeout);
         let answers = link.is_answered_within(asked, SILENCE_MS).await?;
         Ok(answers.then_some((link, asked)))
-    }
-
-    pub(super) fn note_silent(&mut self, address: Address) {
-        self.silent.retain(|other| *other != address);
-        if self.silent.len() == SILENT_MAX {
-            self.silent.remove(0);
-        }
-        self.silent.push(address);
     }
 
     /// Waits for the answer to a request [for any broker](is_for_any) that was just sent. `None`
@@ -130,13 +114,13 @@ impl AsyncClient {
                 return self.first.insert(link).answer(id).await.map(Some);
             }
             silence_ms = silence_ms.saturating_mul(2);
-            let mut others = self.addresses();
+            let mut others = self.pool.addresses();
             others.retain(|other| other != link.address());
             // A broker that is only slow, or that throttles this client, still greets.
             if others.is_empty() || matches!(self.greet(link.address()).await, Ok(Some(_))) {
                 continue;
             }
-            self.note_silent(link.address().clone());
+            self.pool.note_silent(link.address().clone());
             if let Ok(other) = self.link_in_a_hurry(&mut others).await {
                 self.first = Some(other);
                 return Ok(None);

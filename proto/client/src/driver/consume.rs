@@ -1,31 +1,25 @@
 //! Consuming assigned partitions through a [`Consumer`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use streambus_proto::ids::{BrokerId, Offset};
-use streambus_proto::messages::FetchRequest;
 use streambus_proto::records::{BatchView, Record};
 
 use super::fencing::SILENCE_MS;
-use super::fetch::{
-    AskedPartitions, FetchPosition, aborted, answered, asked_for, fetch_request, readable_until,
-    refused,
-};
-use super::link::{Link, await_any};
-use super::placing::{Inquiry, unless_passing};
+use super::fetch::{FetchedBatches, batches, take_records};
 use super::{AsyncClient, Pending, RETRY_PAUSE};
 use crate::consumer::{
-    Bookmark, Consumer, ConsumerConfig, FetchedPartition, Isolation, Start, Truncation,
+    Bookmark, ConsumeError, Consumer, ConsumerConfig, Isolation, Start, Truncation,
 };
+use crate::engine::fetcher::{FetchNews, FetchedPart, Fetcher, ReadPositions, RecordSink};
+use crate::engine::group::GroupSession;
+use crate::engine::{Line, Network, Turn};
 use crate::error::ClientError;
 use crate::partition::TopicPartition;
-use crate::request::Reply;
 
 /// While a poll waits for a late leader or for a retry, it looks at the others this often.
 const LOOK_MS: u64 = 100;
-
-type HandOn<'h> = dyn FnMut(&TopicPartition, &BatchView<'_>, &Record<'_>) + 'h;
 
 impl Isolation {
     pub(super) fn to_wire(self) -> i8 {
@@ -66,55 +60,43 @@ impl FetchBounds {
     }
 }
 
-/// A fetch that a leader has not answered yet. It may outlast a poll, so it has its own connection.
-#[derive(Debug)]
-struct OpenFetch {
-    link: Link,
-    correlation_id: i32,
-    partitions: AskedPartitions,
-    /// When its wait ends, and when its leader counts as silent.
-    due_ms: u64,
-    silent_ms: u64,
-    /// Whether the present poll has begun with it.
-    is_first: bool,
-}
-
 /// The progress of one poll.
 #[derive(Debug, Default)]
-struct PollRound {
+pub(super) struct PollRound {
     began_ms: u64,
-    has_fetched: bool,
-    /// The leaders that had nothing for the first fetch of this poll.
-    answered: BTreeSet<BrokerId>,
-    count: u64,
-    failure: Option<ClientError>,
-}
-
-impl PollRound {
-    fn note(&mut self, outcome: Result<(), ClientError>) {
-        self.failure = self.failure.take().or(outcome.err());
-    }
+    steps: u32,
+    /// The leaders that this poll has asked. The first fetch of each is in `first` until it ends.
+    asked: BTreeSet<BrokerId>,
+    first: BTreeSet<BrokerId>,
+    /// The leaders that had nothing for their first fetch.
+    quiet: BTreeSet<BrokerId>,
+    /// A poll waits for one look at the cluster, and for one pause.
+    has_looked: bool,
+    has_paused: bool,
+    pub(super) count: u64,
+    pub(super) failure: Option<ClientError>,
 }
 
 /// Reads assigned partitions.
 #[derive(Debug)]
 pub struct AsyncConsumer<'c> {
     pub(super) client: &'c mut AsyncClient,
-    pub(super) core: Consumer,
-    isolation: Isolation,
+    pub(super) network: Network,
+    pub(super) positions: ReadPositions,
+    fetcher: Fetcher,
     bounds: FetchBounds,
-    fetches: BTreeMap<BrokerId, OpenFetch>,
 }
 
 impl AsyncClient {
     /// A consumer of nothing yet; see [`AsyncConsumer::assign`].
     pub fn consumer(&mut self, config: ConsumerConfig) -> AsyncConsumer<'_> {
+        let network = self.network();
         AsyncConsumer {
             client: self,
-            core: Consumer::new(config),
-            isolation: config.isolation,
+            positions: ReadPositions::new(Consumer::new(config)),
+            fetcher: Fetcher::new(&network),
+            network,
             bounds: FetchBounds::default(),
-            fetches: BTreeMap::new(),
         }
     }
 }
@@ -133,84 +115,66 @@ impl AsyncConsumer<'_> {
     }
 
     /// Adds a partition, or moves to another place in one it has.
+    #[allow(clippy::needless_pass_by_value, reason = "the signature is released")]
     pub fn assign(&mut self, partition: TopicPartition, start: Start) {
-        self.fetch_anew(&partition);
-        self.core.assign(partition, start);
+        self.place(&partition, Err(start));
     }
 
     /// As [`AsyncConsumer::assign`], for a position with its leader epoch.
+    #[allow(clippy::needless_pass_by_value, reason = "the signature is released")]
     pub fn assign_at(&mut self, partition: TopicPartition, bookmark: Bookmark) {
-        self.fetch_anew(&partition);
-        self.core.assign_at(partition, bookmark);
+        self.place(&partition, Ok(bookmark));
     }
 
-    /// Gives up the open fetch of a partition's leader, because the next one would wait behind it.
+    pub(super) fn place(&mut self, partition: &TopicPartition, at: Result<Bookmark, Start>) {
+        self.positions.place(partition, at);
+        self.fetch_anew(partition);
+    }
+
     fn fetch_anew(&mut self, partition: &TopicPartition) {
-        self.forget_fetch(partition);
         if let Some(leader) = self.client.router.leader(partition) {
-            self.abandon(leader);
+            self.fetcher.abandon(leader, &mut self.positions);
         }
-    }
-
-    fn abandon(&mut self, broker: BrokerId) {
-        for partition in self
-            .fetches
-            .remove(&broker)
-            .iter()
-            .flat_map(|it| it.partitions.keys())
-        {
-            self.core.release(partition);
-        }
-    }
-
-    /// The answer to an earlier fetch no longer counts for this partition.
-    fn forget_fetch(&mut self, partition: &TopicPartition) {
-        for fetch in self.fetches.values_mut() {
-            fetch.partitions.remove(partition);
-        }
-        self.core.release(partition);
     }
 
     /// Removes a partition.
     pub fn unassign(&mut self, partition: &TopicPartition) {
-        self.forget_fetch(partition);
-        self.core.unassign(partition);
+        self.positions.change(partition).unassign(partition);
     }
 
     /// Reads no more of a partition until it is resumed. Its position stays.
     pub fn pause(&mut self, partition: &TopicPartition) {
-        self.forget_fetch(partition);
-        self.core.pause(partition);
+        self.positions.change(partition).pause(partition);
     }
 
     /// Reads a partition again.
     pub fn resume(&mut self, partition: &TopicPartition) {
-        if self.core.is_paused(partition) {
+        if self.positions.core.is_paused(partition) {
+            self.positions.core.resume(partition);
             self.fetch_anew(partition);
         }
-        self.core.resume(partition);
     }
 
     /// The offset of the next record to be read; `None` until it was found.
     pub fn position(&self, partition: &TopicPartition) -> Option<Offset> {
-        self.core.position(partition)
+        self.positions.core.position(partition)
     }
 
     /// The position with its leader epoch, for a caller that stores it.
     pub fn bookmark(&self, partition: &TopicPartition) -> Option<Bookmark> {
-        self.core.bookmark(partition)
+        self.positions.core.bookmark(partition)
     }
 
     /// Takes the news of records that it has handed on, and that their log has lost since. It goes
     /// on with the records that have replaced them. With `Reset::Fail`, a poll fails instead.
     pub fn take_truncations(&mut self) -> Vec<Truncation> {
-        self.core.take_truncations()
+        self.positions.core.take_truncations()
     }
 
     /// Whether every partition was read to the end its last fetch knew of. A new leader may know
     /// of less than was acknowledged: to read everything, go by [`AsyncClient::end_offsets`].
     pub fn at_end(&self) -> bool {
-        self.core.at_end()
+        self.positions.core.at_end()
     }
 
     /// Fetches from each leader, and hands on the records of the first that has some. Returns how
@@ -224,230 +188,227 @@ impl AsyncConsumer<'_> {
         &mut self,
         hand_on: &mut impl FnMut(&TopicPartition, &BatchView<'_>, &Record<'_>),
     ) -> Result<u64, ClientError> {
-        let mut round = self.begin_round();
-        // These answers are old, so they do not say that a leader has nothing.
-        self.take_answers(&mut round, hand_on);
-        while self.advance(&mut round).await {
-            self.take_answers(&mut round, hand_on);
-        }
+        let round = self.poll_beside(None, hand_on).await;
         round.failure.map_or(Ok(round.count), Err)
     }
 
-    fn begin_round(&mut self) -> PollRound {
-        self.fetches.values_mut().for_each(|it| it.is_first = false);
+    /// As [`AsyncConsumer::poll`], for a caller that reads the batches itself. It neither verifies
+    /// nor decodes them. Call [`AsyncConsumer::fetch_ahead`] before you work on them.
+    ///
+    /// # Errors
+    /// As [`AsyncConsumer::poll`]. `found` still gets the batches of the other partitions.
+    pub async fn poll_batches(
+        &mut self,
+        found: &mut Vec<FetchedBatches>,
+    ) -> Result<(), ClientError> {
+        let (mut round, before) = (self.begin_round(), found.len());
+        loop {
+            self.take_answers(
+                &mut round,
+                &mut |core,
+                      FetchedPart {
+                          partition,
+                          reply,
+                          data,
+                          ..
+                      }| {
+                    let (Some(data), Some(offset)) = (data, core.position(partition)) else {
+                        return Ok(());
+                    };
+                    let some = batches(reply, data, (partition, offset), core.config().isolation);
+                    let some = some.map_err(|refusal| ConsumeError::Refused(refusal.code))?;
+                    let has_any = some.end()? > offset;
+                    core.pass(partition, some.batches(), some.end_at_least());
+                    found.extend(has_any.then_some(some));
+                    Ok(())
+                },
+            );
+            round.count = (found.len() - before) as u64;
+            // The caller may move a position before the next fetch.
+            round.steps += u32::from(round.count > 0);
+            if !self.advance(&mut round, None).await {
+                return round.failure.map_or(Ok(()), Err);
+            }
+        }
+    }
+
+    /// Sends the fetches of the next poll now, so that the leaders work while the caller does.
+    pub async fn fetch_ahead(&mut self) {
+        let (mut turn, bounds) = (self.network.turn(), self.bounds);
+        self.fetcher.forget_moved(&mut self.positions);
+        self.fetcher.fetch(
+            (&mut self.positions.core, &self.client.router),
+            |_| Some(bounds),
+            &mut turn,
+        );
+        turn.again();
+        self.network
+            .exchange(self.fetcher.lines().collect(), turn)
+            .await;
+    }
+
+    /// Why records may be missing now, such as a broker that is away. `None`: the partitions are
+    /// only quiet.
+    pub fn trouble(&self) -> Option<String> {
+        self.fetcher.trouble(
+            &self.positions.core,
+            &self.client.router,
+            &mut self.network.turn(),
+        )
+    }
+
+    /// A poll that keeps a member in its group. Without records, it ends with the member's news.
+    pub(super) async fn poll_beside(
+        &mut self,
+        mut group: Option<&mut GroupSession>,
+        hand_on: &mut impl FnMut(&TopicPartition, &BatchView<'_>, &Record<'_>),
+    ) -> PollRound {
+        let mut round = self.begin_round();
+        loop {
+            let count = &mut 0;
+            self.take_answers(
+                &mut round,
+                &mut |core,
+                      FetchedPart {
+                          partition, data, ..
+                      }| {
+                    let Some(data) = data else { return Ok(()) };
+                    let hand_on = |batch: &BatchView<'_>, record: &Record<'_>| {
+                        hand_on(partition, batch, record);
+                        *count += 1;
+                        true
+                    };
+                    take_records(core, (partition, data), hand_on).map(drop)
+                },
+            );
+            round.count += *count;
+            if !self.advance(&mut round, group.as_deref_mut()).await {
+                return round;
+            }
+        }
+    }
+
+    fn begin_round(&self) -> PollRound {
         PollRound {
-            began_ms: self.client.now_ms(),
+            began_ms: self.network.now_ms(),
             ..PollRound::default()
         }
     }
 
+    fn take_answers(&mut self, round: &mut PollRound, sink: &mut RecordSink<'_>) {
+        self.fetcher.lines().for_each(Line::collect);
+        let (state, mut moved) = ((&mut self.positions, &mut self.client.router), Vec::new());
+        let ended = self.fetcher.take_answers(state, &mut |core, part| {
+            let (broker, partition, before) =
+                (part.broker, part.partition, core.position(part.partition));
+            let taken = sink(core, part);
+            if core.position(partition) != before && moved.last() != Some(&broker) {
+                moved.push(broker);
+            }
+            taken
+        });
+        // The answer to a fetch of an earlier poll is old, so it does not say that a leader has
+        // nothing. And records may follow a marker.
+        for broker in ended {
+            if round.first.remove(&broker) && !moved.contains(&broker) {
+                round.quiet.insert(broker);
+            }
+        }
+    }
+
     /// Sends what is due, and waits for an answer. Returns whether the poll goes on.
-    fn advance<'a>(&'a mut self, round: &'a mut PollRound) -> Pending<'a, bool> {
+    fn advance<'a>(
+        &'a mut self,
+        round: &'a mut PollRound,
+        mut group: Option<&'a mut GroupSession>,
+    ) -> Pending<'a, bool> {
         Box::pin(async move {
-            if round.has_fetched && self.left_ms(round) == 0 {
-                return false;
+            let mut turn = self.network.turn();
+            self.ask(round, &mut turn);
+            let mut goes_on = round.failure.is_none() && self.goes_on(round, &mut turn);
+            if let Some(group) = group.as_deref_mut().filter(|_| goes_on) {
+                group.lines().for_each(Line::collect);
+                group.step(&mut self.client.router, &mut turn);
+                group.place(&mut self.client.router, &mut turn);
+                goes_on = !group.has_news();
             }
-            if !round.has_fetched || round.count == 0 {
-                self.locate(round).await;
-                if round.failure.is_some() {
-                    return false;
-                }
-                self.fetch(round).await;
+            if !goes_on {
+                turn.again();
             }
-            if self.fetches.is_empty() && round.count == 0 && round.failure.is_none() {
-                // Nobody to ask: a pause after an error, or no leader.
-                self.client.sleep(RETRY_PAUSE).await;
-            }
-            let left_ms = self.left_ms(round);
-            if left_ms > 0 {
-                let links = self.fetches.values_mut().map(|fetch| &mut fetch.link);
-                await_any(links.collect(), Duration::from_millis(left_ms)).await;
-            }
-            left_ms > 0
+            let lines = self
+                .fetcher
+                .lines()
+                .chain(group.into_iter().flat_map(GroupSession::lines));
+            self.network.exchange(lines.collect(), turn).await;
+            goes_on
         })
     }
 
-    /// How long to wait for the next answer. 0 ends the poll.
-    fn left_ms(&self, round: &PollRound) -> u64 {
-        let (now_ms, wait_ms) = (self.client.now_ms(), self.bounds.wait_ms());
-        let until = |ms: u64| round.began_ms.saturating_add(ms).saturating_sub(now_ms);
-        let mut fetches = self.fetches.values();
-        if round.failure.is_some() || self.fetches.is_empty() {
-            return 0;
-        }
-        if round.count > 0 {
-            let gathers = wait_ms == 0 && fetches.any(|fetch| fetch.is_first);
-            return if gathers { until(SILENCE_MS) } else { 0 };
-        }
-        let left_ms = until(wait_ms);
-        if left_ms > 0 {
-            let retries = self.core.wake_at_ms().is_some();
-            return if retries {
-                left_ms.min(LOOK_MS)
-            } else {
-                left_ms
-            };
-        }
-        // A leader that has not answered may have records.
-        let is_late = fetches.any(|fetch| fetch.is_first || fetch.due_ms + LOOK_MS <= now_ms);
-        if is_late {
-            let timeout_ms = self.client.config.connection.request_timeout_ms;
-            until(wait_ms.saturating_add(timeout_ms)).min(LOOK_MS)
-        } else {
-            0
-        }
-    }
-
-    /// Finds the leaders, and the positions under them.
-    async fn locate(&mut self, round: &mut PollRound) {
-        let now_ms = self.client.now_ms();
-        let mut silent = Vec::new();
-        for (broker, fetch) in &mut self.fetches {
-            if fetch.silent_ms <= now_ms {
-                fetch.silent_ms = now_ms + SILENCE_MS / 2;
-                silent.push(*broker);
+    fn ask(&mut self, round: &mut PollRound, turn: &mut Turn) {
+        let (wait_ms, router) = (self.bounds.wait_ms(), &mut self.client.router);
+        self.fetcher
+            .locate((&mut self.positions, router), &[], turn);
+        for news in self.fetcher.news.drain(..) {
+            match news {
+                FetchNews::Failure(error, _) => _ = round.failure.get_or_insert(error),
+                FetchNews::Topics(_) => round.has_looked = true,
+                FetchNews::Moved(..) => {}
             }
         }
-        if !silent.is_empty() {
-            self.client.router.suspect();
-        }
-        let partitions: Vec<TopicPartition> = self.core.partitions().cloned().collect();
-        if let Err(error) = self.client.find_leaders(&partitions).await
-            && !error.ends_connection()
-        {
-            return round.note(Err(error));
-        }
-        for broker in silent {
-            self.abandon_if_moved(broker);
-        }
-        for inquiry in Inquiry::due(&mut self.core, &self.client.router, self.client.now_ms()) {
-            let (findings, outcome) = self.client.inquire(inquiry, self.isolation).await;
-            round.note(outcome);
-            for (partition, finding) in findings {
-                let now_ms = self.client.now_ms();
-                let state = (&mut self.core, &mut self.client.router);
-                round.note(finding.apply(&partition, state, now_ms));
+        round.has_looked |= round.steps > 0 && !self.fetcher.is_looking();
+        round.steps += 1;
+        // While the poll waits for a late leader, the others may have got records.
+        let is_late = turn.is_due(round.began_ms + wait_ms + LOOK_MS);
+        let bounds = |broker| {
+            let mut bounds = self.bounds;
+            if !round.asked.contains(&broker) {
+                return (round.count == 0 || round.steps == 1 || wait_ms == 0).then_some(bounds);
             }
-        }
-    }
-
-    fn abandon_if_moved(&mut self, silent: BrokerId) {
-        let is_here = |partition| self.client.router.leader(partition) == Some(silent);
-        let partitions = &self.fetches[&silent].partitions;
-        if partitions.is_empty() || !partitions.keys().all(is_here) {
-            self.abandon(silent);
-        }
-    }
-
-    /// Sends a fetch to each leader that has none.
-    async fn fetch(&mut self, round: &mut PollRound) {
-        let (now_ms, mut bounds) = (self.client.now_ms(), self.bounds);
-        let is_first = !std::mem::replace(&mut round.has_fetched, true);
-        if now_ms >= round.began_ms + bounds.wait_ms() + LOOK_MS {
-            round.answered.clear();
-        }
-        if !is_first {
             // A leader without records must not be asked in a loop.
             bounds.wait_ms_max = bounds.wait_ms_max.max(i32::try_from(LOOK_MS).unwrap_or(0));
-        }
-        let router = &self.client.router;
-        let is_free =
-            |it: &BrokerId| !self.fetches.contains_key(it) && !round.answered.contains(it);
-        let leader = |partition: &TopicPartition| router.leader(partition).filter(is_free);
-        for (broker, positions) in self.core.take_checked(router, leader, now_ms) {
-            let positions: Vec<_> = positions.into_iter().map(FetchPosition::of).collect();
-            let request = fetch_request(&positions, self.isolation, bounds);
-            let sent = async {
-                let mut link = self.client.lend_link(broker).await?;
-                let id = link.send(&request, &[]).await?;
-                Ok((link, id))
-            };
-            let partitions = asked_for(&positions);
-            match sent.await {
-                Ok((link, correlation_id)) => {
-                    let due_ms = self.client.now_ms() + bounds.wait_ms();
-                    let fetch = OpenFetch {
-                        silent_ms: due_ms + link.silence_ms(),
-                        link,
-                        correlation_id,
-                        partitions,
-                        due_ms,
-                        is_first,
-                    };
-                    self.fetches.insert(broker, fetch);
+            (round.count == 0 && (is_late || !round.quiet.contains(&broker))).then_some(bounds)
+        };
+        if round.failure.is_none() {
+            for broker in self
+                .fetcher
+                .fetch((&mut self.positions.core, router), bounds, turn)
+            {
+                if round.asked.insert(broker) {
+                    round.first.insert(broker);
                 }
-                Err(error) => round.note(self.lost(&partitions, error)),
             }
         }
     }
 
-    fn take_answers(&mut self, round: &mut PollRound, hand_on: &mut HandOn<'_>) {
-        let mut ended = Vec::new();
-        for (broker, fetch) in &mut self.fetches {
-            let reply = fetch.link.wait_no_longer(fetch.correlation_id).transpose();
-            ended.extend(reply.map(|reply| (*broker, reply)));
+    /// Whether the poll waits for more. It tells the turn for how long.
+    fn goes_on(&self, round: &mut PollRound, turn: &mut Turn) -> bool {
+        let (wait_ms, fetcher) = (self.bounds.wait_ms(), &self.fetcher);
+        let is_preparing = fetcher.is_preparing() || fetcher.is_looking() && !round.has_looked;
+        let awaits_first = is_preparing || !round.first.is_empty();
+        let mut is_within = |ms: u64| !turn.is_due(round.began_ms.saturating_add(ms));
+        if round.count > 0 {
+            return wait_ms == 0 && awaits_first && is_within(SILENCE_MS);
         }
-        for (broker, reply) in ended {
-            let mut fetch = self.fetches.remove(&broker).expect("it has just answered");
-            let taken = reply.and_then(|reply| self.take(&mut fetch, &reply, round, hand_on));
-            // Records may follow a marker.
-            if fetch.is_first && !matches!(taken, Ok(true)) {
-                round.answered.insert(broker);
+        if !is_preparing && fetcher.fetches().next().is_none() {
+            // Nobody to ask: a pause after an error, or no leader.
+            let pauses = round.quiet.is_empty() && !std::mem::replace(&mut round.has_paused, true);
+            if pauses {
+                turn.wait_at_most(RETRY_PAUSE);
             }
-            match taken {
-                Ok(_) => self.client.take_link_back(broker, fetch.link),
-                Err(error) => round.note(self.lost(&fetch.partitions, error)),
-            }
+            return pauses;
         }
-    }
-
-    /// Returns whether a position has moved.
-    fn take(
-        &mut self,
-        fetch: &mut OpenFetch,
-        reply: &Reply<FetchRequest<'_>>,
-        round: &mut PollRound,
-        hand_on: &mut HandOn<'_>,
-    ) -> Result<bool, ClientError> {
-        let (answer, now_ms, mut has_moved) = (reply.read()?, self.client.now_ms(), false);
-        fetch.link.throttled(answer.throttle_time_ms);
-        ClientError::check("fetch", answer.error_code, None)?;
-        for (partition, data) in answered(&answer, &mut fetch.partitions) {
-            if data.error_code != 0 {
-                let state = (&mut self.core, &mut self.client.router);
-                round.note(refused(&partition, &data, state, now_ms));
-                continue;
-            }
-            let fetched = FetchedPartition {
-                high_watermark: Some(readable_until(&data, self.isolation)),
-                aborted: &aborted(&data),
-                records: data.records.bytes().unwrap_or_default(),
-            };
-            let before = self.core.position(&partition);
-            let count = self.core.fetched(&partition, fetched, |batch, record| {
-                hand_on(&partition, batch, record);
-            });
-            has_moved |= self.core.position(&partition) != before;
-            round.count += count.unwrap_or(0);
-            round.note(count.map(drop).map_err(ClientError::from));
+        // A leader that has not answered may have records.
+        let now_ms = self.network.now_ms();
+        let is_late = awaits_first
+            || fetcher
+                .fetches()
+                .any(|(_, due_ms)| due_ms + LOOK_MS <= now_ms);
+        let timeout_ms = self.network.config.connection.request_timeout_ms;
+        let goes_on =
+            is_within(wait_ms) || is_late && is_within(wait_ms.saturating_add(timeout_ms));
+        if is_late {
+            turn.wait_at_most(Duration::from_millis(LOOK_MS));
         }
-        // What the answer leaves out was not answered.
-        for partition in fetch.partitions.keys() {
-            self.core.lost(partition, now_ms);
-        }
-        Ok(has_moved)
-    }
-
-    fn lost(
-        &mut self,
-        partitions: &AskedPartitions,
-        error: ClientError,
-    ) -> Result<(), ClientError> {
-        let now_ms = self.client.now_ms();
-        for partition in partitions.keys() {
-            self.core.lost(partition, now_ms);
-        }
-        self.client.router.suspect();
-        unless_passing(error)
+        goes_on
     }
 }

@@ -13,6 +13,7 @@ use super::leaders::{PartitionAnswers, by_topic, gather};
 use crate::error::{ClientError, refusal};
 use crate::gathered::Gathered;
 use crate::partition::TopicPartition;
+use crate::request::Reply;
 
 /// An epoch whose end is wanted.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,23 +49,28 @@ impl AsyncClient {
         broker: Option<BrokerId>,
         queries: &[EpochQuery],
     ) -> Result<PartitionAnswers<(LeaderEpoch, Offset)>, ClientError> {
-        let reply = self.call(broker, &request(queries)).await?;
-        let mut answers = Vec::new();
-        for topic in &reply.read()?.topics {
-            for one in &topic.partitions {
-                let partition = TopicPartition::new(&*topic.topic, one.partition);
-                let end = (LeaderEpoch(one.leader_epoch), Offset(one.end_offset));
-                answers.push((
-                    partition,
-                    refusal(one.error_code, None).map_or(Ok(end), Err),
-                ));
-            }
-        }
-        Ok(answers)
+        read(&self.call(broker, &request(queries)).await?)
     }
 }
 
-fn request(queries: &[EpochQuery]) -> OffsetForLeaderEpochRequest<'_> {
+pub(crate) fn read(
+    reply: &Reply<OffsetForLeaderEpochRequest<'_>>,
+) -> Result<PartitionAnswers<(LeaderEpoch, Offset)>, ClientError> {
+    let mut answers = Vec::new();
+    for topic in &reply.read()?.topics {
+        for one in &topic.partitions {
+            let partition = TopicPartition::new(&*topic.topic, one.partition);
+            let end = (LeaderEpoch(one.leader_epoch), Offset(one.end_offset));
+            answers.push((
+                partition,
+                refusal(one.error_code, None).map_or(Ok(end), Err),
+            ));
+        }
+    }
+    Ok(answers)
+}
+
+pub(crate) fn request(queries: &[EpochQuery]) -> OffsetForLeaderEpochRequest<'_> {
     let entries = queries.iter().map(|query| {
         let entry = OffsetForLeaderPartition {
             partition: query.partition.index,

@@ -95,10 +95,10 @@ impl AsyncClient {
             let Some(silent) = self.router.broker(broker) else {
                 return true;
             };
-            let silent = (silent.host.clone(), silent.port);
+            let silent = silent.address();
             let mut first = self.first.take_if(|first| *first.address() != silent);
             if first.is_none() {
-                let mut others = self.addresses();
+                let mut others = self.pool.addresses();
                 others.retain(|other| *other != silent);
                 first = self.link_in_a_hurry(&mut others).await.ok();
             }
@@ -108,7 +108,7 @@ impl AsyncClient {
                     // A client stays with the broker that it has connected to, while that is there.
                     Some(_) if self.first.is_some() && self.router.broker(broker).is_some() => {}
                     Some(answering) => self.first = Some(answering),
-                    None => self.note_silent(address),
+                    None => self.pool.note_silent(address),
                 }
             }
             self.router.broker(broker).is_none()
@@ -131,6 +131,7 @@ impl AsyncClient {
             cluster_view(&reply.read().ok()?).0
         };
         if !view.brokers.is_empty() {
+            self.pool.learn(&view.brokers);
             self.router.learn(view, self.clock.now_ms());
         }
         // That answer names no leaders.

@@ -4,14 +4,12 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{BrokerId, LeaderEpoch, Offset, ProducerId, TopicId};
 use streambus_proto::messages::fetch_request::{FetchPartition, FetchTopic};
 use streambus_proto::messages::fetch_response::PartitionData;
 use streambus_proto::messages::{FetchRequest, FetchResponse};
 use streambus_proto::records::{BatchView, Batches, Record, RecordsError};
 
-use super::placing::Finding;
 use super::{AsyncClient, FetchBounds};
 use crate::consumer::{
     AbortedTransaction, CheckedPosition, ConsumeError, Consumer, ConsumerConfig, FetchedPartition,
@@ -20,7 +18,6 @@ use crate::consumer::{
 use crate::error::{ClientError, Refusal, refusal};
 use crate::partition::TopicPartition;
 use crate::request::Reply;
-use crate::router::Router;
 
 /// From this version on, an answer names topics by their ids.
 const BY_ID_FROM: i16 = 13;
@@ -84,26 +81,12 @@ pub(crate) fn answered<'f>(
     parts
 }
 
-/// Tells a consumer and its router that a partition was refused.
-pub(crate) fn refused(
-    partition: &TopicPartition,
-    data: &PartitionData<'_>,
-    (core, router): (&mut Consumer, &mut Router),
-    now_ms: u64,
-) -> Result<(), ClientError> {
-    let hint = &data.current_leader;
-    let (leader, epoch) = (BrokerId(hint.leader_id), LeaderEpoch(hint.leader_epoch));
-    if hint.leader_id >= 0 && router.heed(partition, leader, epoch) {
-        core.release(partition);
-        return Ok(());
-    }
-    Finding::Refused(ErrorCode::from_i16(data.error_code)).apply(partition, (core, router), now_ms)
-}
+pub(crate) type FetchReply = Arc<Reply<FetchRequest<'static>>>;
 
 /// What a fetch brings for one partition. It shares the answer's buffer, and copies nothing.
 #[derive(Debug, Clone)]
 pub struct FetchedBatches {
-    reply: Arc<Reply<FetchRequest<'static>>>,
+    reply: FetchReply,
     /// The place of the batches in the reply.
     bytes: Range<usize>,
     partition: TopicPartition,
@@ -116,6 +99,11 @@ pub struct FetchedBatches {
 }
 
 impl FetchedBatches {
+    /// Their partition.
+    pub fn partition(&self) -> &TopicPartition {
+        &self.partition
+    }
+
     /// The batches as they came. The first may begin early, and the last may be cut short.
     pub fn as_bytes(&self) -> &[u8] {
         &self.reply.frame()[self.bytes.clone()]
@@ -161,13 +149,17 @@ impl FetchedBatches {
     /// # Errors
     /// [`ClientError::Consume`] if the bytes are no batches.
     pub fn next_offset(&self) -> Result<Offset, ClientError> {
+        Ok(self.end()?)
+    }
+
+    pub(super) fn end(&self) -> Result<Offset, ConsumeError> {
         let mut position = self.wanted.start;
         for (index, batch) in Batches::new(self.as_bytes()).enumerate() {
             match batch {
                 Ok(batch) => position = position.max(batch.next_offset()),
                 // Kafka cuts an answer at its size limit.
                 Err(RecordsError::Truncated { .. }) if index > 0 => break,
-                Err(error) => return Err(ConsumeError::Records { position, error }.into()),
+                Err(error) => return Err(ConsumeError::Records { position, error }),
             }
         }
         Ok(position.min(self.wanted.end))
@@ -245,7 +237,8 @@ impl AsyncClient {
             for data in &topic.partitions {
                 let key = ((topic.topic_id, &*topic.topic), data.partition_index);
                 if let Some(&place) = places.get(&key) {
-                    outcomes[place] = Some(batches(&reply, &data, &positions[place], isolation));
+                    let position = (&positions[place].partition, positions[place].offset);
+                    outcomes[place] = Some(batches(&reply, &data, position, isolation));
                 }
             }
         }
@@ -304,10 +297,10 @@ pub fn fetch_request(
     }
 }
 
-fn batches(
-    reply: &Arc<Reply<FetchRequest<'static>>>,
+pub(super) fn batches(
+    reply: &FetchReply,
     data: &PartitionData<'_>,
-    position: &FetchPosition,
+    (partition, offset): (&TopicPartition, Offset),
     isolation: Isolation,
 ) -> Result<FetchedBatches, Refusal> {
     refusal(data.error_code, None).map_or(Ok(()), Err)?;
@@ -320,8 +313,8 @@ fn batches(
     Ok(FetchedBatches {
         reply: Arc::clone(reply),
         bytes: start..start + records.len(),
-        partition: position.partition.clone(),
-        wanted: position.offset..Offset(i64::MAX),
+        partition: partition.clone(),
+        wanted: offset..Offset(i64::MAX),
         isolation,
         aborted: aborted(data),
         log_start: Offset(data.log_start_offset),
@@ -329,7 +322,21 @@ fn batches(
     })
 }
 
-pub(crate) fn aborted(data: &PartitionData<'_>) -> Vec<AbortedTransaction> {
+/// Hands on the records of one partition of an answer. See [`Consumer::fetched_while`].
+pub(crate) fn take_records(
+    core: &mut Consumer,
+    (partition, data): (&TopicPartition, &PartitionData<'_>),
+    hand_on: impl FnMut(&BatchView<'_>, &Record<'_>) -> bool,
+) -> Result<u64, ConsumeError> {
+    let fetched = FetchedPartition {
+        high_watermark: Some(readable_until(data, core.config().isolation)),
+        aborted: &aborted(data),
+        records: data.records.bytes().unwrap_or_default(),
+    };
+    core.fetched_while(partition, fetched, hand_on)
+}
+
+fn aborted(data: &PartitionData<'_>) -> Vec<AbortedTransaction> {
     let all = data.aborted_transactions.iter().flatten();
     all.map(|begun| AbortedTransaction {
         first_offset: Offset(begun.first_offset),
@@ -338,7 +345,7 @@ pub(crate) fn aborted(data: &PartitionData<'_>) -> Vec<AbortedTransaction> {
     .collect()
 }
 
-pub(crate) fn readable_until(data: &PartitionData<'_>, isolation: Isolation) -> Offset {
+fn readable_until(data: &PartitionData<'_>, isolation: Isolation) -> Offset {
     match isolation {
         Isolation::ReadUncommitted => Offset(data.high_watermark),
         Isolation::ReadCommitted => Offset(data.last_stable_offset),

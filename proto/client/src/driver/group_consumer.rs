@@ -2,26 +2,23 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
-use std::hash::{BuildHasher, RandomState};
 
-use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::{BrokerId, Offset};
-use streambus_proto::messages::OffsetCommitRequest;
+use streambus_proto::ids::{Offset, TopicId};
 use streambus_proto::records::{BatchView, Record};
 
-use super::linked_member::LinkedMember;
-use super::{AsyncClient, AsyncConsumer};
+use super::{AsyncClient, AsyncConsumer, Pending};
 use crate::consumer::{Bookmark, ConsumerConfig, Start, Truncation};
+use crate::engine::group::{Bookmarks, GroupSession};
+use crate::engine::{Line, Turn};
 use crate::error::ClientError;
-use crate::member::{
-    COMMIT_BY_NAME_LAST, GroupError, GroupMetadata, Member, MemberConfig, Step, Strategy,
-    Subscription, bookmarks_request, commit_result,
-};
+#[cfg(doc)]
+use crate::member::GroupError;
+use crate::member::{GroupMetadata, Member, MemberConfig, Step, Strategy, Subscription};
 use crate::partition::TopicPartition;
-use crate::reaction::{Reaction, reaction};
-use crate::request::Reply;
-use crate::router::CoordinatorOf;
+use crate::router::Router;
 
+/// How long a poll waits for an answer that comes at once in a sound cluster.
+const ANSWER_WAIT_MS: u64 = 50;
 /// Commits that nobody waits for, at most. Further ones wait for the first.
 const COMMITS_MAX: usize = 16;
 /// Results of commits that are kept for a caller that does not take them; the oldest go first.
@@ -51,35 +48,36 @@ pub trait RebalanceListener {
 /// No listener.
 impl RebalanceListener for () {}
 
-/// A commit that nobody waits for.
-struct AsyncCommit {
-    broker: BrokerId,
-    /// That of its link.
-    serial: u64,
-    correlation_id: i32,
-}
-
 /// Reads topics together with the other members of a consumer group.
 pub struct AsyncGroupConsumer<'c, L = ()> {
-    consumer: AsyncConsumer<'c>,
-    linked: LinkedMember,
+    inner: GroupReader<'c>,
     listener: L,
-    /// Partitions whose committed offset the consumer does not know yet.
-    unplaced: BTreeSet<TopicPartition>,
+}
+
+/// All that does not depend on the listener's type.
+#[derive(Debug)]
+struct GroupReader<'c> {
+    consumer: AsyncConsumer<'c>,
+    session: GroupSession,
     /// Where to begin in partitions of which the group has committed nothing.
     start: Start,
     /// The same for single partitions.
     starts: BTreeMap<TopicPartition, Start>,
-    /// At most `COMMITS_MAX`, the oldest first.
-    committing: VecDeque<AsyncCommit>,
-    /// Their results that the caller has not taken, the oldest first.
+    /// It outlasts a rebalance.
+    paused: BTreeSet<TopicPartition>,
+    /// The topic that the last records of a partition came from. The caller's offsets belong to it.
+    read_from: BTreeMap<TopicPartition, TopicId>,
+    /// The commits that nobody waits for, and their results that the caller has not taken.
+    committing: BTreeSet<u64>,
     commit_results: VecDeque<Result<(), ClientError>>,
 }
 
 impl<L> fmt::Debug for AsyncGroupConsumer<'_, L> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut shown = f.debug_struct("AsyncGroupConsumer");
-        shown.field("linked", &self.linked).finish_non_exhaustive()
+        shown
+            .field("member", &self.inner.session.member)
+            .finish_non_exhaustive()
     }
 }
 
@@ -109,7 +107,8 @@ impl AsyncClient {
         start: Start,
         config: ConsumerConfig,
     ) -> Result<AsyncGroupConsumer<'_>, ClientError> {
-        Ok(self.consume_as(Member::new(member, random())?, start, config))
+        let member = Member::new(member, self.transport.random())?;
+        Ok(self.consume_as(member, start, config))
     }
 
     /// As [`AsyncClient::group_member`], in a classic group with this strategy, whatever protocol
@@ -124,7 +123,7 @@ impl AsyncClient {
         start: Start,
         config: ConsumerConfig,
     ) -> Result<AsyncGroupConsumer<'_>, ClientError> {
-        let member = Member::new_classic(member, strategy, random())?;
+        let member = Member::new_classic(member, strategy, self.transport.random())?;
         Ok(self.consume_as(member, start, config))
     }
 
@@ -134,15 +133,20 @@ impl AsyncClient {
         start: Start,
         config: ConsumerConfig,
     ) -> AsyncGroupConsumer<'_> {
-        AsyncGroupConsumer {
-            linked: LinkedMember::new(member),
-            consumer: self.consumer(config),
-            listener: (),
-            unplaced: BTreeSet::new(),
+        let consumer = self.consumer(config);
+        let inner = GroupReader {
+            session: GroupSession::new(&consumer.network, member),
+            consumer,
             start,
             starts: BTreeMap::new(),
-            committing: VecDeque::new(),
+            paused: BTreeSet::new(),
+            read_from: BTreeMap::new(),
+            committing: BTreeSet::new(),
             commit_results: VecDeque::new(),
+        };
+        AsyncGroupConsumer {
+            inner,
+            listener: (),
         }
     }
 }
@@ -151,16 +155,8 @@ impl<'c, L: RebalanceListener> AsyncGroupConsumer<'c, L> {
     /// Tells `listener` when the partitions change.
     #[must_use]
     pub fn with_listener<N: RebalanceListener>(self, listener: N) -> AsyncGroupConsumer<'c, N> {
-        AsyncGroupConsumer {
-            consumer: self.consumer,
-            linked: self.linked,
-            listener,
-            unplaced: self.unplaced,
-            start: self.start,
-            starts: self.starts,
-            committing: self.committing,
-            commit_results: self.commit_results,
-        }
+        let inner = self.inner;
+        AsyncGroupConsumer { inner, listener }
     }
 
     /// Says where to begin in single partitions, if the group has committed nothing of them.
@@ -169,64 +165,59 @@ impl<'c, L: RebalanceListener> AsyncGroupConsumer<'c, L> {
         mut self,
         starts: impl IntoIterator<Item = (TopicPartition, Start)>,
     ) -> Self {
-        self.starts = starts.into_iter().collect();
+        self.inner.starts = starts.into_iter().collect();
         self
     }
 
     /// The partitions that it reads now.
     pub fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
-        self.consumer.core.partitions()
+        self.inner.session.member.partitions()
     }
 
     /// The offset of the next record to be read; `None` until it was found.
     pub fn position(&self, partition: &TopicPartition) -> Option<Offset> {
-        self.consumer.position(partition)
+        self.inner.consumer.position(partition)
     }
 
     /// See [`AsyncConsumer::bookmark`].
     pub fn bookmark(&self, partition: &TopicPartition) -> Option<Bookmark> {
-        self.consumer.bookmark(partition)
+        self.inner.consumer.bookmark(partition)
     }
 
     /// See [`AsyncConsumer::take_truncations`].
     pub fn take_truncations(&mut self) -> Vec<Truncation> {
-        self.consumer.take_truncations()
-    }
-
-    /// Offsets with the leader epochs of the records before them.
-    fn bookmarks(
-        &self,
-        offsets: &BTreeMap<TopicPartition, Offset>,
-    ) -> BTreeMap<TopicPartition, Bookmark> {
-        let bookmark = |(partition, offset): (&TopicPartition, &Offset)| {
-            let read = self.bookmark(partition).map(|read| read.at(*offset));
-            (
-                partition.clone(),
-                read.unwrap_or_else(|| Bookmark::new(*offset, None)),
-            )
-        };
-        offsets.iter().map(bookmark).collect()
+        self.inner.consumer.take_truncations()
     }
 
     /// Moves to another place in a partition that it reads.
     pub fn seek(&mut self, partition: &TopicPartition, start: Start) {
-        if self.unplaced.remove(partition) || self.partitions().any(|own| own == partition) {
-            self.consumer.assign(partition.clone(), start);
+        if self.partitions().any(|own| own == partition) {
+            self.inner.session.placer.unplaced.remove(partition);
+            self.inner.read_from.remove(partition);
+            self.inner.place(partition, Err(start));
         }
     }
 
-    /// Reads no more of a partition until it is resumed. The group leaves it to this member.
+    /// Reads no more of a partition until it is resumed, also after a rebalance. The group leaves it
+    /// to this member.
     pub fn pause(&mut self, partition: &TopicPartition) {
-        self.consumer.pause(partition);
+        self.inner.paused.insert(partition.clone());
+        self.inner.consumer.pause(partition);
     }
 
     /// Reads a partition again.
     pub fn resume(&mut self, partition: &TopicPartition) {
-        self.consumer.resume(partition);
+        self.inner.paused.remove(partition);
+        self.inner.consumer.resume(partition);
+    }
+
+    /// Reads other topics from the next rebalance on. The next poll reports an invalid pattern.
+    pub fn subscribe(&mut self, subscription: Subscription) {
+        self.inner.session.subscription = Some(subscription);
     }
 
     /// Like [`AsyncConsumer::poll`], for the partitions that the group assigns. Partitions are
-    /// reassigned only at the start of a poll, so a caller that
+    /// reassigned only before a poll's first record, so a caller that
     /// [commits](AsyncGroupConsumer::commit) before each poll leaves nothing to be read twice. Poll
     /// again within the group's session timeout.
     ///
@@ -237,16 +228,29 @@ impl<'c, L: RebalanceListener> AsyncGroupConsumer<'c, L> {
         &mut self,
         hand_on: &mut impl FnMut(&TopicPartition, &BatchView<'_>, &Record<'_>),
     ) -> Result<u64, ClientError> {
-        self.take_commits(false).await;
-        let taken = match self.take_steps().await {
-            Ok(()) => self.place().await,
-            Err(error) => Err(error),
-        };
-        match taken {
-            Err(error) if is_passing(&error) => self.linked.disconnect(self.consumer.client),
-            taken => taken?,
+        loop {
+            self.take_changes(true).await?;
+            let GroupReader {
+                consumer,
+                session,
+                read_from,
+                ..
+            } = &mut self.inner;
+            let mut read: Vec<TopicPartition> = Vec::new();
+            let mut hand_on =
+                |partition: &TopicPartition, batch: &BatchView<'_>, record: &Record<'_>| {
+                    if read.last() != Some(partition) {
+                        read.push(partition.clone());
+                    }
+                    hand_on(partition, batch, record);
+                };
+            let round = consumer.poll_beside(Some(session), &mut hand_on).await;
+            let topic = |it: TopicPartition| Some((consumer.bookmark(&it)?.topic_id()?, it));
+            read_from.extend(read.into_iter().filter_map(topic).map(|(id, it)| (it, id)));
+            if round.count > 0 || round.failure.is_some() || !session.has_news() {
+                return round.failure.map_or(Ok(round.count), Err);
+            }
         }
-        self.consumer.poll(hand_on).await
     }
 
     /// Stays in the group without fetching, for a caller that reads the partitions by other means.
@@ -255,108 +259,48 @@ impl<'c, L: RebalanceListener> AsyncGroupConsumer<'c, L> {
     /// # Errors
     /// [`ClientError::Group`] if the group does not take it.
     pub async fn stay(&mut self) -> Result<Vec<TopicPartition>, ClientError> {
-        match self.take_steps().await {
-            Err(error) if is_passing(&error) => self.linked.disconnect(self.consumer.client),
-            taken => taken?,
-        }
-        Ok(self.linked.member.partitions().cloned().collect())
+        self.take_changes(false).await?;
+        Ok(self.partitions().cloned().collect())
     }
 
-    /// Does what the group asks for, until an answer is awaited or nothing is to be done.
-    async fn take_steps(&mut self) -> Result<(), ClientError> {
+    /// Does what the group asks for, until an answer is late or nothing is to be done.
+    async fn take_changes(&mut self, places: bool) -> Result<(), ClientError> {
         loop {
-            let is_idle = self.partitions().next().is_none();
-            let client = &mut *self.consumer.client;
-            if !self.linked.take_answer(client, is_idle).await? {
+            self.inner.listen(places).await?;
+            if !self.inner.session.has_change() {
                 return Ok(());
             }
-            match self.linked.member.next(client.now_ms()) {
-                Step::Wait(_) => return Ok(()),
-                Step::Ask(request) => self.linked.ask(client, request).await?,
-                Step::LookUp(topics) => self.linked.look_up(client, topics).await?,
-                Step::Revoke(partitions) => self.revoke(&partitions).await,
-                Step::Lose(partitions) => {
-                    self.remove(&partitions);
+            let leaving = self.inner.session.member.revocable();
+            if !leaving.is_empty() {
+                let offsets = self.listener.revoked(&leaving);
+                // The listener's documentation says what an error means.
+                let _ = self.inner.commit(&offsets).await;
+                self.inner.session.give_up(&leaving);
+                self.inner.remove(&leaving);
+                continue;
+            }
+            match self.inner.session.take_change() {
+                Some(Step::Assign(partitions)) => self.listener.assigned(&partitions),
+                Some(Step::Lose(partitions)) => {
+                    self.inner.remove(&partitions);
                     self.listener.lost(&partitions);
                 }
-                Step::Assign(partitions) => {
-                    self.listener.assigned(&partitions);
-                    self.unplaced.extend(partitions);
-                }
+                _ => {}
             }
         }
-    }
-
-    async fn revoke(&mut self, partitions: &[TopicPartition]) {
-        let offsets = self.listener.revoked(partitions);
-        if !offsets.is_empty() {
-            // The listener's documentation says what an error means.
-            let _ = self.try_commit(&offsets).await;
-        }
-        self.remove(partitions);
-    }
-
-    fn remove(&mut self, partitions: &[TopicPartition]) {
-        for partition in partitions {
-            self.unplaced.remove(partition);
-            self.consumer.unassign(partition);
-        }
-    }
-
-    /// Begins to read new partitions at the offsets that the group has committed.
-    async fn place(&mut self) -> Result<(), ClientError> {
-        if self.unplaced.is_empty() {
-            return Ok(());
-        }
-        // Whoever had them before may have a transaction open that moves the offsets.
-        let client = &mut *self.consumer.client;
-        let mut committed = client.group_bookmarks(self.linked.member.group()).await?;
-        for partition in std::mem::take(&mut self.unplaced) {
-            if let Some(bookmark) = committed.remove(&partition) {
-                self.consumer.assign_at(partition, bookmark);
-            } else {
-                let start = self.starts.get(&partition).copied();
-                self.consumer.assign(partition, start.unwrap_or(self.start));
-            }
-        }
-        Ok(())
     }
 
     /// Commits offsets for the group: of each partition the next one to be read.
     ///
     /// # Errors
     /// [`ClientError::Group`], with [`GroupError::Fenced`] if other members read the partitions
-    /// now.
+    /// now. After the client's patience, [`ClientError::Refused`]: with `REQUEST_TIMED_OUT` the offsets
+    /// may be stored, and with `COORDINATOR_NOT_AVAILABLE` they are not.
     pub async fn commit(
         &mut self,
         offsets: &BTreeMap<TopicPartition, Offset>,
     ) -> Result<(), ClientError> {
-        self.take_commits(true).await;
-        if offsets.is_empty() {
-            return Ok(());
-        }
-        let committed = self.try_commit(offsets).await;
-        match &committed {
-            // The group may have gone on to another epoch with this member, and will say which.
-            Err(ClientError::Group(GroupError::Fenced(ErrorCode::StaleMemberEpoch))) => {
-                self.linked.member.hurry();
-                self.stay().await?;
-                self.try_commit(offsets).await
-            }
-            _ => committed,
-        }
-    }
-
-    async fn try_commit(
-        &mut self,
-        offsets: &BTreeMap<TopicPartition, Offset>,
-    ) -> Result<(), ClientError> {
-        let metadata = self.linked.member.newest_metadata();
-        let bookmarks = self.bookmarks(offsets);
-        self.consumer
-            .client
-            .commit_bookmarks(&metadata, &bookmarks)
-            .await
+        self.inner.commit(offsets).await
     }
 
     /// As [`AsyncGroupConsumer::commit`], but does not wait for the result and never tries again.
@@ -364,74 +308,52 @@ impl<'c, L: RebalanceListener> AsyncGroupConsumer<'c, L> {
     /// [`poll`](AsyncGroupConsumer::poll) or [`commit`](AsyncGroupConsumer::commit).
     ///
     /// # Errors
-    /// The commit was not sent, and has no other result.
+    /// None: each failure is among the results.
     pub async fn begin_commit(
         &mut self,
         offsets: &BTreeMap<TopicPartition, Offset>,
     ) -> Result<(), ClientError> {
-        if self.committing.len() >= COMMITS_MAX {
-            self.take_commits(true).await;
+        let inner = &mut self.inner;
+        inner.take_ends(0);
+        if inner.committing.len() >= COMMITS_MAX {
+            inner
+                .until(&mut |session, _, _| !session.commits.is_pending())
+                .await;
         }
-        let metadata = self.metadata();
-        let bookmarks = self.bookmarks(offsets);
-        let request = bookmarks_request(&metadata, &bookmarks);
-        let client = &mut *self.consumer.client;
-        let broker = client
-            .find_coordinator(CoordinatorOf::Group, &metadata.group)
-            .await?;
-        let commit = on_link!(client, Some(broker), |link| {
-            let correlation_id = link.send_up_to(COMMIT_BY_NAME_LAST, &request, &[]).await?;
-            Ok(AsyncCommit {
-                broker,
-                serial: link.serial(),
-                correlation_id,
-            })
-        })?;
-        self.committing.push_back(commit);
+        let (bookmarks, deadline_ms) = (
+            inner.bookmarks(offsets),
+            inner.consumer.network.deadline_ms(),
+        );
+        inner
+            .committing
+            .insert(inner.session.commits.push(bookmarks, deadline_ms, false));
+        let patient_ms = inner.consumer.network.now_ms() + super::fencing::SILENCE_MS;
+        inner
+            .until(&mut |session, _, turn| !session.commits.has_unsent() || turn.is_due(patient_ms))
+            .await;
         Ok(())
     }
 
     /// Takes the results of [`begin_commit`](AsyncGroupConsumer::begin_commit) that are known so
     /// far, in the order of the commits.
     pub fn take_commit_results(&mut self) -> impl Iterator<Item = Result<(), ClientError>> + '_ {
-        self.commit_results.drain(..)
+        self.inner.take_ends(0);
+        self.inner.commit_results.drain(..)
     }
 
     /// Reads the answers to commits that nobody waited for: all, or those that have come.
     pub(crate) async fn take_commits(&mut self, waits: bool) {
-        while let Some(&AsyncCommit {
-            broker,
-            serial,
-            correlation_id,
-        }) = self.committing.front()
-        {
-            let client = &mut *self.consumer.client;
-            let reply = if waits && client.has_link(broker, serial) {
-                let answer = client.answer_unless_fenced(broker, correlation_id, 0).await;
-                answer.map(|answer| Some(Reply::new(answer)))
-            } else {
-                client.arrived::<OffsetCommitRequest<'_>>(broker, serial, correlation_id)
-            };
-            let result = match reply {
-                Ok(None) => return,
-                Ok(Some(reply)) => reply
-                    .read()
-                    .map_err(ClientError::from)
-                    .and_then(|answer| commit_result(&answer).map_err(|(_, error)| error.into())),
-                Err(error) => Err(error),
-            };
-            self.committing.pop_front();
-            if self.commit_results.len() >= COMMIT_RESULTS_MAX {
-                self.commit_results.pop_front();
-            }
-            self.commit_results.push_back(result);
+        if !self.inner.committing.is_empty() {
+            self.inner
+                .until(&mut |session, _, _| !waits || !session.commits.is_pending())
+                .await;
         }
     }
 
     /// Which member this is, for offsets that a
     /// [`AsyncTransactionalProducer`](super::AsyncTransactionalProducer) commits.
     pub fn metadata(&self) -> GroupMetadata {
-        self.linked.member.metadata()
+        self.inner.session.member.metadata()
     }
 
     /// Leaves the group, so that other members take over at once. If leaving fails, they take over
@@ -440,24 +362,131 @@ impl<'c, L: RebalanceListener> AsyncGroupConsumer<'c, L> {
     /// # Errors
     /// [`ClientError`] if the coordinator could not be informed.
     pub async fn leave(mut self) -> Result<(), ClientError> {
-        self.take_commits(true).await;
-        self.linked.leave(self.consumer.client).await
+        let GroupReader {
+            consumer, session, ..
+        } = &mut self.inner;
+        let deadline_ms = consumer.network.deadline_ms();
+        loop {
+            session.lines().for_each(Line::collect);
+            let mut turn = consumer.network.turn();
+            if let Some(left) = session.leave(&mut consumer.client.router, deadline_ms, &mut turn) {
+                return left;
+            }
+            session.commits.ended.clear();
+            consumer
+                .network
+                .exchange(session.lines().collect(), turn)
+                .await;
+        }
     }
 }
 
-/// A number that no other member of the group has.
-pub(crate) fn random() -> u128 {
-    let half = || u128::from(RandomState::new().hash_one(std::process::id()));
-    half() << 64 | half()
-}
+type EndOfWait<'e> = dyn FnMut(&mut GroupSession, &mut Router, &mut Turn) -> bool + Send + 'e;
 
-/// Whether the group may be well again soon, perhaps with another coordinator.
-pub(crate) fn is_passing(error: &ClientError) -> bool {
-    match error {
-        ClientError::Transport(_)
-        | ClientError::GaveUp(_)
-        | ClientError::Group(GroupError::Retriable(_)) => true,
-        ClientError::Refused { refusal, .. } => reaction(refusal.code) != Reaction::GiveUp,
-        _ => false,
+impl GroupReader<'_> {
+    /// Takes steps until `is_done`.
+    fn until<'a>(&'a mut self, is_done: &'a mut EndOfWait<'_>) -> Pending<'a, ()> {
+        let (consumer, session) = (&mut self.consumer, &mut self.session);
+        Box::pin(async move {
+            loop {
+                session.lines().for_each(Line::collect);
+                let (mut turn, router) = (consumer.network.turn(), &mut consumer.client.router);
+                session.step(router, &mut turn);
+                let is_done = is_done(session, router, &mut turn);
+                if is_done {
+                    turn.again();
+                }
+                consumer
+                    .network
+                    .exchange(session.lines().collect(), turn)
+                    .await;
+                if is_done {
+                    return;
+                }
+            }
+        })
+    }
+
+    /// Takes the answers that come soon, up to the next change.
+    async fn listen(&mut self, places: bool) -> Result<(), ClientError> {
+        self.until(&mut |session, router, turn| {
+            if places {
+                session.place(router, turn);
+            }
+            let has_news = session.failure.is_some() || session.has_change();
+            has_news
+                || !turn.is_again() && !session.lines().any(|it| it.is_fresh(ANSWER_WAIT_MS, turn))
+        })
+        .await;
+        for (partition, topic, at) in std::mem::take(&mut self.session.placer.placed) {
+            let start = self.starts.get(&partition).copied().unwrap_or(self.start);
+            self.place(&partition, at.ok_or(start));
+            self.consumer.positions.core.bind(&partition, Some(topic));
+        }
+        self.session.failure.take().map_or(Ok(()), Err)
+    }
+
+    fn place(&mut self, partition: &TopicPartition, at: Result<Bookmark, Start>) {
+        self.consumer.place(partition, at);
+        if self.paused.contains(partition) {
+            self.consumer.pause(partition);
+        }
+    }
+
+    fn remove(&mut self, partitions: &[TopicPartition]) {
+        for partition in partitions {
+            self.consumer.unassign(partition);
+        }
+    }
+
+    /// Offsets with their topics, and with the leader epochs of the records before them.
+    fn bookmarks(&self, offsets: &BTreeMap<TopicPartition, Offset>) -> Bookmarks {
+        let bookmark = |(partition, offset): (&TopicPartition, &Offset)| {
+            let topic = self.read_from.get(partition).copied();
+            let is_its =
+                |it: &Bookmark| it.offset() == *offset || topic.is_none() || it.topic_id() == topic;
+            let read = self
+                .consumer
+                .bookmark(partition)
+                .filter(is_its)
+                .map(|it| it.at(*offset));
+            (
+                partition.clone(),
+                read.unwrap_or_else(|| Bookmark::new(*offset, None))
+                    .in_topic(topic),
+            )
+        };
+        offsets.iter().map(bookmark).collect()
+    }
+
+    async fn commit(
+        &mut self,
+        offsets: &BTreeMap<TopicPartition, Offset>,
+    ) -> Result<(), ClientError> {
+        let network = &self.consumer.network;
+        let (deadline_ms, repeats) = (network.deadline_ms(), !network.config.patience.is_zero());
+        let bookmarks = Some(self.bookmarks(offsets)).filter(|it| !it.is_empty());
+        let id = bookmarks.map_or(0, |it| self.session.commits.push(it, deadline_ms, repeats));
+        if self.session.commits.is_pending() {
+            self.until(&mut |session, _, _| !session.commits.is_pending())
+                .await;
+        }
+        self.take_ends(id).unwrap_or(Ok(()))
+    }
+
+    /// Keeps the results of the commits that nobody waits for. Returns that of this one.
+    fn take_ends(&mut self, awaited: u64) -> Option<Result<(), ClientError>> {
+        let mut own = None;
+        for (id, result) in self.session.commits.ended.drain(..) {
+            if id == awaited {
+                own = Some(result);
+            } else if self.committing.remove(&id) {
+                if self.commit_results.len() >= COMMIT_RESULTS_MAX {
+                    self.commit_results.pop_front();
+                }
+                self.commit_results.push_back(result);
+            }
+        }
+        own
     }
 }

@@ -16,22 +16,16 @@ use streambus_proto::messages::{
 use super::leaders::by_topic;
 use super::listings::Listing;
 use super::{AsyncClient, GroupPosition, GroupPositions};
-use crate::consumer::Bookmark;
+use crate::engine::group::FETCH_ONE_LAST;
+use crate::engine::queries::FIND_ONE_LAST;
 use crate::error::{ClientError, refusal};
 use crate::gathered::Gathered;
 use crate::member::subscription::read_assignment;
-use crate::member::{
-    COMMIT_BY_NAME_LAST, GroupMetadata, bookmarks_request, commit_request, commit_result,
-};
+use crate::member::{COMMIT_BY_NAME_LAST, GroupMetadata, commit_request};
 use crate::partition::TopicPartition;
 use crate::request::Reply;
 use crate::router::CoordinatorOf;
 
-/// The last version of `FindCoordinator` that asks for a single coordinator, in the same fields as
-/// the first version.
-const FIND_ONE_LAST: i16 = 3;
-/// The last version of `OffsetFetch` that asks for one group.
-const FETCH_ONE_LAST: i16 = 7;
 /// Where coordinators keep groups.
 const STATE_TOPIC: &str = "__consumer_offsets";
 /// The most offsets with metadata in one commit.
@@ -247,33 +241,6 @@ impl AsyncClient {
         Ok(commits
             .map(|(partition, one)| (partition, one.offset))
             .collect())
-    }
-
-    /// Where a member goes on. It waits for transactions that commit offsets.
-    pub(crate) async fn group_bookmarks(
-        &mut self,
-        group: &str,
-    ) -> Result<BTreeMap<TopicPartition, Bookmark>, ClientError> {
-        let commits = self.group_positions(group, true).await?.into_iter();
-        let bookmark = |one: GroupPosition| Bookmark::new(one.commit.offset, one.leader_epoch);
-        Ok(commits
-            .map(|(partition, one)| (partition, bookmark(one)))
-            .collect())
-    }
-
-    /// Commits for a member.
-    pub(crate) async fn commit_bookmarks(
-        &mut self,
-        member: &GroupMetadata,
-        bookmarks: &BTreeMap<TopicPartition, Bookmark>,
-    ) -> Result<(), ClientError> {
-        let request = bookmarks_request(member, bookmarks);
-        ask_coordinator!(self, &member.group, |client, coordinator| {
-            let reply = client
-                .call_up_to(Some(coordinator), COMMIT_BY_NAME_LAST, &request)
-                .await?;
-            commit_result(&reply.read()?).map_err(|(_, error)| error.into())
-        })
     }
 
     /// As [`AsyncClient::committed_offsets`], with each offset's metadata. With `require_stable` it

@@ -11,7 +11,7 @@ use crate::gathered::{Gap, Gathered, Part};
 use crate::partition::TopicPartition;
 
 /// What one broker says of each partition.
-pub(super) type PartitionAnswers<T> = Vec<(TopicPartition, Result<T, Refusal>)>;
+pub(crate) type PartitionAnswers<T> = Vec<(TopicPartition, Result<T, Refusal>)>;
 
 /// A question that the leader of each partition answers.
 pub(super) trait LeaderQuestion: Sync {
@@ -126,7 +126,7 @@ fn add_gap(gaps: &mut Vec<Gap>, partition: TopicPartition, cause: ClientError) {
 }
 
 /// Groups the entries of a request by their topics.
-pub(super) fn by_topic<'p, T>(
+pub(crate) fn by_topic<'p, T>(
     entries: impl Iterator<Item = (&'p TopicPartition, T)>,
 ) -> std::collections::btree_map::IntoIter<&'p str, Vec<T>> {
     let mut topics: BTreeMap<&str, Vec<T>> = BTreeMap::new();

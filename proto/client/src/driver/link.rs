@@ -1,10 +1,11 @@
 //! One connection to one broker: a transport, who is waiting on it, and what the broker serves.
 
 mod any;
+#[cfg(unix)]
+mod kerberos;
 mod login;
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use streambus_proto::api::ApiKey;
@@ -17,28 +18,24 @@ use crate::connection::{Answer, Connection, ConnectionConfig};
 use crate::error::ClientError;
 use crate::request::{EncodedRequest, Reply, Request, encode};
 use crate::security::Login;
-use crate::versions::{TransactionVersion, Versions};
-pub(super) use any::await_any;
+use crate::versions::Versions;
+pub(crate) use any::await_any;
 
 /// A host and a port.
-pub(super) type Address = (String, u16);
-
-static SERIALS: AtomicU64 = AtomicU64::new(0);
+pub(crate) type Address = (String, u16);
 
 /// What a link needs to know.
 #[derive(Debug, Clone)]
-pub(super) struct LinkConfig {
-    pub(super) client_id: String,
-    pub(super) connect_timeout: Duration,
-    pub(super) connection: ConnectionConfig,
+pub(crate) struct LinkConfig {
+    pub(crate) client_id: String,
+    pub(crate) connect_timeout: Duration,
+    pub(crate) connection: ConnectionConfig,
 }
 
 #[derive(Debug)]
 pub(crate) struct Link {
     stream: Box<dyn Stream>,
     address: Address,
-    /// No other link has it. The next link to a broker uses the same correlation ids again.
-    serial: u64,
     /// What [`Link::listen`] has met, for the next look at the answers.
     failure: Option<TransportError>,
     /// When [`Link::wait_no_longer`] last got bytes.
@@ -64,7 +61,7 @@ const API_VERSIONS_FIRST: i16 = 3;
 
 impl Link {
     /// Connects and learns what the broker serves.
-    pub(super) async fn open(
+    pub(crate) async fn open(
         transport: &dyn Transport,
         host: &str,
         port: u16,
@@ -76,7 +73,7 @@ impl Link {
     }
 
     /// The first half of [`Link::open`]. It also returns the id of the answer that comes next.
-    pub(super) async fn begin(
+    pub(crate) async fn begin(
         transport: &dyn Transport,
         host: &str,
         port: u16,
@@ -88,7 +85,6 @@ impl Link {
                 .connect(host, port, config.connect_timeout)
                 .await?,
             address: (host.to_owned(), port),
-            serial: SERIALS.fetch_add(1, Ordering::Relaxed),
             failure: None,
             heard_ms: 0,
             paused_until_ms: 0,
@@ -106,7 +102,7 @@ impl Link {
     }
 
     /// The second half.
-    pub(super) async fn finish(
+    pub(crate) async fn finish(
         mut self,
         transport: &dyn Transport,
         asked: i32,
@@ -119,7 +115,7 @@ impl Link {
     }
 
     /// The stream, for a caller that speaks the protocol itself from here on.
-    pub(super) fn into_stream(self) -> Box<dyn Stream> {
+    pub(crate) fn into_stream(self) -> Box<dyn Stream> {
         self.stream
     }
 
@@ -148,7 +144,7 @@ impl Link {
     }
 
     /// See [`Connection::set_request_timeout`].
-    pub(super) fn set_request_timeout(&mut self, timeout_ms: u64) {
+    pub(crate) fn set_request_timeout(&mut self, timeout_ms: u64) {
         self.connection.set_request_timeout(timeout_ms);
     }
 
@@ -164,21 +160,22 @@ impl Link {
         SILENCE_MS + self.paused_until_ms.saturating_sub(self.clock.now_ms())
     }
 
-    pub(super) fn set_write_timeout(&mut self, timeout: Duration) {
+    pub(crate) fn set_write_timeout(&mut self, timeout: Duration) {
         self.stream.set_write_timeout(timeout);
     }
 
-    pub(super) fn address(&self) -> &Address {
+    pub(crate) fn address(&self) -> &Address {
         &self.address
     }
 
-    pub(super) fn serial(&self) -> u64 {
-        self.serial
+    /// Whether nobody waits for an answer on it.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.connection.in_flight() == 0 && self.early.is_empty() && !self.is_writing
     }
 
-    /// Whether nobody waits for an answer on it.
-    pub(super) fn is_idle(&self) -> bool {
-        self.connection.in_flight() == 0 && self.early.is_empty()
+    /// Whether the broker has closed an idle link, or has sent what nobody asked for.
+    pub(crate) fn is_closed(&mut self) -> bool {
+        !matches!(self.stream.read_arrived(self.connection.space()), Ok(None))
     }
 
     /// Waits for more bytes, at most `wait`. Dropping the future loses nothing.
@@ -199,19 +196,18 @@ impl Link {
     }
 
     /// The version in which `key` is spoken here.
-    pub(super) fn version(&self, key: ApiKey) -> Result<i16, ClientError> {
+    pub(crate) fn version(&self, key: ApiKey) -> Result<i16, ClientError> {
         self.version_up_to(key, i16::MAX)
     }
 
-    fn version_up_to(&self, key: ApiKey, last: i16) -> Result<i16, ClientError> {
+    pub(crate) fn version_up_to(&self, key: ApiKey, last: i16) -> Result<i16, ClientError> {
         let ours = key.info();
         let ours = (ours.first, ours.last.min(last));
         Ok(self.versions.choose(key as i16, ours)?)
     }
 
-    /// How the broker's cluster handles transactions.
-    pub(super) fn transactions(&self) -> TransactionVersion {
-        self.versions.transactions()
+    pub(crate) fn versions(&self) -> &Versions {
+        &self.versions
     }
 
     /// Sends and returns at once, with the id to wait for. `spliced` are the bytes of the
@@ -221,37 +217,36 @@ impl Link {
         request: &R,
         spliced: &[&[u8]],
     ) -> Result<i32, ClientError> {
-        self.send_up_to(i16::MAX, request, spliced).await
-    }
-
-    /// As [`Link::send`], in no later version than `last`.
-    pub(crate) async fn send_up_to<R: Request>(
-        &mut self,
-        last: i16,
-        request: &R,
-        spliced: &[&[u8]],
-    ) -> Result<i32, ClientError> {
-        let version = self.prepare(R::KEY, last).await?;
+        let version = self.prepare(R::KEY, i16::MAX).await?;
         self.send_in(request, version, spliced).await
     }
 
     /// Logs in again if that is due. Returns the version for the next request.
-    pub(super) async fn prepare(&mut self, key: ApiKey, last: i16) -> Result<i16, ClientError> {
+    pub(crate) async fn prepare(&mut self, key: ApiKey, last: i16) -> Result<i16, ClientError> {
         let version = self.version_up_to(key, last)?;
         self.renew_login().await?;
         Ok(version)
     }
 
     /// Sends what will not be answered.
-    pub(super) async fn send_unanswered<R: Request>(
+    pub(crate) async fn send_unanswered<R: Request>(
         &mut self,
         request: &R,
         spliced: &[&[u8]],
     ) -> Result<(), ClientError> {
         let version = self.prepare(R::KEY, i16::MAX).await?;
-        let id = self.connection.begin_unanswered();
-        let outgoing = encode(request, version, id, &self.client_id)?;
+        let (_, outgoing) = self.begin_unanswered(request, version)?;
         self.write(outgoing, spliced).await
+    }
+
+    /// As [`Link::begin_request`], for what will not be answered.
+    pub(crate) fn begin_unanswered<R: Request>(
+        &mut self,
+        request: &R,
+        version: i16,
+    ) -> Result<(i32, EncodedRequest), ClientError> {
+        let id = self.connection.begin_unanswered();
+        Ok((id, encode(request, version, id, &self.client_id)?))
     }
 
     async fn send_in<R: Request>(
@@ -266,7 +261,7 @@ impl Link {
     }
 
     /// Returns the id to wait for, and the frame that must be written next.
-    pub(super) fn begin_request<R: Request>(
+    pub(crate) fn begin_request<R: Request>(
         &mut self,
         request: &R,
         version: i16,
@@ -277,7 +272,7 @@ impl Link {
         Ok((id, encode(request, version, id, &self.client_id)?))
     }
 
-    pub(super) async fn write(
+    pub(crate) async fn write(
         &mut self,
         outgoing: EncodedRequest,
         spliced: &[&[u8]],
@@ -314,7 +309,7 @@ impl Link {
     }
 
     /// As [`Link::wait`], for a request of any type.
-    pub(super) async fn answer(&mut self, correlation_id: i32) -> Result<Answer, ClientError> {
+    pub(crate) async fn answer(&mut self, correlation_id: i32) -> Result<Answer, ClientError> {
         if let Some(place) = self
             .early
             .iter()
@@ -333,7 +328,7 @@ impl Link {
     }
 
     /// Keeps an answer for whoever waits for it. As many are wanted as were under way at once; what
-    /// is older was left behind by somebody who went away, such as a producer that was dropped.
+    /// is older was left behind by somebody who went away, such as a call that was dropped.
     fn keep(&mut self, answer: Answer) {
         if self.early.len() >= self.early_max {
             self.early.pop_front();
@@ -341,23 +336,33 @@ impl Link {
         self.early.push_back(answer);
     }
 
-    #[cfg(test)]
-    pub(super) fn early_len(&self) -> usize {
-        self.early.len()
-    }
-
     /// Takes the answer with this id if it has come.
     pub(crate) fn wait_no_longer<R: Request>(
         &mut self,
         correlation_id: i32,
     ) -> Result<Option<Reply<R>>, ClientError> {
+        Ok(self.take_arrived(correlation_id)?.map(Reply::new))
+    }
+
+    /// As [`Link::wait_no_longer`], for a request of any type.
+    pub(crate) fn take_arrived(
+        &mut self,
+        correlation_id: i32,
+    ) -> Result<Option<Answer>, ClientError> {
+        Ok(self
+            .arrival(correlation_id)?
+            .and_then(|place| self.early.remove(place)))
+    }
+
+    /// Reads what has come. Returns the place of the answer with this id among the early ones.
+    pub(crate) fn arrival(&mut self, correlation_id: i32) -> Result<Option<usize>, ClientError> {
         loop {
             while let Some(answer) = self.connection.take_answer()? {
                 self.keep(answer);
             }
-            let wanted = |answer: &Answer| answer.request.correlation_id == correlation_id;
-            if let Some(place) = self.early.iter().position(wanted) {
-                return Ok(self.early.remove(place).map(Reply::new));
+            let is_it = |answer: &Answer| answer.request.correlation_id == correlation_id;
+            if let Some(place) = self.early.iter().position(is_it) {
+                return Ok(Some(place));
             }
             self.check()?;
             let Some(count) = self.stream.read_arrived(self.connection.space())? else {
@@ -376,33 +381,8 @@ impl Link {
         }
     }
 
-    /// Waits for the answer with this id, at most `wait`; `None` if it has not come by then.
-    pub(super) async fn wait_within<R: Request>(
-        &mut self,
-        correlation_id: i32,
-        wait: Duration,
-    ) -> Result<Option<Reply<R>>, ClientError> {
-        let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
-        let end_ms = self.clock.now_ms().saturating_add(wait_ms);
-        loop {
-            if let Some(reply) = self.wait_no_longer(correlation_id)? {
-                return Ok(Some(reply));
-            }
-            let left = end_ms.saturating_sub(self.clock.now_ms());
-            if left == 0 {
-                return Ok(None);
-            }
-            let space = self.connection.space();
-            match self.stream.read(space, Duration::from_millis(left)).await {
-                Ok(count) => self.connection.arrived(count),
-                Err(TransportError::TimedOut) => {}
-                Err(error) => return Err(error.into()),
-            }
-        }
-    }
-
     /// Whether the answer to the last request comes within this time. [`Link::wait`] then has it.
-    pub(super) async fn is_answered_within(
+    pub(crate) async fn is_answered_within(
         &mut self,
         correlation_id: i32,
         wait_ms: u64,

@@ -20,24 +20,22 @@ mod configs;
 mod consume;
 mod credentials;
 mod disks;
-mod epochs;
+pub(crate) mod epochs;
 mod features;
 pub(crate) mod fencing;
 pub(crate) mod fetch;
-pub(crate) mod group_consumer;
+mod group_consumer;
 mod groups;
 mod health;
 #[cfg(feature = "tokio")]
 mod in_process;
 mod keys;
-mod leaders;
+pub(crate) mod leaders;
 pub(crate) mod link;
-pub(crate) mod linked_member;
 mod listings;
 mod mirrors;
 mod node_disks;
-mod offsets;
-pub(crate) mod placing;
+pub(crate) mod offsets;
 mod positions;
 mod produce;
 pub(crate) mod producer;
@@ -54,7 +52,7 @@ mod share_member;
 mod tcp;
 mod tenants;
 mod tiers;
-pub(crate) mod transactional;
+mod transactional;
 mod transactions;
 pub(crate) mod transport;
 mod users;
@@ -107,12 +105,13 @@ pub use {in_process::InProcess, tcp::Tcp};
 
 use crate::category::NOT_AN_ADDRESS;
 use crate::connection::{Answer, ConnectionConfig};
+use crate::engine::{Network, Pool};
 use crate::error::ClientError;
 use crate::partition::TopicPartition;
 use crate::request::{EncodedRequest, Reply, Request};
 use crate::retry::PAUSE_MIN as RETRY_PAUSE;
-use crate::router::{Broker, ClusterView, Router, cluster_view};
-use link::{Address, Link, LinkConfig};
+use crate::router::{ClusterView, Router, cluster_view};
+use link::{Link, LinkConfig};
 use transport::Clock;
 
 /// A request for any broker goes to the next one if the first is frozen.
@@ -142,18 +141,23 @@ impl Default for ClientConfig {
     }
 }
 
+impl ClientConfig {
+    pub(crate) fn of_link(&self) -> LinkConfig {
+        LinkConfig {
+            client_id: self.client_id.clone(),
+            connect_timeout: self.connect_timeout,
+            connection: self.connection,
+        }
+    }
+}
+
 /// A connection to a cluster.
 #[derive(Debug)]
 pub struct AsyncClient {
     pub(crate) config: ClientConfig,
-    /// Where to begin, and to begin again if no broker that was named since answers.
-    bootstrap: Vec<(String, u16)>,
-    /// Addresses that did not answer in time, the latest last.
-    silent: Vec<Address>,
+    pool: Pool,
     pub(crate) router: Router,
     links: BTreeMap<BrokerId, Link>,
-    /// A consumer takes a link while its fetch waits. It ends up here if another has replaced it.
-    spare_links: BTreeMap<BrokerId, Link>,
     /// A connection to a bootstrap address: which broker it is, the protocol does not say.
     first: Option<Link>,
     clock: Clock,
@@ -172,14 +176,12 @@ impl AsyncClient {
         transport: Arc<dyn Transport>,
     ) -> Result<Self, ClientError> {
         let mut client = AsyncClient {
-            bootstrap: addresses(bootstrap)?,
+            pool: Pool::new(addresses(bootstrap)?),
             config,
-            silent: Vec::new(),
             router: Router::default(),
             links: BTreeMap::new(),
-            spare_links: BTreeMap::new(),
             first: None,
-            clock: Clock::start(),
+            clock: Clock::start(&*transport),
             transport,
         };
         client.refresh(Some(&[])).await?;
@@ -196,7 +198,7 @@ impl AsyncClient {
     ) -> Result<Self, ClientError> {
         let mut client = AsyncClient {
             router: Router::default(),
-            clock: Clock::start(),
+            clock: Clock::start(&*self.transport),
             ..self.twin()
         };
         change(&mut client.config);
@@ -208,28 +210,29 @@ impl AsyncClient {
     pub(crate) fn twin(&self) -> AsyncClient {
         AsyncClient {
             config: self.config.clone(),
-            bootstrap: self.addresses(),
-            silent: self.silent.clone(),
+            pool: Pool::new(self.pool.addresses()),
             router: self.router.clone(),
             links: BTreeMap::new(),
-            spare_links: BTreeMap::new(),
             first: None,
             clock: self.clock,
             transport: Arc::clone(&self.transport),
         }
     }
 
-    /// Opens a connection for the caller alone.
-    pub(crate) async fn dial(&self, broker: &Broker) -> Result<Link, ClientError> {
-        let config = self.link_config();
-        Link::open(
-            &*self.transport,
-            &broker.host,
-            broker.port,
-            &config,
-            self.clock,
-        )
-        .await
+    /// The network for a producer or a consumer. It may use the idle connections.
+    pub(crate) fn network(&mut self) -> Network {
+        for (_, link) in self.links.extract_if(.., |_, link| link.is_idle()) {
+            self.pool.put(link);
+        }
+        if let Some(first) = self.first.take_if(|link| link.is_idle()) {
+            self.pool.put_home(first);
+        }
+        Network {
+            transport: Arc::clone(&self.transport),
+            clock: self.clock,
+            config: Arc::new(self.config.clone()),
+            pool: self.pool.clone(),
+        }
     }
 
     /// What was last heard of the cluster.
@@ -372,8 +375,7 @@ impl AsyncClient {
     /// the timeout before.
     pub fn set_request_timeout(&mut self, timeout: Duration) -> Duration {
         let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
-        let links = self.links.values_mut().chain(self.spare_links.values_mut());
-        for link in links.chain(&mut self.first) {
+        for link in self.links.values_mut().chain(&mut self.first) {
             link.set_request_timeout(timeout_ms);
         }
         let own = &mut self.config.connection.request_timeout_ms;
@@ -383,12 +385,6 @@ impl AsyncClient {
     /// Lets the time pass, also where no runtime drives the client.
     pub async fn sleep(&self, time: Duration) {
         self.transport.sleep(time).await;
-    }
-
-    /// The number of answers of a broker that nobody has taken.
-    #[cfg(test)]
-    pub(crate) fn early_len(&self, broker: BrokerId) -> usize {
-        self.links[&broker].early_len()
     }
 
     /// A broker has said that it does not read this client's connection for a while.
@@ -407,16 +403,12 @@ impl AsyncClient {
         self.router.suspect();
     }
 
-    fn link_config(&self) -> LinkConfig {
-        LinkConfig {
-            client_id: self.config.client_id.clone(),
-            connect_timeout: self.config.connect_timeout,
-            connection: self.config.connection,
-        }
-    }
-
     async fn link(&mut self, broker: Option<BrokerId>) -> Result<&mut Link, ClientError> {
         let Some(id) = broker else {
+            self.first = self
+                .first
+                .take()
+                .or_else(|| self.pool.take_home(&self.config));
             if self.first.is_none() {
                 self.first = Some(self.link_to_any().await?);
             }
@@ -444,7 +436,11 @@ impl AsyncClient {
                     "broker {id} is not in the cluster"
                 )));
             };
-            let mut config = self.link_config();
+            if let Some(mut idle) = self.pool.take(&broker.address(), &self.config) {
+                idle.set_request_timeout(request_timeout_ms);
+                return Ok(idle);
+            }
+            let mut config = self.config.of_link();
             config.connection.request_timeout_ms = request_timeout_ms;
             let begun = Link::begin(
                 &*self.transport,
@@ -463,50 +459,6 @@ impl AsyncClient {
         })
     }
 
-    /// Whether the link with this serial is still the one to the broker.
-    fn has_link(&self, broker: BrokerId, serial: u64) -> bool {
-        self.links.get(&broker).map(Link::serial) == Some(serial)
-    }
-
-    /// Takes an answer if it has come. Fails if the link that carried its request is gone.
-    fn arrived<R: Request>(
-        &mut self,
-        broker: BrokerId,
-        serial: u64,
-        correlation_id: i32,
-    ) -> Result<Option<Reply<R>>, ClientError> {
-        let link = self
-            .links
-            .get_mut(&broker)
-            .filter(|it| it.serial() == serial);
-        let arrived = link
-            .ok_or(TransportError::Closed)?
-            .wait_no_longer(correlation_id);
-        arrived.inspect_err(|_| self.drop_link(Some(broker)))
-    }
-
-    /// Takes a connection for a fetch, which other requests would wait behind.
-    async fn lend_link(&mut self, id: BrokerId) -> Result<Link, ClientError> {
-        if let Some(spare) = self.spare_links.remove(&id) {
-            return Ok(spare);
-        }
-        if self.links.get(&id).is_some_and(Link::is_idle) {
-            return Ok(self.links.remove(&id).expect("found above"));
-        }
-        self.open_link(id, self.config.connection.request_timeout_ms)
-            .await
-    }
-
-    fn take_link_back(&mut self, id: BrokerId, link: Link) {
-        let has_another = self.links.contains_key(&id);
-        let links = if has_another {
-            &mut self.spare_links
-        } else {
-            &mut self.links
-        };
-        links.insert(id, link);
-    }
-
     /// Asks for metadata and remembers it.
     pub(crate) fn refresh<'a>(
         &'a mut self,
@@ -515,7 +467,7 @@ impl AsyncClient {
         Box::pin(async move { Ok(self.refresh_with_reply(topics).await?.0) })
     }
 
-    pub(crate) async fn refresh_with_reply(
+    async fn refresh_with_reply(
         &mut self,
         topics: Option<&[&str]>,
     ) -> Result<(ClusterView, Reply<MetadataRequest<'static>>), ClientError> {
@@ -530,6 +482,7 @@ impl AsyncClient {
         for name in &missing {
             self.router.forget(name);
         }
+        self.pool.learn(&view.brokers);
         self.router.learn(view.clone(), self.clock.now_ms());
         Ok((view, reply))
     }
@@ -560,7 +513,7 @@ impl AsyncClient {
     }
 }
 
-fn metadata_request(topics: Option<&[&str]>) -> MetadataRequest<'static> {
+pub(crate) fn metadata_request(topics: Option<&[&str]>) -> MetadataRequest<'static> {
     let wanted = topics.map(|names| {
         let named = |name: &&str| MetadataRequestTopic {
             name: Some((*name).to_owned().into()),

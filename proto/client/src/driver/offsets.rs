@@ -9,12 +9,13 @@ use streambus_proto::messages::list_offsets_request::{
 };
 
 use super::AsyncClient;
-use super::leaders::{LeaderQuestion, PartitionAnswers, gather};
+use super::leaders::{LeaderQuestion, PartitionAnswers, by_topic, gather};
 use super::transport::Pending;
 use crate::consumer::{Isolation, Lookup};
 use crate::error::{ClientError, Refusal, refusal};
 use crate::gathered::Gathered;
 use crate::partition::TopicPartition;
+use crate::request::Reply;
 
 /// Which offset of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -240,45 +241,48 @@ impl AsyncClient {
         lookups: &[Lookup],
         isolation: Isolation,
     ) -> Result<PartitionAnswers<ListedOffset>, ClientError> {
-        let mut by_topic: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
-        for lookup in lookups {
-            by_topic
-                .entry(&lookup.partition.topic)
-                .or_default()
-                .push(ListOffsetsPartition {
-                    partition_index: lookup.partition.index,
-                    timestamp: lookup.timestamp,
-                    ..Default::default()
-                });
-        }
-        let topics = by_topic
-            .into_iter()
-            .map(|(name, partitions)| ListOffsetsTopic {
-                name: name.into(),
-                partitions: partitions.into(),
-            });
-        let request = ListOffsetsRequest {
-            replica_id: -1,
-            isolation_level: isolation.to_wire(),
-            topics: topics.collect(),
+        read(&self.call(broker, &request(lookups, isolation)).await?)
+    }
+}
+
+pub(crate) fn request(lookups: &[Lookup], isolation: Isolation) -> ListOffsetsRequest<'_> {
+    let entries = lookups.iter().map(|lookup| {
+        let entry = ListOffsetsPartition {
+            partition_index: lookup.partition.index,
+            timestamp: lookup.timestamp,
             ..Default::default()
         };
-        let reply = self.call(broker, &request).await?;
-        let mut found = Vec::new();
-        for topic in &reply.read()?.topics {
-            for partition in &topic.partitions {
-                let name = TopicPartition::new(&*topic.name, partition.partition_index);
-                let said = |number: i64| (number >= 0).then_some(number);
-                let listed = ListedOffset {
-                    offset: said(partition.offset).map(Offset),
-                    timestamp: said(partition.timestamp),
-                };
-                found.push((
-                    name,
-                    refusal(partition.error_code, None).map_or(Ok(listed), Err),
-                ));
-            }
-        }
-        Ok(found)
+        (&lookup.partition, entry)
+    });
+    let topics = by_topic(entries).map(|(name, partitions)| ListOffsetsTopic {
+        name: name.into(),
+        partitions: partitions.into(),
+    });
+    ListOffsetsRequest {
+        replica_id: -1,
+        isolation_level: isolation.to_wire(),
+        topics: topics.collect(),
+        ..Default::default()
     }
+}
+
+pub(crate) fn read(
+    reply: &Reply<ListOffsetsRequest<'_>>,
+) -> Result<PartitionAnswers<ListedOffset>, ClientError> {
+    let mut found = Vec::new();
+    for topic in &reply.read()?.topics {
+        for partition in &topic.partitions {
+            let name = TopicPartition::new(&*topic.name, partition.partition_index);
+            let said = |number: i64| (number >= 0).then_some(number);
+            let listed = ListedOffset {
+                offset: said(partition.offset).map(Offset),
+                timestamp: said(partition.timestamp),
+            };
+            found.push((
+                name,
+                refusal(partition.error_code, None).map_or(Ok(listed), Err),
+            ));
+        }
+    }
+    Ok(found)
 }

@@ -1,15 +1,12 @@
 //! Producing a batch at a time.
 
-use std::time::Duration;
-
 use streambus_proto::ids::{BrokerId, LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicId};
-use streambus_proto::messages::InitProducerIdRequest;
 use streambus_proto::messages::ProduceRequest;
 
 use super::AsyncClient;
 use crate::error::{ClientError, refusal};
 use crate::partition::TopicPartition;
-use crate::produce::{Acks, produce_request};
+use crate::produce::{Acks, identity_request, produce_request};
 use crate::reaction::{Reaction, reaction};
 use crate::request::Reply;
 
@@ -82,20 +79,8 @@ impl AsyncClient {
     /// # Errors
     /// [`ClientError`].
     pub async fn init_producer_id(&mut self) -> Result<(ProducerId, ProducerEpoch), ClientError> {
-        self.init_producer_id_within(self.config.patience).await
-    }
-
-    pub(crate) async fn init_producer_id_within(
-        &mut self,
-        patience: Duration,
-    ) -> Result<(ProducerId, ProducerEpoch), ClientError> {
-        let request = InitProducerIdRequest {
-            transactional_id: None,
-            transaction_timeout_ms: i32::MAX,
-            ..Default::default()
-        };
-        patiently!(self, patience, |client| {
-            let reply = client.call(None, &request).await?;
+        patiently!(self, |client| {
+            let reply = client.call(None, &identity_request()).await?;
             let answer = reply.read()?;
             ClientError::check("producer id", answer.error_code, None)?;
             Ok((

@@ -62,6 +62,14 @@ impl Transport for Secured {
     fn login(&self) -> Option<&Login> {
         self.security.login.as_ref()
     }
+
+    fn clock(&self) -> fn() -> Instant {
+        self.inner.clock()
+    }
+
+    fn random(&self) -> u128 {
+        self.inner.random()
+    }
 }
 
 /// Opens a connection and logs in, for a caller that speaks the protocol itself. Nobody renews its
@@ -83,7 +91,7 @@ pub async fn open(
             ..ConnectionConfig::default()
         },
     };
-    let link = Link::open(transport, host, port, &config, Clock::start()).await?;
+    let link = Link::open(transport, host, port, &config, Clock::start(transport)).await?;
     Ok(link.into_stream())
 }
 

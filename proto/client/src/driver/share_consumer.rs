@@ -64,8 +64,8 @@ impl AsyncClient {
         config: ShareConfig,
     ) -> AsyncShareConsumer<'_> {
         AsyncShareConsumer {
+            member: ShareMember::new(group, topics, self.transport.random()),
             client: self,
-            member: ShareMember::new(group, topics),
             config,
             sessions: BTreeMap::new(),
             receipts: Receipts::default(),

@@ -7,7 +7,6 @@ use streambus_proto::ids::{BrokerId, TopicId};
 use streambus_proto::messages::ShareGroupHeartbeatRequest;
 
 use super::AsyncClient;
-use super::group_consumer::random;
 use crate::error::ClientError;
 use crate::partition::TopicPartition;
 use crate::router::{CoordinatorOf, Router};
@@ -30,10 +29,10 @@ pub(super) struct ShareMember {
 }
 
 impl ShareMember {
-    pub(super) fn new(group: &str, topics: &[&str]) -> Self {
+    pub(super) fn new(group: &str, topics: &[&str], random: u128) -> Self {
         ShareMember {
             group: group.to_owned(),
-            id: TopicId(random().to_be_bytes()).to_string(),
+            id: TopicId(random.to_be_bytes()).to_string(),
             topics: topics.iter().map(|name| (*name).to_owned()).collect(),
             epoch: 0,
             due_ms: 0,

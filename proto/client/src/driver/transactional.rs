@@ -3,21 +3,20 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::NewRecord;
 
-use super::{AsyncClient, AsyncProducer, Pending};
+use super::producer::wall_ms;
+use super::{AsyncClient, AsyncProducer};
 use crate::consumer::Bookmark;
+use crate::engine::TICK;
+use crate::engine::transactor::Transactor;
 use crate::error::ClientError;
 use crate::member::GroupMetadata;
 use crate::partition::TopicPartition;
-use crate::producer::{DeliveryError, ProducerConfig};
-use crate::router::CoordinatorOf;
-use crate::transactional::{
-    CoordinatorAnswer, CoordinatorRequest, TransactionError, TransactionRequest, Transactions,
-};
-use crate::versions::TransactionVersion;
+use crate::producer::{Producer, ProducerConfig};
+#[cfg(doc)]
+use crate::transactional::TransactionError;
 
 /// Writes records and commits offsets in transactions.
 ///
@@ -31,7 +30,7 @@ use crate::versions::TransactionVersion;
 #[derive(Debug)]
 pub struct AsyncTransactionalProducer<'c> {
     batches: AsyncProducer<'c>,
-    core: Transactions,
+    transactor: Transactor,
     /// By partition, the last acknowledged record since the latest transaction began.
     last_offsets: BTreeMap<TopicPartition, Offset>,
 }
@@ -50,30 +49,14 @@ impl AsyncClient {
         timeout: Duration,
         config: ProducerConfig,
     ) -> Result<AsyncTransactionalProducer<'_>, ClientError> {
-        let core = self.transactions(id, timeout).await?;
-        let mut producer = AsyncTransactionalProducer {
-            batches: self.producer(config).in_transactions(config, &core),
-            core,
+        let mut transactor = Transactor::connect(self.network(), id, timeout).await?;
+        let mut batches = self.produce_through(Producer::transactional(config));
+        batches.sender.transactional = Some((id.to_owned(), transactor.core().version()));
+        Ok(AsyncTransactionalProducer {
+            batches,
+            transactor,
             last_offsets: BTreeMap::new(),
-        };
-        producer.coordinate().await?;
-        Ok(producer)
-    }
-
-    /// The state of a producer that has not asked for its identity yet.
-    pub(crate) async fn transactions(
-        &mut self,
-        id: &str,
-        timeout: Duration,
-    ) -> Result<Transactions, ClientError> {
-        let version = patiently!(self, |client| {
-            let coordinator = client
-                .find_coordinator(CoordinatorOf::Transaction, id)
-                .await?;
-            on_link!(client, Some(coordinator), |link| Ok(link.transactions()))
-        })?;
-        let timeout_ms = i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
-        Ok(Transactions::new(id, timeout_ms, version))
+        })
     }
 }
 
@@ -83,15 +66,10 @@ impl AsyncTransactionalProducer<'_> {
     /// # Errors
     /// [`ClientError::Transaction`].
     pub async fn begin(&mut self) -> Result<(), ClientError> {
-        self.core.begin()?;
+        self.transactor.core().begin()?;
         self.last_offsets.clear();
-        self.coordinate().await?;
-        if let Some((id, epoch)) = self.core.identity()
-            && self.batches.core.identity() != Some((id, epoch))
-        {
-            let given_up = self.batches.core.set_identity(id, epoch);
-            assert!(given_up.is_empty(), "no batch is left of the last one");
-        }
+        self.transactor.coordinate().await?;
+        self.batches.outbox.adopt(self.transactor.core().identity());
         Ok(())
     }
 
@@ -105,9 +83,13 @@ impl AsyncTransactionalProducer<'_> {
         key: Option<&[u8]>,
         value: &[u8],
     ) -> Result<(), ClientError> {
-        self.write_to(partition).await?;
-        self.batches.send(partition, key, value).await?;
-        self.check_batches()
+        let record = NewRecord {
+            timestamp: wall_ms(),
+            key,
+            value: Some(value),
+            headers: &[],
+        };
+        self.append(partition, &record).await
     }
 
     /// Takes a record, and sends what is due. Waits only while the buffer is full.
@@ -120,17 +102,10 @@ impl AsyncTransactionalProducer<'_> {
         partition: &TopicPartition,
         record: &NewRecord<'_>,
     ) -> Result<(), ClientError> {
-        self.write_to(partition).await?;
+        self.transactor.add(partition).await?;
         self.batches.append(partition, record).await?;
+        self.transactor.core().wrote();
         self.check_batches()
-    }
-
-    async fn write_to(&mut self, partition: &TopicPartition) -> Result<(), ClientError> {
-        self.core.write_to(partition)?;
-        if self.core.next_request().is_none() {
-            return Ok(());
-        }
-        self.coordinate().await
     }
 
     /// Commits offsets in the transaction: of each partition the next one that the group will read.
@@ -144,11 +119,12 @@ impl AsyncTransactionalProducer<'_> {
         group: GroupMetadata,
         offsets: BTreeMap<TopicPartition, Offset>,
     ) -> Result<(), ClientError> {
-        self.core.commit_offsets(group, offsets)?;
-        self.coordinate().await
+        let bookmark = |(partition, offset)| (partition, Bookmark::new(offset, None));
+        self.send_bookmarks(group, offsets.into_iter().map(bookmark).collect())
+            .await
     }
 
-    /// As [`AsyncTransactionalProducer::send_offsets`], with leader epochs.
+    /// As [`AsyncTransactionalProducer::send_offsets`], with leader epochs and the ids of topics.
     ///
     /// # Errors
     /// As [`AsyncTransactionalProducer::send_offsets`].
@@ -157,8 +133,11 @@ impl AsyncTransactionalProducer<'_> {
         group: GroupMetadata,
         bookmarks: BTreeMap<TopicPartition, Bookmark>,
     ) -> Result<(), ClientError> {
-        self.core.commit_bookmarks(group, bookmarks)?;
-        self.coordinate().await
+        self.transactor.core().check_open()?;
+        if !bookmarks.is_empty() {
+            self.transactor.core().commit_bookmarks(group, bookmarks)?;
+        }
+        self.transactor.coordinate().await
     }
 
     /// Waits until all records of the transaction are stored. The transaction stays open.
@@ -166,8 +145,8 @@ impl AsyncTransactionalProducer<'_> {
     /// # Errors
     /// [`ClientError::Transaction`], with [`TransactionError::Abortable`] if a record is refused.
     pub async fn flush(&mut self) -> Result<(), ClientError> {
-        while !self.batches.core.is_idle() {
-            self.batches.turn(true).await?;
+        while !self.batches.is_idle() {
+            self.batches.turn(true, TICK, true).await?;
             self.check_batches()?;
         }
         Ok(())
@@ -180,8 +159,8 @@ impl AsyncTransactionalProducer<'_> {
     /// After other errors see [`AsyncTransactionalProducer::is_in_doubt`].
     pub async fn commit(&mut self) -> Result<(), ClientError> {
         self.flush().await?;
-        self.core.end(true)?;
-        self.coordinate().await
+        self.transactor.core().end(true)?;
+        self.transactor.coordinate().await
     }
 
     /// Aborts the transaction: its records and offsets never become valid.
@@ -191,19 +170,19 @@ impl AsyncTransactionalProducer<'_> {
     pub async fn abort(&mut self) -> Result<(), ClientError> {
         self.batches.give_up();
         self.batches.take_delivered().for_each(drop);
-        if self.batches.core.identity().is_none() {
+        if self.batches.outbox.core.identity().is_none() {
             // A batch that was sent may still arrive.
-            self.core.lost();
+            self.transactor.core().lost();
         }
-        self.core.end(false)?;
-        self.coordinate().await
+        self.transactor.core().end(false)?;
+        self.transactor.coordinate().await
     }
 
     /// Whether the last transaction may be committed although
     /// [`AsyncTransactionalProducer::commit`] failed. Committing again finds it out, unless the
     /// producer cannot continue.
     pub fn is_in_doubt(&self) -> bool {
-        self.core.is_in_doubt()
+        self.transactor.is_in_doubt()
     }
 
     /// The offset of the latest transaction's last acknowledged record in a partition.
@@ -220,71 +199,8 @@ impl AsyncTransactionalProducer<'_> {
             }
             end.result
         });
-        let Some(error) = ends.find_map(Result::err) else {
-            return Ok(());
-        };
+        let failure = ends.find_map(Result::err);
         drop(ends);
-        let code = failure_code(error);
-        self.core.batch_failed(code);
-        Err(TransactionError::Abortable(code).into())
+        self.transactor.check(failure)
     }
-
-    fn coordinate(&mut self) -> Pending<'_, Result<(), ClientError>> {
-        coordinate(self.batches.client, &mut self.core)
-    }
-}
-
-/// The reason that a transaction gets for a batch that was given up.
-pub(crate) fn failure_code(error: DeliveryError) -> ErrorCode {
-    match error {
-        DeliveryError::Refused(code) => code,
-        DeliveryError::Expired | DeliveryError::Unknown => ErrorCode::RequestTimedOut,
-    }
-}
-
-/// Asks the coordinators whatever is next, until there is nothing.
-pub(crate) fn coordinate<'a>(
-    client: &'a mut AsyncClient,
-    core: &'a mut Transactions,
-) -> Pending<'a, Result<(), ClientError>> {
-    Box::pin(async move {
-        patiently!(client, |client| {
-            while let Some(request) = core.next_request() {
-                let version = core.version();
-                let of = (CoordinatorOf::Transaction, core.id());
-                let answered = match &request {
-                    TransactionRequest::Init(request) => ask(client, of, version, request).await,
-                    TransactionRequest::AddPartitions(request) => {
-                        ask(client, of, version, request).await
-                    }
-                    TransactionRequest::AddGroup(request) => {
-                        ask(client, of, version, request).await
-                    }
-                    TransactionRequest::CommitOffsets(request) => {
-                        let of = (CoordinatorOf::Group, &*request.group_id);
-                        ask(client, of, version, request).await
-                    }
-                    TransactionRequest::End(request) => ask(client, of, version, request).await,
-                };
-                if answered.as_ref().is_err_and(ClientError::ends_connection) {
-                    core.lost();
-                }
-                core.answered(answered?)?;
-            }
-            Ok(())
-        })
-    })
-}
-
-async fn ask<R: CoordinatorRequest>(
-    client: &mut AsyncClient,
-    (of, id): (CoordinatorOf, &str),
-    version: TransactionVersion,
-    request: &R,
-) -> Result<CoordinatorAnswer, ClientError> {
-    let coordinator = client.find_coordinator(of, id).await?;
-    let reply = client
-        .call_up_to(Some(coordinator), version.last_of::<R>(), request)
-        .await?;
-    Ok(R::read_answer(&reply.read()?))
 }

@@ -1,6 +1,7 @@
 //! What the driver needs from the world: streams of bytes to brokers, and pauses.
 
 use std::fmt::Debug;
+use std::hash::{BuildHasher, RandomState};
 use std::io::ErrorKind;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
@@ -29,6 +30,17 @@ pub trait Transport: Debug + Send + Sync {
     /// How the driver logs in on each connection, if at all.
     fn login(&self) -> Option<&Login> {
         None
+    }
+
+    /// The clock of all timeouts. A simulation has its own, which [`Transport::sleep`] follows.
+    fn clock(&self) -> fn() -> Instant {
+        Instant::now
+    }
+
+    /// A number that no other client draws, for the id of a member.
+    fn random(&self) -> u128 {
+        let half = || u128::from(RandomState::new().hash_one(std::process::id()));
+        half() << 64 | half()
     }
 }
 
@@ -128,19 +140,19 @@ impl TransportError {
 
 /// Milliseconds since the client began: what the sans-IO cores call now.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Clock {
+pub(crate) struct Clock {
+    now: fn() -> Instant,
     begun: Instant,
 }
 
 impl Clock {
-    pub(super) fn start() -> Self {
-        Clock {
-            begun: Instant::now(),
-        }
+    pub(super) fn start(transport: &dyn Transport) -> Self {
+        let now = transport.clock();
+        Clock { now, begun: now() }
     }
 
-    pub(super) fn now_ms(self) -> u64 {
-        u64::try_from(self.begun.elapsed().as_millis()).unwrap_or(u64::MAX)
+    pub(crate) fn now_ms(self) -> u64 {
+        crate::engine::millis((self.now)().duration_since(self.begun))
     }
 }
 

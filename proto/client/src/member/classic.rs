@@ -94,6 +94,22 @@ impl ClassicProtocol {
         })
     }
 
+    pub(super) fn subscribe(
+        &mut self,
+        base: &mut Membership,
+        subscription: &Subscription,
+    ) -> Result<(), GroupError> {
+        let new = ClassicProtocol::new(self.assignor, subscription)?;
+        (self.topics, self.pattern, self.look_up_at_ms) =
+            (new.topics, new.pattern, new.look_up_at_ms);
+        self.rejoin(base);
+        Ok(())
+    }
+
+    pub(super) fn is_settled(&self) -> bool {
+        self.stage == Stage::Settled
+    }
+
     /// The generation that assigned the member's partitions.
     pub(super) fn assigned_in(&self) -> i32 {
         self.assigned_in

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use streambus_proto::ids::{LeaderEpoch, Offset};
+use streambus_proto::ids::{LeaderEpoch, Offset, TopicId};
 use streambus_proto::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
@@ -24,40 +24,48 @@ pub fn commit_request<'a>(
 ) -> OffsetCommitRequest<'a> {
     let offsets = offsets
         .iter()
-        .map(|(partition, offset)| (partition, *offset, None));
+        .map(|(partition, offset)| (partition, *offset, None, None));
     request(group, offsets)
 }
 
-/// As [`commit_request`], with leader epochs.
+/// As [`commit_request`], with leader epochs and the ids of topics.
 pub(crate) fn bookmarks_request<'a>(
     group: &'a GroupMetadata,
     bookmarks: &'a BTreeMap<TopicPartition, Bookmark>,
 ) -> OffsetCommitRequest<'a> {
     let offsets = bookmarks.iter();
-    let offsets = offsets.map(|(partition, it)| (partition, it.offset(), it.committed_epoch()));
+    let offsets = offsets
+        .map(|(partition, it)| (partition, it.offset(), it.committed_epoch(), it.topic_id()));
     request(group, offsets)
 }
 
 fn request<'a>(
     group: &'a GroupMetadata,
-    offsets: impl Iterator<Item = (&'a TopicPartition, Offset, Option<LeaderEpoch>)>,
+    offsets: impl Iterator<
+        Item = (
+            &'a TopicPartition,
+            Offset,
+            Option<LeaderEpoch>,
+            Option<TopicId>,
+        ),
+    >,
 ) -> OffsetCommitRequest<'a> {
-    let mut by_topic: BTreeMap<&str, Vec<OffsetCommitRequestPartition<'_>>> = BTreeMap::new();
-    for (partition, offset, epoch) in offsets {
+    let mut by_topic: BTreeMap<_, Vec<OffsetCommitRequestPartition<'_>>> = BTreeMap::new();
+    for (partition, offset, epoch, id) in offsets {
         let committed = OffsetCommitRequestPartition {
             partition_index: partition.index,
             committed_offset: offset.0,
             committed_leader_epoch: epoch.map_or(-1, |epoch| epoch.0),
             committed_metadata: Some("".into()),
         };
-        let topic = by_topic.entry(&partition.topic).or_default();
+        let topic = by_topic.entry((&*partition.topic, id)).or_default();
         topic.push(committed);
     }
     let topics = by_topic.into_iter();
-    let topics = topics.map(|(name, partitions)| OffsetCommitRequestTopic {
+    let topics = topics.map(|((name, id), partitions)| OffsetCommitRequestTopic {
         name: name.into(),
+        topic_id: id.unwrap_or_default(),
         partitions: partitions.into(),
-        ..Default::default()
     });
     OffsetCommitRequest {
         group_id: group.group.as_str().into(),

@@ -33,6 +33,8 @@ pub(super) struct ConsumerProtocol {
     names: BTreeMap<TopicId, Arc<str>>,
     /// Whether the assignment has topics whose names are to be looked up.
     needs_names: bool,
+    /// The coordinator keeps the names or the pattern that a heartbeat leaves out.
+    pub(super) has_resubscribed: bool,
 }
 
 impl ConsumerProtocol {
@@ -46,7 +48,18 @@ impl ConsumerProtocol {
         if now_ms < base.due_at_ms {
             return Step::Wait(base.due_at_ms);
         }
-        Step::Ask(GroupRequest::ConsumerHeartbeat(heartbeat(base)))
+        Step::Ask(self.heartbeat(base))
+    }
+
+    pub(super) fn heartbeat(&self, base: &Membership) -> GroupRequest {
+        let mut request = heartbeat(base);
+        if self.has_resubscribed {
+            request
+                .subscribed_topic_names
+                .get_or_insert_with(|| Vec::new().into());
+            request.subscribed_topic_regex.get_or_insert_default();
+        }
+        GroupRequest::ConsumerHeartbeat(request)
     }
 
     pub(super) fn learn<'t>(
@@ -108,7 +121,7 @@ pub(super) fn farewell(base: &Membership) -> Farewell {
     })
 }
 
-pub(super) fn heartbeat(base: &Membership) -> ConsumerGroupHeartbeatRequest<'static> {
+fn heartbeat(base: &Membership) -> ConsumerGroupHeartbeatRequest<'static> {
     let mut by_topic: BTreeMap<TopicId, Vec<i32>> = BTreeMap::new();
     for (partition, topic) in &base.owned {
         by_topic.entry(*topic).or_default().push(partition.index);

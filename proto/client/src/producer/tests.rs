@@ -170,59 +170,103 @@ fn a_batch_behind_a_failed_one_follows_it() {
     }
 }
 
+/// The epoch and the sequence of each batch.
+fn identities(sends: &[ReadyBatch]) -> Vec<(i16, i32)> {
+    let views = sends
+        .iter()
+        .map(|send| BatchView::produced(&send.bytes).unwrap());
+    views
+        .map(|it| (it.producer_epoch().0, it.base_sequence()))
+        .collect()
+}
+
+const TOO_LARGE: BatchResult = BatchResult::Refused(ErrorCode::MessageTooLarge);
+const BEHIND: BatchResult = BatchResult::Refused(ErrorCode::OutOfOrderSequenceNumber);
+
 #[test]
-fn a_refused_batch_ends_the_identity_and_no_other_batch() {
-    // One batch is refused for good: the ones behind it get new sequences under a new identity.
+fn the_batches_behind_a_refused_one_go_on_in_a_new_epoch() {
     let (mut producer, sends) = three_in_flight(config());
-    let refused = BatchResult::Refused(ErrorCode::MessageTooLarge);
-    let end = producer.finished(sends[0].batch, refused, 20).unwrap();
+    let end = producer.finished(sends[0].batch, TOO_LARGE, 20).unwrap();
     assert_eq!(
         end.result,
         Err(DeliveryError::Refused(ErrorCode::MessageTooLarge))
     );
-    assert!(!producer.needs_identity(), "two are in flight");
-    assert!(take(&mut producer, 1_000).is_empty());
-    let behind = BatchResult::Refused(ErrorCode::OutOfOrderSequenceNumber);
-    // The second is now the first of its queue, yet it was refused because of the gap.
-    let second = producer.finished(sends[1].batch, behind, 21);
-    let third = producer.finished(sends[2].batch, behind, 22);
-    assert_eq!((second, third), (None, None));
-    assert!(producer.needs_identity());
-    assert!(
+    assert_eq!(producer.finished(sends[1].batch, BEHIND, 21), None);
+    assert!(take(&mut producer, 1_000).is_empty(), "one is in flight");
+    assert_eq!(producer.finished(sends[2].batch, BEHIND, 22), None);
+    assert!(!producer.needs_identity());
+    assert_eq!(identities(&take(&mut producer, 1_000)), [(1, 0), (1, 1)]);
+}
+
+#[test]
+fn a_refusal_fails_no_batch_of_another_partition() {
+    let (mut producer, sends) = three_in_flight(config());
+    producer
+        .append(&TopicPartition::new("other", 0), &NewRecord::default(), 10)
+        .unwrap();
+    let other = take(&mut producer, 20).remove(0);
+    for send in &sends {
+        assert_eq!(producer.finished(send.batch, BatchResult::Lost, 20), None);
+    }
+    assert!(producer.finished(other.batch, TOO_LARGE, 21).is_some());
+    assert!(!producer.needs_identity() && producer.expire(22).is_empty());
+    for sent in &sends {
+        let again = take(&mut producer, 120).remove(0);
+        assert_eq!(again.bytes, sent.bytes);
         producer
-            .set_identity(ProducerId(7), ProducerEpoch(1))
-            .is_empty()
-    );
-    let again = take(&mut producer, 1_000);
-    let view = BatchView::produced(&again[0].bytes).unwrap();
-    assert_eq!(
-        (view.producer_epoch(), view.base_sequence()),
-        (ProducerEpoch(1), 0)
-    );
+            .finished(again.batch, BatchResult::Stored(None), 121)
+            .unwrap();
+    }
 }
 
 #[test]
 fn what_may_be_stored_is_never_sent_under_another_identity() {
-    // The fate of a lost batch stays unknown; a batch never answered for is not duplicated.
-    let (mut producer, sends) = three_in_flight(config());
-    producer
-        .finished(
-            sends[0].batch,
-            BatchResult::Refused(ErrorCode::InvalidRecord),
-            20,
-        )
-        .unwrap();
-    assert_eq!(
-        producer.finished(sends[1].batch, BatchResult::Lost, 20),
-        None
-    );
-    let behind = BatchResult::Refused(ErrorCode::OutOfOrderSequenceNumber);
-    assert_eq!(producer.finished(sends[2].batch, behind, 20), None);
-    let given_up = producer.set_identity(ProducerId(8), ProducerEpoch(0));
-    assert_eq!(given_up.len(), 1);
-    assert_eq!(given_up[0].batch, sends[1].batch);
-    assert_eq!(given_up[0].result, Err(DeliveryError::Unknown));
-    assert_eq!(sequences(&take(&mut producer, 1_000)), [0]);
+    // The second batch is lost behind a gap. It is sent again as it was, and the answer decides.
+    let (stored, unknown) = (BatchResult::Stored(None), Err(DeliveryError::Unknown));
+    for (is_gap_certain, answer, end, next) in [
+        (true, BEHIND, None, &[(1, 0), (1, 1)][..]),
+        (true, stored, Some(Ok(None)), &[(1, 0)]),
+        (false, BEHIND, Some(unknown), &[(1, 0)]),
+        (false, stored, Some(Ok(None)), &[(1, 0)]),
+    ] {
+        let (mut producer, sends) = three_in_flight(config());
+        assert_eq!(
+            producer.finished(sends[1].batch, BatchResult::Lost, 20),
+            None
+        );
+        assert_eq!(producer.finished(sends[2].batch, BEHIND, 20), None);
+        if !is_gap_certain {
+            assert_eq!(
+                producer.finished(sends[0].batch, BatchResult::Lost, 20),
+                None
+            );
+            assert_eq!(take(&mut producer, 200)[0].batch, sends[0].batch);
+        }
+        assert!(producer.finished(sends[0].batch, TOO_LARGE, 200).is_some());
+        let again = take(&mut producer, 1_000);
+        assert!(again.len() == 1 && again[0].bytes == sends[1].bytes);
+        assert!(!producer.would_overtake(&again));
+        let ended = producer.finished(sends[1].batch, answer, 1_001);
+        let ended = ended.or_else(|| producer.expire(1_001).pop());
+        assert_eq!(
+            ended.map(|it| it.result),
+            end,
+            "{is_gap_certain} {answer:?}"
+        );
+        assert_eq!(identities(&take(&mut producer, 2_000)), next);
+    }
+}
+
+#[test]
+fn a_producer_whose_epochs_are_used_up_asks_for_a_new_identity() {
+    let mut producer = Producer::new(config());
+    producer.set_identity(ProducerId(7), ProducerEpoch(i16::MAX - 2));
+    for needs_identity in [false, true] {
+        append(&mut producer, b"a", 0);
+        let sent = take(&mut producer, 10).remove(0);
+        assert!(producer.finished(sent.batch, TOO_LARGE, 10).is_some());
+        assert_eq!(producer.needs_identity(), needs_identity);
+    }
 }
 
 #[test]
@@ -268,7 +312,6 @@ fn batches_are_given_up_in_time() {
     let expired = producer.expire(500);
     assert_eq!(expired.len(), 1);
     assert_eq!(expired[0].result, Err(DeliveryError::Unknown));
-    assert!(producer.needs_identity());
     let expired = producer.expire(530);
     assert_eq!(expired[0].result, Err(DeliveryError::Expired));
     assert!(producer.is_idle());

@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex};
 
 use streambus_proto::ids::Offset;
 
-use crate::app::lock;
 use crate::consumer::Bookmark;
-use crate::member::GroupMetadata;
+use crate::engine::group::Bookmarks;
+use crate::engine::lock;
 use crate::partition::TopicPartition;
 
 /// Set beside the offset, so that no record slips out while its partition is given up.
@@ -21,7 +21,10 @@ pub(super) struct ReadCursor {
     taken: AtomicU64,
     /// The same for those that it has finished, or has committed itself.
     settled: AtomicU64,
-    /// The end of the chunk that is being taken. It has the epochs of the offsets above.
+    /// The offset right behind the last record that it has taken. Only markers lie up to `taken`.
+    behind_record: AtomicU64,
+    /// The end of the chunk that is being taken. It has the topic and the epochs of the offsets
+    /// above. They change their topic only under this lock.
     pub(super) epochs: Mutex<Bookmark>,
 }
 
@@ -38,12 +41,21 @@ impl ReadCursor {
         Arc::new(ReadCursor {
             taken: AtomicU64::new(number(bookmark.offset())),
             settled: AtomicU64::new(number(bookmark.offset())),
+            behind_record: AtomicU64::new(u64::MAX),
             epochs: Mutex::new(bookmark),
         })
     }
 
-    /// Moves on to `next`, unless the cursor is closed.
-    pub(super) fn take(&self, next: Offset) -> bool {
+    /// Moves over the record at `offset` on to `next`, unless the cursor is closed.
+    pub(super) fn take_record(&self, offset: Offset, next: Offset) -> bool {
+        let is_taken = self.take(next);
+        if is_taken {
+            self.behind_record.store(number(offset) + 1, Release);
+        }
+        is_taken
+    }
+
+    fn take(&self, next: Offset) -> bool {
         let taken = self.taken.load(Acquire) & !CLOSED;
         // Only the application moves it, so a failure means a close.
         self.taken
@@ -51,13 +63,18 @@ impl ReadCursor {
             .is_ok()
     }
 
-    /// Moves over offsets that have no record for the application.
-    pub(super) fn pass(&self, next: Offset) {
-        let was_settled = self.is_settled();
+    /// Moves over offsets that have no record for the application, unless the cursor is closed.
+    pub(super) fn pass(&self, next: Offset, is_new_topic: bool) -> bool {
+        let was_settled = is_new_topic || self.is_settled();
         // After a cut, a rewind must not jump over the new records.
-        if self.take(next) && (was_settled || next < self.settled()) {
+        let (is_back, has_passed) = (is_new_topic || next < self.taken(), self.take(next));
+        if has_passed && is_back {
+            self.behind_record.store(u64::MAX, Release);
+        }
+        if has_passed && (was_settled || next < self.settled()) {
             self.settle(next);
         }
+        has_passed
     }
 
     pub(super) fn close(&self) {
@@ -68,12 +85,32 @@ impl ReadCursor {
         self.taken.load(Acquire) & CLOSED != 0
     }
 
-    /// Takes back what is not settled.
-    pub(super) fn rewind(&self) {
+    /// Takes back what is not settled. Returns whether the position has moved.
+    pub(super) fn rewind(&self) -> bool {
         let settled = self.settled.load(Acquire);
-        let _ = self
-            .taken
-            .try_update(AcqRel, Acquire, |taken| Some(taken & CLOSED | settled));
+        self.behind_record.store(u64::MAX, Release);
+        let back = |taken| (taken & !CLOSED != settled).then_some(taken & CLOSED | settled);
+        self.taken.try_update(AcqRel, Acquire, back).is_ok()
+    }
+
+    /// Settles at a position that was committed, if it is one of this cursor's topic and history.
+    pub(super) fn settle_at(&self, at: &Bookmark) -> bool {
+        let epochs = lock(&self.epochs);
+        let (own, taken) = (epochs.at(at.offset()), self.taken());
+        let epochs_differ = own
+            .leader_epoch()
+            .zip(at.leader_epoch())
+            .is_some_and(|(own, its)| own != its);
+        let is_own = own.topic_id() == at.topic_id() && !epochs_differ;
+        let covers_all = number(at.offset()) >= self.behind_record.load(Acquire);
+        if is_own {
+            self.settle(if covers_all {
+                taken.max(at.offset())
+            } else {
+                at.offset()
+            });
+        }
+        is_own
     }
 
     pub(super) fn settle(&self, offset: Offset) {
@@ -89,35 +126,30 @@ impl ReadCursor {
     }
 
     pub(super) fn is_settled(&self) -> bool {
-        self.taken() == self.settled()
+        self.taken() <= self.settled()
     }
 
-    pub(super) fn bookmark(&self, offset: Offset) -> Bookmark {
-        lock(&self.epochs).at(offset)
+    pub(super) fn bookmark(&self, offset: impl FnOnce(&ReadCursor) -> Offset) -> Bookmark {
+        let epochs = lock(&self.epochs);
+        epochs.at(offset(self))
     }
 }
 
 /// Positions that are about to be committed.
 #[derive(Debug)]
-pub(in crate::app) struct TakenPositions {
-    /// The member at the time when it had these partitions.
-    pub(in crate::app) member: Option<GroupMetadata>,
+pub(super) struct TakenPositions {
     pub(super) places: BTreeMap<TopicPartition, (Arc<ReadCursor>, Bookmark)>,
 }
 
 impl TakenPositions {
-    pub(in crate::app) fn is_empty(&self) -> bool {
-        self.places.is_empty()
-    }
-
-    pub(in crate::app) fn bookmarks(&self) -> BTreeMap<TopicPartition, Bookmark> {
+    pub(super) fn bookmarks(&self) -> Bookmarks {
         let places = self.places.iter();
         places
             .map(|(partition, (_, at))| (partition.clone(), at.clone()))
             .collect()
     }
 
-    pub(in crate::app) fn settle(&self) {
+    pub(super) fn settle(&self) {
         for (cursor, at) in self.places.values() {
             cursor.settle(at.offset());
         }

@@ -1,404 +1,418 @@
-//! The task that keeps a consumer in its group, and commits for it.
+//! The part of a consumer's task that decides when partitions change hands, and what is committed.
 //!
 //! A partition goes to another member only after the application has settled what it took of it.
-//! Heartbeats go on meanwhile.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
+use std::sync::atomic::Ordering::{Acquire, Relaxed};
 
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::Offset;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 
 use super::cursor::{ReadCursor, TakenPositions};
+use super::state::Reading;
+use super::task::FAILURE_PAUSE_MS;
 use super::{ConsumerEvent, ConsumerHub};
-use crate::app::leaders::{RETRY, TICK};
-use crate::app::{lock, millis};
-use crate::driver::AsyncClient;
-use crate::driver::group_consumer::{is_passing, random};
-use crate::driver::linked_member::LinkedMember;
+use crate::engine::group::GroupSession;
+use crate::engine::{Turn, lock, millis};
 use crate::error::ClientError;
-use crate::member::{GroupError, Member, Step};
+use crate::member::{GroupError, Member, Step, Subscription};
 use crate::partition::TopicPartition;
 
 /// How often the task looks whether the application has let go of its partitions.
-const HOLDING: Duration = Duration::from_millis(10);
-/// The pause after an error that goes to the application.
-const FAILURE_PAUSE: Duration = Duration::from_secs(1);
-/// How long the last commit before a partition is given up may be repeated.
-const LAST_COMMIT_MS: u64 = 5_000;
+const HOLDING_MS: u64 = 10;
+/// How long a commit that nobody waits for may be repeated.
+pub(super) const LAST_COMMIT_MS: u64 = 5_000;
+
+pub(super) type CommitReply = oneshot::Sender<Result<(), ClientError>>;
 
 /// A commit that the application waits for.
 #[derive(Debug)]
 pub(super) struct CommitCall {
     pub(super) positions: TakenPositions,
-    pub(super) reply: oneshot::Sender<Result<(), ClientError>>,
-    pub(super) began_ms: u64,
+    pub(super) reply: CommitReply,
+    pub(super) deadline_ms: u64,
 }
 
 pub(super) fn fenced() -> ClientError {
     GroupError::Fenced(ErrorCode::UnknownMemberId).into()
 }
 
-pub(super) struct GroupTask {
-    hub: Arc<ConsumerHub>,
-    client: AsyncClient,
-    linked: LinkedMember,
-    /// Partitions whose committed offsets are not known yet.
-    unplaced: BTreeSet<TopicPartition>,
-    committed: BTreeMap<TopicPartition, Offset>,
-    commit_ms: u64,
-    call: Option<CommitCall>,
-    /// Since when a rebalance waits for the application.
-    holding_ms: Option<u64>,
-    /// Since when it waits for the last commit.
-    committing_ms: Option<u64>,
-    /// When a partition last went without its last commit.
-    lost_ms: Option<u64>,
-    /// The end of the pause after the committed offsets were refused.
-    place_ms: u64,
-    /// The application's count of polls, and when it was last seen to change.
-    polls: (u64, u64),
-    /// It has left, because the application is stuck or another has its instance id.
-    is_out: bool,
-    is_replaced: bool,
+/// A rebalance that waits for the application.
+#[derive(Debug)]
+struct Handover {
+    partitions: Vec<TopicPartition>,
+    deadline_ms: u64,
+    has_committed: bool,
 }
 
-impl GroupTask {
-    pub(super) fn new(hub: Arc<ConsumerHub>, member: Member) -> GroupTask {
-        GroupTask {
-            client: hub.cluster.impatient_client(),
-            linked: LinkedMember::new(member),
-            unplaced: BTreeSet::new(),
-            committed: BTreeMap::new(),
+#[derive(Debug, PartialEq, Eq)]
+enum Presence {
+    In,
+    /// The application is stuck, or has closed the consumer. It leaves until this time.
+    Leaving(u64),
+    Out,
+    /// Another consumer has its instance id. The application hears of it again at this time.
+    Replaced(u64),
+}
+
+pub(super) struct GroupPart {
+    hub: Arc<ConsumerHub>,
+    pub(super) session: GroupSession,
+    presence: Presence,
+    /// The commit under way. There is only one, so none overtakes another.
+    committing: Option<(TakenPositions, Option<CommitReply>)>,
+    commit_ms: u64,
+    /// Why the last commit of a closed consumer has failed.
+    last_failure: Option<ClientError>,
+    handover: Option<Handover>,
+    /// How many events `Revoking` it has told.
+    revocations: u64,
+    /// The application's count of polls, and when it was last seen to change.
+    polls: (u64, u64),
+}
+
+impl GroupPart {
+    pub(super) fn new(hub: Arc<ConsumerHub>, member: Member) -> GroupPart {
+        GroupPart {
+            session: session(&hub, member),
+            presence: Presence::In,
+            committing: None,
             commit_ms: 0,
-            call: None,
-            holding_ms: None,
-            committing_ms: None,
-            lost_ms: None,
-            place_ms: 0,
-            polls: (0, hub.cluster.now_ms()),
-            is_out: false,
-            is_replaced: false,
+            last_failure: None,
+            handover: None,
+            revocations: 0,
+            polls: (0, hub.network.now_ms()),
             hub,
         }
     }
 
-    /// Runs until the consumer is closed or dropped.
-    pub(super) async fn run(
-        mut self,
-        mut calls: mpsc::Receiver<CommitCall>,
-    ) -> Result<(), ClientError> {
-        while !calls.is_closed() {
-            let mut pause = match self.take_step().await {
-                Ok(pause) => pause,
-                Err(error) => self.recover(error),
-            };
-            let is_placed = self.place().await;
-            if !self.commit_if_due().await || !is_placed {
-                pause = pause.min(RETRY);
-            }
-            tokio::select! {
-                biased;
-                call = calls.recv(), if self.call.is_none() => self.call = call,
-                () = std::future::ready(()), if pause.is_zero() => {}
-                () = tokio::time::sleep(pause) => {}
-            }
-        }
-        self.client
-            .set_patience(Duration::from_millis(LAST_COMMIT_MS));
-        let committed = self.commit_settled().await;
-        committed.and(self.linked.leave(&mut self.client).await)
+    pub(super) fn subscribe(&mut self, subscription: Subscription) {
+        self.session.subscription = Some(subscription);
     }
 
-    fn recover(&mut self, error: ClientError) -> Duration {
-        self.linked.disconnect(&mut self.client);
-        if is_passing(&error) {
-            return RETRY;
-        }
-        if let ClientError::Group(GroupError::Refused(refusal)) = &error {
-            // After a crash, the name is free once the dead member's session has ended.
-            if refusal.code == ErrorCode::UnreleasedInstanceId {
-                lock(&self.hub.reading).cluster_failure = Some(refusal.to_string());
-                return FAILURE_PAUSE;
-            }
-            self.is_replaced |= refusal.code == ErrorCode::FencedInstanceId;
-        }
-        self.hub.report(Err(error));
-        FAILURE_PAUSE
+    pub(super) fn trouble(&mut self, turn: &mut Turn) -> Option<String> {
+        let is_silent = self.presence == Presence::In && self.session.is_silent(turn);
+        let why = self
+            .session
+            .trouble
+            .as_deref()
+            .or(is_silent.then_some("its coordinator does not answer"))?;
+        Some(format!("group {}: {why}", self.session.member.group()))
     }
 
-    fn interval_ms(&self) -> u64 {
-        u64::try_from(self.linked.member.config().rebalance_timeout_ms).unwrap_or(0)
+    pub(super) fn step(&mut self, reading: &mut Reading, turn: &mut Turn) {
+        let is_stuck = self.is_stuck(turn.now_ms);
+        match self.presence {
+            Presence::In if is_stuck => {
+                self.drop_out(reading, Presence::Leaving(turn.now_ms + LAST_COMMIT_MS));
+            }
+            Presence::In => return self.take_part(reading, turn),
+            Presence::Leaving(deadline_ms) => {
+                if self
+                    .session
+                    .leave(&mut reading.router, deadline_ms, turn)
+                    .is_none()
+                {
+                    return self.take_commit_end(reading);
+                }
+                self.renew(reading);
+                self.presence = Presence::Out;
+            }
+            Presence::Out if is_stuck => return refuse_call(reading),
+            Presence::Out => self.presence = Presence::In,
+            Presence::Replaced(at_ms) => {
+                if turn.is_due(at_ms) {
+                    let why = "another consumer has joined with the same instance id";
+                    self.hub.report(ClientError::refused(
+                        self.session.member.group(),
+                        ErrorCode::FencedInstanceId,
+                        why,
+                    ));
+                    self.presence = Presence::Replaced(turn.now_ms + FAILURE_PAUSE_MS);
+                }
+                return refuse_call(reading);
+            }
+        }
+        turn.again();
     }
 
     /// Whether the application has not asked for records within `max.poll.interval.ms`.
-    fn is_stuck(&mut self) -> bool {
-        let (count, now_ms) = (self.hub.polls.load(Relaxed), self.client.now_ms());
+    fn is_stuck(&mut self, now_ms: u64) -> bool {
+        let count = self.hub.polls.load(Relaxed);
         if count != self.polls.0 || lock(&self.hub.inbox).waker.is_some() {
             self.polls = (count, now_ms);
         }
         now_ms - self.polls.1 > self.interval_ms()
     }
 
-    /// Returns the pause before the next step.
-    async fn take_step(&mut self) -> Result<Duration, ClientError> {
-        let must_leave = self.is_stuck() || self.is_replaced;
-        if must_leave != std::mem::replace(&mut self.is_out, must_leave) && must_leave {
-            self.drop_out().await?;
-        }
-        if self.is_replaced {
-            let why = "another consumer has joined with the same instance id";
-            return Err(ClientError::refused(
-                self.linked.member.group(),
-                ErrorCode::FencedInstanceId,
-                why,
-            ));
-        }
-        if self.is_out {
-            return Ok(RETRY);
-        }
-        if !self.linked.take_answer(&mut self.client, true).await? {
-            return Ok(Duration::ZERO);
-        }
-        let now_ms = self.client.now_ms();
-        let may_go_on = self.let_go(now_ms).await;
-        if !may_go_on {
-            if let Some(heartbeat) = self.linked.member.keep_alive(now_ms) {
-                self.linked.ask(&mut self.client, heartbeat).await?;
+    fn interval_ms(&self) -> u64 {
+        u64::try_from(self.session.member.config().rebalance_timeout_ms).unwrap_or(0)
+    }
+
+    fn take_part(&mut self, reading: &mut Reading, turn: &mut Turn) {
+        let has_heard = self.session.step(&mut reading.router, turn);
+        self.session.place(&mut reading.router, turn);
+        self.take_commit_end(reading);
+        self.place(reading);
+        if has_heard || self.handover.is_some() || self.session.has_change() {
+            while self.let_go(reading, turn)
+                && let Some(change) = self.session.take_change()
+            {
+                self.take_commit_end(reading);
+                match change {
+                    Step::Revoke(partitions) => {
+                        self.remove(reading, &partitions, ConsumerEvent::Revoked);
+                    }
+                    Step::Lose(partitions) => {
+                        self.remove(reading, &partitions, ConsumerEvent::Lost);
+                    }
+                    _ => {}
+                }
+                turn.again();
             }
-            return Ok(HOLDING);
-        }
-        match self.linked.member.next(now_ms) {
-            Step::Wait(due_ms) => {
-                return Ok(TICK.min(Duration::from_millis(due_ms.saturating_sub(now_ms))));
+            // An application that sees the new epoch must not see the partitions of the old one.
+            if !self.session.member.is_fenced() {
+                reading.member = Some(self.session.member.metadata());
             }
-            Step::Ask(request) => self.linked.ask(&mut self.client, request).await?,
-            Step::LookUp(topics) => self.linked.look_up(&mut self.client, topics).await?,
-            Step::Revoke(partitions) => self.remove(partitions, ConsumerEvent::Revoked),
-            Step::Lose(partitions) => self.remove(partitions, ConsumerEvent::Lost),
-            Step::Assign(partitions) => self.unplaced.extend(partitions),
         }
-        Ok(Duration::ZERO)
+        if self.committing.is_none() {
+            self.commit_if_due(reading, turn);
+        }
+        match self.session.failure.take() {
+            // After a crash, the name is free once the dead member's session has ended.
+            Some(ClientError::Group(GroupError::Refused(it)))
+                if it.code == ErrorCode::UnreleasedInstanceId => {}
+            Some(ClientError::Group(GroupError::Refused(it)))
+                if it.code == ErrorCode::FencedInstanceId =>
+            {
+                self.drop_out(reading, Presence::Replaced(0));
+                self.renew(reading);
+            }
+            Some(error) => self.hub.report(error),
+            None => {}
+        }
+    }
+
+    /// Begins new partitions at their committed offsets.
+    fn place(&mut self, reading: &mut Reading) {
+        let mut partitions = Vec::new();
+        for (partition, topic, at) in self.session.placer.placed.drain(..) {
+            reading.place_in(
+                &partition,
+                at.clone().ok_or(self.hub.options.start),
+                Some(topic),
+            );
+            reading
+                .partitions
+                .entry(partition.clone())
+                .and_modify(|own| own.committed = at);
+            partitions.push(partition);
+        }
+        if !partitions.is_empty() {
+            self.hub.tell(ConsumerEvent::Assigned(partitions));
+        }
     }
 
     /// Stops the partitions that the group wants back. Returns whether they can be given up.
-    async fn let_go(&mut self, now_ms: u64) -> bool {
-        let leaving = BTreeSet::from_iter(self.linked.member.revocable());
-        let is_settled = self.hold(&leaving);
-        if leaving.is_empty() {
-            (self.holding_ms, self.committing_ms) = (None, None);
-            return true;
+    fn let_go(&mut self, reading: &mut Reading, turn: &mut Turn) -> bool {
+        let partitions = self.session.member.revocable();
+        let is_held = reading.hold_only(&partitions, self.session.member.is_fenced());
+        let has_hook = self.hub.has_hook.load(Relaxed);
+        if self
+            .handover
+            .as_ref()
+            .is_none_or(|it| it.partitions != partitions)
+        {
+            let deadline_ms = turn.now_ms + self.interval_ms();
+            let deadline_ms = self
+                .handover
+                .as_ref()
+                .map_or(deadline_ms, |it| it.deadline_ms);
+            let own = reading.own_of(&partitions);
+            if has_hook && !own.is_empty() {
+                self.revocations += 1;
+                self.hub.tell(ConsumerEvent::Revoking(own));
+            }
+            self.handover = Some(Handover {
+                partitions,
+                deadline_ms,
+                has_committed: false,
+            });
         }
-        let held_ms = now_ms - *self.holding_ms.get_or_insert(now_ms);
-        if !is_settled && held_ms < self.interval_ms() {
-            return false;
-        }
-        let Err(error) = self.commit_settled().await else {
+        let Some(handover) = self.handover.as_mut().filter(|_| is_held) else {
+            self.handover = None;
             return true;
         };
-        // Without this commit, the next member reads some records again.
-        let tried_ms = now_ms - *self.committing_ms.get_or_insert(now_ms);
-        let gives_up =
-            !may_pass(&error) || tried_ms >= LAST_COMMIT_MS || held_ms >= self.interval_ms();
-        if gives_up {
-            self.lost_ms = Some(self.client.now_ms());
+        turn.is_due(turn.now_ms + HOLDING_MS);
+        if handover.partitions.is_empty() || turn.is_due(handover.deadline_ms) {
+            return true;
         }
-        gives_up
-    }
-
-    /// Returns whether all of `leaving` is settled.
-    fn hold(&self, leaving: &BTreeSet<TopicPartition>) -> bool {
-        let reading = &mut *lock(&self.hub.reading);
-        let mut is_settled = true;
-        for partition in leaving {
-            reading.hold(partition, |own| own.is_leaving = true);
-            if let Some(cursor) = reading.cursor(partition) {
-                cursor.close();
-                is_settled &= cursor.is_settled();
-            }
+        let is_done = if has_hook && self.revocations > 0 {
+            self.hub.released.load(Acquire) >= self.revocations
+        } else {
+            reading.are_settled(&handover.partitions)
+        };
+        if !is_done || reading.call.is_some() || self.committing.is_some() {
+            return false;
         }
-        // An application that sees the new epoch must not see the partitions of the old one.
-        if !self.linked.member.is_fenced() {
-            reading.member = Some(self.linked.member.metadata());
+        if !std::mem::replace(&mut handover.has_committed, true) {
+            // Without this commit, the next member reads some records again.
+            self.commit_settled(reading, turn.now_ms + LAST_COMMIT_MS, turn);
         }
-        // The group has changed its mind about these.
-        let all = reading.partitions.iter();
-        let kept = all.filter(|(partition, own)| own.is_leaving && !leaving.contains(partition));
-        for partition in kept.map(|(it, _)| it.clone()).collect::<Vec<_>>() {
-            match reading.cursor(&partition).cloned() {
-                Some(cursor) if !cursor.is_settled() || self.linked.member.is_fenced() => continue,
-                Some(cursor) => reading.place(&partition, Ok(cursor.bookmark(cursor.taken()))),
-                None => {}
-            }
-            reading.hold(&partition, |own| own.is_leaving = false);
-        }
-        is_settled
+        self.committing.is_none()
     }
 
     fn remove(
         &mut self,
-        partitions: Vec<TopicPartition>,
+        reading: &mut Reading,
+        partitions: &[TopicPartition],
         event: fn(Vec<TopicPartition>) -> ConsumerEvent,
     ) {
-        for partition in &partitions {
-            self.unplaced.remove(partition);
-            self.committed.remove(partition);
+        let own = reading.own_of(partitions);
+        reading.has_lost_records |= !reading.are_settled(&own) && self.hub.options.is_manual();
+        reading.remove(&own);
+        self.handover = None;
+        refuse_call(reading);
+        if !own.is_empty() {
+            self.hub.tell(event(own));
         }
-        let mut reading = lock(&self.hub.reading);
-        let is_unsettled = reading.remove(&partitions);
-        reading.has_lost_records |= is_unsettled && self.hub.options.is_manual();
-        let event = event(partitions);
-        if is_unsettled || matches!(event, ConsumerEvent::Lost(_)) {
-            self.lost_ms = Some(self.client.now_ms());
-        }
-        reading.tell(event);
     }
 
-    /// Leaves the group, so that others take over. The next step joins as a new member.
-    async fn drop_out(&mut self) -> Result<(), ClientError> {
-        let partitions: Vec<_> = self.linked.member.partitions().cloned().collect();
-        self.hold(&partitions.iter().cloned().collect());
-        // The others read these records again if this fails, and wait for the session's end.
-        let _ = self.commit_settled().await;
-        self.remove(partitions, ConsumerEvent::Lost);
-        let _ = self.linked.leave(&mut self.client).await;
-        let member = Member::new(self.linked.member.config().clone(), random())?;
-        self.linked =
-            LinkedMember::new(member.with_instance_id(self.hub.options.instance_id.clone()));
-        Ok(())
+    /// Gives all partitions up, so that others take over.
+    fn drop_out(&mut self, reading: &mut Reading, presence: Presence) {
+        let (partitions, mut turn) = (reading.own(), self.hub.network.turn());
+        reading.hold_only(&partitions, true);
+        if self.committing.is_none() {
+            // The others read these records again if this fails.
+            self.commit_settled(reading, turn.now_ms + LAST_COMMIT_MS, &mut turn);
+        }
+        self.remove(reading, &partitions, ConsumerEvent::Lost);
+        self.presence = presence;
     }
 
-    /// Begins new partitions at their committed offsets. Returns whether none is left.
-    async fn place(&mut self) -> bool {
-        if self.unplaced.is_empty() || self.client.now_ms() < self.place_ms {
-            return self.unplaced.is_empty();
+    /// Makes it a new member, which has not joined.
+    fn renew(&mut self, reading: &mut Reading) {
+        self.take_commit_end(reading);
+        if let Some((_, Some(reply))) = self.committing.take() {
+            let _ = reply.send(Err(fenced()));
         }
-        let mut committed = match self
-            .client
-            .group_bookmarks(self.linked.member.group())
-            .await
+        let mut config = self.session.member.config().clone();
+        config.subscription = self
+            .session
+            .subscription
+            .take()
+            .unwrap_or(config.subscription);
+        let member = Member::new(config, self.hub.network.transport.random());
+        self.session = session(&self.hub, member.expect("its subscription was checked"));
+    }
+
+    fn commit_if_due(&mut self, reading: &mut Reading, turn: &mut Turn) {
+        if let Some(call) = reading.call.take() {
+            self.commit(call.positions, Some(call.reply), call.deadline_ms, turn);
+        } else if let Some(interval) = self.hub.options.commit_every
+            && turn.is_due(self.commit_ms)
         {
-            Ok(committed) => committed,
-            Err(error) => {
-                let pause = if may_pass(&error) {
-                    RETRY
-                } else {
-                    FAILURE_PAUSE
-                };
-                self.place_ms = self.client.now_ms() + millis(pause);
-                self.note_failure(error);
-                return false;
-            }
-        };
-        let reading = &mut *lock(&self.hub.reading);
-        let partitions = Vec::from_iter(std::mem::take(&mut self.unplaced));
-        for partition in &partitions {
-            let at = committed.remove(partition);
-            self.committed
-                .extend(at.as_ref().map(|at| (partition.clone(), at.offset())));
-            reading.place(partition, at.ok_or(self.hub.options.start));
+            self.commit_ms = turn.now_ms.saturating_add(millis(interval).max(1));
+            let deadline_ms = self
+                .hub
+                .network
+                .deadline_ms()
+                .min(turn.now_ms + LAST_COMMIT_MS);
+            self.commit_settled(reading, deadline_ms, turn);
         }
-        reading.cluster_failure = None;
-        reading.tell(ConsumerEvent::Assigned(partitions));
-        self.hub.manage.notify_one();
-        true
-    }
-
-    /// Reports an error that no further attempt mends.
-    fn note_failure(&mut self, error: ClientError) {
-        self.client.router.suspect();
-        if !may_pass(&error) {
-            self.hub.report(Err(error));
-        }
-    }
-
-    /// Returns whether nothing is left to try again.
-    async fn commit_if_due(&mut self) -> bool {
-        let now_ms = self.client.now_ms();
-        if let Some(mut call) = self.call.take() {
-            {
-                // A partition that was handed over meanwhile has its last commit already.
-                let reading = lock(&self.hub.reading);
-                let is_own = |it: &TopicPartition, cursor| {
-                    reading
-                        .cursor(it)
-                        .is_some_and(|own| Arc::ptr_eq(own, &cursor))
-                };
-                call.positions
-                    .places
-                    .retain(|it, (cursor, _)| is_own(it, Arc::clone(cursor)));
-            }
-            let outcome = self.commit(&call.positions).await;
-            let patience_ms = millis(self.hub.cluster.seed.config.patience);
-            if outcome.as_ref().is_err_and(may_pass)
-                && now_ms.saturating_sub(call.began_ms) < patience_ms
-            {
-                self.call = Some(call);
-                return false;
-            }
-            if outcome.is_ok() && self.hub.options.is_manual() {
-                call.positions.settle();
-            }
-            let has_lost = self.lost_ms >= Some(call.began_ms);
-            let outcome = outcome.and(if has_lost { Err(fenced()) } else { Ok(()) });
-            // The caller may have gone.
-            let _ = call.reply.send(outcome);
-        }
-        if let Some(interval) = self
-            .hub
-            .options
-            .commit_every
-            .filter(|_| now_ms >= self.commit_ms)
-        {
-            self.commit_ms = now_ms.saturating_add(millis(interval));
-            if let Err(error) = self.commit_settled().await {
-                self.note_failure(error);
-            }
-        }
-        true
     }
 
     /// Commits what the application has finished, unless it commits itself.
-    async fn commit_settled(&mut self) -> Result<(), ClientError> {
-        if self.hub.options.is_manual() {
-            return Ok(());
+    fn commit_settled(&mut self, reading: &Reading, deadline_ms: u64, turn: &mut Turn) {
+        if !self.hub.options.is_manual() {
+            let mut positions = reading.positions(ReadCursor::settled);
+            positions
+                .places
+                .retain(|it, (_, at)| !reading.partitions[it].has_committed(at));
+            self.commit(positions, None, deadline_ms, turn);
         }
-        let mut positions = lock(&self.hub.reading).positions(ReadCursor::settled);
-        positions
-            .places
-            .retain(|partition, (_, at)| self.committed.get(partition) != Some(&at.offset()));
-        self.commit(&positions).await
     }
 
-    /// One attempt.
-    async fn commit(&mut self, positions: &TakenPositions) -> Result<(), ClientError> {
-        if positions.is_empty() {
-            return Ok(());
+    fn commit(
+        &mut self,
+        positions: TakenPositions,
+        reply: Option<CommitReply>,
+        deadline_ms: u64,
+        turn: &mut Turn,
+    ) {
+        if !positions.places.is_empty() {
+            self.session
+                .commits
+                .push(positions.bookmarks(), deadline_ms, true);
+            self.committing = Some((positions, reply));
+            turn.again();
+        } else if let Some(reply) = reply {
+            let _ = reply.send(Ok(()));
         }
-        let member = &mut self.linked.member;
-        if member.is_rebalancing() || !member.has_joined() {
-            return Err(GroupError::Retriable(ErrorCode::RebalanceInProgress).into());
+    }
+
+    fn take_commit_end(&mut self, reading: &mut Reading) {
+        let Some((_, outcome)) = self.session.commits.ended.pop_front() else {
+            return;
+        };
+        let (positions, reply) = self.committing.take().expect("each commit was noted");
+        match &outcome {
+            Ok(()) => reading.note_commit(&positions, self.hub.options.is_manual()),
+            Err(error) => {
+                tracing::warn!(group = self.session.member.group(), %error, "a commit has failed");
+            }
         }
-        let bookmarks = positions.bookmarks();
-        let committed = self
-            .client
-            .commit_bookmarks(&member.newest_metadata(), &bookmarks)
-            .await;
-        if committed.is_ok() {
-            self.committed
-                .extend(bookmarks.into_iter().map(|(it, at)| (it, at.offset())));
-        } else {
-            // The next heartbeat tells whether the member has a new epoch, or has lost everything.
-            member.hurry();
-            self.client.router.suspect();
+        match (reply, outcome) {
+            (Some(reply), outcome) => drop(reply.send(outcome)),
+            (None, Err(error @ ClientError::Group(GroupError::Refused(_))))
+                if reading.closing.is_none() =>
+            {
+                self.hub.report(error);
+            }
+            (None, outcome) => self.last_failure = outcome.err(),
         }
-        committed
+    }
+
+    /// Commits for the last time, and leaves. Call it in place of each step, until it has the result.
+    pub(super) fn close(
+        &mut self,
+        reading: &mut Reading,
+        deadline_ms: u64,
+        turn: &mut Turn,
+    ) -> Option<Result<(), ClientError>> {
+        if self.presence == Presence::In {
+            self.session.step(&mut reading.router, turn);
+            self.take_commit_end(reading);
+            if self.committing.is_some() && !turn.is_due(deadline_ms) {
+                return None;
+            }
+            (self.presence, self.last_failure) = (Presence::Leaving(deadline_ms), None);
+            if self.committing.is_none() {
+                self.commit_settled(reading, deadline_ms, turn);
+            }
+        }
+        let left = self.session.leave(&mut reading.router, deadline_ms, turn);
+        self.take_commit_end(reading);
+        left.map(|left| self.last_failure.take().map_or(left, Err))
     }
 }
 
-fn may_pass(error: &ClientError) -> bool {
-    is_passing(error) || matches!(error, ClientError::Group(GroupError::Fenced(_)))
+fn session(hub: &ConsumerHub, member: Member) -> GroupSession {
+    let member = member.with_instance_id(hub.options.instance_id.clone());
+    let mut session = GroupSession::new(&hub.network, member);
+    session.failure_pause_ms = FAILURE_PAUSE_MS;
+    session
+}
+
+/// Positions that were taken before a partition went must not be committed.
+fn refuse_call(reading: &mut Reading) {
+    if let Some(call) = reading.call.take() {
+        let outcome = if call.positions.places.is_empty() {
+            Ok(())
+        } else {
+            Err(fenced())
+        };
+        // The caller may have gone.
+        let _ = call.reply.send(outcome);
+    }
 }

@@ -1,252 +1,292 @@
-//! What the tasks of one consumer share: its partitions, and the records that wait.
+//! What the handle and the task of one consumer share: its partitions, and where it is in them.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::task::Waker;
 
-use streambus_proto::ids::{BrokerId, Offset};
+use streambus_proto::ids::{Offset, TopicId};
 
-use super::ConsumerEvent;
 use super::cursor::{ReadCursor, TakenPositions};
-use crate::app::leaders::LeaderPosts;
-use crate::app::record::Chunk;
+use super::group::{CommitCall, CommitReply};
 use crate::consumer::{Bookmark, Consumer, Start};
-use crate::driver::fetch::AskedPartitions;
-use crate::error::ClientError;
-use crate::member::GroupMetadata;
+use crate::engine::fetcher::ReadPositions;
+use crate::member::{GroupMetadata, Subscription};
 use crate::partition::TopicPartition;
 use crate::router::Router;
 
-/// The most events that wait for the application. The oldest go first.
-const EVENTS_MAX: usize = 1_000;
-/// The most errors that wait. A lasting cause brings its error again.
-const FAILURES_MAX: usize = 16;
-
 #[derive(Debug, Default)]
 pub(super) struct OwnPartition {
-    /// `None` until the position is known.
+    /// `None` until the position is known. Each seek makes a new one.
     pub(super) cursor: Option<Arc<ReadCursor>>,
-    /// A closer replica, and until when it is used.
-    pub(super) nearby: Option<(BrokerId, u64)>,
-    /// Where the last fetch has seen it end.
+    /// A cursor from before a seek. Its records may not be committed yet.
+    former: Option<Arc<ReadCursor>>,
+    /// Where a rewind goes, if that is not the settled offset of `cursor`.
+    home: Option<Bookmark>,
+    /// Whether a record was returned and taken back.
+    has_rewound: bool,
+    /// The group's last commit.
+    pub(super) committed: Option<Bookmark>,
+    /// Where the last fetch has seen it end, and where the application last heard of an end.
     pub(super) end: Option<Offset>,
-    /// By the application.
-    pub(super) is_paused: bool,
+    pub(super) told_end: Option<Offset>,
     /// It waits to be given up.
     pub(super) is_leaving: bool,
 }
 
+impl OwnPartition {
+    fn cursors(&self) -> impl Iterator<Item = &Arc<ReadCursor>> {
+        self.cursor.iter().chain(&self.former)
+    }
+
+    pub(super) fn is_settled(&self) -> bool {
+        self.cursors().all(|cursor| cursor.is_settled())
+    }
+
+    pub(super) fn has_committed(&self, at: &Bookmark) -> bool {
+        let place = |it: &Bookmark| (it.offset(), it.topic_id());
+        self.committed.as_ref().map(place) == Some(place(at))
+    }
+
+    /// Takes `home` out, unless a new topic has replaced the one that it is in.
+    fn take_home(&mut self) -> Option<Bookmark> {
+        let topic = self
+            .cursor
+            .as_ref()
+            .and_then(|it| it.bookmark(ReadCursor::taken).topic_id());
+        self.home
+            .take()
+            .filter(|home| topic.is_none() || home.topic_id().is_none_or(|it| Some(it) == topic))
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Reading {
-    pub(super) core: Consumer,
+    pub(super) positions: ReadPositions,
     pub(super) router: Router,
-    pub(super) posts: LeaderPosts,
     pub(super) partitions: BTreeMap<TopicPartition, OwnPartition>,
-    /// The partitions of the fetches under way, and of the lookups. A new position takes its
-    /// partition out, so the answer is ignored.
-    pub(super) fetching: BTreeMap<BrokerId, AskedPartitions>,
-    /// Each with the number of its inquiry, and the leader that is asked.
-    pub(super) inquired: BTreeMap<TopicPartition, (u64, BrokerId)>,
-    /// Why the last fetch from a broker has failed, and the last look at the cluster.
-    pub(super) failures: BTreeMap<BrokerId, String>,
-    pub(super) cluster_failure: Option<String>,
+    /// By the application. It outlasts a rebalance.
+    pub(super) paused: BTreeSet<TopicPartition>,
     pub(super) member: Option<GroupMetadata>,
     /// A partition was taken away with records that the application had not committed.
     pub(super) has_lost_records: bool,
-    pub(super) events: VecDeque<ConsumerEvent>,
+    pub(super) trouble: Option<String>,
+    /// What the task does next for the application. A close has a deadline.
+    pub(super) call: Option<CommitCall>,
+    pub(super) subscription: Option<Subscription>,
+    pub(super) closing: Option<(u64, Option<CommitReply>)>,
+    pub(super) has_stopped: bool,
 }
 
 impl Reading {
     pub(super) fn new(core: Consumer, member: Option<GroupMetadata>) -> Reading {
         Reading {
-            core,
+            positions: ReadPositions::new(core),
             router: Router::default(),
-            posts: LeaderPosts::default(),
             partitions: BTreeMap::new(),
-            fetching: BTreeMap::new(),
-            inquired: BTreeMap::new(),
-            failures: BTreeMap::new(),
-            cluster_failure: None,
+            paused: BTreeSet::new(),
             member,
             has_lost_records: false,
-            events: VecDeque::new(),
+            trouble: None,
+            call: None,
+            subscription: None,
+            closing: None,
+            has_stopped: false,
         }
-    }
-
-    pub(super) fn tell(&mut self, event: ConsumerEvent) {
-        if self.events.len() == EVENTS_MAX {
-            self.events.pop_front();
-        }
-        self.events.push_back(event);
-    }
-
-    /// The broker that a partition is fetched from.
-    pub(super) fn source(&self, partition: &TopicPartition) -> Option<BrokerId> {
-        source(&self.partitions, &self.router, partition)
-    }
-
-    /// Why the first partition that is not read is not.
-    pub(super) fn trouble(&self, now_ms: u64) -> Option<String> {
-        let why = |partition: &TopicPartition| {
-            let Some(broker) = self.source(partition) else {
-                return Some(format!("no leader of {partition} is known"));
-            };
-            let is_silent = self.posts.silent(now_ms).any(|post| post.broker == broker);
-            let failure = self.failures.get(&broker).map(String::as_str);
-            let why = failure.or(is_silent.then_some("it does not answer"))?;
-            Some(format!("broker {broker} of {partition}: {why}"))
-        };
-        let first = self.partitions.keys().find_map(why);
-        first.or_else(|| self.cluster_failure.clone())
-    }
-
-    fn forget_requests(&mut self, partition: &TopicPartition) {
-        for asked in self.fetching.values_mut() {
-            asked.remove(partition);
-        }
-        self.inquired.remove(partition);
-        self.core.release(partition);
     }
 
     /// Adds a partition, or moves within it. Records that were fetched ahead are skipped.
     pub(super) fn place(&mut self, partition: &TopicPartition, at: Result<Bookmark, Start>) {
-        self.forget_requests(partition);
-        match at {
-            Ok(bookmark) => self.core.assign_at(partition.clone(), bookmark),
-            Err(start) => self.core.assign(partition.clone(), start),
-        }
+        let topic = self.router.topic(&partition.topic).map(|it| it.id);
+        self.place_in(partition, at, topic);
+    }
+
+    pub(super) fn place_in(
+        &mut self,
+        partition: &TopicPartition,
+        at: Result<Bookmark, Start>,
+        topic: Option<TopicId>,
+    ) {
+        self.positions.place(partition, at);
+        self.positions.core.bind(partition, topic);
         let own = self.partitions.entry(partition.clone()).or_default();
-        let cursor = self.core.bookmark(partition).map(ReadCursor::at);
+        let cursor = self.positions.core.bookmark(partition).map(ReadCursor::at);
         if let Some(old) = std::mem::replace(&mut own.cursor, cursor) {
             old.close();
         }
+        own.told_end = None;
+        self.pause_or_resume(partition);
+    }
+
+    /// As [`Reading::place`], for the application. Where a rewind goes stays the same.
+    pub(super) fn seek(&mut self, partition: &TopicPartition, at: Result<Bookmark, Start>) {
+        let own = self
+            .partitions
+            .get_mut(partition)
+            .expect("the caller has found it");
+        if let Some(cursor) = own.cursor.clone() {
+            let has_begun = own.committed.is_some() || own.has_rewound || !cursor.is_settled();
+            own.home = own
+                .take_home()
+                .or_else(|| has_begun.then(|| cursor.bookmark(ReadCursor::settled)));
+            if !cursor.is_settled() || own.former.as_ref().is_none_or(|it| it.is_settled()) {
+                own.former = Some(cursor);
+            }
+        }
+        self.place(partition, at);
+    }
+
+    /// Takes back what is not settled. Returns whether the position has moved.
+    pub(super) fn rewind(&mut self, partition: &TopicPartition, is_manual: bool) -> bool {
+        let own = self
+            .partitions
+            .get_mut(partition)
+            .expect("the caller has found it");
+        own.has_rewound |= !own.is_settled();
+        own.former = None;
+        if let Some(home) = own.take_home().filter(|_| is_manual) {
+            self.place(partition, Ok(home));
+            return true;
+        }
+        let has_moved = own.cursor.as_ref().is_some_and(|cursor| cursor.rewind());
+        if has_moved {
+            self.refetch(partition);
+        }
+        has_moved
     }
 
     /// Fetches again from where the application is.
     pub(super) fn refetch(&mut self, partition: &TopicPartition) {
-        if let Some(cursor) = self.cursor(partition) {
-            let bookmark = cursor.bookmark(cursor.taken());
-            self.forget_requests(partition);
-            self.core.assign_at(partition.clone(), bookmark);
+        if let Some(own) = self.partitions.get_mut(partition)
+            && let Some(cursor) = &own.cursor
+        {
+            self.positions
+                .place(partition, Ok(cursor.bookmark(ReadCursor::taken)));
+            own.told_end = None;
         }
     }
 
-    pub(super) fn cursor(&self, partition: &TopicPartition) -> Option<&Arc<ReadCursor>> {
-        self.partitions.get(partition)?.cursor.as_ref()
-    }
-
-    /// Changes why a partition is not fetched.
-    pub(super) fn hold(
-        &mut self,
-        partition: &TopicPartition,
-        change: impl FnOnce(&mut OwnPartition),
-    ) {
-        let Some(own) = self.partitions.get_mut(partition) else {
-            return;
-        };
-        change(own);
-        if own.is_paused || own.is_leaving {
-            self.core.pause(partition);
-            self.forget_requests(partition);
-        } else {
-            self.core.resume(partition);
+    pub(super) fn pause_or_resume(&mut self, partition: &TopicPartition) {
+        match self.partitions.get(partition) {
+            Some(own) if own.is_leaving || self.paused.contains(partition) => {
+                self.positions.change(partition).pause(partition);
+            }
+            _ => self.positions.core.resume(partition),
         }
     }
 
-    /// Returns whether the application has unsettled records of them.
-    pub(super) fn remove(&mut self, partitions: &[TopicPartition]) -> bool {
-        let mut is_unsettled = false;
+    /// Stops the partitions that are `leaving`, and lets others go on that the group has changed
+    /// its mind about. Returns whether any is to be given up, or still stopped.
+    pub(super) fn hold_only(&mut self, leaving: &[TopicPartition], keeps_others: bool) -> bool {
+        let (mut changed, mut is_held) = (Vec::new(), !leaving.is_empty());
+        for (partition, own) in &mut self.partitions {
+            let was_leaving = own.is_leaving;
+            own.is_leaving = leaving.binary_search(partition).is_ok()
+                || was_leaving && (keeps_others || !own.is_settled());
+            is_held |= own.is_leaving;
+            own.cursor
+                .iter()
+                .filter(|_| own.is_leaving)
+                .for_each(|it| it.close());
+            changed.extend((own.is_leaving != was_leaving).then(|| partition.clone()));
+        }
+        for partition in changed {
+            let own = &self.partitions[&partition];
+            match own.cursor.as_ref().filter(|_| !own.is_leaving) {
+                Some(cursor) => self.place(&partition, Ok(cursor.bookmark(ReadCursor::taken))),
+                None => self.pause_or_resume(&partition),
+            }
+        }
+        is_held
+    }
+
+    pub(super) fn own(&self) -> Vec<TopicPartition> {
+        self.partitions.keys().cloned().collect()
+    }
+
+    /// Those of these partitions that the application knows of.
+    pub(super) fn own_of(&self, partitions: &[TopicPartition]) -> Vec<TopicPartition> {
+        partitions
+            .iter()
+            .filter(|it| self.partitions.contains_key(it))
+            .cloned()
+            .collect()
+    }
+
+    pub(super) fn are_settled(&self, partitions: &[TopicPartition]) -> bool {
+        partitions
+            .iter()
+            .filter_map(|it| self.partitions.get(it))
+            .all(OwnPartition::is_settled)
+    }
+
+    pub(super) fn remove(&mut self, partitions: &[TopicPartition]) {
         for partition in partitions {
-            self.forget_requests(partition);
-            self.core.unassign(partition);
+            self.positions.change(partition).unassign(partition);
             if let Some(cursor) = self.partitions.remove(partition).and_then(|it| it.cursor) {
                 cursor.close();
-                is_unsettled |= !cursor.is_settled();
             }
         }
-        is_unsettled
     }
 
-    pub(super) fn positions(&self, offset: impl Fn(&ReadCursor) -> Offset) -> TakenPositions {
+    /// While a seek looks for its offset, the position before it counts.
+    pub(super) fn positions(&self, offset: fn(&ReadCursor) -> Offset) -> TakenPositions {
         let place = |(partition, own): (&TopicPartition, &OwnPartition)| {
-            let cursor = own.cursor.as_ref()?;
+            let cursor = own.cursors().next()?;
             Some((
                 partition.clone(),
-                (Arc::clone(cursor), cursor.bookmark(offset(cursor))),
+                (Arc::clone(cursor), cursor.bookmark(offset)),
             ))
         };
-        TakenPositions {
-            member: self.member.clone(),
-            places: self.partitions.iter().filter_map(place).collect(),
-        }
-    }
-}
-
-pub(super) fn source(
-    partitions: &BTreeMap<TopicPartition, OwnPartition>,
-    router: &Router,
-    partition: &TopicPartition,
-) -> Option<BrokerId> {
-    let nearby = partitions.get(partition).and_then(|own| own.nearby);
-    nearby
-        .map(|(replica, _)| replica)
-        .or_else(|| router.leader(partition))
-}
-
-/// Records of one partition that wait for the application. One without records moves the position.
-#[derive(Debug)]
-pub(super) struct ReadyChunk {
-    pub(super) chunk: Arc<Chunk>,
-    pub(super) cursor: Arc<ReadCursor>,
-    /// The position behind it.
-    pub(super) end: Bookmark,
-    pub(super) bytes: usize,
-}
-
-/// What waits for the application, in order. It has a lock of its own, which is held only briefly.
-#[derive(Debug, Default)]
-pub(super) struct Inbox {
-    items: VecDeque<Result<ReadyChunk, ClientError>>,
-    pub(super) bytes: usize,
-    failures: usize,
-    /// Set while the application waits.
-    pub(super) waker: Option<Waker>,
-    pub(super) has_stopped: bool,
-}
-
-impl Inbox {
-    pub(super) fn push(&mut self, item: Result<ReadyChunk, ClientError>) {
-        match &item {
-            Ok(ready) => self.bytes += ready.bytes,
-            Err(_) if self.failures == FAILURES_MAX => return,
-            Err(_) => self.failures += 1,
-        }
-        self.items.push_back(item);
-        self.wake();
+        let places = self.partitions.iter().filter_map(place).collect();
+        TakenPositions { places }
     }
 
-    pub(super) fn pop(&mut self) -> Option<Result<ReadyChunk, ClientError>> {
-        let item = self.items.pop_front()?;
-        match &item {
-            Ok(ready) => self.bytes -= ready.bytes,
-            Err(_) => self.failures -= 1,
-        }
-        Some(item)
+    /// Positions that the application has chosen. `None` if it does not have one of the partitions.
+    pub(super) fn chosen(
+        &self,
+        bookmarks: BTreeMap<TopicPartition, Bookmark>,
+    ) -> Option<TakenPositions> {
+        let place = |(partition, at): (TopicPartition, Bookmark)| {
+            let cursor = self.partitions.get(&partition)?.cursors().next();
+            let cursor = cursor
+                .cloned()
+                .unwrap_or_else(|| ReadCursor::at(at.clone()));
+            let read = cursor.bookmark(|_| at.offset());
+            let is_bare = at.topic_id().is_none() && at.leader_epoch().is_none();
+            Some((
+                partition,
+                (
+                    cursor,
+                    if is_bare {
+                        read
+                    } else {
+                        at.in_topic(read.topic_id())
+                    },
+                ),
+            ))
+        };
+        let places = bookmarks.into_iter().map(place).collect::<Option<_>>()?;
+        Some(TakenPositions { places })
     }
 
-    pub(super) fn discard(&mut self, partition: &TopicPartition) {
-        self.items.retain(|item| match item {
-            Ok(ready) if ready.chunk.partition == *partition => {
-                self.bytes -= ready.bytes;
-                false
+    /// The group has stored these positions.
+    pub(super) fn note_commit(&mut self, positions: &TakenPositions, is_manual: bool) {
+        for (partition, (cursor, at)) in &positions.places {
+            let Some(own) = self.partitions.get_mut(partition) else {
+                continue;
+            };
+            own.committed = Some(at.clone());
+            if !is_manual {
+                continue;
             }
-            _ => true,
-        });
-    }
-
-    pub(super) fn wake(&mut self) {
-        if let Some(waker) = self.waker.take() {
-            waker.wake();
+            let is_present = own
+                .cursor
+                .as_ref()
+                .is_some_and(|it| Arc::ptr_eq(it, cursor));
+            if cursor.settle_at(at) && is_present {
+                (own.home, own.former) = (None, None);
+            } else {
+                own.home = Some(at.clone());
+            }
         }
     }
 }

@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Waker};
 use streambus_proto::ids::Offset;
 use streambus_proto::records::Header;
 
-use crate::app::lock;
+use crate::engine::lock;
 use crate::error::{ClientError, Refusal};
 use crate::partition::TopicPartition;
 use crate::producer::DeliveryError;
@@ -37,7 +37,7 @@ impl<'a> OutgoingRecord<'a> {
         }
     }
 
-    /// The key. It chooses the same partition as in the Java client.
+    /// The key. By default, it chooses the same partition as in the Java client.
     pub fn key(mut self, key: &'a (impl AsRef<[u8]> + ?Sized)) -> Self {
         self.key = Some(key.as_ref());
         self

@@ -15,6 +15,16 @@ const TURN: Duration = Duration::from_millis(2);
 pub(crate) fn await_any(mut links: Vec<&mut Link>, wait: Duration) -> Pending<'_, ()> {
     Box::pin(async move {
         let kinds = || links.iter().map(|link| link.stream.readiness());
+        let sockets = kinds().map(|kind| match kind {
+            Readiness::Socket(socket) => Some(socket),
+            Readiness::Wakes | Readiness::Unknown => None,
+        });
+        if let Some(sockets) = sockets
+            .collect::<Option<Vec<_>>>()
+            .filter(|it| !it.is_empty())
+        {
+            return await_sockets(&sockets, rustix::event::PollFlags::IN, wait);
+        }
         if links.len() == 1 || kinds().all(|kind| matches!(kind, Readiness::Wakes)) {
             let reads = links.into_iter().map(|link| Box::pin(link.listen(wait)));
             let mut reads: Vec<_> = reads.collect();
@@ -29,13 +39,7 @@ pub(crate) fn await_any(mut links: Vec<&mut Link>, wait: Duration) -> Pending<'_
             })
             .await;
         }
-        let sockets = kinds().map(|kind| match kind {
-            Readiness::Socket(socket) => Some(socket),
-            Readiness::Wakes | Readiness::Unknown => None,
-        });
-        if let Some(sockets) = sockets.collect::<Option<Vec<_>>>() {
-            await_sockets(&sockets, rustix::event::PollFlags::IN, wait);
-        } else if let Some(link) = links.iter_mut().max_by_key(|link| link.heard_ms) {
+        if let Some(link) = links.iter_mut().max_by_key(|link| link.heard_ms) {
             link.listen(wait.min(TURN)).await;
         }
     })

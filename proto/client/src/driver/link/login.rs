@@ -1,7 +1,8 @@
 //! Logs in on a connection, and again before its session ends (KIP-368).
 
+use std::future::poll_fn;
 use std::io;
-use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use streambus_auth::random_text;
@@ -13,19 +14,18 @@ use super::Link;
 use crate::driver::{Pending, TransportError};
 use crate::error::{ClientError, Refusal};
 use crate::request::{Reply, Request};
-use crate::security::kerberos::{Begun, NO_KDC_REMEDY, TicketError, Tickets};
 use crate::security::{Login, Secret};
 
 /// The part of a session after which it is renewed. Java's client takes 85 to 95.
 const RENEWED_AT_PERCENT: u64 = 80;
-/// How long a connection waits for its ticket. By default a broker ends a login after 10 s.
-const TICKET_WAIT_MS: u64 = 8_000;
-/// How often it looks for the ticket. A transport that blocks has no other way to be woken.
-const TICKET_POLL: Duration = Duration::from_millis(1);
+/// How long a connection waits for a ticket or a token. By default a broker ends a login after 10 s.
+pub(super) const CREDENTIAL_WAIT_MS: u64 = 8_000;
+/// How often it looks for that. A transport that blocks has no other way to be woken.
+const CREDENTIAL_POLL: Duration = Duration::from_millis(1);
 /// No request has this correlation id.
 const NO_REQUEST: i32 = -1;
 
-fn failed(login: &Login, message: String) -> ClientError {
+pub(super) fn failed(login: &Login, message: String) -> ClientError {
     ClientError::Refused {
         what: format!("{login:?}"),
         refusal: Refusal {
@@ -35,16 +35,15 @@ fn failed(login: &Login, message: String) -> ClientError {
     }
 }
 
-fn without_ticket(login: &Login, error: impl Into<TicketError>) -> ClientError {
-    match error.into() {
-        TicketError::Unavailable(message) => TransportError::Io(io::Error::other(message)).into(),
-        TicketError::Refused(message) => failed(login, message),
-    }
-}
-
 impl Link {
+    pub(crate) fn is_login_due(&self) -> bool {
+        self.renewal
+            .as_ref()
+            .is_some_and(|(_, due_ms)| *due_ms <= self.clock.now_ms())
+    }
+
     /// Logs in again if that is due. The request that follows waits for it.
-    pub(super) async fn renew_login(&mut self) -> Result<(), ClientError> {
+    pub(crate) async fn renew_login(&mut self) -> Result<(), ClientError> {
         let now_ms = self.clock.now_ms();
         let Some((login, _)) = self.renewal.take_if(|(_, due_ms)| *due_ms <= now_ms) else {
             return Ok(());
@@ -80,11 +79,25 @@ impl Link {
                 self.say(login, format!("\0{user}\0{password}").into())
                     .await
             }
+            #[cfg(unix)]
             Secret::Kerberos(tickets) => self.show_ticket(login, tickets).await,
+            #[cfg(not(unix))]
+            Secret::Kerberos(()) => Err(failed(
+                login,
+                "Kerberos needs Unix; use another mechanism".to_owned(),
+            )),
             Secret::Token(token) => {
-                let token = token().map_err(|reason| failed(login, reason))?;
+                let mut token = token();
+                let token = self.await_credential(|cx| token.as_mut().poll(cx)).await?;
+                let token =
+                    token.unwrap_or_else(|| Err(format!("none within {CREDENTIAL_WAIT_MS} ms")));
+                // The next connection asks again, so this is no refusal.
+                let missing = |why| {
+                    TransportError::Io(io::Error::other(format!("no token for OAUTHBEARER: {why}")))
+                };
+                let message = token.map_err(missing)?.message();
                 let answer = self
-                    .say(login, format!("n,,\x01auth=Bearer {token}\x01\x01").into())
+                    .say(login, message.map_err(|why| failed(login, why))?)
                     .await?;
                 if answer.0.is_empty() {
                     return Ok(answer);
@@ -107,48 +120,24 @@ impl Link {
         }
     }
 
-    /// The exchange of GSSAPI.
-    async fn show_ticket(
+    /// Polls until there is a result, while it watches the connection. `None` if that takes too long.
+    pub(super) async fn await_credential<T>(
         &mut self,
-        login: &Login,
-        tickets: &Arc<Tickets>,
-    ) -> Result<(Vec<u8>, u64), ClientError> {
-        let begun = self.await_ticket(tickets).await?;
-        let (mut initiation, first) = begun.map_err(|it| without_ticket(login, it))?;
-        let answer = self.say(login, first).await;
-        if matches!(answer, Err(ClientError::Refused { .. })) {
-            // The broker may have a newer key than this ticket.
-            tickets.initiator.forget();
-        }
-        let second = initiation
-            .verify(&answer?.0)
-            .map_err(|it| without_ticket(login, it))?;
-        let (offer, _) = self.say(login, second).await?;
-        let last = initiation
-            .finish(&offer)
-            .map_err(|it| without_ticket(login, it))?;
-        self.say(login, last).await
-    }
-
-    async fn await_ticket(&mut self, tickets: &Arc<Tickets>) -> Result<Begun, ClientError> {
-        let request = match tickets.request(&self.address.0) {
-            Ok(request) => request,
-            Err(error) => return Ok(Err(error)),
-        };
-        let end_ms = self.clock.now_ms() + TICKET_WAIT_MS;
+        mut poll: impl FnMut(&mut Context<'_>) -> Poll<T>,
+    ) -> Result<Option<T>, ClientError> {
+        let end_ms = self.clock.now_ms() + CREDENTIAL_WAIT_MS;
         while self.clock.now_ms() < end_ms {
-            self.wait_within::<SaslHandshakeRequest<'_>>(NO_REQUEST, TICKET_POLL)
-                .await?;
-            if let Some(begun) = request.take() {
-                return Ok(begun);
+            if let Poll::Ready(done) = poll_fn(|cx| Poll::Ready(poll(cx))).await {
+                return Ok(Some(done));
             }
+            self.listen(CREDENTIAL_POLL).await;
+            self.arrival(NO_REQUEST)?;
         }
-        let message = format!("no KDC has answered within {TICKET_WAIT_MS} ms; {NO_KDC_REMEDY}");
-        Ok(Err(TicketError::Unavailable(message)))
+        Ok(None)
     }
 
     /// Sends a message of the exchange. Returns the answer, and the lifetime of the session.
-    async fn say(
+    pub(super) async fn say(
         &mut self,
         login: &Login,
         message: Vec<u8>,

@@ -25,7 +25,7 @@ impl FetchSession {
     pub(super) fn request(
         &mut self,
         mut positions: Vec<FetchPosition>,
-        isolation: Isolation,
+        (isolation, rack): (Isolation, &str),
         bounds: FetchBounds,
     ) -> FetchRequest<'static> {
         let wanted = positions
@@ -49,6 +49,7 @@ impl FetchSession {
             partitions: run.iter().map(|it| it.partition.index).collect(),
         });
         FetchRequest {
+            rack_id: rack.to_owned().into(),
             session_id: self.id,
             session_epoch: self.epoch,
             forgotten_topics_data: forgotten.collect(),
@@ -102,7 +103,11 @@ mod tests {
             offset: Offset(offset),
         };
         let positions = at.iter().map(position).collect();
-        let request = session.request(positions, Isolation::default(), FetchBounds::default());
+        let request = session.request(
+            positions,
+            (Isolation::default(), ""),
+            FetchBounds::default(),
+        );
         let (mut named, mut forgotten) = (Vec::new(), Vec::new());
         for topic in &request.topics {
             named.extend(topic.partitions.iter().map(|it| it.partition));
