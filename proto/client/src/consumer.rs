@@ -261,11 +261,6 @@ impl Consumer {
         idle.map(|(partition, _)| partition)
     }
 
-    /// Where the last fetch since a seek has seen a partition end.
-    pub(crate) fn end(&self, partition: &TopicPartition) -> Option<Offset> {
-        self.partitions.get(partition)?.high_watermark
-    }
-
     /// The offset of the next record to be read; `None` until it was found.
     pub fn position(&self, partition: &TopicPartition) -> Option<Offset> {
         self.partitions.get(partition)?.offset()

@@ -1,8 +1,9 @@
-//! A Rust client for the Kafka protocol: sans-IO cores, and one driver that is async or blocks.
+//! A Rust client for the Kafka protocol: sans-IO cores, and one engine under three APIs.
 //!
 //! The cores ([`connection`], [`router`], [`producer`], [`consumer`]) are state machines without a
-//! socket or a clock. [`driver`] runs them over a transport; [`blocking`] is that over `std::net`.
-//! Applications use `app`, which runs them in the background. It needs the feature `tokio`.
+//! socket or a clock. One engine connects them to brokers. [`driver`] runs it inside your calls,
+//! and [`blocking`] is that over `std::net`. Applications use `app`, which runs it in the
+//! background. That needs the feature `tokio`.
 
 #![forbid(unsafe_code)]
 #![warn(unnameable_types)]

@@ -363,6 +363,15 @@ impl Member {
         Ok(())
     }
 
+    /// In the consumer protocol, an assignment ends with its topic.
+    pub(crate) fn forget_replaced(&mut self, router: &crate::router::Router) {
+        if let Protocol::Consumer(consumer) = &mut self.protocol
+            && !self.base.is_fenced
+        {
+            consumer.forget_replaced(&mut self.base, router);
+        }
+    }
+
     pub(crate) fn has_change(&self) -> bool {
         self.base.owned != self.base.assigned
     }

@@ -48,7 +48,8 @@ impl Partitioner {
     pub fn choose(&mut self, key: Option<&[u8]>) -> usize {
         if let Some(key) = key.filter(|_| self.hash.counts(key)) {
             let hash = match self.hash {
-                // Like the Java client, drop the sign bit. Negating would fail for the smallest number.
+                // Like the Java client, drop the sign bit. Negating would fail for the smallest
+                // number.
                 KeyHash::Murmur2 => murmur2(key) & 0x7fff_ffff,
                 KeyHash::Crc32 => crc32fast::hash(key),
             };

@@ -125,8 +125,8 @@ pub enum DeliveryError {
     /// Time ran out before it was sent: it is not stored.
     #[error("not sent in time")]
     Expired,
-    /// No answer came, and it cannot be asked for again: it may be stored.
-    #[error("no answer came: it may be stored or not")]
+    /// No answer has settled it, and it cannot be sent again: it may be stored.
+    #[error("no final answer came: it may be stored or not")]
     Unknown,
 }
 

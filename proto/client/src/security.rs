@@ -64,8 +64,11 @@ pub(crate) enum Secret {
     /// This system has no GSSAPI, so each login fails.
     #[cfg(not(unix))]
     Kerberos(()),
-    Token(Box<dyn Fn() -> Pending<'static, Result<BearerToken, String>> + Send + Sync>),
+    Token(Box<dyn Fn() -> Pending<'static, Result<BearerToken, TokenFailure>> + Send + Sync>),
 }
+
+/// Why a callback has no token. Its text reaches errors and logs, so it must have no secret.
+pub type TokenFailure = Box<dyn std::error::Error + Send + Sync>;
 
 /// A token for OAUTHBEARER.
 #[derive(Clone)]
@@ -169,19 +172,21 @@ impl Login {
     /// OAUTHBEARER. `token` is called for each login, also when a session is renewed. If it fails,
     /// the connection fails like one that was cut, and the next one calls it again.
     pub fn token(token: impl Fn() -> Result<String, String> + Send + Sync + 'static) -> Login {
-        Login::async_token(move || std::future::ready(token().map(BearerToken::new)))
+        Login::async_token(move || {
+            std::future::ready(token().map(BearerToken::new).map_err(Into::into))
+        })
     }
 
     /// As [`Login::token`], with a future that has eight seconds, and with SASL extensions.
     pub fn async_token<F>(token: impl Fn() -> F + Send + Sync + 'static) -> Login
     where
-        F: Future<Output = Result<BearerToken, String>> + Send + 'static,
+        F: Future<Output = Result<BearerToken, TokenFailure>> + Send + 'static,
     {
         Login(Arc::new(Secret::Token(Box::new(move || Box::pin(token())))))
     }
 
-    /// GSSAPI. The first connection loads the system's library, `libgssapi_krb5.so.2`. Without Unix,
-    /// each connection is refused.
+    /// GSSAPI. The first connection loads the system's library, `libgssapi_krb5.so.2`. Without
+    /// Unix, each connection is refused.
     pub fn kerberos(settings: Kerberos) -> Login {
         #[cfg(unix)]
         let tickets = Arc::new(Tickets::new(settings));

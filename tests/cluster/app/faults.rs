@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use streambus_client::blocking::{Client, ClientConfig, FetchBounds};
 use streambus_client::consumer::{ConsumerConfig, Isolation};
+use streambus_client::security::Security;
 use streambus_harness::metrics::{counter, scrape};
 use streambus_proto::ids::{BrokerId, LeaderEpoch};
 
@@ -524,5 +525,42 @@ fn a_job_stream_tells_an_outage_from_an_empty_queue() {
         until(async || trouble().contains("cannot connect")).await;
         let _node = site.start(0, &settings);
         until(async || trouble().is_empty()).await;
+    });
+}
+
+#[test]
+fn calls_end_within_the_patience_while_the_only_node_is_frozen() {
+    let site = Site::new(PROGRAM);
+    let node = site.start(0, &format!("{SMALL} node.cores=1"));
+    create(&mut connect(&node), "t", &[&[0]], &[]);
+    run(async {
+        let config = ClientConfig {
+            patience: Duration::from_secs(2),
+            ..ClientConfig::default()
+        };
+        let (address, security) = (node.core.to_string(), Security::default());
+        let patient = Cluster::connect(&address).await.unwrap();
+        share_from_the_start(&patient, "g").await;
+        write(&patient, "t", 0..1).await;
+        let cluster = Cluster::connect_with(&address, config, security)
+            .await
+            .unwrap();
+        let mut jobs = cluster.jobs("g", &["t"], ShareConfig::default());
+        let mut consumer = cluster
+            .consumer(ConsumerOptions::in_group("h", &["t"]))
+            .unwrap();
+        let (job, _) = (jobs.recv().await.unwrap(), consumer.recv().await.unwrap());
+        signal(node.id(), "STOP");
+        let _thaws = Finally(|| signal(node.id(), "CONT"));
+        job.accept();
+        let began = Instant::now();
+        let (acknowledged, committed) = tokio::join!(jobs.commit(), consumer.commit());
+        assert_eq!(
+            acknowledged.unwrap_err().code(),
+            Some(ErrorCode::RequestTimedOut)
+        );
+        let (left, closed) = tokio::join!(jobs.close(), consumer.close());
+        assert!(committed.is_err() && left.is_err() && closed.is_err());
+        assert!(began.elapsed() < PAUSE_MAX);
     });
 }

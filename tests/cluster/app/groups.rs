@@ -86,6 +86,8 @@ fn a_stuck_application_loses_its_partitions_but_no_record() {
                     .any(|it| matches!(it, ConsumerEvent::Lost(_)))
             })
             .await;
+            // No commit can cover the record that it holds.
+            stuck.commit().await.unwrap_err();
             let mut other = cluster.consumer(ConsumerOptions::as_member(usual)).unwrap();
             let rest = read(&mut other, 90).await;
             assert!(rest.contains(&held[0]) && rest.iter().all(|it| !finished.contains(it)));

@@ -5,7 +5,7 @@ use streambus_client::member::Subscription;
 
 use super::*;
 
-/// A member that commits only when it is told to.
+/// A member without automatic commits.
 fn manual_member(cluster: &Cluster, group: &str, topic: &str) -> StreamConsumer {
     let mut options = ConsumerOptions::in_group(group, &[topic]);
     options.commit_every = None;
@@ -161,5 +161,42 @@ fn pending_offsets_of_other_partitions_stall_no_member() {
         assert_eq!(read(&mut other, 1).await, [5]);
         producer.commit().await.unwrap();
         assert_eq!(committed(&cluster, group).await, [5]);
+    });
+}
+
+#[test]
+fn a_member_reads_a_namesake_only_once_it_is_assigned() {
+    on_a_node("assigned", async |cluster, group| {
+        let name = format!("{group}-1");
+        let partition = single(&cluster, &name, 0..10).await;
+        let options = ConsumerOptions::in_group(group, &[&name]);
+        let mut consumer = cluster.consumer(options).unwrap();
+        read(&mut consumer, 10).await;
+        consumer.take_events();
+        cluster.client().delete_topics(&[&name]).await.unwrap();
+        single(&cluster, &name, 100..120).await;
+        assert_eq!(read(&mut consumer, 1).await, [100]);
+        let assigned = ConsumerEvent::Assigned(vec![partition]);
+        assert!(consumer.take_events().contains(&assigned));
+        consumer.commit().await.unwrap();
+        assert_eq!(committed(&cluster, group).await, [1]);
+    });
+}
+
+#[test]
+fn each_seek_to_the_end_reports_that_end() {
+    on_a_node("end", async |cluster, group| {
+        let partition = single(&cluster, &format!("{group}-1"), 0..3).await;
+        let options = ConsumerOptions::of_partitions([(partition.clone(), Start::Latest)]);
+        let mut consumer = cluster.consumer(options).unwrap();
+        for _ in 0..3 {
+            let item = consumer.next_item().await.unwrap();
+            let end = ConsumerEvent::End(partition.clone(), Offset(3));
+            assert!(
+                matches!(&item, ConsumerItem::Event(it) if *it == end),
+                "{item:?}"
+            );
+            assert!(consumer.seek(&partition, Start::Latest));
+        }
     });
 }

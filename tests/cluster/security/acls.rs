@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use streambus_client::app::{Cluster, ConsumerOptions};
 use streambus_proto::acl::AclFilter;
 use streambus_proto::ids::{ProducerEpoch, ProducerId};
 use streambus_proto::messages::alter_configs_request::{AlterConfigsResource, AlterableConfig};
@@ -352,4 +353,34 @@ fn neither_a_wrong_setting_nor_a_wrong_name_is_looked_at_before_the_right() {
     }
     let text = streambus_harness::metrics::scrape(broker.admin);
     assert!(streambus_harness::metrics::counter(&text, "streambus_denials_total") >= 5);
+}
+
+#[test]
+fn a_commit_names_the_right_that_its_member_has_lost() {
+    let site = Site::with_certificates(PROGRAM);
+    let broker = site.start(0, SECURED);
+    let mut admin = site.admin(&broker, &["bob"]);
+    let rules = ["allow bob read topic t", "allow bob read group g"].map(acl);
+    admin.create_topic("t", 1, 1).unwrap();
+    admin.create_acls(&rules).unwrap();
+    produce(&mut admin, "t", b"1").unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    runtime.unwrap().block_on(async {
+        let (address, security) = (broker.core.to_string(), site.tls().with_login(scram("bob")));
+        let cluster = Cluster::connect_with(&address, ClientConfig::default(), security).await;
+        let mut consumer = cluster
+            .unwrap()
+            .consumer(ConsumerOptions::in_group("g", &["t"]))
+            .unwrap();
+        consumer.recv().await.unwrap();
+        admin.delete_acls(&[rules[1].clone().into()]).unwrap();
+        consumer.recv().await.unwrap_err();
+        let error = consumer.commit().await.unwrap_err();
+        assert!(
+            !error.may_pass() && error.to_string().contains("GROUP_AUTH"),
+            "{error}"
+        );
+    });
 }

@@ -160,7 +160,7 @@ fn run(seed: u64) {
 
 #[test]
 fn random_calls_keep_order_deadlines_and_offsets() {
-    let range = std::env::var("STREAMBUS_CLIENT_SEEDS").unwrap_or_else(|_| "1-6".to_owned());
+    let range = std::env::var("STREAMBUS_CLIENT_SEEDS").unwrap_or_else(|_| "1-12".to_owned());
     let (first, last) = range.split_once('-').unwrap_or((&range, &range));
     (first.parse().unwrap()..=last.parse().unwrap()).for_each(run);
 }

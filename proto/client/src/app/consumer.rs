@@ -234,10 +234,22 @@ impl StreamConsumer {
             }
             Ok(positions)
         });
-        let committed = committed.await;
-        let has_lost =
-            committed.is_ok() && std::mem::take(&mut lock(&self.hub.reading).has_lost_records);
-        if has_lost { Err(fenced()) } else { committed }
+        committed.await?;
+        let mut reading = lock(&self.hub.reading);
+        let has_lost = std::mem::take(&mut reading.has_lost_records);
+        self.check_last_record(&mut reading)?;
+        if has_lost { Err(fenced()) } else { Ok(()) }
+    }
+
+    /// Fails once if the last record's partition has gone before an automatic commit could cover
+    /// it.
+    fn check_last_record(&self, reading: &mut Reading) -> Result<(), ClientError> {
+        let is_lost = reading.lost_at_poll.take() == Some(self.hub.polls.load(Relaxed));
+        if is_lost && !self.hub.options.is_manual() {
+            Err(fenced())
+        } else {
+            Ok(())
+        }
     }
 
     /// Commits these positions, such as [those behind records](ConsumedRecord::bookmark) that other
@@ -320,8 +332,8 @@ impl StreamConsumer {
     }
 
     /// Goes back to the last commit, as after an aborted transaction. Without one, it goes to where
-    /// reading began. A seek moves neither. With automatic commits, it returns only the last record
-    /// again.
+    /// reading began. A seek moves neither. With automatic commits or without a group, it returns
+    /// only the last record again.
     pub fn rewind(&mut self) {
         let reading = &mut *lock(&self.hub.reading);
         reading.has_lost_records = false;
@@ -463,7 +475,8 @@ impl StreamConsumer {
             reading.closing = Some(closing).filter(|_| !reading.has_stopped);
         }
         self.hub.wake.notify_one();
-        answer.await.unwrap_or_else(|_| Err(stopped()))
+        answer.await.unwrap_or_else(|_| Err(stopped()))?;
+        self.check_last_record(&mut lock(&self.hub.reading))
     }
 }
 

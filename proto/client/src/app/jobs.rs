@@ -6,9 +6,11 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
+use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use tokio::sync::{Notify, mpsc, oneshot};
 
+use super::CommitReply;
 use super::record::{Chunk, ConsumedRecord};
 use super::{Cluster, lock, stopped, try_lock};
 use crate::driver::AsyncShareConsumer;
@@ -17,8 +19,6 @@ use crate::engine::{Network, TICK};
 use crate::error::ClientError;
 use crate::partition::TopicPartition;
 use crate::share::{Acknowledgement, ShareConfig};
-
-type CommitReply = oneshot::Sender<Result<(), ClientError>>;
 
 #[derive(Debug, Default)]
 struct JobQueue {
@@ -105,6 +105,7 @@ pub struct JobStream {
     hub: Arc<JobHub>,
     /// A longer round of the task waits for a silent broker.
     round_time_max: Duration,
+    network: Network,
     commits: mpsc::Sender<CommitReply>,
     left: oneshot::Receiver<Result<(), ClientError>>,
 }
@@ -135,6 +136,7 @@ impl Cluster {
         JobStream {
             hub,
             round_time_max: Duration::from_millis(waits_ms + SILENCE_MS),
+            network: self.network(),
             commits,
             left,
         }
@@ -205,11 +207,15 @@ impl JobStream {
     ///
     /// # Errors
     /// [`ClientError::Refused`] if one has failed since the last commit, for example after its lock
-    /// expired. Such a job may be delivered again.
+    /// expired. Such a job may be delivered again. After the client's patience, it has
+    /// `REQUEST_TIMED_OUT`, and the acknowledgements may still become durable.
     pub async fn commit(&mut self) -> Result<(), ClientError> {
         let (reply, answer) = oneshot::channel();
-        self.commits.send(reply).await.map_err(|_| stopped())?;
-        answer.await.unwrap_or_else(|_| Err(stopped()))
+        in_time(&self.network, async {
+            self.commits.send(reply).await.map_err(|_| stopped())?;
+            answer.await.unwrap_or_else(|_| Err(stopped()))
+        })
+        .await
     }
 
     /// Commits, releases the other jobs, and leaves the group. Dropping the stream does the same in
@@ -219,7 +225,24 @@ impl JobStream {
     /// As [`JobStream::commit`].
     pub async fn close(self) -> Result<(), ClientError> {
         drop(self.commits);
-        self.left.await.unwrap_or_else(|_| Err(stopped()))
+        let left = async { self.left.await.unwrap_or_else(|_| Err(stopped())) };
+        in_time(&self.network, left).await
+    }
+}
+
+/// Waits for the task within the client's patience. The task goes on afterwards.
+async fn in_time(
+    network: &Network,
+    outcome: impl Future<Output = Result<(), ClientError>>,
+) -> Result<(), ClientError> {
+    let time = Duration::from_millis(network.deadline_ms().saturating_sub(network.now_ms()));
+    tokio::select! {
+        biased;
+        outcome = outcome => outcome,
+        () = network.transport.sleep(time) => {
+            let why = "no answer in time; they may be stored or not";
+            Err(ClientError::refused("acknowledgements", ErrorCode::RequestTimedOut, why))
+        }
     }
 }
 

@@ -25,6 +25,8 @@ pub use producer::{
 };
 pub use record::ConsumedRecord;
 
+type CommitReply = tokio::sync::oneshot::Sender<Result<(), ClientError>>;
+
 /// A cluster that has answered. It makes producers and consumers, on any thread.
 #[derive(Clone)]
 pub struct Cluster {
@@ -78,7 +80,8 @@ impl Cluster {
         .await
     }
 
-    /// As [`Cluster::connect_over`], without a tokio runtime. `spawn` must run each task to its end.
+    /// As [`Cluster::connect_over`], without a tokio runtime. `spawn` must run each task to its
+    /// end.
     ///
     /// # Errors
     /// As [`Cluster::connect_with`].

@@ -34,8 +34,8 @@ use task::ProducerTask;
 pub struct ProducerOptions {
     /// How it collects and retries.
     pub config: ProducerConfig,
-    /// Who must have a batch. Other than [`Acks::All`] turns idempotence off, so a retry may store a
-    /// record twice or out of order. Transactions always use [`Acks::All`].
+    /// Who must have a batch. Other than [`Acks::All`] turns idempotence off, so a retry may store
+    /// a record twice or out of order. Transactions always use [`Acks::All`].
     pub acks: Acks,
     /// How a key chooses its partition.
     pub key_hash: KeyHash,
@@ -208,8 +208,8 @@ impl SharedProducer {
     ///
     /// # Errors
     /// [`ClientError::Append`] if the record is too large. [`ClientError::Refused`] if the topic or
-    /// the partition does not exist, or may not be seen. [`ClientError::GaveUp`] after a close, or if
-    /// no broker names the topic's partitions within the client's patience.
+    /// the partition does not exist, or may not be seen. [`ClientError::GaveUp`] after a close, or
+    /// if no broker names the topic's partitions within the client's patience.
     pub async fn send(&self, record: OutgoingRecord<'_>) -> Result<DeliveryFuture, ClientError> {
         let hub = self.hub();
         let (ticket, yields) = {

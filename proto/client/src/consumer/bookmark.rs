@@ -12,8 +12,8 @@ use crate::router::Router;
 const EPOCHS_MAX: usize = 16;
 
 /// Where a reader goes on in a partition. To keep it, store [`Bookmark::offset`] and
-/// [`Bookmark::leader_epoch`]. One that a consumer has made belongs to its topic, and does not count
-/// for a later topic of that name.
+/// [`Bookmark::leader_epoch`]. One that a consumer has made belongs to its topic, and does not
+/// count for a later topic of that name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bookmark {
     pub(super) offset: Offset,

@@ -345,7 +345,7 @@ fn aborted(data: &PartitionData<'_>) -> Vec<AbortedTransaction> {
     .collect()
 }
 
-fn readable_until(data: &PartitionData<'_>, isolation: Isolation) -> Offset {
+pub(crate) fn readable_until(data: &PartitionData<'_>, isolation: Isolation) -> Offset {
     match isolation {
         Isolation::ReadUncommitted => Offset(data.high_watermark),
         Isolation::ReadCommitted => Offset(data.last_stable_offset),

@@ -198,8 +198,8 @@ impl<'c, L: RebalanceListener> AsyncGroupConsumer<'c, L> {
         }
     }
 
-    /// Reads no more of a partition until it is resumed, also after a rebalance. The group leaves it
-    /// to this member.
+    /// Reads no more of a partition until it is resumed, also after a rebalance. The group leaves
+    /// it to this member.
     pub fn pause(&mut self, partition: &TopicPartition) {
         self.inner.paused.insert(partition.clone());
         self.inner.consumer.pause(partition);
@@ -294,8 +294,8 @@ impl<'c, L: RebalanceListener> AsyncGroupConsumer<'c, L> {
     ///
     /// # Errors
     /// [`ClientError::Group`], with [`GroupError::Fenced`] if other members read the partitions
-    /// now. After the client's patience, [`ClientError::Refused`]: with `REQUEST_TIMED_OUT` the offsets
-    /// may be stored, and with `COORDINATOR_NOT_AVAILABLE` they are not.
+    /// now. After the client's patience, [`ClientError::Refused`]: with `REQUEST_TIMED_OUT` the
+    /// offsets may be stored, and with `COORDINATOR_NOT_AVAILABLE` they are not.
     pub async fn commit(
         &mut self,
         offsets: &BTreeMap<TopicPartition, Offset>,

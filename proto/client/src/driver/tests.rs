@@ -66,6 +66,9 @@ const _: fn() = || {
     are_send! { AsyncTransactionalProducer:
         begin() send(_ _ _) append(_ _) send_offsets(_ _) commit() abort()
     }
+    are_send! { AsyncConsumer:
+        poll_batches(_) fetch_ahead()
+    }
     are_send! { AsyncGroupConsumer:
         commit(_) begin_commit(_)
     }

@@ -10,7 +10,7 @@ use super::queries::Lookout;
 use super::{Line, Network, RETRY_MS, Turn};
 use crate::connection::Answer;
 use crate::consumer::Bookmark;
-use crate::error::ClientError;
+use crate::error::{ClientError, Refusal};
 use crate::member::{COMMIT_BY_NAME_LAST, GroupError, Member, bookmarks_request, commit_result};
 use crate::partition::TopicPartition;
 use crate::request::Reply;
@@ -106,6 +106,14 @@ impl CommitQueue {
     /// Others may read the member's partitions, so no commit may be sent any more.
     pub(super) fn fence(&mut self) {
         self.end_where(|_| Some(GroupError::Fenced(ErrorCode::UnknownMemberId).into()));
+    }
+
+    /// The member may not use its coordinator, as without a right.
+    pub(super) fn refuse(&mut self, refusal: &Refusal) {
+        self.end_where(|commit| {
+            let is_unstored = commit.stage == CommitStage::Unsent && !commit.may_be_stored;
+            is_unstored.then(|| GroupError::Refused(refusal.clone()).into())
+        });
     }
 
     pub(super) fn expire(&mut self, trouble: Option<&str>, turn: &mut Turn) {

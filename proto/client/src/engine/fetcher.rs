@@ -13,7 +13,7 @@ use super::queries::{Lookout, REFRESH_EVERY_MS, TopicNews};
 use super::session::FetchSession;
 use super::{Line, Network, Turn};
 use crate::consumer::{Bookmark, ConsumeError, Consumer, Start};
-use crate::driver::fetch::{AskedPartitions, FetchReply, answered, asked_for};
+use crate::driver::fetch::{AskedPartitions, FetchReply, answered, asked_for, readable_until};
 use crate::driver::{FetchBounds, FetchPosition, TransportError};
 use crate::error::ClientError;
 use crate::partition::TopicPartition;
@@ -71,6 +71,8 @@ pub(crate) struct FetchedPart<'a> {
     pub(crate) partition: &'a TopicPartition,
     pub(crate) reply: &'a FetchReply,
     pub(crate) data: Option<&'a PartitionData<'a>>,
+    /// How far it can be read.
+    pub(crate) end: Option<Offset>,
 }
 
 /// Takes the records of a part, and moves the position behind those that it has taken.
@@ -255,7 +257,8 @@ impl Fetcher {
         }
     }
 
-    /// Finds the leaders, and the positions under them. A look at the cluster also asks for `topics`.
+    /// Finds the leaders, and the positions under them. A look at the cluster also asks for
+    /// `topics`.
     pub(crate) fn locate(
         &mut self,
         (positions, router): (&mut ReadPositions, &mut Router),
@@ -490,7 +493,17 @@ impl Fetcher {
             ClientError::check("fetch", answer.error_code, None)?;
         }
         self.failures.remove(&Some(broker));
-        let mut parts = answered(&answer, asked);
+        let (mut parts, isolation) = (answered(&answer, asked), core.config().isolation);
+        if self.session_rack.is_some() {
+            let sound = parts.iter().filter(|(_, data)| data.error_code == 0);
+            let ends = sound.map(|(it, data)| (it.clone(), readable_until(data, isolation)));
+            let count = answer
+                .responses
+                .iter()
+                .map(|topic| topic.partitions.len())
+                .sum();
+            source.session.note_ends(ends.collect(), count);
+        }
         let served = parts
             .iter()
             .rfind(|(_, data)| data.records.bytes().is_some_and(|it| !it.is_empty()));
@@ -500,7 +513,7 @@ impl Fetcher {
         for (partition, data) in &parts {
             core.release(partition);
             if data.error_code == 0 && data.preferred_read_replica < 0 {
-                let data = Some(data);
+                let (end, data) = (Some(readable_until(data, isolation)), Some(data));
                 let taken = sink(
                     core,
                     FetchedPart {
@@ -508,6 +521,7 @@ impl Fetcher {
                         partition,
                         reply,
                         data,
+                        end,
                     },
                 );
                 self.note(core, partition, taken.map_err(Into::into));
@@ -528,6 +542,7 @@ impl Fetcher {
                     partition,
                     reply,
                     data: None,
+                    end: self.sources[&broker].session.end(partition),
                 },
             )?;
         }

@@ -103,8 +103,14 @@ impl GroupSession {
     /// Returns whether the coordinator has answered the member.
     pub(crate) fn step(&mut self, router: &mut Router, turn: &mut Turn) -> bool {
         if let Err(error) = self.coordinator.step(turn) {
+            if let ClientError::Refused { refusal, .. } = &error
+                && !is_passing(&error)
+            {
+                self.commits.refuse(refusal);
+            }
             self.note(error, turn);
         }
+        self.member.forget_replaced(router);
         let has_heard = self.step_member(router, turn).unwrap_or_else(|error| {
             self.member.lost(turn.now_ms);
             self.paused_until_ms = self.note(error, turn);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::Offset;
 use streambus_proto::messages::FetchRequest;
 use streambus_proto::messages::fetch_request::ForgottenTopic;
 
@@ -18,6 +19,8 @@ pub(super) struct FetchSession {
     /// 0 asks for a new session, and ends the one with this id.
     epoch: i32,
     known: BTreeMap<TopicPartition, FetchPosition>,
+    /// Where the partitions ended in their last answers. Later answers leave out what is the same.
+    ends: BTreeMap<TopicPartition, Offset>,
 }
 
 impl FetchSession {
@@ -39,9 +42,13 @@ impl FetchSession {
         if self.epoch == 0 || positions.iter().any(is_replaced) {
             self.epoch = 0;
             gone.clear();
+            self.ends.clear();
         }
         positions.retain(|it| gone.remove(&it.partition).as_ref() != Some(it));
         let gone: Vec<_> = gone.into_values().collect();
+        for position in &gone {
+            self.ends.remove(&position.partition);
+        }
         let topics = gone.chunk_by(|one, next| one.partition.topic == next.partition.topic);
         let forgotten = topics.map(|run| ForgottenTopic {
             topic: run[0].partition.topic.to_string().into(),
@@ -79,6 +86,19 @@ impl FetchSession {
         true
     }
 
+    /// Takes the ends of an answer that has `count` parts. If some have an error, or do not
+    /// count after a seek, the broker has to name all ends again.
+    pub(super) fn note_ends(&mut self, ends: Vec<(TopicPartition, Offset)>, count: usize) {
+        if ends.len() < count {
+            self.reset();
+        }
+        self.ends.extend(ends);
+    }
+
+    pub(super) fn end(&self, partition: &TopicPartition) -> Option<Offset> {
+        self.ends.get(partition).copied()
+    }
+
     pub(super) fn reset(&mut self) {
         self.epoch = 0;
     }
@@ -86,7 +106,7 @@ impl FetchSession {
 
 #[cfg(test)]
 mod tests {
-    use streambus_proto::ids::{Offset, TopicId};
+    use streambus_proto::ids::TopicId;
 
     use super::*;
 

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::error::refusal;
 use crate::partition::TopicPartition;
-use crate::router::Topic;
+use crate::router::{Router, Topic};
 
 /// The epoch with which a member leaves.
 const LEAVING: i32 = -1;
@@ -74,6 +74,17 @@ impl ConsumerProtocol {
         }
         self.needs_names = false;
         self.assign(base);
+    }
+
+    /// Takes back the partitions whose topics the router has seen replaced. The group may give
+    /// those of the new topic to others, and stores no commit for them until then.
+    pub(super) fn forget_replaced(&mut self, base: &mut Membership, router: &Router) {
+        let count = self.names.len();
+        self.names
+            .retain(|id, name| router.topic(name).is_none_or(|topic| topic.id == *id));
+        if self.names.len() < count {
+            self.assign(base);
+        }
     }
 
     /// Assigns the partitions whose topics have a known name. A topic without one was deleted, or

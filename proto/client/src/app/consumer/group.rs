@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::{Acquire, Relaxed};
 
 use streambus_proto::error_code::ErrorCode;
-use tokio::sync::oneshot;
 
 use super::cursor::{ReadCursor, TakenPositions};
 use super::state::Reading;
 use super::task::FAILURE_PAUSE_MS;
 use super::{ConsumerEvent, ConsumerHub};
+use crate::app::CommitReply;
 use crate::engine::group::GroupSession;
 use crate::engine::{Turn, lock, millis};
 use crate::error::ClientError;
@@ -22,8 +22,6 @@ use crate::partition::TopicPartition;
 const HOLDING_MS: u64 = 10;
 /// How long a commit that nobody waits for may be repeated.
 pub(super) const LAST_COMMIT_MS: u64 = 5_000;
-
-pub(super) type CommitReply = oneshot::Sender<Result<(), ClientError>>;
 
 /// A commit that the application waits for.
 #[derive(Debug)]
@@ -65,7 +63,7 @@ pub(super) struct GroupPart {
     /// Why the last commit of a closed consumer has failed.
     last_failure: Option<ClientError>,
     handover: Option<Handover>,
-    /// How many events `Revoking` it has told.
+    /// How many events `Revoking` it has reported.
     revocations: u64,
     /// The application's count of polls, and when it was last seen to change.
     polls: (u64, u64),
@@ -154,7 +152,7 @@ impl GroupPart {
         self.session.place(&mut reading.router, turn);
         self.take_commit_end(reading);
         self.place(reading);
-        if has_heard || self.handover.is_some() || self.session.has_change() {
+        if has_heard || self.handover.is_some() || self.session.member.has_change() {
             while self.let_go(reading, turn)
                 && let Some(change) = self.session.take_change()
             {
@@ -269,7 +267,10 @@ impl GroupPart {
         event: fn(Vec<TopicPartition>) -> ConsumerEvent,
     ) {
         let own = reading.own_of(partitions);
-        reading.has_lost_records |= !reading.are_settled(&own) && self.hub.options.is_manual();
+        if !reading.are_settled(&own) {
+            reading.has_lost_records |= self.hub.options.is_manual();
+            reading.lost_at_poll = Some(self.hub.polls.load(Relaxed));
+        }
         reading.remove(&own);
         self.handover = None;
         refuse_call(reading);
@@ -373,7 +374,8 @@ impl GroupPart {
         }
     }
 
-    /// Commits for the last time, and leaves. Call it in place of each step, until it has the result.
+    /// Commits for the last time, and leaves. Call it in place of each step, until it has the
+    /// result.
     pub(super) fn close(
         &mut self,
         reading: &mut Reading,

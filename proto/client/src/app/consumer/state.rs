@@ -6,7 +6,8 @@ use std::sync::Arc;
 use streambus_proto::ids::{Offset, TopicId};
 
 use super::cursor::{ReadCursor, TakenPositions};
-use super::group::{CommitCall, CommitReply};
+use super::group::CommitCall;
+use crate::app::CommitReply;
 use crate::consumer::{Bookmark, Consumer, Start};
 use crate::engine::fetcher::ReadPositions;
 use crate::member::{GroupMetadata, Subscription};
@@ -27,7 +28,7 @@ pub(super) struct OwnPartition {
     pub(super) committed: Option<Bookmark>,
     /// Where the last fetch has seen it end, and where the application last heard of an end.
     pub(super) end: Option<Offset>,
-    pub(super) told_end: Option<Offset>,
+    pub(super) reported_end: Option<Offset>,
     /// It waits to be given up.
     pub(super) is_leaving: bool,
 }
@@ -68,6 +69,9 @@ pub(super) struct Reading {
     pub(super) member: Option<GroupMetadata>,
     /// A partition was taken away with records that the application had not committed.
     pub(super) has_lost_records: bool,
+    /// How often the application had asked for a record then. With automatic commits, only the last
+    /// record is lost.
+    pub(super) lost_at_poll: Option<u64>,
     pub(super) trouble: Option<String>,
     /// What the task does next for the application. A close has a deadline.
     pub(super) call: Option<CommitCall>,
@@ -85,6 +89,7 @@ impl Reading {
             paused: BTreeSet::new(),
             member,
             has_lost_records: false,
+            lost_at_poll: None,
             trouble: None,
             call: None,
             subscription: None,
@@ -112,7 +117,7 @@ impl Reading {
         if let Some(old) = std::mem::replace(&mut own.cursor, cursor) {
             old.close();
         }
-        own.told_end = None;
+        own.reported_end = None;
         self.pause_or_resume(partition);
     }
 
@@ -160,7 +165,7 @@ impl Reading {
         {
             self.positions
                 .place(partition, Ok(cursor.bookmark(ReadCursor::taken)));
-            own.told_end = None;
+            own.reported_end = None;
         }
     }
 

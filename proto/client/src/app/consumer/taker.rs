@@ -23,7 +23,8 @@ pub(super) struct Taker {
     open: Option<OpenChunk>,
     polls: u64,
     is_manual: bool,
-    /// How many events `Revoking` it has returned, and whether the task has yet to hear of the last.
+    /// How many events `Revoking` it has returned, and whether the task has yet to hear of the
+    /// last.
     revocations: u64,
     owes_release: bool,
 }
@@ -85,8 +86,9 @@ impl Taker {
                     Poll::Ready(None) => {}
                     Poll::Pending => return busy(),
                 }
-                let is_told = |it: &OpenChunk| with_events && it.is_end && !it.cursor.is_closed();
-                if let Some(OpenChunk { chunk, .. }) = self.open.take().filter(is_told) {
+                let is_reported =
+                    |it: &OpenChunk| with_events && it.is_end && !it.cursor.is_closed();
+                if let Some(OpenChunk { chunk, .. }) = self.open.take().filter(is_reported) {
                     let end = ConsumerEvent::End(chunk.partition.clone(), chunk.end.offset());
                     return Poll::Ready(Ok(ConsumerItem::Event(end)));
                 }
@@ -169,7 +171,8 @@ impl Taker {
 }
 
 impl OpenChunk {
-    /// `None` once it is used up, or its partition is gone. It is pending while the task has a lock.
+    /// `None` once it is used up, or its partition is gone. It is pending while the task has a
+    /// lock.
     #[inline]
     fn take(&mut self) -> Poll<Option<ConsumedRecord>> {
         let (chunk, index) = (&self.chunk, self.next);

@@ -163,6 +163,7 @@ impl ConsumerTask {
                 partition,
                 reply,
                 data,
+                end,
             } = part;
             if last.replace(broker) != Some(broker) {
                 room = room_max;
@@ -172,7 +173,7 @@ impl ConsumerTask {
                 .get_mut(partition)
                 .expect("it was still asked for");
             let (before, mut outcome) = (core.position(partition), Ok(0));
-            if data.is_none() && own.told_end == before || room == 0 {
+            if data.is_none() && own.reported_end == before || room == 0 {
                 return Ok(());
             }
             let (mut chunk, mut bytes) = (
@@ -186,14 +187,14 @@ impl ConsumerTask {
                 });
                 room = room.saturating_sub(chunk.own_bytes());
                 bytes += data.records.bytes().map_or(0, <[u8]>::len) + chunk.own_bytes();
-                own.end = core.end(partition);
             }
+            own.end = end;
             let position = core.position(partition);
-            let is_end = own.end.is_some() && position >= own.end && own.told_end != position;
+            let is_end = own.end.is_some() && position >= own.end && own.reported_end != position;
             if (is_end || position != before)
                 && let Some(cursor) = own.cursor.clone()
             {
-                own.told_end = position.filter(|_| is_end);
+                own.reported_end = position.filter(|_| is_end);
                 let chunk = chunk.ending_at(core.bookmark(partition));
                 lock(&self.hub.inbox).push(Ok(ReadyChunk {
                     chunk,
@@ -232,7 +233,7 @@ impl ConsumerTask {
         let Some(own) = reading.partitions.get_mut(&partition) else {
             return;
         };
-        (own.end, own.told_end) = (None, None);
+        (own.end, own.reported_end) = (None, None);
         match (
             reading.positions.core.bookmark(&partition),
             own.cursor.clone(),

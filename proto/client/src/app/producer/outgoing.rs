@@ -87,7 +87,8 @@ impl<'a> OutgoingRecord<'a> {
 pub struct Receipt {
     /// Its partition.
     pub partition: TopicPartition,
-    /// Its offset. `None` if the broker only says that it has the record already.
+    /// Its offset. `None` with `Acks::None`, or if the broker only says that it has the record
+    /// already.
     pub offset: Option<Offset>,
 }
 

@@ -20,7 +20,7 @@ use crate::router::Router;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ProducerStats {
-    /// Records that brokers have stored.
+    /// Records that brokers have stored. With `Acks::None`, those that were sent.
     pub stored_records: u64,
     /// Records that were given up.
     pub failed_records: u64,

@@ -18,7 +18,8 @@ use crate::security::{Login, Secret};
 
 /// The part of a session after which it is renewed. Java's client takes 85 to 95.
 const RENEWED_AT_PERCENT: u64 = 80;
-/// How long a connection waits for a ticket or a token. By default a broker ends a login after 10 s.
+/// How long a connection waits for a ticket or a token. By default a broker ends a login after 10
+/// s.
 pub(super) const CREDENTIAL_WAIT_MS: u64 = 8_000;
 /// How often it looks for that. A transport that blocks has no other way to be woken.
 const CREDENTIAL_POLL: Duration = Duration::from_millis(1);
@@ -89,8 +90,8 @@ impl Link {
             Secret::Token(token) => {
                 let mut token = token();
                 let token = self.await_credential(|cx| token.as_mut().poll(cx)).await?;
-                let token =
-                    token.unwrap_or_else(|| Err(format!("none within {CREDENTIAL_WAIT_MS} ms")));
+                let token = token
+                    .unwrap_or_else(|| Err(format!("none within {CREDENTIAL_WAIT_MS} ms").into()));
                 // The next connection asks again, so this is no refusal.
                 let missing = |why| {
                     TransportError::Io(io::Error::other(format!("no token for OAUTHBEARER: {why}")))
@@ -120,7 +121,8 @@ impl Link {
         }
     }
 
-    /// Polls until there is a result, while it watches the connection. `None` if that takes too long.
+    /// Polls until there is a result, while it watches the connection. `None` if that takes too
+    /// long.
     pub(super) async fn await_credential<T>(
         &mut self,
         mut poll: impl FnMut(&mut Context<'_>) -> Poll<T>,
