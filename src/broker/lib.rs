@@ -16,6 +16,8 @@
 //! | `node` | starts and stops the cores, starts the control thread, and opens the listeners |
 //! | `check` | `streambus check`: whether the machine suits a broker |
 
+// The futures that answer other cores nest deeper than the default allows.
+#![recursion_limit = "256"]
 #![forbid(unsafe_code)]
 
 pub mod check;

@@ -2,9 +2,8 @@
 //! will need next.
 //!
 //! The unit of the cache is a span: some adjacent blocks of a table that are read and verified
-//! together. Readers of batches ask for whole strides of the index, so they all ask for the same
-//! spans. A task reads the span, and finishes even if nobody waits for it any more. Several readers
-//! of the same span wait for one read.
+//! together. A task reads the span, and finishes even if nobody waits for it any more. Several
+//! readers of the same span wait for one read.
 //!
 //! Each read waits for its turn at the device's scheduler. Then several run at a time. Beside
 //! commits they are fewer and go in small pieces, because a commit waits for the reads that the
@@ -16,7 +15,7 @@
 mod policy;
 
 use std::cell::{Cell, OnceCell, RefCell};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -29,12 +28,11 @@ use self::policy::Policy;
 use crate::error::StorageError;
 use crate::table::reader::Table;
 
-/// The most reads that are remembered, to recognize sequential readers. It is larger than the
-/// number of partitions that the consumers of a core usually read at a time.
-const READS_REMEMBERED_MAX: usize = 256;
 /// Spans that were read ahead and not used yet may fill one part in this many of the cache.
 /// More of them would evict each other.
 const AHEAD_SHARE: usize = 4;
+/// More than one read adds to the cache.
+const NEARLY_FULL_BYTES: usize = 16 << 20;
 /// How many spans are checked for a position. Spans rarely overlap.
 const OVERLAPS_MAX: usize = 4;
 
@@ -91,14 +89,11 @@ struct Spans {
     by_place: BTreeMap<SpanKey, CachedSpan>,
     policy: Policy<SpanKey>,
     ahead_bytes: usize,
-    /// The ends of recent reads: table and position.
-    ends: VecDeque<(u64, u64)>,
     counts: CacheCounts,
 }
 
 /// The cache of one lane.
 pub(crate) struct BlockCache {
-    bytes_max: usize,
     spans: RefCell<Spans>,
     device: Arc<DiskScheduler>,
     /// The spans that wait to be read, and the number of those that are being read.
@@ -141,16 +136,33 @@ impl BlockCache {
             by_place: BTreeMap::new(),
             policy: Policy::new(bytes_max),
             ahead_bytes: 0,
-            ends: VecDeque::new(),
             counts: CacheCounts::default(),
         };
         BlockCache {
-            bytes_max,
             spans: RefCell::new(spans),
             device,
             line: Rc::default(),
             reading: Cell::new(0),
             read_ended: Notify::new(),
+        }
+    }
+
+    pub(crate) fn bytes_max(&self) -> usize {
+        self.spans.borrow().policy.bytes_max()
+    }
+
+    /// Whether what is read ahead would evict something.
+    pub(crate) fn is_nearly_full(&self) -> bool {
+        let policy = &self.spans.borrow().policy;
+        policy.bytes() + NEARLY_FULL_BYTES.min(policy.bytes_max() / AHEAD_SHARE)
+            >= policy.bytes_max()
+    }
+
+    /// Changes its limit, and evicts what is above.
+    pub(crate) fn resize(&self, bytes_max: usize) {
+        let mut spans = self.spans.borrow_mut();
+        for evicted in spans.policy.resize(bytes_max) {
+            spans.remove(&evicted);
         }
     }
 
@@ -196,6 +208,45 @@ impl BlockCache {
         }
     }
 
+    /// Returns the bytes of `range`. Of an adopted table, it returns whole batches, which may end a
+    /// little sooner or later. It takes what the cache has of the start, and reads on to
+    /// `read_end`.
+    pub(crate) async fn read_on(
+        self: &Rc<Self>,
+        table: &Rc<Table>,
+        mut range: Range<u64>,
+        read_end: u64,
+        work: DiskWork,
+    ) -> Result<Vec<Buf>, StorageError> {
+        let (runs, mut pieces) = (table.run_list().await?, Vec::new());
+        if let Some(runs) = &runs {
+            range.end = runs.runs_for(&range).end;
+        }
+        while !range.is_empty() {
+            let found = self
+                .spans
+                .borrow_mut()
+                .find(table.id(), &(range.start..range.start + 1));
+            let load = found.unwrap_or_else(|| {
+                let missing = range.start..read_end.max(range.end);
+                let blocks = runs
+                    .as_ref()
+                    .map_or_else(|| table.blocks_of(&missing), |it| it.runs_for(&missing));
+                self.load(table, blocks, work, false)
+            });
+            let end = load.blocks.end.min(range.end);
+            let pending = PendingBytes {
+                cache: self,
+                table,
+                range: range.start..end,
+                load,
+            };
+            pieces.extend(pending.pieces().await?);
+            range.start = end;
+        }
+        Ok(pieces)
+    }
+
     /// Begins to read bytes that will be needed soon. Returns whether there was room for them.
     pub(crate) fn read_ahead(
         self: &Rc<Self>,
@@ -208,7 +259,7 @@ impl BlockCache {
         }
         let blocks = table.blocks_of(range);
         let ahead_bytes = self.spans.borrow().ahead_bytes + memory(&blocks);
-        let has_room = ahead_bytes <= self.bytes_max / AHEAD_SHARE;
+        let has_room = ahead_bytes <= self.bytes_max() / AHEAD_SHARE;
         if has_room {
             self.load(table, blocks, work, true);
         }
@@ -222,24 +273,14 @@ impl BlockCache {
             .note_use(table.id(), &(start..start + 1));
     }
 
-    /// Counts a read of batches. Returns whether it began where an earlier one ended.
-    pub(crate) fn note_read(&self, table: &Table, read: &Range<u64>) -> bool {
-        let mut spans = self.spans.borrow_mut();
-        spans.note_use(table.id(), read);
-        let ends = &mut spans.ends;
-        let goes_on = ends.iter().position(|end| *end == (table.id(), read.start));
-        if goes_on.is_some() || ends.len() == READS_REMEMBERED_MAX {
-            ends.remove(goes_on.unwrap_or(0));
-        }
-        ends.push_back((table.id(), read.end));
-        goes_on.is_some()
-    }
-
     /// Removes a deleted table.
     pub(crate) fn forget(&self, table: u64) {
         let mut spans = self.spans.borrow_mut();
         let of_table = spans.by_place.range((table, 0)..=(table, u64::MAX));
         let keys: Vec<SpanKey> = of_table.map(|(key, _)| *key).collect();
+        if !keys.is_empty() {
+            spans.policy.remove_where(|key| key.0 == table);
+        }
         for key in keys {
             spans.remove(&key);
         }
@@ -259,7 +300,7 @@ impl BlockCache {
             pieces: OnceCell::new(),
             ended: Notify::new(),
         });
-        if bytes <= self.bytes_max {
+        if bytes <= self.bytes_max() {
             self.spans.borrow_mut().insert(key, &load, is_ahead);
         }
         let wait = self.device.charge(work, bytes as u64, now());

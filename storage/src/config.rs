@@ -91,7 +91,8 @@ pub struct LaneConfig {
     /// The most frozen memtables that wait to be flushed. Appends wait when there are this many.
     pub memtables_frozen_max: usize,
     /// Memory for memtables that are already flushed, so that recent batches are not read from
-    /// disk. The default is 0, because only the lane's owner knows how much memory is available.
+    /// disk. The cache uses what they leave. The default is 0, because only the lane's owner knows
+    /// how much memory is available.
     pub memtables_kept_bytes: usize,
     /// The size of a block of a table. Each block has a checksum, and is read and verified as a
     /// whole.

@@ -32,6 +32,7 @@ mod partitions;
 mod prepare;
 mod producers;
 mod read;
+mod readers;
 mod reclaim;
 mod replace;
 mod restore;
@@ -67,6 +68,7 @@ pub use self::open::{RecoveredPartition, Recovery};
 pub(crate) use self::open::{free_name, name_adopted};
 pub use self::producers::{ProducedBatch, ProducerReplay};
 pub use self::read::{Batches, ColdRead, ReadPlan};
+use self::readers::ColdReaders;
 pub use self::restore::DamagedBlock;
 use self::state::{State, Status};
 pub use self::tend::LaneConditions;
@@ -85,6 +87,7 @@ pub struct Lane {
     nonce: Nonce,
     wal_files: WalFiles,
     state: RefCell<State>,
+    readers: RefCell<ColdReaders>,
     /// The owner. This reference is weak, because the owner usually has a reference to the lane.
     /// The task that writes commits keeps the owner alive until the lane ends.
     observer: RefCell<Option<Weak<dyn LaneObserver>>>,

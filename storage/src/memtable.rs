@@ -106,6 +106,18 @@ impl MemLog {
         oldest.is_some_and(|batch| batch.base_offset <= offset)
     }
 
+    /// The flushed memtable with `offset` or the next batch after it.
+    pub(crate) fn flushed_memtable_at(&self, offset: Offset) -> Option<u64> {
+        let newest = self.segments.get(self.flushed.checked_sub(1)?)?;
+        if newest.last_offset() < offset {
+            return None;
+        }
+        let at = self
+            .segments
+            .partition_point(|segment| segment.last_offset() < offset);
+        Some(self.segments.get(at)?.memtable)
+    }
+
     pub(crate) fn push(&mut self, memtable: u64, batch: FramedBatch) {
         if let Some(last) = self.segments.back() {
             assert!(

@@ -66,6 +66,24 @@ impl<K: Ord + Copy> Policy<K> {
         self.small_bytes + self.main_bytes
     }
 
+    pub(super) fn bytes_max(&self) -> usize {
+        self.bytes_max
+    }
+
+    /// Changes the limit. Returns the keys that it evicts.
+    pub(super) fn resize(&mut self, bytes_max: usize) -> Vec<K> {
+        self.bytes_max = bytes_max;
+        self.make_room(0)
+    }
+
+    fn make_room(&mut self, bytes: usize) -> Vec<K> {
+        let mut evicted = Vec::new();
+        while self.bytes() + bytes > self.bytes_max {
+            evicted.extend(self.evict());
+        }
+        evicted
+    }
+
     /// Adds a new key without uses. Returns the keys that it evicts.
     ///
     /// # Panics
@@ -79,10 +97,7 @@ impl<K: Ord + Copy> Policy<K> {
             CachePlace::Small
         };
         // Evict before the entry is in a queue, so that it can't evict itself.
-        let mut evicted = Vec::new();
-        while self.bytes() + bytes > self.bytes_max {
-            evicted.extend(self.evict());
-        }
+        let evicted = self.make_room(bytes);
         let entry = CacheEntry {
             bytes,
             uses: 0,
@@ -109,13 +124,20 @@ impl<K: Ord + Copy> Policy<K> {
 
     /// Removes a key that is no longer needed.
     pub(super) fn remove(&mut self, key: &K) {
-        if let Some(entry) = self.entries.remove(key) {
-            // Remove it from its queue too, because it may be inserted again.
-            let queue = match entry.place {
-                CachePlace::Small => &mut self.small,
-                CachePlace::Main => &mut self.main,
-            };
-            queue.retain(|known| known != key);
+        if self.entries.contains_key(key) {
+            self.remove_where(|known| known == key);
+        }
+    }
+
+    /// Removes keys in one pass over the queues.
+    pub(super) fn remove_where(&mut self, is_unneeded: impl Fn(&K) -> bool) {
+        let mut unneeded = Vec::new();
+        for queue in [&mut self.small, &mut self.main] {
+            unneeded.extend(queue.iter().copied().filter(&is_unneeded));
+            queue.retain(|key| !is_unneeded(key));
+        }
+        for key in unneeded {
+            let entry = self.entries.remove(&key).expect("queues name entries");
             self.count_out(entry);
         }
     }
@@ -293,7 +315,8 @@ mod tests {
                 let key = chance.below(80);
                 match chance.below(10) {
                     0 => policy.remove(&key),
-                    1..4 => policy.used(&key),
+                    1 => drop(policy.resize(200 + chance.below(800) as usize)),
+                    2..4 => policy.used(&key),
                     _ if policy.entries.contains_key(&key) => {}
                     _ => {
                         let bytes = 1 + chance.below(120) as usize;
@@ -304,7 +327,10 @@ mod tests {
                     }
                 }
                 let counted: usize = policy.entries.values().map(|entry| entry.bytes).sum();
-                assert!(policy.bytes() == counted && counted <= 1_000, "seed {seed}");
+                assert!(
+                    policy.bytes() == counted && counted <= policy.bytes_max,
+                    "seed {seed}"
+                );
                 let queued = policy.small.len() + policy.main.len();
                 assert_eq!(queued, policy.entries.len(), "seed {seed}");
                 assert!(policy.ghosts.len() <= GHOSTS_MAX);

@@ -128,7 +128,8 @@ impl Lane {
             .wal
             .give_away(adopted.map(|file| file.epoch));
         self.install(&tables, &entries);
-        self.state.borrow_mut().flushed(floor);
+        self.state.borrow_mut().flushed(floor, now());
+        self.size_cache(false);
         self.space_came_back();
         self.prepare_wake.notify_one();
         self.wal_wake.notify_one();

@@ -1,8 +1,12 @@
 //! The memtables of a lane: the active one, those that wait for their flush, and those that readers
 //! still use.
 
+use std::cell::Cell;
 use std::collections::VecDeque;
 use std::rc::Rc;
+use std::time::Duration;
+
+use streambus_shards::Instant;
 
 use crate::config::LaneConfig;
 use crate::memtable::{MemBatch, Memtable};
@@ -16,6 +20,9 @@ use crate::wal::placement::Placement;
 const DROPPED_AT_ONCE: usize = 1_024;
 const DROPPED_BYTES_AT_ONCE: usize = 1 << 20;
 
+/// A flushed memtable that nobody has read for so long may give its memory to the cache.
+pub(super) const UNREAD: Duration = Duration::from_mins(1);
+
 /// How far appends may be ahead of a flush that they wait for.
 const HEAD_START_PERCENT: usize = 12;
 
@@ -28,8 +35,9 @@ pub(super) struct Memtables {
     active: Memtable,
     /// Oldest first.
     frozen: VecDeque<Rc<Memtable>>,
-    /// Flushed memtables that stay in memory for readers, oldest first.
-    kept: VecDeque<Rc<Memtable>>,
+    /// Flushed memtables that stay in memory for readers, oldest first. Each has the time of its
+    /// flush or its last read.
+    kept: VecDeque<(Rc<Memtable>, Cell<Instant>)>,
     /// An upper bound of their memory. Some of their partitions may be deleted.
     kept_bytes: usize,
     /// Batches to free. There may be millions of them, so a few are freed at a time, and other
@@ -206,13 +214,13 @@ impl Memtables {
     }
 
     /// Called when the oldest frozen memtable is in tables. Keeps it for readers.
-    pub(super) fn flushed(&mut self, floor: WalPlace) -> Rc<Memtable> {
+    pub(super) fn flushed(&mut self, floor: WalPlace, now: Instant) -> Rc<Memtable> {
         let memtable = self.frozen.pop_front().expect("a memtable was flushed");
         let end = memtable.wal_end.map(|end| end.commit_id);
         assert!(end == Some(floor.commit_id), "flushed another memtable");
         self.flushed_percent = 0;
         self.kept_bytes += memtable.held_bytes;
-        self.kept.push_back(Rc::clone(&memtable));
+        self.kept.push_back((Rc::clone(&memtable), Cell::new(now)));
         memtable
     }
 
@@ -221,9 +229,28 @@ impl Memtables {
         if self.kept_bytes <= config.memtables_kept_bytes {
             return None;
         }
-        let oldest = self.kept.pop_front().expect("something holds the memory");
+        Some(self.take_oldest())
+    }
+
+    /// Removes the oldest flushed memtable, if nobody reads it. So a reader also keeps the newer
+    /// ones, which it reads next.
+    pub(super) fn take_unread(&mut self, now: Instant) -> Option<Rc<Memtable>> {
+        let (_, read) = self.kept.front()?;
+        (now.since(read.get()) >= UNREAD).then(|| self.take_oldest())
+    }
+
+    fn take_oldest(&mut self) -> Rc<Memtable> {
+        let (oldest, _) = self.kept.pop_front().expect("something holds the memory");
         self.kept_bytes -= oldest.held_bytes;
-        Some(oldest)
+        oldest
+    }
+
+    /// A reader is in this flushed memtable.
+    pub(super) fn note_read(&self, id: u64, now: Instant) {
+        let at = self.kept.partition_point(|(kept, _)| kept.id < id);
+        if let Some((_, read)) = self.kept.get(at) {
+            read.set(now);
+        }
     }
 
     /// Frees these batches later, with [`Memtables::drop_some`].

@@ -231,6 +231,7 @@ impl LaneOpener {
                 Arc::clone(&state.config.device),
             )),
             state: RefCell::new(state),
+            readers: RefCell::default(),
             observer: RefCell::default(),
             wal_wake: Notify::new(),
             wal_ready: Notify::new(),

@@ -1,13 +1,19 @@
 //! Reads batches from memory and from tables.
+//!
+//! While the cache has room for two strides of each reader, a cold read takes whole strides, and
+//! reads ahead. With more readers, those would leave the cache before they are used. Each read
+//! then takes what its fetch needs, or its reader's share of the cache.
 
 use std::ops::Range;
+use std::pin::Pin;
 use std::rc::Rc;
 
 use streambus_planted as planted;
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
-use streambus_shards::Buf;
+use streambus_proto::records::{BATCH_BYTES_MIN, BatchHeader};
 use streambus_shards::disk::DiskWork;
+use streambus_shards::{Buf, now};
 
 use super::Lane;
 use super::state::State;
@@ -18,6 +24,8 @@ use crate::table::reader::{BatchRange, Table, TableRead};
 /// How many full strides are read ahead of a sequential reader, and how many small ones at most.
 const STRIDES_AHEAD: u64 = 3;
 const STRIDES_AHEAD_MAX: usize = 32;
+/// How much of a stride is read at a time to find a new reader's first batch.
+const SEARCH_BYTES: u64 = 128 << 10;
 
 /// Whole batches of a partition, in order.
 ///
@@ -89,11 +97,12 @@ pub struct ColdRead {
     whole_first: bool,
 }
 
-/// The batches between two entries of a table's index. Cold reads take them as a whole.
+/// The batches between two entries of a table's index.
 struct ReadStride {
     range: TableRange,
     bytes: Range<u64>,
-    /// The offset from which the next stride has the log.
+    /// The offset of its first batch, and that from which the next stride has the log.
+    start: Offset,
     end: Offset,
 }
 
@@ -108,6 +117,7 @@ impl ReadStride {
         let next = part.index.get(at + 1);
         Some(ReadStride {
             bytes: entry.position..part.stride_end(at),
+            start: entry.offset,
             end: next.map_or(range.end, |next| next.offset.min(range.end)),
             range: range.clone(),
         })
@@ -150,12 +160,42 @@ impl Lane {
                 whole_first: true,
             }));
         }
+        if let Some(memtable) = partition.mem.flushed_memtable_at(from) {
+            state.memtables.note_read(memtable, now());
+        }
         batches.push_from_memory(partition, from, max_bytes, upto);
         Ok(ReadPlan::Ready(batches))
     }
-}
 
-impl Lane {
+    /// Lends the cache the memory that flushed memtables leave. With `for_reader`, a full cache
+    /// also gets that of the oldest one, if nobody reads it.
+    pub(super) fn size_cache(&self, for_reader: bool) {
+        let state = &mut *self.state.borrow_mut();
+        if state.config.cache_bytes == 0 {
+            return;
+        }
+        if for_reader
+            && self.cache.is_nearly_full()
+            && let Some(unread) = state.memtables.take_unread(now())
+        {
+            state.drop_kept(&unread);
+            self.keeper_wake.notify_one();
+        }
+        let config = &state.config;
+        let spare = config
+            .memtables_kept_bytes
+            .saturating_sub(state.memtables.kept_bytes());
+        self.cache.resize(config.cache_bytes.saturating_add(spare));
+    }
+
+    /// How much a reader may take at a time. `None` if the cache has room for whole strides.
+    fn reader_share(&self) -> Option<u64> {
+        let readers = self.readers.borrow_mut().count(now()).max(1);
+        let share = (self.cache.bytes_max() / readers) as u64;
+        // The cache promises only a quarter of its size to what is read once.
+        (share < 2 * self.state.borrow().config.read_stride_bytes).then_some(share / 4)
+    }
+
     /// The bytes of the batches from `from` up to `upto`, which must both be between batches.
     /// Counts only batches in memory, because the caller asks about new ones. Zero if the partition
     /// does not exist.
@@ -197,7 +237,9 @@ impl ColdRead {
     /// never returned.
     pub async fn read(self) -> Result<Batches, StorageError> {
         let mut batches = Batches::none_at(self.from);
-        if let Err(error) = self.read_into(&mut batches).await {
+        // The futures of callers then stay small, and within the compiler's limit on depth.
+        let read: Pin<Box<dyn Future<Output = _>>> = Box::pin(self.read_into(&mut batches));
+        if let Err(error) = read.await {
             self.lane.note_error(&error);
             // After some batches, the next read reports the error.
             if batches.bytes == 0 {
@@ -208,7 +250,9 @@ impl ColdRead {
     }
 
     async fn read_into(&self, batches: &mut Batches) -> Result<(), StorageError> {
+        self.lane.size_cache(true);
         let (mut next, mut is_sequential) = (self.from, false);
+        let share = self.lane.reader_share();
         while next < self.upto {
             let stride = {
                 let state = self.lane.state.borrow();
@@ -225,14 +269,23 @@ impl ColdRead {
             if batches.bytes > 0 && stride.len() > left as u64 {
                 break;
             }
-            let read = self.read_stride(&stride, next, left).await?;
+            let read = self.read_stride(&stride, next, left, share).await?;
             next = stride.end;
             // Compaction and truncation leave gaps.
             let Some(read) = read else { continue };
             if !self.whole_first && read.range.end - read.range.start > left as u64 {
                 break;
             }
-            is_sequential |= self.lane.cache.note_read(&stride.range.table, &read.range);
+            let (table, offsets) = (
+                &stride.range.table,
+                (self.key, batches.next_offset, read.next_offset),
+            );
+            self.lane.cache.used(table, read.range.start);
+            is_sequential |=
+                self.lane
+                    .readers
+                    .borrow_mut()
+                    .note(offsets, (table.id(), read.range.end), now());
             is_sequential |= read.range.start == stride.range.part().position;
             assert!(
                 read.next_offset > batches.next_offset,
@@ -245,7 +298,7 @@ impl ColdRead {
                 break;
             }
         }
-        if is_sequential {
+        if is_sequential && share.is_none() {
             let ahead = STRIDES_AHEAD * self.lane.state.borrow().config.read_stride_bytes;
             self.read_ahead(next, ahead.max(2 * batches.bytes as u64));
         }
@@ -257,11 +310,20 @@ impl ColdRead {
         stride: &ReadStride,
         from: Offset,
         max_bytes: usize,
+        share: Option<u64>,
     ) -> Result<Option<TableRead>, StorageError> {
         let table = &stride.range.table;
-        let pending = self.lane.cache.begin(table, &stride.bytes, self.work);
-        self.read_ahead(stride.end, (max_bytes as u64).saturating_sub(stride.len()));
-        let pieces = pending.pieces().await;
+        let pieces = if let Some(share) = share {
+            self.read_within(stride, from, max_bytes as u64, share)
+                .await
+        } else {
+            let pending = self.lane.cache.begin(table, &stride.bytes, self.work);
+            self.read_ahead(stride.end, (max_bytes as u64).saturating_sub(stride.len()));
+            pending
+                .pieces()
+                .await
+                .map(|all| (all, stride.bytes.clone()))
+        };
         if matches!(&pieces, Err(StorageError::Disk { source, .. }) if source.is_of_medium()) {
             Box::pin(self.lane.find_unreadable(table, &stride.bytes)).await;
         }
@@ -274,7 +336,7 @@ impl ColdRead {
             upto: self.upto.min(end),
             max_bytes,
         };
-        let pieces = match pieces {
+        let (pieces, bytes) = match pieces {
             Ok(pieces) => pieces,
             Err(error) => {
                 self.lane.note_error(&error);
@@ -284,10 +346,54 @@ impl ColdRead {
                     .ok_or(error);
             }
         };
-        Table::pick(&pieces, stride.bytes.start, wanted).map_err(|position| {
+        let read = Table::pick(&pieces, bytes.start, wanted).map_err(|position| {
             let what = "there is no batch where the index names one";
             StorageError::corrupt(table.path(), position, what)
-        })
+        })?;
+        Ok(read.map(|read| TableRead {
+            is_full: read.is_full || bytes.end < stride.bytes.end,
+            ..read
+        }))
+    }
+
+    /// Reads about `least` bytes of a stride, with the batch at or after `from`. What the cache
+    /// lacks is read up to `share` bytes. Returns whole batches, and where they are in the table.
+    async fn read_within(
+        &self,
+        stride: &ReadStride,
+        from: Offset,
+        least: u64,
+        share: u64,
+    ) -> Result<(Vec<Buf>, Range<u64>), StorageError> {
+        let (table, all) = (&stride.range.table, &stride.bytes);
+        let known = self.lane.readers.borrow().place(self.key, from);
+        let known = known.filter(|(id, position)| *id == table.id() && all.contains(position));
+        let mut start = known.map_or(all.start, |(_, position)| position);
+        let must_search = known.is_none() && from > stride.start;
+        let mut least = least.max(BATCH_BYTES_MIN as u64) + u64::from(must_search) * SEARCH_BYTES;
+        loop {
+            let until = |bytes| all.end.min(start.saturating_add(bytes));
+            let (needed, read_end) = (start..until(least), until(least.max(share)));
+            let mut pieces = self
+                .lane
+                .cache
+                .read_on(table, needed, read_end, self.work)
+                .await?;
+            let read: u64 = pieces.iter().map(|piece| piece.len() as u64).sum();
+            if !table.is_adopted() {
+                pieces = vec![Buf::concat(&pieces)];
+            }
+            if start + read == all.end {
+                return Ok((pieces, start..all.end));
+            }
+            let first = pieces.first().and_then(|piece| BatchHeader::read(piece));
+            match cut_to_batches(&mut pieces) {
+                Some((cut, next)) if next > from => return Ok((pieces, start..start + read - cut)),
+                Some((cut, _)) => start += read - cut,
+                // Without a header, the whole stride shows the caller what is wrong.
+                None => least = first.map_or(all.end, |first| first.size_bytes as u64),
+            }
+        }
     }
 
     /// Reads the first wanted batches of a damaged stride, if those are sound. The index on disk
@@ -341,6 +447,20 @@ impl ColdRead {
             (from, bytes) = (stride.end, bytes - stride.len());
         }
     }
+}
+
+/// Cuts a batch that is incomplete off the last piece. Returns the bytes that it has cut, and the
+/// offset after the last batch. `None` if that piece has no whole batch.
+fn cut_to_batches(pieces: &mut [Buf]) -> Option<(u64, Offset)> {
+    let (last, mut end, mut next) = (pieces.last_mut()?, 0, None);
+    while let Some(info) = last.get(end..).and_then(BatchHeader::read)
+        && info.size_bytes <= last.len() - end
+    {
+        (end, next) = (end + info.size_bytes, Some(info.next_offset()));
+    }
+    let cut = (last.len() - end) as u64;
+    *last = last.slice(0..end);
+    Some((cut, next?))
 }
 
 /// Copies pieces that are less than three quarters of the buffer that they share. Otherwise a

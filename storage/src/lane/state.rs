@@ -25,6 +25,7 @@ use crate::config::{AdoptionRules, LaneConfig};
 use crate::damage::KnownDamage;
 use crate::error::AppendError;
 use crate::manifest::{MANIFEST_VERSION, Manifest, TableEntry, WRITE_ONCE_VERSION};
+use crate::memtable::Memtable;
 use crate::observer::CommitMeasurement;
 use crate::observer::Snapshot;
 use crate::partition::{FrozenNotes, Partition, ReleasedData};
@@ -384,9 +385,9 @@ impl State {
     }
 
     /// Called when the oldest frozen memtable is in tables, and the manifest names them.
-    pub(super) fn flushed(&mut self, floor: WalPlace) {
+    pub(super) fn flushed(&mut self, floor: WalPlace, now: Instant) {
         self.wal.flushed(floor);
-        let memtable = self.memtables.flushed(floor);
+        let memtable = self.memtables.flushed(floor, now);
         self.stats.flushes += 1;
         self.partitions.flushed(memtable.id);
         for slot in &memtable.slots {
@@ -396,12 +397,17 @@ impl State {
         }
         // Keep only as many flushed memtables as their memory limit allows.
         while let Some(oldest) = self.memtables.evict(&self.config) {
-            for slot in &oldest.slots {
-                // If another partition has the slot now, it has no batches in such an old memtable.
-                let known = self.partitions.in_slot_mut(*slot);
-                let taken = known.and_then(|known| known.mem.take_flushed(oldest.id));
-                self.memtables.drop_later(taken);
-            }
+            self.drop_kept(&oldest);
+        }
+    }
+
+    /// Takes the batches of what was the oldest flushed memtable from their partitions.
+    pub(super) fn drop_kept(&mut self, oldest: &Memtable) {
+        for slot in &oldest.slots {
+            // If another partition has the slot now, it has no batches in such an old memtable.
+            let known = self.partitions.in_slot_mut(*slot);
+            let taken = known.and_then(|known| known.mem.take_flushed(oldest.id));
+            self.memtables.drop_later(taken);
         }
     }
 

@@ -110,6 +110,17 @@ impl RunList {
         self.runs.get(first..end).unwrap_or_default()
     }
 
+    /// The whole runs to read for these bytes. A last one that reaches further is left for later,
+    /// unless it is the only one.
+    pub(crate) fn runs_for(&self, bytes: &Range<u64>) -> Range<u64> {
+        match self.within(bytes) {
+            [first, .., last] if last.bytes.end > bytes.end => first.bytes.start..last.bytes.start,
+            [first, .., last] => first.bytes.start..last.bytes.end,
+            [only] => only.bytes.clone(),
+            [] => unreachable!("the runs cover the table"),
+        }
+    }
+
     /// Gives each run an entry of the index, so that a repair loses only the damaged runs.
     pub(crate) fn refine(&self, footer: &mut Footer) {
         for part in &mut footer.parts {

@@ -231,11 +231,12 @@ impl Table {
         blocks: &Range<u64>,
         window_bytes: usize,
     ) -> Result<Vec<Buf>, StorageError> {
-        assert!(
-            self.blocks_of(blocks) == *blocks,
-            "{blocks:?} are not whole blocks"
-        );
-        let Some(list) = self.run_list().await? else {
+        let list = self.run_list().await?;
+        let whole = list
+            .as_ref()
+            .map_or_else(|| self.blocks_of(blocks), |list| list.runs_for(blocks));
+        assert!(whole == *blocks, "{blocks:?} are not whole blocks or runs");
+        let Some(list) = list else {
             return Ok(vec![self.read_sorted(blocks, window_bytes).await?]);
         };
         let runs = list.within(blocks);

@@ -311,7 +311,8 @@ impl Producer<'_> {
                 Ok(false)
             }
             (_, None) => Ok(true),
-            // Batches are sent again in their order, so only a broker that has lost some finds a gap.
+            // Batches are sent again in their order, so only a broker that has lost some finds a
+            // gap.
             (Some((partition, refusal)), _)
                 if refusal.code == ErrorCode::OutOfOrderSequenceNumber =>
             {

@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_shards::disk::COMMITS_EXPECTED;
-use streambus_shards::sim::{self, Simulation};
+use streambus_shards::sim::{self, Simulation, in_both_worlds};
 use streambus_shards::{Buf, now, run_alone, sleep, spawn};
 
+use super::adopting::{bulk, writing_once};
 use super::{append, durable, key, read, settled, small, started};
 use crate::cache::{BESIDE_COMMITS, WITHOUT_COMMITS};
 use crate::config::LaneConfig;
+use crate::lane::memtables::UNREAD;
 use crate::lane::{Lane, ReadPlan};
 use crate::samples::{batch, place};
 
@@ -267,6 +269,131 @@ fn readers_use_the_disk_in_parallel() {
         });
         let (in_turn, at_once) = timed.await;
         assert!(at_once * 2 < in_turn, "{at_once:?} at once, {in_turn:?}");
+    });
+    report.result.unwrap();
+}
+
+/// Reads some partitions in turns, from the start to `end`. Returns the bytes.
+async fn read_in_turns(lane: &Rc<Lane>, partitions: i32, end: i64, fetch_bytes: usize) -> u64 {
+    let (mut positions, mut bytes) = (vec![Offset(0); partitions as usize], 0);
+    while positions.iter().any(|from| from.0 < end) {
+        for (index, from) in (0..).zip(&mut positions).filter(|(_, from)| from.0 < end) {
+            let read = read(lane, key(index), *from, fetch_bytes).await;
+            let mut expected = Vec::new();
+            for offset in from.0..read.next_offset.0 {
+                let mut one = numbered(index, offset);
+                place(&mut one, Offset(offset), LeaderEpoch(0));
+                expected.extend(one);
+            }
+            assert!(
+                read.bytes > 0 && Buf::concat(&read.bufs)[..] == expected,
+                "{index} {from}"
+            );
+            (*from, bytes) = (read.next_offset, bytes + read.bytes as u64);
+        }
+    }
+    bytes
+}
+
+fn numbered(index: i32, offset: i64) -> Vec<u8> {
+    batch(1, offset, &vec![index as u8; 15_000 + offset as usize % 13])
+}
+
+async fn write_in_turns(lane: &Lane, partitions: i32, count: i64) {
+    for offset in 0..count {
+        for index in 0..partitions {
+            append(lane, key(index), &numbered(index, offset)).await;
+        }
+        durable(lane, key(partitions - 1), Offset(offset + 1)).await;
+    }
+    super::adopting::until(|| super::is_settled(lane)).await;
+}
+
+#[test]
+fn more_readers_than_the_cache_has_strides_read_each_byte_about_once() {
+    for writes_once in [false, true] {
+        in_both_worlds(0..1, move |dir| async move {
+            let config = LaneConfig {
+                wal_file_bytes: 4 << 20,
+                memtable_bytes: 4 << 20,
+                hot_table_bytes: 4 << 20,
+                cache_bytes: 1 << 20,
+                read_stride_bytes: 256 << 10,
+                table_files_max: 64,
+                ..bulk()
+            };
+            let lane = if writes_once {
+                writing_once(&dir, config).await
+            } else {
+                started(&dir, config).await.0
+            };
+            write_in_turns(&lane, 16, 50).await;
+            let first = lane
+                .state
+                .borrow()
+                .partition(key(0))
+                .unwrap()
+                .ranges
+                .clone();
+            assert_eq!(
+                first.iter().any(|range| range.table.is_adopted()),
+                writes_once
+            );
+            for fetch_bytes in [1, 16 << 10, 64 << 10, 256 << 10] {
+                let before = lane.stats().table_read_bytes;
+                let served = read_in_turns(&lane, 16, 32, fetch_bytes).await;
+                let read = lane.stats().table_read_bytes - before;
+                assert!(
+                    read * 10 <= served * 13,
+                    "{read} for {served} in fetches of {fetch_bytes}"
+                );
+            }
+            lane.close().await.unwrap();
+        });
+    }
+}
+
+#[test]
+fn a_replay_gets_the_memory_of_flushed_memtables_that_nobody_reads() {
+    let report = sim::run(Simulation::new(3), |world| async move {
+        let host = world.add_host([10, 0, 0, 1].into());
+        world.disk(host).create_dir_all("/data");
+        world.boot(host);
+        let on_host = world.spawn_on(host, async {
+            let config = LaneConfig {
+                memtables_kept_bytes: 3 << 20,
+                ..caching()
+            };
+            let (lane, _, _) = started(Path::new("/data/lane"), config).await;
+            write_in_turns(&lane, 1, 500).await;
+            let is_in_memory = |offset| {
+                let plan = lane.read(key(0), Offset(offset), 1, Offset(500));
+                matches!(plan, Ok(ReadPlan::Ready(_)))
+            };
+            let oldest = (0..500).find(|offset| is_in_memory(*offset)).unwrap();
+            // How often eight replays read their megabyte and a half, beside a reader at an offset.
+            let replays = async |tail| {
+                sleep(UNREAD).await;
+                let (before, mut bytes) = (lane.stats().table_read_bytes, 0);
+                for _ in 0..8 {
+                    assert!(is_in_memory(tail), "the reader at {tail} is displaced");
+                    bytes = read_in_turns(&lane, 1, 100, 50_000).await;
+                    let stats = lane.stats();
+                    let limit = (CACHE_BYTES + (3 << 20)) as u64;
+                    assert!(stats.cache_bytes + stats.memtables_kept_bytes <= limit);
+                }
+                (lane.stats().table_read_bytes - before) / bytes
+            };
+            assert!(replays(oldest).await >= 4);
+            assert!(replays(480).await <= 1);
+            // New records take the memory back.
+            for offset in 500..800 {
+                append(&lane, key(0), &numbered(0, offset)).await;
+            }
+            super::adopting::until(|| super::is_settled(&lane)).await;
+            assert!(lane.stats().cache_bytes < 2 * CACHE_BYTES as u64);
+        });
+        on_host.await;
     });
     report.result.unwrap();
 }

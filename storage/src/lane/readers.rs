@@ -1,0 +1,68 @@
+//! Where the cold reads of a lane have ended. That shows how many readers share the cache, and
+//! where in a stride each one goes on.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use streambus_proto::ids::Offset;
+use streambus_proto::partition::PartitionKey;
+use streambus_shards::Instant;
+
+/// The most ends that are remembered. They take about 2 MiB.
+const ENDS_MAX: usize = 16_384;
+/// A reader that pauses for longer counts as a new one.
+const REMEMBERED: Duration = Duration::from_mins(1);
+
+/// A table, and the position of a batch in it.
+pub(super) type TablePlace = (u64, u64);
+
+#[derive(Default)]
+pub(super) struct ColdReaders {
+    /// Each end, and whether no read has gone on from there. Other readers may still get there.
+    ends: BTreeMap<(PartitionKey, Offset), (TablePlace, bool)>,
+    /// The same, oldest first.
+    order: VecDeque<(Instant, PartitionKey, Offset)>,
+    count: usize,
+}
+
+impl ColdReaders {
+    /// How many readers are expected to go on.
+    pub(super) fn count(&mut self, now: Instant) -> usize {
+        while let Some(&(at, key, next)) = self.order.front()
+            && (self.order.len() > ENDS_MAX || now.since(at) > REMEMBERED)
+        {
+            self.order.pop_front();
+            let ended = self.ends.remove(&(key, next));
+            self.count -= usize::from(ended.is_some_and(|(_, is_last)| is_last));
+        }
+        self.count
+    }
+
+    /// Where a read has ended that had all batches before `next`.
+    pub(super) fn place(&self, key: PartitionKey, next: Offset) -> Option<TablePlace> {
+        self.ends.get(&(key, next)).map(|(place, _)| *place)
+    }
+
+    /// Counts a read of these offsets. Returns whether it began where an earlier one ended.
+    pub(super) fn note(
+        &mut self,
+        (key, from, next): (PartitionKey, Offset, Offset),
+        place: TablePlace,
+        now: Instant,
+    ) -> bool {
+        match self.ends.entry((key, next)) {
+            Entry::Occupied(known) => known.into_mut().0 = place,
+            Entry::Vacant(new) => {
+                new.insert((place, true));
+                self.order.push_back((now, key, next));
+                self.count += 1;
+            }
+        }
+        let Some((_, is_last)) = self.ends.get_mut(&(key, from)) else {
+            return false;
+        };
+        self.count -= usize::from(std::mem::take(is_last));
+        true
+    }
+}
