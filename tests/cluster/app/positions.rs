@@ -1,7 +1,7 @@
 //! Where a consumer reads, and what it commits.
 
 use streambus_client::app::ConsumerItem;
-use streambus_client::member::Subscription;
+use streambus_client::member::{Assignor, GroupProtocol, MemberConfig, Subscription};
 
 use super::*;
 
@@ -53,7 +53,13 @@ fn an_offset_of_a_deleted_topic_is_not_committed_for_its_namesake() {
     on_a_node("namesake", async |cluster, group| {
         let name = format!("{group}-1");
         single(&cluster, &name, 0..50).await;
-        let mut consumer = manual_member(&cluster, group, &name);
+        // The coordinator itself ignores such a commit of a KIP-848 member.
+        let mut options = ConsumerOptions::as_member(MemberConfig {
+            protocol: GroupProtocol::Classic(Assignor::Range),
+            ..MemberConfig::new(group, Subscription::Topics(vec![name.clone()]))
+        });
+        options.commit_every = None;
+        let mut consumer = cluster.consumer(options).unwrap();
         read(&mut consumer, 50).await;
         cluster.client().delete_topics(&[&name]).await.unwrap();
         single(&cluster, &name, 100..200).await;

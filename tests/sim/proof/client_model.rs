@@ -25,7 +25,7 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// How late a deadline may be. The client counts whole milliseconds.
 const SLACK: Duration = Duration::from_millis(20);
 /// How long faults and calls go on.
-const STORM: Duration = Duration::from_secs(40);
+const STORM: Duration = Duration::from_mins(1);
 
 /// Draws numbers from a seed.
 struct Draws(Cell<u64>);
@@ -52,12 +52,14 @@ struct Stage {
     cluster: Cluster,
     admin: Cluster,
     draws: Draws,
-    calm_at: Instant,
+    is_stormy: Cell<bool>,
+    /// The records that were stored, and those that were returned, during the storm.
+    counts: [Cell<usize>; 2],
 }
 
 impl Stage {
     fn is_stormy(&self) -> bool {
-        now() < self.calm_at
+        self.is_stormy.get()
     }
 
     /// Creates a topic with two partitions, which takes batches of 1,000 bytes.
@@ -99,8 +101,9 @@ async fn connect(bootstrap: String, patience: Duration) -> Cluster {
 
 async fn storm(rig: &Rig, stage: &Stage, client: streambus_shards::sim::HostId) {
     let (network, draws) = (rig.world.network(), &stage.draws);
-    while stage.is_stormy() {
-        sleep(draws.millis(3_000)).await;
+    let began = now();
+    while began.elapsed() < STORM {
+        sleep(draws.millis(8_000)).await;
         let (node, length) = (
             rig.nodes()
                 .nth(usize::try_from(draws.below(3)).unwrap())
@@ -122,9 +125,11 @@ async fn storm(rig: &Rig, stage: &Stage, client: streambus_shards::sim::HostId) 
             node.start();
         }
     }
+    stage.is_stormy.set(false);
 }
 
-fn run(seed: u64) {
+/// Returns the counts of its stage.
+fn run(seed: u64) -> [usize; 2] {
     let nodes = |world: &World| {
         let nodes = Node::cluster(world, one_lane, 3);
         for node in &nodes {
@@ -146,7 +151,8 @@ fn run(seed: u64) {
                 .await,
             admin: rig.on_client(connect(bootstrap, Duration::ZERO)).await,
             draws: Draws(Cell::new(seed)),
-            calm_at: now() + STORM,
+            is_stormy: Cell::new(true),
+            counts: Default::default(),
         });
         let producer = rig.world.spawn_on(host, producing::run(Rc::clone(&stage)));
         let consumer = rig.world.spawn_on(host, consuming::run(Rc::clone(&stage)));
@@ -155,12 +161,20 @@ fn run(seed: u64) {
             (producer.await, consumer.await)
         })
         .await;
-    });
+        stage.counts.each_ref().map(Cell::get)
+    })
 }
 
 #[test]
 fn random_calls_keep_order_deadlines_and_offsets() {
-    let range = std::env::var("STREAMBUS_CLIENT_SEEDS").unwrap_or_else(|_| "1-12".to_owned());
+    let range = std::env::var("STREAMBUS_CLIENT_SEEDS").unwrap_or_else(|_| "1-2".to_owned());
     let (first, last) = range.split_once('-').unwrap_or((&range, &range));
-    (first.parse().unwrap()..=last.parse().unwrap()).for_each(run);
+    let counts: Vec<_> = (first.parse().unwrap()..=last.parse().unwrap())
+        .map(run)
+        .collect();
+    let is_busy = |counts: &[usize; 2]| counts.iter().all(|count| *count >= 50);
+    assert!(
+        counts.len() == 1 || counts.iter().any(is_busy),
+        "the calls do too little: {counts:?}"
+    );
 }

@@ -317,7 +317,7 @@ impl GroupSession {
         };
         match self.say_farewell(&farewell, turn) {
             Ok(true) => Some(Ok(())),
-            Err(error) if self.farewell_failures == FAREWELL_FAILURES_MAX || !is_passing(&error) => Some(Err(error)),
+            Err(error) if is_late || self.farewell_failures == FAREWELL_FAILURES_MAX || !is_passing(&error) => Some(Err(error)),
             Err(error) => {
                 self.farewell_failures += 1;
                 self.note(error, turn);

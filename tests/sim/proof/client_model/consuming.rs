@@ -38,6 +38,8 @@ struct Expected {
     committed: Offsets,
     /// Commits with an unknown outcome. They may arrive at any later time.
     stray: Offsets,
+    /// What the group had before a transaction. It shows that until the marker has arrived.
+    unmarked: Offsets,
     /// Its topic is new, and the consumer may still be in the old one.
     is_replaced: bool,
     is_paused: bool,
@@ -131,6 +133,7 @@ impl Member {
         };
         self.take_events();
         let Some(record) = record else { return };
+        self.stage.counts[1].update(|count| count + usize::from(self.stage.is_stormy()));
         let (own, offset) = (
             self.partitions.get_mut(record.partition()).unwrap(),
             record.offset().0,
@@ -232,6 +235,9 @@ impl Member {
         if outcome.is_ok() && stage.draws.below(3) > 0 {
             outcome = within(PATIENCE * 2, "its commit", producer.commit()).await;
             let is_stored = (!producer.is_in_doubt()).then_some(outcome.is_ok());
+            for own in self.partitions.values_mut() {
+                own.unmarked.extend(&own.committed);
+            }
             self.note_commit(&bookmarks, is_stored);
             match outcome {
                 Ok(()) => return Ok(self.producer = Some(producer)),
@@ -250,8 +256,12 @@ impl Member {
         let Ok(Ok(stored)) = timeout(PATIENCE, client.committed_offsets(GROUP)).await else {
             return;
         };
-        for (partition, own) in &self.partitions {
+        for (partition, own) in &mut self.partitions {
             let offset = stored.get(partition).map_or(NONE, |it| it.0);
+            if own.unmarked.contains(&offset) {
+                continue;
+            }
+            own.unmarked.clear();
             assert!(
                 (&own.committed | &own.stray).contains(&offset),
                 "{partition} has {offset}: {own:?}"
@@ -417,5 +427,8 @@ pub(super) async fn run(stage: Rc<Stage>) {
         member.receive(Duration::from_secs(1)).await;
     }
     member.commit(None).await;
+    for own in member.partitions.values_mut() {
+        own.unmarked.clear();
+    }
     member.check_commits().await;
 }

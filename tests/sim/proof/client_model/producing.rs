@@ -166,6 +166,7 @@ pub(super) async fn run(stage: Rc<Stage>) {
     }
     sleep(TIMEOUT * 3).await;
     let ended = std::mem::take(&mut ledger.borrow_mut().ended);
+    stage.counts[0].set(ended.values().flatten().count());
     compare_with_the_log(&stage, ended).await;
 }
 

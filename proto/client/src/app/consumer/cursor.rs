@@ -138,6 +138,8 @@ impl ReadCursor {
 /// Positions that are about to be committed.
 #[derive(Debug)]
 pub(super) struct TakenPositions {
+    /// Positions that are taken later have a higher number.
+    pub(super) number: u64,
     pub(super) places: BTreeMap<TopicPartition, (Arc<ReadCursor>, Bookmark)>,
 }
 

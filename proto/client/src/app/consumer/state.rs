@@ -1,5 +1,6 @@
 //! What the handle and the task of one consumer share: its partitions, and where it is in them.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -26,6 +27,8 @@ pub(super) struct OwnPartition {
     has_rewound: bool,
     /// The group's last commit.
     pub(super) committed: Option<Bookmark>,
+    /// The number of its positions.
+    committed_number: u64,
     /// Where the last fetch has seen it end, and where the application last heard of an end.
     pub(super) end: Option<Offset>,
     pub(super) reported_end: Option<Offset>,
@@ -78,6 +81,8 @@ pub(super) struct Reading {
     pub(super) subscription: Option<Subscription>,
     pub(super) closing: Option<(u64, Option<CommitReply>)>,
     pub(super) has_stopped: bool,
+    /// How often positions were taken for a commit.
+    takings: Cell<u64>,
 }
 
 impl Reading {
@@ -95,6 +100,7 @@ impl Reading {
             subscription: None,
             closing: None,
             has_stopped: false,
+            takings: Cell::new(0),
         }
     }
 
@@ -232,6 +238,11 @@ impl Reading {
         }
     }
 
+    fn take_number(&self) -> u64 {
+        self.takings.update(|count| count + 1);
+        self.takings.get()
+    }
+
     /// While a seek looks for its offset, the position before it counts.
     pub(super) fn positions(&self, offset: fn(&ReadCursor) -> Offset) -> TakenPositions {
         let place = |(partition, own): (&TopicPartition, &OwnPartition)| {
@@ -242,7 +253,10 @@ impl Reading {
             ))
         };
         let places = self.partitions.iter().filter_map(place).collect();
-        TakenPositions { places }
+        TakenPositions {
+            number: self.take_number(),
+            places,
+        }
     }
 
     /// Positions that the application has chosen. `None` if it does not have one of the partitions.
@@ -270,7 +284,10 @@ impl Reading {
             ))
         };
         let places = bookmarks.into_iter().map(place).collect::<Option<_>>()?;
-        Some(TakenPositions { places })
+        Some(TakenPositions {
+            number: self.take_number(),
+            places,
+        })
     }
 
     /// The group has stored these positions.
@@ -279,7 +296,11 @@ impl Reading {
             let Some(own) = self.partitions.get_mut(partition) else {
                 continue;
             };
-            own.committed = Some(at.clone());
+            // The answer to a commit may come after that of a later transaction.
+            if positions.number < own.committed_number {
+                continue;
+            }
+            (own.committed, own.committed_number) = (Some(at.clone()), positions.number);
             if !is_manual {
                 continue;
             }
