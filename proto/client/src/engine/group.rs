@@ -315,9 +315,10 @@ impl GroupSession {
         let Some(farewell) = self.member.farewell() else {
             return Some(Ok(()));
         };
+        let is_last = is_late || self.farewell_failures == FAREWELL_FAILURES_MAX;
         match self.say_farewell(&farewell, turn) {
             Ok(true) => Some(Ok(())),
-            Err(error) if is_late || self.farewell_failures == FAREWELL_FAILURES_MAX || !is_passing(&error) => Some(Err(error)),
+            Err(error) if is_last || !is_passing(&error) => Some(Err(error)),
             Err(error) => {
                 self.farewell_failures += 1;
                 self.note(error, turn);
