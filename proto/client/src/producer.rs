@@ -174,6 +174,8 @@ pub struct Producer {
     next_batch: u64,
     buffered_bytes: usize,
     in_flight: usize,
+    /// Whether a batch has left a gap since the producer was last idle.
+    may_have_gap: bool,
 }
 
 impl Producer {
@@ -195,6 +197,7 @@ impl Producer {
             next_batch: 0,
             buffered_bytes: 0,
             in_flight: 0,
+            may_have_gap: false,
         }
     }
 
@@ -408,6 +411,9 @@ impl Producer {
         mut route: impl FnMut(&TopicPartition) -> Option<(BrokerId, bool)>,
         now_ms: u64,
     ) -> BTreeMap<BrokerId, Vec<SealedBatch>> {
+        if self.has_sent_all() {
+            return BTreeMap::new();
+        }
         let (identity, mut due) = (self.identity(), BTreeMap::<_, Vec<_>>::new());
         for (partition, queue) in self.queues.iter_mut().filter(|(_, it)| it.has_unsent()) {
             if let Some(route) = route(partition).filter(|_| self.identity != Identity::Wanted)
@@ -488,6 +494,7 @@ impl Producer {
             {
                 batch.maybe_stored &= batch.gap == SequenceGap::Possible;
                 queue.leave_gap(place);
+                self.may_have_gap = true;
                 return None;
             }
             // Out of order behind a batch that is to be retried, or that has ended the identity.
@@ -543,6 +550,7 @@ impl Producer {
                 self.lose_identity();
             } else {
                 queue.leave_gap(place);
+                self.may_have_gap = true;
             }
         }
         self.end(partition, place, Err(error))
@@ -556,6 +564,12 @@ impl Producer {
 
     /// As [`Producer::expire`], with this timeout. The answers to its batches are not awaited.
     pub(crate) fn expire_even_in_flight(&mut self, timeout_ms: u64, now_ms: u64) -> Vec<Delivery> {
+        // Each turn comes here, so it must not visit all partitions.
+        self.may_have_gap &= !self.is_idle();
+        let oldest = self.oldest_batch();
+        if !self.may_have_gap && !oldest.is_some_and(|it| it.is_older(timeout_ms, now_ms)) {
+            return Vec::new();
+        }
         for queue in self.queues.values_mut() {
             for batch in queue
                 .batches
@@ -613,16 +627,25 @@ impl Producer {
 
     /// When the oldest batch is given up.
     pub(crate) fn deadline_ms(&self) -> u64 {
-        let oldest = self
-            .partitions
-            .values()
-            .next()
-            .and_then(|it| self.queues[it].batches.front());
-        oldest.map_or(u64::MAX, |batch| self.deadline_of(batch))
+        self.oldest_batch()
+            .map_or(u64::MAX, |batch| self.deadline_of(batch))
+    }
+
+    fn oldest_batch(&self) -> Option<&Batch> {
+        self.queues[self.partitions.values().next()?]
+            .batches
+            .front()
+    }
+
+    fn has_sent_all(&self) -> bool {
+        self.in_flight == self.partitions.len()
     }
 
     /// The next time after `now_ms` at which a pause, a linger or a batch ends.
     pub(crate) fn next_time_ms(&self, now_ms: u64) -> u64 {
+        if self.has_sent_all() {
+            return self.deadline_ms();
+        }
         let times = self.queues.values().flat_map(|queue| {
             let open = queue
                 .batches
