@@ -31,7 +31,7 @@ impl LaneObserver for Owner {
 
     fn snapshot(&self, _: PartitionKey) -> Snapshot {
         Snapshot {
-            producers: self.producers.clone(),
+            producers: self.producers.clone().into(),
             ..Snapshot::default()
         }
     }

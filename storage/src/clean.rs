@@ -6,15 +6,19 @@
 //! Offsets do not change, so there are gaps. A batch keeps its base offset, last offset delta and
 //! producer.
 //!
+//! If the keys do not fit in memory, a wide survey reads the whole log instead, and numbers its
+//! records. Its owner moves keys to a file whenever memory is full, and at the end returns them
+//! class by class. What remains in memory is one bit for each record.
+//!
 //! Records are removed only if that is certainly right. Records of an open transaction do not
 //! replace older ones. A batch that can't be decompressed within the limits does not change. The
 //! tombstones after it stay too, because they may delete its records. `clean/markers.rs` decides
 //! about markers.
 
+mod keys;
 mod markers;
 
-use std::collections::{BTreeMap, HashMap};
-use std::hash::BuildHasherDefault;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use streambus_planted as planted;
@@ -25,8 +29,9 @@ use streambus_proto::records::{
 };
 use streambus_shards::{Instant, yield_if_needed};
 
+pub(crate) use self::keys::CLASSES;
+use self::keys::{NewestKeys, ReplacedRecords};
 pub(crate) use self::markers::PassState;
-use crate::key::KeyHasher;
 use crate::key_hash::KeyHash;
 
 /// The largest decompressed batch that is cleaned. Larger ones do not change. A lane needs several
@@ -38,6 +43,9 @@ pub(crate) const LIMITS: DecompressLimits = DecompressLimits {
     ratio_max: 1_000,
     ratio_free_bytes: 4 << 20,
 };
+
+/// The most records of a wide survey, plus those of one batch. Their bits take 32 MiB.
+const WIDE_RECORDS_MAX: i64 = 1 << 28;
 
 /// The number of records between two yields: about 100 µs.
 const RECORDS_A_YIELD: usize = 2_048;
@@ -221,11 +229,11 @@ pub(crate) enum Remains {
 #[derive(Debug)]
 struct UndecidedRecords {
     first: Offset,
-    keys: Vec<(u128, Offset)>,
+    keys: Vec<(u128, i64)>,
 }
 
-/// The newest offset of each key in a part of the log. It has at most `keys_max` keys, plus those
-/// of one batch.
+/// The newest record of each key in a part of the log. It has at most `keys_max` keys, plus those
+/// of one batch. A wide one has as many again of undecided transactions.
 ///
 /// A full survey adds no more keys. It continues until it knows how the transactions of its records
 /// ended. Otherwise a transaction with more records than the survey has room for would block
@@ -233,14 +241,22 @@ struct UndecidedRecords {
 pub(crate) struct Survey {
     hash: KeyHash,
     keys_max: usize,
-    newest: HashMap<u128, Offset, BuildHasherDefault<KeyHasher>>,
+    /// The place of a record is its offset, or in a wide survey its number.
+    newest: NewestKeys,
+    /// Only a wide survey has this.
+    replaced: Option<ReplacedRecords>,
+    /// The records that it has read.
+    records: i64,
     pending: BTreeMap<i64, UndecidedRecords>,
     pending_keys: usize,
     /// The aborted transactions by producer: the first offset, and the offset of the marker.
     aborted: BTreeMap<i64, Vec<(Offset, Offset)>>,
+    aborted_count: usize,
     start: Offset,
     end: Offset,
     is_full: bool,
+    /// Whether that is for lack of room, and not because it was closed.
+    has_no_room: bool,
     scratch: Vec<u8>,
 }
 
@@ -250,15 +266,79 @@ impl Survey {
         Survey {
             hash,
             keys_max,
-            newest: HashMap::default(),
+            newest: NewestKeys::new(),
+            replaced: None,
+            records: 0,
             pending: BTreeMap::new(),
             pending_keys: 0,
             aborted: BTreeMap::new(),
+            aborted_count: 0,
             start,
             end: start,
             is_full: false,
+            has_no_room: false,
             scratch: Vec::new(),
         }
+    }
+
+    /// Creates a wide survey. It must get each batch of the log, from the first one on.
+    pub(crate) fn wide(hash: KeyHash, keys_max: usize) -> Survey {
+        Survey {
+            replaced: Some(ReplacedRecords::default()),
+            ..Survey::new(hash, keys_max, Offset(0))
+        }
+    }
+
+    /// Whether it has ended early for lack of room.
+    pub(crate) fn has_no_room(&self) -> bool {
+        self.has_no_room
+    }
+
+    /// Whether a wide survey must give its keys away before it takes another batch.
+    pub(crate) fn is_crowded(&self) -> bool {
+        self.replaced.is_some() && !self.is_full && self.newest.len() >= self.keys_max
+    }
+
+    /// Moves the keys of a class out of a wide survey.
+    pub(crate) fn give_keys(&mut self, class: usize, out: &mut Vec<u8>) {
+        self.newest.encode(class, out);
+    }
+
+    /// Takes keys back, after the last batch.
+    pub(crate) fn take_keys(&mut self, bytes: &[u8]) {
+        for (hash, number) in keys::decode(bytes) {
+            self.note(hash, number);
+        }
+    }
+
+    /// Called when all keys of the class are back.
+    pub(crate) fn end_class(&mut self, class: usize) {
+        self.newest.forget(class);
+    }
+
+    /// The records that a wide survey has numbered so far.
+    pub(crate) fn numbered(&self) -> Option<i64> {
+        self.replaced.as_ref().map(|_| self.records)
+    }
+
+    fn note(&mut self, hash: u128, place: i64) {
+        if let Some(older) = self.newest.insert(hash, place)
+            && let Some(replaced) = &mut self.replaced
+        {
+            replaced.insert(older);
+        }
+    }
+
+    /// Whether a newer record has the key of this one, which is at `number` in its pass.
+    fn is_replaced(&self, key: &[u8], offset: Offset, number: i64) -> bool {
+        if let Some(replaced) = &self.replaced {
+            return replaced.contains(number);
+        }
+        let known = self.newest.get(self.hash.of(key));
+        if planted::on("clean-the-newest") && known == Some(offset.0) {
+            return true;
+        }
+        known.is_some_and(|newest| newest > offset.0)
     }
 
     /// Whether the survey needs no more batches.
@@ -269,11 +349,6 @@ impl Survey {
     /// Adds no more keys, as if it were full.
     pub(crate) fn close(&mut self) {
         self.is_full = true;
-    }
-
-    /// The first offset of the survey.
-    pub(crate) fn start(&self) -> Offset {
-        self.start
     }
 
     /// The offset after the last batch of the survey.
@@ -294,7 +369,7 @@ impl Survey {
         };
         if self.is_full {
             if batch.attributes().is_control() {
-                self.take_marker(&batch);
+                self.take_marker(&batch).await;
             }
             return;
         }
@@ -304,14 +379,19 @@ impl Survey {
         );
         self.end = batch.next_offset();
         if batch.attributes().is_control() {
-            self.take_marker(&batch);
+            self.take_marker(&batch).await;
             return;
         }
         let mut scratch = std::mem::take(&mut self.scratch);
         // A batch that can't be read stays in the log, and its keys are ignored.
         let _ = self.take_records(&batch, &mut scratch).await;
         self.scratch = scratch;
-        self.is_full = self.newest.len() + self.pending_keys >= self.keys_max;
+        let held = self.pending_keys + self.aborted_count;
+        self.has_no_room = match self.replaced {
+            Some(_) => held >= self.keys_max || self.records >= WIDE_RECORDS_MAX,
+            None => held + self.newest.len() >= self.keys_max,
+        };
+        self.is_full = self.has_no_room;
     }
 
     async fn take_records(
@@ -329,6 +409,8 @@ impl Survey {
         for (number, record) in records.enumerate() {
             after_record(number).await;
             let record = record?;
+            let place = self.numbered().unwrap_or(record.offset.0);
+            self.records += 1;
             let Some(key) = record.key else { continue };
             let hash = self.hash.of(key);
             if record.offset < self.start {
@@ -340,19 +422,19 @@ impl Survey {
                     keys: Vec::new(),
                 };
                 let pending = self.pending.entry(producer.0).or_insert_with(begun);
-                pending.keys.push((hash, record.offset));
+                pending.keys.push((hash, place));
                 self.pending_keys += 1;
             } else {
                 if planted::on("tombstones-replace-nothing") && record.value.is_none() {
                     continue;
                 }
-                self.newest.insert(hash, record.offset);
+                self.note(hash, place);
             }
         }
         Ok(())
     }
 
-    fn take_marker(&mut self, batch: &BatchView<'_>) {
+    async fn take_marker(&mut self, batch: &BatchView<'_>) {
         let marker = EndTransactionMarker::of_batch(batch).ok().flatten();
         let (Some(marker), Some(producer)) = (marker, batch.producer_id()) else {
             return;
@@ -363,14 +445,15 @@ impl Survey {
         self.pending_keys -= ended.keys.len();
         match marker.kind {
             ControlKind::Commit => {
-                for (hash, offset) in ended.keys {
-                    let newest = self.newest.entry(hash).or_insert(offset);
-                    *newest = offset.max(*newest);
+                for (number, (hash, place)) in ended.keys.into_iter().enumerate() {
+                    self.note(hash, place);
+                    after_record(number).await;
                 }
             }
             ControlKind::Abort | ControlKind::Other(_) => {
                 let aborted = self.aborted.entry(producer.0).or_default();
                 aborted.push((ended.first, batch.base_offset()));
+                self.aborted_count += 1;
             }
         }
     }
@@ -381,8 +464,8 @@ impl Survey {
         let aborted = transaction.and_then(|producer| self.aborted.get(&producer.0));
         let offset = batch.base_offset();
         aborted.is_some_and(|all| {
-            all.iter()
-                .any(|(first, marker)| (*first..*marker).contains(&offset))
+            let next = all.get(all.partition_point(|(_, marker)| *marker <= offset));
+            next.is_some_and(|(first, _)| *first <= offset)
         })
     }
 
@@ -409,15 +492,7 @@ impl Survey {
             passed.marker(&batch, policy, now_ms, must_stay)
         } else {
             passed.see(&batch);
-            let tombstones_may_go = !passed.left_unread;
-            let rebuilt = self.rebuild(
-                &batch,
-                policy,
-                now_ms,
-                must_stay,
-                tombstones_may_go,
-                scratch,
-            );
+            let rebuilt = self.rebuild(&batch, policy, now_ms, must_stay, scratch, passed);
             let rebuilt = rebuilt.await;
             passed.left_unread |= rebuilt.is_err();
             rebuilt
@@ -431,37 +506,42 @@ impl Survey {
         policy: &CleanPolicy,
         now_ms: i64,
         must_stay: bool,
-        tombstones_may_go: bool,
         scratch: &mut Vec<u8>,
+        passed: &mut PassState,
     ) -> Result<Remains, RecordsError> {
         let aborted = self.was_aborted(batch);
         let horizon = batch
             .attributes()
             .has_delete_horizon()
             .then(|| batch.base_timestamp());
-        let expired = tombstones_may_go
+        // The tombstone of an undecided transaction has not removed the records before it.
+        let is_decided = !batch.attributes().is_transactional()
+            || batch.producer_id().is_none_or(|producer| {
+                let pending = self.pending.get(&producer.0);
+                pending.is_none_or(|pending| batch.base_offset() < pending.first)
+            });
+        let expired = !passed.left_unread
+            && is_decided
             && !policy.keeps_tombstones
             && horizon.is_some_and(|horizon| now_ms >= horizon);
-        let stays = |record: &Record<'_>| {
-            let newest = record.key.is_some_and(|key| {
-                let known = self.newest.get(&self.hash.of(key));
-                if planted::on("clean-the-newest") && known == Some(&record.offset) {
-                    return false;
-                }
-                known.is_none_or(|newest| *newest <= record.offset)
-            });
-            newest && !aborted && !(expired && record.value.is_none())
+        let first = passed.records;
+        let stays = |nth: usize, record: &Record<'_>| {
+            let number = first + i64::try_from(nth).expect("fewer than 2^31 records");
+            let is_newest = |key| !self.is_replaced(key, record.offset, number);
+            record.key.is_some_and(is_newest) && !aborted && !(expired && record.value.is_none())
         };
-        let (mut kept, mut tombstones) = (0, 0);
+        let (mut count, mut kept, mut tombstones) = (0, 0, 0);
         let records = records_in_steps(batch, scratch).await?;
         for (number, record) in in_place(batch, records.clone()).enumerate() {
             after_record(number).await;
             let record = record?;
-            if stays(&record) {
+            count += 1;
+            if stays(number, &record) {
                 kept += 1;
                 tombstones += i32::from(record.value.is_none());
             }
         }
+        passed.records += count;
         if kept == 0 && !must_stay {
             return Ok(Remains::Nothing);
         }
@@ -476,7 +556,7 @@ impl Survey {
         for (number, record) in records.enumerate() {
             after_record(number).await;
             let record = record?;
-            if stays(&record) {
+            if stays(number, &record) {
                 builder.push_again(&record);
             }
         }

@@ -62,6 +62,7 @@ impl AdoptionRules {
 /// * `cache_bytes`, and 16 MiB for the run lists of adopted tables.
 /// * 256 KiB for each table of a merge, and 512 KiB for its output.
 /// * 48 MiB for keys and filters while a table with compacted partitions is written.
+/// * 128 MiB for a cleaning. Few keys take next to nothing, and 30 million take 35 MiB.
 /// * 16 MiB on each core that are ready for the next commits, and what readers still use.
 ///
 /// The WAL uses at most `wal_files_max` × `wal_file_bytes` on disk.
@@ -113,8 +114,8 @@ pub struct LaneConfig {
     /// Merges write at most this share of the flushed bytes, in percent. The last merge may exceed
     /// it.
     pub merge_budget_percent: u64,
-    /// The most keys that one cleaning remembers, at 32 to 64 bytes each. Batches after that wait
-    /// for the next cleaning.
+    /// The most keys that a cleaning has in memory, at about 35 bytes each. It writes the others to
+    /// a file.
     pub clean_keys_max: usize,
     /// A commit with this many bytes takes no more records.
     pub commit_bytes_max: usize,
@@ -168,8 +169,8 @@ impl Default for LaneConfig {
             // The WAL and the flush write each byte twice. With this the write amplification stays
             // below 3.5.
             merge_budget_percent: 140,
-            // This takes 17 to 34 MiB. One partition is cleaned at a time.
-            clean_keys_max: 1 << 19,
+            // This takes 25 MiB. One partition is cleaned at a time.
+            clean_keys_max: 3 << 18,
             commit_bytes_max: 4 << 20,
             sync: SyncMode::Dsync,
             cache_bytes: 64 << 20,

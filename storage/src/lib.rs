@@ -203,7 +203,7 @@ pub use lane::{
     Batches, ColdRead, DamagedBlock, KeyHit, Lane, LaneConditions, ProducedBatch, ProducerReplay,
     ReadPlan, RecoveredPartition, Recovery, TimestampHit,
 };
-pub use observer::{CommitMeasurement, LaneObserver, SlowCommit, Snapshot};
+pub use observer::{CommitMeasurement, LaneObserver, ProducerBytes, SlowCommit, Snapshot};
 pub use retention::{Expiry, RetentionUnit};
 pub use stats::LaneStats;
 pub use streambus_proto::partition::PartitionKey;

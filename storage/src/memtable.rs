@@ -237,7 +237,7 @@ impl MemLog {
     }
 
     /// The batches from the one that contains `offset`, or the next one, on.
-    pub(crate) fn batches_from(&self, offset: Offset) -> impl Iterator<Item = &MemBatch> {
+    pub(crate) fn batches_from(&self, offset: Offset) -> impl Iterator<Item = &MemBatch> + Clone {
         let at = self
             .segments
             .partition_point(|segment| segment.last_offset() < offset);

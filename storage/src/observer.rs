@@ -5,6 +5,7 @@ use std::time::Duration;
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_proto::records::{AbortedTransaction, BatchHeader};
+use streambus_shards::Buf;
 use streambus_shards::disk::DiskActivity;
 
 use crate::error::StorageError;
@@ -33,12 +34,62 @@ pub enum SlowCommit {
     Alone,
 }
 
+/// Appends some bytes, and returns whether there are more.
+type EncodeSome = Box<dyn FnMut(&mut Vec<u8>) -> bool>;
+
+/// The state of a partition's producers, or no bytes. The lane does not interpret it.
+#[derive(Default)]
+pub struct ProducerBytes {
+    unfinished: Option<(Vec<u8>, EncodeSome)>,
+    whole: Option<Buf>,
+}
+
+impl ProducerBytes {
+    /// The flush calls `encode_some` until it returns `false`, and lets other tasks run in between.
+    /// The bytes must describe the time of the snapshot.
+    pub fn in_steps(encode_some: impl FnMut(&mut Vec<u8>) -> bool + 'static) -> ProducerBytes {
+        ProducerBytes {
+            unfinished: Some((Vec::new(), Box::new(encode_some))),
+            whole: None,
+        }
+    }
+
+    /// Encodes some bytes. Returns `false` if none were left.
+    pub(crate) fn step(&mut self) -> bool {
+        let has_work = self.unfinished.is_some();
+        let finished = self.unfinished.take_if(|(bytes, encode)| !encode(bytes));
+        if let Some((bytes, _)) = finished {
+            *self = ProducerBytes::from(bytes);
+        }
+        has_work
+    }
+
+    pub(crate) fn bytes(&self) -> Buf {
+        assert!(self.unfinished.is_none(), "producers are half encoded");
+        self.whole.clone().unwrap_or_else(Buf::empty)
+    }
+}
+
+impl From<Vec<u8>> for ProducerBytes {
+    fn from(bytes: Vec<u8>) -> ProducerBytes {
+        ProducerBytes {
+            unfinished: None,
+            whole: (!bytes.is_empty()).then(|| Buf::from(bytes)),
+        }
+    }
+}
+
+impl std::fmt::Debug for ProducerBytes {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ProducerBytes").finish_non_exhaustive()
+    }
+}
+
 /// The owner's state of a partition, which the lane stores with the batches.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Default)]
 pub struct Snapshot {
-    /// The state of the partition's producers, or empty. The lane does not interpret these bytes.
-    /// Recovery returns them, with the batches after them.
-    pub producers: Vec<u8>,
+    /// Recovery returns these bytes, with the batches after them.
+    pub producers: ProducerBytes,
     /// The transactions that were aborted since the last snapshot, in the order of their markers.
     /// From now on [`Lane::aborted_between`](crate::Lane::aborted_between) finds them, so the owner
     /// may forget them.

@@ -8,12 +8,12 @@ use streambus_planted as planted;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_proto::records::{AbortedTransaction, BatchView};
-use streambus_shards::Buf;
 
 use crate::clean::UndecidedSurvey;
 use crate::error::AppendError;
 use crate::manifest::{Annotation, Cut, PartitionEntry};
 use crate::memtable::{MemBatch, MemLog};
+use crate::observer::ProducerBytes;
 use crate::retention::RetentionUnit;
 use crate::table::footer::TablePart;
 use crate::table::notes::Epochs;
@@ -140,13 +140,13 @@ pub(crate) struct PartBytes {
 }
 
 /// The owner's snapshot from when a memtable was frozen, until a table has it.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(crate) struct FrozenNotes {
     pub(crate) memtable: u64,
     /// The log end at that time.
     pub(crate) end: Offset,
     /// The state of producers at that end. `None` if the log was truncated later.
-    pub(crate) producers: Option<Buf>,
+    pub(crate) producers: Option<ProducerBytes>,
     /// In the order of their markers, which are in the memtable.
     pub(crate) aborted: Vec<AbortedTransaction>,
 }
@@ -185,6 +185,8 @@ pub(crate) struct Partition {
     pub(crate) cuts: Vec<Cut>,
     /// The number of truncations since the lane was opened.
     pub(crate) truncations: u32,
+    /// How often the owner has said since then that it must not be cleaned.
+    pub(crate) clean_withdrawals: u32,
     /// The bytes of the batches that were appended since then.
     pub(crate) appended_bytes: u64,
     /// Whether the owner's state of the producers may be too new, because the log was truncated and
@@ -234,6 +236,7 @@ impl Partition {
             inherited: None,
             cuts: Vec::new(),
             truncations: 0,
+            clean_withdrawals: 0,
             appended_bytes: 0,
             producers_unseen: false,
             is_being_cut: false,

@@ -10,7 +10,7 @@ use std::time::Duration;
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_proto::records::BatchHeader;
-use streambus_storage::{CommitMeasurement, LaneObserver, Snapshot, StorageError};
+use streambus_storage::{CommitMeasurement, LaneObserver, ProducerBytes, Snapshot, StorageError};
 use streambus_telemetry::traces::{self, Span};
 
 use super::Shard;
@@ -80,10 +80,11 @@ impl LaneObserver for LaneOwner {
             .copied()
             .collect();
         partition.aborted_are_stored(end);
-        Snapshot {
-            producers: partition.producers().encode(),
-            aborted,
-        }
+        let producers = match partition.producers() {
+            none if none.is_empty() => ProducerBytes::default(),
+            some => ProducerBytes::in_steps(some.encoder()),
+        };
+        Snapshot { producers, aborted }
     }
 
     fn is_recent_of_producer(&self, key: PartitionKey, batch: &BatchHeader) -> bool {

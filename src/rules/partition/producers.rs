@@ -9,9 +9,9 @@
 //! start and on a follower.
 
 mod snapshot;
+mod table;
 mod window;
 
-use rustc_hash::FxHashMap;
 use streambus_planted as planted;
 use streambus_proto::ids::{Offset, ProducerEpoch, ProducerId};
 use streambus_proto::mirror::RESET_PRODUCER;
@@ -23,6 +23,7 @@ use streambus_proto::records::{
 use super::aborted::AbortedTransactions;
 use super::refusals::Sequence;
 use super::unstable::UnstableTransactions;
+use table::ProducerTable;
 use window::{Window, WindowBatch};
 
 pub use window::WINDOW_BATCHES;
@@ -223,16 +224,15 @@ pub enum ForgetOutcome {
 /// The producers of one partition. Lives on the core that hosts the partition.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Producers {
-    /// Boxed, so that a growing map moves only pointers.
-    by_id: FxHashMap<i64, Box<Producer>>,
+    by_id: ProducerTable,
     unstable: UnstableTransactions,
     aborted: AbortedTransactions,
     /// The end of the newest marker of all forgotten producers.
     forgotten_end: Offset,
 }
 
-/// The memory of one producer: its state, and its share of a map that is two thirds full.
-pub const PRODUCER_BYTES: usize = size_of::<Producer>() + 24;
+/// The memory of one producer: its id and state, and its share of a map that is two thirds full.
+pub const PRODUCER_BYTES: usize = size_of::<(i64, Producer)>() + 24;
 const _: () = assert!(
     PRODUCER_BYTES <= 256,
     "producers grew: look at the bound of a core"
@@ -248,7 +248,7 @@ impl Producers {
     }
 
     pub(super) fn get(&self, id: ProducerId) -> Option<&Producer> {
-        self.by_id.get(&id.0).map(|producer| &**producer)
+        self.by_id.get(id.0)
     }
 
     /// Records that a batch with the right sequence could not be appended, because the disk is full
@@ -259,9 +259,8 @@ impl Producers {
     /// (KAFKA-14920).
     pub fn refused(&mut self, batch: &ProducerBatch, now_ms: i64) -> bool {
         let before = self.by_id.len();
-        let producer = self.by_id.entry(batch.producer_id.0);
-        let producer =
-            producer.or_insert_with(|| Box::new(Producer::new(batch.producer_epoch, now_ms)));
+        let new = || Producer::new(batch.producer_epoch, now_ms);
+        let producer = self.by_id.entry(batch.producer_id.0, new);
         let sequence = batch.base_sequence.unwrap_or(i32::MAX);
         if batch.producer_epoch > producer.epoch && !producer.has_written() {
             producer.epoch = batch.producer_epoch;
@@ -283,9 +282,8 @@ impl Producers {
             batch.record_count
         );
         let before = self.by_id.len();
-        let producer = self.by_id.entry(batch.producer_id.0);
-        let producer =
-            producer.or_insert_with(|| Box::new(Producer::new(batch.producer_epoch, now_ms)));
+        let new = || Producer::new(batch.producer_epoch, now_ms);
+        let producer = self.by_id.entry(batch.producer_id.0, new);
         if producer.epoch != batch.producer_epoch {
             producer.begin_epoch(batch.producer_epoch);
         }
@@ -314,14 +312,17 @@ impl Producers {
     pub fn record_end(&mut self, end: &TransactionEnd, offset: Offset, now_ms: i64) -> bool {
         if end.producer_id == RESET_PRODUCER && !self.has_transaction(RESET_PRODUCER) {
             // The last stable offset depends on open transactions. A switch aborts them first.
-            self.by_id.retain(|_, one| one.transaction_start.is_some());
+            let all = self.by_id.iter();
+            self.by_id = all
+                .filter(|(_, one)| one.transaction_start.is_some())
+                .cloned()
+                .collect();
             self.forgotten_end = offset.next();
             return false;
         }
         let before = self.by_id.len();
-        let producer = self.by_id.entry(end.producer_id.0);
-        let producer =
-            producer.or_insert_with(|| Box::new(Producer::new(end.producer_epoch, now_ms)));
+        let new = || Producer::new(end.producer_epoch, now_ms);
+        let producer = self.by_id.entry(end.producer_id.0, new);
         if end.producer_epoch > producer.epoch {
             producer.begin_epoch(end.producer_epoch);
         }
@@ -440,7 +441,7 @@ impl Producers {
     /// `producer.id.expiration.ms` or to make room. A producer with an open transaction stays,
     /// because the last stable offset depends on it.
     pub fn forget(&mut self, id: ProducerId, idle_since_ms: i64, now_ms: i64) -> ForgetOutcome {
-        let Some(producer) = self.by_id.get(&id.0) else {
+        let Some(producer) = self.get(id) else {
             return ForgetOutcome::Before;
         };
         if producer.transaction_start.is_some() {
@@ -454,7 +455,7 @@ impl Producers {
         if let Some(marker) = producer.last_marker {
             self.forgotten_end = self.forgotten_end.max(marker.end);
         }
-        self.by_id.remove(&id.0);
+        self.by_id.remove(id.0);
         ForgetOutcome::Now
     }
 
@@ -498,15 +499,15 @@ impl Producers {
 
     /// Whether there are no producers.
     pub fn is_empty(&self) -> bool {
-        self.by_id.is_empty()
+        self.len() == 0
     }
 
     /// All producers with records in the log, ordered by id.
     pub fn views(&self) -> Vec<ProducerView> {
         let written = self.by_id.iter().filter(|(_, one)| one.has_written());
         let mut views: Vec<ProducerView> = written
-            .map(|(&id, producer)| ProducerView {
-                producer_id: ProducerId(id),
+            .map(|(id, producer)| ProducerView {
+                producer_id: ProducerId(*id),
                 producer_epoch: producer.epoch,
                 last_sequence: producer
                     .window

@@ -29,6 +29,8 @@ pub(crate) struct PassState {
     lost_track: bool,
     /// Whether a batch could not be read, and so did not change.
     pub(super) left_unread: bool,
+    /// The records that it has read.
+    pub(crate) records: i64,
 }
 
 impl PassState {

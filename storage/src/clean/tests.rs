@@ -219,6 +219,22 @@ fn transactions_count_when_they_are_decided() {
 }
 
 #[test]
+fn a_tombstone_stays_until_its_transaction_has_replaced_the_value() {
+    let value = batch(0, Codec::None, &[(Some("a"), Some("1"))], None);
+    let tombstone = batch(1, Codec::None, &[(Some("a"), None)], Some(9));
+    let undecided = survey(&[value.clone(), tombstone.clone()]);
+    let Remains::Part(tombstone) = remains(&undecided, &tombstone, 0) else {
+        panic!("it gets a horizon");
+    };
+    assert_eq!(remains(&undecided, &value, 5_000), Remains::Whole);
+    assert_eq!(remains(&undecided, &tombstone, 5_000), Remains::Whole);
+    let commit = marker(2, 9, ControlKind::Commit);
+    let decided = survey(&[value.clone(), tombstone.clone(), commit]);
+    assert_eq!(remains(&decided, &value, 5_000), Remains::Nothing);
+    assert_eq!(remains(&decided, &tombstone, 5_000), Remains::Nothing);
+}
+
+#[test]
 fn what_cannot_be_read_stays() {
     // Proves that three kinds of batches do not change: damaged ones, those that are too large when
     // decompressed, and those after the survey's end. Also that a full survey reports this.

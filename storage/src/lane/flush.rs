@@ -28,6 +28,7 @@ use crate::manifest::AdoptedFile;
 use crate::manifest::{Manifest, TableEntry};
 use crate::memtable::{MemBatch, Memtable};
 use crate::names;
+use crate::observer::ProducerBytes;
 use crate::partition::{Partition, TableRange};
 use crate::table::notes::{Epochs, ProducerState};
 use crate::table::reader::Table;
@@ -67,6 +68,11 @@ impl Lane {
     /// Writes a durable memtable into tables.
     pub(super) async fn flush_memtable(&self, memtable: &Memtable) -> Result<(), StorageError> {
         let _flushing = self.during(DiskActivity::Flush);
+        for slot in &memtable.slots {
+            while self.state.borrow_mut().encode_producers(*slot, memtable.id) {
+                yield_if_needed().await;
+            }
+        }
         let parts = self.state.borrow().parts_of(memtable);
         let mut ids = Vec::new();
         let flushed = self.flush(memtable, parts, &mut ids).await;
@@ -353,6 +359,15 @@ impl Lane {
 }
 
 impl State {
+    /// Encodes some producers of a partition's snapshot. Returns `false` if none were left.
+    fn encode_producers(&mut self, slot: usize, memtable: u64) -> bool {
+        let partition = self.partitions.in_slot_mut(slot);
+        let mut frozen = partition.into_iter().flat_map(|known| &mut known.frozen);
+        let notes = frozen.find(|notes| notes.memtable == memtable);
+        let producers = notes.and_then(|notes| notes.producers.as_mut());
+        producers.is_some_and(ProducerBytes::step)
+    }
+
     /// The parts of the memtable that its partitions still need, sorted.
     fn parts_of(&self, memtable: &Memtable) -> Vec<Part> {
         let part = |slot: &usize| Part::of(*slot, self.partitions.in_slot(*slot)?, memtable.id);
@@ -372,7 +387,7 @@ impl Part {
             .iter()
             .find(|notes| notes.memtable == memtable);
         let producers = notes.and_then(|notes| {
-            let (offset, bytes) = (notes.end, notes.producers.clone()?);
+            let (offset, bytes) = (notes.end, notes.producers.as_ref()?.bytes());
             Some(ProducerState { offset, bytes })
         });
         let (first, last) = (batches.first(), batches.last());

@@ -147,13 +147,13 @@ impl Lane {
             key,
             created_sequence: gathering.created_sequence,
             ranges: &gathering.ranges,
-            // This prevents the table from being gathered again, even if the log start leaves
-            // little of it.
-            merges: MERGES_MAX,
             settled: None,
             drops_batches: false,
         };
-        self.publish_replacement(&replacement, id, &written).await?;
+        // This many merges prevent the table from being gathered again, even if the log start leaves
+        // little of it.
+        self.publish_replacements(&[replacement], id, &written, MERGES_MAX)
+            .await?;
         let mut state = self.state.borrow_mut();
         state.stats.merges += 1;
         state.stats.merged_bytes += written.file_bytes;

@@ -12,7 +12,7 @@ use streambus_shards::disk::{DiskActivity, DiskWork};
 use streambus_shards::{Instant, now, sleep, yield_if_needed};
 
 use super::Lane;
-use super::clean::CleanJob;
+use super::clean::CleanRun;
 use super::flush::flushable;
 use super::gather::GatherJob;
 use super::merge::MergeJob;
@@ -24,7 +24,7 @@ const FLUSH_LOOK: Duration = Duration::from_millis(2);
 /// Work that is done in steps. There is only one at a time.
 enum Work {
     Merge(Box<MergeJob>),
-    Clean(Box<CleanJob>),
+    Clean(Box<CleanRun>),
     Gather(Box<GatherJob>),
 }
 

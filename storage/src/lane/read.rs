@@ -13,11 +13,12 @@ use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
 use streambus_proto::records::{BATCH_BYTES_MIN, BatchHeader};
 use streambus_shards::disk::DiskWork;
-use streambus_shards::{Buf, now};
+use streambus_shards::{Buf, BufMut, now};
 
 use super::Lane;
 use super::state::State;
 use crate::error::StorageError;
+use crate::memtable::MemBatch;
 use crate::partition::{Partition, TableRange};
 use crate::table::reader::{BatchRange, Table, TableRead};
 
@@ -26,6 +27,10 @@ const STRIDES_AHEAD: u64 = 3;
 const STRIDES_AHEAD_MAX: usize = 32;
 /// How much of a stride is read at a time to find a new reader's first batch.
 const SEARCH_BYTES: u64 = 128 << 10;
+/// This many adjacent batches below this size are copied into one buffer. A slice for each costs far
+/// more, here and in the kernel.
+const SMALL_BATCHES_MIN: usize = 8;
+const SMALL_BATCH_BYTES: usize = 1 << 10;
 
 /// Whole batches of a partition, in order.
 ///
@@ -66,13 +71,35 @@ impl Batches {
         max_bytes: usize,
         upto: Offset,
     ) {
-        for batch in partition.mem.batches_from(from) {
-            let next = Offset(batch.last_offset.0 + 1);
-            let too_much = self.bytes > 0 && self.bytes + batch.bytes.len() > max_bytes;
-            if next > upto || too_much {
-                break;
+        let fits = |bytes: usize, batch: &MemBatch| {
+            batch.last_offset < upto && (bytes == 0 || bytes + batch.bytes.len() <= max_bytes)
+        };
+        let mut rest = partition.mem.batches_from(from);
+        loop {
+            let (mut count, mut bytes) = (0, 0);
+            for batch in rest.clone() {
+                let is_small = batch.bytes.len() < SMALL_BATCH_BYTES;
+                if !is_small || !fits(self.bytes + bytes, batch) {
+                    break;
+                }
+                (count, bytes) = (count + 1, bytes + batch.bytes.len());
             }
-            self.push(batch.bytes.clone(), next);
+            if count >= SMALL_BATCHES_MIN {
+                let (mut copy, mut last) = (BufMut::pooled(bytes), from);
+                for batch in rest.by_ref().take(count) {
+                    copy.extend_from_slice(&batch.bytes);
+                    last = batch.last_offset;
+                }
+                self.push(copy.freeze(), last.next());
+                continue;
+            }
+            // The small ones, and the one that ended them.
+            for _ in 0..=count {
+                let Some(batch) = rest.next().filter(|batch| fits(self.bytes, batch)) else {
+                    return;
+                };
+                self.push(batch.bytes.clone(), batch.last_offset.next());
+            }
         }
     }
 }
@@ -237,7 +264,7 @@ impl ColdRead {
     /// never returned.
     pub async fn read(self) -> Result<Batches, StorageError> {
         let mut batches = Batches::none_at(self.from);
-        // The futures of callers then stay small, and within the compiler's limit on depth.
+        // The futures of callers then stay small.
         let read: Pin<Box<dyn Future<Output = _>>> = Box::pin(self.read_into(&mut batches));
         if let Err(error) = read.await {
             self.lane.note_error(&error);
@@ -250,6 +277,10 @@ impl ColdRead {
     }
 
     async fn read_into(&self, batches: &mut Batches) -> Result<(), StorageError> {
+        let (readers, room) = (&self.lane.readers, self.max_bytes as u64);
+        if !self.whole_first && readers.borrow().exceeds(self.key, self.from, room) {
+            return Ok(());
+        }
         self.lane.size_cache(true);
         let (mut next, mut is_sequential) = (self.from, false);
         let share = self.lane.reader_share();
@@ -273,7 +304,10 @@ impl ColdRead {
             next = stride.end;
             // Compaction and truncation leave gaps.
             let Some(read) = read else { continue };
-            if !self.whole_first && read.range.end - read.range.start > left as u64 {
+            let bytes = read.range.end - read.range.start;
+            if !self.whole_first && bytes > left as u64 {
+                let at = batches.next_offset;
+                readers.borrow_mut().note_too_large(self.key, at, bytes);
                 break;
             }
             let (table, offsets) = (

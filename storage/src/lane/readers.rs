@@ -24,6 +24,9 @@ pub(super) struct ColdReaders {
     /// The same, oldest first.
     order: VecDeque<(Instant, PartitionKey, Offset)>,
     count: usize,
+    /// The size of each batch that was read and then did not fit its answer. A fetch of many
+    /// partitions with large batches would read them all again for each one that it returns.
+    too_large: BTreeMap<(PartitionKey, Offset), u64>,
 }
 
 impl ColdReaders {
@@ -44,6 +47,19 @@ impl ColdReaders {
         self.ends.get(&(key, next)).map(|(place, _)| *place)
     }
 
+    /// Whether the batch at `offset` is known to have more than `bytes`.
+    pub(super) fn exceeds(&self, key: PartitionKey, offset: Offset, bytes: u64) -> bool {
+        let known = self.too_large.get(&(key, offset));
+        known.is_some_and(|size| *size > bytes)
+    }
+
+    pub(super) fn note_too_large(&mut self, key: PartitionKey, offset: Offset, bytes: u64) {
+        if self.too_large.len() >= ENDS_MAX {
+            self.too_large.pop_first();
+        }
+        self.too_large.insert((key, offset), bytes);
+    }
+
     /// Counts a read of these offsets. Returns whether it began where an earlier one ended.
     pub(super) fn note(
         &mut self,
@@ -51,6 +67,7 @@ impl ColdReaders {
         place: TablePlace,
         now: Instant,
     ) -> bool {
+        self.too_large.remove(&(key, from));
         match self.ends.entry((key, next)) {
             Entry::Occupied(known) => known.into_mut().0 = place,
             Entry::Vacant(new) => {

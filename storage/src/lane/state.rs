@@ -2,14 +2,14 @@
 //! [`State::append`], [`State::seal`], [`State::committed`], [`State::freeze`] and
 //! [`State::flushed`].
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Bound;
 
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_proto::records::BatchView;
 use streambus_shards::disk::CommitMeter;
-use streambus_shards::{Buf, wall_ms};
-use streambus_shards::{Instant, now};
+use streambus_shards::{Instant, now, wall_ms};
 
 use super::clean::CleanRequest;
 use super::delete::DoomedFile;
@@ -58,8 +58,9 @@ pub(super) struct State {
     /// The files that wait for their deletion, oldest first.
     pub(super) doomed: VecDeque<DoomedFile>,
     pub(super) space: Space,
-    /// The partitions that wait to be cleaned, each once.
-    pub(super) cleans: VecDeque<CleanRequest>,
+    /// The partitions that wait to be cleaned. They take turns in their order.
+    pub(super) cleans: BTreeMap<PartitionKey, CleanRequest>,
+    pub(super) cleaned_last: Bound<PartitionKey>,
     /// The known damage in tables.
     pub(super) damage: KnownDamage,
     pub(super) stats: LaneStats,
@@ -83,7 +84,8 @@ impl State {
             tables: Tables::new(&config, manifest),
             doomed: VecDeque::new(),
             space: Space::default(),
-            cleans: VecDeque::new(),
+            cleans: BTreeMap::new(),
+            cleaned_last: Bound::Unbounded,
             damage: KnownDamage::default(),
             stats: LaneStats::default(),
             writes_once: manifest.version >= WRITE_ONCE_VERSION,
@@ -110,6 +112,7 @@ impl State {
         let Some(partition) = removed else {
             return;
         };
+        self.cleans.remove(&key);
         for range in &partition.ranges {
             self.tables.count_out(range.all_bytes());
         }
@@ -376,7 +379,7 @@ impl State {
                 partition.frozen.push_back(FrozenNotes {
                     memtable,
                     end,
-                    producers: (!partition.producers_unseen).then(|| Buf::from(producers)),
+                    producers: (!partition.producers_unseen).then_some(producers),
                     aborted,
                 });
             }

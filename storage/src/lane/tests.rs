@@ -21,6 +21,7 @@ mod adopting;
 mod ages;
 mod caching;
 mod cleaning;
+mod costs;
 mod cutting;
 mod deleting;
 mod dropping;
@@ -74,7 +75,8 @@ impl LaneObserver for Owner {
                 .borrow()
                 .get(&key)
                 .cloned()
-                .unwrap_or_default(),
+                .unwrap_or_default()
+                .into(),
             aborted: aborted.remove(&key).unwrap_or_default(),
         }
     }

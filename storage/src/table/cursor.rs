@@ -31,14 +31,10 @@ impl TableCursor {
         &self.table
     }
 
-    #[cfg(test)]
-    pub(crate) fn has_window(&self) -> bool {
-        self.window.is_some()
-    }
-
-    /// Frees the bytes that were read last.
-    pub(crate) fn forget(&mut self) {
-        self.window = None;
+    /// Whether its window may have other parts, and is not that of a huge batch.
+    fn serves_neighbours(&self) -> bool {
+        let is_small = |(_, bytes): &(u64, Buf)| bytes.len() as u64 <= 2 * WINDOW_BYTES;
+        self.table.footer.parts.len() > 1 && self.window.as_ref().is_some_and(is_small)
     }
 
     /// Returns bytes from `range.start` on, within `range`, with at least one whole batch.
@@ -82,6 +78,37 @@ impl TableCursor {
         let slice = slice_of(&bytes, start, position, end);
         self.window = Some((start, bytes));
         Ok(slice)
+    }
+}
+
+/// The cursors of a cleaning. Small partitions are neighbours in the same few tables, so one read
+/// serves many of them.
+#[derive(Default)]
+pub(crate) struct TableCursors {
+    /// The last one was used last.
+    cursors: Vec<TableCursor>,
+}
+
+impl TableCursors {
+    /// The most cursors besides the current one.
+    const KEPT_MAX: usize = 16;
+
+    pub(crate) fn of(&mut self, table: &Rc<Table>) -> &mut TableCursor {
+        let is_it = |cursor: &TableCursor| cursor.table.id() == table.id();
+        let known = self.cursors.iter().position(is_it);
+        let known = known.map(|at| self.cursors.remove(at));
+        // The tables come in a cycle, so the one that was used last is needed last.
+        let is_full = self.cursors.len() > Self::KEPT_MAX;
+        self.cursors
+            .pop_if(|last| is_full || !last.serves_neighbours());
+        self.cursors
+            .push(known.unwrap_or_else(|| TableCursor::new(table)));
+        self.cursors.last_mut().expect("just pushed")
+    }
+
+    #[cfg(test)]
+    pub(crate) fn len(&self) -> usize {
+        self.cursors.len()
     }
 }
 

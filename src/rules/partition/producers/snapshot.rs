@@ -51,26 +51,39 @@ impl Producers {
             }
             known.transaction_start.take_if(|start| *start >= offset);
             known.last_marker.take_if(|marker| marker.end > offset);
-            earlier.by_id.insert(*id, known);
+            earlier.by_id.entry(*id, || known);
         }
         earlier.encode()
     }
 
     /// Encodes the producers. Empty if there are none.
     pub fn encode(&self) -> Vec<u8> {
-        let written = self.by_id.iter().filter(|(_, one)| one.has_written());
-        let count = written.clone().count();
-        if count == 0 {
-            return Vec::new();
-        }
-        let mut out = Vec::with_capacity(HEADER_BYTES + count * PRODUCER_BYTES_MAX);
-        out.push(FORMAT);
-        out.extend_from_slice(&u32::try_from(count).unwrap_or(u32::MAX).to_le_bytes());
-        for (id, producer) in written {
-            out.extend_from_slice(&id.to_le_bytes());
-            producer.encode(&mut out);
-        }
+        let (mut out, mut encode_some) = (Vec::new(), self.encoder());
+        while encode_some(&mut out) {}
         out
+    }
+
+    /// Encodes the producers as they are now, a few with each call, into a vector that is empty at
+    /// first. A call returns whether there are more.
+    pub fn encoder(&self) -> impl FnMut(&mut Vec<u8>) -> bool + use<> {
+        let bytes_max = HEADER_BYTES + self.len() * PRODUCER_BYTES_MAX;
+        let (mut pages, mut count) = (Vec::from(self.by_id.pages()).into_iter(), 0_u32);
+        move |out| {
+            let page = pages.next().unwrap_or_default();
+            for (id, producer) in page.iter().filter(|(_, one)| one.has_written()) {
+                if count == 0 {
+                    out.reserve_exact(bytes_max);
+                    out.extend_from_slice(&[FORMAT, 0, 0, 0, 0]);
+                }
+                count += 1;
+                out.extend_from_slice(&id.to_le_bytes());
+                producer.encode(out);
+            }
+            if let Some(field) = out.get_mut(1..HEADER_BYTES) {
+                field.copy_from_slice(&count.to_le_bytes());
+            }
+            pages.len() > 0
+        }
     }
 
     /// Decodes the bytes of [`Producers::encode`], in any format.
@@ -94,15 +107,14 @@ impl Producers {
         if count > input.rest.len() / PRODUCER_BYTES_MIN {
             return None;
         }
-        producers.by_id.reserve(count);
         for _ in 0..count {
             let id = input.i64()?;
             let producer = decode(&mut input)?;
             if let Some(start) = producer.transaction_start {
                 producers.unstable.begins(start).then_some(())?;
             }
-            let doubled = producers.by_id.insert(id, Box::new(producer));
-            doubled.is_none().then_some(())?;
+            producers.by_id.get(id).is_none().then_some(())?;
+            producers.by_id.entry(id, || producer);
         }
         input.rest.is_empty().then_some(producers)
     }

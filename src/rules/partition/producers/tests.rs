@@ -215,6 +215,31 @@ fn state_survives_encoding() {
 }
 
 #[test]
+fn an_encoder_keeps_its_time_while_producers_come_write_and_go() {
+    let (mut producers, mut end) = (Producers::default(), 0);
+    for id in 0..1_000 {
+        offer(&mut producers, &mut end, batch(id, 0, 0, 1));
+    }
+    let (then, mut encode_some) = (producers.encode(), producers.encoder());
+    let (mut out, mut steps) = (Vec::new(), 0);
+    while encode_some(&mut out) {
+        offer(&mut producers, &mut end, batch(900 - steps, 0, 1, 1));
+        offer(&mut producers, &mut end, batch(2_000 + steps, 0, 0, 1));
+        for id in steps * 50..steps * 50 + 10 {
+            let forgotten = producers.forget(ProducerId(id), i64::MAX, 0);
+            assert_eq!(forgotten, ForgetOutcome::Now);
+        }
+        steps += 1;
+    }
+    assert_eq!((steps, out), (15, then));
+    for id in 0..1_000 {
+        let is_forgotten = id < 750 && id % 50 < 10;
+        assert_eq!(producers.knows(ProducerId(id)), !is_forgotten, "{id}");
+    }
+    assert_eq!(Producers::decode(&producers.encode()), Some(producers));
+}
+
+#[test]
 fn the_format_before_transactions_is_read() {
     // Proves that duplicates are still detected after an upgrade. The bytes are what the previous
     // version wrote for producer 5 in epoch 3 with two batches: sequences 7 to 9 at offset 100, and

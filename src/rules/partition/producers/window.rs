@@ -39,8 +39,8 @@ impl WindowBatch {
     }
 }
 
-/// Up to [`WINDOW_BATCHES`] batches, the oldest first. They are stored in place, so each producer
-/// costs one allocation.
+/// Up to [`WINDOW_BATCHES`] batches, the oldest first. They are stored in place, so a producer
+/// needs no allocation of its own.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Window {
     batches: [WindowBatch; WINDOW_BATCHES],

@@ -24,7 +24,7 @@ use crate::wal::tests::Chance;
 /// Much longer than a cleaning takes on a busy disk.
 const PATIENCE: Duration = Duration::from_mins(1);
 
-const POLICY: CleanPolicy = CleanPolicy {
+pub(super) const POLICY: CleanPolicy = CleanPolicy {
     min_compaction_lag_ms: 0,
     max_compaction_lag_ms: i64::MAX,
     min_cleanable_dirty_ppm: 100_000,
@@ -80,7 +80,7 @@ async fn append_keyed(lane: &Lane, index: i32, chance: &mut Chance, reference: &
 }
 
 /// All records that a reader sees, with their offsets.
-async fn records_of(lane: &Rc<Lane>, index: i32, max: usize) -> Values {
+pub(super) async fn records_of(lane: &Rc<Lane>, index: i32, max: usize) -> Values {
     let start = lane.ends(key(index)).unwrap().start;
     let mut found = Values::new();
     let mut scratch = Vec::new();
@@ -424,7 +424,7 @@ fn young_records_in_a_range_do_not_delay_its_old_ones() {
 }
 
 /// One record of a key, with a kilobyte of value or as a tombstone.
-fn record(name: &[u8], value: Option<u8>, producer: Option<i64>) -> Vec<u8> {
+pub(super) fn record(name: &[u8], value: Option<u8>, producer: Option<i64>) -> Vec<u8> {
     let mut builder = BatchBuilder::new(Codec::None);
     if let Some(producer) = producer {
         builder.set_producer(ProducerId(producer), ProducerEpoch(0), 0);
@@ -441,7 +441,7 @@ fn record(name: &[u8], value: Option<u8>, producer: Option<i64>) -> Vec<u8> {
 }
 
 /// Flushes all appended batches. Returns the partition's end.
-async fn flushed(lane: &Rc<Lane>, index: i32) -> Offset {
+pub(super) async fn flushed(lane: &Rc<Lane>, index: i32) -> Offset {
     let end = lane.ends(key(index)).unwrap().end;
     durable(lane, key(index), end).await;
     lane.state.borrow_mut().memtables.want_freeze();

@@ -261,11 +261,12 @@ fn a_cut_overtakes_a_cleaning() {
                 key: key(0),
                 created_sequence,
                 ranges: &ranges,
-                merges: 0,
                 settled: None,
                 drops_batches: true,
             };
-            let published = lane.publish_replacement(&replacement, id, &written).await;
+            let published = lane
+                .publish_replacements(&[replacement], id, &written, 0)
+                .await;
             published.unwrap();
             let state = lane.state.borrow();
             let known = state.partition(key(0)).unwrap();

@@ -57,8 +57,12 @@ impl LaneObserver for Promises {
         let since = std::mem::replace(&mut known.handed_over, known.end);
         let mut aborted = known.aborted();
         aborted.retain(|one| one.last_offset.0 >= since);
+        let mut bytes = known.fingerprint(known.end).to_le_bytes().into_iter();
         Snapshot {
-            producers: known.fingerprint(known.end).to_le_bytes().to_vec(),
+            producers: crate::ProducerBytes::in_steps(move |out| {
+                out.extend(bytes.next());
+                bytes.len() > 0
+            }),
             aborted,
         }
     }

@@ -33,7 +33,7 @@ impl LaneObserver for Aborter {
 
     fn snapshot(&self, _: PartitionKey) -> Snapshot {
         Snapshot {
-            producers: vec![STATE_BYTE; STATE_BYTES],
+            producers: vec![STATE_BYTE; STATE_BYTES].into(),
             aborted: self.0.take(),
         }
     }
