@@ -1,6 +1,7 @@
 //! The rules that turn a command into a delta. They are pure functions, so all nodes decide alike.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
@@ -23,8 +24,8 @@ use super::tables::{
 };
 use super::view::NodeFile;
 use super::{
-    availability, eligible, majority, members, plans, reassignments, replication, successors,
-    topic_name, versions,
+    availability, eligible, majority, members, plans, reassignments, replication,
+    successors::spread, topic_name, versions,
 };
 
 /// The limits on the size of the metadata.
@@ -47,8 +48,22 @@ pub struct Limits {
 /// # Errors
 /// The refusal to send to the client.
 pub fn apply(image: &Image, command: &Command, file: &NodeFile) -> Result<Delta, Refusal> {
+    apply_within(image, command, file, super::places::ALL)
+}
+
+/// As [`apply`]. `SetFenced` and `BalanceLeaders` look only at a `range` of all partitions, in the
+/// order of their topics' names. A node is fenced with the range that has the last partition.
+///
+/// # Errors
+/// The refusal to send to the client. A range without changes is refused too.
+pub fn apply_within(
+    image: &Image,
+    command: &Command,
+    file: &NodeFile,
+    range: Range<usize>,
+) -> Result<Delta, Refusal> {
     image.require_version(command.version())?;
-    let mut changes = decide(image, command, file)?;
+    let mut changes = decide(image, command, file, range)?;
     super::tenant_limits::enforce(image, &mut changes, file)?;
     tier_folders::follow_topics(image, &mut changes, file)?;
     core_moves::end_with_replicas(image, &mut changes);
@@ -62,7 +77,12 @@ pub fn apply(image: &Image, command: &Command, file: &NodeFile) -> Result<Delta,
     })
 }
 
-fn decide(image: &Image, command: &Command, file: &NodeFile) -> Result<Vec<Change>, Refusal> {
+fn decide(
+    image: &Image,
+    command: &Command,
+    file: &NodeFile,
+    range: Range<usize>,
+) -> Result<Vec<Change>, Refusal> {
     Ok(match command {
         Command::CreateTopic {
             name,
@@ -100,17 +120,15 @@ fn decide(image: &Image, command: &Command, file: &NodeFile) -> Result<Vec<Chang
             broker_epoch,
             is_fenced,
         } => {
-            let fenced = cluster::set_fenced(image, *node, *broker_epoch, *is_fenced)?;
+            let fenced = cluster::set_fenced(image, *node, *broker_epoch, *is_fenced, range)?;
             let stop = clean_stops::with_fence(image, (*node, *broker_epoch), *is_fenced, file);
-            stop.into_iter()
-                .chain(successors::spread(image, fenced))
-                .collect()
+            stop.into_iter().chain(spread(image, fenced)).collect()
         }
         Command::ChangeInSync { leader, changes } => {
             cluster::change_in_sync(image, *leader, changes)?
         }
         Command::Barrier => Vec::new(),
-        Command::BalanceLeaders => successors::spread(image, availability::balance(image, file)?),
+        Command::BalanceLeaders => spread(image, availability::balance(image, file, range)?),
         Command::ReassignPartition {
             id,
             index,

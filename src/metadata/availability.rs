@@ -132,43 +132,45 @@ impl Image {
     }
 }
 
-/// Gives each partition its best leader.
-pub(super) fn balance(image: &Image, file: &NodeFile) -> Result<Vec<Change>, Refusal> {
+/// Gives each partition of a `range` its best leader.
+pub(super) fn balance(
+    image: &Image,
+    file: &NodeFile,
+    range: std::ops::Range<usize>,
+) -> Result<Vec<Change>, Refusal> {
     let mut changes = Vec::new();
-    for topic in image.topics() {
+    for (topic, index, place) in places::within(image, range) {
         let settings = || TopicSettings::resolve(&file.layers(image), &topic.configs);
-        for (_, index, place) in places::of(topic) {
-            let (id, key) = (
-                topic.id,
-                PartitionKey {
-                    topic: topic.id,
-                    index,
-                },
-            );
-            if let Some(better) = better_leader(image, topic, (key, place)) {
-                // A new leader would find the longer log here, and hand back. So the present one
-                // ends its election and gives up its slack first, if it can.
-                let is_stuck = if place.is_electing() {
-                    place
-                        .members()
-                        .any(|it| image.is_link_broken(place.leader, it))
-                } else {
-                    // Giving up slack takes the word of the followers.
-                    let mut followers = place.in_sync.iter().filter(|it| **it != place.leader);
-                    followers.all(|it| image.is_link_broken(place.leader, *it))
-                        && place.in_sync.len() > 1
-                        || eligible::waits(image, (id, index), place)
-                };
-                let gives_up_slack = place.slack.is_some() && image.is_led(place) && !is_stuck;
-                let place = better;
-                changes.extend((!gives_up_slack).then_some(Change::PartitionChanged {
-                    id,
-                    index,
-                    place,
-                }));
-            } else if !image.is_led(place) && settings().unclean_leader_election_enable {
-                changes.extend(log_polls::elect(image, key, place).into_iter().flatten());
-            }
+        let (id, key) = (
+            topic.id,
+            PartitionKey {
+                topic: topic.id,
+                index,
+            },
+        );
+        if let Some(better) = better_leader(image, topic, (key, place)) {
+            // A new leader would find the longer log here, and hand back. So the present one
+            // ends its election and gives up its slack first, if it can.
+            let is_stuck = if place.is_electing() {
+                place
+                    .members()
+                    .any(|it| image.is_link_broken(place.leader, it))
+            } else {
+                // Giving up slack takes the word of the followers.
+                let mut followers = place.in_sync.iter().filter(|it| **it != place.leader);
+                followers.all(|it| image.is_link_broken(place.leader, *it))
+                    && place.in_sync.len() > 1
+                    || eligible::waits(image, (id, index), place)
+            };
+            let gives_up_slack = place.slack.is_some() && image.is_led(place) && !is_stuck;
+            let place = better;
+            changes.extend((!gives_up_slack).then_some(Change::PartitionChanged {
+                id,
+                index,
+                place,
+            }));
+        } else if !image.is_led(place) && settings().unclean_leader_election_enable {
+            changes.extend(log_polls::elect(image, key, place).into_iter().flatten());
         }
     }
     if changes.is_empty() {

@@ -333,12 +333,14 @@ fn addresses(registration: &Registration) -> impl Iterator<Item = (&str, u16)> {
     })
 }
 
-/// Takes a node out of service, or back into it.
+/// Takes a node out of service, or back into it. Looks only at a `range` of the partitions, and
+/// changes the node itself with the last one.
 pub(super) fn set_fenced(
     image: &Image,
     node: NodeId,
     broker_epoch: u64,
     is_fenced: bool,
+    range: std::ops::Range<usize>,
 ) -> Result<Vec<Change>, Refusal> {
     let registration = image.registration(node);
     if registration.is_none_or(|registration| registration.broker_epoch != broker_epoch) {
@@ -346,14 +348,16 @@ pub(super) fn set_fenced(
         return Err(Refusal::new(ErrorCode::StaleBrokerEpoch, message));
     }
     let mut changes = Vec::new();
-    if image.serves(node) == is_fenced {
+    if image.serves(node) == is_fenced && range.end >= image.partition_count() {
         changes.push(Change::NodeFenced { node, is_fenced });
     }
     if is_fenced {
-        changes.extend(places(image).filter_map(|(id, index, place)| {
-            let place = place.without(node, image)?;
-            Some(Change::PartitionChanged { id, index, place })
-        }));
+        changes.extend(
+            places::within(image, range).filter_map(|(topic, index, place)| {
+                let (id, place) = (topic.id, place.without(node, image)?);
+                Some(Change::PartitionChanged { id, index, place })
+            }),
+        );
     }
     if changes.is_empty() {
         let message = format!("node {} is in this state already", node.0);

@@ -46,7 +46,7 @@ mod view;
 mod wire;
 
 pub use alteration::{Alteration, ConfigEdit, ConfigOp};
-pub use apply::{Limits, apply};
+pub use apply::{Limits, apply, apply_within};
 pub use availability::NodeAvailability;
 pub use cluster::{DataDirectory, InSyncChange};
 pub use command::{Command, Decide, Decision, Layout, ManualPartition, Refusal};

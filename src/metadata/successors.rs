@@ -69,6 +69,37 @@ mod tests {
     }
 
     #[test]
+    fn ranges_fence_a_node_as_one_command_does() {
+        let mut cluster = TestCluster::new(1, 3, &[]);
+        let layout = Layout::Auto {
+            partitions: 60,
+            replication_factor: 3,
+        };
+        cluster.create(layout, &[]).unwrap();
+        let (mut image, node) = (cluster.0.clone(), NodeId(0));
+        let command = Command::SetFenced {
+            node,
+            broker_epoch: image.registration(node).unwrap().broker_epoch,
+            is_fenced: true,
+        };
+        let file = crate::NodeFile {
+            node: NodeId(1),
+            settings: std::sync::Arc::default(),
+            limits: crate::Limits::default(),
+        };
+        for first in (0..60).step_by(7) {
+            assert!(image.serves(node), "before {first}");
+            let delta = crate::apply_within(&image, &command, &file, first..first + 7).unwrap();
+            assert!(delta.changes.len() <= 7);
+            image.absorb(&delta);
+        }
+        cluster.fence(0, true);
+        assert!(!image.serves(node));
+        let places = |image: &crate::Image| image.topic("t").unwrap().partitions.clone();
+        assert_eq!(places(&image), places(&cluster.0));
+    }
+
+    #[test]
     fn the_survivors_share_the_partitions_of_a_node() {
         for (nodes, replication_factor, dies) in
             [(3, 3, true), (3, 3, false), (3, 2, true), (5, 3, true)]

@@ -27,9 +27,11 @@ mod session;
 mod store;
 #[cfg(test)]
 mod tests;
+mod walks;
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,10 +40,10 @@ use raft::eraftpb::{ConfChange, ConfChangeType, Entry, Message, MessageType, Sna
 use raft::{RawNode, ReadState, SnapshotStatus, StateRole, Storage as _};
 use streambus_metadata::{
     Change, Command, Decision, Delta, Image, JoinRequest, Member, MetadataIndex, NodeAvailability,
-    NodeFile, NodeId, RecordError, Refusal, apply, next_voter,
+    NodeFile, NodeId, RecordError, Refusal, apply_within, next_voter,
 };
 use streambus_shards::sync::{Slot, either};
-use streambus_shards::{Instant, now, rng_u64, sleep};
+use streambus_shards::{Instant, now, rng_u64, sleep, yield_now};
 use streambus_storage::StorageError;
 use streambus_storage::journal::{EntryId, Journal};
 use streambus_telemetry::{Health, Registry};
@@ -67,6 +69,8 @@ const UNCOMMITTED_BYTES_MAX: u64 = 64 << 20;
 /// A large delta is split into pieces, and this many pieces fill a log file. By default a piece
 /// then changes about 600 partitions, which a core absorbs without a long pause.
 const PIECES_PER_FILE: usize = 512;
+/// Other tasks run after entries of this size, which take about a millisecond.
+const APPLIED_BYTES_AT_ONCE: usize = 16 << 10;
 /// How long a node may take to install a snapshot. Then Raft looks whether it has it.
 const SNAPSHOT_WITHIN: Duration = Duration::from_secs(1);
 /// An observer may get a vote if it lacks no more entries than this.
@@ -160,12 +164,17 @@ impl Quorum {
             }
             self.look_after_nodes();
             self.serve_commands();
+            let has_walked = self.walk_on();
             if self.raft.has_ready() {
                 health.note_metadata_write();
                 if let Err(failed) = self.carry_out().await {
                     return failed;
                 }
                 health.note_metadata_write();
+                continue;
+            }
+            if has_walked {
+                yield_now().await;
                 continue;
             }
             if let Err(error) = self.raft.mut_store().scrub(&mut scrub).await {
@@ -382,14 +391,19 @@ impl Quorum {
                 is_fenced,
             };
             // If Raft does not accept it now, the next look tries again.
-            let _ = self.decide(&command, &file);
+            if is_fenced {
+                self.decide_for_all(command, &file);
+            } else {
+                let _ = self.decide(&command, &file);
+            }
         }
         for command in commands {
             // The next heartbeat tries again.
             let _ = self.decide(&command, &file);
         }
         self.look_for_voters();
-        if let Some(leading) = self.leading.as_mut().filter(|_| is_due) {
+        let is_free = |it: &&mut ControllerState| is_due && it.walks.fencing().is_none();
+        if let Some(leading) = self.leading.as_mut().filter(is_free) {
             leading.next_balance = now() + BALANCE_EVERY;
             let forgotten = leading.forgotten();
             let rebalancer = &mut leading.rebalancer;
@@ -405,7 +419,7 @@ impl Quorum {
                 }
             }
             // They are refused if there is nothing to do.
-            let _ = self.decide(&Command::BalanceLeaders, &file);
+            self.decide_for_all(Command::BalanceLeaders, &file);
             let _ = self.decide(&Command::SpreadInternalTopics, &file);
             if let Some(ids) = forgotten {
                 let _ = self.decide(&Command::ForgetTopics { ids }, &file);
@@ -516,12 +530,55 @@ impl Quorum {
         }
     }
 
+    /// The partitions of one step of a walk. With the default log, it takes a few milliseconds.
+    fn partitions_at_once(&self) -> usize {
+        (self.raft.store().entry_bytes_max() >> 11).clamp(16, 1_024)
+    }
+
+    /// Decides a command that looks at all partitions, or begins a walk if they are many.
+    fn decide_for_all(&mut self, command: Command, file: &NodeFile) {
+        let count = self.partitions_at_once();
+        match &mut self.leading {
+            Some(leading) if leading.image.partition_count() > count => {
+                leading.walks.add(command, &leading.image);
+            }
+            _ => drop(self.decide(&command, file)),
+        }
+    }
+
+    /// Decides the next range of a walk. Returns whether it did.
+    fn walk_on(&mut self) -> bool {
+        let count = self.partitions_at_once();
+        let next = self.leading.as_mut();
+        let Some((command, range)) = next.and_then(|it| it.walks.next(&it.image, count)) else {
+            return false;
+        };
+        let (end, file) = (range.end, self.handle.file().clone());
+        let is_decided = self.decide_within(&command, &file, range).is_ok();
+        if let Some(leading) = self.leading.as_mut().filter(|_| is_decided) {
+            leading.walks.decided(&leading.image, end);
+        }
+        is_decided
+    }
+
     /// Decides a command. Returns the entry that must be committed before the answer, and the
     /// refusal. Fails if Raft accepts no entry now.
     fn decide(
         &mut self,
         command: &Command,
         file: &NodeFile,
+    ) -> Result<(MetadataIndex, Option<Refusal>), ()> {
+        if self.leading.as_ref().ok_or(())?.walks.fencing().is_some() {
+            return Err(());
+        }
+        self.decide_within(command, file, 0..usize::MAX)
+    }
+
+    fn decide_within(
+        &mut self,
+        command: &Command,
+        file: &NodeFile,
+        range: Range<usize>,
     ) -> Result<(MetadataIndex, Option<Refusal>), ()> {
         let leading = self.leading.as_mut().ok_or(())?;
         let is_applied = |image: &Image| {
@@ -537,7 +594,7 @@ impl Quorum {
         if *command == (Command::SetVote { node, votes: false }) {
             return Ok((last, Some(keeps_its_vote(node))));
         }
-        let delta = match apply(&leading.image, command, file) {
+        let delta = match apply_within(&leading.image, command, file, range) {
             Ok(delta) => delta,
             Err(refusal) => return Ok((last, Some(refusal))),
         };
@@ -604,8 +661,8 @@ impl Quorum {
             store.set_commit(commit).await.map_err(failed)?;
             store.commit().await.map_err(failed)?;
         }
-        self.apply(committed)?;
-        self.apply(light.take_committed_entries())?;
+        self.apply(committed).await?;
+        self.apply(light.take_committed_entries()).await?;
         self.raft.advance_apply();
         Ok(())
     }
@@ -623,8 +680,14 @@ impl Quorum {
         }
     }
 
-    fn apply(&mut self, entries: Vec<Entry>) -> Result<(), String> {
+    async fn apply(&mut self, entries: Vec<Entry>) -> Result<(), String> {
+        let mut bytes = 0;
         for entry in entries {
+            if bytes >= APPLIED_BYTES_AT_ONCE {
+                bytes = 0;
+                yield_now().await;
+            }
+            bytes += entry.data.len();
             let after = self.image.borrow().index();
             let delta = Delta {
                 after,

@@ -45,7 +45,7 @@ fn cluster() -> Image {
         let registered = register(&image, node, whole(u64::from(node.0)), &registration()).unwrap();
         absorb(&mut image, registered);
         let epoch = image.index().0;
-        let served = set_fenced(&image, node, epoch, false).unwrap();
+        let served = set_fenced(&image, node, epoch, false, places::ALL).unwrap();
         absorb(&mut image, served);
     }
     let replicas = [0, 1, 2].map(|node| Replica {
@@ -77,7 +77,7 @@ fn epoch_of(image: &Image, node: u16) -> u64 {
 fn fence(image: &mut Image, node: u16, is_fenced: bool) {
     let epoch = epoch_of(image, node);
     // It is refused if nothing would change.
-    if let Ok(changes) = set_fenced(image, NodeId(node), epoch, is_fenced) {
+    if let Ok(changes) = set_fenced(image, NodeId(node), epoch, is_fenced, places::ALL) {
         let changes = bounded(image, changes);
         absorb(image, changes);
     }
@@ -113,7 +113,7 @@ fn a_restart_loses_nothing_but_a_repair_may() {
     assert_eq!(state(&image), (0, 1, 1, vec![0, 1, 2]));
     fence(&mut image, 0, true);
     assert_eq!(state(&image), (1, 2, 2, vec![1, 2]));
-    let again = set_fenced(&image, NodeId(0), epoch_of(&image, 0), true);
+    let again = set_fenced(&image, NodeId(0), epoch_of(&image, 0), true, places::ALL);
     assert!(again.is_err(), "nothing changes");
     let repaired = DataDirectory {
         is_whole: false,
@@ -343,7 +343,7 @@ fn balance(image: &Image) -> Result<Vec<Change>, Refusal> {
         settings: ConfigMap::new().into(),
         limits: Limits::default(),
     };
-    availability::balance(image, &file)
+    availability::balance(image, &file, places::ALL)
 }
 
 /// Gives the topic one setting, and balances until nothing changes.
@@ -569,7 +569,7 @@ fn clients_find_one_node_at_an_address() {
     absorb(&mut image, first);
     let (epoch, same) = (image.index().0, at(3, &[]));
     assert!(register(&image, NodeId(1), whole(1), &same).is_ok());
-    let served = set_fenced(&image, NodeId(0), epoch, false).unwrap();
+    let served = set_fenced(&image, NodeId(0), epoch, false, places::ALL).unwrap();
     absorb(&mut image, served);
     let refused = register(&image, NodeId(1), whole(1), &same).unwrap_err();
     assert!(

@@ -282,7 +282,7 @@ fn balancing_does_not_undo_a_reassignment() {
         settings: ConfigMap::new().into(),
         limits: crate::Limits::default(),
     };
-    assert!(crate::availability::balance(&image, &file).is_err());
+    assert!(crate::availability::balance(&image, &file, crate::places::ALL).is_err());
 }
 
 #[test]

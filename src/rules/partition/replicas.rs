@@ -81,6 +81,8 @@ pub struct Replicas<N> {
     /// When the leader epoch began.
     begun: Duration,
     followers: BTreeMap<N, Follower>,
+    /// The log end at which the replicas rest, and when that was last seen.
+    rest: Option<(Offset, Duration)>,
 }
 
 impl<N: Copy + Ord> Replicas<N> {
@@ -106,6 +108,7 @@ impl<N: Copy + Ord> Replicas<N> {
             deleted: Offset(0),
             begun: now,
             followers: BTreeMap::new(),
+            rest: None,
         }
     }
 
@@ -236,6 +239,7 @@ impl<N: Copy + Ord> Replicas<N> {
             "partition epoch {partition_epoch} after {}",
             self.partition_epoch
         );
+        self.end_rest();
         if partition_epoch > self.partition_epoch {
             (self.in_sync, self.partition_epoch) = (in_sync, partition_epoch);
             (self.slack, self.awaited) = (slack, None);
@@ -248,6 +252,7 @@ impl<N: Copy + Ord> Replicas<N> {
     /// epoch changes, because a late request may be accepted until then.
     pub fn ask_for(&mut self, successor: N) {
         assert!(successor != self.own, "a leader succeeds itself");
+        self.end_rest();
         self.asked.insert(successor);
     }
 
@@ -256,6 +261,35 @@ impl<N: Copy + Ord> Replicas<N> {
         assert!(self.followers.is_empty(), "a follower was served already");
         assert!(now >= self.begun, "{now:?} is before {:?}", self.begun);
         self.begun = now;
+    }
+
+    /// Begins a rest if each follower is in the ISR and has everything, and nothing is under way.
+    /// Call this after [`Replicas::wanted`] has found nothing to do.
+    pub fn begin_rest(&mut self, log_end: Offset, now: Duration) {
+        let has_all = |(node, one): (&N, &Follower)| {
+            self.in_sync.contains(node) && one.durable_end >= Some(log_end)
+        };
+        let may_rest = self.followers.len() + 1 == self.in_sync.len()
+            && self.followers.iter().all(has_all)
+            && !self.awaits_answer
+            && self.asked.is_empty()
+            && self.released.is_empty();
+        self.rest = may_rest.then_some((log_end, now));
+    }
+
+    /// Whether the rest goes on, so that [`Replicas::wanted`] need not be called.
+    pub fn rests(&mut self, log_end: Offset, now: Duration) -> bool {
+        let rest = self.rest.as_mut().filter(|(end, _)| *end == log_end);
+        rest.map(|(_, seen)| *seen = now).is_some()
+    }
+
+    /// The followers had everything for as long as the rest was seen.
+    fn end_rest(&mut self) {
+        if let Some((_, seen)) = self.rest.take() {
+            for follower in self.followers.values_mut() {
+                follower.caught_up = follower.caught_up.max(seen);
+            }
+        }
     }
 
     /// The last request has ended, with or without an answer. The leader may ask again.
@@ -267,6 +301,7 @@ impl<N: Copy + Ord> Replicas<N> {
     pub fn joined(&mut self, node: N, broker_epoch: u64, log_end: Offset, now: Duration) {
         assert!(node != self.own, "a leader follows itself");
         self.assert_ends(log_end, Offset(0));
+        self.end_rest();
         let known = self.followers.get(&node);
         let caught_up = known.map_or(self.begun, |known| known.caught_up);
         let follower = Follower {
@@ -399,6 +434,7 @@ impl<N: Copy + Ord> Replicas<N> {
         is_running: impl Fn(N, u64) -> bool,
     ) -> Option<Vec<(N, Option<u64>)>> {
         self.assert_ends(log_end, high_watermark);
+        self.end_rest();
         for follower in self.followers.values_mut() {
             if follower.durable_end >= Some(log_end) {
                 follower.caught_up = now;
@@ -612,6 +648,22 @@ mod tests {
                 replicas.decided(vec![0, 1, 3], 1, Slack::NONE);
             }
         }
+    }
+
+    #[test]
+    fn a_follower_has_its_whole_time_after_a_rest() {
+        let mut replicas = replicas(&[0, 1, 2]);
+        join(&mut replicas, 1, 100);
+        for (end, rests) in [(90, false), (100, true)] {
+            join(&mut replicas, 2, end);
+            replicas.begin_rest(Offset(100), seconds(1));
+            assert_eq!(replicas.rests(Offset(100), seconds(60)), rests);
+        }
+        assert!(!replicas.rests(Offset(101), seconds(61)));
+        let ends = (Offset(101), Offset(100));
+        assert_eq!(replicas.wanted(ends, seconds(69), WAITS, all_run), None);
+        let wanted = replicas.wanted(ends, seconds(70), WAITS, all_run);
+        assert_eq!(wanted, Some(vec![(0, None)]));
     }
 
     #[test]

@@ -20,6 +20,7 @@ use super::events::ClusterEvents;
 use super::heartbeats::{Grant, Heartbeat};
 use super::polls::OpenPolls;
 use super::rebalancer::Rebalancer;
+use super::walks::PartitionWalks;
 
 /// How often leadership returns to the preferred replicas.
 pub(super) const BALANCE_EVERY: Duration = Duration::from_secs(5);
@@ -45,6 +46,7 @@ pub(super) struct ControllerState {
     disks: SlowDisks<NodeId>,
     pub(super) rebalancer: Rebalancer,
     pub(super) polls: OpenPolls,
+    pub(super) walks: PartitionWalks,
     /// When the partitions next get their best leaders.
     pub(super) next_balance: Instant,
     pub(super) events: ClusterEvents,
@@ -66,6 +68,7 @@ impl ControllerState {
             unanswered: BTreeMap::new(),
             rounds: BTreeMap::new(),
             last_round: 0,
+            walks: PartitionWalks::default(),
             disks: SlowDisks::default(),
             rebalancer: Rebalancer::default(),
             next_balance: now() + BALANCE_EVERY,
@@ -106,7 +109,9 @@ impl ControllerState {
                 node, broker_epoch, ..
             } = heartbeat;
             let registration = self.image.registration(node);
-            if registration.is_none_or(|known| known.broker_epoch != broker_epoch) {
+            if registration.is_none_or(|known| known.broker_epoch != broker_epoch)
+                || self.walks.fencing() == Some(node)
+            {
                 continue;
             }
             self.sessions.heard(node, now);

@@ -234,7 +234,7 @@ fn a_controller_waits_for_the_longer_leases_of_the_one_before() {
         };
         let record = |state: &mut ControllerState| {
             let command = state.record_lease().expect("the length is another one");
-            let delta = apply(&state.image, &command, view().file()).unwrap();
+            let delta = streambus_metadata::apply(&state.image, &command, view().file()).unwrap();
             absorb(state, delta.changes);
             assert_eq!(state.record_lease(), None);
         };
@@ -262,4 +262,79 @@ fn a_controller_waits_for_the_longer_leases_of_the_one_before() {
         record(&mut next);
         assert_eq!(next.image.longest_lease(), Some(short));
     });
+}
+
+#[test]
+fn a_fence_goes_before_other_walks_and_a_balance_waits_for_news() {
+    let mut image = Image::default();
+    let absorb = |image: &mut Image, changes| {
+        let (after, index) = (image.index(), image.index().next());
+        image.absorb(&Delta {
+            after,
+            index,
+            changes,
+        });
+    };
+    let (serving, fenced) = (NodeId(0), NodeId(1));
+    for node in [serving, fenced] {
+        let registration = streambus_metadata::Registration {
+            cores: 1,
+            lanes: 1,
+            ..Default::default()
+        };
+        absorb(
+            &mut image,
+            vec![Change::NodeRegistered { node, registration }],
+        );
+        let is_fenced = node == fenced;
+        absorb(&mut image, vec![Change::NodeFenced { node, is_fenced }]);
+    }
+    let create = Command::CreateTopic {
+        name: "t".to_owned(),
+        id: streambus_proto::ids::TopicId([1; 16]),
+        layout: streambus_metadata::Layout::Auto {
+            partitions: 3,
+            replication_factor: 1,
+        },
+        configs: Vec::new(),
+    };
+    let mut file = view().file().clone();
+    (
+        file.limits.topics_max,
+        file.limits.partitions_max,
+        file.limits.partitions_per_topic_max,
+    ) = (9, 9, 9);
+    let created = streambus_metadata::apply(&image, &create, &file).unwrap();
+    image.absorb(&created);
+    let fence = |node| Command::SetFenced {
+        node,
+        broker_epoch: 0,
+        is_fenced: true,
+    };
+    let mut walks = walks::PartitionWalks::default();
+    for command in [
+        Command::BalanceLeaders,
+        fence(fenced),
+        fence(serving),
+        fence(serving),
+    ] {
+        walks.add(command, &image);
+    }
+    for (command, range, fencing) in [
+        (fence(serving), 0..2, Some(serving)),
+        (fence(serving), 2..4, Some(serving)),
+        (Command::BalanceLeaders, 0..2, None),
+        (Command::BalanceLeaders, 2..4, None),
+        (fence(fenced), 0..2, None),
+    ] {
+        assert_eq!(walks.fencing(), fencing);
+        assert_eq!(walks.next(&image, 2), Some((command, range.clone())));
+        walks.decided(&image, range.end);
+    }
+    walks.add(Command::BalanceLeaders, &image);
+    let (node, is_fenced) = (fenced, false);
+    absorb(&mut image, vec![Change::NodeFenced { node, is_fenced }]);
+    assert_eq!(walks.next(&image, 2), None, "the node is back");
+    walks.add(Command::BalanceLeaders, &image);
+    assert_eq!(walks.next(&image, 2), Some((Command::BalanceLeaders, 0..2)));
 }

@@ -139,6 +139,7 @@ impl Hosting {
 
     /// Follows a delta that the image has absorbed. `deleted` are the topics that it deleted.
     pub(in crate::shard) fn absorbed(self: &Rc<Self>, delta: &Delta, deleted: &[Rc<Topic>]) {
+        self.in_sync.note_news();
         for topic in deleted {
             let events = self.drop_topic(topic);
             self.observers.tell(&topic.name, &events);
@@ -232,6 +233,7 @@ impl Hosting {
         partitions: Range<i32>,
         recovered: &mut RecoveredPartitions,
     ) -> Vec<RoleEvent> {
+        self.in_sync.note_news();
         // Every core needs the metrics: a core that hosts no partition of the topic may still send
         // its records.
         let parts = TopicParts {
@@ -398,6 +400,9 @@ impl Hosting {
         };
         let all = all.0.borrow_mut();
         let mut hosted = RefMut::map(all, |all| all.entry(key).or_insert_with(new).as_mut());
+        if hosted.settings.cleanup_policy.compact && !parts.settings.cleanup_policy.compact {
+            hosted.lane.clean_no_more(key);
+        }
         hosted.settings = Rc::clone(&parts.settings);
         hosted.figures = Arc::clone(&parts.figures);
         Some((hosted, role))

@@ -21,6 +21,7 @@ use streambus_storage::{Lane, PartitionKey};
 
 use crate::shard::LongWork;
 use crate::shard::hosted::Partitions;
+use crate::shard::image::CoreImage;
 use crate::shard::lanes::Lanes;
 use crate::shard::lifecycle::Lifecycle;
 use crate::shard::parts::BaseParts;
@@ -55,6 +56,7 @@ impl Checkpoint {
 pub(crate) struct Checkpoints {
     /// One for each lane. They end with the node.
     tasks: RefCell<Vec<Task<()>>>,
+    image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
     lanes: Rc<Lanes>,
     lifecycle: Rc<Lifecycle>,
@@ -64,6 +66,7 @@ impl Checkpoints {
     pub(in crate::shard) fn new(base: &BaseParts) -> Checkpoints {
         Checkpoints {
             tasks: RefCell::default(),
+            image: Rc::clone(&base.image),
             partitions: Rc::clone(&base.partitions),
             lanes: Rc::clone(&base.lanes),
             lifecycle: Rc::clone(&base.lifecycle),
@@ -98,23 +101,32 @@ impl Checkpoints {
     async fn keep_writing(self: Rc<Self>, number: u16, path: PathBuf) {
         let mut written = Vec::new();
         let mut is_last = false;
+        // The lane's commits and the metadata, if the file has the end of each of its logs.
+        let mut complete_at = None;
         while !is_last {
             either(sleep(EVERY), self.lifecycle.stop_began()).await;
             is_last = self.lifecycle.is_stopping();
             let Some(lane) = self.lanes.get(number) else {
                 return;
             };
+            let state = Some((lane.stats().commits, self.image.with(|image| image.index())));
+            if state == complete_at && !is_last {
+                continue;
+            }
             let (mut present, mut work) = (Vec::new(), LongWork::default());
+            let mut is_complete = true;
             for key in lane.partitions() {
                 if let Some(hosted) = self.partitions.get(key).filter(|one| {
                     one.is_replicated() && !one.is_being_cut() && one.lane_number() == number
                 }) {
                     let log = &hosted.partition;
                     let synced = log.high_watermark().min(log.durable_end());
+                    is_complete &= synced == log.log_end();
                     present.extend(Checkpoint::of(lane, key, synced));
                 }
                 work.yield_if_needed().await;
             }
+            complete_at = state.filter(|_| is_complete && present == written);
             if present == written || self.lanes.has_failed(number) {
                 continue;
             }

@@ -2,6 +2,8 @@
 //! leave them if they lag behind, if their disk is slow, or if a reassignment no longer needs them.
 //! The slack of a partition follows its ISR.
 
+use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -20,11 +22,16 @@ use crate::shard::hosted::Partitions;
 use crate::shard::image::CoreImage;
 use crate::shard::parts::BaseParts;
 use crate::shard::replicas::{Outbox, ReplicaRole};
+use crate::shard::roles::Role;
 use streambus_metadata::commands::SetSlack;
 use streambus_metadata::{Command, InSyncChange, NodeId, NodeView, SlackChange};
 
 /// How often each partition is looked at. Replicas that may get into a set are not waited for.
 const EVERY: Duration = Duration::from_secs(1);
+/// A partition that rests gets only a glance, except at one of this many looks.
+const FULL_LOOK_EVERY: usize = 60;
+/// The partitions between two yields, which take about 100 µs.
+const GLANCES_AT_ONCE: usize = 128;
 /// How long to wait if the controller gave no clear answer.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
 /// The most partitions in one request to the controller.
@@ -47,6 +54,8 @@ fn unneeded(image: &NodeView, key: PartitionKey) -> Vec<NodeId> {
 pub(crate) struct InSyncKeeper {
     /// Partitions whose ISR may have to change.
     due: Outbox,
+    /// Whether the metadata or the hosted partitions have changed since the last look.
+    has_news: Cell<bool>,
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
     metrics: Rc<CoreMetrics>,
@@ -56,6 +65,7 @@ impl InSyncKeeper {
     pub(in crate::shard) fn new(base: &BaseParts) -> InSyncKeeper {
         InSyncKeeper {
             due: Outbox::default(),
+            has_news: Cell::new(true),
             image: Rc::clone(&base.image),
             partitions: Rc::clone(&base.partitions),
             metrics: Rc::clone(&base.metrics),
@@ -65,15 +75,19 @@ impl InSyncKeeper {
     /// Keeps the ISRs of the partitions that this core leads, for as long as it runs.
     /// `session` is how long a lease lasts.
     pub(crate) async fn run(self: Rc<Self>, controller: impl Submit, session: Duration) {
-        let mut looked = now();
+        let (mut looked, mut looks, mut leaders) = (now(), 0, Vec::new());
         loop {
             let left = EVERY.saturating_sub(looked.elapsed());
             either(self.due.came(), sleep(left)).await;
             let mut due = self.due.take();
             if looked.elapsed() >= EVERY {
-                looked = now();
-                due = self.partitions.led_keys();
-                self.count_incomplete(&due).await;
+                (looked, looks) = (now(), looks + 1);
+                let has_news = self.has_news.take();
+                if has_news {
+                    leaders = self.leaders().await;
+                }
+                let asked = due.into_iter().collect();
+                due = self.restless(&leaders, (looks, has_news), &asked).await;
             }
             let (slacks, changes) = self.changes_wanted(due, session).await;
             let leader = self.image.with(NodeView::node);
@@ -99,22 +113,64 @@ impl InSyncKeeper {
         }
     }
 
-    /// Updates the metrics of the partitions that this core leads.
-    async fn count_incomplete(&self, keys: &[PartitionKey]) {
-        let (mut incomplete, mut refusing, mut lag) = (0, 0, 0);
-        for key in keys {
-            if let Some(led) = self.partitions.led(*key) {
-                incomplete += u64::from(!led.all_replicas_are_in_sync());
-                refusing += u64::from(!led.has_enough_replicas());
-                lag = lag.max(led.replica_lag());
-            }
+    /// Ends the rest of all partitions, because the metadata or the hosted partitions have changed.
+    pub(in crate::shard) fn note_news(&self) {
+        self.has_news.set(true);
+    }
+
+    /// The partitions that this core leads, or will once their logs are checked.
+    async fn leaders(&self) -> Vec<PartitionKey> {
+        let mut leaders = Vec::new();
+        for some in self.partitions.keys().chunks(GLANCES_AT_ONCE) {
+            leaders.extend(some.iter().filter(|key| {
+                let hosted = self.partitions.get(**key);
+                hosted.is_some_and(|it| matches!(it.role(), Role::Leader(_)))
+            }));
             yield_if_needed().await;
+        }
+        leaders
+    }
+
+    /// The led partitions that need a full look, with those that have `asked` for one. Updates the
+    /// metrics of all.
+    async fn restless(
+        &self,
+        leaders: &[PartitionKey],
+        (looks, has_news): (usize, bool),
+        asked: &BTreeSet<PartitionKey>,
+    ) -> Vec<PartitionKey> {
+        let (mut count, mut incomplete, mut refusing, mut lag) = (0, 0, 0, 0);
+        let (mut restless, at) = (Vec::new(), now().since_start());
+        for (number, key) in leaders.iter().enumerate() {
+            if number.is_multiple_of(GLANCES_AT_ONCE) {
+                yield_if_needed().await;
+            }
+            let Some(mut led) = self.partitions.led_mut(*key) else {
+                continue;
+            };
+            count += 1;
+            let (end, has_turn) = (
+                led.partition.log_end(),
+                (number + looks).is_multiple_of(FULL_LOOK_EVERY),
+            );
+            let rests = match &mut led.replicas {
+                ReplicaRole::Led(led) => led.replicas.rests(end, at),
+                ReplicaRole::None | ReplicaRole::Followed(_) => true,
+            };
+            if rests && !has_news && !has_turn && !asked.contains(key) {
+                continue;
+            }
+            restless.push(*key);
+            incomplete += u64::from(!led.all_replicas_are_in_sync());
+            refusing += u64::from(!led.has_enough_replicas());
+            lag = lag.max(led.replica_lag());
         }
         let figures = &self.metrics.cluster;
         figures.under_replicated.set(gauge(incomplete));
         figures.under_minimum.set(gauge(refusing));
         figures.replica_lag.set(gauge(lag));
-        self.metrics.load.leaders.set(gauge(keys.len() as u64));
+        self.metrics.load.leaders.set(gauge(count));
+        restless
     }
 
     async fn changes_wanted(
@@ -182,6 +238,10 @@ impl InSyncKeeper {
         let ends = (led.partition.log_end(), led.partition.high_watermark());
         let leader_epoch = led.partition.leader_epoch();
         let can_spare = led.has_enough_replicas();
+        let may_rest = can_spare
+            && ends.0 == ends.1
+            && led.all_replicas_are_in_sync()
+            && !led.may_have_slack();
         let ReplicaRole::Led(replicas) = &led.replicas else {
             return None;
         };
@@ -218,7 +278,13 @@ impl InSyncKeeper {
             replicas.replicas.release(released);
             let wanted = replicas
                 .replicas
-                .wanted(ends, at.since_start(), waits, is_running)?;
+                .wanted(ends, at.since_start(), waits, is_running);
+            let Some(wanted) = wanted else {
+                if may_rest {
+                    replicas.replicas.begin_rest(ends.0, at.since_start());
+                }
+                return None;
+            };
             replicas.hurry(key);
             let in_sync = wanted
                 .into_iter()
