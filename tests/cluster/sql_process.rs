@@ -116,7 +116,8 @@ fn it_starts_at_first_use_within_limits_and_ends_with_the_node() {
     assert!(
         refused["rejections"]
             .to_string()
-            .contains("the row would exceed")
+            .contains("the row would exceed"),
+        "{refused}"
     );
     let large = http.bare(200, &select("SELECT repeat('x', 8000000) AS x"));
     assert_eq!(large["rows"][0]["x"].as_str().unwrap().len(), 8_000_000);
