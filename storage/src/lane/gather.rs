@@ -150,8 +150,8 @@ impl Lane {
             settled: None,
             drops_batches: false,
         };
-        // This many merges prevent the table from being gathered again, even if the log start leaves
-        // little of it.
+        // This many merges prevent the table from being gathered again, even if the log start
+        // leaves little of it.
         self.publish_replacements(&[replacement], id, &written, MERGES_MAX)
             .await?;
         let mut state = self.state.borrow_mut();

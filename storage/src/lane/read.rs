@@ -27,8 +27,8 @@ const STRIDES_AHEAD: u64 = 3;
 const STRIDES_AHEAD_MAX: usize = 32;
 /// How much of a stride is read at a time to find a new reader's first batch.
 const SEARCH_BYTES: u64 = 128 << 10;
-/// This many adjacent batches below this size are copied into one buffer. A slice for each costs far
-/// more, here and in the kernel.
+/// This many adjacent batches below this size are copied into one buffer. A slice for each costs
+/// far more, here and in the kernel.
 const SMALL_BATCHES_MIN: usize = 8;
 const SMALL_BATCH_BYTES: usize = 1 << 10;
 

@@ -299,11 +299,9 @@ fn a_fence_goes_before_other_walks_and_a_balance_waits_for_news() {
         configs: Vec::new(),
     };
     let mut file = view().file().clone();
-    (
-        file.limits.topics_max,
-        file.limits.partitions_max,
-        file.limits.partitions_per_topic_max,
-    ) = (9, 9, 9);
+    let limits = &mut file.limits;
+    (limits.topics_max, limits.partitions_max) = (9, 9);
+    limits.partitions_per_topic_max = 9;
     let created = streambus_metadata::apply(&image, &create, &file).unwrap();
     image.absorb(&created);
     let fence = |node| Command::SetFenced {

@@ -78,7 +78,7 @@ impl Expected {
             _ if self.is_replaced => drop(self.committed.insert(0)),
             Some(true) => {
                 (self.committed, self.home, self.is_unread) =
-                    ([offset].into(), [offset].into(), false)
+                    ([offset].into(), [offset].into(), false);
             }
             None => {
                 self.stray.insert(offset);
@@ -240,7 +240,10 @@ impl Member {
             }
             self.note_commit(&bookmarks, is_stored);
             match outcome {
-                Ok(()) => return Ok(self.producer = Some(producer)),
+                Ok(()) => {
+                    self.producer = Some(producer);
+                    return Ok(());
+                }
                 Err(ClientError::Transaction(TransactionError::Abortable(_))) => {}
                 Err(error) => return Err(error),
             }
@@ -312,15 +315,15 @@ impl Member {
             63..69 => {
                 own.is_paused = draws.below(3) == 0;
                 if own.is_paused {
-                    self.consumer.pause(&partition)
+                    self.consumer.pause(&partition);
                 } else {
-                    self.consumer.resume(&partition)
+                    self.consumer.resume(&partition);
                 }
             }
             69..76 => self.commit(None).await,
             76..79 if let Some(last) = own.last.take() => {
                 self.commit(Some([(partition, last.bookmark())].into()))
-                    .await
+                    .await;
             }
             79..85 => self.rewind(),
             85..91 => {

@@ -71,7 +71,7 @@ impl Ledger {
                     self.ended.insert(sent.key, None);
                 }
                 Err(ClientError::Delivery(DeliveryError::Expired)) => {
-                    assert!(is_old, "{:?}", sent.key)
+                    assert!(is_old, "{:?}", sent.key);
                 }
                 Err(error) => assert!(sent.is_oversized, "{:?}: {error}", sent.key),
             }
@@ -206,7 +206,7 @@ async fn compare_with_the_log(stage: &Stage, mut ended: BTreeMap<(u64, i32, u64)
                 );
             }
             ConsumerItem::Event(ConsumerEvent::End(partition, at)) => {
-                ends.retain(|it, end| *it != partition || *end > at)
+                ends.retain(|it, end| *it != partition || *end > at);
             }
             ConsumerItem::Event(event) => panic!("{event:?}"),
         }

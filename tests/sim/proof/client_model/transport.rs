@@ -101,10 +101,12 @@ impl Transport for Simulated {
     }
 }
 
+type PendingRead = LocalFuture<(std::io::Result<usize>, BufMut)>;
+
 struct Socket {
     stream: Rc<streambus_shards::Stream>,
     /// It outlives the client's futures, so dropping one of them loses no bytes.
-    read: RefCell<Option<LocalFuture<(std::io::Result<usize>, BufMut)>>>,
+    read: RefCell<Option<PendingRead>>,
 }
 
 #[derive(Debug)]
