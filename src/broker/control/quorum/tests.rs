@@ -4,7 +4,7 @@ mod golden;
 
 use std::path::Path;
 
-use streambus_metadata::{ConfigScope, Identity};
+use streambus_metadata::{Command, ConfigScope, Identity, NodeId};
 use streambus_shards::spawn;
 
 use super::*;
