@@ -42,7 +42,7 @@ use streambus_metadata::{
     Change, Decision, Delta, Image, Member, MetadataIndex, RecordError, Refusal,
 };
 use streambus_shards::sync::{Slot, either};
-use streambus_shards::{Instant, now, rng_u64, sleep, yield_now};
+use streambus_shards::{Instant, now, rng_u64, sleep, yield_if_needed, yield_now};
 use streambus_storage::StorageError;
 use streambus_storage::journal::{EntryId, Journal};
 use streambus_telemetry::{Health, Registry};
@@ -152,11 +152,13 @@ impl Quorum {
             let handle = Rc::clone(&self.handle);
             let came = handle.came();
             self.tick();
+            // A tick may have counted all partitions.
+            yield_if_needed().await;
             if let Err(failed) = self.take_messages().and_then(|()| handle.check_cores()) {
                 return failed;
             }
             self.look_after_nodes();
-            self.serve_commands();
+            self.serve_commands().await;
             let has_walked = self.walk_on();
             if self.raft.has_ready() {
                 health.note_metadata_write();

@@ -8,7 +8,7 @@ use streambus_metadata::{
     Command, Image, JoinRequest, Member, MetadataIndex, NodeAvailability, NodeFile, NodeId,
     Refusal, apply_within, next_voter,
 };
-use streambus_shards::now;
+use streambus_shards::{now, yield_if_needed};
 
 use super::leading::{BALANCE_EVERY, ControllerState};
 use super::{PendingAnswer, Quorum, encode};
@@ -151,7 +151,7 @@ impl Quorum {
     }
 
     /// Decides the commands of this node and of others, or sends them to the controller.
-    pub(super) fn serve_commands(&mut self) {
+    pub(super) async fn serve_commands(&mut self) {
         let handle = Rc::clone(&self.handle);
         let controller = handle.controller();
         while let Some(next) = controller.next() {
@@ -172,6 +172,8 @@ impl Quorum {
                 slot: next.answer,
                 refusal,
             });
+            // After a failover, each core of each node has a command of many partitions.
+            yield_if_needed().await;
         }
         let applied = self.image.borrow().index();
         self.answer_up_to(applied);
@@ -189,7 +191,7 @@ impl Quorum {
 
     /// The partitions of one step of a walk. With the default log, it takes a few milliseconds.
     fn partitions_at_once(&self) -> usize {
-        (self.raft.store().entry_bytes_max() >> 11).clamp(16, 1_024)
+        (self.raft.store().entry_bytes_max() >> 11).clamp(16, 512)
     }
 
     /// Decides a command that looks at all partitions, or begins a walk if they are many.

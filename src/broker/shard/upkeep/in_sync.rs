@@ -34,8 +34,8 @@ const FULL_LOOK_EVERY: usize = 60;
 const GLANCES_AT_ONCE: usize = 128;
 /// How long to wait if the controller gave no clear answer.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
-/// The most partitions in one request to the controller.
-const CHANGES_MAX: usize = 1_000;
+/// The most partitions in one request. The controller decides them in one step of a few ms.
+const CHANGES_MAX: usize = 500;
 
 /// The replicas of a partition that its reassignment no longer needs.
 fn unneeded(image: &NodeView, key: PartitionKey) -> Vec<NodeId> {

@@ -163,6 +163,9 @@ fn remove_old(led: &mut HostedPartition, key: PartitionKey, now_ms: i64, by_age:
     if let Some(tier) = &led.tier {
         return tier.expire(led, (limit_ms, limit_bytes), now_ms);
     }
+    if limit_ms.or(limit_bytes).is_none() {
+        return;
+    }
     let committed = led.partition.high_watermark();
     let start = led
         .lane()
