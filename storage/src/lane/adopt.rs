@@ -105,6 +105,8 @@ impl Lane {
         let placement = &memtable.placement;
         let position = memtable.wal_end.expect("it is frozen").position;
         let mut index = AdoptedIndex::new(self.nonce, id, position, &self.state.borrow().config);
+        let (file, mut file_bytes) = (&adoption.file, position);
+        let failed = |source| StorageError::disk(&self.wal_files.path(adoption.epoch), source);
         for part in &adoption.parts {
             index.add(AdoptedPart {
                 key: part.key,
@@ -114,6 +116,10 @@ impl Lane {
                 producers: part.producers.as_ref(),
                 aborted: &part.aborted,
             });
+            while let Some(notes) = index.next_write() {
+                file.write_at(file_bytes, &notes).await.map_err(failed)?;
+                file_bytes += notes.len() as u64;
+            }
             yield_if_needed().await;
         }
         let slots: BTreeSet<usize> = adoption.parts.iter().map(|part| part.slot).collect();
@@ -122,16 +128,15 @@ impl Lane {
             .iter()
             .filter(|share| !slots.contains(&share.slot));
         let shadows = others.map(|&WalShare { key, start, .. }| Shadow { key, start });
-        let appended = index.finish(shadows.collect());
-        let (file, file_bytes) = (&adoption.file, position + appended.len() as u64);
-        let failed = |source| StorageError::disk(&self.wal_files.path(adoption.epoch), source);
-        file.write_at(position, &appended).await.map_err(failed)?;
+        let last = index.finish(shadows.collect());
+        file.write_at(file_bytes, &last).await.map_err(failed)?;
+        file_bytes += last.len() as u64;
         file.resize(file_bytes).await.map_err(failed)?;
         if !planted::on("adopt-before-sync") {
             file.datasync().await.map_err(failed)?;
         }
         let stats = &mut self.state.borrow_mut().stats;
-        stats.flushed_bytes += appended.len() as u64;
+        stats.flushed_bytes += file_bytes - position;
         stats.adopted_bytes += position;
         Ok(file_bytes)
     }

@@ -22,7 +22,7 @@ use crate::wal::record::{BLOCK_BYTES, Nonce};
 /// The size of a write. It is large enough to use nearly the full bandwidth of the disk, and small
 /// enough that a commit does not wait long for two of them. Writes of 1 MiB save 4 % of the time,
 /// but raise the p99 of commits by a third.
-const WRITE_BYTES: usize = 256 << 10;
+pub(super) const WRITE_BYTES: usize = 256 << 10;
 
 /// A complete table that no manifest names yet.
 #[derive(Debug)]

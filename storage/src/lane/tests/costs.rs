@@ -221,6 +221,8 @@ fn a_partition_that_changes_before_its_shared_table_is_published_is_left_out() {
         lane.reset_to(key(2), Offset(0)).await.unwrap();
         append(&lane, key(2), &record(b"b", Some(2), None)).await;
         durable(&lane, key(2), Offset(1)).await;
+        // This run stands in for the keeper, which is the only writer of the manifest.
+        settled(&lane).await;
         while lane.clean_step(&mut run).await.unwrap() {}
         // After a flush, only the manifest knows of the cut.
         append(&lane, key(1), &record(b"b", Some(2), None)).await;

@@ -11,6 +11,7 @@ use crate::table::footer::{
     ADOPTED_VERSION, Footer, IndexEntry, RunListPlace, TablePart, Trailer, checksum,
 };
 use crate::table::notes::{Epochs, Notes, ProducerState, encode_aborted};
+use crate::table::writer::WRITE_BYTES;
 use crate::wal::placement::CommitRun;
 use crate::wal::record::{Nonce, record_bytes};
 
@@ -33,9 +34,13 @@ pub(crate) struct AdoptedIndex {
     stride_bytes: u64,
     footer: Footer,
     list: RunList,
-    /// The position in the file behind the last commit, and the bytes from there on.
+    /// The position in the file behind the last commit.
     position: u64,
+    /// The bytes from there on: how many were taken, and the others.
+    taken_bytes: u64,
     appended: Vec<u8>,
+    /// The producers and the aborted transactions of the last part that are not appended yet.
+    notes: [Buf; 2],
 }
 
 impl AdoptedIndex {
@@ -57,10 +62,13 @@ impl AdoptedIndex {
             },
             list: RunList::default(),
             position,
+            taken_bytes: 0,
             appended: Vec::new(),
+            notes: [Buf::empty(), Buf::empty()],
         }
     }
 
+    /// Then call [`AdoptedIndex::next_write`] until it returns `None`.
     pub(crate) fn add(&mut self, part: AdoptedPart<'_>) {
         let ends = part.batches.first().zip(part.batches.last());
         let (first, last) = ends.expect("an adopted part has batches");
@@ -77,7 +85,9 @@ impl AdoptedIndex {
             rest = later;
         }
         assert!(rest.is_empty(), "batches without a place in the file");
-        let state = part.producers.map_or(&[][..], |state| &state.bytes);
+        let state = part
+            .producers
+            .map_or_else(Buf::empty, |state| state.bytes.clone());
         let count = |count: usize| u32::try_from(count).expect("notes stay below 4 GiB");
         let times = index.iter().map(|entry| entry.max_timestamp);
         let mut added = TablePart {
@@ -99,7 +109,14 @@ impl AdoptedIndex {
         };
         added.thin(self.stride_bytes);
         self.footer.parts.push(added);
-        self.add_notes(&[state, &encode_aborted(part.aborted)].concat());
+        let left = std::mem::replace(
+            &mut self.notes,
+            [state, encode_aborted(part.aborted).into()],
+        );
+        assert!(
+            left.iter().all(|notes| notes.is_empty()),
+            "notes are left out"
+        );
     }
 
     /// Adds adjacent batches as runs of up to a block, so that damage costs few of them.
@@ -135,11 +152,19 @@ impl AdoptedIndex {
         }
     }
 
-    fn add_notes(&mut self, notes: &[u8]) {
-        for block in notes.chunks(self.footer.block_bytes) {
-            let (position, at) = (self.footer.data_bytes, self.end());
+    /// Appends notes of the last part, and returns the next bytes of the file once they fill a
+    /// write. The producers of a busy lane have many megabytes, which is too much for one step.
+    pub(crate) fn next_write(&mut self) -> Option<Buf> {
+        while self.appended.len() < WRITE_BYTES {
+            let (position, at, first) = (self.footer.data_bytes, self.end(), self.appended.len());
+            for notes in &mut self.notes {
+                let room = first + self.footer.block_bytes - self.appended.len();
+                let count = notes.len().min(room);
+                self.appended.extend_from_slice(&notes.slice(0..count));
+                *notes = notes.slice(count..notes.len());
+            }
+            let block = self.appended.get(first..).filter(|it| !it.is_empty())?;
             self.footer.data_bytes += block.len() as u64;
-            self.appended.extend_from_slice(block);
             self.list.runs.push(FileRun {
                 offset: None,
                 bytes: position..self.footer.data_bytes,
@@ -147,11 +172,25 @@ impl AdoptedIndex {
                 crc: checksum(self.nonce, self.footer.id, position, block),
             });
         }
+        Some(self.take(WRITE_BYTES))
     }
 
-    /// Returns the bytes to write behind the last commit. The file ends with them.
+    /// Takes the first appended bytes, padded to whole blocks.
+    fn take(&mut self, count: usize) -> Buf {
+        let mut aligned = BufMut::with_capacity(count);
+        aligned.extend_from_slice(self.appended.drain(..count).as_slice());
+        aligned.put_zeros(count.next_multiple_of(BLOCK_BYTES) - count);
+        self.taken_bytes += count as u64;
+        aligned.freeze()
+    }
+
+    /// Returns the last bytes of the file.
     pub(crate) fn finish(mut self, shadows: Vec<Shadow>) -> Buf {
         assert!(!self.footer.parts.is_empty(), "a table of nothing");
+        assert!(
+            self.notes.iter().all(|notes| notes.is_empty()),
+            "notes are left out"
+        );
         self.list.shadows = shadows;
         let (position, bytes, crc) = self.append(&self.list.encode());
         self.footer.run_list = Some(RunListPlace {
@@ -168,10 +207,7 @@ impl AdoptedIndex {
             footer_crc,
         };
         self.append(&trailer.encode(self.nonce));
-        let mut aligned = BufMut::with_capacity(self.appended.len());
-        aligned.extend_from_slice(&self.appended);
-        aligned.put_zeros(aligned.remaining());
-        aligned.freeze()
+        self.take(self.appended.len())
     }
 
     /// Appends bytes in a new block. Returns their position, their length and their checksum.
@@ -189,6 +225,6 @@ impl AdoptedIndex {
     }
 
     fn end(&self) -> u64 {
-        self.position + self.appended.len() as u64
+        self.position + self.taken_bytes + self.appended.len() as u64
     }
 }

@@ -11,6 +11,7 @@ use crate::samples::batch;
 use crate::table::footer::ADOPTED_VERSION;
 use crate::table::notes::ProducerState;
 use crate::table::reader::Table;
+use crate::table::writer::WRITE_BYTES;
 use crate::wal::WalPlace;
 use crate::wal::buffer::{WalBounds, WalBuffer};
 use crate::wal::placement::Placement;
@@ -27,7 +28,7 @@ fn key(index: usize) -> PartitionKey {
 }
 
 /// A file with one commit, two parts and a shadow. Also its data in sorted order.
-fn sample() -> (Vec<u8>, Vec<u8>) {
+fn sample(producers: &[u8]) -> (Vec<u8>, Vec<u8>) {
     let bounds = WalBounds {
         file_bytes: 1 << 20,
         commit_bytes_max: 1 << 20,
@@ -61,7 +62,7 @@ fn sample() -> (Vec<u8>, Vec<u8>) {
     for (slot, batches) in logs.iter().enumerate().take(2) {
         let state = ProducerState {
             offset: Offset(14),
-            bytes: b"producers".to_vec().into(),
+            bytes: producers.to_vec().into(),
         };
         index.add(AdoptedPart {
             key: key(slot),
@@ -71,23 +72,31 @@ fn sample() -> (Vec<u8>, Vec<u8>) {
             producers: Some(&state),
             aborted: &[],
         });
+        while let Some(notes) = index.next_write() {
+            file.extend_from_slice(&notes);
+        }
         data.extend(batches.iter().flat_map(|batch| batch.bytes.to_vec()));
         data.extend_from_slice(&state.bytes);
     }
-    file.extend_from_slice(&index.finish(vec![Shadow {
+    let last = index.finish(vec![Shadow {
         key: key(2),
         start: Offset(10),
-    }]));
+    }]);
+    assert!(
+        last.len() < 2 * WRITE_BYTES,
+        "one step has copied all notes"
+    );
+    file.extend_from_slice(&last);
     (file, data)
 }
 
-/// The footer, the run list and the data of the golden table.
-fn read_golden() -> (Footer, RunList, Buf) {
+/// The footer, the run list and the data of a table.
+fn read(file: &[u8]) -> (Footer, RunList, Buf) {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("table");
-    std::fs::write(&path, GOLDEN).unwrap();
+    std::fs::write(&path, file).unwrap();
     let reading = async {
-        let table = Table::open_file(path, 5, NONCE, GOLDEN.len() as u64)
+        let table = Table::open_file(path, 5, NONCE, file.len() as u64)
             .await
             .unwrap();
         let list = table.run_list().await.unwrap().unwrap();
@@ -99,9 +108,9 @@ fn read_golden() -> (Footer, RunList, Buf) {
 
 #[test]
 fn the_format_is_what_it_was() {
-    let (file, data) = sample();
+    let (file, data) = sample(b"producers");
     assert!(file == GOLDEN, "a changed format needs a new version");
-    let (_, list, read) = read_golden();
+    let (_, list, read) = read(GOLDEN);
     assert_eq!(
         (list.runs.len(), list.shadows.len(), &read[..]),
         (6, 1, &data[..])
@@ -109,9 +118,16 @@ fn the_format_is_what_it_was() {
 }
 
 #[test]
+fn many_producers_are_appended_in_several_writes() {
+    let producers: Vec<u8> = (0..200_001_u32).flat_map(u32::to_le_bytes).collect();
+    let (file, data) = sample(&producers);
+    assert!(read(&file).2[..] == data[..]);
+}
+
+#[test]
 fn no_bytes_are_too_much_for_the_decoders() {
     // Proves that what is accepted can be read: blocks and runs lie within the data and the file.
-    let (footer, list, _) = read_golden();
+    let (footer, list, _) = read(GOLDEN);
     let file = Buf::from(GOLDEN.to_vec());
     streambus_shards::sim::mutated(&[footer.encode(), list.encode()], |bytes| {
         if let Ok(other) = Footer::decode(bytes, ADOPTED_VERSION) {
