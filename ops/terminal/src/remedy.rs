@@ -58,6 +58,8 @@ fn hint(hint: &Hint) -> String {
 /// The advice that follows the error's own text. It may be empty.
 pub fn remedy(error: &ClientError) -> &'static str {
     match error {
+        // No node has seen this login, and the error has its remedy.
+        _ if error.lacks_ticket() => "",
         ClientError::Unsupported(api) if matches!(api.api_key, 76..=79 | 90..=92) => {
             "; share groups need cluster version 3, or Kafka 4.2"
         }

@@ -76,7 +76,15 @@ impl Category {
     }
 }
 
+/// Begins the subject of a login that has failed before any broker could judge it.
+pub(crate) const TICKET_FOR: &str = "ticket for the ";
+
 impl ClientError {
+    /// Whether a login has failed here or at the KDC of Kerberos, and not at a broker.
+    pub fn lacks_ticket(&self) -> bool {
+        matches!(self, ClientError::Refused { what, .. } if what.starts_with(TICKET_FOR))
+    }
+
     /// What a caller can do about it.
     pub fn category(&self) -> Category {
         match self {

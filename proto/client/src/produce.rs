@@ -45,11 +45,14 @@ pub fn produce_request<'n>(
     parts: &[(&'n TopicPartition, TopicId, usize)],
     acks: Acks,
 ) -> ProduceRequest<'n> {
-    let mut topics: BTreeMap<&'n str, (TopicId, Vec<PartitionProduceData<'n>>)> = BTreeMap::new();
+    let mut topics: Vec<(&'n str, TopicId, Vec<PartitionProduceData<'n>>)> = Vec::with_capacity(1);
     for (partition, topic_id, bytes) in parts {
-        let (_, data) = topics
-            .entry(&partition.topic)
-            .or_insert_with(|| (*topic_id, Vec::new()));
+        let found = topics.binary_search_by_key(&&*partition.topic, |(name, ..)| *name);
+        let place = found.unwrap_or_else(|place| {
+            topics.insert(place, (&partition.topic, *topic_id, Vec::new()));
+            place
+        });
+        let data = &mut topics[place].2;
         data.push(PartitionProduceData {
             index: partition.index,
             records: Records::Splice(*bytes),
@@ -57,7 +60,7 @@ pub fn produce_request<'n>(
     }
     let topic_data = topics
         .into_iter()
-        .map(|(name, (topic_id, data))| TopicProduceData {
+        .map(|(name, topic_id, data)| TopicProduceData {
             name: name.into(),
             topic_id,
             partition_data: data.into(),

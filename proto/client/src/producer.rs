@@ -169,8 +169,8 @@ pub struct Producer {
     queues: BTreeMap<TopicPartition, Queue>,
     /// The others. They keep their sequences, and cost no time.
     resting: BTreeMap<TopicPartition, Queue>,
-    /// Where each batch is; as many as there are batches.
-    partitions: BTreeMap<BatchId, TopicPartition>,
+    /// Where each batch is, and when it began; as many as there are batches.
+    partitions: BTreeMap<BatchId, (TopicPartition, u64)>,
     next_batch: u64,
     buffered_bytes: usize,
     in_flight: usize,
@@ -356,7 +356,7 @@ impl Producer {
     ) -> &mut Batch {
         let id = BatchId(self.next_batch);
         self.next_batch += 1;
-        self.partitions.insert(id, partition.clone());
+        self.partitions.insert(id, (partition.clone(), now_ms));
         let queue = self.queues.entry(partition.clone()).or_insert_with(|| {
             let rested = self.resting.remove(partition);
             let is_known = rested
@@ -410,18 +410,19 @@ impl Producer {
         &mut self,
         mut route: impl FnMut(&TopicPartition) -> Option<(BrokerId, bool)>,
         now_ms: u64,
-    ) -> BTreeMap<BrokerId, Vec<SealedBatch>> {
+    ) -> Vec<(BrokerId, Vec<SealedBatch>)> {
         if self.has_sent_all() {
-            return BTreeMap::new();
+            return Vec::new();
         }
-        let (identity, mut due) = (self.identity(), BTreeMap::<_, Vec<_>>::new());
+        let (identity, mut due) = (self.identity(), Vec::<(BrokerId, Vec<_>)>::new());
         for (partition, queue) in self.queues.iter_mut().filter(|(_, it)| it.has_unsent()) {
             if let Some(route) = route(partition).filter(|_| self.identity != Identity::Wanted)
                 && let Some(place) = queue.next(&self.config, route, now_ms)
             {
-                due.entry(route.0)
-                    .or_default()
-                    .push((partition, queue, place));
+                match due.binary_search_by_key(&route.0, |(broker, _)| *broker) {
+                    Ok(at) => due[at].1.push((partition, queue, place)),
+                    Err(at) => due.insert(at, (route.0, vec![(partition, queue, place)])),
+                }
             }
         }
         let request = |(broker, mut due): (BrokerId, Vec<(&TopicPartition, &mut Queue, usize)>)| {
@@ -526,7 +527,7 @@ impl Producer {
     }
 
     fn find(&self, id: BatchId) -> Option<(TopicPartition, usize)> {
-        let partition = self.partitions.get(&id)?;
+        let (partition, _) = self.partitions.get(&id)?;
         let mut batches = self.queues.get(partition)?.batches.iter();
         Some((partition.clone(), batches.position(|batch| batch.id == id)?))
     }
@@ -566,8 +567,8 @@ impl Producer {
     pub(crate) fn expire_even_in_flight(&mut self, timeout_ms: u64, now_ms: u64) -> Vec<Delivery> {
         // Each turn comes here, so it must not visit all partitions.
         self.may_have_gap &= !self.is_idle();
-        let oldest = self.oldest_batch();
-        if !self.may_have_gap && !oldest.is_some_and(|it| it.is_older(timeout_ms, now_ms)) {
+        let age_ms = self.oldest_ms().map(|it| now_ms.saturating_sub(it));
+        if !self.may_have_gap && age_ms < Some(timeout_ms) {
             return Vec::new();
         }
         for queue in self.queues.values_mut() {
@@ -627,14 +628,19 @@ impl Producer {
 
     /// When the oldest batch is given up.
     pub(crate) fn deadline_ms(&self) -> u64 {
-        self.oldest_batch()
-            .map_or(u64::MAX, |batch| self.deadline_of(batch))
+        let oldest_ms = self.oldest_ms().unwrap_or(u64::MAX);
+        oldest_ms.saturating_add(self.config.delivery_timeout_ms)
     }
 
-    fn oldest_batch(&self) -> Option<&Batch> {
-        self.queues[self.partitions.values().next()?]
-            .batches
-            .front()
+    fn oldest_ms(&self) -> Option<u64> {
+        Some(self.partitions.first_key_value()?.1.1)
+    }
+
+    /// Whether a batch of this partition is full, and was not sent.
+    pub(crate) fn has_full_batch(&self, partition: &TopicPartition) -> bool {
+        let queue = self.queues.get(partition);
+        let before_last = queue.and_then(|it| it.batches.iter().rev().nth(1));
+        before_last.is_some_and(|batch| !batch.is_sealed())
     }
 
     fn has_sent_all(&self) -> bool {
@@ -700,7 +706,7 @@ impl Producer {
         self.buffered_bytes -= batch.buffered_bytes;
         Some(Delivery {
             batch: batch.id,
-            partition: self.partitions.remove(&batch.id)?,
+            partition: self.partitions.remove(&batch.id)?.0,
             record_count: batch.record_count,
             result,
         })

@@ -63,7 +63,7 @@ pub(crate) enum Secret {
     Kerberos(Arc<Tickets>),
     /// This system has no GSSAPI, so each login fails.
     #[cfg(not(unix))]
-    Kerberos(()),
+    Kerberos(#[expect(dead_code, reason = "only Unix reads the settings")] Kerberos),
     Token(Box<dyn Fn() -> Pending<'static, Result<BearerToken, TokenFailure>> + Send + Sync>),
 }
 
@@ -189,10 +189,8 @@ impl Login {
     /// Unix, each connection is refused.
     pub fn kerberos(settings: Kerberos) -> Login {
         #[cfg(unix)]
-        let tickets = Arc::new(Tickets::new(settings));
-        #[cfg(not(unix))]
-        let tickets = drop(settings);
-        Login(Arc::new(Secret::Kerberos(tickets)))
+        let settings = Arc::new(Tickets::new(settings));
+        Login(Arc::new(Secret::Kerberos(settings)))
     }
 
     /// The name of its mechanism in SASL.

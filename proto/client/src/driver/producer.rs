@@ -105,9 +105,7 @@ impl AsyncProducer<'_> {
             let now_ms = self.client.now_ms();
             match self.outbox.core.append(partition, record, now_ms) {
                 Ok(ticket) => {
-                    // A batch was begun, so the one before it is full; or the linger time passed.
-                    // Not for each record: looking for what is due visits every partition.
-                    if ticket.offset_delta == 0 || now_ms >= self.dispatch_at_ms {
+                    if self.is_due(partition, ticket, now_ms) {
                         self.turn(false, Duration::ZERO, true).await?;
                     }
                     return Ok(ticket);
@@ -116,6 +114,13 @@ impl AsyncProducer<'_> {
                 Err(error) => return Err(error.into()),
             }
         }
+    }
+
+    /// Whether a batch may be due after this record. Looking for one visits every partition.
+    fn is_due(&self, partition: &TopicPartition, ticket: Ticket, now_ms: u64) -> bool {
+        let core = &self.outbox.core;
+        let is_ready = || core.config().linger_ms == 0 || core.has_full_batch(partition);
+        now_ms >= self.dispatch_at_ms || ticket.offset_delta == 0 && is_ready()
     }
 
     /// Buffers a record without waiting. Returns `false` if the buffer is full;
@@ -131,7 +136,7 @@ impl AsyncProducer<'_> {
         let now_ms = self.client.now_ms();
         match self.outbox.core.append(partition, record, now_ms) {
             Ok(ticket) => {
-                if ticket.offset_delta == 0 || now_ms >= self.dispatch_at_ms {
+                if self.is_due(partition, ticket, now_ms) {
                     self.turn(false, Duration::ZERO, false).await?;
                 }
                 Ok(true)
@@ -272,9 +277,10 @@ impl AsyncProducer<'_> {
                 if self.in_flight() == 0 {
                     turn.wait_at_most(RETRY_PAUSE);
                 }
-                self.network
-                    .exchange(self.sender.lines().collect(), turn)
-                    .await;
+                if !turn.is_again() || self.sender.lines().any(|line| line.is_working()) {
+                    let lines = self.sender.lines().collect();
+                    self.network.exchange(lines, turn).await;
+                }
                 if is_last && !self.sender.is_preparing(&mut self.network.turn()) {
                     return Ok(());
                 }
@@ -307,14 +313,15 @@ impl AsyncProducer<'_> {
     }
 
     fn take_ended(&mut self) -> bool {
-        let ended = std::mem::take(&mut self.outbox.ended);
+        let mut ended = std::mem::take(&mut self.outbox.ended);
         let has_any = !ended.is_empty();
-        for (end, message) in ended {
+        for (end, message) in ended.drain(..) {
             if let (Err(DeliveryError::Refused(code)), None) = (end.result, self.failure) {
                 self.refusal = Some((end.partition.clone(), Refusal { code, message }));
             }
             self.delivered([end]);
         }
+        self.outbox.ended = ended;
         has_any
     }
 

@@ -375,6 +375,7 @@ impl LeaderLine {
         self.line.throttled(reply.read()?.throttle_time_ms);
         let sent = self.sent.pop_front().expect("indexed above");
         outbox.trouble = None;
+        let mut ends = 0;
         for result in &results {
             let (end, mut message) = (
                 outbox.core.finished(result.batch, result.outcome, now_ms),
@@ -401,11 +402,14 @@ impl LeaderLine {
                 outbox.retries += u64::from(end.is_none());
             }
             if let Some(end) = end {
+                ends += 1;
                 outbox.end_with(end, message);
             }
         }
         // A broker that leaves a partition out has not answered for it. The core ignores the rest.
-        outbox.finish(&sent, BatchResult::Lost, now_ms);
+        if ends < sent.len() {
+            outbox.finish(&sent, BatchResult::Lost, now_ms);
+        }
         Ok(())
     }
 }

@@ -4,8 +4,11 @@ use std::io;
 use std::sync::Arc;
 use std::task::Poll;
 
+use streambus_proto::error_code::ErrorCode;
+
 use super::Link;
-use super::login::{CREDENTIAL_WAIT_MS, failed};
+use super::login::CREDENTIAL_WAIT_MS;
+use crate::category::TICKET_FOR;
 use crate::driver::TransportError;
 use crate::error::ClientError;
 use crate::security::Login;
@@ -14,7 +17,10 @@ use crate::security::kerberos::tickets::{Begun, NO_KDC_REMEDY, TicketError, Tick
 fn without_ticket(login: &Login, error: impl Into<TicketError>) -> ClientError {
     match error.into() {
         TicketError::Unavailable(message) => TransportError::Io(io::Error::other(message)).into(),
-        TicketError::Refused(message) => failed(login, message),
+        TicketError::Refused(message) => {
+            let what = format!("{TICKET_FOR}{login:?}");
+            ClientError::refused(what, ErrorCode::SaslAuthenticationFailed, message)
+        }
     }
 }
 

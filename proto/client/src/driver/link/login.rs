@@ -26,7 +26,7 @@ const CREDENTIAL_POLL: Duration = Duration::from_millis(1);
 /// No request has this correlation id.
 const NO_REQUEST: i32 = -1;
 
-pub(super) fn failed(login: &Login, message: String) -> ClientError {
+fn failed(login: &Login, message: String) -> ClientError {
     ClientError::Refused {
         what: format!("{login:?}"),
         refusal: Refusal {
@@ -83,7 +83,7 @@ impl Link {
             #[cfg(unix)]
             Secret::Kerberos(tickets) => self.show_ticket(login, tickets).await,
             #[cfg(not(unix))]
-            Secret::Kerberos(()) => Err(failed(
+            Secret::Kerberos(_) => Err(failed(
                 login,
                 "Kerberos needs Unix; use another mechanism".to_owned(),
             )),
