@@ -167,10 +167,10 @@ section! {
         /// The listener's certificate and chain, as PEM or PKCS#12. With it, clients must use TLS.
         tls_cert_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
             Tested("a_client_logs_in_over_tls_with_each_mechanism");
-        /// The key of that certificate, as PEM without a passphrase, or the same PKCS#12 store.
+        /// The key of that certificate, as PEM, or the same PKCS#12 store.
         tls_key_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
             Tested("a_client_logs_in_over_tls_with_each_mechanism");
-        /// The file with the password of that store.
+        /// The file with the password of that store or key.
         tls_key_password_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
             Tested("a_listener_reads_stores_with_their_passwords");
         /// Whether clients show a certificate: "none", "optional" or "required". Without SASL, the

@@ -35,7 +35,9 @@ pub enum PemError {
     #[error("has a certificate that is cut or damaged; copy it again")]
     Damaged,
     /// Its key is encrypted.
-    #[error("has a passphrase; remove it with `openssl pkey -in FILE -out NEW`")]
+    #[error(
+        "has a passphrase; a listener or a profile takes it as the password of the key, or remove it with `openssl pkey -in FILE -out NEW`"
+    )]
     Encrypted,
     /// It has no key.
     #[error("has no complete `BEGIN PRIVATE KEY`; it must be PEM")]
