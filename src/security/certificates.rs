@@ -320,7 +320,7 @@ impl NodeTls {
         ciphers: &Ciphers,
     ) -> Result<Option<Arc<NodeTls>>, SecurityError> {
         let subjects = config.tls_node_subjects.as_deref().map(|pattern| {
-            crate::principal_rules::whole(pattern)
+            crate::java_regex::whole(pattern)
                 .map_err(|reason| SecurityError::of("cluster.tls_node_subjects", reason))
         });
         let subjects = subjects.transpose()?;

@@ -6,7 +6,7 @@
 //! | To find out | Look in |
 //! |---|---|
 //! | how a SASL exchange goes | [`login`] |
-//! | which user a certificate names | `subject`, `principal_rules` |
+//! | which user a certificate names | `subject`, `principal_rules`, `java_regex` |
 //! | which tickets are accepted, and which user they name | `kerberos` |
 //! | which tokens are accepted | `tokens`, and `signing_keys` for where their keys come from |
 //! | what the secret of a delegation token is | [`delegation`] |
@@ -22,6 +22,7 @@ pub mod authority;
 mod certificates;
 pub mod delegation;
 mod error;
+mod java_regex;
 mod kerberos;
 pub mod login;
 mod principal_rules;

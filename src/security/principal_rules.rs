@@ -1,6 +1,8 @@
 //! Kafka's `ssl.principal.mapping.rules`: from the subject of a certificate to a user's name.
 
-use regex::{Captures, Regex};
+use regex::Regex;
+
+use crate::java_regex::{Substitution, in_case, is_matched_alike, matcher};
 
 /// A list of rules. The first that matches a whole subject names the user.
 #[derive(Debug)]
@@ -12,7 +14,8 @@ enum PrincipalRule {
     Default,
     Replace {
         pattern: Regex,
-        replacement: String,
+        /// Kafka replaces each match in the subject, though the pattern has matched all of it.
+        replacement: Substitution,
         /// `L` or `U`.
         case: Option<char>,
     },
@@ -22,17 +25,6 @@ impl Default for PrincipalRules {
     fn default() -> PrincipalRules {
         PrincipalRules(vec![PrincipalRule::Default])
     }
-}
-
-/// A regular expression that must match a whole text.
-pub(crate) fn whole(pattern: &str) -> Result<Regex, String> {
-    // Alone too, so that a stray `)` cannot leave the anchors.
-    let compiled = Regex::new(pattern).and_then(|_| Regex::new(&format!(r"\A(?:{pattern})\z")));
-    compiled.map_err(|error| {
-        let reason = error.to_string();
-        let reason = reason.lines().last().unwrap_or_default();
-        format!("{pattern:?} is no regular expression: {reason}")
-    })
 }
 
 /// Splits at the first `/` without a backslash before it.
@@ -68,8 +60,8 @@ impl PrincipalRules {
                     .next()
                     .filter(|case| ['L', 'U'].contains(case));
                 rules.push(PrincipalRule::Replace {
-                    pattern: whole(pattern)?,
-                    replacement: replacement.to_owned(),
+                    pattern: matcher(pattern)?,
+                    replacement: Substitution::new(pattern, replacement, true)?,
                     case,
                 });
                 rest = &after[usize::from(case.is_some())..];
@@ -84,40 +76,22 @@ impl PrincipalRules {
 
     /// The user's name. `None` if no rule matches.
     pub(crate) fn apply(&self, subject: &str) -> Option<String> {
-        self.0.iter().find_map(|rule| {
-            let PrincipalRule::Replace {
-                pattern,
-                replacement,
-                case,
-            } = rule
-            else {
-                return Some(subject.to_owned());
-            };
-            let name = expanded(replacement, &pattern.captures(subject)?);
-            Some(match case {
-                Some('L') => name.to_lowercase(),
-                Some(_) => name.to_uppercase(),
-                None => name,
-            })
-        })
-    }
-}
-
-/// As in Java, `$1x` is group 1 and an `x`. A group that does not exist stays as it is written.
-pub(crate) fn expanded(replacement: &str, groups: &Captures<'_>) -> String {
-    let (mut name, mut letters) = (String::new(), replacement.chars().peekable());
-    while let Some(letter) = letters.next() {
-        let group = letters.peek().and_then(|next| next.to_digit(10));
-        match (letter, group.map(|group| group as usize)) {
-            ('\\', _) => name.extend(letters.next()),
-            ('$', Some(group)) if group < groups.len() => {
-                name.push_str(groups.get(group).map_or("", |found| found.as_str()));
-                letters.next();
+        for rule in &self.0 {
+            match rule {
+                PrincipalRule::Default => return Some(subject.to_owned()),
+                PrincipalRule::Replace { .. } if !is_matched_alike(subject) => return None,
+                PrincipalRule::Replace {
+                    pattern,
+                    replacement,
+                    case,
+                } if pattern.is_match(subject) => {
+                    return Some(in_case(replacement.apply(subject), *case));
+                }
+                PrincipalRule::Replace { .. } => {}
             }
-            _ => name.push(letter),
         }
+        None
     }
-    name
 }
 
 #[cfg(test)]
@@ -134,7 +108,9 @@ mod tests {
                 "RULE:CN=(.*?),OU=a\\/b,O=(.*)/$1x@$2/U , DEFAULT",
                 Some("APPX@ACME"),
             ),
-            ("RULE:CN=App/short/,RULE:.{1,99}/\\$1$7/", Some("$1$7")),
+            ("RULE:CN=App/short/,RULE:.{1,99}/\\$1/", Some("$1")),
+            ("RULE:CN=(?<user>\\w+),.*/${user}/", Some("App")),
+            ("RULE:CN=(.*?)/<$1>/", Some("<>App,OU=a/b,O=Acme")),
             ("RULE:CN=App|x/short/", None),
         ] {
             let name = PrincipalRules::parse(rules).unwrap().apply(subject);
@@ -147,6 +123,7 @@ mod tests {
             "RULE:a)|(b/c/",
             "RULE:a/b/X",
             "DEFAULTS",
+            "RULE:(.*)/${user}/",
         ] {
             assert!(PrincipalRules::parse(wrong).is_err(), "{wrong}");
         }

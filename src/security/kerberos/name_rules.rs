@@ -3,7 +3,7 @@
 use regex::{Captures, Regex};
 use streambus_settings::security::USER_BYTES_MAX;
 
-use crate::principal_rules::{expanded, whole};
+use crate::java_regex::{Substitution, in_case, is_matched_alike, matcher};
 
 /// One rule and the separator after it. As in Kafka, a filter ends at the first `)`.
 const GRAMMAR: &str = r"(?x)\A(?: DEFAULT | RULE:\[ (?<count>[0-9]{1,2}) : (?<format>[^\]]*) \]
@@ -22,8 +22,7 @@ struct NameRule {
     /// `$0` is the realm, and `$1` the first component.
     format: String,
     filter: Option<Regex>,
-    /// A pattern, its replacement, and whether that is for each match.
-    substitution: Option<(Regex, String, bool)>,
+    substitution: Option<Substitution>,
     /// `L` or `U`.
     case: Option<char>,
 }
@@ -40,43 +39,6 @@ fn formatted(format: &str, parts: &[&str]) -> Option<String> {
     Some(text)
 }
 
-/// Translates a pattern of Java, whose classes match only ASCII, and which quotes with `\Q`.
-fn from_java(pattern: &str) -> String {
-    const ESCAPES: &str = r"(?sx) \\Q (?<quoted>.*?) (?: \\E | \z ) | \\ (?<letter>.) (?: \{
-        (?<class>Alnum|Alpha|Blank|Cntrl|Digit|Graph|Lower|Print|Punct|Space|Upper|XDigit) \} )?";
-    let translate = |found: &Captures<'_>| {
-        if let Some(text) = found.name("quoted") {
-            return regex::escape(text.as_str());
-        }
-        let letter = found["letter"].to_ascii_lowercase();
-        let class = match (&*letter, found.name("class")) {
-            ("w", None) => "word",
-            ("d", None) => "digit",
-            ("s", None) => "space",
-            ("p", Some(class)) => class.as_str(),
-            _ => return found[0].to_owned(),
-        };
-        let negation = if letter == found["letter"] { "" } else { "^" };
-        format!("[[:{negation}{}:]]", class.to_ascii_lowercase())
-    };
-    let escapes = Regex::new(ESCAPES).expect("it is a constant");
-    escapes.replace_all(pattern, translate).into_owned()
-}
-
-/// Unlike the library, Java also replaces an empty match right after another match.
-fn replaced(name: &str, (pattern, replacement, is_global): &(Regex, String, bool)) -> String {
-    let (mut result, mut copied, mut from) = (String::new(), 0, Some(0));
-    while let Some(groups) = from.and_then(|from| pattern.captures_at(name, from)) {
-        let found = groups.get(0).expect("that is the whole match");
-        result.push_str(&name[copied..found.start()]);
-        result.push_str(&expanded(replacement, &groups));
-        copied = found.end();
-        let mut next = copied + usize::from(found.is_empty())..=name.len();
-        from = next.find(|at| *is_global && name.is_char_boundary(*at));
-    }
-    result + &name[copied..]
-}
-
 impl NameRule {
     fn of(found: &Captures<'_>) -> Result<Option<NameRule>, String> {
         let part = |name| found.name(name).map(|it| it.as_str());
@@ -87,15 +49,12 @@ impl NameRule {
         if formatted(&format, &vec![""; count + 1]).is_none() {
             return Err(format!("the format {format:?} may use only $0 to ${count}"));
         }
-        let substitution = part("from").map(|from| {
-            let pattern = Regex::new(&from_java(from))
-                .map_err(|_| format!("{from:?} is no regular expression"));
-            pattern.map(|it| (it, found["to"].to_owned(), part("all").is_some()))
-        });
+        let substitution =
+            part("from").map(|from| Substitution::new(from, &found["to"], part("all").is_some()));
         Ok(Some(NameRule {
             count,
             format,
-            filter: part("filter").map(|it| whole(&from_java(it))).transpose()?,
+            filter: part("filter").map(matcher).transpose()?,
             substitution: substitution.transpose()?,
             case: part("case").and_then(|it| it.chars().next()),
         }))
@@ -107,13 +66,9 @@ impl NameRule {
             return None;
         }
         if let Some(substitution) = &self.substitution {
-            name = replaced(&name, substitution);
+            name = substitution.apply(&name);
         }
-        Some(match self.case {
-            Some('L') => name.to_lowercase(),
-            Some(_) => name.to_uppercase(),
-            None => name,
-        })
+        Some(in_case(name, self.case))
     }
 }
 
@@ -138,7 +93,9 @@ impl NameRules {
     /// The user's name, or why there is none. It never has a `/`, so it never selects a tenant.
     pub(super) fn apply(&self, principal: &str, default_realm: &str) -> Result<String, String> {
         // An escaped separator could make one principal look like another.
-        let is_plain = !principal.contains('\\') && !principal.starts_with("WELLKNOWN/");
+        let is_plain = !principal.contains('\\')
+            && !principal.starts_with("WELLKNOWN/")
+            && (self.is_default() || is_matched_alike(principal));
         let (components, realm) = principal.split_once('@').filter(|_| is_plain).ok_or(
             "an anonymous principal, or one with an escaped character; log in with another",
         )?;
@@ -216,6 +173,7 @@ mod tests {
             "RULE:[1:$]",
             "RULE:[1:$1]([)",
             "RULE:[1:$1]s/(//",
+            "RULE:[1:$1]s/.+/${user}/",
         ] {
             assert!(NameRules::parse(wrong).is_err(), "{wrong}");
         }
