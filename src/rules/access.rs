@@ -26,6 +26,46 @@ pub struct Requester<'a> {
 pub struct AclIndex {
     users: FxHashMap<Box<str>, UserAcls>,
     everybody: UserAcls,
+    /// By the type of resource, whomever the ACLs are for.
+    covered: BTreeMap<ResourceType, CoveredNames>,
+}
+
+/// How many ACLs have each name.
+#[derive(Debug, Default)]
+struct CoveredNames {
+    literal: FxHashMap<Box<str>, usize>,
+    prefixed: FxHashMap<Box<str>, usize>,
+    prefix_lengths: BTreeMap<usize, usize>,
+}
+
+impl CoveredNames {
+    fn count(&mut self, acl: &Acl, change: isize) {
+        let changed = |count: Option<usize>| {
+            Some(count.unwrap_or(0).saturating_add_signed(change)).filter(|it| *it > 0)
+        };
+        let names = if acl.pattern == PatternType::Prefixed {
+            let count = changed(self.prefix_lengths.remove(&acl.name.len()));
+            self.prefix_lengths
+                .extend(count.map(|it| (acl.name.len(), it)));
+            &mut self.prefixed
+        } else {
+            &mut self.literal
+        };
+        let count = changed(names.remove(acl.name.as_str()));
+        names.extend(count.map(|it| (acl.name.as_str().into(), it)));
+    }
+
+    fn has(&self, name: &str) -> bool {
+        let lengths = self
+            .prefix_lengths
+            .keys()
+            .take_while(|it| **it <= name.len());
+        let mut prefixes = lengths.filter_map(|length| name.get(..*length));
+        [name, WILDCARD]
+            .iter()
+            .any(|it| self.literal.contains_key(*it))
+            || prefixes.any(|it| self.prefixed.contains_key(it))
+    }
 }
 
 /// By the type of resource. Most users have one to three.
@@ -116,11 +156,19 @@ impl ResourceAcls {
 impl AclIndex {
     /// Adds an ACL that it does not have yet.
     pub fn insert(&mut self, acl: &Acl) {
+        self.covered
+            .entry(acl.resource_type)
+            .or_default()
+            .count(acl, 1);
         self.edit(acl, Vec::push);
     }
 
     /// Removes an ACL that it has. Another ACL that spells the same hosts differently stays.
     pub fn remove(&mut self, acl: &Acl) {
+        self.covered
+            .entry(acl.resource_type)
+            .or_default()
+            .count(acl, -1);
         self.edit(acl, |grants, grant| {
             if let Some(at) = grants.iter().position(|one| *one == grant) {
                 grants.swap_remove(at);
@@ -156,6 +204,11 @@ impl AclIndex {
         let all = own.chain(&self.everybody);
         all.filter(move |(one, _)| *one == kind)
             .map(|(_, acls)| acls)
+    }
+
+    /// Whether any ACL is about this resource, for any principal, host and operation.
+    pub fn covers(&self, (kind, name): (ResourceType, &str)) -> bool {
+        self.covered.get(&kind).is_some_and(|names| names.has(name))
     }
 
     /// Whether the ACLs allow an operation on a resource.

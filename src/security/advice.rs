@@ -170,7 +170,7 @@ pub fn risks(config: &Config) -> Vec<Risk> {
         listener_risks(
             name,
             listener,
-            security.authorize && !anonymous_is_super,
+            security.authorize && !anonymous_is_super && !security.allow_everyone_if_no_acl_found,
             &mut risk,
         );
     }
@@ -190,6 +190,12 @@ pub fn risks(config: &Config) -> Vec<Risk> {
         "User:ANONYMOUS is a super user, so clients that do not log in may do everything"
             .to_owned(),
         "remove it from security.super_users once all clients log in",
+    );
+    risk(
+        security.authorize && security.allow_everyone_if_no_acl_found,
+        "what has no ACL is open: while the cluster has none, every user can grant any right"
+            .to_owned(),
+        "give the cluster an ACL; unset security.allow_everyone_if_no_acl_found once all users have theirs",
     );
     let cluster = &config.cluster;
     let host = cluster

@@ -19,6 +19,8 @@ pub const MECHANISMS: &[&str] = &[
 pub const SUPER_USERS: &str = "super.users";
 /// The name under which it shows `security.admin_user`.
 pub const ADMIN_USER: &str = "security.admin.user";
+/// The name under which it shows `security.allow_everyone_if_no_acl_found`.
+pub const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 /// The longest name of a user.
 pub const USER_BYTES_MAX: usize = 1_000;
 
@@ -43,6 +45,10 @@ section! {
     pub struct SecurityConfig in "security" {
         /// Whether requests need an ACL that allows them. Set it alike on all nodes.
         authorize: bool = false, Any, File, Tested("acls_decide_on_every_node_and_survive");
+        /// Whether every user may do everything with a resource that no ACL covers, as in Kafka.
+        /// Tenants and protected topics stay closed. Set it alike on all nodes.
+        allow_everyone_if_no_acl_found: bool = false, Any, Node(&[ALLOW_EVERYONE]),
+            Tested("a_resource_without_acls_is_open_only_if_that_is_set");
         /// Users that need no ACL, as in `User:alice;User:CN=ops,O=Acme`.
         super_users: Option<String> = None, TextBytes(TEXT_BYTES_MAX), Node(&[SUPER_USERS]),
             Tested("a_running_cluster_is_secured_node_by_node");
@@ -73,7 +79,7 @@ section! {
         tls_cipher_suites: TextList = TextList(Vec::new()), Any, File,
             Tested("versions_and_suites_are_those_of_the_settings");
         /// How the subject of a client's certificate becomes a user's name, as in
-        /// `RULE:^CN=([^,]+).*$/$1/L,DEFAULT`. The first rule that matches counts.
+        /// `RULE:^CN=([^,]+).*$/$1/L,DEFAULT`, or as an array. The first that matches counts.
         tls_principal_rules: String = "DEFAULT".to_owned(), TextBytes(TEXT_BYTES_MAX),
             Node(&["ssl.principal.mapping.rules"]), Tested("a_certificate_names_its_user");
         /// A certificate that expires within this time causes a warning each day.

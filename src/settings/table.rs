@@ -98,6 +98,7 @@ const UNLISTED: &[&str] = &[
     cluster::NO_VOTE,
     quorum::INTERNAL_COMMIT_QUORUM,
     security::ADMIN_USER,
+    security::ALLOW_EVERYONE,
     security::SUPER_USERS,
     "cluster.auto.rebalance.enable",
     "cluster.breaker.failures",

@@ -14,7 +14,7 @@ use streambus_terminal::output::{count, plain, print, table};
 use crate::CliError;
 use crate::confirm::confirm_deletion;
 use crate::connect::connect;
-use selection::{Selection, operations};
+use selection::{Selection, operations, principal};
 
 /// What users may do.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -56,9 +56,18 @@ macro_rules! verb {
             /// a subject of the schema registry, or * for all; may be repeated
             #[argh(option)]
             subject: Vec<String>,
+            /// a user as the owner of delegation tokens, or * for all; may be repeated
+            #[argh(option, from_str_fn(principal))]
+            user_principal: Vec<String>,
+            /// the id of a delegation token, or * for all; may be repeated
+            #[argh(option)]
+            delegation_token: Vec<String>,
             /// the cluster itself
             #[argh(switch)]
             cluster: bool,
+            /// the cluster, and * of every other kind of resource
+            #[argh(switch)]
+            all_resources: bool,
             /// the names are prefixes
             #[argh(switch)]
             prefix: bool,
@@ -88,10 +97,13 @@ macro_rules! verb {
 
         impl $type {
             fn selection(&self) -> Selection<'_> {
+                let named = [&self.topic, &self.group, &self.transactional_id, &self.subject, &self.user_principal, &self.delegation_token];
+                let mut resources = selection::resources(named, self.cluster);
+                resources.extend(selection::all_resources().filter(|_| self.all_resources));
                 Selection {
                     users: &self.user,
                     hosts: &self.host,
-                    resources: selection::resources(&self.topic, &self.group, &self.transactional_id, &self.subject, self.cluster),
+                    resources,
                     operations: self.operation.concat(),
                     roles: selection::Roles { produces: self.producer, consumes: self.consumer },
                     is_prefix: self.prefix,

@@ -3,16 +3,17 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use streambus_client::blocking::{Client, ConfigResource, RightQuery};
+use streambus_client::blocking::{Client, ConfigEntry, ConfigResource, RightQuery};
 use streambus_client::error::ClientError;
 use streambus_proto::acl::{
-    Acl, AclFilter, AclOperation, CLUSTER_NAME, Permission, ResourceType, USER_PREFIX, WILDCARD,
+    Acl, AclFilter, AclOperation, CLUSTER_NAME, PatternType, Permission, ResourceType, USER_PREFIX,
+    WILDCARD,
 };
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::CheckRightsRequest;
 use streambus_proto::protection::{Grantors, Protection};
 use streambus_rules::access::{Requester, applying};
-use streambus_settings::security::{ADMIN_USER, SUPER_USERS, super_user_names};
+use streambus_settings::security::{ADMIN_USER, ALLOW_EVERYONE, SUPER_USERS, super_user_names};
 
 use crate::{ErrorKind, Hint, Result};
 
@@ -82,19 +83,34 @@ pub fn sees_all(client: &mut Client, kind: ResourceType) -> Result<bool> {
     {
         return Ok(false);
     }
-    let denials = AclFilter {
+    let mut filter = AclFilter {
         resource_type: kind,
-        permission: Permission::Deny,
+        name: Some(WILDCARD.to_owned()),
+        pattern: PatternType::Literal,
         ..AclFilter::default()
     };
-    let denials = match client.describe_acls(&denials) {
+    let has_wildcard = match client.describe_acls(&filter) {
         Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => return Ok(true),
-        denials => denials?,
+        found => !found?.is_empty(),
     };
-    for name in denials.iter().map(|acl| &acl.name).collect::<BTreeSet<_>>() {
+    // Where resources without ACLs are open, each ACL may close one.
+    let is_open = broker_settings(client)?.map(|all| opens_the_uncovered(&all));
+    if has_wildcard || is_open == Some(false) {
+        filter.permission = Permission::Deny;
+    }
+    (filter.name, filter.pattern) = (None, PatternType::Any);
+    let closing = client.describe_acls(&filter)?;
+    for name in closing.iter().map(|acl| &acl.name).collect::<BTreeSet<_>>() {
         if !may(client, AclOperation::Describe, kind, name)? {
             return Ok(false);
         }
+    }
+    let of_cluster = AclFilter {
+        resource_type: ResourceType::Cluster,
+        ..AclFilter::default()
+    };
+    if is_open == Some(true) && client.describe_acls(&of_cluster)?.is_empty() {
+        return Ok(client.describe_tenants(None)?.is_empty());
     }
     // Only an operator sees into tenants.
     if may(
@@ -131,6 +147,8 @@ pub struct UserRights<'a> {
     who: Requester<'a>,
     acls: Vec<Acl>,
     is_super: Option<bool>,
+    /// Whether a resource without ACLs is open to everybody.
+    is_open: bool,
 }
 
 /// What decides about one request.
@@ -140,6 +158,8 @@ pub enum Ruling<'a> {
     SuperUser,
     /// This ACL allows or denies it.
     Acl(&'a Acl),
+    /// No ACL covers the resource, and the cluster leaves such ones open.
+    Open,
     /// No ACL allows it.
     NoAcl,
     /// An ACL would allow it, but the topic is protected.
@@ -151,13 +171,15 @@ impl<'a> UserRights<'a> {
     pub fn of(client: &mut Client, user: &'a str, host: IpAddr) -> Result<UserRights<'a>> {
         let user = user.strip_prefix(USER_PREFIX).unwrap_or(user);
         client.metadata(Some(&[]))?;
+        let settings = broker_settings(client)?;
         Ok(UserRights {
             who: Requester {
                 user,
                 address: host.into(),
             },
             acls: client.describe_acls(&AclFilter::default())?,
-            is_super: is_super(client, user)?,
+            is_super: settings.as_deref().map(|all| is_super(all, user)),
+            is_open: settings.as_deref().is_some_and(opens_the_uncovered),
         })
     }
 
@@ -179,14 +201,30 @@ impl<'a> UserRights<'a> {
         let by_acls = |operation, resource| {
             deciding(&self.acls, self.who, operation, resource).map_or(Ruling::NoAcl, Ruling::Acl)
         };
-        let (usual, (kind, name)) = (by_acls(operation, resource), resource);
+        let (mut usual, (kind, name)) = (by_acls(operation, resource), resource);
+        let is_open = |(kind, name)| {
+            self.is_open
+                && kind != ResourceType::Subject
+                && !self
+                    .acls
+                    .iter()
+                    .any(|acl| acl.resource_type == kind && acl.covers(name))
+        };
+        let cluster = (ResourceType::Cluster, CLUSTER_NAME);
+        if !usual.allows() && (is_open(resource) || is_shared(operation, kind) && is_open(cluster))
+        {
+            usual = Ruling::Open;
+        }
         if kind != ResourceType::Topic || !usual.allows() {
             return Ok(usual);
         }
-        let is_operator =
-            || by_acls(AclOperation::Alter, (ResourceType::Cluster, CLUSTER_NAME)).allows();
+        let protection = protection_of(client, name)?;
+        if usual == Ruling::Open && protection.is_some() {
+            return Ok(Ruling::Protected);
+        }
+        let is_operator = || by_acls(AclOperation::Alter, cluster).allows();
         Ok(
-            match protection_of(client, name)?.map_or(Grantors::Any, |it| it.grantors(operation)) {
+            match protection.map_or(Grantors::Any, |it| it.grantors(operation)) {
                 Grantors::Any => usual,
                 Grantors::NamingUnlessOperator if is_operator() => usual,
                 Grantors::Naming | Grantors::NamingUnlessOperator => {
@@ -218,7 +256,7 @@ pub fn protection_of(client: &mut Client, name: &str) -> Result<Option<Protectio
 impl<'a> Ruling<'a> {
     /// Whether the request is allowed.
     pub fn allows(self) -> bool {
-        self == Ruling::SuperUser
+        matches!(self, Ruling::SuperUser | Ruling::Open)
             || self
                 .acl()
                 .is_some_and(|acl| acl.permission == Permission::Allow)
@@ -237,33 +275,47 @@ impl<'a> Ruling<'a> {
         match self {
             Ruling::SuperUser => "super_user",
             Ruling::Acl(_) => "acl",
+            Ruling::Open => "open",
             Ruling::NoAcl => "no_acl",
             Ruling::Protected => "protected",
         }
     }
 }
 
-/// Whether a broker's settings make the user a super user. `None` if they cannot be read.
-fn is_super(client: &mut Client, user: &str) -> Result<Option<bool>> {
+/// The settings of some broker. `None` if they cannot be read.
+fn broker_settings(client: &mut Client) -> Result<Option<Vec<ConfigEntry>>> {
     let broker = client
         .describe_cluster()?
         .brokers
         .first()
         .map(|broker| broker.id);
     let settings = broker.map(|id| client.describe_configs(&ConfigResource::Broker(id), false));
-    let Some(Ok(settings)) = settings else {
-        return Ok(None);
-    };
-    Ok(Some(settings.iter().any(|setting| {
-        match (&*setting.name, setting.value.as_deref()) {
+    Ok(settings.and_then(std::result::Result::ok))
+}
+
+fn opens_the_uncovered(settings: &[ConfigEntry]) -> bool {
+    let mut named = settings
+        .iter()
+        .filter(|setting| setting.name == ALLOW_EVERYONE);
+    named.any(|setting| setting.value.as_deref() == Some("true"))
+}
+
+fn is_super(settings: &[ConfigEntry], user: &str) -> bool {
+    settings
+        .iter()
+        .any(|setting| match (&*setting.name, setting.value.as_deref()) {
             (SUPER_USERS, Some(list)) => super_user_names(list).any(|name| name == user),
             (ADMIN_USER, Some(admin)) => admin == user,
             _ => false,
-        }
-    })))
+        })
 }
 
-/// The ACL that decides. To create or delete a topic, the same right on the cluster is enough.
+/// To create or delete a topic, the same right on the cluster is enough.
+fn is_shared(operation: AclOperation, kind: ResourceType) -> bool {
+    kind == ResourceType::Topic && [AclOperation::Create, AclOperation::Delete].contains(&operation)
+}
+
+/// The ACL that decides.
 fn deciding<'a>(
     acls: &'a [Acl],
     who: Requester<'_>,
@@ -271,8 +323,7 @@ fn deciding<'a>(
     resource: (ResourceType, &str),
 ) -> Option<&'a Acl> {
     let first = |resource| applying(acls, who, operation, resource).first().copied();
-    let is_shared = resource.0 == ResourceType::Topic
-        && [AclOperation::Create, AclOperation::Delete].contains(&operation);
+    let is_shared = is_shared(operation, resource.0);
     let of_cluster = first((ResourceType::Cluster, CLUSTER_NAME));
     let of_cluster = of_cluster.filter(|acl| is_shared && acl.permission == Permission::Allow);
     of_cluster.or_else(|| first(resource))

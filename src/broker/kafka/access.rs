@@ -174,6 +174,11 @@ pub(crate) trait Access: Debug {
     fn allows_writing(&self, _: &Principal) -> bool {
         false
     }
+
+    /// Whether everybody has all rights on this resource, because no ACL covers it.
+    fn is_open(&self, _: ResourceName<'_>) -> bool {
+        false
+    }
 }
 
 /// The rights of a client that has not logged in yet.

@@ -5,8 +5,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use streambus_metadata::NodeView;
-use streambus_proto::acl::{AclOperation, ClientAddress, ResourceType};
+use streambus_proto::acl::{AclOperation, ClientAddress, ResourceType, WILDCARD};
 use streambus_proto::principal::Principal;
+use streambus_proto::protection::Grantors;
 use streambus_rules::access::Requester;
 use streambus_security::NodeSecurity;
 use streambus_settings::Config;
@@ -69,8 +70,12 @@ impl Access for ByAcls {
         operation: Operation,
         resource: ResourceName<'_>,
     ) -> bool {
-        let grantors =
-            Namespace::Cluster(&self.config.audit.topic).grantors(image, operation, resource);
+        let namespace = Namespace::Cluster(&self.config.audit.topic);
+        let grantors = namespace.grantors(image, operation, resource);
+        let is_protected = || matches!(resource, ResourceName::Topic(name) if namespace.protection(image, name).is_some());
+        if grantors == Grantors::Any && self.is_open(resource) && !is_protected() {
+            return true;
+        }
         let acls = self.rights.acls();
         acls.allows_by(
             grantors,
@@ -82,10 +87,18 @@ impl Access for ByAcls {
 
     fn allows_writing(&self, principal: &Principal) -> bool {
         let acls = self.rights.acls();
-        acls.allows_some(
-            self.who(principal),
-            AclOperation::Write,
-            ResourceType::Topic,
-        )
+        self.is_open(ResourceName::Topic(WILDCARD))
+            || acls.allows_some(
+                self.who(principal),
+                AclOperation::Write,
+                ResourceType::Topic,
+            )
+    }
+
+    fn is_open(&self, resource: ResourceName<'_>) -> bool {
+        // Kafka has no ACLs for subjects, so a move would leave all of them open.
+        self.config.security.allow_everyone_if_no_acl_found
+            && !matches!(resource, ResourceName::Subject(_))
+            && !self.rights.acls().covers(resource.in_acls())
     }
 }

@@ -68,6 +68,34 @@ fn a_deny_beats_an_allow_and_nothing_means_no() {
 }
 
 #[test]
+fn any_acl_for_anybody_covers_a_resource_until_the_last_one_goes() {
+    for (words, expected) in [
+        ("allow b write top *", true),
+        ("deny b read t+ no-address", true),
+        ("allow b read * *", true),
+        ("allow a read to *", false),
+        ("allow a read topic+ *", false),
+        ("allow a read *+ *", false),
+    ] {
+        let (mut all, one) = (index(words), acl(words));
+        let twin = Acl {
+            principal: "Group:c".to_owned(),
+            ..one.clone()
+        };
+        all.insert(&twin);
+        all.remove(&one);
+        assert_eq!(
+            all.covers((ResourceType::Topic, "top")),
+            expected,
+            "{words}"
+        );
+        assert!(!all.covers((ResourceType::Group, "top")), "{words}");
+        all.remove(&twin);
+        assert!(!all.covers((ResourceType::Topic, "top")), "{words}");
+    }
+}
+
+#[test]
 fn some_topic_is_allowed_unless_denies_cover_every_allow() {
     for (acls, expected) in [
         ("allow a read t *", false),

@@ -106,6 +106,70 @@ fn acls_decide_on_every_node_and_survive() {
 }
 
 #[test]
+fn a_resource_without_acls_is_open_only_if_that_is_set() {
+    let site = Site::with_certificates(PROGRAM);
+    let settings = "node.cores=1 security.allow_everyone_if_no_acl_found=true audit.output=topic";
+    let broker = site.start(0, &format!("{SECURED} {settings}"));
+    let mut admin = site.admin(&broker, &["alice"]);
+    for topic in ["free", "pay-1"] {
+        admin.create_topic(topic, 1, 1).unwrap();
+    }
+    admin
+        .create_acls(&[acl("allow bob write topic pay+")])
+        .unwrap();
+    let run = |user, line| super::backup::run_as(&site, &broker, user, line);
+    assert_eq!(run("admin", "tenant create shop").code, Some(0));
+    let mut alice = site.client(&broker, "alice");
+    eventually("the audit topic exists", || {
+        topics(&mut admin).contains(&"_audit".to_owned())
+    });
+    assert_eq!(topics(&mut alice), ["free"]);
+    produce(&mut alice, "free", b"1").unwrap();
+    for (user, line, code) in [
+        ("alice", "topic create new", 0),
+        ("alice", "topic describe pay-1", 1),
+        ("alice", "topic create _mirrors", 1),
+        (
+            "admin",
+            "acl explain --user=alice --operation=read --topic=_mirrors",
+            1,
+        ),
+        (
+            "admin",
+            "acl explain --user=alice --operation=read --subject=a",
+            1,
+        ),
+        ("alice", "topic delete _audit --yes", 1),
+        ("alice", "tenant delete shop --yes", 1),
+        (
+            "admin",
+            "acl explain --user=alice --operation=read --topic=free",
+            0,
+        ),
+        (
+            "admin",
+            "acl explain --user=alice --operation=read --topic=pay-1",
+            1,
+        ),
+        (
+            "admin",
+            "acl explain --user=alice --operation=read --topic=_audit",
+            1,
+        ),
+        (
+            "admin",
+            "acl create --user=mallory --deny --operation=all --all-resources",
+            0,
+        ),
+        ("alice", "topic create newer", 1),
+    ] {
+        let output = run(user, line);
+        assert_eq!(output.code, Some(code), "{line}: {}", output.errors);
+    }
+    assert!(topics(&mut alice).is_empty());
+}
+
+#[test]
 fn a_revoked_right_ends_sessions_and_waiting_requests() {
     let site = Site::with_certificates(PROGRAM);
     let broker = site.start(

@@ -229,7 +229,7 @@ struct ExplainQuery {
 #[derive(Serialize, ToSchema)]
 struct Explanation {
     allowed: bool,
-    /// `acl`, `super_user`, `no_acl`, or `protected` for a topic of a service.
+    /// `acl`, `super_user`, `no_acl`, `open` without any ACL, or `protected` for a service's topic.
     reason: &'static str,
     /// The ACL that decides.
     acl: Option<AclRule>,

@@ -11,7 +11,7 @@ use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::print;
 
-use super::selection::{Resource, Roles, Selection, bare, operations, resources};
+use super::selection::{Resource, Roles, Selection, bare, operations, principal, resources};
 use super::to_json;
 use crate::CliError;
 use crate::connect::connect;
@@ -35,6 +35,12 @@ pub(super) struct Explain {
     /// a subject of the schema registry; may be repeated
     #[argh(option)]
     subject: Vec<String>,
+    /// a user as the owner of delegation tokens; may be repeated
+    #[argh(option, from_str_fn(principal))]
+    user_principal: Vec<String>,
+    /// the id of a delegation token; may be repeated
+    #[argh(option)]
+    delegation_token: Vec<String>,
     /// the cluster itself
     #[argh(switch)]
     cluster: bool,
@@ -69,13 +75,15 @@ impl Explain {
             ..Selection::default()
         };
         let mut questions = Vec::new();
-        for resource in resources(
+        let named = [
             &self.topic,
             &self.group,
             &self.transactional_id,
             &self.subject,
-            self.cluster,
-        ) {
+            &self.user_principal,
+            &self.delegation_token,
+        ];
+        for resource in resources(named, self.cluster) {
             let operations = selection.operations_on(resource.0)?;
             questions.extend(
                 operations
@@ -109,6 +117,9 @@ impl Explain {
                 Ruling::SuperUser => "as a super user".to_owned(),
                 Ruling::Protected => {
                     "a service keeps this topic, so no ACL for * or a prefix allows it".to_owned()
+                }
+                Ruling::Open => {
+                    "it has no ACL, and allow.everyone.if.no.acl.found is set".to_owned()
                 }
                 Ruling::NoAcl => "no ACL allows it".to_owned(),
             };

@@ -53,22 +53,37 @@ pub(super) fn operations(text: &str) -> Result<Vec<AclOperation>, String> {
     text.split(',').map(one).collect()
 }
 
-pub(super) fn resources<'a>(
-    topics: &'a [String],
-    groups: &'a [String],
-    ids: &'a [String],
-    subjects: &'a [String],
-    cluster: bool,
-) -> Vec<Resource<'a>> {
+/// The name of a user as a resource. Kafka spells it as a principal.
+#[expect(clippy::unnecessary_wraps, reason = "argh asks for this type")]
+pub(super) fn principal(user: &str) -> Result<String, String> {
+    Ok(match bare(user) {
+        WILDCARD => WILDCARD.to_owned(),
+        name => format!("{USER_PREFIX}{name}"),
+    })
+}
+
+/// Everything of each kind that there is, so that no later kind is forgotten.
+pub(super) fn all_resources<'a>() -> impl Iterator<Item = Resource<'a>> {
+    ResourceType::ALL.iter().map(|kind| match kind {
+        ResourceType::Cluster => (*kind, CLUSTER_NAME),
+        _ => (*kind, WILDCARD),
+    })
+}
+
+/// The resources of the flags, which must be in the order of the kinds here.
+pub(super) fn resources(flags: [&Vec<String>; 6], cluster: bool) -> Vec<Resource<'_>> {
+    use ResourceType::{DelegationToken, Group, Subject, Topic, TransactionalId, User};
     let named = [
-        (ResourceType::Topic, topics),
-        (ResourceType::Group, groups),
-        (ResourceType::TransactionalId, ids),
-        (ResourceType::Subject, subjects),
-    ];
-    let named = named
-        .into_iter()
-        .flat_map(|(kind, names)| names.iter().map(move |name| (kind, name.as_str())));
+        Topic,
+        Group,
+        TransactionalId,
+        Subject,
+        User,
+        DelegationToken,
+    ]
+    .into_iter()
+    .zip(flags)
+    .flat_map(|(kind, names)| names.iter().map(move |name| (kind, name.as_str())));
     named
         .chain(cluster.then_some((ResourceType::Cluster, CLUSTER_NAME)))
         .collect()
@@ -100,6 +115,12 @@ fn operations_of(kind: ResourceType) -> Vec<AclOperation> {
         ],
         ResourceType::Group => vec![All, Read, Delete, Describe, DescribeConfigs, AlterConfigs],
         ResourceType::TransactionalId => vec![All, Write, Describe],
+        ResourceType::DelegationToken => vec![All, Describe],
+        ResourceType::User => vec![
+            All,
+            AclOperation::CreateTokens,
+            AclOperation::DescribeTokens,
+        ],
         ResourceType::Subject => vec![
             All,
             Read,
@@ -267,6 +288,14 @@ mod tests {
             (
                 "--user a --producer --subject t-value",
                 "allow User:a from * to read subject \"t-value\"; allow User:a from * to write subject \"t-value\"",
+            ),
+            (
+                "--user a --operation create-tokens --user-principal b",
+                "allow User:a from * to create-tokens user \"User:b\"",
+            ),
+            (
+                "--user a --deny --operation all --all-resources",
+                "deny User:a from * to all topic \"*\"; deny User:a from * to all group \"*\"; deny User:a from * to all cluster \"kafka-cluster\"; deny User:a from * to all transactional-id \"*\"; deny User:a from * to all delegation-token \"*\"; deny User:a from * to all user \"*\"; deny User:a from * to all subject \"*\"",
             ),
             ("--producer --topic t", "name a --user"),
             (

@@ -94,6 +94,7 @@ function verdict({ question, allowed, reason, acl, knows_super_users }) {
     acl: allowed
       ? "This ACL allows it."
       : "This ACL denies it, and a denial wins over every ACL that allows. Delete it to allow this.",
+    open: "No ACL covers this resource, so it is open to everybody.",
     no_acl: allowed ? "No ACL names this resource." : "No ACL allows it.",
     protected: "A service keeps this topic, so no ACL for * or a prefix allows it.",
   }[reason];

@@ -17,7 +17,9 @@ use crate::kafka::host::Host;
 impl<H: Host> Call<H> {
     /// Whether the connection belongs to the default tenant and may alter the cluster.
     pub(super) fn is_operator(&self) -> bool {
-        self.conn.tenant.is_none() && self.may(Operation::Alter, ResourceName::Cluster)
+        self.conn.tenant.is_none()
+            && self.may(Operation::Alter, ResourceName::Cluster)
+            && !self.finds_cluster_open()
     }
 
     /// Whether an operator asks for the topics and users of all tenants.

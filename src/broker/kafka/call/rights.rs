@@ -6,6 +6,7 @@ use std::ops::Bound;
 
 use streambus_metadata::tables::AclExists;
 use streambus_proto::acl::{Acl, AclFilter};
+use streambus_proto::api::ApiKey;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::protection::{Grantors, Protection, SCHEMAS_TOPIC};
 
@@ -20,8 +21,21 @@ use crate::kafka::tenancy::is_open_to_tenants;
 const COMPARED_PER_STEP: usize = 16;
 /// The comparisons between two looks at the time.
 const COMPARED_AT_ONCE: usize = 4_096;
+/// The requests that a cluster without ACLs does not open to everybody.
+const OF_TENANTS: [ApiKey; 3] = [
+    ApiKey::AlterTenant,
+    ApiKey::DeleteTenant,
+    ApiKey::DescribeTenantUse,
+];
 
 impl<H: Host> Call<H> {
+    /// Whether the connection has its rights on the cluster only because that has no ACL. Such
+    /// rights reach no tenant and no protected topic.
+    pub(super) fn finds_cluster_open(&self) -> bool {
+        let access = self.conn.access.as_ref();
+        access.is_some_and(|access| access.is_open(ResourceName::Cluster))
+    }
+
     /// Applies what the request's row in the table of APIs needs of the cluster.
     ///
     /// # Errors
@@ -32,6 +46,11 @@ impl<H: Host> Call<H> {
             _ if !self.is_restricted() => {}
             _ if self.conn.tenant.is_some() && !is_open_to_tenants(self.memory.api()) => {
                 return Err(self.not_for_tenants().code);
+            }
+            _ if self.finds_cluster_open() && OF_TENANTS.contains(&self.memory.api()) => {
+                self.log_decision(false, Operation::Alter, ResourceName::Cluster)?;
+                self.broker.count_denial();
+                return Err(ResourceName::Cluster.denied());
             }
             Needs::Nothing | Needs::Login | Needs::Resources => {}
             Needs::ResourcesOr(operation) if !on_cluster(&operation) => {}
@@ -84,17 +103,16 @@ impl<H: Host> Call<H> {
     /// Whether a right on the cluster can stand for this one. It moves the replicas of every topic,
     /// and it mirrors and restores schemas.
     pub(crate) fn cluster_covers(&self, operation: Operation, resource: ResourceName<'_>) -> bool {
-        match operation {
+        let is_operating = match operation {
             Operation::Describe | Operation::FindOffsets | Operation::Alter => true,
-            Operation::Write if resource.in_acls().1.rsplit('/').next() == Some(SCHEMAS_TOPIC) => {
-                true
-            }
-            _ => {
-                self.broker
-                    .image(|image| self.namespace().grantors(image, operation, resource))
-                    == Grantors::Any
-            }
-        }
+            Operation::Write => resource.in_acls().1.rsplit('/').next() == Some(SCHEMAS_TOPIC),
+            _ => false,
+        };
+        let grantors = || {
+            self.broker
+                .image(|image| self.namespace().grantors(image, operation, resource))
+        };
+        is_operating && !self.finds_cluster_open() || grantors() == Grantors::Any
     }
 
     fn decide(&self, operation: Operation, resource: ResourceName<'_>) -> Result<(), ErrorCode> {
