@@ -11,6 +11,7 @@ use streambus_storage::{AdoptionRules, LaneConfig, SyncMode};
 
 mod check;
 mod cores;
+mod kafka_file;
 mod load;
 mod otel;
 mod show;
@@ -22,6 +23,7 @@ mod variables;
 
 pub use check::LANES_MAX;
 pub use cores::{CONTROL_CPU_FILE, CORE_MEMORY_BYTES, CorePlan};
+pub use kafka_file::import_kafka_file;
 pub use load::{LoadedConfig, load};
 pub use show::{SettingView, to_toml};
 pub use source::{FlagSetting, Origin, SettingsFile, Sources};

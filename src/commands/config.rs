@@ -1,4 +1,4 @@
-//! `streambus config`: the settings as a node would read them.
+//! `streambus config`: the settings as a node would read them, and those for Kafka's.
 
 use std::process::ExitCode;
 
@@ -6,6 +6,7 @@ use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
 use streambus::config;
 use streambus_terminal::Format;
+use streambus_terminal::files::expand_home;
 
 use super::settings::SettingFlags;
 use super::{outcome, printed};
@@ -22,6 +23,17 @@ pub(crate) struct Config {
 #[argh(subcommand)]
 enum ConfigVerb {
     Show(ConfigShow),
+    Import(ConfigImport),
+}
+
+/// Print the settings for a Kafka broker's server.properties, with each line that is dropped. It
+/// prints no secret, and fails if it cannot carry a protection.
+#[derive(FromArgs, ArgsInfo)]
+#[argh(subcommand, name = "import")]
+struct ConfigImport {
+    /// the broker's server.properties
+    #[argh(positional)]
+    file: String,
 }
 
 /// Show every setting as it stands, as a settings file with comments.
@@ -45,7 +57,21 @@ struct ConfigShow {
 pub(crate) fn run(config: &Config) -> ExitCode {
     match &config.verb {
         ConfigVerb::Show(show) => show_config(show),
+        ConfigVerb::Import(import) => match imported(&import.file) {
+            Ok(text) => printed(&text),
+            Err(why) => outcome(Err(why)),
+        },
     }
+}
+
+fn imported(path: &str) -> Result<String, String> {
+    let expanded = expand_home(path).map_err(|error| error.to_string())?;
+    let bytes =
+        streambus_auth::files::read(expanded.as_ref()).map_err(|error| error.to_string())?;
+    // Kafka reads ISO 8859-1 also if the bytes look like UTF-8, and names of users must stay.
+    let (path, text) = (path.to_owned(), streambus_settings::java::latin1(&bytes));
+    config::import_kafka_file(&config::SettingsFile { path, text })
+        .map_err(|error| error.to_string())
 }
 
 fn show_config(show: &ConfigShow) -> ExitCode {

@@ -15,6 +15,7 @@
 //! | how `7d` and `10GiB` become numbers | [`units`] |
 //! | how to find a row by name | [`table`] |
 //! | which of several values wins | [`layers`] |
+//! | what becomes of Kafka's `server.properties` | [`import`], [`java`] |
 //!
 //! Nothing here reads a file or the environment. `src/broker/config` does.
 
@@ -26,6 +27,8 @@ mod config;
 mod error;
 mod field;
 pub mod groups;
+pub mod import;
+pub mod java;
 mod kafka;
 pub mod layers;
 pub mod limits;

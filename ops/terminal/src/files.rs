@@ -104,6 +104,11 @@ pub fn is_utf16(bytes: &[u8]) -> bool {
     matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..])
 }
 
+/// The text of a file of Java's properties. It may also be ISO 8859-1.
+pub fn decode_properties(bytes: &[u8]) -> String {
+    decode(bytes).unwrap_or_else(|_| streambus_settings::java::latin1(bytes))
+}
+
 /// The text of a file, without its byte order mark.
 ///
 /// # Errors

@@ -7,20 +7,21 @@ mod contents;
 mod fault;
 mod kerberos;
 mod properties;
+mod providers;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{Once, OnceLock};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use streambus_auth::SaslMechanism::{self, BuiltIn, Gssapi};
 use streambus_auth::files::read_secret;
-use streambus_auth::tls::{NamedPem, client_from_pem};
+use streambus_auth::tls::{NamedPem, client_for_any_host, client_from_pem};
 use streambus_client::security::{Hash, Login, Mechanism, Security};
 use toml::Table;
 
-use crate::files::{expand_home, read_text};
+use crate::files::{decode, expand_home};
 pub use contents::ProfileContents;
 pub use fault::ProfileFault;
 
@@ -48,6 +49,9 @@ const KEYS: &[&str] = &[
     "registry",
 ];
 
+const ANY_HOST: &str = "warning: ssl.endpoint.identification.algorithm turns off the check of host names, so whoever has a certificate of the authority can pose as a broker; a link checks them anyway";
+
+static ANY_HOST_WARNING: Once = Once::new();
 static FLAGGED: OnceLock<String> = OnceLock::new();
 
 /// Why a profile can't be used.
@@ -202,14 +206,18 @@ impl ProfileFile {
     /// # Errors
     /// What is wrong with it.
     pub fn read(path: &Path) -> Result<ProfileFile, ProfileFault> {
-        let text = read_text(&path.to_string_lossy()).map_err(ProfileFault::Unreadable)?;
+        let bytes = std::fs::read(expand_home(&path.to_string_lossy())?);
+        let bytes = bytes.map_err(ProfileFault::Unreadable)?;
         let folder = path.parent().unwrap_or(Path::new("")).to_owned();
-        if let Some(values) = properties::translate(&text) {
+        let java_options = std::env::var("KAFKA_OPTS").unwrap_or_default();
+        if let Some(values) = properties::translate(&bytes, &java_options) {
             return Ok(ProfileFile {
                 values: values.map_err(ProfileFault::Properties)?,
                 folder,
             });
         }
+        let text =
+            decode(&bytes).map_err(|it| ProfileFault::Unreadable(std::io::Error::other(it)))?;
         let values: Table = text.parse().map_err(|error: toml::de::Error| {
             // The library's own text shows the line, which may hold a password.
             let before = text
@@ -245,14 +253,13 @@ impl ProfileFile {
 
     /// The text of `ca`, `cert` or `key`. Java's settings may hold it themselves.
     fn pem(&self, part: &str) -> Result<Option<NamedPem>, ProfileFault> {
-        if let Some(text) = self.text(&format!("{part}_pem")) {
-            return Ok(Some(NamedPem::new(
-                &format!("the text of its {part}"),
-                text,
-            )));
-        }
-        let Some(path) = self.path(&format!("{part}_file"))? else {
-            return Ok(None);
+        let mut pem = match (
+            self.text(&format!("{part}_pem")),
+            self.path(&format!("{part}_file"))?,
+        ) {
+            (Some(text), _) => NamedPem::new(&format!("the text of its {part}"), text),
+            (None, Some(path)) => NamedPem::read(&path)?,
+            (None, None) => return Ok(None),
         };
         let (key, setting) = match part {
             "ca" => (
@@ -261,20 +268,19 @@ impl ProfileFile {
             ),
             _ => (
                 "key_password",
-                "key_password_file, or ssl.keystore.password",
+                "key_password_file, ssl.keystore.password or ssl.key.password",
             ),
         };
         let password = match self.path(&format!("{key}_file"))? {
             Some(path) => read_secret(&path)?,
             None => self.text(key).unwrap_or_default().to_owned(),
         };
-        let mut pem = NamedPem::read(&path)?;
         let open = match part {
             "ca" => streambus_pkcs12::to_trusted_pem,
             _ => streambus_pkcs12::to_pem,
         };
         pem.bytes = open(&pem.bytes, &password, setting)
-            .map_err(|reason| ProfileFault::Store(path, reason))?;
+            .map_err(|reason| ProfileFault::Store(pem.name.clone().into(), reason))?;
         Ok(Some(pem))
     }
 
@@ -295,7 +301,13 @@ impl ProfileFile {
             if certificate.is_some() != key.is_some() {
                 return Err(ProfileFault::HalfPair);
             }
-            security.tls = Some(client_from_pem(self.pem("ca")?, certificate.zip(key))?);
+            let (trusted, identity) = (self.pem("ca")?, certificate.zip(key));
+            security.tls = Some(if self.values.contains_key("any_host") {
+                ANY_HOST_WARNING.call_once(|| eprintln!("{ANY_HOST}"));
+                client_for_any_host(trusted, identity)?
+            } else {
+                client_from_pem(trusted, identity)?
+            });
         }
         security.login = self.login()?;
         let bootstrap = self.text("bootstrap").map(str::to_owned);

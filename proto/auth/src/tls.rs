@@ -315,6 +315,26 @@ pub fn client_from_pem(
     trusted: Option<NamedPem>,
     identity: Option<(NamedPem, NamedPem)>,
 ) -> Result<Arc<ClientConfig>, ClientTlsError> {
+    client_of(trusted, identity, true)
+}
+
+/// As [`client_from_pem`], but a certificate need not name its host. So each holder of a
+/// certificate of these authorities can pose as the server.
+///
+/// # Errors
+/// The text's name and what is wrong with it.
+pub fn client_for_any_host(
+    trusted: Option<NamedPem>,
+    identity: Option<(NamedPem, NamedPem)>,
+) -> Result<Arc<ClientConfig>, ClientTlsError> {
+    client_of(trusted, identity, false)
+}
+
+fn client_of(
+    trusted: Option<NamedPem>,
+    identity: Option<(NamedPem, NamedPem)>,
+    checks_name: bool,
+) -> Result<Arc<ClientConfig>, ClientTlsError> {
     let ciphers = Ciphers::default();
     let trusted = trusted.map_or_else(
         || Ok(Authorities::of_system()),
@@ -328,7 +348,11 @@ pub fn client_from_pem(
             reason,
         })
     });
-    Ok(Arc::new(ciphers.client(trusted, identity.transpose()?)))
+    Ok(Arc::new(ciphers.client_with(
+        trusted,
+        checks_name,
+        identity.transpose()?,
+    )))
 }
 
 /// The settings of a client from PEM files. Without `ca_file` it trusts the authorities of the

@@ -192,7 +192,7 @@ macro_rules! verify_signatures {
 pub(crate) struct ServerVerifier {
     pub(crate) trusted: Authorities,
     pub(crate) algorithms: WebPkiSupportedAlgorithms,
-    /// False only while a server tries its own certificate.
+    /// False while a server tries its own certificate, or if the user has turned the check off.
     pub(crate) checks_name: bool,
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use streambus_settings::node::ListenerConfig;
-use streambus_settings::{Config, DEFAULT_LISTENER, LISTENERS, Section, Setting, table};
+use streambus_settings::{Config, DEFAULT_LISTENER, LISTENERS, Section, Setting, import, table};
 
 use super::otel::OtelSettings;
 use super::source::{self, Assignment, Raw};
@@ -165,6 +165,20 @@ fn listener<'a>(
 
 fn unknown(assignment: &Assignment) -> ConfigError {
     let path = &assignment.path;
+    // In a file, the name may stand below a section.
+    let tails = path
+        .match_indices('.')
+        .take(2)
+        .map(|(at, _)| &path[at + 1..]);
+    let mut names = std::iter::once(&**path).chain(tails.filter(|it| it.contains('.')));
+    if let Some(answer) = names.find_map(import::answer) {
+        return ConfigError::Conflict {
+            reason: format!(
+                "unknown setting {path} ({}): it is a name of Kafka; {answer}",
+                assignment.origin
+            ),
+        };
+    }
     let mut parts = path.split('.');
     let listener = match (parts.next(), parts.next(), parts.next(), parts.next()) {
         (Some(LISTENERS), Some(name), Some(_), None) => name,

@@ -63,7 +63,7 @@ fn value_of(config: &Config, section: &dyn Section, setting: &Setting) -> Option
 }
 
 /// Text as a TOML basic string.
-fn quoted(text: &str) -> String {
+pub(super) fn quoted(text: &str) -> String {
     let mut out = String::with_capacity(text.len() + 2);
     out.push('"');
     for letter in text.chars() {

@@ -108,11 +108,35 @@ impl Raw {
         }
     }
 
+    /// Rules of names with commas between them. Each item and each line has some.
+    fn as_rules(&self) -> Option<String> {
+        let text = match self {
+            Raw::Text(text) => match DeValue::parse(text.trim()).as_ref().map(read_value) {
+                Ok(Raw::List(items)) => items.join("\n"),
+                _ => text.clone(),
+            },
+            Raw::String(text) => text.clone(),
+            Raw::List(items) => items.join("\n"),
+            _ => return None,
+        };
+        // Lines from a file of properties end in a backslash.
+        let lines = text
+            .lines()
+            .map(|line| line.trim().trim_end_matches(['\\', ',', ' ']));
+        Some(
+            lines
+                .filter(|line| !line.is_empty())
+                .collect::<Vec<_>>()
+                .join(","),
+        )
+    }
+
     /// The value of the setting `key` as text without a unit, or `None` if it is not of this type.
     pub(super) fn as_text(&self, key: &str, kind: Kind) -> Option<String> {
         // TOML lets digits be grouped by `_`; so may variables and flags.
         let number = |text: &str| units::plain(key, kind, &text.trim().replace('_', ""));
         match self {
+            _ if key.ends_with("_principal_rules") => self.as_rules(),
             Raw::Text(text) if kind.is_whole_number() => Some(number(text)),
             Raw::String(text) if kind.is_whole_number() => Unit::of(key).map(|_| number(text)),
             // The only list of numbers.
@@ -183,6 +207,9 @@ pub(super) fn assignments(sources: &Sources) -> Result<Vec<Assignment>, ConfigEr
 }
 
 fn read_file(file: &SettingsFile, all: &mut Vec<Assignment>) -> Result<(), ConfigError> {
+    if let Some(answers) = super::kafka_file::answers(file) {
+        return Err(ConfigError::Conflict { reason: answers });
+    }
     let table = DeTable::parse(&file.text).map_err(|error| {
         let position = error.span().map_or(0, |span| span.start);
         // The parser's message may span lines; an error of ours is one line.

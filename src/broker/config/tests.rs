@@ -46,6 +46,51 @@ fn an_empty_variable_for_the_rack_counts_as_unset() {
 }
 
 #[test]
+fn rules_of_names_may_be_lines_or_an_array() {
+    for value in [
+        "['RULE:a/b/', 'DEFAULT']",
+        "'''\r\n  RULE:a/b/,\\\r\n\r\n  DEFAULT\r\n'''",
+    ] {
+        let loaded = load(&file(&format!("[security]\ntls_principal_rules = {value}"))).unwrap();
+        assert_eq!(
+            loaded.config.security.tls_principal_rules,
+            "RULE:a/b/,DEFAULT"
+        );
+    }
+}
+
+#[test]
+fn kafkas_names_are_answered_with_ours_and_its_file_is_imported() {
+    let ours = "use topics.auto_create_topics_enable";
+    for section in ["", "[topics]\n"] {
+        let wrong = file(&format!("{section}auto.create.topics.enable = false"));
+        assert!(load(&wrong).unwrap_err().to_string().contains(ours));
+    }
+    let text = "node.id=1\nauto.create.topics.enable=FALSE\nnum.io.threads=8\nssl.key.password=hush\n\
+        socket.request.max.bytes=104857600\nlog.cleaner.min.cleanable.ratio=.25\nlog.dirs=/kafka";
+    let said = load(&file(text)).unwrap_err().to_string();
+    assert_eq!(said.lines().count(), 8, "{said}");
+    assert!(said.contains(ours) && said.contains("line 3, num.io.threads: it is not needed"));
+    let imported = import_kafka_file(&file(text).file.unwrap()).unwrap();
+    assert!(!said.contains("hush") && !imported.contains("hush"));
+    let config = load(&file(&imported)).unwrap().config;
+    assert_eq!(
+        (config.node.id, &*config.data.dir),
+        (Some(1), "/kafka-streambus")
+    );
+    assert!(!config.topics.auto_create_topics_enable);
+    let policy = file("create.topic.policy.class.name=a.B\nnode.id=1")
+        .file
+        .unwrap();
+    assert!(
+        import_kafka_file(&policy)
+            .unwrap_err()
+            .to_string()
+            .contains("line 1, create")
+    );
+}
+
+#[test]
 fn no_source_gives_the_defaults() {
     // Proves: defaults pass every bound and relation, and an empty environment changes nothing.
     let loaded = load(&Sources::default()).unwrap();

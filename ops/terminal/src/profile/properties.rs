@@ -2,16 +2,21 @@
 
 use std::collections::BTreeMap;
 
+use streambus_settings::java::{self, JaasLogin};
 use toml::Table;
 
+use super::providers::resolved;
+use crate::files::{decode_properties, read_text};
+
 /// Their names, and ours. Others tune a client, and say nothing about how it connects.
-const KEYS: [(&str, &str); 20] = [
+const KEYS: [(&str, &str); 21] = [
     ("bootstrap.servers", "bootstrap"),
     ("schema.registry.url", "registry"),
     ("ssl.truststore.location", "ca_file"),
     ("ssl.ca.location", "ca_file"),
     ("ssl.keystore.location", "cert_file"),
     ("ssl.keystore.location", "key_file"),
+    ("ssl.key.password", "key_password"),
     ("ssl.keystore.password", "key_password"),
     ("ssl.truststore.password", "ca_password"),
     ("ssl.certificate.location", "cert_file"),
@@ -28,19 +33,84 @@ const KEYS: [(&str, &str); 20] = [
     ("sasl.password", "password"),
 ];
 const PROTOCOL: &str = "security.protocol";
+const JAAS: &str = "sasl.jaas.config";
+const HOST_CHECK: &str = "ssl.endpoint.identification.algorithm";
+const JAAS_FLAG: &str = "-Djava.security.auth.login.config=";
 
 type Properties = BTreeMap<String, String>;
 
-/// The keys of a profile. `None` if the text has none of these clients' settings.
-/// An error never shows a password.
-pub(super) fn translate(text: &str) -> Option<Result<Table, String>> {
-    let given = parse(text);
-    let is_theirs =
-        given.contains_key(PROTOCOL) || KEYS.iter().any(|(key, _)| given.contains_key(*key));
-    is_theirs.then(|| profile(&given))
+/// The keys of a profile. `None` if the file has none of these clients' settings. `java_options` is
+/// the value of `KAFKA_OPTS`. An error never shows a password.
+pub(super) fn translate(bytes: &[u8], java_options: &str) -> Option<Result<Table, String>> {
+    let mut all = java::properties(&decode_properties(bytes));
+    let is_theirs = |key: &str| key == PROTOCOL || KEYS.iter().any(|(theirs, _)| *theirs == key);
+    all.iter().find(|it| is_theirs(&it.key))?;
+    // Only Java has this key, and it reads ISO 8859-1 also if the bytes look like UTF-8.
+    let for_java = java::properties(&java::latin1(bytes));
+    all.extend(for_java.into_iter().filter(|it| it.key == JAAS));
+    Some(used(all).and_then(|given| profile(&given, java_options)))
 }
 
-fn profile(given: &Properties) -> Result<Table, String> {
+/// The values that say how to connect, trimmed and without placeholders.
+fn used(all: Vec<java::Property>) -> Result<Properties, String> {
+    let prefixes = [
+        "bootstrap.",
+        "config.providers",
+        "sasl.",
+        "schema.registry.url",
+        "security.",
+        "ssl.",
+    ];
+    let mut given = Properties::new();
+    for one in all
+        .into_iter()
+        .filter(|it| prefixes.iter().any(|start| it.key.starts_with(start)))
+    {
+        // Only librdkafka has this key, and it knows no escapes.
+        let value = match &*one.key {
+            "sasl.password" => one.written,
+            _ => one.value().map_err(|error| error.to_string())?,
+        };
+        given.insert(one.key, value.trim().to_owned());
+    }
+    let resolve = |(key, value): (&String, &String)| {
+        Ok((key.clone(), resolved(value, &given)?.trim().to_owned()))
+    };
+    given.iter().map(resolve).collect()
+}
+
+/// The login of Java: that in the properties, or else that in the file which `KAFKA_OPTS` names.
+fn jaas_login(given: &Properties, java_options: &str) -> Result<JaasLogin, String> {
+    let of_librdkafka = [
+        "sasl.username",
+        "sasl.kerberos.keytab",
+        "sasl.kerberos.principal",
+    ];
+    let mut words = java_options.split_whitespace().rev();
+    let file = words.find_map(|word| word.strip_prefix(JAAS_FLAG));
+    let (source, logins) = match (given.get(JAAS), file) {
+        (Some(text), _) if !text.is_empty() => (JAAS.to_owned(), java::jaas_logins(text)),
+        (_, Some(path)) if !of_librdkafka.iter().any(|key| given.contains_key(*key)) => {
+            let path = located(path.trim_start_matches('='));
+            let source = format!("the section KafkaClient of {path}, which KAFKA_OPTS names");
+            let text = read_text(&path).map_err(|error| format!("{source}: {error}"))?;
+            let logins = java::jaas_section(&text, "KafkaClient");
+            let mut values = logins.iter().flatten().flat_map(|it| it.options.values());
+            if values.any(|value| value.contains("${")) {
+                return Err(format!(
+                    "{source}: a value has a ${{property}} of Java; write it out"
+                ));
+            }
+            (source, logins)
+        }
+        _ => return Ok(JaasLogin::default()),
+    };
+    let logins = logins.map_err(|error| format!("{source}: {error}"))?;
+    let only = <[JaasLogin; 1]>::try_from(logins).map(|[only]| only);
+    only.map_err(|all| format!("{source}: it has {} logins; leave one", all.len()))
+}
+
+fn profile(given: &Properties, java_options: &str) -> Result<Table, String> {
     let (has_tls, has_login) = match given.get(PROTOCOL).map(|it| it.to_uppercase()).as_deref() {
         None | Some("PLAINTEXT") => (false, false),
         Some("SSL") => (true, false),
@@ -67,19 +137,29 @@ fn profile(given: &Properties) -> Result<Table, String> {
             values.insert(ours.to_owned(), value.into());
         }
     }
-    let jaas = given.get("sasl.jaas.config").map_or("", String::as_str);
-    let options = jaas_options(jaas);
+    let skips_check = |value: &String| value.is_empty() || value.eq_ignore_ascii_case("none");
+    if has_tls && given.get(HOST_CHECK).is_some_and(skips_check) {
+        values.insert("any_host".to_owned(), true.into());
+    }
+    if has_login {
+        add_login(&mut values, given, jaas_login(given, java_options)?)?;
+    }
+    Ok(values)
+}
+
+fn add_login(values: &mut Table, given: &Properties, login: JaasLogin) -> Result<(), String> {
+    let JaasLogin { module, options } = login;
     // GSSAPI is the default of these clients.
     let is_kerberos = match values.get("mechanism").and_then(toml::Value::as_str) {
         Some(name) => name.eq_ignore_ascii_case("GSSAPI"),
         None => {
-            jaas.contains("Krb5LoginModule")
+            module.ends_with("Krb5LoginModule")
                 || given.keys().any(|it| it.starts_with("sasl.kerberos."))
         }
     };
-    if has_login && is_kerberos {
-        add_kerberos(&mut values, given, options);
-    } else if has_login {
+    if is_kerberos {
+        add_kerberos(values, given, options);
+    } else {
         if options
             .get("tokenauth")
             .is_some_and(|it| it.eq_ignore_ascii_case("true"))
@@ -102,7 +182,7 @@ fn profile(given: &Properties) -> Result<Table, String> {
             return Err("a login needs sasl.mechanism, and a username and a password in sasl.jaas.config; for a token, run `streambus profile create --token-file`".to_owned());
         }
     }
-    Ok(values)
+    Ok(())
 }
 
 fn add_kerberos(values: &mut Table, given: &Properties, mut options: Properties) {
@@ -152,85 +232,12 @@ fn located(path: &str) -> String {
     here.map_or_else(|| path.to_owned(), |it| it.to_string_lossy().into_owned())
 }
 
-/// Reads Java's format. Kafka trims each value.
-fn parse(text: &str) -> Properties {
-    let (mut lines, mut all) = (text.lines().map(str::trim_start), Properties::new());
-    while let Some(first) = lines.next() {
-        if first.starts_with(['#', '!']) {
-            continue;
-        }
-        let mut line = first.to_owned();
-        while (line.len() - line.trim_end_matches('\\').len()) % 2 == 1 {
-            line.pop();
-            line.push_str(lines.next().unwrap_or_default());
-        }
-        let (key, rest) = line.split_at(line.find(['=', ':', ' ', '\t']).unwrap_or(line.len()));
-        let value = rest
-            .trim_start()
-            .strip_prefix(['=', ':'])
-            .unwrap_or(rest)
-            .trim();
-        // Only librdkafka has this key, and it knows no escapes.
-        let value = if key == "sasl.password" {
-            value.to_owned()
-        } else {
-            unescaped(value)
-        };
-        all.insert(key.to_owned(), value);
-    }
-    all
-}
-
-fn unescaped(text: &str) -> String {
-    let (mut letters, mut units) = (text.chars(), Vec::new());
-    while let Some(letter) = letters.next() {
-        let letter = match (letter == '\\').then(|| letters.next()).flatten() {
-            Some('n') => '\n',
-            Some('r') => '\r',
-            Some('t') => '\t',
-            Some('f') => '\x0c',
-            Some('u') => {
-                let digits: String = letters.by_ref().take(4).collect();
-                units.push(u16::from_str_radix(&digits, 16).unwrap_or(0xfffd));
-                continue;
-            }
-            other => other.unwrap_or(letter),
-        };
-        units.extend_from_slice(letter.encode_utf16(&mut [0; 2]));
-    }
-    String::from_utf16_lossy(&units)
-}
-
-/// The options in `Module required username="a" password='b';`.
-fn jaas_options(mut text: &str) -> Properties {
-    let mut options = Properties::new();
-    while let Some((before, rest)) = text.split_once('=') {
-        let rest = rest.trim_start();
-        let quote = rest
-            .chars()
-            .next()
-            .filter(|first| ['"', '\''].contains(first));
-        let (rest, mut is_escaped) = (&rest[usize::from(quote.is_some())..], false);
-        let is_end = |letter: char| {
-            let ends = !is_escaped
-                && quote.map_or(letter == ';' || letter.is_whitespace(), |it| it == letter);
-            is_escaped = !is_escaped && letter == '\\';
-            ends
-        };
-        let value;
-        (value, text) = rest.split_once(is_end).unwrap_or((rest, ""));
-        let name = before.split_whitespace().next_back().unwrap_or_default();
-        options.insert(name.to_owned(), unescaped(value));
-    }
-    options
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn read(text: &str) -> Result<Table, String> {
-        translate(text).unwrap()
+        translate(text.as_bytes(), "").unwrap()
     }
 
     #[test]
@@ -251,10 +258,70 @@ mod tests {
                 .unwrap_err()
                 .contains("sasl.mechanism")
         );
-        let token = format!("{text}security.protocol=sasl_ssl\nsasl.jaas.config=M tokenauth=true;");
+        let token = format!(
+            "{text}security.protocol=sasl_ssl\nsasl.jaas.config=M required tokenauth=true;"
+        );
         assert!(read(&token).unwrap_err().contains("delegation token"));
         assert_eq!(located("file:/no/keytab"), "/no/keytab");
-        assert!(translate("bootstrap = \"a:1\"").is_none());
+        assert!(translate(b"bootstrap = \"a:1\"", "").is_none());
+    }
+
+    #[test]
+    fn the_login_is_that_of_java() {
+        let dir = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| {
+            std::fs::write(dir.path().join(name), text).unwrap();
+            dir.path().join(name).display().to_string()
+        };
+        let section = "KafkaClient { M required username=f password=g; };";
+        let options = format!("-Xmx1g {JAAS_FLAG}{}", write("jaas", section));
+        let (secrets, class) = (
+            write("secrets", "a=hush\n"),
+            "org.apache.kafka.common.config.provider",
+        );
+        let provider =
+            format!("config.providers=f,v\nconfig.providers.f.class={class}.FileConfigProvider");
+        let jaas = |password: &str| {
+            format!("{JAAS}=M required username=a password={password};\n{provider}")
+        };
+        for (text, expected) in [
+            (jaas("b /* username=admin */").into_bytes(), "a b"),
+            (jaas("ü").into_bytes(), "a Ã¼"),
+            (
+                b"sasl.jaas.config=M required username=a password=\xfc;".to_vec(),
+                "a ü",
+            ),
+            (
+                jaas(&format!("'<${{f:{secrets}:a}}${{x:y}}'")).into_bytes(),
+                "a <hush${x:y}",
+            ),
+            (
+                jaas(&format!("'${{f:{secrets}:b}}'")).into_bytes(),
+                "has no key \"b\"",
+            ),
+            (jaas("'${v:a}'").into_bytes(), "v in config.providers"),
+            (jaas("b; M required").into_bytes(), "it has 2 logins"),
+            (Vec::new(), "f g"),
+            ("sasl.username=ü\nsasl.password=d".into(), "ü d"),
+        ] {
+            let head = b"security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\n";
+            let found = translate(&[head, &text[..]].concat(), &options).unwrap();
+            let login = |all: Table| {
+                ["user", "password"]
+                    .map(|it| all[it].as_str().unwrap())
+                    .join(" ")
+            };
+            let found = found.map_or_else(|why| why, login);
+            assert!(found.contains(expected), "{found} is not {expected}");
+        }
+    }
+
+    #[test]
+    fn only_an_empty_algorithm_ends_the_check_of_host_names() {
+        for (value, ends) in [("", true), ("none", true), ("https", false)] {
+            let found = read(&format!("{PROTOCOL}=SSL\n{HOST_CHECK}={value}")).unwrap();
+            assert_eq!(found.contains_key("any_host"), ends, "{value}");
+        }
     }
 
     #[test]
@@ -292,7 +359,9 @@ mod tests {
             let quoted = password
                 .replace('\\', r"\\")
                 .replace('"', "\\\"")
-                .replace('\\', r"\\");
+                .replace('\\', r"\\")
+                .replace('ü', r"\u00fc")
+                .replace('😀', r"\ud83d\ude00");
             let head = "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.jaas.config=M required \\\n ";
             let found = read(&format!("{head}password=\"{quoted}\" username = ann;")).unwrap();
             let login = ["user", "password"].map(|key| found[key].as_str().unwrap());

@@ -1,0 +1,149 @@
+//! The logins of Kafka's listeners.
+
+use super::listeners::KafkaListener;
+use super::{Importer, OF_LISTENER};
+use crate::java::{JaasLogin, jaas_logins};
+use crate::value::list_items;
+
+const JAAS: &str = "sasl.jaas.config";
+
+impl Importer {
+    pub(super) fn logins(&mut self, listener: &KafkaListener) {
+        let name = "sasl.enabled.mechanisms";
+        let default = (name.to_owned(), "GSSAPI".to_owned());
+        let (key, mechanisms) = self.take(listener.keys(name)).unwrap_or(default);
+        let mechanisms = list_items(&mechanisms);
+        self.set(&key, &listener.path("sasl"), &mechanisms.join(","));
+        if mechanisms.is_empty() {
+            self.refuse(
+                &key,
+                "it names no mechanism, and a listener without one has no login",
+            );
+        }
+        for mechanism in mechanisms {
+            let own = |name| {
+                format!(
+                    "{OF_LISTENER}{}.{}.{name}",
+                    listener.0,
+                    mechanism.to_lowercase()
+                )
+            };
+            let reauth = "connections.max.reauth.ms";
+            if let Some(given) = self.take([own(reauth)].into_iter().chain(listener.keys(reauth))) {
+                self.set_time(&given, "security.reauthenticate_ms", 1);
+            }
+            match mechanism {
+                "GSSAPI" => self.kerberos(listener, &own(JAAS)),
+                "OAUTHBEARER" => self.tokens(listener, &|name| {
+                    [format!("{OF_LISTENER}{}.oauthbearer.{name}", listener.0)].into_iter().chain(listener.keys(name)).collect()
+                }),
+                "PLAIN" => self.passwords(&own(JAAS)),
+                _ => self.chore("Create each SCRAM user with `streambus user create`. The dry run of a link lists them.".to_owned()),
+            }
+        }
+        if let Some((key, _)) =
+            self.take(["delegation.token.secret.key", "delegation.token.master.key"])
+        {
+            self.set(&key, "security.delegation_token_key_file", "token.key");
+            self.chore("Write one new key for all nodes into token.key: `openssl rand -hex 32`. Kafka's delegation tokens do not move.".to_owned());
+            for (theirs, ours) in [("expiry.time", "expiry"), ("max.lifetime", "lifetime")] {
+                if let Some(given) = self.take([format!("delegation.token.{theirs}.ms")]) {
+                    self.set_time(&given, &format!("security.delegation_token_{ours}_ms"), 1);
+                }
+            }
+        }
+    }
+
+    /// The login in this key. `None` if the broker has it in a file of JAAS.
+    fn jaas(&mut self, key: &str) -> Option<JaasLogin> {
+        let (key, text) = self.take([key])?;
+        let logins = jaas_logins(&text).map_err(|error| self.refuse(&key, error.to_string()));
+        logins.ok()?.into_iter().next()
+    }
+
+    fn passwords(&mut self, key: &str) {
+        let options = self.jaas(key).unwrap_or_default().options;
+        let users = options.keys().filter_map(|name| name.strip_prefix("user_"));
+        let users: Vec<_> = users.map(|name| format!("{name:?}")).collect();
+        let users = if users.is_empty() {
+            "those in the broker's file of JAAS".to_owned()
+        } else {
+            users.join(", ")
+        };
+        self.chore(format!("Create the users of PLAIN with `streambus user create`: {users}. A user can log in at each listener with PLAIN or SCRAM."));
+    }
+
+    fn kerberos(&mut self, listener: &KafkaListener, key: &str) {
+        let mut options = self.jaas(key).unwrap_or_default().options;
+        let keytab = options
+            .remove("keyTab")
+            .unwrap_or_else(|| "kafka.keytab".to_owned());
+        self.set(
+            key,
+            "security.kerberos_keytab_file",
+            keytab.trim_start_matches("file:"),
+        );
+        self.chore(format!(
+            "Put the keys of each advertised host into {keytab:?}."
+        ));
+        // The broker serves the service of its principal.
+        let principal = options.remove("principal");
+        let service = principal.and_then(|it| Some(it.split_once('/')?.0.to_owned()));
+        let named = self
+            .take(listener.keys("sasl.kerberos.service.name"))
+            .map(|(_, it)| it);
+        let service = service.or(named).or(options.remove("serviceName"));
+        self.set(
+            key,
+            "security.kerberos_service_name",
+            service.as_deref().unwrap_or("kafka"),
+        );
+        let keys = listener.keys("sasl.kerberos.principal.to.local.rules");
+        self.set_shared(keys, "security.kerberos_principal_rules", "DEFAULT");
+    }
+
+    fn tokens(&mut self, listener: &KafkaListener, keys: &dyn Fn(&str) -> Vec<String>) {
+        let name = |end: &str| format!("sasl.oauthbearer.{end}");
+        for (theirs, ours) in [
+            ("jwks.endpoint.url", "jwks_url"),
+            ("expected.issuer", "issuer"),
+            ("expected.audience", "audience"),
+        ] {
+            let Some((key, value)) = self.take(keys(&name(theirs))) else {
+                let reason = format!(
+                    "the listener {} has OAUTHBEARER, and only signed tokens for a known issuer and audience are accepted; add it",
+                    listener.0
+                );
+                self.refuse(&name(theirs), reason);
+                continue;
+            };
+            match value.strip_prefix("file:").filter(|_| ours == "jwks_url") {
+                Some(path) => self.set(
+                    &key,
+                    "security.oauth_jwks_file",
+                    path.trim_start_matches("//"),
+                ),
+                None if ours == "jwks_url"
+                    && (!value.starts_with("https://") || value.contains(['@', '?'])) =>
+                {
+                    self.refuse(
+                        &key,
+                        "it must be a file, or an https address without a login or a query",
+                    );
+                }
+                None => self.set(&key, &format!("security.oauth_{ours}"), &value),
+            }
+        }
+        let claim = name("sub.claim.name");
+        let (key, claim) = self.take(keys(&claim)).unwrap_or((claim, "sub".to_owned()));
+        self.set(&key, "security.oauth_user_claim", &claim);
+        for (theirs, ours, unit_ms) in [
+            ("clock.skew.seconds", "security.oauth_clock_skew_ms", 1_000),
+            ("jwks.endpoint.refresh.ms", "security.oauth_refresh_ms", 1),
+        ] {
+            if let Some(given) = self.take(keys(&name(theirs))) {
+                self.set_time(&given, ours, unit_ms);
+            }
+        }
+    }
+}
