@@ -237,6 +237,76 @@ fn setting(side: &Side, topic: &str, name: &str) -> Option<String> {
 }
 
 #[test]
+fn a_dry_run_says_what_needs_a_hand_and_quotas_are_copied_times_a_factor() {
+    let (source, mirror) = (Side::new(), Side::new());
+    source.good("topic create orders -p 2 -c flush.ms=5");
+    source.write("orders", "a b c");
+    assert_eq!(
+        source.run("user create ann", "a long password\n").code,
+        Some(0)
+    );
+    source.good("quota set --user=ann --producer-byte-rate=1000 --controller-mutation-rate=5");
+    source.good("quota set --user=bob --producer-byte-rate=1000");
+    mirror.good("quota set --user=bob --producer-byte-rate=7");
+    let create = format!(
+        "mirror create dr --source 127.0.0.1:{} --quota-factor 3",
+        source.port
+    );
+    let said = mirror.good(&format!("{create} --dry-run")).errors;
+    for words in [
+        "1 topic with 2 partitions",
+        "passwords: ann\n",
+        "cluster: user ann\n",
+        "flush.ms has no effect",
+    ] {
+        assert!(
+            said.contains(words) && !said.contains("not assessed"),
+            "{words}: {said}"
+        );
+    }
+    let rates = || -> Vec<f64> {
+        let all = mirror.client().client_quotas().unwrap();
+        all.into_values()
+            .flat_map(std::collections::BTreeMap::into_values)
+            .collect()
+    };
+    assert_eq!(rates(), [7.0]);
+    mirror.good(&create);
+    assert_eq!(rates(), [5.0, 3_000.0, 7.0]);
+}
+
+#[test]
+fn a_link_neither_locks_out_the_users_of_a_moved_topic_nor_opens_a_mirror() {
+    let source = Side::with("security.authorize=true security.super_users=ANONYMOUS");
+    let mirror = Side::with(
+        "security.authorize=true security.super_users=ANONYMOUS security.allow_everyone_if_no_acl_found=true",
+    );
+    for (topic, user) in [("moved", "ann"), ("kept", "bob"), ("shared", "eve")] {
+        source.good(&format!("topic create {topic} -p 1"));
+        source.good(&format!(
+            "acl create --user={user} --producer --topic={topic}"
+        ));
+    }
+    source.good("acl create --user=dan --consumer --topic=moved --topic=shared");
+    let plan = format!(
+        "mirror create dr --source 127.0.0.1:{} --dry-run",
+        source.port
+    );
+    assert!(mirror.good(&plan).errors.contains("the link copies no ACL"));
+    mirror.link("dr", &source, "--all-acls");
+    source.write("moved", "a");
+    mirror.await_records("moved", &source);
+    mirror.good("mirror promote dr --topics moved");
+    source.good("acl delete --user=ann --user=bob --user=eve --yes");
+    mirror.await_note("topic kept would be open");
+    let left = mirror.good("acl list").out;
+    assert!(
+        left.contains("ann") && left.contains("bob") && !left.contains("eve"),
+        "{left}"
+    );
+}
+
+#[test]
 fn records_topics_partitions_settings_groups_and_schemas_follow() {
     let (source, mirror) = (Side::new(), Side::new());
     source.good("topic create orders -p 1 -c retention.ms=-1 -c segment.ms=7200000");

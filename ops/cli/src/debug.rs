@@ -107,7 +107,7 @@ fn fetch(http: &mut HttpClient, route: &str) -> Result<Vec<u8>, String> {
         Ok((200, body)) => Ok(body),
         // Release 0.2 does not know that parameter.
         Ok((400, _)) if route.ends_with(PARTIAL) => fetch(http, route.trim_end_matches(PARTIAL)),
-        Ok((401 | 403, _)) => Err("it answers only admins; name an admin's --profile".to_owned()),
+        Ok((401 | 403, _)) => Err("it answers only admins; name an admin's --profile with a password, a token or a certificate, because HTTP takes no Kerberos ticket".to_owned()),
         Ok((status, body)) => {
             let body: Value = serde_json::from_slice(&body).unwrap_or_default();
             let message = body["error"]["message"].as_str();

@@ -19,6 +19,7 @@
 //! | what other services learn about copied schemas | `origin` |
 #![forbid(unsafe_code)]
 
+mod assessment;
 mod compare;
 mod error;
 mod failback;
@@ -41,6 +42,7 @@ mod source;
 mod status;
 mod torn;
 
+pub use assessment::{Assessment, CopiedQuotas, quotas_to_copy};
 pub use error::MirrorError;
 pub use failback::{
     Tail,

@@ -7,6 +7,7 @@ use streambus_client::blocking::Client;
 use streambus_client::mirror::{MirrorChange, MirrorState, MirroredTopic, Mirrors};
 use streambus_proto::error_code::ErrorCode;
 
+use crate::assessment::{Assessment, assess, exposure};
 use crate::error::{MirrorError, Result};
 use crate::follow::{hidden_schemas, plan};
 use crate::options::{Ending, Job, JobKind, LinkOptions, edit, find, latest, retrying, topics_of};
@@ -358,6 +359,10 @@ pub struct LinkPreview {
     pub topics: Vec<String>,
     /// Why it leaves others out.
     pub notes: Vec<String>,
+    /// Why the copies would be open to everybody.
+    pub exposure: Option<String>,
+    /// What the move takes, if that was asked for.
+    pub assessment: Option<Assessment>,
 }
 
 /// Asks the source what a link would copy.
@@ -369,6 +374,7 @@ pub fn preview(
     name: &str,
     settings: &LinkSettings,
     security: &SourceSecurity,
+    assesses: bool,
 ) -> Result<LinkPreview> {
     let client = &mut across_tenants(client)?;
     let (selection, mirrors) = (settings.selection()?, latest(client, false)?);
@@ -378,6 +384,8 @@ pub fn preview(
     let found = plan((client, &mirrors), (&mut source, &view), (name, &selection))?;
     let hidden = Vec::from_iter(hidden_schemas(&mut source, &view, settings)?);
     Ok(LinkPreview {
+        exposure: exposure(client, &mut source, settings)?,
+        assessment: assesses.then(|| assess((client, &mut source), settings, &found.new)),
         topics: found.new.iter().map(|it| it.name.to_string()).collect(),
         notes: [found.notes, hidden, settings.unlisted_topics(&view)].concat(),
     })

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 use argh::{ArgsInfo, FromArgs};
 use streambus_client::blocking::Client;
 use streambus_mirror::{
-    LinkSettings, LinkSpec, LinkState, SourceSecurity, check_new, delete, describe, pause, preview,
-    put, resume, settings_of,
+    Assessment, LinkSettings, LinkSpec, LinkState, SourceSecurity, check_new, delete, describe,
+    pause, preview, put, quotas_to_copy, resume, settings_of,
 };
-use streambus_settings::units::parse_size;
+use streambus_settings::units::{bytes, parse_size};
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{count, plain};
 use streambus_terminal::profile::ProfileContents;
@@ -19,6 +19,8 @@ use crate::connect::connect;
 
 /// How long `create` waits for the cluster's first look at the source.
 const START_WITHIN: Duration = Duration::from_secs(15);
+/// The bytes a second of an estimate without `--bandwidth`.
+const USUAL_BANDWIDTH: u64 = 100_000_000;
 
 /// Create a link that copies topics of another cluster into this one.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -66,7 +68,11 @@ pub(super) struct CreateLink {
     /// do not try the source from here first, because only the nodes reach it
     #[argh(switch)]
     no_check: bool,
-    /// only show which topics would be copied
+    /// copy the source's quotas once, times this number; Kafka's hold for each broker, ours for the
+    /// cluster
+    #[argh(option)]
+    quota_factor: Option<f64>,
+    /// only show which topics would be copied, their size, and what needs a hand
     #[argh(switch)]
     dry_run: bool,
     /// any broker of this cluster as HOST:PORT (default: 127.0.0.1:9092)
@@ -200,7 +206,7 @@ impl CreateLink {
         let client = &mut connect(&self.bootstrap)?;
         check_new(client, name, &settings)?;
         if !self.no_check {
-            let found = preview(client, name, &settings, &security)?;
+            let found = preview(client, name, &settings, &security, self.dry_run)?;
             if self.dry_run {
                 found
                     .topics
@@ -208,6 +214,24 @@ impl CreateLink {
                     .try_for_each(|topic| show(&format!("{}\n", plain(topic))))?;
                 tell(&found.notes, &settings.not_carried());
             }
+            if let Some(warning) = &found.exposure {
+                eprintln!("warning: {warning}");
+            }
+            if let Some(assessment) = &found.assessment {
+                tell_assessment(assessment, found.topics.len(), settings.bytes_per_second);
+            }
+        }
+        let quotas = self
+            .quota_factor
+            .map(|it| quotas_to_copy(client, (&settings, &security), it));
+        if let Some(quotas) = quotas.transpose()? {
+            // Before the link, so that the command can be repeated after a failure.
+            for (entity, values) in &quotas {
+                let values: Vec<_> = values.iter().map(|(key, it)| (&**key, Some(*it))).collect();
+                streambus_operations::quotas::set(client, entity, &values, self.dry_run)?;
+            }
+            let what = format!("the quotas of {}", count(quotas.len() as u64, "client"));
+            done(self.dry_run, ("copied", "copy"), &what);
         }
         let what = format!("link {name} from {}", settings.source);
         let spec = LinkSpec {
@@ -222,6 +246,22 @@ impl CreateLink {
         } else {
             await_start(client, name)
         }
+    }
+}
+
+fn tell_assessment(found: &Assessment, topics: usize, bandwidth: Option<u64>) {
+    let rate = bandwidth.unwrap_or(USUAL_BANDWIDTH);
+    let minutes = found.bytes.div_ceil(rate).div_ceil(60);
+    eprintln!(
+        "to copy: {} with {} and {}; that takes up to {} at {} a second, plus what is written meanwhile",
+        count(topics as u64, "topic"),
+        count(found.partitions as u64, "partition"),
+        bytes(found.bytes),
+        count(minutes.max(1), "minute"),
+        bytes(rate),
+    );
+    for chore in &found.chores {
+        eprintln!("by hand: {}", plain(chore));
     }
 }
 

@@ -8,15 +8,17 @@ use std::sync::Arc;
 use streambus_client::blocking::Client;
 use streambus_client::driver::TransactionFilter;
 use streambus_client::error::ClientError;
-use streambus_client::mirror::MirroredTopic;
+use streambus_client::mirror::{MirrorState, MirroredTopic};
 use streambus_client::router::ClusterView;
-use streambus_proto::acl::{Acl, AclFilter, Permission, ResourceType};
+use streambus_proto::acl::{Acl, AclFilter, PatternType, Permission, ResourceType};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::ListTransactionsRequest;
 use streambus_proto::recovery::InternalTopic;
 use streambus_proto::tenant::MARK;
+use streambus_rules::access::AclIndex;
 
 use super::Follower;
+use crate::assessment::opens_the_uncovered;
 use crate::error::Result;
 use crate::follow::acls::narrow::{Coverage, scope_of, with_scope, within};
 use crate::options::{latest, topics_of};
@@ -270,13 +272,64 @@ impl Follower {
             )]);
         }
         let mut notes = Vec::new();
-        let wanted = if self.link.settings.all_acls {
+        let mut wanted = if self.link.settings.all_acls {
             sides.unchanged(topics, &mut notes)
         } else {
             self.narrowed(tenant, &sides, topics, &mut notes)?
         };
+        if tenant.is_none() {
+            self.spare(&sides, topics, &mut wanted, &mut notes)?;
+        }
         self.make_acls(tenant, &sides, &wanted, &records)?;
         Ok(notes)
+    }
+
+    /// Keeps the revoked ACLs that a topic needs here. A topic that has moved keeps those with its
+    /// name. Where a topic without ACLs is open, each one keeps its last.
+    fn spare(
+        &mut self,
+        sides: &AclSides,
+        topics: &Coverage,
+        wanted: &mut BTreeSet<Acl>,
+        notes: &mut Vec<String>,
+    ) -> Result<()> {
+        let of_topics = || {
+            sides
+                .ours
+                .iter()
+                .filter(|acl| acl.resource_type == ResourceType::Topic)
+        };
+        let goes = |acl: &Acl, wanted: &BTreeSet<Acl>| {
+            sides.is_of_link(acl) && !sides.is_inherited(acl) && !wanted.contains(acl)
+        };
+        let mut revoked: Vec<&Acl> = of_topics().filter(|acl| goes(acl, wanted)).collect();
+        let all = self.link.topics();
+        let moved: BTreeSet<_> = all
+            .iter()
+            .filter(|it| it.state == MirrorState::Writable)
+            .map(|it| &it.name)
+            .collect();
+        let has_moved =
+            |acl: &mut &Acl| acl.pattern == PatternType::Literal && moved.contains(&acl.name);
+        wanted.extend(revoked.extract_if(.., has_moved).cloned());
+        if revoked.is_empty() || !opens_the_uncovered(self.local.client()?)? {
+            return Ok(());
+        }
+        let mut staying = AclIndex::default();
+        let own = of_topics().filter(|acl| !goes(acl, wanted));
+        own.for_each(|acl| staying.insert(acl));
+        for acl in &*wanted {
+            staying.insert(acl);
+        }
+        for acl in revoked {
+            let scope = scope_of(acl);
+            let mut covered = within(&topics.present, &scope);
+            if let Some(name) = covered.find(|name| !staying.covers((ResourceType::Topic, name))) {
+                notes.push(format!("the ACL to {acl} stays, because topic {name} would be open to everybody without it; `streambus acl delete` removes it"));
+                wanted.insert(acl.clone());
+            }
+        }
+        Ok(())
     }
 
     /// The ACLs of the source, as far as the link covers their resources.
