@@ -166,6 +166,11 @@ fn run(seed: u64) -> [usize; 2] {
 }
 
 #[test]
+fn a_late_answer_to_a_commit_of_a_deleted_topic_moves_no_rewind() {
+    assert!(run(1036).iter().all(|count| *count > 0));
+}
+
+#[test]
 fn random_calls_keep_order_deadlines_and_offsets() {
     let range = std::env::var("STREAMBUS_CLIENT_SEEDS").unwrap_or_else(|_| "1-2".to_owned());
     let (first, last) = range.split_once('-').unwrap_or((&range, &range));

@@ -50,15 +50,19 @@ impl OwnPartition {
         self.committed.as_ref().map(place) == Some(place(at))
     }
 
+    /// Whether a position is in another topic of the same name. While a seek looks for its offset,
+    /// the cursor before it knows the topic.
+    fn is_elsewhere(&self, at: &Bookmark) -> bool {
+        let cursor = self.cursors().next();
+        let topic = cursor.and_then(|it| it.bookmark(ReadCursor::taken).topic_id());
+        topic
+            .zip(at.topic_id())
+            .is_some_and(|(own, its)| own != its)
+    }
+
     /// Takes `home` out, unless a new topic has replaced the one that it is in.
     fn take_home(&mut self) -> Option<Bookmark> {
-        let topic = self
-            .cursor
-            .as_ref()
-            .and_then(|it| it.bookmark(ReadCursor::taken).topic_id());
-        self.home
-            .take()
-            .filter(|home| topic.is_none() || home.topic_id().is_none_or(|it| Some(it) == topic))
+        self.home.take().filter(|home| !self.is_elsewhere(home))
     }
 }
 
@@ -152,8 +156,9 @@ impl Reading {
             .get_mut(partition)
             .expect("the caller has found it");
         own.has_rewound |= !own.is_settled();
+        let home = own.take_home();
         own.former = None;
-        if let Some(home) = own.take_home().filter(|_| is_manual) {
+        if let Some(home) = home.filter(|_| is_manual) {
             self.place(partition, Ok(home));
             return true;
         }
@@ -296,8 +301,8 @@ impl Reading {
             let Some(own) = self.partitions.get_mut(partition) else {
                 continue;
             };
-            // The answer to a commit may come after that of a later transaction.
-            if positions.number < own.committed_number {
+            // The answer to a commit may come after that of a later transaction, or in a new topic.
+            if positions.number < own.committed_number || own.is_elsewhere(at) {
                 continue;
             }
             (own.committed, own.committed_number) = (Some(at.clone()), positions.number);
