@@ -103,12 +103,20 @@ pub enum ProofType {
     /// The salt that an earlier check of a password returned. It asks whether that password still
     /// holds, and costs no hash.
     Salt = 4,
+    /// A ticket of Kerberos with a signature, for one use.
+    KerberosPass = 5,
 }
 
 impl ProofType {
     /// The type with this number.
     pub fn from_code(code: i8) -> Option<ProofType> {
-        let all = [Self::Password, Self::Token, Self::Certificate, Self::Salt];
+        let all = [
+            Self::Password,
+            Self::Token,
+            Self::Certificate,
+            Self::Salt,
+            Self::KerberosPass,
+        ];
         all.into_iter().find(|one| *one as i8 == code)
     }
 }

@@ -49,7 +49,6 @@ macro_rules! state_kinds {
 }
 
 const OWN: Carriage = Left("each cluster has its own");
-const SET_TWICE: Carriage = Left("set them on both clusters");
 const RESTART: Carriage = Left("restart the producers");
 
 state_kinds! {
@@ -64,7 +63,8 @@ state_kinds! {
     Users "users outside tenants", backup: Carried, mirror: Left("create them on both clusters");
     DelegationTokens "delegation tokens", backup: OWN, mirror: OWN;
     Tenants "tenants with their users and quotas", backup: Carried, mirror: OnRequest("--tenants");
-    ClientQuotas "client quotas", backup: Carried, mirror: SET_TWICE;
+    ClientQuotas "client quotas", backup: Carried,
+        mirror: Left("set them on both clusters; --quota-factor copies them once");
     ClusterSettings "settings of the cluster", backup: Carried, mirror: OWN;
     Queries "stored queries", backup: Carried,
         mirror: Left("their state would not fit topics that lag unevenly");

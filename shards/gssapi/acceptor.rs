@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::handles::{Context, Credential, Usage};
 use crate::memory_file::MemoryFile;
-use crate::{GssError, Keytab, NO_LAYER};
+use crate::{GssError, Keytab, NO_LAYER, PASS_TEXT};
 
 /// Checks tickets, and refuses a message that it has seen before.
 #[derive(Debug)]
@@ -60,6 +60,23 @@ impl Acceptor {
             offer: context.sign(&NO_LAYER)?,
             context: context.export()?,
         })
+    }
+
+    /// Checks a pass, and returns its principal.
+    ///
+    /// # Errors
+    /// Why the login fails.
+    pub fn accept_pass(&self, keytab: &Keytab, pass: &[u8]) -> Result<String, GssError> {
+        let malformed = || GssError::other("a malformed pass");
+        let (length, rest) = pass.split_first().ok_or_else(malformed)?;
+        let (signature, ticket) = rest
+            .split_at_checked(usize::from(*length))
+            .ok_or_else(malformed)?;
+        let acceptance = self.accept(keytab, ticket)?;
+        let signed = Context::import(&acceptance.context)?.verify(signature)?;
+        (signed == PASS_TEXT)
+            .then_some(acceptance.principal)
+            .ok_or_else(malformed)
     }
 }
 

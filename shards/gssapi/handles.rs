@@ -10,8 +10,10 @@ use crate::{Cause, GssError};
 const NONE: Opaque = null_mut();
 /// `GSS_S_CONTINUE_NEEDED`.
 const CONTINUES: u32 = 1;
-/// Mutual authentication, ordered messages and integrity. The ticket is never delegated.
-const CLIENT_FLAGS: u32 = 0x2 | 0x8 | 0x20;
+/// Ordered messages and integrity. The ticket is never delegated.
+const CLIENT_FLAGS: u32 = 0x8 | 0x20;
+/// The server must prove itself too.
+const MUTUAL: u32 = 0x2;
 
 /// Calls a function that may fill a buffer. Returns its status and a copy of the bytes.
 fn filled(library: &Library, call: impl FnOnce(&mut Buffer<'_>) -> u32) -> (u32, Vec<u8>) {
@@ -165,12 +167,19 @@ impl Context {
         &mut self,
         own: &Credential,
         target: &Name,
+        is_mutual: bool,
         proof: Option<&[u8]>,
     ) -> Result<Vec<u8>, GssError> {
-        let (context, flags) = (&mut self.0, CLIENT_FLAGS);
+        let flags = CLIENT_FLAGS | if is_mutual { MUTUAL } else { 0 };
+        let status = if is_mutual && proof.is_none() {
+            CONTINUES
+        } else {
+            0
+        };
+        let context = &mut self.0;
         let input = Buffer::of(proof.unwrap_or_default());
         // SAFETY: the credential and the name are live, and the context is live or null.
-        checked(proof.map_or(CONTINUES, |_| 0), |it, minor, out| unsafe {
+        checked(status, |it, minor, out| unsafe {
             it.gss_init_sec_context(
                 minor, own.0, context, target.0, KERBEROS, flags, 0, NONE, &input, NONE, out, NONE,
                 NONE,

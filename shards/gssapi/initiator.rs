@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::handles::{Context, Credential, Name, Usage, destroy_cache};
 use crate::library::{PRINCIPAL, SERVICE};
 use crate::memory_file::MemoryFile;
-use crate::{Cause, GssError, Keytab, NO_LAYER};
+use crate::{Cause, GssError, Keytab, NO_LAYER, PASS_TEXT};
 
 /// Where a client's tickets come from.
 #[derive(Debug)]
@@ -60,6 +60,27 @@ impl Initiator {
         source: &TicketSource<'_>,
         target: &str,
     ) -> Result<(Initiation, Vec<u8>), GssError> {
+        self.with_ticket(source, target, true)
+    }
+
+    /// A whole login at `service@host`, for one use. The server does not prove itself.
+    ///
+    /// # Errors
+    /// Why there is no ticket.
+    pub fn pass(&self, source: &TicketSource<'_>, target: &str) -> Result<Vec<u8>, GssError> {
+        let (mut login, ticket) = self.with_ticket(source, target, false)?;
+        let signature = login.context.sign(PASS_TEXT)?;
+        let length = u8::try_from(signature.len());
+        let length = length.map_err(|_| GssError::other("the cipher's signature is too long"))?;
+        Ok([&[length][..], &signature, &ticket].concat())
+    }
+
+    fn with_ticket(
+        &self,
+        source: &TicketSource<'_>,
+        target: &str,
+        is_mutual: bool,
+    ) -> Result<(Initiation, Vec<u8>), GssError> {
         // With the keytab, the library would renew valid tickets and hide each failure, until the
         // KDC locks the principal. So it gets the keytab only when the tickets are of no use.
         if let TicketSource::Keytab(keytab) = source
@@ -69,14 +90,14 @@ impl Initiator {
                 name: Some(&self.cache),
                 principal: Some(keytab.first_principal()),
             };
-            match self.attempt(&cached, target) {
+            match self.attempt(&cached, target, is_mutual) {
                 Err(error) if !matches!(error.cause, Cause::NoKdc | Cause::UnknownService) => {
                     self.forget();
                 }
                 other => return other,
             }
         }
-        self.attempt(source, target)
+        self.attempt(source, target, is_mutual)
     }
 
     /// Drops the tickets of a keytab. Returns whether there may have been any.
@@ -88,6 +109,7 @@ impl Initiator {
         &self,
         source: &TicketSource<'_>,
         target: &str,
+        is_mutual: bool,
     ) -> Result<(Initiation, Vec<u8>), GssError> {
         let (principal, cache, keys) = match source {
             TicketSource::Cache { name, principal } => (*principal, *name, None),
@@ -113,7 +135,9 @@ impl Initiator {
             target: Name::new(target, SERVICE)?,
             _keys: keys,
         };
-        let token = login.context.initiate(&login.own, &login.target, None)?;
+        let token = login
+            .context
+            .initiate(&login.own, &login.target, is_mutual, None)?;
         Ok((login, token))
     }
 }
@@ -130,7 +154,8 @@ impl Initiation {
     /// # Errors
     /// If the server does not have the key of the service.
     pub fn verify(&mut self, proof: &[u8]) -> Result<Vec<u8>, GssError> {
-        self.context.initiate(&self.own, &self.target, Some(proof))
+        self.context
+            .initiate(&self.own, &self.target, true, Some(proof))
     }
 
     /// Checks the server's last message, and returns the answer.

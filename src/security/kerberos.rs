@@ -1,7 +1,7 @@
 //! SASL `GSSAPI`: the node's keytab, and the steps of a login. All calls of the library are slow
 //! steps, because it reads files and takes locks.
 
-mod name_rules;
+pub(crate) mod name_rules;
 
 use std::collections::BTreeSet;
 use std::mem::take;
@@ -109,6 +109,21 @@ impl Kerberos {
         risks
     }
 
+    /// Checks a whole login in one message.
+    pub(crate) fn check_pass(self: Arc<Self>, message: &[u8]) -> Step {
+        let pass = message.to_vec();
+        Step::Slow(Box::new(move || {
+            let principal = match self.acceptor.accept_pass(&self.keytab.get(), &pass) {
+                Ok(principal) => principal,
+                Err(error) => return refusal(None, &error),
+            };
+            Step::Done(match self.rules.apply(&principal, &self.realm) {
+                Ok(user) => Ok(success(user, principal)),
+                Err(reason) => Err(failure(Some(&principal), &reason)),
+            })
+        }))
+    }
+
     /// Takes the client's first message.
     pub(crate) fn begin(self: Arc<Self>, message: &[u8]) -> Step {
         let token = message.to_vec();
@@ -135,14 +150,18 @@ impl KerberosLogin {
         }
         let token = message.to_vec();
         Step::Slow(Box::new(move || match self.acceptance.finish(&token) {
-            Ok(()) => Step::Done(Ok(Success {
-                user: self.user,
-                source: Source::Kerberos,
-                origin: Some(self.acceptance.principal),
-                reply: Vec::new(),
-            })),
+            Ok(()) => Step::Done(Ok(success(self.user, self.acceptance.principal))),
             Err(error) => refusal(Some(&self.acceptance.principal), &error),
         }))
+    }
+}
+
+fn success(user: String, principal: String) -> Success {
+    Success {
+        user,
+        source: Source::Kerberos,
+        origin: Some(principal),
+        reply: Vec::new(),
     }
 }
 

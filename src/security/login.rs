@@ -52,6 +52,8 @@ pub(crate) enum Stage {
     First(Mechanism),
     /// The first message of GSSAPI comes next.
     Ticket,
+    /// A pass of Kerberos comes next.
+    Pass,
     Kerberos(Box<KerberosLogin>),
     Proof(Box<Challenge>, Source),
     /// A token was refused. The client answers once more before it gets the error.
@@ -130,6 +132,11 @@ impl Exchange {
         })
     }
 
+    /// An exchange whose only message is a pass of Kerberos.
+    pub fn of_pass() -> Exchange {
+        Exchange(Stage::Pass)
+    }
+
     /// Takes the client's next message.
     pub fn step(
         self,
@@ -142,7 +149,8 @@ impl Exchange {
             Stage::First(Mechanism::Plain) => plain(message, node, users),
             Stage::First(Mechanism::Scram(hash)) => scram_first(hash, message, node, users),
             Stage::First(Mechanism::OAuthBearer) => bearer(message, node.tokens.clone(), now_ms),
-            Stage::Ticket => match node.kerberos.clone() {
+            Stage::Ticket | Stage::Pass => match node.kerberos.clone() {
+                Some(kerberos) if matches!(self.0, Stage::Pass) => kerberos.check_pass(message),
                 Some(kerberos) => kerberos.begin(message),
                 None => Step::Done(Err(failure(None, "no listener offers GSSAPI"))),
             },

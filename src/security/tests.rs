@@ -1,6 +1,7 @@
 //! Settings and files, through [`NodeSecurity`].
 
 mod issuing;
+mod java;
 mod logins;
 mod shapes;
 

@@ -307,6 +307,20 @@ fn a_link_neither_locks_out_the_users_of_a_moved_topic_nor_opens_a_mirror() {
 }
 
 #[test]
+fn an_open_cluster_mirrors_no_topic_whose_acls_the_link_cannot_read() {
+    let source = Side::with("security.authorize=true security.allow_everyone_if_no_acl_found=true");
+    let mirror = Side::with(
+        "security.authorize=true security.super_users=ANONYMOUS security.allow_everyone_if_no_acl_found=true",
+    );
+    source.good("topic create orders -p 1");
+    source.good("acl create --user=ANONYMOUS --operation=all --topic=orders");
+    source.good("acl create --user=ann --operation=all --cluster");
+    mirror.link("dr", &source, "--all-acls --no-check");
+    mirror.await_note("topic orders is not mirrored yet: without its ACLs");
+    assert!(!mirror.good("topic list").out.contains("orders"));
+}
+
+#[test]
 fn records_topics_partitions_settings_groups_and_schemas_follow() {
     let (source, mirror) = (Side::new(), Side::new());
     source.good("topic create orders -p 1 -c retention.ms=-1 -c segment.ms=7200000");

@@ -71,7 +71,9 @@ def stale_key(estate):
         estate.operate(target, "mirror", "update", "move", "--source-profile", profile)
         await_record(estate, target, "late")
         estate.run("kadmin.local", "modprinc", "-allow_tix", "strict")
-        refused(estate.ours(profile, "topic", "list"), "unlock")
+        locked = estate.ours(profile, "topic", "list")
+        refused(locked, "unlock")
+        assert "log" not in locked.stdout.split(), f"no node has seen this login: {locked.stdout}"
 
 
 def kdc_away(estate):

@@ -1,13 +1,17 @@
 """A listener with GSSAPI."""
 
+import base64
+import http.server
 import os
 import random
+import secrets
 import shutil
+import threading
 import time
 from unittest import mock
 
 from bare_login import BareLogin, is_served
-from estate import CORES, audited, good, logged, refused
+from estate import CORES, audited, by_name, good, logged, refused
 from launcher import wait_until
 from realm import FAR, HOME, SERVICE
 
@@ -30,6 +34,42 @@ def clients(estate):
             lines = good(done).splitlines()
             assert [lines.count(one) for one in ("java", "kcat", "ours")] == [5 * CORES, 1, 1], lines
         assert "a login failed" not in node.output() and node.stop() == 0
+
+
+def over_http(estate):
+    """A ticket opens the admin port to a super user, and only once."""
+    settings = ACLS | {"security.super_users": "User:root", "admin.anonymous": "refuse"}
+    with estate.node(settings) as node:
+        def bundle(name, admin=node.admin):
+            profile = estate.properties(node.bootstrap["core"], name)
+            return estate.ours(profile, "debug", "bundle", "--seconds=1", "--admin", by_name(admin),
+                               "--output", estate.home / f"{secrets.token_hex(4)}.tar.gz")
+
+        packed = good(bundle("root"))
+        assert packed.count("left out") == packed.count("profiling is off"), packed
+        audited(node, "HTTP Kerberos", "User:root")
+        refused(bundle("ann"), "only admins")
+        seen = []
+
+        class Listener(http.server.BaseHTTPRequestHandler):
+            def do_GET(self):
+                seen.append(self.headers["Authorization"])
+                self.send_error(401)
+
+            def log_message(self, *_):
+                pass
+
+        with http.server.HTTPServer(("127.0.0.1", 0), Listener) as server:
+            threading.Thread(target=server.serve_forever).start()
+            bundle("root", f"127.0.0.1:{server.server_port}")
+            server.shutdown()
+        first, second = [header for header in seen if header][:2]
+        statuses = [node.exchange("GET /debug/settings", headers={"Authorization": first})[0] for _ in range(2)]
+        assert statuses == [200, 401], statuses
+        # The ticket of one pass with the signature of another.
+        one, other = (base64.b64decode(header.split()[1]) for header in (first, second))
+        mixed = base64.b64encode(one[:1 + one[0]] + other[1 + other[0]:]).decode()
+        assert node.exchange("GET /debug/settings", headers={"Authorization": f"Kerberos {mixed}"})[0] == 401
 
 
 def rotated_keys(estate):
@@ -128,4 +168,4 @@ def check(estate):
     refused(estate.attempt(*words, LD_LIBRARY_PATH=str(estate.home)), "libgssapi-krb5-2")
 
 
-CASES = [clients, rotated_keys, clocks, foreign_realm, names, quotas, bare_frames, check]
+CASES = [clients, over_http, rotated_keys, clocks, foreign_realm, names, quotas, bare_frames, check]

@@ -19,10 +19,11 @@ listener.name.plaintext.gssapi.sasl.jaas.config="""
 
 
 class Origin(kafka.Kafka):
-    def __init__(self, estate):
+    def __init__(self, estate, more=""):
         self._config = estate.config
-        super().__init__(estate.home, more=f"{SETTINGS}{estate.jaas(SERVICE)}\n")
-        with (self._home / "server.properties").open("a") as file:
+        super().__init__(estate.home, more=f"{SETTINGS}{estate.jaas(SERVICE)}\n{more}")
+        self.properties = self._home / "server.properties"
+        with self.properties.open("a") as file:
             file.write(f"advertised.listeners=PLAINTEXT://{by_name(self.bootstrap)}\n")
 
     def _java(self, *words):

@@ -107,13 +107,14 @@ fn fetch(http: &mut HttpClient, route: &str) -> Result<Vec<u8>, String> {
         Ok((200, body)) => Ok(body),
         // Release 0.2 does not know that parameter.
         Ok((400, _)) if route.ends_with(PARTIAL) => fetch(http, route.trim_end_matches(PARTIAL)),
-        Ok((401 | 403, _)) => Err("it answers only admins; name an admin's --profile with a password, a token or a certificate, because HTTP takes no Kerberos ticket".to_owned()),
+        Ok((401 | 403, _)) => Err("it answers only admins; name an admin's --profile".to_owned()),
         Ok((status, body)) => {
             let body: Value = serde_json::from_slice(&body).unwrap_or_default();
             let message = body["error"]["message"].as_str();
             let message = message.map(|text| text.replace(char::is_control, " "));
             Err(message.unwrap_or_else(|| format!("it answers with status {status}")))
         }
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Err(error.to_string()),
         Err(error) => Err(format!(
             "{error}; is a node running whose admin.address this is?"
         )),
@@ -197,8 +198,9 @@ impl Bundle {
         let url = Url::parse(&self.admin).map_err(|why| {
             CliError::Refused(format!("--admin is refused: {why}; write it as {ADMIN}"))
         })?;
-        let (tls, own) = (profile::current()?.security.tls, profile::current_http()?);
-        Ok(HttpClient::new(url, tls, own.authorization, false))
+        let (security, own) = (profile::current()?.security, profile::current_http()?);
+        let http = HttpClient::new(url, security.tls, own.authorization, false);
+        Ok(http.with_tickets(security.login))
     }
 }
 

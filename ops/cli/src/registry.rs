@@ -83,6 +83,7 @@ impl RegistryClient {
             ))
         })?;
         let http = HttpClient::new(parts, security.tls, own.authorization, is_guessed);
+        let http = http.with_tickets(security.login);
         Ok(RegistryClient { http, url })
     }
 

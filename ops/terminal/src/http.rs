@@ -4,9 +4,13 @@ mod tls;
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use streambus_auth::rustls::ClientConfig;
+use streambus_client::security::Login;
 use ureq::Agent;
 use ureq::http::{Request, StatusCode, header};
 use ureq::unversioned::resolver::DefaultResolver;
@@ -76,6 +80,9 @@ pub struct HttpClient {
     agent: Agent,
     url: Url,
     authorization: Option<String>,
+    login: Option<Login>,
+    /// Whether the server has refused a call without a ticket. Each refusal is in its audit log.
+    shows_tickets: AtomicBool,
     patience: Duration,
     body_bytes_max: u64,
 }
@@ -108,6 +115,8 @@ impl HttpClient {
             agent,
             url,
             authorization,
+            login: None,
+            shows_tickets: AtomicBool::new(false),
             patience: PATIENCE,
             body_bytes_max: BODY_BYTES_MAX,
         }
@@ -132,6 +141,13 @@ impl HttpClient {
         ))
     }
 
+    /// If this login is one of Kerberos, a call that is refused is repeated with a ticket. The
+    /// first attempt has none, because other servers refuse a header that they do not know.
+    #[must_use]
+    pub fn with_tickets(self, login: Option<Login>) -> HttpClient {
+        HttpClient { login, ..self }
+    }
+
     /// Sets how long the server may be silent, and the longest body of an answer.
     #[must_use]
     pub fn with_limits(self, patience: Duration, body_bytes_max: u64) -> HttpClient {
@@ -153,7 +169,7 @@ impl HttpClient {
         }
     }
 
-    /// Sends a request once. Returns the status and the body of the answer.
+    /// Sends a request. Returns the status and the body of the answer.
     ///
     /// # Errors
     /// If no whole answer comes within the limits.
@@ -168,6 +184,35 @@ impl HttpClient {
         path: &str,
         body: &str,
     ) -> Result<(StatusCode, Vec<u8>), ureq::Error> {
+        let pass = || {
+            let pass = self
+                .login
+                .as_ref()
+                .map(|it| it.kerberos_pass(&self.url.host));
+            pass.transpose().map(Option::flatten)
+        };
+        let pass = if self.shows_tickets.load(Ordering::Relaxed) {
+            pass()?.unwrap_or_default()
+        } else {
+            let answer = self.send_as(self.authorization.as_deref(), method, path, body)?;
+            let is_refused = matches!(answer.0, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN);
+            match is_refused.then(pass).transpose()?.flatten() {
+                Some(pass) => pass,
+                None => return Ok(answer),
+            }
+        };
+        self.shows_tickets.store(true, Ordering::Relaxed);
+        let header = format!("Kerberos {}", STANDARD.encode(pass));
+        self.send_as(Some(&header), method, path, body)
+    }
+
+    fn send_as(
+        &self,
+        authorization: Option<&str>,
+        method: &str,
+        path: &str,
+        body: &str,
+    ) -> Result<(StatusCode, Vec<u8>), ureq::Error> {
         let Url {
             host, port, base, ..
         } = &self.url;
@@ -177,7 +222,7 @@ impl HttpClient {
             .uri(format!("http://{host}:{port}{base}{path}"))
             .header(header::ACCEPT, format!("{MEDIA_TYPE}, */*;q=0.1"))
             .header(header::CONTENT_TYPE, MEDIA_TYPE);
-        if let Some(login) = &self.authorization {
+        if let Some(login) = authorization {
             request = request.header(header::AUTHORIZATION, login);
         }
         let request = self

@@ -193,6 +193,25 @@ impl Login {
         Login(Arc::new(Secret::Kerberos(settings)))
     }
 
+    /// What a node's HTTP ports take after `Authorization: Kerberos`, in base64, for one call.
+    /// `None` if this is no login with Kerberos. It blocks while it waits for a KDC.
+    ///
+    /// # Errors
+    /// Why there is no ticket for this host, with the remedy.
+    #[cfg(unix)]
+    pub fn kerberos_pass(&self, host: &str) -> std::io::Result<Option<Vec<u8>>> {
+        use std::io;
+
+        use kerberos::tickets::TicketError::{Refused, Unavailable};
+        let Secret::Kerberos(tickets) = &*self.0 else {
+            return Ok(None);
+        };
+        let pass = tickets.ask(host, streambus_gssapi::Initiator::pass);
+        pass.map(Some).map_err(|(Refused(why) | Unavailable(why))| {
+            io::Error::new(io::ErrorKind::PermissionDenied, why)
+        })
+    }
+
     /// The name of its mechanism in SASL.
     pub fn mechanism_name(&self) -> &'static str {
         match &*self.0 {

@@ -13,7 +13,7 @@ const GRAMMAR: &str = r"(?x)\A(?: DEFAULT | RULE:\[ (?<count>[0-9]{1,2}) : (?<fo
 
 /// The first rule that matches names the user. `None` stands for `DEFAULT`.
 #[derive(Debug)]
-pub(super) struct NameRules(Vec<Option<NameRule>>);
+pub(crate) struct NameRules(Vec<Option<NameRule>>);
 
 #[derive(Debug)]
 struct NameRule {
@@ -73,7 +73,7 @@ impl NameRule {
 }
 
 impl NameRules {
-    pub(super) fn parse(text: &str) -> Result<NameRules, String> {
+    pub(crate) fn parse(text: &str) -> Result<NameRules, String> {
         let grammar = Regex::new(GRAMMAR).expect("it is a constant");
         let (mut rules, mut rest) = (Vec::new(), text.trim());
         while !rest.is_empty() || rules.is_empty() {
@@ -86,12 +86,12 @@ impl NameRules {
         Ok(NameRules(rules))
     }
 
-    pub(super) fn is_default(&self) -> bool {
+    pub(crate) fn is_default(&self) -> bool {
         self.0.iter().all(Option::is_none)
     }
 
     /// The user's name, or why there is none. It never has a `/`, so it never selects a tenant.
-    pub(super) fn apply(&self, principal: &str, default_realm: &str) -> Result<String, String> {
+    pub(crate) fn apply(&self, principal: &str, default_realm: &str) -> Result<String, String> {
         // An escaped separator could make one principal look like another.
         let is_plain = !principal.contains('\\')
             && !principal.starts_with("WELLKNOWN/")

@@ -24,6 +24,7 @@ use streambus_client::gathered::Gap;
 use streambus_client::mirror::{MirrorState, MirroredTopic, Mirrors};
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::{ClusterView, Topic};
+use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 
 use crate::error::{MirrorError, Result};
@@ -326,7 +327,8 @@ impl Follower {
         self.settings_compared = Some(Instant::now());
     }
 
-    fn follow_rights(&mut self, view: &ClusterView) {
+    /// Returns whether this cluster now has the ACLs that the link copies.
+    fn follow_rights(&mut self, view: &ClusterView) -> bool {
         if self.link.settings.tenants.is_empty() {
             self.note_tenants();
         } else {
@@ -337,7 +339,12 @@ impl Follower {
             self.note_step("tenants", outcome);
         }
         let outcome = self.follow_acls(view);
+        let has_acls = match &outcome {
+            Err(MirrorError::Client(error)) => error.code() == Some(ErrorCode::SecurityDisabled),
+            other => other.is_ok(),
+        };
         self.note_step("ACLs", outcome);
+        has_acls
     }
 
     /// Reads the ends of both sides, the source first, and works out the lag.

@@ -1,5 +1,7 @@
-//! Finds the user of a password, a token or a certificate. The broker checks them. A login is
-//! remembered for a short time, so that not every call costs a hash and a line of the audit log.
+//! Finds the user of a password, a token, a ticket or a certificate. The broker checks them.
+//!
+//! A login is remembered for a short time, so that not every call costs a hash and a line of the
+//! audit log. A pass of Kerberos is not, because it is valid only once.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -82,7 +84,11 @@ impl Proof {
         if scheme.eq_ignore_ascii_case("bearer") {
             return Some(Proof::new(ProofType::Token, "", rest.trim().as_bytes()));
         }
-        let text = String::from_utf8(STANDARD.decode(rest.trim()).ok()?).ok()?;
+        let decoded = STANDARD.decode(rest.trim()).ok()?;
+        if scheme.eq_ignore_ascii_case("kerberos") {
+            return Some(Proof::new(ProofType::KerberosPass, "", &decoded));
+        }
+        let text = String::from_utf8(decoded).ok()?;
         let (user, password) = text.split_once(':')?;
         // In the broker's message, a zero byte ends the user's name.
         let is_sound = user.len() <= USER_BYTES_MAX && !text.contains('\0');
@@ -213,6 +219,9 @@ impl Logins {
             let message = "the login failed; check the user and password or the token; the node's log has the reason";
             let login = logins.ask(&proof, address, port).await?;
             let login = login.ok_or_else(|| ApiError::unauthenticated(message))?;
+            if proof.kind == ProofType::KerberosPass {
+                return Ok(login);
+            }
             let mut known = lock(&logins.known);
             if known.len() >= REMEMBERED_MAX {
                 known.clear();
@@ -278,6 +287,10 @@ mod tests {
             (basic("a:"), password("a", "")),
             (basic("no colon"), None),
             (basic("a\0admin:b"), None),
+            (
+                "Kerberos YWI=".to_owned(),
+                Some((ProofType::KerberosPass, "", "ab")),
+            ),
             ("Basic !".to_owned(), None),
             ("Basic".to_owned(), None),
             (basic("a:b").replace("basic", "Digest"), None),

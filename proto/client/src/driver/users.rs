@@ -28,7 +28,10 @@ impl AsyncClient {
     /// # Errors
     /// [`ClientError::Refused`].
     pub async fn describe_users(&mut self) -> Result<Vec<UserDescription>, ClientError> {
-        let request = DescribeUserScramCredentialsRequest { users: None };
+        // Kafka never answers a null list from a user who lacks the right.
+        let request = DescribeUserScramCredentialsRequest {
+            users: Some(Vec::new().into()),
+        };
         let reply = self.call_repeatable(None, &request).await?;
         let answer = reply.read()?;
         ClientError::check(

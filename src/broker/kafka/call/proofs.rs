@@ -37,14 +37,21 @@ impl Call {
                 let message = [b"\0", user.as_bytes(), b"\0", proof].concat();
                 (
                     "HTTP Basic",
-                    self.exchange(Mechanism::Plain, &message).await,
+                    self.exchange(Exchange::new(Mechanism::Plain), &message)
+                        .await,
                 )
             }
             ProofType::Token => {
                 let message = [b"n,,\x01auth=Bearer ", proof, b"\x01\x01"].concat();
-                let checked = self.exchange(Mechanism::OAuthBearer, &message).await;
+                let checked = self
+                    .exchange(Exchange::new(Mechanism::OAuthBearer), &message)
+                    .await;
                 ("HTTP Bearer", checked)
             }
+            ProofType::KerberosPass => (
+                "HTTP Kerberos",
+                self.exchange(Exchange::of_pass(), proof).await,
+            ),
             ProofType::Certificate => {
                 let user = self.broker.guard.security.user_of(proof);
                 let user = user.map_err(|error| error.to_string());
@@ -57,7 +64,8 @@ impl Call {
             }
         };
         let checked = checked.and_then(|response| {
-            match self.proven_principal(&response.user, kind == ProofType::Token) {
+            let is_by_token = matches!(kind, ProofType::Token | ProofType::KerberosPass);
+            match self.proven_principal(&response.user, is_by_token) {
                 Ok(user) => Ok((response, user)),
                 Err(reason) => Err(Failure {
                     user: Some(response.user.into_owned()),
@@ -128,14 +136,14 @@ impl Call {
 
     async fn exchange(
         &self,
-        mechanism: Mechanism,
+        exchange: Exchange,
         message: &[u8],
     ) -> Result<CheckLoginResponse<'static>, Failure> {
         // Before the slow check, because the password may change meanwhile.
         let claimed = message.split(|byte| *byte == 0).nth(1).unwrap_or_default();
         let claimed = str::from_utf8(claimed).unwrap_or_default();
         let salt = Hash::ALL.iter().find_map(|hash| self.salt(claimed, *hash));
-        let mut stepped = self.step(Exchange::new(mechanism), message).await;
+        let mut stepped = self.step(exchange, message).await;
         // A refused token takes one more message.
         if let Ok((refused, _)) = stepped {
             stepped = self.step(refused, &[]).await;
@@ -149,7 +157,8 @@ impl Call {
             Source::Stored(_) | Source::AdminFile | Source::Decoy => {
                 response.salt = salt.unwrap_or_default().into();
             }
-            Source::Kerberos | Source::Delegation => unreachable!("HTTP has no such proof"),
+            Source::Kerberos => {}
+            Source::Delegation => unreachable!("HTTP has no such proof"),
             Source::Token(expires_ms) => {
                 response.lifetime_ms = expires_ms
                     .saturating_sub(self.broker.shard.clock.late_ms())

@@ -22,6 +22,7 @@ use streambus_settings::{caching, shares, table, tiering};
 use super::quotas::above_quotas;
 use super::schemas::{clash, is_copied, is_unused, other_registries};
 use super::{Follower, Survey};
+use crate::assessment::opens_the_uncovered;
 use crate::error::{MirrorError, Result};
 use crate::options::topics_of;
 use crate::requests::full_name;
@@ -182,10 +183,17 @@ impl Follower {
             (&link.name, &link.selection),
         )?;
         // A topic needs its tenant, and must not be open for a moment without its denies.
-        if !new.is_empty() && !is_paused {
-            self.follow_rights(view);
-        }
+        let lacks_acls = !new.is_empty() && !is_paused && !self.follow_rights(view);
         self.has_new_topics = !new.is_empty();
+        if lacks_acls && link.settings.acls && opens_the_uncovered(self.local.client()?)? {
+            let exposed = new.extract_if(.., |it| tenant_of(&it.name).is_none());
+            notes.extend(exposed.map(|topic| {
+                format!(
+                    "topic {} is not mirrored yet: without its ACLs, it would be open to everybody",
+                    topic.name
+                )
+            }));
+        }
         let mut room = if is_paused { 0..0 } else { 0..CREATED_AT_ONCE };
         let waiting = new.extract_if(.., |it| {
             tenant_of(&it.name).is_some_and(|id| !self.tenants.carried.contains(id))

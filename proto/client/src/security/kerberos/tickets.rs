@@ -63,7 +63,7 @@ impl TicketRequest {
     }
 
     fn serve(&self) {
-        let begun = self.tickets.begin(&self.host);
+        let begun = self.tickets.ask(&self.host, Initiator::begin);
         *self.result.lock().unwrap_or_else(PoisonError::into_inner) = Some(begun);
     }
 }
@@ -116,7 +116,12 @@ impl Tickets {
             .ok_or_else(|| TicketError::Unavailable(full()))
     }
 
-    fn begin(&self, host: &str) -> Begun {
+    /// Calls the initiator with the login's source of tickets. This may wait for a KDC.
+    pub(crate) fn ask<T>(
+        &self,
+        host: &str,
+        call: fn(&Initiator, &TicketSource<'_>, &str) -> Result<T, GssError>,
+    ) -> Result<T, TicketError> {
         let principal = self.settings.principal.as_deref();
         let keytab = |name: &str, bytes: &[u8]| {
             let own = Keytab::parse(bytes).and_then(|all| all.of_client(principal));
@@ -140,7 +145,7 @@ impl Tickets {
             }
         };
         let service = self.settings.service_name.as_deref().unwrap_or("kafka");
-        let begin = || self.initiator.begin(&source, &format!("{service}@{host}"));
+        let begin = || call(&self.initiator, &source, &format!("{service}@{host}"));
         Ok(match &source {
             TicketSource::Keytab(keys) => refused_keys::unless_refused(keys, begin),
             TicketSource::Cache { .. } => begin(),
