@@ -7,6 +7,7 @@ mod host;
 use std::net::UdpSocket;
 use std::path::{Path, PathBuf};
 
+use streambus_broker_config::{CorePlan, LoadedConfig};
 use streambus_shards::probe::UringRefused;
 use streambus_shards::{
     BLOCK_BYTES, Backend, BufMut, File, OpenOptions, choose_backend, disk, now, probe, run_alone,
@@ -16,7 +17,6 @@ use streambus_security::{NodeSecurity, advice};
 use streambus_settings::Config;
 use streambus_settings::node::{Advertise, ListenerConfig};
 
-use crate::config::{CorePlan, LoadedConfig};
 pub use host::host;
 
 /// Older kernels lack what the rings need.

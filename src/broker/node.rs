@@ -50,8 +50,8 @@ use self::locks::refuse_in_use;
 pub use self::prepare::{LANE_PREFIX, METADATA_DIR, PreparedNode, Start, Surroundings, prepare};
 pub use self::rejoin::{prepare_rejoin, undo_rejoin};
 pub use self::repair::{RepairError, mark_repaired, repair_lane};
-use crate::config::{CONTROL_CPU_FILE, CorePlan, Topology, choose_io, executor_count};
-use crate::kafka::Guard;
+use streambus_broker_config::{CONTROL_CPU_FILE, CorePlan, Topology, choose_io, executor_count};
+use streambus_broker_kafka::Guard;
 use streambus_metadata::{Image, Versions};
 use streambus_settings::Config;
 use streambus_settings::node::Advertise;
@@ -262,7 +262,8 @@ pub fn run(
 /// Decides which threads run where. Call this before any service starts.
 fn take_cpus(config: &Config) -> Result<CorePlan, NodeError> {
     let plan = CorePlan::here(config);
-    plan.check(Topology::here()).map_err(NodeError::Machine)?;
+    plan.check(Topology::here())
+        .map_err(|refusal| NodeError::Machine(refusal.0))?;
     if plan.has_lost_pinning(&config.node) {
         tracing::warn!(
             cores = plan.cores,

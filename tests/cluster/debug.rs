@@ -228,7 +228,7 @@ fn profiles_name_the_functions_of_the_broker() {
             get(&broker, path, "Accept: */*")
         });
         assert_eq!(status, 200, "{graph}");
-        graph.contains("streambus::kafka::")
+        graph.contains("streambus_broker_kafka::")
     });
     client(broker.core).create_topic("wide", 10_000, 1).unwrap();
     let (status, heap) = get(&broker, "/debug/pprof/heap?format=svg", "Accept: */*");

@@ -101,7 +101,10 @@ fn handlers_make_no_key_of_their_own() {
     // build them. A handler that built one from a request would bypass the resolver.
     const RESOLVED: [&str; 2] = ["PartitionKey {", "TransactionalWriter {"];
     let mut breaches = Vec::new();
-    for source in sources("src/broker/kafka/api") {
+    for source in ["src/broker/kafka/api", "src/broker/handlers"]
+        .into_iter()
+        .flat_map(sources)
+    {
         for (line, code) in source.code().filter(|_| !source.is_test()) {
             for built in RESOLVED.iter().filter(|built| code.contains(*built)) {
                 breaches.push(format!("{}:{line}: {built}", source.path));
@@ -116,6 +119,14 @@ fn unsafe_code_stays_in_shards() {
     // Proves that every crate but `shards` forbids unsafe code.
     let crates = [
         "src/broker",
+        "src/broker/config",
+        "src/broker/control",
+        "src/broker/coordinators",
+        "src/broker/handlers",
+        "src/broker/kafka",
+        "src/broker/peers",
+        "src/broker/replication",
+        "src/broker/shard",
         "src/rules",
         "src/security",
         "src/settings",

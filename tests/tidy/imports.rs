@@ -85,7 +85,11 @@ fn the_broker_and_the_simulator_do_not_depend_on_the_command_line_or_http() {
         "streambus-tests",
         "rdkafka",
     ];
-    for (folder, banned) in [("src/broker", &heavy[..]), ("tests", &heavy[..2])] {
+    let of_broker = crates().filter(|folder| folder.starts_with("src/broker"));
+    for (folder, banned) in of_broker
+        .map(|it| (it, &heavy[..]))
+        .chain([("tests", &heavy[..2])])
+    {
         for (_, name) in dependencies(folder) {
             assert!(!banned.contains(&name.as_str()), "{folder} uses {name}");
         }

@@ -17,26 +17,17 @@ struct Layers {
 /// other.
 const ANY: &str = "*";
 
-const BROKER: Layers = Layers {
+const NODE: Layers = Layers {
     folder: "src/broker",
     path: "crate::",
-    rows: &[
-        &["config", "error"],
-        &["peers"],
-        &["control"],
-        &["shard"],
-        &["replication", "coordinators"],
-        &["kafka"],
-        &["node"],
-        &["check"],
-        &["lib"],
-    ],
+    // The other folders are crates, so the compiler keeps their order.
+    rows: &[&[ANY], &["node"], &["check"], &["lib"]],
     exceptions: &[],
 };
 
 const KAFKA: Layers = Layers {
     folder: "src/broker/kafka",
-    path: "crate::kafka::",
+    path: "crate::",
     rows: &[
         &["read_position"],
         &["quiet_partitions", "share_loans"],
@@ -53,24 +44,28 @@ const KAFKA: Layers = Layers {
         &["broker"],
         &["throttling"],
         &["call", "stats"],
-        &["api"],
+        &["api", "row"],
         &["dispatch"],
         &["connection"],
-        &["mod"],
+        &["lib", "testing"],
     ],
-    exceptions: &[],
+    exceptions: &[(
+        "broker",
+        "row",
+        "a core holds the table, whose handlers take a call of that core",
+    )],
 };
 
 const HANDLERS: Layers = Layers {
-    folder: "src/broker/kafka/api",
-    path: "crate::kafka::api::",
+    folder: "src/broker/handlers",
+    path: "crate::",
     rows: &[
-        &["attributes", "leaders", "response_room", "whole_topics"],
+        &["attributes", "response_room", "whole_topics"],
         &["together"],
         &["admin"],
         &[ANY],
         &["table"],
-        &["mod", "test_host"],
+        &["lib"],
     ],
     exceptions: &[],
 };
@@ -137,7 +132,7 @@ const SHARDS: Layers = Layers {
 fn modules_use_only_those_below_them() {
     // Proves that no module reaches up or sideways, and that each exception is still needed.
     let mut breaches = Vec::new();
-    for layers in [BROKER, KAFKA, HANDLERS, STORAGE, SHARDS] {
+    for layers in [NODE, KAFKA, HANDLERS, STORAGE, SHARDS] {
         layers.check(&mut breaches);
     }
     assert_none("a module may use only those below it", &breaches);

@@ -10,7 +10,12 @@ fn types_have_their_own_names() {
     // Proves that a name means one type.
     let mut breaches = Vec::new();
     for folder in crates() {
-        let sources = crate_sources(folder);
+        // The crates of the broker use each other's types, so they count as one.
+        let sources = if folder == "src/broker" {
+            crate::sources(folder)
+        } else {
+            crate_sources(folder)
+        };
         // The generator and each benchmark are programs of their own.
         let is_of_the_crate = |source: &&Source| {
             let programs = ["proto/generator/", "perf/benches/"];

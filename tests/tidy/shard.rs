@@ -2,16 +2,14 @@
 
 use crate::{Source, assert_none, sources};
 
-/// The files that may give `Shard` methods: its events, its start and stop, and the routes of asks.
-const HOMES: [&str; 5] = [
-    "src/broker/shard/mod.rs",
+/// The files that may give `Shard` methods: its events, its start and stop, and serving asks.
+const HOMES: [&str; 3] = [
+    "src/broker/shard/lib.rs",
     "src/broker/shard/lifecycle.rs",
     "src/broker/shard/asks/mod.rs",
-    "src/broker/shard/asks/owners.rs",
-    "src/broker/shard/remote_asks.rs",
 ];
 /// A little more than those purposes need.
-const METHODS_MAX: usize = 32;
+const METHODS_MAX: usize = 20;
 
 const READER: &str = "src/broker/shard/reader.rs";
 /// How a lane returns records. Whoever uses the result of `Lane::read` must name `ReadPlan`.

@@ -171,7 +171,7 @@ def pprof():
             taking = pool.submit(top, f"http://{admin}/debug/pprof/profile?seconds=2")
             while not taking.done():
                 produce(bootstrap, (b"v" * 99 + b"\n") * 2_000)
-            return "streambus::kafka::" in taking.result() and taking.result()
+            return "streambus_broker_kafka::" in taking.result() and taking.result()
 
     with node("profiling.enabled=true", "topics.retention_bytes=16MiB") as (bootstrap, admin):
         assert "Type: cpu" in eventually("a handler is sampled", under_load)

@@ -1,7 +1,9 @@
 //! Settings of the host that cost latency, each with the command that changes it.
 
+use streambus_broker_config::StartRefusal;
+use streambus_broker_config::{CorePlan, Topology, parse_cpus, show_cpus};
+
 use super::{Finding, Verdict, governor};
-use crate::config::{CorePlan, Topology, parse_cpus, show_cpus};
 
 /// A CPU that needs longer to wake up adds more than a round trip on the loopback.
 const WAKE_US_GOOD: u64 = 10;
@@ -19,7 +21,7 @@ pub fn host(plan: &CorePlan) -> Vec<Finding> {
         },
     };
     let mut findings = Vec::from(host.findings(topology));
-    if let Err(found) = plan.check(topology) {
+    if let Err(StartRefusal(found)) = plan.check(topology) {
         findings.push(Finding::new(
             "pinning",
             found,

@@ -6,6 +6,7 @@ use streambus_settings::Config;
 use streambus_settings::node::NodeConfig;
 use streambus_shards::{CpuRoles, Resources, resources};
 
+use super::StartRefusal;
 use super::topology::{Topology, parse_cpus, show_cpus};
 
 /// A file that says that the node has reserved a CPU since its first start. Without it, a node that
@@ -111,21 +112,23 @@ impl CorePlan {
     ///
     /// # Errors
     /// A line with the remedy.
-    pub(crate) fn check(&self, topology: &Topology) -> Result<(), String> {
+    pub fn check(&self, topology: &Topology) -> Result<(), StartRefusal> {
         let CpuRoles { data, control, .. } = &self.roles;
         for (setting, named) in [
             ("node.cpus", data.as_slice()),
             ("node.control_cpu", control.as_slice()),
         ] {
             if let Some(cpu) = named.iter().find(|cpu| !topology.cpus.contains(cpu)) {
-                return Err(format!(
+                return Err(StartRefusal(format!(
                     "{setting} names CPU {cpu}, but this process may run only on {}; choose among those, or widen its cpuset",
                     show_cpus(&topology.cpus)
-                ));
+                )));
             }
         }
         if topology.cpus == control.as_slice() {
-            return Err("node.control_cpu leaves no CPU for the cores; unset it".to_owned());
+            return Err(StartRefusal(
+                "node.control_cpu leaves no CPU for the cores; unset it".to_owned(),
+            ));
         }
         Ok(())
     }

@@ -2,14 +2,14 @@
 
 use std::fmt::Display;
 
+use streambus_settings::units::{self, Unit};
+use streambus_settings::value::Kind;
 use toml::{
     Spanned,
     de::{DeTable, DeValue},
 };
 
 use super::{ConfigError, variables};
-use streambus_settings::units::{self, Unit};
-use streambus_settings::value::Kind;
 
 /// Everything that settings are read from. The caller does the reading: this module does no I/O.
 #[derive(Clone, Debug, Default)]

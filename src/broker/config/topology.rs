@@ -19,7 +19,7 @@ pub struct Topology {
 }
 
 impl Topology {
-    /// That of this process at the first call. Later, its threads see only their own CPUs.
+    /// What this process sees at the first call. Later, its threads see only their own CPUs.
     pub fn here() -> &'static Topology {
         static FOUND: LazyLock<Topology> = LazyLock::new(|| {
             Topology::read(online_cpus(), &|path| std::fs::read_to_string(path).ok())
@@ -27,7 +27,7 @@ impl Topology {
         &FOUND
     }
 
-    /// That of these CPUs. `read` returns the text of a file.
+    /// The topology of these CPUs. `read` returns the text of a file.
     pub fn read(cpus: Vec<usize>, read: &dyn Fn(&str) -> Option<String>) -> Topology {
         let list = |path: &str| parse_cpus(&read(&format!("/sys/devices/system/{path}"))?);
         let first_sibling = |cpu: &usize| {

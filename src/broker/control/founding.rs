@@ -19,6 +19,8 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_broker_config::StartRefusal;
+use streambus_broker_peers::{Frame, FrameReader, Network, PeerStream, send_frame};
 use streambus_metadata::codec::{Bytes, put_members, put_text};
 use streambus_metadata::{JoinRequest, Member, MetadataIndex, NodeId};
 use streambus_shards::{
@@ -27,7 +29,6 @@ use streambus_shards::{
 
 use super::hello::MemberHello;
 use super::quorum::OwnNode;
-use crate::peers::{Frame, FrameReader, Network, PeerStream, send_frame};
 
 /// The kind of the only frame that a node without a cluster sends, and of the answer.
 const FIND: u8 = 255;
@@ -154,13 +155,13 @@ fn judge(own: u64, answers: &[(String, Option<SeedAnswer>)]) -> Conclusion {
 ///
 /// # Errors
 /// Why this node can't be part of a cluster, also if seeds are still missing after `patience`.
-pub(crate) async fn find(
+pub async fn find(
     network: &Rc<Network>,
     own: JoinRequest,
     (seeds, patience): (&[String], Duration),
     listener: Listener,
     new_cluster_id: impl Fn() -> String,
-) -> Result<KnownCluster, String> {
+) -> Result<KnownCluster, StartRefusal> {
     let raft_id = own.raft_id;
     let telling = SeedAnswer::Empty(own);
     let caller = Rc::new(RefCell::new(None));
@@ -171,7 +172,7 @@ pub(crate) async fn find(
     let listens = LISTEN_FOR + network.timeouts().connect;
     let began = now();
     for round in 1_u32.. {
-        let mut answers = ask_all(network, seeds).await?;
+        let mut answers = ask_all(network, seeds).await.map_err(StartRefusal)?;
         let is_founder = matches!(judge(raft_id, &answers), Conclusion::Found(_));
         let caller = caller.borrow().clone().filter(|_| is_founder);
         if let Some(caller) = caller {
@@ -192,20 +193,20 @@ pub(crate) async fn find(
             }
             Conclusion::Join(known) => return Ok(known),
             Conclusion::SameNumber(node) => {
-                return Err(format!(
+                return Err(StartRefusal(format!(
                     "two of cluster.seeds have node.id={}; give each node a number of its own",
                     node.0
-                ));
+                )));
             }
             Conclusion::SameAdvertised(host, port) => {
-                return Err(format!(
+                return Err(StartRefusal(format!(
                     "two of cluster.seeds advertise {host}:{port} to clients; set the host of each listener to 0.0.0.0 or to the node's own address, or correct its port, advertised_host or advertised_port"
-                ));
+                )));
             }
             Conclusion::OtherAddress { seed, address } => {
-                return Err(format!(
+                return Err(StartRefusal(format!(
                     "cluster.seeds has {seed}, but that node has cluster.address={address}; write the address in the same way in both"
-                ));
+                )));
             }
         }
         let missing = answers.iter().filter(|(_, answer)| answer.is_none());
@@ -214,10 +215,10 @@ pub(crate) async fn find(
             .collect::<Vec<_>>()
             .join(", ");
         if !missing.is_empty() && began.elapsed() >= patience {
-            return Err(format!(
+            return Err(StartRefusal(format!(
                 "{missing} of cluster.seeds did not answer within cluster.seeds_timeout_ms={}; start all seeds, or correct the list",
                 patience.as_millis()
-            ));
+            )));
         }
         if round.is_multiple_of(ROUNDS_PER_LOG_LINE) {
             tracing::info!(

@@ -2,7 +2,7 @@
 
 use streambus_metadata::codec::{Bytes, put_text};
 
-use crate::peers::{Frame, HELLO};
+use streambus_broker_peers::{Frame, HELLO};
 
 /// A member of a cluster that has connected.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,6 +7,8 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_broker_config::StartRefusal;
+use streambus_broker_peers::{FrameReader, Network, send_frame};
 use streambus_metadata::codec::{Bytes, put_bytes};
 use streambus_metadata::{Change, Delta, JoinRequest, NodeId, Refusal};
 use streambus_proto::error_code::ErrorCode;
@@ -15,7 +17,6 @@ use streambus_shards::{Buf, now, sleep, timeout};
 use streambus_storage::journal::EntryId;
 
 use super::founding::KnownCluster;
-use crate::peers::{FrameReader, Network, send_frame};
 
 /// The kind of the request, and of the answer.
 pub(super) const JOIN: u8 = 254;
@@ -38,12 +39,12 @@ pub struct JoinSnapshot {
 ///
 /// # Errors
 /// Why the cluster does not accept the node, also if no controller answers for `seeds_timeout_ms`.
-pub(crate) async fn join(
+pub async fn join(
     network: &Rc<Network>,
     known: &KnownCluster,
     joining: &JoinRequest,
     config: &ClusterConfig,
-) -> Result<JoinSnapshot, String> {
+) -> Result<JoinSnapshot, StartRefusal> {
     let began = now();
     let mut is_logged = false;
     let sessions = Duration::from_millis(config.session_timeout_ms) * 3;
@@ -70,7 +71,7 @@ pub(crate) async fn join(
                 code => code.is_retriable(),
             };
             if !may_pass {
-                return Err(refusal.message);
+                return Err(StartRefusal(refusal.message));
             }
             if !std::mem::replace(&mut is_logged, true) {
                 tracing::info!(%refusal, "the cluster does not accept this node yet; it asks again");
@@ -80,11 +81,11 @@ pub(crate) async fn join(
         sleep(ASK_EVERY).await;
     }
     let voters: Vec<&str> = known.voters.iter().map(|voter| &*voter.address).collect();
-    Err(format!(
+    Err(StartRefusal(format!(
         "no controller accepted this node within cluster.seeds_timeout_ms={}; more than half of the voters must run with their data: {}",
         config.seeds_timeout_ms,
         voters.join(", ")
-    ))
+    )))
 }
 
 async fn ask(
@@ -151,7 +152,7 @@ mod tests {
     use streambus_metadata::{Member, MetadataIndex};
 
     use super::*;
-    use crate::peers::tests::{network, on_a_host};
+    use streambus_broker_peers::testing::{network, on_a_host};
 
     #[test]
     fn a_node_gives_up_if_no_voter_answers() {
@@ -179,7 +180,7 @@ mod tests {
                 Duration::from_hours(1),
                 join(&network, &known, &joining, &config),
             );
-            let reason = Box::pin(joined).await.unwrap().unwrap_err();
+            let reason = Box::pin(joined).await.unwrap().unwrap_err().0;
             assert!(
                 reason.ends_with("with their data: 10.0.0.1:7000"),
                 "{reason}"

@@ -6,22 +6,23 @@
 
 use std::rc::Rc;
 
+use streambus_broker_config::StartRefusal;
+use streambus_broker_peers::Network;
 use streambus_metadata::Image;
 
 use super::founding::{KnownCluster, ask_member};
 use super::quorum::OwnNode;
-use crate::peers::Network;
 
 /// Checks that a node with a new address does not still run at its old one. Two processes with
 /// copies of one directory could vote twice.
 ///
 /// # Errors
 /// The reason, and what to do.
-pub(crate) async fn check(
+pub async fn check(
     network: &Rc<Network>,
     own: &OwnNode,
     image: &Image,
-) -> Result<(), String> {
+) -> Result<(), StartRefusal> {
     let mut members = image.members();
     let old = members.find(|one| one.raft_id == own.raft_id && one.address != own.address);
     let Some(old) = old.map(|member| &*member.address) else {
@@ -29,10 +30,10 @@ pub(crate) async fn check(
     };
     let answer = ask_member(network, old).await;
     if answer.is_some_and(|known| is_twin(&known, own, old)) {
-        return Err(format!(
+        return Err(StartRefusal(format!(
             "it is a copy of the directory of node {}, which runs at {old}; stop that node to move it to {}, or choose an empty directory to add a node",
             own.node.0, own.address
-        ));
+        )));
     }
     tracing::info!(
         before = old,

@@ -53,7 +53,7 @@ pub use handle::{ClusterRules, OwnNode, QuorumHandle};
 pub use heartbeats::{Leaseholder, QuorumState};
 use leading::ControllerState;
 use metrics::QuorumReport;
-pub(crate) use rebalancer::Rebalancer;
+pub use rebalancer::Rebalancer;
 use store::Store;
 
 /// Raft counts time in ticks. A leader sends heartbeats with each.

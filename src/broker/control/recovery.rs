@@ -6,6 +6,7 @@
 use std::path::Path;
 use std::rc::Rc;
 
+use streambus_broker_peers::Network;
 use streambus_metadata::{Identity, Image, Member, MetadataIndex, Versions, snapshot, take_over};
 use streambus_settings::Config;
 use streambus_shards::spawn;
@@ -14,7 +15,6 @@ use streambus_telemetry::{BreakerMetrics, Registry};
 
 use super::founding::ask_member;
 use super::log::{LogError, MetadataLog};
-use crate::peers::Network;
 
 /// Another member, as a stopped node finds it.
 #[derive(Debug, Clone, PartialEq, Eq)]

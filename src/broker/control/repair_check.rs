@@ -11,7 +11,7 @@ use streambus_metadata::codec::{Bytes, put_text};
 use streambus_metadata::{Identity, Image, MetadataIndex, NodeId};
 use streambus_shards::{Buf, sleep, timeout};
 
-use crate::peers::{FrameReader, Network, PeerStream, send_frame};
+use streambus_broker_peers::{FrameReader, Network, PeerStream, send_frame};
 
 /// The kind of the frames of question and answer.
 pub(super) const SPARE: u8 = 251;

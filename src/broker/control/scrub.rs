@@ -12,7 +12,7 @@ pub struct MetadataScrub(Option<(Instant, Duration)>);
 
 impl MetadataScrub {
     /// As often as the tables. A start has just read the files.
-    pub(crate) fn of(config: &Config) -> MetadataScrub {
+    pub fn of(config: &Config) -> MetadataScrub {
         let every = Duration::from_millis(config.storage.scrub_interval_ms);
         MetadataScrub((config.storage.scrub_bytes_per_second > 0).then(|| (now() + every, every)))
     }

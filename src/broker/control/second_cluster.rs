@@ -6,6 +6,7 @@
 
 use std::path::Path;
 
+use streambus_broker_config::StartRefusal;
 use streambus_shards::disk;
 use streambus_telemetry::OtherCluster;
 
@@ -50,16 +51,18 @@ pub async fn mark(directory: &Path, own: &OwnNode, other: &OtherCluster) -> Stri
 ///
 /// # Errors
 /// Why the node may not start.
-pub(crate) async fn check(directory: &Path, own: &OwnNode) -> Result<(), String> {
+pub async fn check(directory: &Path, own: &OwnNode) -> Result<(), StartRefusal> {
     let path = directory.join(MARK);
     if !disk::exists(&path) {
         return Ok(());
     }
     let bytes = disk::read_file(&path)
         .await
-        .map_err(|error| error.to_string())?;
+        .map_err(|error| StartRefusal(error.to_string()))?;
     match String::from_utf8_lossy(&bytes).lines().collect::<Vec<_>>()[..] {
-        [address, id, member, ..] if address == own.address => Err(refusal(&path, id, member)),
+        [address, id, member, ..] if address == own.address => {
+            Err(StartRefusal(refusal(&path, id, member)))
+        }
         _ => Ok(()),
     }
 }

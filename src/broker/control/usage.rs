@@ -30,3 +30,21 @@ pub struct ReplicaUsage {
     /// What producers write to it. Only a leader knows.
     pub bytes_per_second: u64,
 }
+
+#[cfg(feature = "testing")]
+impl streambus_metadata::derived::Golden for NodeUsage {
+    const BYTES: &'static [u8] = b"\x05\x00\x00\x00\x00\x00\x00\x00\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x02\x00\x00\x00\x03\x00\x00\x00\x00\x00\x00\x00\x04\x00\x00\x00\x00\x00\x00\x00\xd4\xff\xff\xff\x01\x00\x00\x00\xd4\xff\xff\xff\x01\x00\x00\x00";
+
+    fn sample() -> NodeUsage {
+        let (topic, index) = (streambus_proto::ids::TopicId([1; 16]), 2);
+        let replica = ReplicaUsage {
+            key: PartitionKey { topic, index },
+            bytes: 3,
+            bytes_per_second: 4,
+        };
+        NodeUsage {
+            rooms: vec![5],
+            replicas: vec![replica],
+        }
+    }
+}

@@ -2,12 +2,12 @@
 
 use std::rc::Rc;
 
+use streambus_broker_shard::gauge;
 use streambus_storage::PartitionKey;
 use streambus_telemetry::{CoordinatorMetrics, GROUP_STATES};
 
 use super::groups::GroupRules;
 use super::runtime::CoordinatorRuntime;
-use crate::shard::gauge;
 
 /// The groups and members that one step looks at, about 100 µs. A core with more of them shows a
 /// new count after several steps.

@@ -7,12 +7,12 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_broker_shard::remote_asks;
 use streambus_metadata::tables::MirrorTopic;
 use streambus_shards::{now, spawn, yield_if_needed};
 use streambus_storage::PartitionKey;
 
 use super::groups::GroupCoordinator;
-use crate::shard::remote_asks;
 
 const REMIND_EVERY: Duration = Duration::from_secs(10);
 
@@ -47,7 +47,7 @@ impl LetterReminder {
                 shard.image(|image| {
                     keys.retain(|key| !MirrorTopic::state_of(image, key.topic).is_mirror());
                 });
-                remote_asks::open_shares(&shard, &group, keys).await;
+                remote_asks::open_shares(&shard.messenger, &group, keys).await;
                 yield_if_needed().await;
             }
             next.set(later);

@@ -6,6 +6,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
+use streambus_broker_shard::asks::{Coordinate, CoordinatorRequest};
+use streambus_broker_shard::remote_asks::{AboutMember, SessionAdvice};
+use streambus_broker_shard::{AnswerFuture, LeaderLog, LeadershipObserver, Shard, verify};
 use streambus_metadata::tables::GroupConfigs;
 use streambus_metadata::{Change, Delta, Topic};
 use streambus_proto::api::ApiKey;
@@ -32,9 +35,6 @@ use super::runtime::{CoordinatorRuntime, Effects, Place, Rules};
 use super::settings::{group_settings, own_settings};
 use super::share_members::AdvisedMembers;
 use super::topics::{ImageTopics, OFFSETS_TOPIC, partition_of};
-use crate::shard::asks::{Coordinate, CoordinatorRequest};
-use crate::shard::remote_asks::{AboutMember, SessionAdvice};
-use crate::shard::{AnswerFuture, LeaderLog, LeadershipObserver, Shard, verify};
 
 /// The sender of a request, according to its connection.
 #[derive(Debug, Clone, Copy)]
@@ -145,7 +145,7 @@ impl GroupCoordinator {
         client: &Client<'_>,
         request: GroupRequest<'_>,
     ) -> Result<Answer, ErrorCode> {
-        let core = self.shard.owner(self.partition_of(group)?);
+        let core = self.shard.messenger.owner(self.partition_of(group)?);
         if core == self.shard.core() {
             return self.call_here(group, client, request).await;
         }
@@ -167,7 +167,11 @@ impl GroupCoordinator {
         core: CoreId,
         request: CoordinatorRequest,
     ) -> Result<Answer, ErrorCode> {
-        let asked = self.shard.ask(core, Coordinate(Box::new(request))).await;
+        let asked = self
+            .shard
+            .messenger
+            .ask(core, Coordinate(Box::new(request)))
+            .await;
         // A core ends only when the node stops.
         let answer = asked.map_err(|_| ErrorCode::CoordinatorNotAvailable)?;
         answer.map(|answer| *answer)

@@ -5,6 +5,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use streambus_broker_shard::CoreImage;
+use streambus_broker_shard::Messenger;
+use streambus_broker_shard::{remote, remote_asks};
 use streambus_rules::groups::{Groups, Position};
 use streambus_settings::shares::{OffsetReset, ShareOptions};
 use streambus_shards::{sleep, yield_if_needed};
@@ -13,7 +16,6 @@ use streambus_telemetry::GroupLags;
 
 use super::groups::GroupCoordinator;
 use super::topics::ImageTopics;
-use crate::shard::{Shard, remote, remote_asks};
 
 /// The time between two updates.
 const EVERY: Duration = Duration::from_secs(10);
@@ -73,7 +75,7 @@ impl GroupCoordinator {
             let topics = ImageTopics::new(image, group);
             let unbegun = groups.unbegun_positions(group, &topics, is_earliest);
             if !unbegun.is_empty() {
-                offsets.extend(existing(unbegun.into_iter(), &self.shard));
+                offsets.extend(existing(unbegun.into_iter(), &self.shard.image));
                 offsets.sort_by_key(|one| one.key);
             }
         });
@@ -88,7 +90,7 @@ impl GroupCoordinator {
                 let next = runtime.look(|rules| {
                     let (group, positions) = rules.groups.next_progress(last.as_deref())?;
                     let (_, _, members) = rules.groups.summaries(last.as_deref()).next()?;
-                    let mut offsets = existing(positions, &self.shard);
+                    let mut offsets = existing(positions, &self.shard.image);
                     self.add_unbegun(&rules.groups, group, &mut offsets);
                     Some((Rc::clone(group), members, offsets))
                 });
@@ -104,12 +106,15 @@ impl GroupCoordinator {
                         return lags;
                     }
                     let (found, unmeasured) =
-                        measure(&committed, &self.shard, is_shown, ranges).await;
+                        measure(&committed, &self.shard.messenger, is_shown, ranges).await;
                     lags.begin(&group);
                     lags.set_unmeasured(unmeasured);
                     if is_shown && members > 0 {
-                        let others = without_commit(&committed, &self.shard);
-                        for (_, records) in measure(&others, &self.shard, true, ranges).await.0 {
+                        let others = without_commit(&committed, &self.shard.image);
+                        for (_, records) in measure(&others, &self.shard.messenger, true, ranges)
+                            .await
+                            .0
+                        {
                             lags.add_uncommitted(records);
                         }
                     }
@@ -127,8 +132,11 @@ impl GroupCoordinator {
 }
 
 /// The offsets of topics that exist.
-fn existing<'a>(positions: impl Iterator<Item = Position<'a>>, shard: &Shard) -> Vec<GroupOffset> {
-    shard.image(|image| {
+fn existing<'a>(
+    positions: impl Iterator<Item = Position<'a>>,
+    image: &CoreImage,
+) -> Vec<GroupOffset> {
+    image.with(|image| {
         // Offsets of the same topic follow each other, so its name is looked up once.
         let mut topic: Option<(Arc<str>, _)> = None;
         let committed = positions.filter_map(|position| {
@@ -154,11 +162,11 @@ fn existing<'a>(positions: impl Iterator<Item = Position<'a>>, shard: &Shard) ->
 }
 
 /// The other partitions of the same topics, at their starts.
-fn without_commit(committed: &[GroupOffset], shard: &Shard) -> Vec<GroupOffset> {
+fn without_commit(committed: &[GroupOffset], image: &CoreImage) -> Vec<GroupOffset> {
     let mut others = Vec::new();
     for of_topic in committed.chunk_by(|one, next| one.key.topic == next.key.topic) {
         let GroupOffset { topic, key, .. } = &of_topic[0];
-        let count = shard.image(|image| image.topic(topic).map_or(0, |it| it.partitions.len()));
+        let count = image.with(|image| image.topic(topic).map_or(0, |it| it.partitions.len()));
         if of_topic.len() < count {
             let known: BTreeSet<_> = of_topic.iter().map(|one| one.key.index).collect();
             let indexes = (0..).take(count).filter(|index| !known.contains(index));
@@ -175,18 +183,18 @@ fn without_commit(committed: &[GroupOffset], shard: &Shard) -> Vec<GroupOffset> 
 /// The lag of each partition with a known end, and the number of those without an answer.
 async fn measure<'a>(
     committed: &'a [GroupOffset],
-    shard: &Rc<Shard>,
+    messenger: &Messenger,
     asks_starts: bool,
     ranges: &mut KnownRanges,
 ) -> (Vec<(&'a GroupOffset, u64)>, u64) {
     let keys: Vec<PartitionKey> = committed.iter().map(|one| one.key).collect();
-    let ends = remote::high_watermarks(shard, &keys).await;
+    let ends = remote::high_watermarks(messenger, &keys).await;
     let unmeasured = ends.iter().filter(|end| end.is_none()).count() as u64;
     let ends = committed.iter().zip(ends);
     let behind = ends
         .clone()
         .filter(|(one, end)| asks_starts && end.is_some_and(|end| one.offset < end.0));
-    let starts = remote_asks::log_starts(shard, behind.map(|(one, _)| one.key).collect()).await;
+    let starts = remote_asks::log_starts(messenger, behind.map(|(one, _)| one.key).collect()).await;
     let lags = ends.filter_map(|(one, end)| {
         let (start, end) =
             ranges.update(one.key, starts.get(&one.key).copied(), end.map(|end| end.0))?;

@@ -1,5 +1,6 @@
 //! Reads the state of a coordinator from the log of its partition.
 
+use streambus_broker_shard::LeaderLog;
 use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
@@ -9,7 +10,6 @@ use streambus_proto::records::{
 use streambus_shards::yield_if_needed;
 
 use super::runtime::{Place, Rules};
-use crate::shard::LeaderLog;
 
 /// The bytes of one read. Replaying them takes about a millisecond, with yields between the
 /// batches.

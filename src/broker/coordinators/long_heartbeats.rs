@@ -6,7 +6,7 @@
 use streambus_proto::messages::{ConsumerGroupHeartbeatRequest, Message};
 use streambus_proto::wire::{Array, ArrayBuilder, Element, EncodeError, Writer};
 
-use crate::shard::LongWork;
+use streambus_broker_shard::LongWork;
 
 /// About 100 µs of work.
 const TOPICS_PER_STEP: usize = 1_024;

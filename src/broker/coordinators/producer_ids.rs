@@ -6,7 +6,7 @@ use streambus_metadata::{Change, Command, Refusal};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::ProducerId;
 
-use crate::control::Submit;
+use streambus_broker_control::Submit;
 
 /// How many producer ids a core gets at once. One command for a thousand producers is cheap. There
 /// are 2^63 ids, so restarts may waste the rest of a block.

@@ -3,6 +3,9 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_broker_shard::quotas;
+use streambus_broker_shard::quotas::messages::QuotaOwner;
+use streambus_broker_shard::quotas::{Account, TenantCensus};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::{
     ConsumerGroupHeartbeatResponse, ImportShareProgressResponse, ShareGroupHeartbeatResponse,
@@ -14,9 +17,6 @@ use streambus_shards::{sleep, yield_if_needed};
 
 use super::groups::GroupCoordinator;
 use super::requests::GroupRequest;
-use crate::shard::quotas;
-use crate::shard::quotas::messages::QuotaOwner;
-use crate::shard::quotas::{Account, TenantCensus};
 
 /// How often stored bytes, groups and consumers are counted.
 const CENSUS_EVERY: Duration = Duration::from_secs(1);
@@ -145,7 +145,15 @@ impl GroupCoordinator {
             };
             let account = self.shard.quotas.account(QuotaOwner::of_tenant(id));
             self.recount(&account, &prefix);
-            match quotas::claim(&self.shard, &account, (count, 0), Some(limit)).await {
+            match quotas::claim(
+                &self.shard.messenger,
+                &self.shard.quotas,
+                &account,
+                (count, 0),
+                Some(limit),
+            )
+            .await
+            {
                 Ok(held) => claimed.push(held),
                 Err(used) => return Err((account, (quota, limit, used))),
             }

@@ -1,5 +1,6 @@
 //! The requests that a group handles, and their encoding for other cores.
 
+use streambus_broker_shard::asks::CoordinatorRequest;
 use streambus_proto::api::ApiKey;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::{
@@ -13,7 +14,6 @@ use streambus_proto::wire::{EncodeError, Reader, Writer};
 use streambus_rules::groups::{Answer, Caller, Context, Groups, Outcome};
 
 use super::groups::{Client, GroupCoordinator};
-use crate::shard::asks::CoordinatorRequest;
 
 /// The first version of `OffsetFetch` that has a list of groups.
 const OFFSET_FETCH_GROUPS_FROM: i16 = 8;

@@ -30,7 +30,7 @@ use streambus_shards::{now, sleep, wall_ms, yield_if_needed};
 use super::batches::batches_of;
 use super::load::load;
 
-use crate::shard::LeaderLog;
+use streambus_broker_shard::LeaderLog;
 
 /// How long a coordinator waits before it reads its log again after a failure.
 const RETRY_AFTER: Duration = Duration::from_millis(500);

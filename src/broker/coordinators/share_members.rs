@@ -9,6 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_broker_shard::Messenger;
+use streambus_broker_shard::remote::RemoteCore;
+use streambus_broker_shard::remote_asks::{
+    AboutMember, BacklogMark, SessionAdvice, SessionEvent, WatchShares,
+};
 use streambus_metadata::MetadataIndex;
 use streambus_rules::shares::Holder;
 use streambus_rules::shares::loans::{LoanId, MemberLoans};
@@ -17,11 +22,6 @@ use streambus_shards::{Instant, Task, now, sleep, spawn, timeout};
 use streambus_storage::PartitionKey;
 
 use super::groups::GroupCoordinator;
-use crate::shard::Shard;
-use crate::shard::remote::RemoteCore;
-use crate::shard::remote_asks::{
-    AboutMember, BacklogMark, SessionAdvice, SessionEvent, WatchShares,
-};
 
 /// A member's brokers are watched for this long after its last empty fetch.
 const WATCHED_FOR: Duration = Duration::from_secs(2);
@@ -115,7 +115,7 @@ impl GroupCoordinator {
             if let SessionEvent::Idle { .. } = about.event
                 && member.basis.replace(basis) != Some(basis)
             {
-                member.watch(&self.shard, &about.group, assigned);
+                member.watch(&self.shard.messenger, &about.group, assigned);
             }
             Some((Rc::clone(&member.claims), Rc::clone(&member.backlogs)))
         });
@@ -142,13 +142,13 @@ impl GroupCoordinator {
 impl AdvisedMember {
     fn watch(
         &mut self,
-        shard: &Rc<Shard>,
+        messenger: &Messenger,
         group: &str,
         assigned: impl Iterator<Item = PartitionKey>,
     ) {
         let mut leaders = BTreeMap::<_, Vec<_>>::new();
         for key in assigned {
-            if let Some(core) = shard.image.leader(key) {
+            if let Some(core) = messenger.image.leader(key) {
                 leaders.entry(core).or_default().push(key);
             }
         }
@@ -164,7 +164,7 @@ impl AdvisedMember {
             .filter(|_| leaders.len() > 1)
             .map(|(core, keys)| {
                 let backlogs = Rc::clone(&self.backlogs);
-                spawn(backlogs.follow(Rc::clone(shard), group.to_owned(), *core, keys.clone()))
+                spawn(backlogs.follow(messenger.clone(), group.to_owned(), *core, keys.clone()))
             });
         self.watches = watches.collect();
         self.leaders = leaders;
@@ -197,7 +197,7 @@ impl MemberBacklogs {
     /// Keeps one core's entry current. A member that always finds records costs nothing.
     async fn follow(
         self: Rc<Self>,
-        shard: Rc<Shard>,
+        messenger: Messenger,
         group: String,
         core: RemoteCore,
         keys: Vec<PartitionKey>,
@@ -210,7 +210,7 @@ impl MemberBacklogs {
                 self.changed.notified().await;
             }
             let answer = WatchShares::new(&group, &keys, seen)
-                .ask(&shard, core)
+                .ask(&messenger, core)
                 .await;
             let before = std::mem::replace(&mut seen, answer.unwrap_or_default());
             if seen.0.is_none() {

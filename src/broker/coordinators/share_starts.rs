@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use streambus_broker_shard::remote_asks;
 use streambus_metadata::FOURTH_VERSION;
 use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
@@ -15,7 +16,6 @@ use streambus_storage::PartitionKey;
 
 use super::groups::GroupCoordinator;
 use super::topics::ImageTopics;
-use crate::shard::remote_asks;
 
 /// How long a heartbeat waits for leaders. A frozen node is fenced well within this time.
 const WAIT_MAX: Duration = Duration::from_secs(10);
@@ -60,7 +60,11 @@ impl GroupCoordinator {
                 return self.defer_share_starts(group, &keys).await;
             }
             // The next round sees what is missing.
-            let _ = timeout(ROUND_MAX, remote_asks::open_shares(&self.shard, group, led)).await;
+            let _ = timeout(
+                ROUND_MAX,
+                remote_asks::open_shares(&self.shard.messenger, group, led),
+            )
+            .await;
         }
     }
 

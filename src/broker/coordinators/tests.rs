@@ -3,6 +3,8 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_broker_shard::testing::{absorb, catches, create, lead, on_a_core, place_on};
+use streambus_broker_shard::{LeadershipObserver, Shard};
 use streambus_metadata::{Change, NodeId, Registration};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
@@ -24,8 +26,6 @@ use streambus_storage::PartitionKey;
 use super::groups::{Client, GroupCoordinator};
 use super::requests::GroupRequest;
 use super::topics::OFFSETS_TOPIC;
-use crate::shard::tests::{absorb, catches, create, lead, on_a_core, place_on};
-use crate::shard::{LeadershipObserver, Shard};
 
 /// How long a client waits while the coordinator reads its log.
 const RETRY_AFTER: Duration = Duration::from_millis(10);

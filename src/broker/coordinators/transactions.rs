@@ -8,6 +8,14 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
+use streambus_broker_control::Submit;
+use streambus_broker_shard::CoreClock;
+use streambus_broker_shard::asks::{
+    CoordinatorRequest, MarkerOutcome, MarkerPlace, PendingListings, TransactOutcome,
+    TransactionService,
+};
+use streambus_broker_shard::remote::Markers;
+use streambus_broker_shard::{AnswerFuture, LeaderLog, LeadershipObserver, Shard, gauge, remote};
 use streambus_metadata::{Change, Command, Delta, Image, Topic};
 use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
@@ -29,14 +37,6 @@ use super::producer_ids::ProducerIds;
 use super::runtime::{CoordinatorRuntime, Effects, Place, Rules};
 use super::settings::transaction_settings;
 use super::topics::{TRANSACTIONS_TOPIC, partition_of};
-use crate::control::Submit;
-use crate::shard::CoreClock;
-use crate::shard::asks::{
-    CoordinatorRequest, MarkerOutcome, MarkerPlace, PendingListings, TransactOutcome,
-    TransactionService,
-};
-use crate::shard::remote::Markers;
-use crate::shard::{AnswerFuture, LeaderLog, LeadershipObserver, Shard, gauge, remote};
 
 /// The transaction coordinator of one core.
 pub struct TransactionCoordinator {
@@ -124,7 +124,7 @@ async fn deliver(
     let mut if_unknown = MarkerResult::Done;
     if !is_alone
         && !task.partitions.iter().all(is_known)
-        && shard.submit(Command::Barrier).await.is_err()
+        && shard.messenger.submit(Command::Barrier).await.is_err()
     {
         if_unknown = MarkerResult::Failed;
     }
@@ -157,11 +157,11 @@ async fn deliver(
         let (shard, markers) = (Rc::clone(&shard), markers.clone());
         let copy = async move {
             sleep(Duration::from_millis(50)).await;
-            remote::write_markers(&shard, markers).await
+            remote::write_markers(&shard.messenger, markers).await
         };
         spawn(copy).detach();
     }
-    let written = remote::write_markers(&shard, markers);
+    let written = remote::write_markers(&shard.messenger, markers);
     let outcomes = written.await.into_iter().map(result);
     assert_eq!(outcomes.len(), waiting.len(), "each marker has one result");
     results.extend(waiting.into_iter().zip(outcomes));
@@ -218,7 +218,7 @@ impl TransactionService for TransactionCoordinator {
                 if answer != TransactionAnswer::Refused(Refusal::NoProducerId) {
                     return Ok(answer);
                 }
-                if let Err(refusal) = self.producer_ids.fill(&self.shard).await {
+                if let Err(refusal) = self.producer_ids.fill(&self.shard.messenger).await {
                     tracing::warn!(%refusal, "could not get producer ids for transactions");
                     return Ok(answer);
                 }
@@ -444,7 +444,7 @@ impl Rules for TransactionRules {
         {
             let (ids, shard) = (Rc::clone(&self.producer_ids), Rc::clone(&coordinator.shard));
             // After a refusal, the next miss asks again.
-            spawn(async move { ids.fill(&shard).await }).detach();
+            spawn(async move { ids.fill(&shard.messenger).await }).detach();
         }
         effects
     }

@@ -9,7 +9,7 @@ use streambus_proto::principal::Principal;
 
 /// What a request wants to do with a resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Operation {
+pub enum Operation {
     /// Read its description, or see it in a list.
     Describe,
     /// Look up offsets of a topic's records.
@@ -42,7 +42,7 @@ pub(crate) enum Operation {
 
 impl Operation {
     /// The operation that an ACL must allow.
-    pub(crate) fn in_acls(self) -> AclOperation {
+    pub fn in_acls(self) -> AclOperation {
         match self {
             Operation::Describe | Operation::FindOffsets => AclOperation::Describe,
             Operation::Read => AclOperation::Read,
@@ -62,7 +62,7 @@ impl Operation {
 
 /// What a client needs for an API. Each row of the table of APIs has one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Needs {
+pub enum Needs {
     /// Not even a login.
     Nothing,
     /// Only a login.
@@ -79,9 +79,12 @@ pub(crate) enum Needs {
 
 /// A resource, by the name that the client knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ResourceName<'a> {
+pub enum ResourceName<'a> {
+    /// A topic.
     Topic(&'a str),
+    /// A group of any type.
     Group(&'a str),
+    /// A transactional id.
     TransactionalId(&'a str),
     /// Of the schema registry.
     Subject(&'a str),
@@ -89,6 +92,7 @@ pub(crate) enum ResourceName<'a> {
     DelegationToken(&'a str),
     /// The owner of delegation tokens, as `User:alice`.
     User(&'a str),
+    /// The cluster, or the caller's tenant.
     Cluster,
 }
 
@@ -107,7 +111,7 @@ impl<'a> ResourceName<'a> {
     }
 
     /// The operations that Kafka lists for its type.
-    pub(crate) fn operations(self) -> &'static [Operation] {
+    pub fn operations(self) -> &'static [Operation] {
         use Operation::{
             Alter, AlterConfigs, ClusterAction, Create, Delete, Describe, DescribeConfigs,
             IdempotentWrite, Read, Write,
@@ -143,7 +147,7 @@ impl<'a> ResourceName<'a> {
     }
 
     /// The error code for a client that may not use it.
-    pub(crate) fn denied(self) -> ErrorCode {
+    pub fn denied(self) -> ErrorCode {
         match self {
             ResourceName::Topic(_) => ErrorCode::TopicAuthorizationFailed,
             ResourceName::Group(_) => ErrorCode::GroupAuthorizationFailed,

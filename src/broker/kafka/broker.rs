@@ -6,6 +6,18 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use streambus_broker_control::{QuorumState, Submit};
+use streambus_broker_coordinators::groups::GroupCoordinator;
+use streambus_broker_coordinators::producer_ids::ProducerIds;
+use streambus_broker_coordinators::transactions::TransactionCoordinator;
+use streambus_broker_peers::Network;
+use streambus_broker_shard::Shard;
+use streambus_metadata::{Command, Decision, NodeView};
+use streambus_proto::in_process::{MIRROR_SERVICE, Reporter};
+use streambus_proto::principal::Principal;
+use streambus_proto::queries::QueryService;
+use streambus_settings::Config;
+use streambus_settings::limits::LimitsConfig;
 use streambus_shards::{give_memory_back, rng_u64, sleep, spawn, wall_ms};
 use streambus_telemetry::{Health, Registry};
 
@@ -16,20 +28,9 @@ use super::host::Host;
 use super::in_flight::InFlight;
 use super::limits::ConnectionLimits;
 use super::listener::View;
+use super::row::ApiTable;
 use super::share_sessions::ShareSessions;
 use super::tenancy::{TenantAccess, TenantScope};
-use crate::control::{QuorumState, Submit};
-use crate::coordinators::groups::GroupCoordinator;
-use crate::coordinators::producer_ids::ProducerIds;
-use crate::coordinators::transactions::TransactionCoordinator;
-use crate::peers::Network;
-use crate::shard::Shard;
-use streambus_metadata::{Command, Decision, NodeView};
-use streambus_proto::in_process::{MIRROR_SERVICE, Reporter};
-use streambus_proto::principal::Principal;
-use streambus_proto::queries::QueryService;
-use streambus_settings::Config;
-use streambus_settings::limits::LimitsConfig;
 
 /// From this number of connections on, their memory is worth returning: about 10 MB per thousand.
 const CROWD: usize = 1_000;
@@ -52,6 +53,7 @@ pub struct Broker {
     pub(super) config: Arc<Config>,
     pub(super) connections: Arc<ConnectionLimits>,
     pub(super) guard: Guard,
+    pub(super) apis: &'static ApiTable,
     /// The way to other nodes, once the node is part of a cluster.
     pub(super) network: OnceCell<Rc<Network>>,
     /// What answers the services of other nodes.
@@ -90,6 +92,7 @@ impl Broker {
         config: Arc<Config>,
         connections: Arc<ConnectionLimits>,
         guard: Guard,
+        apis: &'static ApiTable,
     ) -> Rc<Broker> {
         let limits = &config.limits;
         // The ids of each core's sessions start at another number. So another core does not mistake
@@ -108,6 +111,7 @@ impl Broker {
             shard,
             connections,
             guard,
+            apis,
             network: OnceCell::new(),
             reporter: OnceCell::new(),
             health: OnceCell::new(),
@@ -300,7 +304,7 @@ impl Broker {
 
 impl Submit for Broker {
     async fn submit(&self, command: Command) -> Decision {
-        self.shard.submit(command).await
+        self.shard.messenger.submit(command).await
     }
 }
 

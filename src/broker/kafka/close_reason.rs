@@ -8,7 +8,8 @@ use super::response::ResponseError;
 
 /// Why a connection is closed without a response.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum CloseReason {
+#[expect(missing_docs, reason = "the messages explain their fields")]
+pub enum CloseReason {
     /// The frame does not hold the message that its header announces.
     #[error("malformed request: {0}")]
     Malformed(#[from] DecodeError),

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use rustc_hash::{FxBuildHasher, FxHashMap};
+use streambus_broker_shard::asks::ConnectionKey;
 use streambus_proto::principal::Principal;
 use streambus_proto::tenant::ALL_TENANTS_CLIENT;
 use streambus_shards::Instant;
@@ -19,7 +20,6 @@ use super::quiet_partitions::QuietPartitions;
 use super::quotas::ConnQuotas;
 use super::session::SaslSession;
 use super::tenancy::TenantScope;
-use crate::shard::asks::ConnectionKey;
 
 /// The most bytes of a client's id that are kept. The protocol allows 32 KiB, and they are kept as
 /// long as the connection is open.
@@ -27,27 +27,27 @@ const NAME_BYTES_MAX: usize = 255;
 
 /// One connection, as the handlers of its requests see it.
 #[derive(Debug)]
-pub(crate) struct Conn {
+pub struct Conn {
     /// The brokers as this listener shows them.
-    pub(crate) view: View,
+    pub view: View,
     /// The client's address.
     pub(crate) peer: SocketAddr,
     /// On whose behalf its requests run.
-    pub(crate) principal: Principal,
+    pub principal: Principal,
     /// The principal's tenant, unless that is the default one.
-    pub(crate) tenant: Option<Rc<TenantScope>>,
+    pub tenant: Option<Rc<TenantScope>>,
     /// What the principal may do. `None` allows everything.
     pub(crate) access: Option<Box<dyn Access>>,
     /// Whether its operations are decided or logged. If not, they cost nothing.
     pub(crate) is_watched: bool,
     /// Whether a service of this node has opened it.
-    pub(crate) is_in_process: bool,
+    pub is_in_process: bool,
     /// Set if a service of any node has opened it. It tells apart connections of the same caller.
     pub(crate) service_number: Option<u64>,
     /// Its way to the audit log.
-    pub(crate) audit: Option<Box<ConnAudit>>,
+    pub audit: Option<Box<ConnAudit>>,
     /// Its login, if the listener has SASL.
-    pub(crate) session: Option<Rc<SaslSession>>,
+    pub session: Option<Rc<SaslSession>>,
     /// What its requests pay to.
     pub(crate) quotas: ConnQuotas,
     /// What its next fetch without a session may skip.
@@ -58,7 +58,7 @@ pub(crate) struct Conn {
 
 /// A connection's way to the audit log.
 #[derive(Debug)]
-pub(crate) struct ConnAudit {
+pub struct ConnAudit {
     pub(crate) queue: Arc<AuditQueue>,
     /// While the queue is full, the first admin must be able to repair, and a link to revoke.
     pub(crate) is_never_refused: bool,
@@ -116,7 +116,7 @@ impl Conn {
 
     /// Identifies it on other cores. If two keys are equal by chance, the connections share their
     /// turns.
-    pub(crate) fn key(&self) -> ConnectionKey {
+    pub fn key(&self) -> ConnectionKey {
         ConnectionKey(
             self.service_number
                 .unwrap_or_else(|| FxBuildHasher.hash_one(self.peer)),
@@ -162,7 +162,7 @@ impl Conn {
     }
 
     /// Stores the name and version of the client library.
-    pub(crate) fn set_software(&self, name: &str, version: &str) {
+    pub fn set_software(&self, name: &str, version: &str) {
         self.software.replace(Some(Software {
             name: kept(name).into(),
             version: kept(version).into(),
@@ -197,7 +197,7 @@ fn kept(name: &str) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use crate::kafka::api::test_host::conn;
+    use crate::testing::conn;
 
     #[test]
     fn a_client_is_known_by_what_it_said_last() {

@@ -11,14 +11,14 @@ use streambus_shards::{Buf, now};
 
 use super::access::Needs;
 use super::answer::Answer;
-use super::api::table::{Handler, Row, served};
-use super::api::{features, fetch, produce, share_fetch};
+use super::api::{fetch, produce, share_fetch};
 use super::broker::Broker;
 use super::call::{Body, Call, ClusterFacts};
 use super::close_reason::CloseReason;
 use super::conn::Conn;
 use super::in_flight::Charge;
 use super::response::{ReplyTo, Slices};
+use super::row::{Handler, Row};
 use super::trace::RequestTrace;
 
 /// The most tagged fields in a request's header. Kafka's clients send none.
@@ -127,7 +127,10 @@ pub(crate) fn check_announced(
     let (Ok(api_key), Ok(version)) = (reader.i16(), reader.i16()) else {
         return Ok(());
     };
-    let row = Row::of(api_key).ok_or(CloseReason::NotServed { api_key, version })?;
+    let row = broker
+        .apis
+        .row(api_key)
+        .ok_or(CloseReason::NotServed { api_key, version })?;
     let message_bytes = length.saturating_sub(HEADER_BYTES_MAX);
     let bytes_max = broker.limits_config().request_memory_bytes_max;
     row.memory(message_bytes, bytes_max)?;
@@ -160,10 +163,10 @@ fn served_versions(
     mut reply_to: ReplyTo,
 ) -> Result<Answer, CloseReason> {
     reply_to.version = 0;
-    let versions = broker.shard.image(|image| {
-        let cluster = ClusterFacts::new(image, &conn.view);
-        features::versions(ErrorCode::UnsupportedVersion, served(""), cluster)
-    });
+    let respond = broker.apis.unsupported_version;
+    let versions = broker
+        .shard
+        .image(|image| respond(ClusterFacts::new(image, &conn.view)));
     Ok(Answer::Now(reply_to.with(&versions)?))
 }
 
@@ -182,7 +185,7 @@ pub(crate) async fn dispatch(
     let header = RequestHeader::read(&mut reader)?;
     let (api_key, version) = (header.api_key, header.api_version);
     let not_served = CloseReason::NotServed { api_key, version };
-    let Some(row) = Row::of(api_key) else {
+    let Some(row) = broker.apis.row(api_key) else {
         return Err(not_served);
     };
     broker.shard.metrics().request(api_key, row.api.info().name);

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rustc_hash::{FxHashMap, FxHashSet};
+use streambus_metadata::topic_name::NAME_BYTES_MAX;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::principal::Principal;
 use streambus_rules::partition::refusals::TopicRef;
@@ -14,7 +15,6 @@ use streambus_shards::Instant;
 
 use super::quiet_partitions::QuietPartitions;
 use super::read_position::{FetchedName, ReadPosition};
-use streambus_metadata::topic_name::NAME_BYTES_MAX;
 
 /// The epoch of a request that wants no session, or that ends one.
 pub(crate) const FINAL_EPOCH: i32 = -1;
@@ -196,7 +196,7 @@ impl FetchSessions {
     /// are easy to guess, and a response names the topics of its session.
     ///
     /// # Errors
-    /// Those of [`FetchSessions::plan`].
+    /// As for [`FetchSessions::plan`].
     pub(crate) fn plan_for(
         &mut self,
         owner: &Principal,
@@ -299,7 +299,7 @@ impl FetchSessions {
         }
     }
 
-    /// The same for all of them.
+    /// Adds all skipped partitions to this plan, and to later ones.
     pub(crate) fn wake_all(&mut self, plan: &mut Plan) {
         if let Some(session) = self.sessions.get_mut(&plan.session_id)
             && plan.wanted.len() < session.order.len()

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use streambus_broker_shard::Rights;
 use streambus_metadata::NodeView;
 use streambus_proto::acl::{AclOperation, ClientAddress, ResourceType, WILDCARD};
 use streambus_proto::principal::Principal;
@@ -15,7 +16,6 @@ use streambus_telemetry::audit::AuditQueue;
 
 use super::access::{Access, Operation, ResourceName};
 use super::protection::Namespace;
-use crate::shard::Rights;
 
 /// How a node secures its connections. The default asks nothing of anybody, and logs nothing.
 #[derive(Debug, Clone, Default)]

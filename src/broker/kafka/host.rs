@@ -6,11 +6,11 @@ use streambus_metadata::NodeView;
 use streambus_proto::ids::TopicId;
 use streambus_settings::Config;
 
-use crate::control::{QuorumState, Submit};
-use crate::coordinators::producer_ids::ProducerIds;
+use streambus_broker_control::{QuorumState, Submit};
+use streambus_broker_coordinators::producer_ids::ProducerIds;
 
 /// The core that serves a request.
-pub(crate) trait Host: Submit {
+pub trait Host: Submit {
     /// Reads the core's view of the metadata. Nothing of it may be held across an `.await`.
     fn image<T>(&self, look: impl FnOnce(&NodeView) -> T) -> T;
 
@@ -47,7 +47,7 @@ pub(crate) trait Host: Submit {
 
 /// Draws a random topic id. Never one of Kafka's reserved ids, which are all zeros except for the
 /// last bits.
-pub(crate) fn draw_topic_id(host: &impl Host) -> TopicId {
+pub fn draw_topic_id(host: &impl Host) -> TopicId {
     // A bit that is always set keeps the id from being a reserved one.
     let high = host.random() | (1 << 63);
     TopicId((u128::from(high) << 64 | u128::from(host.random())).to_be_bytes())

@@ -61,7 +61,7 @@ impl InFlight {
     }
 
     /// Ends requests that only wait, because the node stops.
-    pub(in crate::kafka) fn end_waits(&self) {
+    pub(crate) fn end_waits(&self) {
         self.crowded.notify_all();
     }
 

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use crate::peers::{SocketBudget, SocketPermit};
+use streambus_broker_peers::{SocketBudget, SocketPermit};
 
 /// The number of counters for addresses, 256 KiB in total. Addresses with the same hash share a
 /// counter, so one may be refused because of the other's connections. With 1,000 busy addresses,

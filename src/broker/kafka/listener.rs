@@ -8,14 +8,14 @@ use std::cell::Cell;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 
-use streambus_proto::ids::BrokerId;
-
-use crate::kafka::routing::{BrokerAddress, BrokerPlace, NO_BROKER, Routing};
 use streambus_metadata::{
     CLUSTER_ENDPOINT, Endpoint, Image, MetadataIndex, NodeId, PartitionPlace, Registration,
 };
+use streambus_proto::ids::BrokerId;
 use streambus_settings::DEFAULT_LISTENER;
 use streambus_settings::node::Advertise;
+
+use crate::routing::{BrokerAddress, BrokerPlace, NO_BROKER, Routing};
 
 /// The broker id of a core is the node's number times this, plus the number of the core.
 const CORES_PER_NODE_MAX: i32 = 1_000;
@@ -65,7 +65,7 @@ pub(crate) fn endpoint_of_services(registration: &Registration) -> Option<&Endpo
 
 /// A listener as one connection sees it.
 #[derive(Debug, Clone)]
-pub(crate) struct View {
+pub struct View {
     plan: Rc<ListenerPlan>,
     host: Rc<str>,
     core: u16,
@@ -104,7 +104,7 @@ impl View {
     }
 
     /// The brokers that this listener advertises, with the nodes that `image` knows.
-    pub(crate) fn of<'a>(&'a self, image: &'a Image) -> ClusterView<'a> {
+    pub fn of<'a>(&'a self, image: &'a Image) -> ClusterView<'a> {
         ClusterView {
             view: self,
             image,
@@ -147,7 +147,7 @@ impl View {
     }
 
     /// The listener's name in the settings.
-    pub(crate) fn listener(&self) -> &str {
+    pub fn listener(&self) -> &str {
         &self.plan.name
     }
 
@@ -159,7 +159,7 @@ impl View {
 
 /// The brokers of a cluster as one connection sees them. Other nodes have a listener of the same
 /// name.
-pub(crate) struct ClusterView<'a> {
+pub struct ClusterView<'a> {
     view: &'a View,
     image: &'a Image,
     has_core_ids: bool,
@@ -257,14 +257,14 @@ impl ClusterView<'_> {
     }
 
     /// Whether this node has the broker.
-    pub(crate) fn is_here(&self, broker: BrokerId) -> bool {
+    pub fn is_here(&self, broker: BrokerId) -> bool {
         let node = self.view.plan.node;
         let brokers = self.size_of(node).map_or(1, |(brokers, _)| brokers);
         (0..brokers).any(|core| self.id(node, core) == broker)
     }
 
     /// The broker that has a lane of a node.
-    pub(crate) fn broker_of(&self, node: NodeId, lane: u16) -> BrokerId {
+    pub fn broker_of(&self, node: NodeId, lane: u16) -> BrokerId {
         let brokers = self.size_of(node).map_or(1, |(brokers, _)| brokers);
         self.id(node, lane % brokers)
     }

@@ -12,7 +12,7 @@ use super::access::{Operation, ResourceName};
 pub(super) enum Namespace<'a> {
     /// The cluster's, with the name of its audit topic.
     Cluster(&'a str),
-    /// Those of the tenant with this id.
+    /// The names of the tenant with this id.
     Tenant(&'a str),
 }
 

@@ -10,14 +10,15 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
+use streambus_broker_shard::Messenger;
+use streambus_broker_shard::asks;
+use streambus_broker_shard::asks::AwaitItem;
 use streambus_metadata::MetadataIndex;
 use streambus_rules::partition::refusals::TopicRef;
 use streambus_shards::sync::{Notify, either};
 use streambus_shards::{Instant, now, spawn, timeout, yield_if_needed};
 
 use super::read_position::{FetchedAt, FetchedName, ReadPosition};
-use crate::shard::asks::AwaitItem;
-use crate::shard::{Shard, asks};
 
 /// The partitions of one watch, which wake together. Reading them costs about as much as its task.
 const WATCHED_TOGETHER: usize = 8;
@@ -102,7 +103,7 @@ impl QuietPartitions {
     /// Watches further partitions. `total` counts them for as long as that lasts.
     pub(crate) async fn watch(
         &self,
-        shard: &Rc<Shard>,
+        messenger: &Messenger,
         total: &Rc<Cell<usize>>,
         partitions: Vec<(FetchedName, FetchedAt, AwaitItem)>,
     ) {
@@ -116,31 +117,34 @@ impl QuietPartitions {
                 .or_default()
                 .insert(name.1, at);
             assert!(before.is_none(), "{name:?} is watched twice");
-            let together = by_owner.entry(shard.owner(item.key)).or_default();
+            let together = by_owner.entry(messenger.owner(item.key)).or_default();
             together.push((name, item));
             if together.len() == WATCHED_TOGETHER {
-                self.begin(shard, total, std::mem::take(together));
+                self.begin(messenger, total, std::mem::take(together));
                 yield_if_needed().await;
             }
         }
         for together in by_owner.into_values().filter(|rest| !rest.is_empty()) {
-            self.begin(shard, total, together);
+            self.begin(messenger, total, together);
         }
     }
 
     fn begin(
         &self,
-        shard: &Rc<Shard>,
+        messenger: &Messenger,
         total: &Rc<Cell<usize>>,
         together: Vec<(FetchedName, AwaitItem)>,
     ) {
         let (names, items): (Vec<_>, Vec<_>) = together.into_iter().unzip();
-        let (shard, total, watches) =
-            (Rc::clone(shard), Rc::clone(total), Rc::clone(&self.watches));
+        let (messenger, total, watches) = (
+            messenger.clone(),
+            Rc::clone(total),
+            Rc::clone(&self.watches),
+        );
         total.update(|total| total + names.len());
         let watching = async move {
             if !watches.is_dropped.get() {
-                let records = pin!(asks::await_records(&shard, items, 1));
+                let records = pin!(asks::await_records(&messenger, items, 1));
                 let changed = either(watches.dropped.notified(), records);
                 // The next fetch reads them either way.
                 let _ = timeout(WATCH_MAX, changed).await;

@@ -12,9 +12,10 @@ use streambus_proto::tenant::{self, Quotas, TenantStatus};
 use streambus_rules::quota::{NameMatch, PRECEDENCE, Rate};
 use streambus_shards::{Instant, now};
 
-use crate::shard::Shard;
-use crate::shard::quotas::messages::QuotaOwner;
-use crate::shard::quotas::{Account, Held, TENANT_RATES};
+use streambus_broker_shard::Shard;
+use streambus_broker_shard::quotas::CoreQuotas;
+use streambus_broker_shard::quotas::messages::QuotaOwner;
+use streambus_broker_shard::quotas::{Account, Held, TENANT_RATES};
 
 /// The rate of each of Kafka's client quotas, and its units in one of Kafka's.
 const CLIENT_RATES: [(Rate, f64); 4] = [
@@ -28,7 +29,7 @@ pub(crate) const MILLI_PARTITIONS: u32 = 1_000;
 
 /// What a request pays to quotas. Each row of the table of APIs has one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Pays {
+pub enum Pays {
     /// Nothing: it is part of a login, or of a service's bookkeeping.
     Free,
     /// One request, and its time. It carries no records.
@@ -49,12 +50,6 @@ impl Pays {
             Pays::Reads => &[Rate::BytesOut, Rate::Requests],
         }
     }
-}
-
-/// The response of an API that pays as [`Pays::Reads`].
-pub(crate) trait CarriesRecords {
-    /// The bytes of its records.
-    fn record_bytes(&self) -> usize;
 }
 
 /// A connection's way to its accounts. Without a tenant and a client quota it is empty.
@@ -91,8 +86,8 @@ impl ConnQuotas {
     }
 
     /// Whether the quotas must be looked up.
-    pub(super) fn is_outdated(&self, shard: &Shard) -> bool {
-        self.generation.get() != shard.quotas.generation()
+    pub(super) fn is_outdated(&self, quotas: &CoreQuotas) -> bool {
+        self.generation.get() != quotas.generation()
     }
 
     /// Finds the accounts that the connection spends from, and gives them their limits.

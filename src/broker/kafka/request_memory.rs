@@ -9,7 +9,7 @@
 use streambus_proto::api::ApiKey;
 use streambus_proto::wire::{Array, ArrayBuilder, Element, EncodeError};
 
-use crate::shard::LongWork;
+use streambus_broker_shard::LongWork;
 
 /// Entries that a handler processes before other tasks of its core run: about 100 µs.
 const ENTRIES_PER_STEP: usize = 256;
@@ -36,7 +36,7 @@ const COPIES: usize = 3;
      entry of its arrays, or it has more strings than one for each {LIMIT_BYTES_PER_STRING} bytes of this limit: \
      split it, or raise the setting"
 )]
-pub(crate) struct RequestTooLarge {
+pub struct RequestTooLarge {
     name: &'static str,
     body_bytes: usize,
     entry_bytes: usize,
@@ -45,7 +45,7 @@ pub(crate) struct RequestTooLarge {
 
 /// The memory limit of one request.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct RequestMemory {
+pub struct RequestMemory {
     api: ApiKey,
     entry_bytes: usize,
     body_bytes: usize,
@@ -53,7 +53,7 @@ pub(crate) struct RequestMemory {
     /// Bytes of the request that may be copied.
     copied_bytes: usize,
     /// The most entries that the request may have.
-    pub(crate) entries_max: usize,
+    pub entries_max: usize,
 }
 
 impl RequestMemory {
@@ -98,7 +98,7 @@ impl RequestMemory {
     }
 
     /// The most strings that the request's entries may have.
-    pub(crate) fn strings_max(&self) -> usize {
+    pub fn strings_max(&self) -> usize {
         self.bytes_max / LIMIT_BYTES_PER_STRING
     }
 
@@ -106,7 +106,7 @@ impl RequestMemory {
     ///
     /// # Errors
     /// [`RequestTooLarge`].
-    pub(crate) fn copy(&mut self, bytes: usize) -> Result<(), RequestTooLarge> {
+    pub fn copy(&mut self, bytes: usize) -> Result<(), RequestTooLarge> {
         self.copied_bytes += bytes * COPIES;
         if self.copied_bytes > self.bytes_max {
             return Err(self.too_large());
@@ -116,23 +116,23 @@ impl RequestMemory {
 
     /// The memory for a request with this many entries. Each entry takes at least one byte of the
     /// request.
-    pub(crate) fn cost_bytes(&self, entries: usize) -> usize {
+    pub fn cost_bytes(&self, entries: usize) -> usize {
         let entries = entries.min(self.entries_max).min(self.body_bytes);
         self.copied_bytes + entries * self.entry_bytes
     }
 
     /// The size at which a response ends whose length does not depend on the request's entries.
-    pub(crate) fn answer_bytes_max(&self) -> usize {
+    pub fn answer_bytes_max(&self) -> usize {
         self.bytes_max / COPIES
     }
 
     /// The size at which a response ends whose entries are encoded as they are described.
-    pub(crate) fn described_bytes_max(&self) -> usize {
+    pub fn described_bytes_max(&self) -> usize {
         self.bytes_max
     }
 
     /// The refusal of the request.
-    pub(crate) fn too_large(&self) -> RequestTooLarge {
+    pub fn too_large(&self) -> RequestTooLarge {
         RequestTooLarge {
             name: self.api.info().name,
             body_bytes: self.body_bytes,
@@ -144,7 +144,7 @@ impl RequestMemory {
 
 /// Lets other tasks of the core run while many entries are processed.
 #[derive(Debug, Default)]
-pub(crate) struct Steps {
+pub struct Steps {
     taken: usize,
     work: LongWork,
 }
@@ -152,12 +152,15 @@ pub(crate) struct Steps {
 impl Steps {
     /// Call before each entry.
     #[inline]
-    pub(crate) async fn next(&mut self) {
+    pub async fn next(&mut self) {
         self.take(1).await;
     }
 
     /// Builds an array of a response, given its version and its first flexible version.
-    pub(crate) async fn array<'a, T: Element<'a>>(
+    ///
+    /// # Errors
+    /// If an element does not fit the version.
+    pub async fn array<'a, T: Element<'a>>(
         &mut self,
         (version, flexible_from): (i16, i16),
         elements: impl IntoIterator<Item = T>,
@@ -171,7 +174,7 @@ impl Steps {
     }
 
     /// Drops a collection. Freeing 60,000 entries of a tree at once takes milliseconds.
-    pub(crate) async fn free(&mut self, entries: impl IntoIterator) {
+    pub async fn free(&mut self, entries: impl IntoIterator) {
         for _ in entries {
             self.next().await;
         }
@@ -179,7 +182,7 @@ impl Steps {
 
     /// Call before work that takes as long as `entries` entries.
     #[inline]
-    pub(crate) async fn take(&mut self, entries: usize) {
+    pub async fn take(&mut self, entries: usize) {
         self.taken += entries;
         if entries > ENTRIES_OF_LONG_STEP {
             self.work.pause().await;
@@ -189,60 +192,5 @@ impl Steps {
         } else if self.taken % ENTRIES_PER_LOOK < entries {
             self.work.serve_arrivals().await;
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::kafka::api::table::Row;
-
-    fn row(api: ApiKey) -> &'static Row {
-        Row::of(api as i16).expect("it is served")
-    }
-
-    #[test]
-    fn bytes_and_entries_share_one_bound() {
-        // Proves that the request's bytes reduce the memory left for its entries, and that a
-        // request is refused if its bytes alone exceed the limit. In a produce request, only the
-        // names count, not the records.
-        let bound = |api, body| row(api).memory(body, 48 << 20);
-        let entries = |api, body| bound(api, body).map(|memory| memory.entries_max).ok();
-        assert_eq!(entries(ApiKey::Metadata, 0), Some(65_536));
-        assert_eq!(entries(ApiKey::Metadata, 8 << 20), Some(32_768));
-        assert_eq!(entries(ApiKey::Metadata, 16 << 20), Some(0));
-        assert_eq!(entries(ApiKey::Metadata, (16 << 20) + 1), None);
-        assert_eq!(entries(ApiKey::Produce, 100 << 20), Some(157_286));
-        assert_eq!(entries(ApiKey::ListOffsets, 1 << 20), Some(262_144));
-        let mut produce = bound(ApiKey::Produce, 100 << 20).unwrap();
-        assert_eq!(produce.copy(15 << 20), Ok(()));
-        assert_eq!(produce.cost_bytes(2), (45 << 20) + 640);
-        assert_eq!(produce.copy(2 << 20), Err(produce.too_large()));
-    }
-
-    #[test]
-    fn no_request_costs_more_than_its_bytes_could_name() {
-        // Proves that a small request is charged little before it is read, because each entry takes
-        // at least one byte.
-        let memory = row(ApiKey::Metadata).memory(40, 48 << 20).unwrap();
-        assert_eq!(memory.cost_bytes(usize::MAX), 3 * 40 + 40 * 768);
-    }
-
-    #[test]
-    fn a_node_of_the_largest_size_can_be_asked_about() {
-        // Proves that the default limit admits what stock clients ask of a full node: one
-        // ListOffsets for all `limits.partitions_max` partitions, and a fetch of the largest
-        // session.
-        let limits = streambus_settings::limits::LimitsConfig::default();
-        let entries = |api, body| {
-            let memory = row(api).memory(body, limits.request_memory_bytes_max);
-            memory.unwrap().entries_max
-        };
-        let partitions = limits.partitions_max;
-        assert!(entries(ApiKey::ListOffsets, partitions * 24) > partitions + limits.topics_max);
-        assert!(entries(ApiKey::Fetch, 3 << 20) > limits.fetch_session_partitions_max);
-        assert!(entries(ApiKey::Metadata, limits.topics_max * 24) > limits.topics_max);
-        let memory = row(ApiKey::Fetch).memory(0, limits.request_memory_bytes_max);
-        assert!(memory.unwrap().strings_max() > limits.topics_max);
     }
 }

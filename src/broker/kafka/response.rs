@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use streambus_broker_shard::nanos;
 use streambus_proto::api::ApiKey;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::frame;
@@ -12,11 +13,10 @@ use streambus_telemetry::CoreMetrics;
 use streambus_telemetry::traces::Span;
 
 use super::trace::RequestTrace;
-use crate::shard::nanos;
 
 /// The request to respond to, and where to count the error codes of the response.
 #[derive(Clone)]
-pub(crate) struct ReplyTo {
+pub struct ReplyTo {
     pub(crate) api: ApiKey,
     pub(crate) version: i16,
     pub(crate) correlation_id: i32,
@@ -39,16 +39,19 @@ pub(crate) fn pinned_bytes_max(bytes: usize) -> usize {
 /// The response could not be encoded. The cause is a bug or a limit of the protocol, never the
 /// client.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ResponseError {
+pub enum ResponseError {
+    /// A field does not fit the version.
     #[error(transparent)]
     Encode(#[from] EncodeError),
+    /// Its length does not fit a frame.
     #[error("the response is longer than a frame can be")]
     TooLong,
 }
 
 impl ReplyTo {
     /// Says that the request's turn has come.
-    pub(crate) fn in_turn(mut self) -> ReplyTo {
+    #[must_use]
+    pub fn in_turn(mut self) -> ReplyTo {
         if let Some(trace) = &mut self.trace {
             trace.begin_turn(now());
         }
@@ -56,7 +59,8 @@ impl ReplyTo {
     }
 
     /// Lets `describe` add to the request's span, if the request is sampled or slow.
-    pub(crate) fn described(mut self, describe: impl FnOnce(&mut Span)) -> ReplyTo {
+    #[must_use]
+    pub fn described(mut self, describe: impl FnOnce(&mut Span)) -> ReplyTo {
         if let Some(span) = self.trace.as_mut().and_then(|trace| trace.kept(now())) {
             describe(span);
         }
@@ -64,7 +68,10 @@ impl ReplyTo {
     }
 
     /// Encodes a response without records.
-    pub(crate) fn with<'a>(self, message: &impl Message<'a>) -> Result<Slices, ResponseError> {
+    ///
+    /// # Errors
+    /// If the message does not fit its version or a frame.
+    pub fn with<'a>(self, message: &impl Message<'a>) -> Result<Slices, ResponseError> {
         self.with_records(message, Vec::new())
     }
 

@@ -8,7 +8,7 @@ use streambus_metadata::{NodeId, PartitionPlace};
 
 /// A broker as clients of a listener see it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct BrokerAddress {
+pub struct BrokerAddress {
     /// Its id.
     pub id: BrokerId,
     /// The host that clients connect to.
@@ -23,7 +23,7 @@ pub(super) struct BrokerAddress {
 
 /// What a broker id stands for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct BrokerPlace {
+pub struct BrokerPlace {
     /// The node.
     pub node: NodeId,
     /// The lanes of the core with this id. All lanes of the node if the listener advertises nodes.
@@ -31,10 +31,10 @@ pub(super) struct BrokerPlace {
 }
 
 /// The id of no broker.
-pub(super) const NO_BROKER: BrokerId = BrokerId(-1);
+pub const NO_BROKER: BrokerId = BrokerId(-1);
 
 /// The cluster as one listener advertises it.
-pub(super) trait Routing {
+pub trait Routing {
     /// The brokers in service, ordered by id.
     fn brokers(&self) -> Vec<BrokerAddress>;
 

@@ -12,26 +12,26 @@ use streambus_shards::{Instant, now};
 
 /// The state of the login on a listener with SASL.
 #[derive(Debug)]
-pub(crate) struct SaslSession {
-    pub(crate) listener: Arc<ListenerSecurity>,
+pub struct SaslSession {
+    pub listener: Arc<ListenerSecurity>,
     /// The exchange in progress.
-    pub(crate) exchange: RefCell<Option<(SaslMechanism, Exchange)>>,
+    pub exchange: RefCell<Option<(SaslMechanism, Exchange)>>,
     /// The last login that succeeded.
-    pub(crate) login: RefCell<Option<Login>>,
+    pub login: RefCell<Option<Login>>,
     /// Whether the messages of the exchange come without a request around them, as after version 0
     /// of the handshake.
-    pub(crate) is_bare: Cell<bool>,
+    pub is_bare: Cell<bool>,
     /// Why the connection must close after its pending responses.
-    pub(crate) ended: Cell<Option<&'static str>>,
+    pub ended: Cell<Option<&'static str>>,
 }
 
 /// A login that has succeeded.
 #[derive(Debug, Clone)]
-pub(crate) struct Login {
+pub struct Login {
     /// The stored name of its user.
     pub(crate) user: String,
     pub(crate) principal: Principal,
-    pub(crate) mechanism: SaslMechanism,
+    pub mechanism: SaslMechanism,
     pub(crate) source: Source,
     /// The id of its delegation token.
     pub(crate) token: Option<String>,

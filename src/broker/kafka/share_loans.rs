@@ -12,8 +12,8 @@ use streambus_shards::sync::Notify;
 use streambus_shards::{now, spawn, timeout};
 use streambus_storage::PartitionKey;
 
-use crate::shard::Shard;
-use crate::shard::remote_asks::{AboutMember, SessionAdvice, SessionEvent};
+use streambus_broker_shard::Shard;
+use streambus_broker_shard::remote_asks::{AboutMember, SessionAdvice, SessionEvent};
 
 /// Up to here, a fast member needs no claims. If its jobs turn slow, it holds this many polls.
 const FEW_BROKERS: i64 = 3;

@@ -9,6 +9,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use streambus_broker_shard::asks::{ConnectionKey, ShareItem, ShareTerms};
+use streambus_broker_shard::{Shard, asks, gauge};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
 use streambus_proto::principal::Principal;
@@ -17,8 +19,6 @@ use streambus_shards::{Instant, now, rng_u64, spawn};
 use streambus_storage::PartitionKey;
 
 use super::share_loans::{MemberKey, SessionLoans};
-use crate::shard::asks::{ConnectionKey, ShareItem, ShareTerms};
-use crate::shard::{Shard, asks, gauge};
 
 /// The epochs that open and close a session.
 pub(super) const OPEN: i32 = 0;
@@ -281,9 +281,9 @@ impl ShareSessions {
                 .map(|key| ShareItem::plain(key.unchecked(), false))
                 .collect();
             let shard = Rc::clone(&self.shard);
-            spawn(
-                async move { drop(asks::exchange_shares(&shard, &session.terms(), items).await) },
-            )
+            spawn(async move {
+                drop(asks::exchange_shares(&shard.messenger, &session.terms(), items).await);
+            })
             .detach();
         }
     }

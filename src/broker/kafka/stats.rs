@@ -13,7 +13,7 @@ const PUBLISH_EVERY: Duration = Duration::from_secs(1);
 
 impl Broker {
     /// Publishes forever.
-    pub(crate) async fn keep_publishing_stats(self: Rc<Self>) {
+    pub async fn keep_publishing_stats(self: Rc<Self>) {
         loop {
             core_stats::publish(self.shard.core().0, self.stats());
             upkeep_pause(PUBLISH_EVERY).await;
@@ -35,7 +35,7 @@ impl Broker {
                 ("partitions_of_waiting_fetches", self.parked.get() as u64),
                 ("memtables_to_flush", sum(|lane| lane.memtables_frozen)),
                 ("waits_for_a_full_lane", sum(|lane| lane.full)),
-                ("waits_for_a_full_mesh", self.shard.mesh_waits()),
+                ("waits_for_a_full_mesh", self.shard.messenger.mesh_waits()),
             ],
             memory_bytes: vec![
                 ("requests", self.in_flight.bytes() as u64),

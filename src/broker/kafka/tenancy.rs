@@ -3,6 +3,7 @@
 
 use std::rc::Rc;
 
+use streambus_broker_shard::Rights;
 use streambus_metadata::{Image, NodeView};
 use streambus_proto::acl::{AclOperation, ClientAddress, ResourceType};
 use streambus_proto::api::ApiKey;
@@ -12,11 +13,10 @@ use streambus_rules::access::Requester;
 
 use super::access::{Access, Operation, ResourceName};
 use super::protection::Namespace;
-use crate::shard::Rights;
 
 /// The tenant of a connection, unless that is the default one.
 #[derive(Debug)]
-pub(crate) struct TenantScope {
+pub struct TenantScope {
     id: Box<str>,
     /// That of the tenant when the connection began. 0 if there was none.
     pub(crate) created: u64,

@@ -4,6 +4,9 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_broker_shard::quotas;
+use streambus_broker_shard::quotas::messages::QuotaOwner;
+use streambus_broker_shard::quotas::{Account, Held};
 use streambus_metadata::tables::AddressQuota;
 use streambus_proto::in_process::FIRST_WAIT_MAX;
 use streambus_proto::tenant::Quota;
@@ -14,9 +17,6 @@ use super::broker::Broker;
 use super::close_reason::CloseReason;
 use super::conn::Conn;
 use super::quotas::{Metering, Pays};
-use crate::shard::quotas;
-use crate::shard::quotas::messages::QuotaOwner;
-use crate::shard::quotas::{Account, Held};
 
 /// How long a new connection also waits for debts that arise meanwhile. Open connections may keep
 /// one up forever.
@@ -28,7 +28,7 @@ const SECOND_TRY_AFTER: Duration = Duration::from_millis(300);
 
 impl Broker {
     fn follow_quotas(&self, conn: &Conn) {
-        if conn.quotas.is_outdated(&self.shard) {
+        if conn.quotas.is_outdated(&self.shard.quotas) {
             let client_id = conn.client_id();
             conn.quotas
                 .look_up(&self.shard, &conn.principal, &client_id);
@@ -64,7 +64,7 @@ impl Broker {
             });
             for account in payers.unwrap_or_default() {
                 if !account.is_informed() {
-                    quotas::inform(&self.shard, &account).await;
+                    quotas::inform(&self.shard.messenger, &self.shard.quotas, &account).await;
                 }
             }
         }
@@ -123,7 +123,7 @@ impl Broker {
         let account = self.shard.quotas.account(QuotaOwner::of_address(address));
         account.set_limit(Rate::Requests, Some(quota.connections_per_second.into()));
         if !account.is_informed() {
-            quotas::inform(&self.shard, &account).await;
+            quotas::inform(&self.shard.messenger, &self.shard.quotas, &account).await;
         }
         let debt = account.delay(Rate::Requests, now());
         let is_served = debt <= ADDRESS_WAIT_MAX;
@@ -176,10 +176,25 @@ impl Broker {
         what: (Count, u64),
         limit: Option<u64>,
     ) -> Result<Held, u64> {
-        if let Ok(held) = quotas::claim(&self.shard, account, what, limit).await {
+        if let Ok(held) = quotas::claim(
+            &self.shard.messenger,
+            &self.shard.quotas,
+            account,
+            what,
+            limit,
+        )
+        .await
+        {
             return Ok(held);
         }
         sleep(SECOND_TRY_AFTER).await;
-        quotas::claim(&self.shard, account, what, limit).await
+        quotas::claim(
+            &self.shard.messenger,
+            &self.shard.quotas,
+            account,
+            what,
+            limit,
+        )
+        .await
     }
 }

@@ -148,7 +148,7 @@ impl RequestTrace {
 }
 
 /// Names an idempotent or transactional producer.
-pub(super) fn producer(span: &mut Span, producer_id: i64, producer_epoch: i16) {
+pub fn producer(span: &mut Span, producer_id: i64, producer_epoch: i16) {
     span.number_if_set("kafka.producer.id", producer_id);
     span.number_if_set("kafka.producer.epoch", producer_epoch);
 }

@@ -1,6 +1,5 @@
 //! Messages between core 0 and the control thread.
 
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,11 +7,12 @@ use streambus_metadata::{Command, Decision, Delta, MetadataIndex};
 use streambus_rules::lease::Lease;
 use streambus_shards::{CoreId, Mesh, MeshSeed, Traffic, mesh_seeds, spawn, timeout};
 
-use crate::control::usage::ClusterUsage;
-use crate::control::{Leaseholder, Publish, QuorumState, Submit, stops};
-use crate::peers::CoreConnection;
-use crate::shard::remote_asks::cluster_usage;
-use crate::shard::{Shard, asks};
+use streambus_broker_control::usage::ClusterUsage;
+use streambus_broker_control::{Leaseholder, Publish, QuorumState, Submit, stops};
+use streambus_broker_peers::CoreConnection;
+use streambus_broker_shard::Messenger;
+use streambus_broker_shard::asks;
+use streambus_broker_shard::remote_asks::cluster_usage;
 
 /// What core 0 asks the control thread.
 pub(super) enum ControlAsk {
@@ -63,18 +63,20 @@ pub(super) fn link_seeds() -> [LinkSeed; 2] {
 
 impl LinkSeed {
     /// Core 0's end. It passes what the control thread asks to all cores.
-    pub(super) fn on_core(self, shard: Rc<Shard>) -> ControlLink {
+    pub(super) fn on_core(self, messenger: Messenger) -> ControlLink {
         serve(self.1, move |asked| {
-            let shard = Rc::clone(&shard);
+            let messenger = messenger.clone();
             async move {
                 let mut answer = CoresAnswer::default();
                 match asked {
                     CoresAsk::Renew(lease, quorum) => {
-                        answer.commit_time = shard.renew(lease, quorum).await;
+                        answer.commit_time = messenger.renew(lease, quorum).await;
                     }
-                    CoresAsk::Serve(connection) => asks::pass_connection(&shard, connection).await,
-                    CoresAsk::Publish(deltas) => shard.publish(&deltas).await,
-                    CoresAsk::Weigh => answer.usage = Box::pin(cluster_usage(&shard)).await,
+                    CoresAsk::Serve(connection) => {
+                        asks::pass_connection(&messenger, connection).await;
+                    }
+                    CoresAsk::Publish(deltas) => messenger.publish(&deltas).await,
+                    CoresAsk::Weigh => answer.usage = Box::pin(cluster_usage(&messenger)).await,
                 }
                 answer
             }
@@ -178,9 +180,9 @@ mod tests {
     use streambus_shards::now;
 
     use super::*;
-    use crate::control::Controller;
-    use crate::peers::tests::on_a_host;
-    use crate::shard::tests::view;
+    use streambus_broker_control::Controller;
+    use streambus_broker_peers::testing::on_a_host;
+    use streambus_broker_shard::testing::view;
 
     #[test]
     fn commands_for_a_thread_that_never_starts_are_bounded() {

@@ -10,6 +10,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use streambus_broker_control::founding::foreign_seed;
+use streambus_broker_control::log::OpenedLog;
+use streambus_broker_control::quorum::{ClusterRules, Quorum, QuorumHandle};
+use streambus_broker_control::{Controller, Leaseholder, MetadataScrub, second_cluster};
+use streambus_broker_shard::Messenger;
+use streambus_broker_shard::replicas::{Holes, LeftMarks};
+use streambus_broker_shard::upkeep;
 use streambus_metadata::commands::{LoseCache, ReportDisks, SuspectNode};
 use streambus_metadata::{
     Command, DataDirectory, Decision, FOURTH_VERSION, NodeFile, SECOND_VERSION,
@@ -24,12 +31,6 @@ use streambus_shards::{
 use super::control_link::{ControlAsk, ControlLink, CoresLink, LinkSeed, link_seeds};
 use super::prepare::{Membership, Start, marks, open_metadata};
 use super::starts::Starts;
-use crate::control::founding::foreign_seed;
-use crate::control::log::OpenedLog;
-use crate::control::quorum::{ClusterRules, Quorum, QuorumHandle};
-use crate::control::{Controller, Leaseholder, MetadataScrub, second_cluster};
-use crate::shard::replicas::{Holes, LeftMarks};
-use crate::shard::{Shard, upkeep};
 
 /// How long each step may take when other nodes take over from one that stops.
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(1);
@@ -46,11 +47,14 @@ const REMOVED: &str = "this node was removed from the cluster, or another data d
 /// the files of the metadata any more.
 pub(super) fn begin(
     start: &Arc<Start>,
-    shard: &Rc<Shard>,
+    messenger: &Messenger,
     commands: Rc<Controller>,
 ) -> Result<ControlLink, String> {
     let [own, other] = link_seeds();
-    let (start, file) = (Arc::clone(start), shard.image(|image| image.file().clone()));
+    let (start, file) = (
+        Arc::clone(start),
+        messenger.image.with(|image| image.file().clone()),
+    );
     let spawned = spawn_thread("control", move || async move {
         take_control_cpu();
         match run(start, file, other).await {
@@ -59,14 +63,14 @@ pub(super) fn begin(
         }
     });
     spawned.map_err(|error| format!("the control thread can't start: {error}"))?;
-    let link = own.on_core(Rc::clone(shard));
+    let link = own.on_core(messenger.clone());
     let to = link.clone();
     spawn(async move { commands.pass_on(to).await }).detach();
     let to = link.clone();
     let tell = async move |index| to.ask(ControlAsk::HasDropped(index)).await;
     spawn_in(
         Queue::Background,
-        upkeep::keep_reporting_dropped(Rc::clone(shard), tell),
+        upkeep::keep_reporting_dropped(messenger.clone(), tell),
     )
     .detach();
     Ok(link)

@@ -5,6 +5,18 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use streambus_broker_control::log::{MetadataLog, OpenedLog};
+use streambus_broker_control::quorum::Rebalancer;
+use streambus_broker_control::{Controller, MetadataScrub, Submit, limits};
+use streambus_broker_handlers::APIS;
+use streambus_broker_kafka::Broker;
+use streambus_broker_replication as replication;
+use streambus_broker_shard::asks::{AnyAnswer, AnyAsk};
+use streambus_broker_shard::remote::OtherNodes;
+use streambus_broker_shard::remote_asks::cluster_usage;
+use streambus_broker_shard::replicas::Holes;
+use streambus_broker_shard::{Shard, Space, core_moves, gauge, quotas, replicas, upkeep};
+use streambus_metadata::{FIRST_VERSION, Image, NodeFile, NodeView};
 use streambus_proto::queries::CATALOGUE_TOPIC;
 use streambus_shards::sync::either;
 use streambus_shards::{
@@ -19,17 +31,6 @@ use super::metrics::{metadata_metrics, report_metadata};
 use super::open_lanes::{disks_of, lanes_of, open_lanes};
 use super::prepare::{METADATA_DIR, Start, open_metadata};
 use super::{control_thread, disk_watch};
-use crate::control::log::{MetadataLog, OpenedLog};
-use crate::control::quorum::Rebalancer;
-use crate::control::{Controller, MetadataScrub, Submit, limits};
-use crate::kafka::Broker;
-use crate::replication;
-use crate::shard::asks::{AnyAnswer, AnyAsk};
-use crate::shard::remote::OtherNodes;
-use crate::shard::remote_asks::cluster_usage;
-use crate::shard::replicas::Holes;
-use crate::shard::{Shard, Space, core_moves, gauge, quotas, replicas, upkeep};
-use streambus_metadata::{FIRST_VERSION, Image, NodeFile, NodeView};
 
 /// Opens the lanes of a core, serves until the node stops, and then completes open requests.
 ///
@@ -92,16 +93,14 @@ async fn open_and_serve(
         Arc::clone(&start.config),
         Arc::clone(&start.connections),
         start.around.guard.clone(),
+        &APIS,
     );
     offer_services(&start, &broker);
     start_counting(&start, &shard, &broker);
     if is_first_core {
         spawn(stop_when_asked(Rc::clone(&shard), control.clone())).detach();
-        spawn_in(
-            Queue::Background,
-            upkeep::keep_logging_shortfalls(Rc::clone(&shard)),
-        )
-        .detach();
+        let shortfalls = upkeep::keep_logging_shortfalls(Rc::clone(&shard));
+        spawn_in(Queue::Background, shortfalls).detach();
     }
     let other_nodes = meet_other_nodes(&start, &shard, &broker).await;
     shard.tiers.begin().await;
@@ -189,11 +188,15 @@ fn begin_control(
         .detach();
     }
     let Some((image, log)) = log else {
-        return control_thread::begin(start, shard, controller).map(Some);
+        return control_thread::begin(start, &shard.messenger, controller).map(Some);
     };
-    spawn_in(Queue::Background, upkeep::keep_forgetting(Rc::clone(shard))).detach();
+    spawn_in(
+        Queue::Background,
+        upkeep::keep_forgetting(shard.messenger.clone()),
+    )
+    .detach();
     spawn_in(Queue::Background, keep_rebalancing(Rc::clone(shard))).detach();
-    let (publisher, scrub) = (Rc::clone(shard), MetadataScrub::of(&start.config));
+    let (publisher, scrub) = (shard.messenger.clone(), MetadataScrub::of(&start.config));
     let health = Arc::clone(&start.around.health);
     spawn(async move {
         let Err(failed) = controller
@@ -221,12 +224,12 @@ async fn keep_rebalancing(shard: Rc<Shard>) {
         let has_work = || shard.image(is_rebalancing).then_some(());
         shard.lifecycle.watch_cluster(has_work).await;
         if rebalancer.wants_usage {
-            rebalancer.usage = Some(cluster_usage(&shard).await);
+            rebalancer.usage = Some(cluster_usage(&shard.messenger).await);
         }
         for command in
             shard.image(|image| rebalancer.next(image, image.file(), now().since_start()))
         {
-            if shard.submit(command).await.is_err() {
+            if shard.messenger.submit(command).await.is_err() {
                 // The next plan has what is dropped here.
                 break;
             }
@@ -269,7 +272,7 @@ async fn meet_other_nodes(
         replicas::cut_out(shard, of_lane);
     }
     shard.replicas.checks.begin(
-        Rc::clone(shard),
+        shard.messenger.clone(),
         suspect_lanes,
         Duration::from_millis(start.config.cluster.restart_wait_ms),
     );
@@ -313,10 +316,10 @@ async fn drain(start: &Start, shard: &Rc<Shard>, broker: &Broker) {
 }
 
 /// Returns the value, or ends the process: a node must not serve if a part of it did not start.
-async fn or_halt<T>(result: Result<T, String>) -> T {
+async fn or_halt<T>(result: Result<T, impl Into<String>>) -> T {
     match result {
         Ok(value) => value,
-        Err(reason) => halt(&reason).await,
+        Err(reason) => halt(&reason.into()).await,
     }
 }
 

@@ -4,6 +4,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use streambus_broker_control::Submit;
+use streambus_broker_shard::Shard;
+use streambus_broker_shard::asks::{DiskTimes, LookAtDisks};
 use streambus_metadata::commands::ReportDisks;
 use streambus_metadata::{DiskState, FOURTH_VERSION, NodeView};
 use streambus_rules::slow_disks::SlowDisks;
@@ -11,9 +14,6 @@ use streambus_shards::sync::either;
 use streambus_shards::{File, OpenOptions, now, sleep, timeout};
 
 use super::prepare::Start;
-use crate::control::Submit;
-use crate::shard::Shard;
-use crate::shard::asks::{DiskTimes, LookAtDisks};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// A disk has failed after this many errors in a row. One may be transient.
@@ -32,6 +32,7 @@ pub(super) async fn keep_watching(start: Arc<Start>, shard: Rc<Shard>) {
             continue;
         }
         let answers = shard
+            .messenger
             .ask_all(&LookAtDisks {
                 stop: failed.clone(),
             })
@@ -66,7 +67,7 @@ pub(super) async fn keep_watching(start: Arc<Start>, shard: Rc<Shard>) {
         }
         if let Some(report) = shard.image(|image| news(&start, image, &states)) {
             // After a refusal, the next look reports again.
-            let _ = shard.submit(report.into()).await;
+            let _ = shard.messenger.submit(report.into()).await;
         }
         let has_more = || (shard.space.failed().len() > failed.len()).then_some(());
         either(shard.lifecycle.watch_cluster(has_more), sleep(LOOK_EVERY)).await;

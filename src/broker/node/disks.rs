@@ -373,7 +373,7 @@ mod tests {
     use streambus_settings::TextList;
 
     use super::*;
-    use crate::shard::tests::on_a_core;
+    use streambus_broker_shard::testing::on_a_core;
 
     #[test]
     fn a_lane_that_was_begun_on_another_disk_leaves_nothing_there() {

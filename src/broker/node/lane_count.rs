@@ -1,12 +1,12 @@
 //! How many lanes a node has. Lanes can't be removed, so it adds some only for the cores and disks
 //! that its settings name, and never because it was started on a larger machine.
 
+use streambus_broker_config::{CORE_MEMORY_BYTES, LANES_MAX};
 use streambus_metadata::THIRD_VERSION;
 use streambus_settings::Config;
 use streambus_shards::memory_bytes;
 
 use super::disks::Disks;
-use crate::config::{CORE_MEMORY_BYTES, LANES_MAX};
 
 /// The lanes of this start. The node has registered `before` of them, in a cluster of `version`.
 pub(super) fn decide(

@@ -5,15 +5,15 @@ use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use streambus_shards::{BoundAddress, Task, check_free, spawn};
-
-use super::NodeError;
-use super::prepare::Start;
-use crate::kafka::{Broker, CorePort, InProcessEntry, ListenerPlan, accept};
+use streambus_broker_kafka::{Broker, CorePort, InProcessEntry, ListenerPlan, accept};
 use streambus_metadata::{CLUSTER_ENDPOINT, Endpoint, FIRST_VERSION};
 use streambus_settings::Config;
 use streambus_settings::cluster::ClusterConfig;
 use streambus_settings::node::{Advertise, ListenerConfig};
+use streambus_shards::{BoundAddress, Task, check_free, spawn};
+
+use super::NodeError;
+use super::prepare::Start;
 
 /// A listener whose addresses are bound, for all cores.
 pub(super) struct TakenListener {

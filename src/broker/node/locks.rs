@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
+use streambus_broker_control::log::OpenedLog;
 use streambus_settings::Config;
 use streambus_settings::node::DataConfig;
 use streambus_shards::{DirLock, DiskError, LockError, disk};
 
 use super::NodeError;
 use super::disks::Disks;
-use crate::control::log::OpenedLog;
 
 /// Refuses a directory that another process uses. Writes nothing.
 pub(super) fn refuse_in_use(directory: &Path) -> Result<(), NodeError> {

@@ -1,12 +1,12 @@
 //! The metrics that a node has once: its limits, and the counts of its metadata.
 
+use streambus_broker_shard::gauge;
 use streambus_metadata::{NodeAvailability, NodeView};
 use streambus_settings::Config;
 use streambus_shards::memory_bytes;
 use streambus_telemetry::{MetadataMetrics, NodeLimits, QuorumMetrics, Registry};
 
 use super::prepare::Start;
-use crate::shard::gauge;
 
 /// The registry of a node that starts now.
 pub(super) fn registry(config: &Config) -> Registry {

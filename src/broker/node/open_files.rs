@@ -1,11 +1,11 @@
 //! Divides the limit on open files. Cores, lanes and services come first, and sockets get the rest.
 
+use streambus_broker_peers::CONTROL_SOCKETS;
 use streambus_settings::Config;
 use streambus_settings::node::Advertise;
 use streambus_settings::storage::StorageConfig;
 
 use super::NodeError;
-use crate::peers::CONTROL_SOCKETS;
 
 /// The lowest limit of any node.
 const LIMIT_MIN: usize = 256;

@@ -5,6 +5,9 @@ use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use streambus_broker_config::lane_config;
+use streambus_broker_control::repair_check::can_spare;
+use streambus_broker_shard::{DiskSpace, OpenedLane, gauge, saved_producers};
 use streambus_metadata::tables::CoreMove;
 use streambus_metadata::{DiskState, FOURTH_VERSION, Image};
 use streambus_shards::{disk, now};
@@ -14,9 +17,6 @@ use streambus_telemetry::WalMetrics;
 
 use super::prepare::Start;
 use super::repair::repair_at_start;
-use crate::config::lane_config;
-use crate::control::repair_check::can_spare;
-use crate::shard::{DiskSpace, OpenedLane, gauge, saved_producers};
 
 /// Why a lane is not opened.
 enum Unopened {

@@ -8,6 +8,19 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use streambus_broker_control::founding;
+use streambus_broker_control::joining;
+use streambus_broker_control::log::{LogError, MetadataLog, OpenedLog};
+use streambus_broker_control::new_address;
+use streambus_broker_control::quorum::OwnNode;
+use streambus_broker_kafka::{ConnectionLimits, Guard};
+use streambus_broker_peers::{Network, SocketBudget};
+use streambus_metadata::{
+    Endpoint, Identity, Image, JoinRequest, Member, NodeId, Registration, Versions,
+};
+use streambus_proto::in_process::Reporter;
+use streambus_proto::queries::QueryService;
+use streambus_proto::validation::Validators;
 use streambus_settings::Config;
 
 use streambus_shards::{DirLock, Instant, disk, memory_bytes, probe, rng_u64};
@@ -22,19 +35,6 @@ use super::listeners::{TakenAddresses, TakenCluster, TakenListener};
 use super::locks::{lock_disks, lock_new_disks};
 use super::rejoin::{REJOIN, check_cluster, former_identity};
 use super::{NodeError, Ready, ReadyListener};
-use crate::control::founding;
-use crate::control::joining;
-use crate::control::log::{LogError, MetadataLog, OpenedLog};
-use crate::control::new_address;
-use crate::control::quorum::OwnNode;
-use crate::kafka::{ConnectionLimits, Guard};
-use crate::peers::{Network, SocketBudget};
-use streambus_metadata::{
-    Endpoint, Identity, Image, JoinRequest, Member, NodeId, Registration, Versions,
-};
-use streambus_proto::in_process::Reporter;
-use streambus_proto::queries::QueryService;
-use streambus_proto::validation::Validators;
 
 /// Lane directories are `lane-0`, `lane-1`, and so on.
 pub const LANE_PREFIX: &str = "lane-";
@@ -43,7 +43,7 @@ pub const METADATA_DIR: &str = "metadata";
 /// A file that says that a repair may have dropped records. In a cluster, the replicas on this node
 /// then have to catch up before they count.
 pub(super) const REPAIRED: &str = "REPAIRED";
-/// The same for a repair at a start. That never replaces a lane with a new one.
+/// The file that a repair at a start leaves. Such a repair never replaces a lane with a new one.
 pub(super) const REPAIRED_AT_START: &str = "REPAIRED-AT-START";
 /// A file that says that the node has joined a cluster and its lanes may not exist yet. The cluster
 /// may know partitions on them, of an earlier directory of this node.
@@ -64,7 +64,7 @@ pub struct Surroundings {
     /// Called regularly on every core, with its metadata. The simulator compares the cores.
     pub metadata: Box<dyn Fn(&Image) + Send + Sync>,
     /// Only the simulator has one.
-    pub lanes: Option<crate::shard::LaneWatch>,
+    pub lanes: Option<streambus_broker_shard::LaneWatch>,
     /// The versions that the node knows. The simulator plays other releases too.
     pub versions: Versions,
     /// How its connections are secured.
@@ -150,7 +150,7 @@ impl PreparedNode {
         Arc::clone(&self.start)
     }
 
-    /// The same, and keeps the directories locked until the last thread of the process has ended.
+    /// Shares the start, and keeps the directories locked until the last thread has ended.
     /// After the cores have stopped, a thread may still wait in a rename or a write.
     pub(super) fn locked_until_exit(self) -> Arc<Start> {
         std::mem::forget(self.locks);
@@ -215,7 +215,7 @@ async fn lock_and_check(
         let mut member = membership(&opened, taken, registration).map_err(failed)?;
         let moved =
             new_address::check(&around.network(&config, 0), &member.own, &opened.image).await;
-        moved.map_err(failed)?;
+        moved.map_err(|refusal| failed(refusal.0))?;
         let has = |mark| disk::exists(&directory.join(mark));
         member.is_new = has(JOINED) || has(REJOIN);
         member.may_have_new_lanes = has(JOINED) || has(REPAIRED);

@@ -7,13 +7,13 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use streambus_broker_shard::replicas::Holes;
 use streambus_metadata::{Identity, Image, NodeId};
 use streambus_proto::partition::PartitionKey;
 use streambus_shards::{DiskError, disk};
 
 use super::prepare::METADATA_DIR;
 use super::repair::RepairError;
-use crate::shard::replicas::Holes;
 
 /// A file that names the node and its cluster, until the cluster has accepted it again.
 pub(super) const REJOIN: &str = "REJOIN";
@@ -39,8 +39,7 @@ pub async fn prepare_rejoin(
     }
     for (lane, lost) in lanes {
         let holes = Holes::of(&super::disks::lane_in(directory, lane)).await;
-        let added = holes.map_err(RepairError::Note)?.add(&lost).await;
-        added.map_err(RepairError::Note)?;
+        holes?.add(&lost).await?;
     }
     let aside = numbered(directory, "former").find(|path| !disk::exists(path));
     let aside = aside.expect("a directory has fewer files");

@@ -2,12 +2,13 @@
 
 use std::path::Path;
 
+use streambus_broker_config::StartRefusal;
+use streambus_broker_shard::replicas::Holes;
 use streambus_shards::{File, OpenOptions, disk};
 use streambus_storage::StorageError;
 use streambus_storage::offline::{self, Examination, Finding, Remedy};
 
 use super::prepare::{REPAIRED, REPAIRED_AT_START};
-use crate::shard::replicas::Holes;
 
 /// Why a repair has stopped.
 #[derive(Debug, thiserror::Error)]
@@ -61,11 +62,8 @@ pub async fn repair_lane(
     if !examined.holes.is_empty() {
         // The notes about a lane are in the first directory, whichever disk has the lane.
         let notes = data_dir.join(examined.dir.file_name().unwrap_or_default());
-        let holes = Holes::of(&notes).await.map_err(RepairError::Note)?;
-        holes
-            .add(&examined.holes)
-            .await
-            .map_err(RepairError::Note)?;
+        let holes = Holes::of(&notes).await?;
+        holes.add(&examined.holes).await?;
     }
     offline::repair(examined).await.map_err(RepairError::Lane)
 }
@@ -96,4 +94,10 @@ pub(super) async fn repair_at_start(directory: &Path, examined: Examination) -> 
         .await
         .map(drop)
         .map_err(|error| error.to_string())
+}
+
+impl From<StartRefusal> for RepairError {
+    fn from(refusal: StartRefusal) -> RepairError {
+        RepairError::Note(refusal.0)
+    }
 }

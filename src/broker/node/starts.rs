@@ -78,7 +78,7 @@ mod tests {
     use streambus_metadata::derived::assert_golden;
 
     use super::*;
-    use crate::peers::tests::on_a_host;
+    use streambus_broker_peers::testing::on_a_host;
 
     #[test]
     fn starts_that_never_register_do_not_make_a_node_suspect() {

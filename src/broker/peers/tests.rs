@@ -13,37 +13,14 @@ use streambus_shards::{BufMut, Listener, Stream, now, run_alone, sleep, spawn};
 use streambus_telemetry::{BreakerMetrics, Registry};
 
 use super::handshake::Greeting;
+use super::testing::{network, on_a_host, peer};
 use super::*;
-
-/// A network with the default settings.
-pub(crate) fn network() -> Rc<Network> {
-    let metrics = BreakerMetrics::new(&Registry::new(), 0);
-    Network::new(Versions::OWN, &ClusterConfig::default(), None, metrics)
-}
-
-/// A connection without its handshake.
-pub(crate) fn peer(stream: Stream) -> PeerStream {
-    let network = network();
-    network.peer(stream, network.permit(0).unwrap())
-}
 
 /// The address of [`listen`].
 const ADDRESS: &str = "10.0.0.1:33145";
 
 fn listen() -> Listener {
     Listener::bind(ADDRESS.parse().unwrap(), false).unwrap()
-}
-
-/// Runs `body` on a simulated host.
-pub(crate) fn on_a_host(body: impl Future<Output = ()> + 'static) {
-    let report = run(Simulation::new(1), |world| async move {
-        let host = world.add_host(IpAddr::from([10, 0, 0, 1]));
-        world.boot(host);
-        world.spawn_on(host, body).await;
-    });
-    if let Err(failure) = report.result {
-        panic!("{failure}\n{:#?}", report.notes);
-    }
 }
 
 #[test]

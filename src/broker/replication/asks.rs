@@ -9,15 +9,16 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
+use streambus_broker_peers::{ALIVE_EVERY, CoreConnection, Frame, FrameReader, Frames, Network};
+use streambus_broker_shard::CoreImage;
+use streambus_broker_shard::Shard;
+use streambus_broker_shard::remote::{OtherNodes, PartitionResults, RemoteCore, Request};
+use streambus_broker_shard::remote_asks::AnyRemoteAsk;
 use streambus_shards::sync::{Notify, Slot, either};
 use streambus_shards::{Buf, sleep, spawn, timeout};
 
 use super::follower::connect;
 use super::wire::{put_derived_ask, put_request, take_answer, take_derived_answer};
-use crate::peers::{ALIVE_EVERY, CoreConnection, Frame, FrameReader, Frames, Network};
-use crate::shard::Shard;
-use crate::shard::remote::{OtherNodes, PartitionResults, RemoteCore, Request};
-use crate::shard::remote_asks::AnyRemoteAsk;
 
 /// How long to wait after a connection has ended.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
@@ -141,7 +142,7 @@ async fn keep_asking(shard: Rc<Shard>, network: Rc<Network>, core: RemoteCore, l
             line.came.notified().await;
         }
         // The callers learn that there is no answer, and ask again.
-        let _ = ask_until_it_ends(&shard, &network, core, &line).await;
+        let _ = ask_until_it_ends(&shard.image, &network, core, &line).await;
         line.waiting.take();
         for slot in line.open.take().into_values() {
             slot.fill(None);
@@ -151,12 +152,12 @@ async fn keep_asking(shard: Rc<Shard>, network: Rc<Network>, core: RemoteCore, l
 }
 
 async fn ask_until_it_ends(
-    shard: &Shard,
+    image: &CoreImage,
     network: &Rc<Network>,
     core: RemoteCore,
     line: &Line,
 ) -> io::Result<()> {
-    let stream = connect(shard, network, core).await?;
+    let stream = connect(image, network, core).await?;
     let receiving = async {
         let mut reader = FrameReader::new(stream.clone());
         while let Ok(frame) = reader.next_of_living().await {
@@ -203,10 +204,10 @@ mod tests {
     use streambus_shards::{Listener, now};
 
     use super::*;
-    use crate::peers::show_life;
-    use crate::peers::tests::network;
-    use crate::shard::remote_asks::CountPartitions;
-    use crate::shard::tests::{absorb, on_a_core};
+    use streambus_broker_peers::show_life;
+    use streambus_broker_peers::testing::network;
+    use streambus_broker_shard::remote_asks::CountPartitions;
+    use streambus_broker_shard::testing::{absorb, on_a_core};
 
     /// Registers a node with one core, and listens in its place.
     fn other_node(shard: &Rc<Shard>) -> (NodeId, Listener) {
@@ -238,8 +239,12 @@ mod tests {
             });
             let _serving = spawn(control.accept(listener, async |_| {}));
             let nodes: Rc<dyn OtherNodes> = Asks::new(Rc::clone(&shard), network());
-            shard.cluster.nodes.connect(&nodes);
-            let ask = || shard.ask_core((node, 0), CountPartitions(TopicId([99; 16])));
+            shard.messenger.nodes.connect(&nodes);
+            let ask = || {
+                shard
+                    .messenger
+                    .ask_core((node, 0), CountPartitions(TopicId([99; 16])))
+            };
             assert_eq!(ask().await, None);
             absorb(&shard, Change::VersionFinalized { version: 2 });
             let voters = vec![Member {

@@ -5,15 +5,17 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_broker_peers::{ALIVE_EVERY, CalledCore, FrameReader, Frames, Network, PeerStream};
+use streambus_broker_shard::CoreImage;
+use streambus_broker_shard::Shard;
+use streambus_broker_shard::remote::RemoteCore;
+use streambus_broker_shard::replicas::FollowerSide;
+use streambus_broker_shard::replicas::Source;
 use streambus_metadata::{CLUSTER_ENDPOINT, NodeView, SECOND_VERSION};
 use streambus_shards::sync::either;
 use streambus_shards::{sleep, timeout, yield_if_needed};
 
 use super::wire::{Hello, put_ack, take_replicate};
-use crate::peers::{ALIVE_EVERY, CalledCore, FrameReader, Frames, Network, PeerStream};
-use crate::shard::Shard;
-use crate::shard::remote::RemoteCore;
-use crate::shard::replicas::Source;
 
 /// How long to wait after a connection has ended.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
@@ -26,7 +28,9 @@ pub(super) async fn replicate_from(shard: Rc<Shard>, network: Rc<Network>, sourc
             came.await;
             continue;
         }
-        if let Err(failed) = replicate(&shard, &network, &source).await {
+        if let Err(failed) =
+            replicate(&shard.image, &shard.replicas.follower, &network, &source).await
+        {
             tracing::debug!(node = source.node.0, core = source.core, error = %failed, "can't replicate from a node now");
         }
         sleep(RETRY_AFTER).await;
@@ -60,17 +64,17 @@ fn route(image: &NodeView, CalledCore { node, core }: CalledCore) -> Option<Core
 
 /// Connects to a core of another node.
 pub(super) async fn connect(
-    shard: &Shard,
+    image: &CoreImage,
     network: &Rc<Network>,
     (node, core): RemoteCore,
 ) -> io::Result<PeerStream> {
-    let hello = shard.image(|image| Hello {
+    let hello = image.with(|image| Hello {
         cluster_id: image.cluster_id().to_owned(),
         node: image.node(),
         broker_epoch: own_broker_epoch(image),
     });
     let called = CalledCore { node, core };
-    let route = shard.image(|image| route(image, called));
+    let route = image.with(|image| route(image, called));
     let stream = match route.ok_or(io::ErrorKind::AddrNotAvailable)? {
         CoreRoute::NodeAddress(address) => network.connect_core(&address, called).await?,
         CoreRoute::OwnPort(address) => network.connect(&address.to_string()).await?,
@@ -82,9 +86,14 @@ pub(super) async fn connect(
 }
 
 /// Copies over one connection until it ends.
-async fn replicate(shard: &Rc<Shard>, network: &Rc<Network>, source: &Source) -> io::Result<()> {
-    let broker_epoch = shard.image(own_broker_epoch);
-    let stream = connect(shard, network, (source.node, source.core)).await?;
+async fn replicate(
+    image: &CoreImage,
+    follower: &Rc<FollowerSide>,
+    network: &Rc<Network>,
+    source: &Source,
+) -> io::Result<()> {
+    let broker_epoch = image.with(own_broker_epoch);
+    let stream = connect(image, network, (source.node, source.core)).await?;
     let receiving = async {
         let mut reader = FrameReader::new(stream.clone());
         while let Ok(frame) = reader.next_of_living().await {
@@ -97,7 +106,7 @@ async fn replicate(shard: &Rc<Shard>, network: &Rc<Network>, source: &Source) ->
                 return;
             };
             let key = request.key;
-            if let Err(damaged) = shard.replicas.follower.follow(source, request).await {
+            if let Err(damaged) = follower.follow(source, request).await {
                 tracing::warn!(node = source.node.0, partition = %key, error = %damaged, "a leader sent a damaged batch; connecting again");
                 return;
             }
@@ -106,14 +115,14 @@ async fn replicate(shard: &Rc<Shard>, network: &Rc<Network>, source: &Source) ->
     let sending = async {
         // A node registers again if the registration of an earlier start arrives late. The leader
         // lets no replica into an ISR over a connection with the old broker epoch.
-        while shard.image(own_broker_epoch) == broker_epoch {
+        while image.with(own_broker_epoch) == broker_epoch {
             let mut frames = Frames::default();
             let keys = timeout(ALIVE_EVERY, source.outbox.next()).await;
             if keys.is_err() {
                 frames.push_alive();
             }
             for key in keys.unwrap_or_default() {
-                if let Some(report) = shard.replicas.follower.next_ack(source, key) {
+                if let Some(report) = follower.next_ack(source, key) {
                     put_ack(&mut frames, &report);
                 }
                 yield_if_needed().await;

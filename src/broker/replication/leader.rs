@@ -4,6 +4,11 @@ use std::cell::RefCell;
 use std::io;
 use std::rc::Rc;
 
+use streambus_broker_peers::{ALIVE_EVERY, Frame, FrameReader, Frames, PeerStream};
+use streambus_broker_shard::replicas::{
+    Comparison, FollowingNode, NextRequest, Outbox, ReplicateAck, ReplicateRequest,
+};
+use streambus_broker_shard::{Shard, remote, replicas};
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
 use streambus_shards::sync::{Notify, either};
@@ -13,11 +18,6 @@ use super::wire::{
     Hello, put_answer, put_derived_answer, put_replicate, put_stored, take_ack, take_derived_ask,
     take_read, take_request,
 };
-use crate::peers::{ALIVE_EVERY, Frame, FrameReader, Frames, PeerStream};
-use crate::shard::replicas::{
-    Comparison, FollowingNode, NextRequest, Outbox, ReplicateAck, ReplicateRequest,
-};
-use crate::shard::{Shard, remote, replicas};
 
 /// The batches of one partition before it is another one's turn. So one that is far behind does not
 /// delay the others.
@@ -35,7 +35,7 @@ const BACKLOG_BYTES_MAX: usize = 16 << 20;
 pub(super) async fn serve(shard: Rc<Shard>, stream: PeerStream) {
     let mut reader = FrameReader::new(stream.clone());
     let hello = match reader.first().await {
-        Ok(frame) if frame.kind == crate::peers::SERVICE => {
+        Ok(frame) if frame.kind == streambus_broker_peers::SERVICE => {
             return stream.pass_to_services(frame.body);
         }
         Ok(frame) => Hello::take(&frame),
@@ -107,7 +107,12 @@ impl FollowerLink {
         let node = self.node.node.0;
         if let Some((number, request)) = take_request(frame) {
             return self.begin_answer(async move |own| {
-                let results = remote::answer_remote(&own.shard, request).await;
+                let results = remote::answer_remote(
+                    &own.shard.coordinators.transactions,
+                    &own.shard.messenger,
+                    request,
+                )
+                .await;
                 put_answer(&mut own.frames.borrow_mut(), number, &results);
             });
         }
@@ -251,8 +256,13 @@ impl FollowerLink {
     async fn keep_catching_up(&self, queue: &Outbox) {
         loop {
             for key in queue.next().await {
-                let request =
-                    replicas::catch_up(&self.shard, &self.outbox, key, PARTITION_BYTES_MAX);
+                let request = replicas::catch_up(
+                    &self.shard.messenger,
+                    &self.shard.replicas.leader,
+                    &self.outbox,
+                    key,
+                    PARTITION_BYTES_MAX,
+                );
                 if let Some(request) = request.await {
                     self.queue(&request);
                     self.outbox.wake();

@@ -4,6 +4,11 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_broker_peers::{FrameReader, Frames, Network};
+use streambus_broker_shard::CoreImage;
+use streambus_broker_shard::Shard;
+use streambus_broker_shard::remote::RemoteCore;
+use streambus_broker_shard::replicas::DamageReports;
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
 use streambus_proto::records::Batches;
@@ -12,10 +17,6 @@ use streambus_storage::{DamagedBlock, Lane};
 
 use super::follower::connect;
 use super::wire::{put_read, take_stored};
-use crate::peers::{FrameReader, Frames, Network};
-use crate::shard::Shard;
-use crate::shard::remote::RemoteCore;
-use crate::shard::replicas::DamageReports;
 
 /// How often a core looks for damage.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -29,7 +30,8 @@ pub(super) async fn keep_restoring(
     (number, lane): (u16, Rc<Lane>),
 ) {
     let (mut reports, mut failed) = (DamageReports::new(number), Vec::new());
-    let can_read = async |core, key, range| can_read(&shard, &network, core, key, range).await;
+    let can_read =
+        async |core, key, range| can_read(&shard.image, &network, core, key, range).await;
     for round in (0..).take_while(|_| !lane.has_stopped()) {
         sleep(LOOK_EVERY).await;
         let blocks = lane.damaged_blocks();
@@ -39,7 +41,7 @@ pub(super) async fn keep_restoring(
             .await;
         for block in blocks {
             failed.retain(|other| *other != block);
-            if lane.has_stopped() || restore(&shard, &network, &lane, block, round).await {
+            if lane.has_stopped() || restore(&shard.image, &network, &lane, block, round).await {
                 continue;
             }
             failed.push(block);
@@ -53,14 +55,14 @@ pub(super) async fn keep_restoring(
 
 /// Whether another replica can read all of these records. If not, ours must keep what it has.
 async fn can_read(
-    shard: &Shard,
+    image: &CoreImage,
     network: &Rc<Network>,
     core: RemoteCore,
     key: PartitionKey,
     mut range: Range<Offset>,
 ) -> bool {
     while !range.is_empty() {
-        let asked = read(shard, network, core, key, range.start);
+        let asked = read(image, network, core, key, range.start);
         let batches = timeout(network.timeouts().request, asked)
             .await
             .ok()
@@ -83,17 +85,17 @@ async fn can_read(
 
 /// Each round begins with another replica, because one may have other batches at the same offsets.
 async fn restore(
-    shard: &Shard,
+    image: &CoreImage,
     network: &Rc<Network>,
     lane: &Lane,
     block: DamagedBlock,
     round: usize,
 ) -> bool {
     let replica = async |key, from| {
-        let cores = shard.image.other_replicas(key);
+        let cores = image.other_replicas(key);
         let first = round.checked_rem(cores.len())?;
         for core in cores[first..].iter().chain(&cores[..first]) {
-            let asked = read(shard, network, *core, key, from);
+            let asked = read(image, network, *core, key, from);
             if let Ok(Some(batches)) = timeout(network.timeouts().request, asked).await {
                 return Some(batches);
             }
@@ -108,13 +110,13 @@ async fn restore(
 
 /// Some batches of the replica on another node. `None` if it does not answer, or can't read them.
 async fn read(
-    shard: &Shard,
+    image: &CoreImage,
     network: &Rc<Network>,
     core: RemoteCore,
     key: PartitionKey,
     from: Offset,
 ) -> Option<Buf> {
-    let stream = connect(shard, network, core).await.ok()?;
+    let stream = connect(image, network, core).await.ok()?;
     let mut frames = Frames::default();
     put_read(&mut frames, key, from);
     frames.send(&stream).await.ok()?;

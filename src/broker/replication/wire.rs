@@ -15,11 +15,11 @@ use streambus_rules::partition::{LogTail, Overlap};
 use streambus_rules::transactions::{Asker, ProducerIdAndEpoch, TopicPartition};
 use streambus_shards::Buf;
 
-use crate::peers::{Frame, Frames};
-use crate::shard::asks::MarkerPlace;
-use crate::shard::remote::{Markers, ParticipationQuery, PartitionResults, Request};
-use crate::shard::remote_asks::AnyRemoteAsk;
-use crate::shard::replicas::{
+use streambus_broker_peers::{Frame, Frames};
+use streambus_broker_shard::asks::MarkerPlace;
+use streambus_broker_shard::remote::{Markers, ParticipationQuery, PartitionResults, Request};
+use streambus_broker_shard::remote_asks::AnyRemoteAsk;
+use streambus_broker_shard::replicas::{
     CommittedLog, Comparison, Content, FollowingNode, OFFSET_MAX, Positions, ReplicateAck,
     ReplicateRequest,
 };
@@ -430,9 +430,9 @@ mod tests {
     use streambus_shards::{Buf, run_alone};
 
     use super::*;
-    use crate::peers::FrameReader;
-    use crate::peers::tests::peer;
-    use crate::shard::remote_asks::CountPartitions;
+    use streambus_broker_peers::FrameReader;
+    use streambus_broker_peers::testing::peer;
+    use streambus_broker_shard::remote_asks::CountPartitions;
 
     const KEY: PartitionKey = PartitionKey {
         topic: TopicId([7; 16]),

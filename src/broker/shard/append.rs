@@ -16,6 +16,10 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset, ProducerId};
 use streambus_proto::records::{self, BatchView};
 use streambus_proto::validation::TopicValidation;
+use streambus_rules::lease::Certainty;
+use streambus_rules::partition::refusals::TopicRef;
+use streambus_rules::partition::{Admission, BatchFacts, Partition, Verification};
+use streambus_settings::topics::TimestampSource;
 use streambus_shards::sync::{Line, Place};
 use streambus_shards::{Instant, LastingTask, now, spawn, timeout, wall_ms};
 use streambus_storage::{AppendError, Lane, PartitionKey};
@@ -39,10 +43,6 @@ use super::validation::{RETRY, SchemaChecks};
 use super::waiters::End;
 use super::{CommitStages, LongWork, Shard, verify};
 use crate::error;
-use streambus_rules::lease::Certainty;
-use streambus_rules::partition::refusals::TopicRef;
-use streambus_rules::partition::{Admission, BatchFacts, Partition, Verification};
-use streambus_settings::topics::TimestampSource;
 
 /// The most small batches of one request that are decompressed at once, about half a millisecond
 /// for all. Further ones wait in line.
@@ -66,7 +66,7 @@ pub(super) enum AppendState {
         /// The answer for the client.
         appended: AppendReceipt,
     },
-    /// The same for a batch that repeats one of this producer, whose transaction has ended.
+    /// As `Committing`, for a batch that repeats one of this producer, whose transaction has ended.
     Repeated(Box<(Goal, AppendReceipt, ProducerId)>),
 }
 
@@ -344,7 +344,7 @@ impl Appender {
         let pending = match admission(&led.partition, item.origin, facts, bytes_max) {
             Admission::Append { base_offset } => {
                 // Checked only here, because a duplicate is answered even if the disk has no space.
-                if let Some(refusal) = self.passing_refusal(&led, item) {
+                if let Some(refusal) = self.retriable_error(&led, item) {
                     return Ok(self.put_off(&mut led, item, facts, refusal));
                 }
                 return self.write(&mut led, item, batch, base_offset);
@@ -396,8 +396,8 @@ impl Appender {
         Ok(pending)
     }
 
-    /// The refusal of a batch for a reason that passes, so that its client sends it again.
-    fn passing_refusal(&self, led: &HostedPartition, item: &AppendItem) -> Option<AppendRefusal> {
+    /// Why the batch cannot be appended now, if its client should send it again.
+    fn retriable_error(&self, led: &HostedPartition, item: &AppendItem) -> Option<AppendRefusal> {
         let no_space = match item.origin {
             AppendOrigin::Coordinator(_) => {
                 self.space.coordinator_refusal(led.lane(), &self.metrics)
@@ -422,7 +422,7 @@ impl Appender {
         // sequence would make the producer begin a new epoch, in which it may repeat records that
         // are in the log.
         let passing = { led.mirror.refusal() }
-            .or_else(|| self.passing_refusal(led, item))
+            .or_else(|| self.retriable_error(led, item))
             .or_else(|| self.follows_refused(item, expected));
         passing.unwrap_or_else(|| {
             let message = format!("the next sequence of this producer is {expected}");

@@ -6,7 +6,7 @@ use streambus_rules::clock::ClockGuard;
 use streambus_shards::{now, wall_ms};
 
 /// All that expires on a core takes its time from here.
-pub(crate) struct CoreClock(Cell<ClockGuard>);
+pub struct CoreClock(Cell<ClockGuard>);
 
 impl Default for CoreClock {
     fn default() -> CoreClock {
@@ -16,12 +16,12 @@ impl Default for CoreClock {
 
 impl CoreClock {
     /// The time by which data expires.
-    pub(crate) fn early_ms(&self) -> i64 {
+    pub fn early_ms(&self) -> i64 {
         self.look().early_ms()
     }
 
     /// The time for new data, and by which tokens expire. It costs no more than the wall clock.
-    pub(crate) fn late_ms(&self) -> i64 {
+    pub fn late_ms(&self) -> i64 {
         self.0.get().late_ms(wall_ms())
     }
 

@@ -28,9 +28,9 @@ use std::ops::{ControlFlow, RangeInclusive};
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::records::{BatchView, RecordsError, ScannedRecord, TimestampRange};
+use streambus_settings::topics::{TimestampSource, TopicSettings};
 
 use super::asks::AppendRefusal;
-use streambus_settings::topics::{TimestampSource, TopicSettings};
 
 /// The most records that one refusal names. A few hundred compressed bytes can hold a million
 /// records, and each named record takes about 170 bytes until the response is written.

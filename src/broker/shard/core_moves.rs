@@ -23,7 +23,7 @@ use super::parts::BaseParts;
 use super::replicas::Outbox;
 use super::roles::Role;
 pub(super) use copies::Copies;
-pub(crate) use mover::keep_moving;
+pub use mover::keep_moving;
 
 /// What a core knows of the moves from and to its lanes.
 pub(super) struct CoreMoves {

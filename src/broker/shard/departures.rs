@@ -22,7 +22,7 @@ use super::parts::BaseParts;
 const LISTED_FOR: Duration = Duration::from_secs(10);
 
 /// The nodes that went out of service while this core ran.
-pub(crate) struct Departures {
+pub struct Departures {
     left: RefCell<BTreeMap<NodeId, Instant>>,
     image: Rc<CoreImage>,
 }
@@ -55,7 +55,7 @@ impl Departures {
     }
 
     /// Whether a node went out of service only a short time ago, and should still be listed.
-    pub(crate) fn left_lately(&self, node: NodeId) -> bool {
+    pub fn left_lately(&self, node: NodeId) -> bool {
         // Clients take a response without any broker for an error.
         let is_gone = self.image.with(|image| {
             image.has_stopped(node) && image.nodes().any(|(other, _)| image.serves(other))
@@ -72,8 +72,8 @@ mod tests {
     use streambus_shards::sleep;
 
     use super::*;
-    use crate::shard::Shard;
-    use crate::shard::tests::{absorb, on_a_core};
+    use crate::Shard;
+    use crate::tests::{absorb, on_a_core};
     use streambus_metadata::NodeView;
 
     async fn departure(shard: Rc<Shard>) {

@@ -26,7 +26,10 @@ pub(super) fn lane_failed(shard: &Rc<Shard>, lane: u16, error: &StorageError) {
     spawn(async move {
         let stop = vec![disk];
         // A node that stops has nothing to report.
-        let _ = shard.ask(CONTROLLER_CORE, LookAtDisks { stop }).await;
+        let _ = shard
+            .messenger
+            .ask(CONTROLLER_CORE, LookAtDisks { stop })
+            .await;
     })
     .detach();
 }

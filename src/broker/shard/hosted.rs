@@ -15,6 +15,7 @@ use streambus_proto::partition::PartitionKey;
 use streambus_proto::validation::TopicValidation;
 use streambus_rules::partition::Partition;
 use streambus_rules::partition::producers::Producers;
+use streambus_settings::topics::TopicSettings;
 use streambus_shards::sync::Line;
 use streambus_storage::{Lane, RecoveredPartition};
 use streambus_telemetry::TopicMetrics;
@@ -26,7 +27,6 @@ use super::roles::Role;
 use super::tiers::TieredLog;
 use super::waiters::{End, Waiters};
 pub(super) use hosting::Hosting;
-use streambus_settings::topics::TopicSettings;
 use traffic::TrafficMarks;
 
 /// A partition on a lane of this core, with everything that belongs to it.
@@ -354,7 +354,7 @@ pub(super) fn in_epoch(
 
 /// The producers of a recovered partition at its last flush. `None` if this build cannot decode
 /// them.
-pub(crate) fn saved_producers(found: &RecoveredPartition) -> Option<Producers> {
+pub fn saved_producers(found: &RecoveredPartition) -> Option<Producers> {
     let saved = found.producers.as_ref();
     Producers::decode(saved.map(|(_, bytes)| bytes.as_slice()).unwrap_or_default())
 }

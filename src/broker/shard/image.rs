@@ -12,7 +12,7 @@ use super::remote::RemoteCore;
 
 /// The metadata as one core has absorbed them. A borrow lasts for one call, so none spans an
 /// `.await`.
-pub(crate) struct CoreImage(RefCell<NodeView>);
+pub struct CoreImage(RefCell<NodeView>);
 
 impl CoreImage {
     pub(super) fn new(view: NodeView) -> CoreImage {
@@ -20,7 +20,7 @@ impl CoreImage {
     }
 
     /// Reads the metadata.
-    pub(super) fn with<T>(&self, look: impl FnOnce(&NodeView) -> T) -> T {
+    pub fn with<T>(&self, look: impl FnOnce(&NodeView) -> T) -> T {
         look(&self.0.borrow())
     }
 
@@ -58,7 +58,7 @@ impl CoreImage {
     }
 
     /// The core that leads a partition on any node, if one does.
-    pub(crate) fn leader(&self, key: PartitionKey) -> Option<RemoteCore> {
+    pub fn leader(&self, key: PartitionKey) -> Option<RemoteCore> {
         self.with(|image| {
             let place = image.place(key).filter(|place| image.is_led(place))?;
             let cores = image.registration(place.leader)?.cores.max(1);
@@ -67,7 +67,7 @@ impl CoreImage {
     }
 
     /// The cores of other nodes in service that have a replica of a partition.
-    pub(crate) fn other_replicas(&self, key: PartitionKey) -> Vec<RemoteCore> {
+    pub fn other_replicas(&self, key: PartitionKey) -> Vec<RemoteCore> {
         self.with(|image| {
             let Some(place) = image.place(key) else {
                 return Vec::new();

@@ -12,6 +12,9 @@ use streambus_proto::records::{
     BatchRewrite, BatchView, Codec, DecompressLimits, Progress, RecordScan, RecordsError,
     STEP_BYTES,
 };
+use streambus_rules::partition::BatchFacts;
+use streambus_rules::partition::producers::ProducerBatch;
+use streambus_settings::topics::TopicSettings;
 use streambus_shards::Buf;
 
 use super::LongWork;
@@ -19,9 +22,6 @@ use super::asks::AppendRefusal;
 use super::contents::{Contents, RecordRules, unsound};
 use super::scans::Scan;
 use crate::error;
-use streambus_rules::partition::BatchFacts;
-use streambus_rules::partition::producers::ProducerBatch;
-use streambus_settings::topics::TopicSettings;
 
 /// The most records whose timestamps are scanned at once, at about 7 ns each.
 const WALKED_RECORDS_MAX: i32 = 16_384;

@@ -42,7 +42,7 @@ impl LaneOwner {
 
 impl LaneObserver for LaneOwner {
     fn writing(&self, ends: &mut dyn Iterator<Item = (PartitionKey, Offset)>) {
-        if self.shard.cluster.nodes.is_alone() {
+        if self.shard.messenger.nodes.is_alone() {
             return;
         }
         for (key, end) in ends {

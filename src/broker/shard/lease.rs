@@ -3,15 +3,15 @@
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
+use streambus_broker_control::QuorumState;
 use streambus_rules::lease::{Certainty, Lease};
 use streambus_shards::now;
 
 use super::hosted::HostedPartition;
-use crate::control::QuorumState;
 
 /// This core's copy of the node's lease.
 #[derive(Default)]
-pub(crate) struct NodeLease {
+pub struct NodeLease {
     lease: Cell<Lease>,
     quorum: RefCell<Option<Arc<QuorumState>>>,
     /// Whether the node was cut off at the last renewal.
@@ -32,12 +32,12 @@ impl NodeLease {
     }
 
     /// Whether this is a node of a cluster that no controller answers.
-    pub(crate) fn is_cut_off(&self) -> bool {
+    pub fn is_cut_off(&self) -> bool {
         self.is_cut_off.get()
     }
 
     /// What the controller last said of the voters, unless it no longer answers.
-    pub(crate) fn quorum(&self) -> Option<Arc<QuorumState>> {
+    pub fn quorum(&self) -> Option<Arc<QuorumState>> {
         let last = self.quorum.borrow().clone();
         last.filter(|_| self.certainty() > Certainty::CutOff)
     }
@@ -49,7 +49,7 @@ impl NodeLease {
 
     /// Whether this node must not tell clients where partitions are, so that they ask other nodes.
     /// See [`Lease::survivor_shows_metadata`] for the exception.
-    pub(crate) fn hides_metadata(&self) -> bool {
+    pub fn hides_metadata(&self) -> bool {
         let lease = self.lease.get();
         self.is_cut_off() && !lease.survivor_shows_metadata(now().since_start())
     }

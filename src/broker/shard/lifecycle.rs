@@ -1,7 +1,6 @@
 //! The end of a core, because the node stops or because its disk failed.
 
 use std::cell::{Cell, RefCell};
-use std::rc::Rc;
 
 use streambus_rules::lease::Certainty;
 use streambus_shards::sync::Notify;
@@ -67,7 +66,7 @@ impl Lifecycle {
     }
 
     /// Waits until `seen` returns a value. Checks again after each [`Lifecycle::cluster_changed`].
-    pub(crate) async fn watch_cluster<T>(&self, seen: impl Fn() -> Option<T>) -> T {
+    pub async fn watch_cluster<T>(&self, seen: impl Fn() -> Option<T>) -> T {
         until(&self.cluster_changed, seen).await
     }
 
@@ -91,8 +90,8 @@ async fn until<T>(bell: &Notify, seen: impl Fn() -> Option<T>) -> T {
 
 impl Shard {
     /// Waits until every core has started.
-    pub async fn all_started(self: &Rc<Self>) {
-        self.ask_all(&AwaitStart).await;
+    pub async fn all_started(&self) {
+        self.messenger.ask_all(&AwaitStart).await;
     }
 
     /// Waits until the cluster has accepted this start of the node, which drew `incarnation`.
@@ -109,17 +108,17 @@ impl Shard {
     }
 
     /// Tells every core to stop, including this one. A stuck core does not delay the others.
-    pub fn stop_all(self: &Rc<Self>) {
-        self.tell_all(BeginStop);
+    pub fn stop_all(&self) {
+        self.messenger.tell_all(BeginStop);
     }
 
     /// Tells all cores that this one has no connections left, and waits until that is true for
     /// every core. Until then, connections of other cores may still need this one.
-    pub async fn all_closed(self: &Rc<Self>) {
+    pub async fn all_closed(&self) {
         // Wait for the answers. Messages that a core has not sent when it ends are lost, and the
         // others would wait for it until the drain timeout.
-        self.ask_all(&ConnectionsClosed).await;
-        self.lifecycle.all_closed(self.cores()).await;
+        self.messenger.ask_all(&ConnectionsClosed).await;
+        self.lifecycle.all_closed(self.messenger.cores()).await;
     }
 
     /// Writes everything that was appended, closes the lanes, and stops serving other cores.

@@ -35,7 +35,7 @@ fn sort_freed_blocks() {
 
 /// Work of many steps. Call one of its methods between them.
 #[derive(Debug, Default)]
-pub(crate) struct LongWork {
+pub struct LongWork {
     /// The end of the first step, or of the last pause.
     since: Option<Instant>,
     /// The first call of [`LongWork::serve_arrivals`].
@@ -44,7 +44,7 @@ pub(crate) struct LongWork {
 
 impl LongWork {
     /// Lets every other ready task run once.
-    pub(crate) async fn yield_now(&mut self) {
+    pub async fn yield_now(&mut self) {
         sort_freed_blocks();
         serve_others().await;
         yield_now().await;
@@ -58,7 +58,7 @@ impl LongWork {
     }
 
     /// For the middle of a step that may take long. Yields only if something has arrived.
-    pub(crate) async fn serve_arrivals(&mut self) {
+    pub async fn serve_arrivals(&mut self) {
         if self.began.get_or_insert_with(now).elapsed() >= SHORT {
             serve_others().await;
         }
@@ -71,7 +71,7 @@ impl LongWork {
     }
 
     /// For a step that was long by itself.
-    pub(crate) async fn pause(&mut self) {
+    pub async fn pause(&mut self) {
         sort_freed_blocks();
         serve_others().await;
         // Boxed, so that the futures of short work stay small.

@@ -1,10 +1,12 @@
 //! Builds the parts of a shard, and connects them.
 //!
-//! A part has private fields, and refers only to parts that are built before it. Only two refer to
-//! the shard, weakly: `Observers` for a coordinator's log, and `TierKeeper` for the controller.
+//! A part has private fields, and refers only to parts that are built before it. Three refer to the
+//! shard, weakly: `Messenger` for its own core's asks, `Observers` for a coordinator's log, and
+//! `TierKeeper` for the controller.
 
 use std::rc::{Rc, Weak};
 
+use streambus_broker_control::Controller;
 use streambus_metadata::NodeView;
 use streambus_shards::{CoreId, Mesh};
 use streambus_telemetry::CoreMetrics;
@@ -12,7 +14,8 @@ use streambus_telemetry::CoreMetrics;
 use super::Shard;
 use super::append::Appender;
 use super::asks::{
-    AnyAnswer, AnyAsk, Fetcher, MarkerWriter, MirrorWriter, NodeThrottle, TransactionLink,
+    AnyAnswer, AnyAsk, Fetcher, MarkerWriter, Messenger, MirrorWriter, NodeThrottle,
+    TransactionLink,
 };
 use super::clock::CoreClock;
 use super::core_moves::{Copies, CoreMoves};
@@ -25,7 +28,6 @@ use super::lifecycle::Lifecycle;
 use super::producers::KnownProducers;
 use super::quotas::CoreQuotas;
 use super::refused::RefusedBatches;
-use super::remote::NodeConnections;
 use super::replicas::{
     CacheMarks, FollowerSide, LeaderSide, LogChecks, LogCuts, LogReporter, ReplicaSources,
 };
@@ -37,7 +39,6 @@ use super::tiers::{TierKeeper, Tiers};
 use super::upkeep::{Checkpoints, InSyncKeeper, Retention, ShardMetrics, Space};
 use super::validation::SchemaChecks;
 use super::verify::Verifications;
-use crate::control::Controller;
 
 /// The parts that need no other. Each further part keeps only those that it uses.
 #[derive(Clone)]
@@ -58,46 +59,45 @@ pub(super) struct BaseParts {
 }
 
 /// The parts that write to the logs that this core leads.
-pub(crate) struct WriterParts {
-    pub(crate) producers: Rc<KnownProducers>,
-    pub(crate) validation: Rc<SchemaChecks>,
+pub struct WriterParts {
+    pub producers: Rc<KnownProducers>,
+    pub validation: Rc<SchemaChecks>,
     pub(super) appender: Rc<Appender>,
     pub(super) markers: MarkerWriter,
     pub(super) mirrors: MirrorWriter,
 }
 
 /// The parts that keep the replicas of a partition the same.
-pub(crate) struct ReplicaParts {
-    pub(crate) sources: Rc<ReplicaSources>,
-    pub(crate) in_sync: Rc<InSyncKeeper>,
-    pub(crate) checks: Rc<LogChecks>,
+pub struct ReplicaParts {
+    pub sources: Rc<ReplicaSources>,
+    pub in_sync: Rc<InSyncKeeper>,
+    pub checks: Rc<LogChecks>,
     pub(super) marks: Rc<CacheMarks>,
     pub(super) log_reports: Rc<LogReporter>,
     pub(super) cuts: Rc<LogCuts>,
-    pub(crate) leader: Rc<LeaderSide>,
-    pub(crate) follower: Rc<FollowerSide>,
+    pub leader: Rc<LeaderSide>,
+    pub follower: Rc<FollowerSide>,
 }
 
 /// What a core knows of the other nodes.
-pub(crate) struct ClusterParts {
-    pub(crate) nodes: NodeConnections,
-    pub(crate) departures: Departures,
+pub struct ClusterParts {
+    pub departures: Departures,
     pub(super) throttle: NodeThrottle,
 }
 
 /// How a core reaches its coordinators.
-pub(crate) struct CoordinatorParts {
-    pub(crate) observers: Rc<Observers>,
-    pub(crate) transactions: TransactionLink,
+pub struct CoordinatorParts {
+    pub observers: Rc<Observers>,
+    pub transactions: TransactionLink,
     pub(super) verifications: Verifications,
     pub(super) shares: CoreShares,
 }
 
 /// The parts that work in the background.
-pub(crate) struct UpkeepParts {
-    pub(crate) retention: Rc<Retention>,
-    pub(crate) checkpoints: Rc<Checkpoints>,
-    pub(crate) figures: ShardMetrics,
+pub struct UpkeepParts {
+    pub retention: Rc<Retention>,
+    pub checkpoints: Rc<Checkpoints>,
+    pub figures: ShardMetrics,
 }
 
 impl BaseParts {
@@ -165,6 +165,7 @@ pub(super) fn assemble(
     let replicas = ReplicaParts::new(&base, &producers, &observers);
     let copies = Rc::new(Copies::new(&base, &observers, &moves));
     Shard {
+        messenger: Messenger::new(&base, mesh.clone(), shard),
         mesh,
         controller,
         lane_watch: std::cell::OnceCell::new(),
@@ -198,7 +199,6 @@ pub(super) fn assemble(
             appender,
         },
         cluster: ClusterParts {
-            nodes: NodeConnections::default(),
             departures: Departures::new(&base),
             throttle: NodeThrottle::new(&base),
         },

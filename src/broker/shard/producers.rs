@@ -20,7 +20,7 @@ use super::parts::BaseParts;
 const PRODUCER_BYTES_MAX: usize = 64 << 20;
 
 /// What a core knows of producers, besides the state in each partition.
-pub(crate) struct KnownProducers {
+pub struct KnownProducers {
     /// The producers of all partitions, ordered by age.
     ages: RefCell<ProducerAges<PartitionKey>>,
     clock: Rc<CoreClock>,
@@ -41,7 +41,7 @@ impl KnownProducers {
     }
 
     /// The memory for the producers of all partitions.
-    pub(crate) fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         self.ages.borrow().bytes()
     }
 

@@ -13,11 +13,11 @@ use streambus_rules::partition::refusals::{Refusals, Sequence, TopicRef};
 
 /// The batches that one core has refused.
 #[derive(Default)]
-pub(crate) struct RefusedBatches(RefCell<Refusals>);
+pub struct RefusedBatches(RefCell<Refusals>);
 
 impl RefusedBatches {
     /// Remembers a batch that was refused because its partition is unknown here or led elsewhere.
-    pub(crate) fn remember(&self, topic: TopicRef, index: i32, records: &[u8]) {
+    pub fn remember(&self, topic: TopicRef, index: i32, records: &[u8]) {
         if let Some(batch) = sequence(records) {
             let mut refusals = self.0.borrow_mut();
             refusals.record(topic, index, &batch, now().since_start());
@@ -26,7 +26,7 @@ impl RefusedBatches {
 
     /// The lowest sequence of the batch's producer that this core refused for the partition. If the
     /// partition does not know the producer, it must accept that sequence first.
-    pub(crate) fn awaited(&self, image: &Image, key: PartitionKey, records: &[u8]) -> Option<i32> {
+    pub fn awaited(&self, image: &Image, key: PartitionKey, records: &[u8]) -> Option<i32> {
         let refusals = self.0.borrow();
         if refusals.is_empty() {
             return None;

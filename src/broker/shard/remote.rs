@@ -7,6 +7,8 @@ use std::future::Future;
 use std::pin::Pin;
 use std::rc::{Rc, Weak};
 
+use streambus_broker_peers::CoreConnection;
+use streambus_metadata::NodeId;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
@@ -17,9 +19,9 @@ use streambus_shards::{Buf, spawn};
 
 use super::asks::{FindOffset, LATEST, MarkerOutcome, MarkerPlace};
 use super::remote_asks::AnyRemoteAsk;
-use super::{Shard, asks, verify};
-use crate::peers::CoreConnection;
-use streambus_metadata::NodeId;
+use super::{asks, verify};
+use crate::Messenger;
+use crate::asks::TransactionLink;
 
 /// A core of another node.
 pub type RemoteCore = (NodeId, u16);
@@ -86,7 +88,7 @@ pub trait OtherNodes {
 
 /// The connections to other nodes, once they are registered.
 #[derive(Default)]
-pub(crate) struct NodeConnections(RefCell<Option<Weak<dyn OtherNodes>>>);
+pub struct NodeConnections(RefCell<Option<Weak<dyn OtherNodes>>>);
 
 impl NodeConnections {
     /// Whether none were ever registered, as on a node without a cluster.
@@ -100,7 +102,7 @@ impl NodeConnections {
     }
 
     /// Registers the connections to other nodes, until they are dropped.
-    pub(crate) fn connect(&self, nodes: &Rc<dyn OtherNodes>) {
+    pub fn connect(&self, nodes: &Rc<dyn OtherNodes>) {
         *self.0.borrow_mut() = Some(Rc::downgrade(nodes));
     }
 
@@ -115,13 +117,17 @@ impl NodeConnections {
 
 /// Answers another node. Never asks a further one, so that two nodes that disagree on the
 /// leader do not ask each other forever.
-pub(crate) async fn answer_remote(shard: &Rc<Shard>, request: Request) -> PartitionResults {
+pub async fn answer_remote(
+    transactions: &TransactionLink,
+    messenger: &Messenger,
+    request: Request,
+) -> PartitionResults {
     let results = match request {
         Request::ParticipationQuery(question) => {
-            vec![verify::takes_part_here(shard, question).await]
+            vec![verify::takes_part_here(transactions, messenger, question).await]
         }
-        Request::WriteMarkers(markers) => asks::write_markers_here(shard, markers).await,
-        Request::HighWatermarks(keys) => return high_watermarks_here(shard, keys).await,
+        Request::WriteMarkers(markers) => asks::write_markers_here(messenger, markers).await,
+        Request::HighWatermarks(keys) => return high_watermarks_here(messenger, keys).await,
     };
     results
         .into_iter()
@@ -129,7 +135,7 @@ pub(crate) async fn answer_remote(shard: &Rc<Shard>, request: Request) -> Partit
         .collect()
 }
 
-async fn high_watermarks_here(shard: &Rc<Shard>, keys: Vec<PartitionKey>) -> PartitionResults {
+async fn high_watermarks_here(messenger: &Messenger, keys: Vec<PartitionKey>) -> PartitionResults {
     let questions = keys.into_iter().map(|key| FindOffset {
         key,
         timestamp: LATEST,
@@ -137,24 +143,21 @@ async fn high_watermarks_here(shard: &Rc<Shard>, keys: Vec<PartitionKey>) -> Par
         current_leader_epoch: -1,
         wait: None,
     });
-    let ends = shard.ask_each(questions.collect()).await.into_iter();
+    let ends = messenger.ask_each(questions.collect()).await.into_iter();
     ends.map(|end| Ok(Some(Offset(end?.offset)))).collect()
 }
 
 /// The high watermarks of partitions on any node. `None` for one whose leader does not answer.
-pub(crate) async fn high_watermarks(
-    shard: &Rc<Shard>,
-    keys: &[PartitionKey],
-) -> Vec<Option<Offset>> {
-    let ends = ask_leaders(shard, keys, |key| *key, Request::HighWatermarks).await;
+pub async fn high_watermarks(messenger: &Messenger, keys: &[PartitionKey]) -> Vec<Option<Offset>> {
+    let ends = ask_leaders(messenger, keys, |key| *key, Request::HighWatermarks).await;
     ends.into_iter().map(|end| end.ok().flatten()).collect()
 }
 
 /// Writes markers to partitions on any node. The results are in the order of the partitions.
-pub(crate) async fn write_markers(shard: &Rc<Shard>, markers: Markers) -> Vec<MarkerOutcome> {
+pub async fn write_markers(messenger: &Messenger, markers: Markers) -> Vec<MarkerOutcome> {
     let mut places = markers.places.iter();
-    if places.all(|place| shard.image.remote_leader(place.key).is_none()) {
-        return asks::write_markers_here(shard, markers).await;
+    if places.all(|place| messenger.image.remote_leader(place.key).is_none()) {
+        return asks::write_markers_here(messenger, markers).await;
     }
     let Markers {
         end,
@@ -168,13 +171,13 @@ pub(crate) async fn write_markers(shard: &Rc<Shard>, markers: Markers) -> Vec<Ma
             places,
         })
     };
-    let written = ask_leaders(shard, &places, |place| place.key, request).await;
+    let written = ask_leaders(messenger, &places, |place| place.key, request).await;
     written.into_iter().map(|one| one.map(drop)).collect()
 }
 
 /// Sends each leader a request with its items. The results are in the order of the items.
 async fn ask_leaders<T: Copy>(
-    shard: &Rc<Shard>,
+    messenger: &Messenger,
     items: &[T],
     key: impl Fn(&T) -> PartitionKey,
     request: impl Fn(Vec<T>) -> Request,
@@ -182,19 +185,14 @@ async fn ask_leaders<T: Copy>(
     let mut outcomes = vec![Err(ErrorCode::NotLeaderOrFollower); items.len()];
     let mut by_core: BTreeMap<Option<RemoteCore>, Vec<usize>> = BTreeMap::new();
     for (nth, item) in items.iter().enumerate() {
-        let core = shard.image.remote_leader(key(item));
+        let core = messenger.image.remote_leader(key(item));
         by_core.entry(core).or_default().push(nth);
     }
     let mut asked = Vec::with_capacity(by_core.len());
     for (core, numbers) in by_core {
         let request = request(numbers.iter().map(|nth| items[*nth]).collect());
-        let shard = Rc::clone(shard);
-        let answer = spawn(async move {
-            match core {
-                Some(core) => shard.cluster.nodes.ask(core, request).await,
-                None => answer_remote(&shard, request).await,
-            }
-        });
+        let messenger = messenger.clone();
+        let answer = spawn(async move { messenger.request_at(core, request).await });
         asked.push((numbers, answer));
     }
     for (numbers, answer) in asked {

@@ -4,24 +4,23 @@ mod log_starts;
 mod share_members;
 mod shares;
 mod tenant_connections;
-#[cfg(test)]
-pub mod tests;
+#[cfg(any(test, feature = "testing"))]
+mod testing;
 mod usage;
 
 use std::rc::Rc;
 
-use streambus_metadata::derived::{Derived, Numbered};
+use streambus_metadata::derived::Derived;
 
 use super::Shard;
 use super::quotas::messages;
-use super::remote::RemoteCore;
-pub(crate) use log_starts::log_starts;
-pub(crate) use share_members::SessionEvent;
+pub use log_starts::log_starts;
+pub use share_members::SessionEvent;
 pub use share_members::{BacklogMark, SessionAdvice};
 pub(super) use shares::append_dead_letters;
-pub(crate) use shares::{open_shares, sync_share_progress};
-pub(crate) use tenant_connections::tenant_connections;
-pub(crate) use usage::cluster_usage;
+pub use shares::{open_shares, sync_share_progress};
+pub use tenant_connections::tenant_connections;
+pub use usage::cluster_usage;
 
 /// A message to a core of another node, which answers it.
 pub trait RemoteAsk: Into<AnyRemoteAsk> {
@@ -30,20 +29,6 @@ pub trait RemoteAsk: Into<AnyRemoteAsk> {
 
     /// Runs on the other core.
     fn answer(self, shard: Rc<Shard>) -> impl Future<Output = Self::Answer>;
-}
-
-impl Shard {
-    /// Asks a core of another node. `None` if it does not answer in time, or if the cluster's
-    /// version does not have this ask yet.
-    #[allow(unused_variables, reason = "the list may be empty")]
-    pub async fn ask_core<A: RemoteAsk>(&self, core: RemoteCore, ask: A) -> Option<A::Answer> {
-        let ask: AnyRemoteAsk = ask.into();
-        if self.image(|image| image.version()) < ask.version() {
-            return None;
-        }
-        let answer = self.cluster.nodes.get()?.ask_derived(core, &ask).await?;
-        A::Answer::from_archive(&answer)
-    }
 }
 
 /// Declares all that exists once for each ask.
@@ -104,6 +89,6 @@ remote_asks! {
     213 => share_members::AboutMember since 4;
     214 => share_members::WatchShares since 4;
     220 => usage::WeighNode since 4;
-    #[cfg(test)]
-    65_535 => tests::CountPartitions since 2;
+    #[cfg(any(test, feature = "testing"))]
+    65_535 => testing::CountPartitions since 2;
 }

@@ -10,6 +10,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::rc::{Rc, Weak};
 
+use streambus_metadata::{Delta, NodeId, PartitionPlace, Topic};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_rules::groups::Answer;
@@ -23,7 +24,6 @@ use super::image::CoreImage;
 use super::leader_log::LeaderLog;
 use super::parts::BaseParts;
 use super::remote_asks::{AboutMember, SessionAdvice};
-use streambus_metadata::{Delta, NodeId, PartitionPlace, Topic};
 
 /// The role of a core for a partition that it hosts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -123,7 +123,7 @@ pub trait LeadershipObserver {
 }
 
 /// The observers of one core, with the names of their topics.
-pub(crate) struct Observers {
+pub struct Observers {
     all: RefCell<Vec<(&'static str, Weak<dyn LeadershipObserver>)>>,
     /// Only for the logs that observers get.
     shard: Weak<Shard>,
@@ -176,11 +176,7 @@ impl Observers {
 
     /// Calls `observer` for each partition of a topic that this core leads now or later, until the
     /// observer is dropped.
-    pub(crate) fn observe_leadership(
-        &self,
-        topic: &'static str,
-        observer: &Rc<dyn LeadershipObserver>,
-    ) {
+    pub fn observe_leadership(&self, topic: &'static str, observer: &Rc<dyn LeadershipObserver>) {
         let entry = (topic, Rc::downgrade(observer));
         self.all.borrow_mut().push(entry);
         let topic = self

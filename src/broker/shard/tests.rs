@@ -6,154 +6,35 @@ mod replicas;
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::path::Path;
 use std::pin::pin;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::task::{Context, Waker};
 use std::time::Duration;
 
+use streambus_metadata::{Change, ConfigScope, Delta, NodeId, PartitionPlace, Topic};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicId};
 use streambus_proto::records::{
     BatchBuilder, BatchView, Codec, ControlKind, EndTransactionMarker, NewRecord,
 };
-use streambus_rules::lease::Lease;
 use streambus_rules::partition::producers::TransactionEnd;
 use streambus_rules::partition::{Isolation, LogTail};
-use streambus_shards::sim::{Simulation, run};
-use streambus_shards::{Buf, MeshSeed, mesh_seeds, now, sleep, spawn, timeout, wall_ms};
+use streambus_settings::layers::ConfigMap;
+use streambus_shards::{Buf, mesh_seeds, now, sleep, spawn, timeout, wall_ms};
 use streambus_storage::{Lane, LaneConfig, PartitionKey};
-use streambus_telemetry::{CoreMetrics, Registry};
+use streambus_telemetry::Registry;
 
 use super::asks::{
-    Acks, AnyAnswer, AnyAsk, Append, AppendItem, AppendOrigin, AppendRefusal, Ask, AwaitItem,
-    AwaitStart, ConnectionKey, CoordinatorRequest, MarkerPlace, ReadFrom, ReadItem,
+    Acks, Append, AppendItem, AppendOrigin, AppendRefusal, Ask, AwaitItem, AwaitStart,
+    ConnectionKey, CoordinatorRequest, MarkerPlace, ReadFrom, ReadItem,
 };
 use super::remote::Markers;
 use super::replicas::{Comparison, FollowingNode};
-use super::{AnswerFuture, LeaderLog, LeadershipObserver, OpenedLane, Shard, Space, asks};
-use streambus_metadata::{
-    Change, ConfigScope, Delta, Identity, Image, Limits, NodeFile, NodeId, NodeView,
-    PartitionPlace, Registration, Replica, Topic,
-};
-use streambus_settings::layers::ConfigMap;
+pub(crate) use super::testing::*;
+use super::{AnswerFuture, LeaderLog, LeadershipObserver, OpenedLane, Shard, asks};
 
 const INTERNAL: &str = "__transaction_state";
-
-/// Runs `body` with a core that has one lane and no topic.
-pub(crate) fn on_a_core<F: Future<Output = ()> + 'static>(
-    body: impl Fn(Rc<Shard>) -> F + Copy + Send + 'static,
-) {
-    for seed in 0..5 {
-        let report = run(Simulation::new(seed), move |world| async move {
-            let host = world.add_host(IpAddr::from([10, 0, 0, 1]));
-            world.disk(host).create_dir_all("/data");
-            world.boot(host);
-            world
-                .spawn_on(host, async move { body(core().await).await })
-                .await;
-        });
-        if let Err(failure) = report.result {
-            panic!("seed {seed}: {failure}\n{:#?}", report.notes);
-        }
-    }
-}
-
-async fn core() -> Rc<Shard> {
-    let opened = Lane::open(Path::new("/data/lane"), LaneConfig::default()).await;
-    let (lane, recovery) = opened.unwrap();
-    let opened = OpenedLane {
-        number: 0,
-        lane,
-        partitions: recovery.partitions,
-    };
-    core_with(mesh_seeds(1).remove(0), vec![opened])
-}
-
-fn core_with(seed: MeshSeed<AnyAsk, AnyAnswer>, lanes: Vec<OpenedLane>) -> Rc<Shard> {
-    core_knowing(view(), seed, lanes)
-}
-
-/// The metadata of node 0 in a cluster of three nodes with one lane each.
-pub(crate) fn view() -> NodeView {
-    let identity = Identity {
-        cluster_id: "test".to_owned(),
-        node: NodeId(0),
-    };
-    let file = NodeFile {
-        node: NodeId(0),
-        settings: Arc::default(),
-        limits: Limits::default(),
-    };
-    let mut view = NodeView::new(Image::default(), identity, file);
-    for node in 0..3 {
-        let registration = Registration {
-            lanes: 1,
-            ..Registration::default()
-        };
-        view.absorb(&Delta {
-            after: view.index(),
-            index: view.index().next(),
-            changes: vec![Change::NodeRegistered {
-                node: NodeId(node),
-                registration,
-            }],
-        });
-    }
-    view
-}
-
-thread_local! {
-    /// The metrics of the core that this test has created last.
-    static REGISTRY: RefCell<Registry> = RefCell::default();
-}
-
-fn core_knowing(
-    view: NodeView,
-    seed: MeshSeed<AnyAsk, AnyAnswer>,
-    lanes: Vec<OpenedLane>,
-) -> Rc<Shard> {
-    let registry = Registry::new();
-    let metrics = Rc::new(CoreMetrics::new(&registry, 0, 1));
-    REGISTRY.set(registry);
-    let shard = Shard::new(
-        seed.grow(),
-        view,
-        lanes,
-        // Nobody runs it, so commands wait.
-        Some(Rc::default()),
-        metrics,
-        Space::new(streambus_shards::CoreId(0), "/nowhere".into(), 0),
-    );
-    // No controller renews it.
-    let lease = Lease::until(Duration::from_hours(10_000));
-    shard.lease.renew(lease, None);
-    shard
-}
-
-pub(crate) fn absorb(shard: &Rc<Shard>, change: Change) {
-    let after = shard.image(|image| image.index());
-    shard.absorb(&Delta {
-        after,
-        index: after.next(),
-        changes: vec![change],
-    });
-}
-
-/// The place of a partition on these nodes. The first one leads it, and is alone in sync.
-pub(crate) fn place_on(nodes: &[u16]) -> PartitionPlace {
-    let replica = |node: &u16| Replica {
-        node: NodeId(*node),
-        lane: 0,
-    };
-    let place = PartitionPlace::new(nodes.iter().map(replica).collect());
-    PartitionPlace {
-        in_sync: vec![place.leader],
-        ..place
-    }
-}
 
 /// Moves a partition to these nodes. The first one leads it.
 pub(super) fn move_to(
@@ -173,30 +54,6 @@ pub(super) fn move_to(
         ..place_on(nodes)
     };
     absorb(shard, Change::PartitionChanged { id, index, place });
-}
-
-/// Creates a topic. These nodes lead its partitions. The core's node has a replica of each.
-pub(crate) fn create(shard: &Rc<Shard>, name: &str, leaders: &[u16]) -> TopicId {
-    let (id, created) = created(name, leaders);
-    absorb(shard, created);
-    id
-}
-
-fn created(name: &str, leaders: &[u16]) -> (TopicId, Change) {
-    let id = TopicId([u8::try_from(name.len()).unwrap(); 16]);
-    let place = |leader: &u16| PartitionPlace {
-        leader: NodeId(*leader),
-        in_sync: vec![NodeId(*leader)],
-        leader_epoch: LeaderEpoch(3),
-        ..place_on(&[0, 1])
-    };
-    let created = Change::TopicCreated {
-        name: name.to_owned(),
-        id,
-        partitions: leaders.iter().map(place).collect(),
-        configs: ConfigMap::new(),
-    };
-    (id, created)
 }
 
 pub(super) fn batch(values: &[&str]) -> Buf {
@@ -517,7 +374,7 @@ async fn many_partitions(shard: Rc<Shard>) {
     let items = (0..).take(PARTITIONS).map(item).collect();
     let mut polls = 0;
     {
-        let mut wait = pin!(asks::await_records(&shard, items, 1));
+        let mut wait = pin!(asks::await_records(&shard.messenger, items, 1));
         while shard.waiting() < PARTITIONS {
             let polled = wait.as_mut().poll(&mut Context::from_waker(Waker::noop()));
             assert!(polled.is_pending());
@@ -544,7 +401,7 @@ async fn one_ends_early(_: Rc<Shard>) {
     // any yet.
     for _ in 0..20 {
         let early = Rc::clone(&early);
-        spawn(async move { early.ask(other, AwaitStart).await }).detach();
+        spawn(async move { early.messenger.ask(other, AwaitStart).await }).detach();
     }
     let ending = spawn(async move {
         early.all_closed().await;
@@ -568,28 +425,6 @@ fn a_core_ends_when_the_others_know_that_it_has_closed() {
     // Proves that a core with a full queue of messages, which it receives late, does not wait for a
     // core that has ended.
     on_a_core(one_ends_early);
-}
-
-/// Fails unless `test` passes, and fails with this planted bug.
-pub(crate) fn catches(bug: &'static str, test: fn()) {
-    test();
-    streambus_planted::plant(Some(bug));
-    let ended = std::panic::catch_unwind(test);
-    streambus_planted::plant(None);
-    assert!(ended.is_err(), "{bug} is not caught");
-}
-
-/// Lets node 0 lead a partition with three replicas, of which these are in sync.
-pub(crate) fn lead(shard: &Rc<Shard>, key: PartitionKey, leader_epoch: i32, in_sync: &[u16]) {
-    let (id, index) = (key.topic, key.index);
-    let before = shard.image(|image| image.topic_by_id(id)?.partition(index).cloned());
-    let place = PartitionPlace {
-        leader_epoch: LeaderEpoch(leader_epoch),
-        partition_epoch: before.unwrap().partition_epoch + 1,
-        in_sync: in_sync.iter().copied().map(NodeId).collect(),
-        ..place_on(&[0, 1, 2])
-    };
-    absorb(shard, Change::PartitionChanged { id, index, place });
 }
 
 /// A partition with one record of leader epoch 3, which only this node has.

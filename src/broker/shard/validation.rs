@@ -31,7 +31,7 @@ const STEP_UNITS: usize = 5_000;
 const FAULT_UNITS: usize = 500;
 
 /// Checks the produced batches of one core against their schemas and tenants.
-pub(crate) struct SchemaChecks {
+pub struct SchemaChecks {
     validator: OnceCell<Rc<dyn CoreValidator>>,
     metrics: Rc<CoreMetrics>,
     scans: Rc<Scans>,
@@ -47,7 +47,7 @@ impl SchemaChecks {
     }
 
     /// Gives this core its validator. Call it before the core serves.
-    pub(crate) fn validate_with(&self, validators: &dyn Validators) {
+    pub fn validate_with(&self, validators: &dyn Validators) {
         self.validator.get_or_init(|| validators.for_core());
     }
 

@@ -25,6 +25,10 @@ use super::append::{AppendProgress, AppendState, CheckedBatch};
 use super::asks::{AppendItem, AppendOrigin, AppendRefusal};
 use super::remote::{ParticipationQuery, Request};
 use super::{Shard, asks};
+use crate::Messenger;
+use crate::asks::TransactionLink;
+use crate::hosted::Partitions;
+use crate::lease::NodeLease;
 
 /// How often the coordinator is asked about a batch. Usually the first batch of a transaction
 /// arrives before the marker of the previous one. The coordinator answers after that marker, so its
@@ -79,9 +83,9 @@ pub(super) fn verify_first(
     let key = item.key;
     let line = match shard.coordinators.verifications.line(key, producer) {
         Some(line) => line,
-        None if unverified(shard, key, &facts).is_none() => return Err(judged),
+        None if unverified(&shard.partitions, key, &facts).is_none() => return Err(judged),
         // Its coordinator is out of reach too. Only the append's refusal sends the client away.
-        None if is_cut_off(shard, key) => return Err(judged),
+        None if is_cut_off(&shard.lease, &shard.partitions, key) => return Err(judged),
         None => shard.coordinators.verifications.begin_line(key, producer),
     };
     let (place, shard, mut item) = (line.join(), Rc::clone(shard), item.clone());
@@ -114,15 +118,19 @@ pub(super) fn verify_first(
     Ok(AppendProgress::InLine(turn.lasting()))
 }
 
-fn is_cut_off(shard: &Shard, key: PartitionKey) -> bool {
-    let led = shard.partitions.led(key);
-    led.is_some_and(|led| !shard.lease.may_append(&led))
+fn is_cut_off(lease: &NodeLease, partitions: &Partitions, key: PartitionKey) -> bool {
+    let led = partitions.led(key);
+    led.is_some_and(|led| !lease.may_append(&led))
 }
 
 /// Whether a batch starts a transaction in its partition, so that the coordinator must be
 /// asked.
-fn unverified(shard: &Shard, key: PartitionKey, facts: &BatchFacts) -> Option<VerificationGuard> {
-    let led = shard.partitions.led(key)?;
+fn unverified(
+    partitions: &Partitions,
+    key: PartitionKey,
+    facts: &BatchFacts,
+) -> Option<VerificationGuard> {
+    let led = partitions.led(key)?;
     match led.partition.admit(facts, usize::MAX) {
         Admission::VerifyFirst(unverified) => Some(unverified),
         _ => None,
@@ -153,7 +161,7 @@ async fn verify_batch(
 ///
 /// # Errors
 /// The code for the client, which depends on the client's version.
-pub(crate) async fn verify(
+pub async fn verify(
     shard: &Rc<Shard>,
     key: PartitionKey,
     facts: &BatchFacts,
@@ -182,7 +190,8 @@ async fn verify_once(
     transactional_id: &str,
     asker: Asker,
 ) -> Result<Option<Verification>, ErrorCode> {
-    let Some((unverified, written)) = unverified(shard, key, facts).zip(facts.producer) else {
+    let Some((unverified, written)) = unverified(&shard.partitions, key, facts).zip(facts.producer)
+    else {
         return Ok(None);
     };
     let epoch_is_new = asker.version() == TransactionVersion::V2;
@@ -218,14 +227,14 @@ async fn verify_once(
     let answer = match remote {
         Some(core) => {
             let codes = shard
-                .cluster
+                .messenger
                 .nodes
                 .ask(core, Request::ParticipationQuery(question))
                 .await;
             let answer = codes.first().map(|result| result.map(drop));
             answer.unwrap_or_else(|| Err(Refusal::StillCompleting.code(asker)))
         }
-        None => takes_part_here(shard, question).await,
+        None => takes_part_here(&shard.coordinators.transactions, &shard.messenger, question).await,
     };
     answer.map(|()| Some(verified))
 }
@@ -233,7 +242,8 @@ async fn verify_once(
 /// Asks the coordinator of a transaction, which is on this node, whether a partition takes
 /// part. With transactions v2, it does from then on.
 pub(super) async fn takes_part_here(
-    shard: &Rc<Shard>,
+    transactions: &TransactionLink,
+    messenger: &Messenger,
     question: ParticipationQuery,
 ) -> Result<(), ErrorCode> {
     let ParticipationQuery {
@@ -257,10 +267,16 @@ pub(super) async fn takes_part_here(
     };
     // The coordinator answers only once its records are committed. That may take until other
     // nodes return, and each retry of the client would wait here with its batch.
-    let wait_ms = shard.image(|image| image.settings().transactions.completion_wait_max_ms);
+    let wait_ms = messenger
+        .image
+        .with(|image| image.settings().transactions.completion_wait_max_ms);
     let limit =
-        Duration::from_millis(wait_ms.unsigned_abs().into()) + shard.image.request_timeout();
-    let answer = timeout(limit, asks::transact(shard, &transactional_id, request)).await;
+        Duration::from_millis(wait_ms.unsigned_abs().into()) + messenger.image.request_timeout();
+    let answer = timeout(
+        limit,
+        asks::transact(transactions, messenger, &transactional_id, request),
+    )
+    .await;
     match answer.unwrap_or(Err(ErrorCode::RequestTimedOut)) {
         Ok(TransactionAnswer::Added) => Ok(()),
         Ok(TransactionAnswer::Verified(take_part)) if take_part == [true] => Ok(()),

@@ -186,7 +186,7 @@ impl Waiters {
     }
 
     /// The number of waiting requests.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     pub(super) fn len(&self) -> usize {
         let queues = [&self.high_watermark, &self.last_stable, &self.durable].into_iter();
         let lens =

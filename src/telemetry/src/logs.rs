@@ -128,25 +128,52 @@ fn filter(level: &str) -> Result<EnvFilter, LogError> {
         })
 }
 
-/// Replaces `streambus_ops`, which stands for two parts.
+/// The names that a filter may still use, each with a part that it stands for.
+const ALIASES: [(&str, &str); 10] = [
+    ("streambus_ops", "streambus_telemetry"),
+    ("streambus_ops", "streambus_http"),
+    ("streambus::config", "streambus_broker_config"),
+    ("streambus::control", "streambus_broker_control"),
+    ("streambus::coordinators", "streambus_broker_coordinators"),
+    ("streambus::kafka", "streambus_broker_kafka"),
+    ("streambus::kafka::api", "streambus_broker_handlers"),
+    ("streambus::peers", "streambus_broker_peers"),
+    ("streambus::replication", "streambus_broker_replication"),
+    ("streambus::shard", "streambus_broker_shard"),
+];
+
+/// Adds the parts that the aliases in a filter stand for.
 fn without_aliases(level: &str) -> String {
-    let level = level.replace(' ', "");
-    let items = level
-        .split(',')
-        .map(|item| match item.strip_prefix("streambus_ops") {
-            Some(rest) => format!("streambus_telemetry{rest},streambus_http{rest}"),
-            None => item.to_owned(),
-        });
-    items.collect::<Vec<_>>().join(",")
+    let mut items = Vec::new();
+    for item in level.replace(' ', "").split(',') {
+        let (path, level) = item.split_at(item.find('=').unwrap_or(item.len()));
+        items.push(item.to_owned());
+        for (alias, part) in ALIASES {
+            // The path names the alias, a module inside it, or a module around it.
+            let is_around = path.contains("::") && alias.starts_with(path);
+            let inside = path.strip_prefix(alias).or(is_around.then_some(""));
+            items.extend(inside.map(|inside| format!("{part}{inside}{level}")));
+        }
+    }
+    items.join(",")
 }
 
 /// The levels of a filter, from the least to the most detailed.
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 /// The parts of the program that log. A filter may name one of them, or a module inside.
-const PARTS: [&str; 16] = [
+const PARTS: [&str; 25] = [
     "streambus",
     "streambus_api",
     "streambus_audit",
+    "streambus_broker",
+    "streambus_broker_config",
+    "streambus_broker_control",
+    "streambus_broker_coordinators",
+    "streambus_broker_handlers",
+    "streambus_broker_kafka",
+    "streambus_broker_peers",
+    "streambus_broker_replication",
+    "streambus_broker_shard",
     "streambus_debug",
     "streambus_mirror",
     "streambus_registry",
@@ -471,10 +498,29 @@ mod tests {
     }
 
     #[test]
-    fn streambus_ops_names_telemetry_and_the_admin_server() {
-        let filter = filter("warn, streambus_ops=debug").unwrap().to_string();
-        for item in ["warn", "streambus_telemetry=debug", "streambus_http=debug"] {
-            assert!(filter.split(',').any(|have| have == item), "{filter}");
+    fn an_alias_names_the_parts_that_have_its_modules() {
+        for (given, items) in [
+            (
+                "warn, streambus_ops=debug",
+                "warn streambus_telemetry=debug streambus_http=debug",
+            ),
+            (
+                "streambus::shard::tiers=trace",
+                "streambus_broker_shard::tiers=trace",
+            ),
+            (
+                "streambus::kafka=off",
+                "streambus_broker_kafka=off streambus_broker_handlers=off",
+            ),
+            (
+                "streambus::kafka::api::acls=info",
+                "streambus_broker_handlers::acls=info",
+            ),
+        ] {
+            let filter = filter(given).unwrap().to_string();
+            for item in items.split(' ') {
+                assert!(filter.split(',').any(|have| have == item), "{filter}");
+            }
         }
     }
 }

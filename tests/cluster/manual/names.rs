@@ -204,11 +204,12 @@ fn is_in_file(path: &str) -> bool {
 
 /// Whether the code gives this name to a span or to an attribute.
 fn is_of_a_span(name: &str) -> bool {
-    const SOURCES: [&str; 11] = [
+    const SOURCES: [&str; 12] = [
         include_str!("../../../ops/debug/src/export.rs"),
         include_str!("../../../ops/debug/src/http_spans.rs"),
         include_str!("../../../src/broker/control/controller.rs"),
         include_str!("../../../src/broker/control/quorum.rs"),
+        include_str!("../../../src/broker/handlers/attributes.rs"),
         include_str!("../../../src/broker/kafka/api/attributes.rs"),
         include_str!("../../../src/broker/kafka/api/fetch.rs"),
         include_str!("../../../src/broker/kafka/api/produce.rs"),

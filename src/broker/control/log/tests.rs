@@ -3,15 +3,15 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use streambus_metadata::{Command, Layout, Limits, NodeFile, apply};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
 use streambus_shards::sim::{self, Simulation};
 use streambus_shards::{run_alone, spawn};
 
 use super::*;
-use streambus_metadata::{Command, Layout, Limits, NodeFile, apply};
 
-use crate::control::{Controller, Publish};
+use crate::{Controller, Publish};
 
 /// Room for about 15 commits.
 const FILE_BYTES: usize = 64 << 10;

@@ -10,7 +10,7 @@ use streambus_shards::sim::{self, Kill, RandomStream, Simulation, World, mutated
 use streambus_shards::{run_alone, sleep};
 
 use super::*;
-use crate::control::log::MetadataLog;
+use crate::log::MetadataLog;
 
 const LIMITS: Limits = Limits {
     topics_max: 1_000,

@@ -101,7 +101,7 @@ mod tests {
     use streambus_shards::sleep;
 
     use super::*;
-    use crate::peers::tests::on_a_host;
+    use streambus_broker_peers::testing::on_a_host;
 
     #[test]
     fn a_node_is_at_one_address_at_a_time() {

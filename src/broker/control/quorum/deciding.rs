@@ -12,7 +12,7 @@ use streambus_shards::{now, yield_if_needed};
 
 use super::leading::{BALANCE_EVERY, ControllerState};
 use super::{PendingAnswer, Quorum, encode};
-use crate::control::controller::too_large;
+use crate::controller::too_large;
 
 /// A large delta is split into pieces, and this many pieces fill a log file. By default a piece
 /// then changes about 600 partitions, which a core absorbs without a long pause.

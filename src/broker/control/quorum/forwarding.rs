@@ -15,7 +15,7 @@ use streambus_shards::{rng_u64, sleep, spawn, timeout};
 use super::handle::LOOK_EVERY;
 use super::serving::{DECIDED, SUBMIT};
 use super::{QuorumHandle, not_controller};
-use crate::control::controller::Submission;
+use crate::controller::Submission;
 
 /// How long the controller may take to answer a command that may be sent twice.
 const REPEAT_AFTER: Duration = Duration::from_millis(500);

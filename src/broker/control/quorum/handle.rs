@@ -9,6 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use streambus_broker_peers::{Network, Peers};
 use streambus_metadata::{Change, Command, Decision, Delta, Image, Member, NodeFile, NodeId};
 use streambus_proto::partition::PartitionKey;
 use streambus_rules::links::Links;
@@ -23,11 +24,10 @@ use super::publisher::{DueAnswers, Publisher};
 use super::search::VoterSearch;
 use super::serving::MESSAGE;
 use super::session::NodeSession;
-use crate::control::controller::{Controller, Publish};
-use crate::control::founding;
-use crate::control::hello::MemberHello;
-use crate::control::usage::ClusterUsage;
-use crate::peers::{Network, Peers};
+use crate::controller::{Controller, Publish};
+use crate::founding;
+use crate::hello::MemberHello;
+use crate::usage::ClusterUsage;
 
 /// How often to look whether there is another controller.
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(5);

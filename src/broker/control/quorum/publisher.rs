@@ -7,7 +7,7 @@ use std::sync::Arc;
 use streambus_metadata::{Decision, Delta, MetadataIndex};
 use streambus_shards::sync::{Notify, Slot};
 
-use crate::control::controller::Publish;
+use crate::controller::Publish;
 
 /// The most deltas and answers that wait for the cores. The failure of a node with a million
 /// partitions takes 2,000 deltas.

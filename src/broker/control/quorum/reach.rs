@@ -9,13 +9,13 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_broker_peers::{FrameReader, PeerStream, send_frame};
 use streambus_metadata::THIRD_VERSION;
 use streambus_shards::{Buf, now, sleep, spawn, timeout};
 use streambus_telemetry::Health;
 
 use super::QuorumHandle;
-use crate::control::founding::ask_member;
-use crate::peers::{FrameReader, PeerStream, send_frame};
+use crate::founding::ask_member;
 
 /// The kind of the question, which has the caller's number in Raft, and of the answer: one byte,
 /// which is 0 if the call back has failed.

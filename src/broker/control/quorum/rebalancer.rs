@@ -18,7 +18,7 @@ use streambus_proto::ids::TopicId;
 use streambus_proto::partition::PartitionKey;
 use streambus_settings::cluster::ClusterConfig;
 
-use crate::control::usage::ClusterUsage;
+use crate::usage::ClusterUsage;
 use healing::Healer;
 use layout::ImageLayout;
 
@@ -34,7 +34,7 @@ const STEPS_MAX: usize = 2_000;
 
 /// See the module.
 #[derive(Default)]
-pub(crate) struct Rebalancer {
+pub struct Rebalancer {
     /// The nodes that take work, and since when they are the same.
     steady: Option<(Vec<NodeId>, Duration)>,
     /// What is left of the plan.
@@ -43,9 +43,9 @@ pub(crate) struct Rebalancer {
     rests_since: Option<Duration>,
     healer: Healer,
     /// Whether the next look may plan, and needs [`Rebalancer::usage`] for that.
-    pub(crate) wants_usage: bool,
+    pub wants_usage: bool,
     /// What the nodes have answered since the last look.
-    pub(crate) usage: Option<ClusterUsage>,
+    pub usage: Option<ClusterUsage>,
 }
 
 struct PlannedReassignment {
@@ -60,7 +60,7 @@ fn unless_zero(ms: i64) -> Option<Duration> {
 
 impl Rebalancer {
     /// The commands to decide now, in order. After one that is not decided, drop the others.
-    pub(crate) fn next(&mut self, image: &Image, file: &NodeFile, now: Duration) -> Vec<Command> {
+    pub fn next(&mut self, image: &Image, file: &NodeFile, now: Duration) -> Vec<Command> {
         let state = image.auto_rebalance().cloned().unwrap_or_default();
         let settings: ClusterConfig = file.layers(image).resolve();
         let (usage, weighs) = (self.usage.take(), image.version() >= FOURTH_VERSION);

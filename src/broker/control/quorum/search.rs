@@ -15,7 +15,7 @@ use streambus_shards::{Instant, now, sleep, spawn};
 use streambus_telemetry::{Health, OtherCluster};
 
 use super::QuorumHandle;
-use crate::control::founding::ask_member;
+use crate::founding::ask_member;
 
 const CALL_EVERY: Duration = Duration::from_millis(400);
 /// How long a refused call counts.
@@ -36,7 +36,7 @@ pub(super) struct VoterSearch {
 
 impl QuorumHandle {
     /// Calls the voters whenever this node has no controller, and reports calls of another cluster.
-    /// Returns that cluster if this node must end: see [`crate::control::second_cluster`].
+    /// Returns that cluster if this node must end: see [`crate::second_cluster`].
     pub async fn keep_searching(
         self: Rc<Self>,
         seeds: Vec<String>,

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use streambus_broker_peers::{FrameReader, PeerStream, send_frame, show_life};
 use streambus_metadata::codec::Bytes;
 use streambus_metadata::{Command, JoinRequest, Member, NodeFile, snapshot};
 use streambus_shards::sync::either;
@@ -13,14 +14,13 @@ use super::QuorumHandle;
 use super::heartbeats::{Grant, Heartbeat, QuorumState};
 use super::pings::Ping;
 use super::reach::CALL_BACK;
-use crate::control::founding::{KnownCluster, answer_if_asked, ask_member};
-use crate::control::hello::MemberHello;
-use crate::control::joining::{JOIN, JoinSnapshot, encode_answer, number_in};
-use crate::control::repair_check::{self, SPARE};
-use crate::control::second_cluster;
-use crate::peers::{FrameReader, PeerStream, send_frame, show_life};
+use crate::founding::{KnownCluster, answer_if_asked, ask_member};
+use crate::hello::MemberHello;
+use crate::joining::{JOIN, JoinSnapshot, encode_answer, number_in};
+use crate::repair_check::{self, SPARE};
+use crate::second_cluster;
 
-/// The kinds of frames. [`crate::peers`] uses 0.
+/// The kinds of frames. [`streambus_broker_peers`] uses 0.
 pub(super) const MESSAGE: u8 = 1;
 pub(super) const HEARTBEAT: u8 = 2;
 pub(super) const SUBMIT: u8 = 3;

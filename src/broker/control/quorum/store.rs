@@ -10,7 +10,7 @@ use streambus_planted as planted;
 use streambus_storage::StorageError;
 use streambus_storage::journal::{self, EntryId, Journal, Room};
 
-use crate::control::MetadataScrub;
+use crate::MetadataScrub;
 
 /// The journal, with the image as of the last applied entry.
 pub(super) struct Store {

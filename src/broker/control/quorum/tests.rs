@@ -4,13 +4,13 @@ mod golden;
 
 use std::path::Path;
 
+use streambus_broker_peers::testing::{catches, view};
+use streambus_broker_peers::testing::{network, on_a_host};
 use streambus_metadata::{Command, ConfigScope, Identity, NodeId};
 use streambus_shards::spawn;
 
 use super::*;
-use crate::control::log::MetadataLog;
-use crate::peers::tests::{network, on_a_host};
-use crate::shard::tests::{catches, view};
+use crate::log::MetadataLog;
 
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) const RESTART_WAIT: Duration = Duration::from_secs(5);
@@ -156,10 +156,7 @@ fn a_command_waits_for_a_controller_as_long_as_is_set() {
         let scope = ConfigScope::Cluster;
         commit(&mut quorum, &[Change::BrokerConfigsSet { scope, configs }]).await;
         let handle = Rc::clone(&quorum.handle);
-        let _running = spawn(quorum.run(
-            crate::control::MetadataScrub::default(),
-            Arc::new(Health::new(1)),
-        ));
+        let _running = spawn(quorum.run(crate::MetadataScrub::default(), Arc::new(Health::new(1))));
         let began = now();
         let refusal = handle.submit(Command::BalanceLeaders).await.unwrap_err();
         assert!(refusal.message.contains("no controller"), "{refusal}");
@@ -210,12 +207,9 @@ fn a_node_ends_if_a_core_absorbs_no_metadata() {
             quorum.handle.publish_answer(slot, decision);
         }
         assert!(
-            Box::pin(quorum.run(
-                crate::control::MetadataScrub::default(),
-                Arc::new(Health::new(1))
-            ))
-            .await
-            .contains("a core is stuck")
+            Box::pin(quorum.run(crate::MetadataScrub::default(), Arc::new(Health::new(1))))
+                .await
+                .contains("a core is stuck")
         );
     });
 }

@@ -3,6 +3,12 @@
 
 use std::sync::Arc;
 
+use streambus_broker_shard::asks;
+use streambus_broker_shard::asks::{
+    Acks, AppendItem, AppendOrigin, AppendOutcome, AwaitItem, ConnectionKey, ReadFrom, ReadItem,
+    ReadOutcome, TransactionalWriter,
+};
+use streambus_broker_shard::testing::{absorb, create, lead, on_a_core};
 use streambus_metadata::{ConfigScope, Member, NodeId};
 use streambus_proto::ids::ProducerEpoch;
 use streambus_proto::messages::TxnOffsetCommitRequest;
@@ -16,15 +22,9 @@ use streambus_rules::transactions::{ProducerIdAndEpoch, TransactionVersion};
 use streambus_shards::{sleep, timeout};
 
 use super::*;
-use crate::coordinators::groups::{Client, GroupCoordinator};
-use crate::coordinators::requests::GroupRequest;
-use crate::coordinators::topics::OFFSETS_TOPIC;
-use crate::shard::asks;
-use crate::shard::asks::{
-    Acks, AppendItem, AppendOrigin, AppendOutcome, AwaitItem, ConnectionKey, ReadFrom, ReadItem,
-    ReadOutcome, TransactionalWriter,
-};
-use crate::shard::tests::{absorb, create, lead, on_a_core};
+use crate::groups::{Client, GroupCoordinator};
+use crate::requests::GroupRequest;
+use crate::topics::OFFSETS_TOPIC;
 
 const ID: &str = "payments";
 const RETRY_AFTER: Duration = Duration::from_millis(10);
@@ -64,7 +64,14 @@ impl Rig {
     /// Sends a request to the coordinator. Tries again while the coordinator reads its log.
     async fn ask(&mut self, request: TransactionRequest) -> TransactionAnswer {
         loop {
-            match asks::transact(&self.shard, ID, request.clone()).await {
+            match asks::transact(
+                &self.shard.coordinators.transactions,
+                &self.shard.messenger,
+                ID,
+                request.clone(),
+            )
+            .await
+            {
                 Err(ErrorCode::CoordinatorLoadInProgress) => sleep(RETRY_AFTER).await,
                 Ok(answer) => {
                     if let TransactionAnswer::Producer(producer) = answer {
@@ -184,7 +191,14 @@ impl Rig {
             isolation,
             current_leader_epoch: -1,
         };
-        asks::read(&self.shard, vec![item], 1 << 20).await.remove(0)
+        asks::read(
+            &self.shard.fetcher,
+            &self.shard.messenger,
+            vec![item],
+            1 << 20,
+        )
+        .await
+        .remove(0)
     }
 
     /// Waits until readers of committed records see everything, and returns what they skip.
@@ -295,7 +309,7 @@ async fn offsets(shard: Rc<Shard>) {
 
 /// The committed offset of `data`-0.
 async fn committed_offset(groups: &GroupCoordinator) -> i64 {
-    crate::coordinators::tests::committed(groups, "g").await
+    crate::tests::committed(groups, "g").await
 }
 
 #[test]
@@ -430,7 +444,7 @@ fn a_marker_wakes_a_reader_of_committed_records() {
             isolation: Isolation::ReadCommitted,
             bytes_max: 1 << 20,
         };
-        let mut waiting = std::pin::pin!(asks::await_records(&shard, vec![item], 1));
+        let mut waiting = std::pin::pin!(asks::await_records(&shard.messenger, vec![item], 1));
         let batch = rig.batch(key, PRODUCE_V2);
         assert!(rig.append(vec![batch]).await[0].is_ok());
         assert!(timeout(Duration::from_secs(1), &mut waiting).await.is_err());

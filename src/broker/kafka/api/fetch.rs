@@ -9,6 +9,8 @@ use std::pin::pin;
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
+use streambus_broker_shard::asks::{AwaitItem, ReadEnd, ReadFrom, ReadItem, ReadOutcome};
+use streambus_broker_shard::nanos;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_proto::messages::Message;
@@ -18,27 +20,25 @@ use streambus_proto::messages::fetch_response::{
     PartitionData,
 };
 use streambus_proto::wire::{Array, ArrayBuilder, Records};
+use streambus_rules::partition::Isolation;
+use streambus_rules::partition::refusals::TopicRef;
+use streambus_rules::tiers::ReaderId;
 use streambus_shards::sync::either;
 use streambus_shards::{Buf, now, timeout};
 use streambus_storage::PartitionKey;
 use streambus_telemetry::traces::Span;
 
 use super::leaders::Leaders;
-use crate::kafka::access::{Operation, ResourceName};
-use crate::kafka::call::Call;
-use crate::kafka::call::topics::partition;
-use crate::kafka::close_reason::CloseReason;
-use crate::kafka::fetch_sessions::{LastResponse, Plan, SessionRequest};
-use crate::kafka::host::Host;
-use crate::kafka::read_position::ReadPosition;
-use crate::kafka::request_memory::Steps;
-use crate::kafka::response::{ReplyTo, Slices, pinned_bytes_max};
-use crate::shard::asks::{AwaitItem, ReadEnd, ReadFrom, ReadItem, ReadOutcome};
-use crate::shard::nanos;
+use crate::access::{Operation, ResourceName};
+use crate::call::Call;
+use crate::call::topics::partition;
+use crate::close_reason::CloseReason;
+use crate::fetch_sessions::{LastResponse, Plan, SessionRequest};
+use crate::host::Host;
+use crate::read_position::ReadPosition;
+use crate::request_memory::Steps;
+use crate::response::{ReplyTo, Slices, pinned_bytes_max};
 use scope::FetchScope;
-use streambus_rules::partition::Isolation;
-use streambus_rules::partition::refusals::TopicRef;
-use streambus_rules::tiers::ReaderId;
 use wait::{PartitionRead, Readiness, judge};
 
 /// The first version that names the leader of a partition that is led elsewhere.

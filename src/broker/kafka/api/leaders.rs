@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::BrokerId;
 
-use crate::kafka::access::Operation;
-use crate::kafka::call::Call;
-use crate::kafka::call::topics::TopicName;
-use crate::kafka::host::Host;
-use crate::kafka::routing::{BrokerAddress, NO_BROKER, Routing};
+use crate::access::Operation;
+use crate::call::Call;
+use crate::call::topics::TopicName;
+use crate::host::Host;
+use crate::routing::{BrokerAddress, NO_BROKER, Routing};
 
 /// The leaders that one response names.
 pub(super) struct Leaders<'a, H> {
@@ -75,7 +75,7 @@ impl<'a, H: Host> Leaders<'a, H> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kafka::api::test_host::TestHost;
+    use crate::testing::TestHost;
 
     #[test]
     fn a_refusal_names_the_leader() {

@@ -4,6 +4,10 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use rustc_hash::FxHashSet;
+use streambus_broker_shard::asks::{
+    Acks, AppendItem, AppendOrigin, AppendOutcome, AppendRefusal, PendingAppends,
+};
+use streambus_broker_shard::{CommitStages, nanos};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
 use streambus_proto::messages::Message;
@@ -20,19 +24,15 @@ use streambus_telemetry::traces::Span;
 
 use super::attributes;
 use super::leaders::Leaders;
-use crate::kafka::access::Operation;
-use crate::kafka::answer::Answer;
-use crate::kafka::call::Call;
-use crate::kafka::call::topics::{self as resolve, TopicName};
-use crate::kafka::close_reason::CloseReason;
-use crate::kafka::host::Host;
-use crate::kafka::in_flight::{Charge, ChargedWork};
-use crate::kafka::request_memory::{RequestTooLarge, Steps};
-use crate::kafka::response::{ReplyTo, ResponseError};
-use crate::shard::asks::{
-    Acks, AppendItem, AppendOrigin, AppendOutcome, AppendRefusal, PendingAppends,
-};
-use crate::shard::{CommitStages, nanos};
+use crate::access::Operation;
+use crate::answer::Answer;
+use crate::call::Call;
+use crate::call::topics::{self as resolve, TopicName};
+use crate::close_reason::CloseReason;
+use crate::host::Host;
+use crate::in_flight::{Charge, ChargedWork};
+use crate::request_memory::{RequestTooLarge, Steps};
+use crate::response::{ReplyTo, ResponseError};
 
 /// The first version that names topics by id.
 const TOPIC_IDS_FROM: i16 = 13;
@@ -139,7 +139,7 @@ pub(crate) async fn produce(
 
 /// An error says which quota of its tenant is reached.
 async fn admit(call: &Call, request: &ProduceRequest<'_>) -> Result<(), String> {
-    if call.admit_records()? {
+    if call.admit_records().map_err(|full| full.0)? {
         Box::pin(call.admit_producer(request)).await?;
     }
     Ok(())

@@ -18,9 +18,9 @@ use streambus_shards::now;
 use streambus_telemetry::audit::{Actor, AuditEvent};
 
 use super::{Call, mirrors};
-use crate::kafka::access::{Operation, ResourceName};
-use crate::kafka::conn::ConnAudit;
-use crate::kafka::host::Host;
+use crate::access::{Operation, ResourceName};
+use crate::conn::ConnAudit;
+use crate::host::Host;
 
 /// How long a connection's grant or denial is not logged again. A fetch asks for each partition.
 const QUIET_AFTER: [Duration; 2] = [Duration::from_secs(1), Duration::from_mins(1)];
@@ -63,7 +63,7 @@ pub(super) fn with_resource(mut fields: Value, resource: ResourceName<'_>) -> Va
 
 /// A change that has begun. It is logged with its result. If it is dropped without one, because its
 /// client has gone, it is logged anyway: it may still take effect.
-pub(crate) struct PendingChange<'a, H: Host> {
+pub struct PendingChange<'a, H: Host> {
     call: &'a Call<H>,
     /// `None` without an audit log.
     fields: Option<Value>,
@@ -72,7 +72,7 @@ pub(crate) struct PendingChange<'a, H: Host> {
 
 impl<H: Host> PendingChange<'_, H> {
     /// Logs the change with its result.
-    pub(crate) fn end(mut self, code: ErrorCode) {
+    pub fn end(mut self, code: ErrorCode) {
         self.code = Some(code);
     }
 }
@@ -166,7 +166,7 @@ impl<H: Host> Call<H> {
     ///
     /// # Errors
     /// The refusal of a change that cannot be logged.
-    pub(crate) fn begin_change(
+    pub fn begin_change(
         &self,
         action: &'static str,
         resource: ResourceName<'_>,

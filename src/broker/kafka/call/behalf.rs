@@ -10,19 +10,14 @@ use streambus_proto::principal::Principal;
 
 use super::Call;
 use super::audit::{NO_ROOM, with_resource};
-use crate::kafka::access::ResourceName;
+use crate::access::ResourceName;
 
 impl Call {
     /// The context that this request would have if the user had sent it from that IP address.
     ///
     /// # Errors
     /// The code for a client that is no service.
-    pub(crate) fn on_behalf_of(
-        &self,
-        user: &str,
-        address: &str,
-        port: i32,
-    ) -> Result<Call, ErrorCode> {
+    pub fn on_behalf_of(&self, user: &str, address: &str, port: i32) -> Result<Call, ErrorCode> {
         if !self.conn.principal.is_service() {
             return Err(ErrorCode::ClusterAuthorizationFailed);
         }
@@ -40,7 +35,7 @@ impl Call {
     ///
     /// # Errors
     /// The code for a change that cannot be logged.
-    pub(crate) fn admit_change(&self) -> Result<(), ErrorCode> {
+    pub fn admit_change(&self) -> Result<(), ErrorCode> {
         match &self.conn.audit {
             Some(audit) if !audit.admits() => Err(NO_ROOM),
             _ => Ok(()),
@@ -48,13 +43,13 @@ impl Call {
     }
 
     /// Logs a denial or a change as a service has worded it for this connection's user.
-    pub(crate) fn log_for_service(&self, is_denial: bool, fields: Value) {
+    pub fn log_for_service(&self, is_denial: bool, fields: Value) {
         let kind = if is_denial { "denial" } else { "change" };
         self.log(kind, Some(self.conn.principal.name()), !is_denial, fields);
     }
 
     /// Logs a change that a service has made.
-    pub(crate) fn log_change(&self, resource: ResourceName<'_>, mut fields: Value) {
+    pub fn log_change(&self, resource: ResourceName<'_>, mut fields: Value) {
         fields["api"] = self.memory.api().info().name.into();
         let (user, fields) = (self.conn.principal.name(), with_resource(fields, resource));
         self.log("change", Some(user), true, fields);

@@ -12,48 +12,49 @@ use streambus_proto::partition::PartitionKey;
 use streambus_settings::NodeSettings;
 
 use super::Call;
-use crate::kafka::host::Host;
-use crate::kafka::listener::{ClusterView, View};
+use crate::host::Host;
+use crate::listener::{ClusterView, View};
 
 /// The image without its look-ups by name or id. The methods are those of [`NodeView`]. Add one
 /// when a handler needs it, unless it takes or returns the name or the id of a resource.
 #[derive(Clone, Copy)]
-pub(crate) struct ClusterFacts<'a> {
+pub struct ClusterFacts<'a> {
     image: &'a NodeView,
     view: &'a View,
 }
 
 impl<H: Host> Call<H> {
     /// Reads facts about the cluster and its nodes.
-    pub(crate) fn cluster<T>(&self, look: impl FnOnce(ClusterFacts<'_>) -> T) -> T {
+    pub fn cluster<T>(&self, look: impl FnOnce(ClusterFacts<'_>) -> T) -> T {
         let view = &self.conn.view;
         self.broker
             .image(|image| look(ClusterFacts::new(image, view)))
     }
 
     /// Reads the brokers as the client's listener advertises them.
-    pub(crate) fn routing<T>(&self, look: impl FnOnce(&ClusterView<'_>) -> T) -> T {
+    pub fn routing<T>(&self, look: impl FnOnce(&ClusterView<'_>) -> T) -> T {
         self.cluster(|cluster| look(&cluster.routing()))
     }
 }
 
 impl<'a> ClusterFacts<'a> {
-    pub(crate) fn new(image: &'a NodeView, view: &'a View) -> ClusterFacts<'a> {
+    /// The facts as a connection with this view sees them.
+    pub fn new(image: &'a NodeView, view: &'a View) -> ClusterFacts<'a> {
         ClusterFacts { image, view }
     }
 
     /// The brokers as the client's listener advertises them.
-    pub(crate) fn routing(self) -> ClusterView<'a> {
+    pub fn routing(self) -> ClusterView<'a> {
         self.view.of(self.image)
     }
 
     /// The number of replicas of a partition, without those that a reassignment adds.
-    pub(crate) fn settled_replicas(self, topic: &Topic, index: i32) -> usize {
+    pub fn settled_replicas(self, topic: &Topic, index: i32) -> usize {
         self.image.settled_replicas(topic.id, index)
     }
 
     /// The lanes that replicas of a partition move to on their nodes.
-    pub(crate) fn core_moves(self, topic: &Topic, index: i32) -> Vec<Replica> {
+    pub fn core_moves(self, topic: &Topic, index: i32) -> Vec<Replica> {
         let topic = topic.id;
         let moves = self.image.core_moves(PartitionKey { topic, index });
         moves.map(|(to, _)| to).collect()
@@ -61,7 +62,7 @@ impl<'a> ClusterFacts<'a> {
 
     /// What the last unclean election of a partition has given up, or nothing if it asked no
     /// replica. `None` while it waits for their answers.
-    pub(crate) fn election_account(self, topic: &Topic, index: i32) -> Option<String> {
+    pub fn election_account(self, topic: &Topic, index: i32) -> Option<String> {
         let (topic, image) = (topic.id, self.image);
         let key = PartitionKey { topic, index };
         let polled = image.table::<LogPoll>().get(&key).zip(image.place(key));
@@ -72,7 +73,7 @@ impl<'a> ClusterFacts<'a> {
     }
 
     /// Whether a partition has a leader now.
-    pub(crate) fn has_leader(self, topic: &Topic, index: i32) -> bool {
+    pub fn has_leader(self, topic: &Topic, index: i32) -> bool {
         let place = self.image.place(PartitionKey {
             topic: topic.id,
             index,
@@ -81,7 +82,7 @@ impl<'a> ClusterFacts<'a> {
     }
 
     /// The broker and the number of replicas of each lane on the disk at this position.
-    pub(crate) fn own_lanes(self, disk: usize) -> Vec<(BrokerId, usize)> {
+    pub fn own_lanes(self, disk: usize) -> Vec<(BrokerId, usize)> {
         let (node, routing) = (self.image.node(), self.routing());
         let lanes = (0_u16..).zip(self.image.lane_partitions(node));
         let own = lanes.filter(|(lane, _)| usize::from(self.disk_of(*lane)) == disk);
@@ -90,7 +91,7 @@ impl<'a> ClusterFacts<'a> {
     }
 
     /// The position of the disk with this node's replica, and of the one that it moves to, or -1.
-    pub(crate) fn own_replica(self, topic: &Topic, index: i32) -> Option<(i16, i16)> {
+    pub fn own_replica(self, topic: &Topic, index: i32) -> Option<(i16, i16)> {
         let (node, key) = (
             self.image.node(),
             PartitionKey {
@@ -114,7 +115,7 @@ impl<'a> ClusterFacts<'a> {
     }
 
     /// The state of a directory of this node, and whether it is cordoned.
-    pub(crate) fn own_disk(self, path: &str) -> (DiskState, bool) {
+    pub fn own_disk(self, path: &str) -> (DiskState, bool) {
         let (image, node) = (self.image, self.image.node());
         let state = image
             .disks(node)
@@ -126,67 +127,82 @@ impl<'a> ClusterFacts<'a> {
     }
 
     /// The replication factor of a topic that waits for more nodes.
-    pub(crate) fn wanted_replicas(self, topic: &Topic) -> Option<usize> {
+    pub fn wanted_replicas(self, topic: &Topic) -> Option<usize> {
         self.image.wanted_replicas(topic.id)
     }
 
-    pub(crate) fn cluster_id(self) -> &'a str {
+    /// The cluster's id.
+    pub fn cluster_id(self) -> &'a str {
         self.image.cluster_id()
     }
 
-    pub(crate) fn node(self) -> NodeId {
+    /// This node.
+    pub fn node(self) -> NodeId {
         self.image.node()
     }
 
-    pub(crate) fn index(self) -> MetadataIndex {
+    /// The index of the last change of the metadata.
+    pub fn index(self) -> MetadataIndex {
         self.image.index()
     }
 
-    pub(crate) fn version(self) -> u8 {
+    /// The cluster version.
+    pub fn version(self) -> u8 {
         self.image.version()
     }
 
-    pub(crate) fn voters(self) -> &'a [Member] {
+    /// The nodes that vote.
+    pub fn voters(self) -> &'a [Member] {
         self.image.voters()
     }
 
-    pub(crate) fn observers(self) -> &'a [Member] {
+    /// The nodes that do not vote.
+    pub fn observers(self) -> &'a [Member] {
         self.image.observers()
     }
 
-    pub(crate) fn members(self) -> impl Iterator<Item = &'a Member> {
+    /// The voters and the observers.
+    pub fn members(self) -> impl Iterator<Item = &'a Member> {
         self.image.members()
     }
 
-    pub(crate) fn registration(self, node: NodeId) -> Option<&'a Registration> {
+    /// What a node has said about itself at its latest start.
+    pub fn registration(self, node: NodeId) -> Option<&'a Registration> {
         self.image.registration(node)
     }
 
-    pub(crate) fn serves(self, node: NodeId) -> bool {
+    /// Whether a node is in service.
+    pub fn serves(self, node: NodeId) -> bool {
         self.image.serves(node)
     }
 
-    pub(crate) fn is_led(self, place: &PartitionPlace) -> bool {
+    /// Whether a partition has a leader.
+    pub fn is_led(self, place: &PartitionPlace) -> bool {
         self.image.is_led(place)
     }
 
-    pub(crate) fn lane_partitions(self, node: NodeId) -> &'a [usize] {
+    /// The number of partitions in each lane of a node.
+    pub fn lane_partitions(self, node: NodeId) -> &'a [usize] {
         self.image.lane_partitions(node)
     }
 
-    pub(crate) fn settings(self) -> &'a Rc<NodeSettings> {
+    /// This node's settings, with the changes that the metadata have.
+    pub fn settings(self) -> &'a Rc<NodeSettings> {
         self.image.settings()
     }
 
-    pub(crate) fn file(self) -> &'a NodeFile {
+    /// The settings with which this node has started.
+    pub fn file(self) -> &'a NodeFile {
         self.image.file()
     }
 
-    pub(crate) fn shown_settings(self, node: NodeId) -> ShownSettings {
+    /// A node's settings, as `DescribeConfigs` shows them.
+    pub fn shown_settings(self, node: NodeId) -> ShownSettings {
         self.image.shown_settings(node)
     }
 
-    pub(crate) fn usual_replication_factor(self) -> usize {
+    /// The number of replicas for a new topic that names none.
+    pub fn usual_replication_factor(self) -> usize {
         self.image.usual_replication_factor()
     }
 }

@@ -9,12 +9,15 @@ use streambus_proto::protection::SCHEMAS_TOPIC;
 
 use super::Call;
 use super::names::is_hidden_from_tenants;
-use crate::kafka::access::{Operation, ResourceName};
-use crate::kafka::host::{Host, draw_topic_id};
+use crate::access::{Operation, ResourceName};
+use crate::host::{Host, draw_topic_id};
 
 impl<H: Host> Call<H> {
     /// Has the controller decide a command. Returns once every core has the change.
-    pub(crate) async fn submit(&self, command: Command) -> Decision {
+    ///
+    /// # Errors
+    /// The refusal for the client.
+    pub async fn submit(&self, command: Command) -> Decision {
         self.authorize_command(&command)?;
         let change = self.begin_command(&command)?;
         let stored = self.stored_command(command);
@@ -46,7 +49,7 @@ impl<H: Host> Call<H> {
     ///
     /// # Errors
     /// The refusal that [`Call::submit`] would return.
-    pub(crate) fn judge(&self, command: &Command) -> Result<Delta, Refusal> {
+    pub fn judge(&self, command: &Command) -> Result<Delta, Refusal> {
         self.authorize_command(command)?;
         let command = self.stored_command(command.clone())?;
         let judged = self.broker.image(|image| image.judge(&command));
@@ -58,7 +61,7 @@ impl<H: Host> Call<H> {
     ///
     /// # Errors
     /// The code to refuse the request with: no controller answered.
-    pub(crate) async fn catch_up(&self) -> Result<(), ErrorCode> {
+    pub async fn catch_up(&self) -> Result<(), ErrorCode> {
         if self.broker.image(|image| image.voters().is_empty()) {
             return Ok(());
         }
@@ -70,7 +73,7 @@ impl<H: Host> Call<H> {
     ///
     /// # Errors
     /// The code for the registry, which tries again.
-    pub(crate) async fn claim_for_registry(&self, id: TopicId) -> Result<(), ErrorCode> {
+    pub async fn claim_for_registry(&self, id: TopicId) -> Result<(), ErrorCode> {
         let is_due = self.conn.principal.is_service()
             && self.broker.image(|image| {
                 image.version() >= THIRD_VERSION
@@ -87,7 +90,7 @@ impl<H: Host> Call<H> {
     }
 
     /// The id for a new topic.
-    pub(crate) fn draw_topic_id(&self) -> TopicId {
+    pub fn draw_topic_id(&self) -> TopicId {
         draw_topic_id(&*self.broker)
     }
 
@@ -95,7 +98,7 @@ impl<H: Host> Call<H> {
     ///
     /// # Errors
     /// A denial, or the controller's refusal of a new block of ids.
-    pub(crate) async fn draw_producer_id(&self) -> Result<ProducerId, Refusal> {
+    pub async fn draw_producer_id(&self) -> Result<ProducerId, Refusal> {
         self.authorize_idempotence()
             .map_err(|code| self.denial(code))?;
         self.broker.producer_ids().draw(&*self.broker).await
@@ -128,7 +131,7 @@ impl<H: Host> Call<H> {
     }
 
     /// The refusal for a code of [`Call::authorize`].
-    pub(crate) fn denial(&self, code: ErrorCode) -> Refusal {
+    pub fn denial(&self, code: ErrorCode) -> Refusal {
         let user = &self.conn.principal;
         let message = format!("Authorization failed for {user}; `streambus acl explain` shows why");
         Refusal::new(code, message)

@@ -2,22 +2,23 @@
 
 use std::rc::Rc;
 
+use streambus_broker_coordinators::topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, partition_of};
 use streambus_metadata::{Command, Layout, PartitionPlace, Refusal, Topic};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::in_process::OWN_SOFTWARE;
 use streambus_proto::recovery::InternalTopic;
 
 use super::Call;
-use crate::coordinators::topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, partition_of};
-use crate::kafka::access::{Operation, ResourceName};
-use crate::kafka::host::{Host, draw_topic_id};
+use crate::access::{Operation, ResourceName};
+use crate::host::{Host, draw_topic_id};
 
-/// What a key stands for, by Kafka's numbers.
-pub(crate) const GROUP: i8 = 0;
-pub(crate) const TRANSACTION: i8 = 1;
+/// Kafka's number for a key that is a group's id.
+pub const GROUP: i8 = 0;
+/// Kafka's number for a key that is a transactional id.
+pub const TRANSACTION: i8 = 1;
 
 /// The partitions that keep the state of groups, or of transactional ids.
-pub(crate) struct StatePartitions<'a, H> {
+pub struct StatePartitions<'a, H> {
     call: &'a Call<H>,
     key_type: i8,
     topic: Rc<Topic>,
@@ -27,7 +28,7 @@ impl<H: Host> Call<H> {
     /// The code that goes with a list of groups or transactions. Our own client must learn that
     /// some have no coordinator, also if its user does not see their topic. Other clients would
     /// drop the list for an error, so they get none, as from Kafka.
-    pub(crate) fn listing_code(&self, key_type: i8) -> ErrorCode {
+    pub fn listing_code(&self, key_type: i8) -> ErrorCode {
         let name = if key_type == GROUP {
             OFFSETS_TOPIC
         } else {
@@ -54,10 +55,7 @@ impl<H: Host> Call<H> {
     ///
     /// # Errors
     /// If the type is unknown, or the topic of the partitions cannot be created.
-    pub(crate) async fn state_partitions(
-        &self,
-        key_type: i8,
-    ) -> Result<StatePartitions<'_, H>, Refusal> {
+    pub async fn state_partitions(&self, key_type: i8) -> Result<StatePartitions<'_, H>, Refusal> {
         let topic = state_topic(self, key_type).await?;
         Ok(StatePartitions {
             call: self,
@@ -72,11 +70,7 @@ impl<H: Host> StatePartitions<'_, H> {
     ///
     /// # Errors
     /// The code for a client that may not do this with the key.
-    pub(crate) fn of(
-        &self,
-        operation: Operation,
-        key: &str,
-    ) -> Result<(i32, &PartitionPlace), ErrorCode> {
+    pub fn of(&self, operation: Operation, key: &str) -> Result<(i32, &PartitionPlace), ErrorCode> {
         let resource = match self.key_type {
             GROUP => ResourceName::Group(key),
             _ => ResourceName::TransactionalId(key),

@@ -8,8 +8,8 @@ use streambus_metadata::tables::User;
 use streambus_proto::error_code::ErrorCode;
 
 use super::Call;
-use crate::kafka::access::{Operation, ResourceName};
-use crate::kafka::host::Host;
+use crate::access::{Operation, ResourceName};
+use crate::host::Host;
 
 impl<H: Host> Call<H> {
     /// Refuses a connection that ACLs restrict. No ACL gives access to stored credentials, because
@@ -17,7 +17,7 @@ impl<H: Host> Call<H> {
     ///
     /// # Errors
     /// The refusal of everybody else. It is logged as a denial.
-    pub(crate) fn require_super_user(&self) -> Result<(), Refusal> {
+    pub fn require_super_user(&self) -> Result<(), Refusal> {
         if self.conn.access.is_none() {
             return Ok(());
         }
@@ -33,11 +33,7 @@ impl<H: Host> Call<H> {
     ///
     /// # Errors
     /// The refusal of a client that is no super user, or of an export that cannot be logged.
-    pub(crate) fn export_users(
-        &self,
-        after: &str,
-        count: usize,
-    ) -> Result<Vec<(String, User)>, Refusal> {
+    pub fn export_users(&self, after: &str, count: usize) -> Result<Vec<(String, User)>, Refusal> {
         self.require_super_user()?;
         let users: Vec<(String, User)> = self.broker.image(|image| {
             let rest = (Bound::Excluded(after), Bound::Unbounded);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 use streambus_auth::random_text;
+use streambus_broker_control::Submit;
 use streambus_metadata::Command;
 use streambus_metadata::commands::{CreateToken, SetTokenExpiry};
 use streambus_metadata::tables::DelegationToken;
@@ -16,9 +17,8 @@ use streambus_security::login::Source;
 
 use super::Call;
 use super::audit::short;
-use crate::control::Submit;
-use crate::kafka::access::{Operation, ResourceName};
-use crate::kafka::host::Host;
+use crate::access::{Operation, ResourceName};
+use crate::host::Host;
 
 /// As long as Kafka's ids.
 const ID_BYTES: usize = 22;
@@ -36,7 +36,7 @@ impl Call {
     ///
     /// # Errors
     /// If it has not logged in, or with a token, which must not outlive itself. If tokens are off.
-    pub(crate) fn token_key(&self) -> Result<Arc<DelegationKey>, ErrorCode> {
+    pub fn token_key(&self) -> Result<Arc<DelegationKey>, ErrorCode> {
         let source = self.conn.session.as_ref().and_then(|it| it.source());
         let user = &self.conn.principal;
         if source == Some(Source::Delegation)
@@ -73,7 +73,7 @@ impl Call {
     ///
     /// # Errors
     /// The code for the client.
-    pub(crate) async fn create_token(
+    pub async fn create_token(
         &self,
         key: &DelegationKey,
         owner: &str,
@@ -107,7 +107,7 @@ impl Call {
     ///
     /// # Errors
     /// The code for the client.
-    pub(crate) async fn renew_token(&self, hmac: &[u8], period_ms: i64) -> Result<i64, ErrorCode> {
+    pub async fn renew_token(&self, hmac: &[u8], period_ms: i64) -> Result<i64, ErrorCode> {
         let period_ms = granted_ms(period_ms, self.config().security.delegation_token_expiry_ms);
         self.set_token_expiry("renew_token", hmac, period_ms).await
     }
@@ -116,7 +116,7 @@ impl Call {
     ///
     /// # Errors
     /// The code for the client.
-    pub(crate) async fn set_token_expiry(
+    pub async fn set_token_expiry(
         &self,
         action: &'static str,
         hmac: &[u8],
@@ -176,7 +176,7 @@ impl Call {
     }
 
     /// The next id, and its token if that is live and the connection may read its secret.
-    pub(crate) fn token_after(&self, id: &str) -> Option<(String, Option<DelegationToken>)> {
+    pub fn token_after(&self, id: &str) -> Option<(String, Option<DelegationToken>)> {
         let (id, token) = self.broker.image(|image| {
             let rest = (Bound::Excluded(id), Bound::Unbounded);
             let (id, token) = image

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use streambus_broker_coordinators::requests::GroupRequest;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::{ImportShareProgressRequest, OffsetCommitRequest};
 use streambus_proto::share::ShareProgress;
@@ -10,9 +11,8 @@ use streambus_rules::groups::Answer;
 
 use super::Call;
 use super::audit::{PendingChange, short};
-use crate::coordinators::requests::GroupRequest;
-use crate::kafka::access::ResourceName::Group;
-use crate::kafka::host::Host;
+use crate::access::ResourceName::Group;
+use crate::host::Host;
 
 /// A reset is a commit from outside the group. A consumer that assigns its partitions itself sends
 /// the same all the time, so a connection logs only this many for a group in [`RESETS_PERIOD`].

@@ -4,6 +4,7 @@
 //! a request before it gets there, and out of the answer. That includes the topics that a pattern
 //! matched.
 
+use streambus_broker_coordinators::requests::GroupRequest;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
 use streambus_proto::messages::consumer_group_describe_response::DescribedGroup;
@@ -25,10 +26,9 @@ use streambus_proto::messages::{
 use streambus_rules::groups::Answer;
 
 use super::Call;
-use crate::coordinators::requests::GroupRequest;
-use crate::kafka::access::Operation::{self, Describe, Read};
-use crate::kafka::access::ResourceName::Topic;
-use crate::kafka::host::Host;
+use crate::access::Operation::{self, Describe, Read};
+use crate::access::ResourceName::Topic;
+use crate::host::Host;
 
 const DENIED: ErrorCode = ErrorCode::TopicAuthorizationFailed;
 

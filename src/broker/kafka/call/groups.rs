@@ -2,6 +2,8 @@
 
 use std::rc::Rc;
 
+use streambus_broker_coordinators::groups::Client;
+use streambus_broker_coordinators::requests::GroupRequest;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::ListGroupsRequest;
 use streambus_proto::messages::list_groups_response::ListedGroup;
@@ -12,18 +14,16 @@ use streambus_shards::sync::either;
 use super::Call;
 use super::group_changes::outcome_of;
 use super::tenant_groups::ask_within;
-use crate::coordinators::groups::Client;
-use crate::coordinators::requests::GroupRequest;
-use crate::kafka::access::Operation;
-use crate::kafka::access::ResourceName::{Group, TransactionalId};
-use crate::kafka::host::Host;
+use crate::access::Operation;
+use crate::access::ResourceName::{Group, TransactionalId};
+use crate::host::Host;
 
 impl Call {
     /// Passes a request to the coordinator of its group.
     ///
     /// # Errors
     /// The code for the client.
-    pub(crate) async fn ask_group(
+    pub async fn ask_group(
         &self,
         group: &str,
         request: GroupRequest<'_>,
@@ -96,7 +96,7 @@ impl Call {
     ///
     /// # Errors
     /// The code for the client.
-    pub(crate) async fn list_groups(
+    pub async fn list_groups(
         &self,
         request: &ListGroupsRequest<'_>,
     ) -> Result<Vec<ListedGroup<'static>>, ErrorCode> {
@@ -118,7 +118,7 @@ impl<H: Host> Call<H> {
     ///
     /// # Errors
     /// The code for the client.
-    pub(crate) fn group_configs(&self, group: &str) -> Result<ConfigMap, ErrorCode> {
+    pub fn group_configs(&self, group: &str) -> Result<ConfigMap, ErrorCode> {
         self.authorize(Operation::DescribeConfigs, Group(group))?;
         let stored = self.stored_id(group).ok_or(Group(group).denied())?;
         let own = self
@@ -128,7 +128,7 @@ impl<H: Host> Call<H> {
     }
 
     /// The groups with such values that the connection may see.
-    pub(crate) fn groups_with_configs(&self) -> Vec<Rc<str>> {
+    pub fn groups_with_configs(&self) -> Vec<Rc<str>> {
         self.broker.image(|image| {
             let groups = image.groups_with_configs();
             let groups = groups.filter_map(|(group, _)| self.own_id(group));

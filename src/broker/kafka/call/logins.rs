@@ -17,9 +17,9 @@ use streambus_shards::{Instant, now, off_core, sleep};
 
 use super::Call;
 use super::audit::short;
-use crate::kafka::host::Host;
-use crate::kafka::session::{Login, SaslSession};
-use crate::kafka::tenancy::TenantScope;
+use crate::host::Host;
+use crate::session::{Login, SaslSession};
+use crate::tenancy::TenantScope;
 
 /// How many users are searched for an example of a mechanism.
 const EXAMPLES_MAX: usize = 16;
@@ -70,7 +70,7 @@ impl Users for KnownUsers<'_> {
 }
 
 /// The answer to a message of a login.
-pub(crate) enum SaslReply {
+pub enum SaslReply {
     /// The exchange goes on.
     Challenge(Vec<u8>),
     /// The client is logged in, for this many milliseconds, or 0 for good.
@@ -85,14 +85,14 @@ pub(crate) enum SaslReply {
 
 impl<H: Host> Call<H> {
     /// The name of the first admin, whose password is in a file.
-    pub(crate) fn admin_user(&self) -> Option<&str> {
+    pub fn admin_user(&self) -> Option<&str> {
         let admin = self.broker.config().security.admin_user.as_deref();
         admin.filter(|_| self.conn.tenant.is_none())
     }
 
     /// The mechanisms and iterations of a user, or of the next user after this name. Only for a
     /// request that has passed a gate on the cluster.
-    pub(crate) fn user(&self, name: &str, is_next: bool) -> Option<(String, Vec<(i8, u32)>)> {
+    pub fn user(&self, name: &str, is_next: bool) -> Option<(String, Vec<(i8, u32)>)> {
         assert!(
             self.is_cleared || !self.is_restricted(),
             "users are not for everybody"
@@ -121,11 +121,7 @@ impl<H: Host> Call<H> {
 
 impl Call {
     /// Takes the next message of the exchange in progress. `None` if there is no such exchange.
-    pub(crate) async fn authenticate(
-        &self,
-        session: &SaslSession,
-        message: &[u8],
-    ) -> Option<SaslReply> {
+    pub async fn authenticate(&self, session: &SaslSession, message: &[u8]) -> Option<SaslReply> {
         let (began, (mechanism, exchange)) = (now(), session.exchange.take()?);
         let outcome = match self.step(exchange, message).await {
             Ok((next, reply)) => {
@@ -325,7 +321,7 @@ impl Call {
     }
 
     /// Counts and logs a failed login, and waits.
-    pub(crate) async fn refuse_login(
+    pub async fn refuse_login(
         &self,
         session: &SaslSession,
         mechanism: &str,

@@ -2,8 +2,9 @@
 
 use std::rc::Rc;
 
-use crate::shard::asks;
 use serde_json::{Value, json};
+use streambus_broker_shard::asks;
+use streambus_broker_shard::asks::{AppendRefusal, MirrorOutcome, MirroredBatches, SettleLeaders};
 use streambus_metadata::commands::DerivedCommand;
 use streambus_metadata::tables::mirror_steps::Fork;
 use streambus_metadata::tables::mirror_topics::{MirrorSource, MirrorTransition};
@@ -16,15 +17,14 @@ use streambus_shards::Instant;
 
 use super::Call;
 use super::audit::{short, with_resource};
-use crate::kafka::access::ResourceName;
-use crate::shard::asks::{AppendRefusal, MirrorOutcome, MirroredBatches, SettleLeaders};
+use crate::access::ResourceName;
 
 /// The partitions whose offsets an audit event lists.
 const CUT_OFFSETS_MAX: usize = 256;
 
 impl Call {
     /// Reads the links. Their secrets are for services only.
-    pub(crate) fn mirror_links<T>(&self, look: impl Fn(&str, &MirrorLink) -> T) -> Vec<T> {
+    pub fn mirror_links<T>(&self, look: impl Fn(&str, &MirrorLink) -> T) -> Vec<T> {
         self.broker.shard.image(|image| {
             let links = image.table::<MirrorLink>().iter();
             links.map(|(name, link)| look(name, link)).collect()
@@ -32,7 +32,7 @@ impl Call {
     }
 
     /// The topics that have a state, and that the connection may see.
-    pub(crate) fn mirror_topics(&self) -> Vec<Rc<Topic>> {
+    pub fn mirror_topics(&self) -> Vec<Rc<Topic>> {
         self.broker.shard.image(|image| {
             let ids = image.table::<MirrorTopic>().keys();
             let topics = ids.filter_map(|id| image.topic_by_id(*id));
@@ -43,19 +43,19 @@ impl Call {
     }
 
     /// What is recorded of a resolved topic, if anything.
-    pub(crate) fn mirror_record(&self, topic: &Topic) -> Option<MirrorTopic> {
+    pub fn mirror_record(&self, topic: &Topic) -> Option<MirrorTopic> {
         let shard = &self.broker.shard;
         shard.image(|image| image.table::<MirrorTopic>().get(&topic.id).cloned())
     }
 
     /// The state of a resolved topic.
-    pub(crate) fn mirror_state(&self, topic: &Topic) -> MirrorState {
+    pub fn mirror_state(&self, topic: &Topic) -> MirrorState {
         let shard = &self.broker.shard;
         shard.image(|image| MirrorTopic::state_of(image, topic.id))
     }
 
     /// The forks of a resolved topic, each with its partition.
-    pub(crate) fn forks(&self, topic: &Topic) -> Vec<(i32, Fork)> {
+    pub fn forks(&self, topic: &Topic) -> Vec<(i32, Fork)> {
         self.broker.shard.image(|image| {
             let forks = MirrorStep::all(image, topic.id).filter_map(|(index, step)| match step {
                 MirrorStep::Forked(fork) => Some((index, fork.clone())),
@@ -66,21 +66,21 @@ impl Call {
     }
 
     /// Appends batches of a source. The results are in the order of the items.
-    pub(crate) async fn append_mirrored(&self, items: Vec<MirroredBatches>) -> Vec<MirrorOutcome> {
-        asks::append_mirrored(&self.broker.shard, items).await
+    pub async fn append_mirrored(&self, items: Vec<MirroredBatches>) -> Vec<MirrorOutcome> {
+        asks::append_mirrored(&self.broker.shard.messenger, items).await
     }
 
     /// Completes the switch or the cut of a resolved topic, in the partitions that this node leads.
     ///
     /// # Errors
     /// The first reason why a partition has to wait.
-    pub(crate) async fn settle_mirror(
+    pub async fn settle_mirror(
         &self,
         topic: TopicId,
         deadline: Instant,
     ) -> Result<(), AppendRefusal> {
         let ask = SettleLeaders { topic, deadline };
-        for answer in self.broker.shard.ask_all(&ask).await {
+        for answer in self.broker.shard.messenger.ask_all(&ask).await {
             if let Some(refusal) = answer.map_err(|_| ErrorCode::NotLeaderOrFollower)? {
                 return Err(*refusal);
             }

@@ -30,7 +30,7 @@ mod audit;
 mod behalf;
 mod cluster;
 mod commands;
-pub(crate) mod coordinators;
+pub mod coordinators;
 mod credentials;
 mod delegation;
 mod group_changes;
@@ -50,7 +50,7 @@ mod spans;
 mod tenant_groups;
 mod tenants;
 mod this_core;
-pub(crate) mod topics;
+pub mod topics;
 mod transactions;
 
 use std::rc::Rc;
@@ -65,21 +65,22 @@ use super::close_reason::CloseReason;
 use super::conn::Conn;
 use super::request_memory::{RequestMemory, Steps};
 
-pub(crate) use cluster::ClusterFacts;
-pub(crate) use logins::SaslReply;
+pub use cluster::ClusterFacts;
+pub use logins::SaslReply;
+pub use quotas::TenantFull;
 
 /// The context of a request. Handlers that need no more of the core than a `Host` are generic over
 /// it, so that their tests can use a simple host.
 #[derive(Debug)]
-pub(crate) struct Call<H = Broker> {
+pub struct Call<H = Broker> {
     /// The core that serves it.
     broker: Rc<H>,
     /// The connection that it came from.
-    pub(crate) conn: Rc<Conn>,
+    pub conn: Rc<Conn>,
     /// The version of the request and of its answer.
-    pub(crate) version: i16,
+    pub version: i16,
     /// How much memory it may use.
-    pub(crate) memory: RequestMemory,
+    pub memory: RequestMemory,
     /// Whether a right on the cluster covers all that it names.
     is_cleared: bool,
 }
@@ -114,7 +115,10 @@ impl<H> Call<H> {
 
     /// A response that refuses the whole request: the response and each of its entries carry the
     /// code.
-    pub(crate) async fn refuse<'a, R: Request<'a>>(
+    ///
+    /// # Errors
+    /// If the response cannot be encoded.
+    pub async fn refuse<'a, R: Request<'a>>(
         &self,
         request: &R,
         code: ErrorCode,
@@ -128,7 +132,7 @@ impl<H> Call<H> {
 }
 
 /// A message that is not decoded yet.
-pub(crate) struct Body {
+pub struct Body {
     pub(crate) frame: Buf,
     /// Where the message begins in the frame, after the header.
     pub(crate) start: usize,
@@ -138,7 +142,10 @@ impl Body {
     /// Decodes the message and counts its entries, which are bounded. Extra bytes after the message
     /// are ignored, as in Kafka: librdkafka's request for the metadata of all topics has three of
     /// them.
-    pub(crate) fn read<'a, M: Message<'a>, H>(
+    ///
+    /// # Errors
+    /// If the message is malformed, or has too many entries.
+    pub fn read<'a, M: Message<'a>, H>(
         &'a self,
         call: &Call<H>,
     ) -> Result<(M, usize), CloseReason> {

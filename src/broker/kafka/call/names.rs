@@ -11,8 +11,8 @@ use streambus_proto::ids::TopicId;
 use streambus_proto::tenant::{MARK, joined, split, split_marked};
 
 use super::Call;
-use crate::kafka::access::{Operation, ResourceName};
-use crate::kafka::host::Host;
+use crate::access::{Operation, ResourceName};
+use crate::host::Host;
 
 impl<H: Host> Call<H> {
     /// Whether the connection belongs to the default tenant and may alter the cluster.
@@ -45,7 +45,7 @@ impl<H: Host> Call<H> {
 
     /// The name of a resolved topic for this connection.
     #[inline]
-    pub(crate) fn name_of<'a>(&self, topic: &'a Topic) -> &'a str {
+    pub fn name_of<'a>(&self, topic: &'a Topic) -> &'a str {
         match &self.conn.tenant {
             None => &topic.name,
             Some(_) => topic.own_name(),
@@ -143,7 +143,7 @@ impl<H: Host> Call<H> {
     }
 
     /// The refusal of what belongs to the cluster, for a tenant.
-    pub(crate) fn not_for_tenants(&self) -> Refusal {
+    pub fn not_for_tenants(&self) -> Refusal {
         self.broker.count_denial();
         // The refusal stands, whether or not the audit log has room.
         let _ = self.log_decision(false, Operation::ClusterAction, ResourceName::Cluster);

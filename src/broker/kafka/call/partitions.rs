@@ -1,6 +1,12 @@
 //! Work on partitions, on whichever core they are. A partition's key comes from
 //! [`topics::partition`](super::topics::partition), and so from a topic that was resolved.
 
+use streambus_broker_shard::asks;
+use streambus_broker_shard::asks::{
+    AppendItem, Ask, AwaitItem, MarkerOutcome, MeshAsk, PartitionSize, PartitionSizes,
+    PendingAppends, Question, ReadFrom, ReadItem, ReadOutcome,
+};
+use streambus_broker_shard::remote::Markers;
 use streambus_metadata::topic_name;
 use streambus_proto::error_code::ErrorCode;
 use streambus_rules::partition::refusals::TopicRef;
@@ -9,14 +15,8 @@ use streambus_storage::PartitionKey;
 
 use super::topics::TopicName;
 use super::{Call, racks};
-use crate::kafka::quiet_partitions::QuietPartitions;
-use crate::kafka::read_position::{FetchedAt, FetchedName};
-use crate::shard::asks;
-use crate::shard::asks::{
-    AppendItem, Ask, AwaitItem, MarkerOutcome, MeshAsk, PartitionSize, PartitionSizes,
-    PendingAppends, Question, ReadFrom, ReadItem, ReadOutcome,
-};
-use crate::shard::remote::Markers;
+use crate::quiet_partitions::QuietPartitions;
+use crate::read_position::{FetchedAt, FetchedName};
 
 impl Call {
     /// How long a fetch without records waits for the store.
@@ -34,7 +34,7 @@ impl Call {
     }
 
     /// Appends batches in their order.
-    pub(crate) fn append(&self, items: Vec<AppendItem>) -> impl Future<Output = PendingAppends> {
+    pub fn append(&self, items: Vec<AppendItem>) -> impl Future<Output = PendingAppends> {
         asks::append(&self.broker.shard, items)
     }
 
@@ -73,7 +73,12 @@ impl Call {
         items: Vec<ReadItem>,
         bytes_max: usize,
     ) -> impl Future<Output = Vec<ReadOutcome>> {
-        asks::read(&self.broker.shard, items, bytes_max)
+        asks::read(
+            &self.broker.shard.fetcher,
+            &self.broker.shard.messenger,
+            items,
+            bytes_max,
+        )
     }
 
     /// Waits until about `missing` more bytes can be read.
@@ -82,7 +87,7 @@ impl Call {
         items: Vec<AwaitItem>,
         missing: usize,
     ) -> impl Future<Output = ()> {
-        asks::await_records(&self.broker.shard, items, missing)
+        asks::await_records(&self.broker.shard.messenger, items, missing)
     }
 
     /// Adds partitions to the quiet ones of a consumer.
@@ -92,7 +97,11 @@ impl Call {
         partitions: Vec<(FetchedName, FetchedAt, AwaitItem)>,
     ) {
         quiet
-            .watch(&self.broker.shard, &self.broker.watched, partitions)
+            .watch(
+                &self.broker.shard.messenger,
+                &self.broker.watched,
+                partitions,
+            )
             .await;
     }
 
@@ -104,30 +113,30 @@ impl Call {
     }
 
     /// Asks a question about each partition. The answers are in the order of the questions.
-    pub(crate) async fn ask_each<Q: Question>(
+    pub async fn ask_each<Q: Question>(
         &self,
         questions: Vec<Q>,
     ) -> Vec<Result<Q::Answer, ErrorCode>>
     where
         Vec<Q>: MeshAsk + Ask<Answer = Vec<Result<Q::Answer, ErrorCode>>>,
     {
-        self.broker.shard.ask_each(questions).await
+        self.broker.shard.messenger.ask_each(questions).await
     }
 
     /// Ends a transaction in partitions that this node leads.
-    pub(crate) async fn write_markers(&self, markers: Markers) -> Vec<MarkerOutcome> {
-        asks::write_markers_here(&self.broker.shard, markers).await
+    pub async fn write_markers(&self, markers: Markers) -> Vec<MarkerOutcome> {
+        asks::write_markers_here(&self.broker.shard.messenger, markers).await
     }
 
     /// The space of the node's disks, by their positions.
-    pub(crate) async fn disk_rooms(&self) -> std::collections::BTreeMap<usize, asks::DiskRoom> {
-        asks::disk_rooms(&self.broker.shard).await
+    pub async fn disk_rooms(&self) -> std::collections::BTreeMap<usize, asks::DiskRoom> {
+        asks::disk_rooms(&self.broker.shard.messenger).await
     }
 
     /// The sizes of a core's logs. To name their topics, the handler resolves the ids. A core that
     /// has stopped has no logs to report.
-    pub(crate) async fn partition_sizes(&self, core: CoreId) -> Vec<PartitionSize> {
-        let sizes = self.broker.shard.ask(core, PartitionSizes).await;
+    pub async fn partition_sizes(&self, core: CoreId) -> Vec<PartitionSize> {
+        let sizes = self.broker.shard.messenger.ask(core, PartitionSizes).await;
         sizes.unwrap_or_default()
     }
 }

@@ -10,8 +10,8 @@ use streambus_shards::now;
 
 use super::Call;
 use super::logins::KnownUsers;
-use crate::kafka::host::Host;
-use crate::kafka::tenancy::TenantScope;
+use crate::host::Host;
+use crate::tenancy::TenantScope;
 
 /// The longest password, token or certificate.
 const PROOF_BYTES_MAX: usize = 64 << 10;
@@ -21,7 +21,7 @@ impl Call {
     ///
     /// # Errors
     /// The code for the service. The reason is only in the logs.
-    pub(crate) async fn check_proof(
+    pub async fn check_proof(
         &self,
         kind: ProofType,
         user: &str,
@@ -52,16 +52,7 @@ impl Call {
                 "HTTP Kerberos",
                 self.exchange(Exchange::of_pass(), proof).await,
             ),
-            ProofType::Certificate => {
-                let user = self.broker.guard.security.user_of(proof);
-                let user = user.map_err(|error| error.to_string());
-                let checked = user.map(|user| CheckLoginResponse {
-                    user: user.into(),
-                    ..CheckLoginResponse::default()
-                });
-                let failure = |reason| Failure { user: None, reason };
-                ("HTTP TLS", checked.map_err(failure))
-            }
+            ProofType::Certificate => ("HTTP TLS", self.check_certificate(proof)),
         };
         let checked = checked.and_then(|response| {
             let is_by_token = matches!(kind, ProofType::Token | ProofType::KerberosPass);
@@ -96,6 +87,22 @@ impl Call {
                 Err(ErrorCode::SaslAuthenticationFailed)
             }
         }
+    }
+
+    fn check_certificate(&self, der: &[u8]) -> Result<CheckLoginResponse<'static>, Failure> {
+        let user = self
+            .broker
+            .guard
+            .security
+            .user_of(der)
+            .map_err(|error| Failure {
+                user: None,
+                reason: error.to_string(),
+            })?;
+        Ok(CheckLoginResponse {
+            user: user.into(),
+            ..CheckLoginResponse::default()
+        })
     }
 
     /// Adds the tenant of a login, or refuses one that is not served.

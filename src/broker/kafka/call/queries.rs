@@ -11,7 +11,7 @@ impl Call {
     ///
     /// # Errors
     /// The code for a node that has no such service, or is too busy, or stops.
-    pub(crate) async fn ask_query_service(&self, body: Vec<u8>) -> Result<Vec<u8>, ErrorCode> {
+    pub async fn ask_query_service(&self, body: Vec<u8>) -> Result<Vec<u8>, ErrorCode> {
         let service = self.broker.queries.get();
         let service = service.ok_or(ErrorCode::UnsupportedVersion)?;
         let caller = Caller {

@@ -3,8 +3,11 @@
 use std::ops::Bound;
 use std::time::Duration;
 
-use crate::shard::quotas;
 use serde_json::{Value, json};
+use streambus_broker_shard::asks::AppendItem;
+use streambus_broker_shard::quotas;
+use streambus_broker_shard::quotas::figures_of;
+use streambus_broker_shard::quotas::messages::ClusterUse;
 use streambus_metadata::commands::AlterClientQuota;
 use streambus_metadata::tables::client_quotas::{CLIENT_QUOTA_KEYS, ClientEntity, EntityName};
 use streambus_metadata::tables::tenants::unknown_tenant;
@@ -21,13 +24,10 @@ use streambus_shards::{now, timeout};
 use streambus_telemetry::QuotaFigure;
 
 use super::Call;
-use crate::kafka::host::Host;
-use crate::kafka::quotas::MILLI_PARTITIONS;
-use crate::kafka::session::SaslSession;
-use crate::kafka::share_sessions::ShareSession;
-use crate::shard::asks::AppendItem;
-use crate::shard::quotas::figures_of;
-use crate::shard::quotas::messages::ClusterUse;
+use crate::host::Host;
+use crate::quotas::MILLI_PARTITIONS;
+use crate::session::SaslSession;
+use crate::share_sessions::ShareSession;
 
 /// A fetch gets at most this fraction of a second's quota, so that pauses stay short.
 const FETCHES_A_SECOND: u64 = 4;
@@ -38,9 +38,12 @@ const PASSED_DEBT_MAX: Duration = Duration::from_secs(10);
 /// How long a connection that is no admitted producer is refused without asking the home again.
 const REFUSAL_LASTS: Duration = Duration::from_secs(1);
 
+/// A tenant has reached its quota of stored bytes. The text is for its client.
+pub struct TenantFull(pub String);
+
 impl<H: Host> Call<H> {
     /// Tells the client how long its connection pauses.
-    pub(crate) fn throttled<'a, R: Response<'a>>(&self, mut response: R) -> R {
+    pub fn throttled<'a, R: Response<'a>>(&self, mut response: R) -> R {
         if let Some(until) = self.conn.quotas.paused_until() {
             let ms = until.since(now()).as_micros().div_ceil(1_000);
             response.set_throttle(i32::try_from(ms).unwrap_or(i32::MAX));
@@ -102,7 +105,7 @@ impl<H: Host> Call<H> {
     }
 
     /// The client quotas of the first entity after `after`. The API's gate has checked the right.
-    pub(crate) fn next_client_quota(
+    pub fn next_client_quota(
         &self,
         after: Option<&ClientEntity>,
     ) -> Option<(ClientEntity, ClientQuota)> {
@@ -117,7 +120,7 @@ impl<H: Host> Call<H> {
     }
 
     /// As [`Call::next_client_quota`], for addresses.
-    pub(crate) fn next_address_quota(
+    pub fn next_address_quota(
         &self,
         after: Bound<Option<String>>,
     ) -> Option<(Option<String>, AddressQuota)> {
@@ -159,7 +162,7 @@ impl Call {
     ///
     /// # Errors
     /// That time, if it is above `wait_max`. Nothing is paid then.
-    pub(crate) async fn pay_call(
+    pub async fn pay_call(
         &self,
         costs: [(Rate, u64); 3],
         wait_max: Duration,
@@ -183,7 +186,7 @@ impl Call {
     }
 
     /// Why the tenant may store no more. It does not count as a refusal.
-    pub(crate) fn storage_refusal(&self) -> Option<String> {
+    pub fn storage_refusal(&self) -> Option<String> {
         let (account, quotas) = self.conn.quotas.with(|it| it.tenant.clone())??;
         let (limit, used) = (
             quotas.limit(Quota::StoredBytes)?,
@@ -200,7 +203,7 @@ impl Call {
     ///
     /// # Errors
     /// Why the tenant may store no more.
-    pub(crate) fn admit_records(&self) -> Result<bool, String> {
+    pub fn admit_records(&self) -> Result<bool, TenantFull> {
         let paid = self.conn.quotas.with(|metering| {
             let Some((account, quotas)) = &metering.tenant else {
                 return Ok(false);
@@ -208,7 +211,7 @@ impl Call {
             let used = account.used(Count::StoredBytes);
             match quotas.limit(Quota::StoredBytes) {
                 Some(limit) if used >= limit => {
-                    Err(account.refuse(Quota::StoredBytes, limit, used))
+                    Err(TenantFull(account.refuse(Quota::StoredBytes, limit, used)))
                 }
                 _ => Ok(metering.producer.is_none() && !self.conn.is_in_process),
             }
@@ -254,7 +257,7 @@ impl Call {
     }
 
     /// Pays for the records of batches, and counts them as stored until the next census.
-    pub(crate) fn pay_batches(&self, items: &[AppendItem]) {
+    pub fn pay_batches(&self, items: &[AppendItem]) {
         self.conn.quotas.with(|metering| {
             let (mut records, mut bytes) = (0, 0);
             for item in items {
@@ -278,7 +281,7 @@ impl Call {
     }
 
     /// Waits for the pause that earlier fetches have caused. A client may send many at once.
-    pub(crate) async fn earlier_fetches_paid(&self) {
+    pub async fn earlier_fetches_paid(&self) {
         let until = self.conn.quotas.with(|it| it.fetches_paused_until.take());
         if let Some(until) = until.flatten().filter(|until| *until > now()) {
             Box::pin(self.broker.sit_out(&self.conn, until)).await;
@@ -286,7 +289,7 @@ impl Call {
     }
 
     /// Pays for the records of a fetch.
-    pub(crate) fn pay_fetch(&self, bytes: usize) {
+    pub fn pay_fetch(&self, bytes: usize) {
         if bytes > 0 {
             self.conn.quotas.with(|metering| {
                 let until = metering.spend(Rate::BytesOut, bytes as u64);
@@ -344,7 +347,15 @@ impl Call {
             .with(|it| it.payers(Rate::BytesOut).cloned().collect::<Vec<_>>());
         for account in payers.unwrap_or_default() {
             // The periodic report finds out whether the home is away.
-            let _ = timeout(EXCHANGE_EVERY, quotas::inform(&self.broker.shard, &account)).await;
+            let _ = timeout(
+                EXCHANGE_EVERY,
+                quotas::inform(
+                    &self.broker.shard.messenger,
+                    &self.broker.shard.quotas,
+                    &account,
+                ),
+            )
+            .await;
         }
     }
 
@@ -358,20 +369,19 @@ impl Call {
     ///
     /// # Errors
     /// If there is no such tenant, or its home does not answer.
-    pub(crate) async fn tenant_use(
-        &self,
-        id: &str,
-    ) -> Result<(ClusterUse, Vec<QuotaFigure>), Refusal> {
+    pub async fn tenant_use(&self, id: &str) -> Result<(ClusterUse, Vec<QuotaFigure>), Refusal> {
         let shard = &self.broker.shard;
         if shard.image(|image| image.tenant(id).is_none()) {
             // Another node may just have created it.
             let _ = self.catch_up().await;
             shard.image(|image| image.tenant(id).map(drop).ok_or_else(|| unknown_tenant(id)))?;
         }
-        let used = quotas::cluster_use(shard, id).await.ok_or_else(|| {
-            let message = "the node that counts for this tenant did not answer; try again";
-            Refusal::new(ErrorCode::RequestTimedOut, message)
-        })?;
+        let used = quotas::cluster_use(&shard.messenger, &shard.quotas, id)
+            .await
+            .ok_or_else(|| {
+                let message = "the node that counts for this tenant did not answer; try again";
+                Refusal::new(ErrorCode::RequestTimedOut, message)
+            })?;
         let figures = shard.image(|image| figures_of(image, id, &used));
         Ok((used, figures.ok_or_else(|| unknown_tenant(id))?))
     }

@@ -3,7 +3,7 @@
 use streambus_metadata::{NodeView, Replica};
 use streambus_proto::partition::PartitionKey;
 
-use crate::shard::asks::ReadFrom;
+use streambus_broker_shard::asks::ReadFrom;
 
 /// The replica that serves a consumer in this rack, which is empty if the consumer names none.
 pub(super) fn closest(image: &NodeView, key: PartitionKey, rack: &str) -> ReadFrom {

@@ -11,11 +11,11 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::protection::{Grantors, Protection, SCHEMAS_TOPIC};
 
 use super::Call;
-use crate::kafka::access::{Needs, Operation, ResourceName};
-use crate::kafka::host::Host;
-use crate::kafka::protection::Namespace;
-use crate::kafka::request_memory::Steps;
-use crate::kafka::tenancy::is_open_to_tenants;
+use crate::access::{Needs, Operation, ResourceName};
+use crate::host::Host;
+use crate::protection::Namespace;
+use crate::request_memory::Steps;
+use crate::tenancy::is_open_to_tenants;
 
 /// The comparisons of an ACL with a filter that count as one entry of a request.
 const COMPARED_PER_STEP: usize = 16;
@@ -40,7 +40,7 @@ impl<H: Host> Call<H> {
     ///
     /// # Errors
     /// The code that refuses the whole request.
-    pub(crate) fn gate(&mut self, needs: Needs) -> Result<(), ErrorCode> {
+    pub fn gate(&mut self, needs: Needs) -> Result<(), ErrorCode> {
         let on_cluster = |operation: &Operation| self.may(*operation, ResourceName::Cluster);
         match needs {
             _ if !self.is_restricted() => {}
@@ -72,7 +72,7 @@ impl<H: Host> Call<H> {
     /// # Errors
     /// The code for a client that may not. It does not tell whether the resource exists.
     #[inline]
-    pub(crate) fn authorize(
+    pub fn authorize(
         &self,
         operation: Operation,
         resource: ResourceName<'_>,
@@ -91,7 +91,7 @@ impl<H: Host> Call<H> {
     }
 
     /// What is protected of a topic. Only those who may see the topic or the ACLs learn it.
-    pub(crate) fn protection(&self, name: &str) -> Option<Protection> {
+    pub fn protection(&self, name: &str) -> Option<Protection> {
         let found = self
             .broker
             .image(|image| self.namespace().protection(image, name));
@@ -102,7 +102,7 @@ impl<H: Host> Call<H> {
 
     /// Whether a right on the cluster can stand for this one. It moves the replicas of every topic,
     /// and it mirrors and restores schemas.
-    pub(crate) fn cluster_covers(&self, operation: Operation, resource: ResourceName<'_>) -> bool {
+    pub fn cluster_covers(&self, operation: Operation, resource: ResourceName<'_>) -> bool {
         let is_operating = match operation {
             Operation::Describe | Operation::FindOffsets | Operation::Alter => true,
             Operation::Write => resource.in_acls().1.rsplit('/').next() == Some(SCHEMAS_TOPIC),
@@ -153,7 +153,7 @@ impl<H: Host> Call<H> {
     }
 
     /// Whether the connection has a right. Nothing is logged.
-    pub(crate) fn may(&self, operation: Operation, resource: ResourceName<'_>) -> bool {
+    pub fn may(&self, operation: Operation, resource: ResourceName<'_>) -> bool {
         self.conn.access.as_ref().is_none_or(|access| {
             let principal = &self.conn.principal;
             self.broker
@@ -162,7 +162,7 @@ impl<H: Host> Call<H> {
     }
 
     /// The operations that the connection may do with a resource, one bit each (KIP-430).
-    pub(crate) fn authorized_operations(&self, resource: ResourceName<'_>) -> i32 {
+    pub fn authorized_operations(&self, resource: ResourceName<'_>) -> i32 {
         if resource == ResourceName::Cluster && !self.may(Operation::Describe, resource) {
             return 0;
         }
@@ -215,7 +215,7 @@ impl<H: Host> Call<H> {
 
     /// The ACLs that any of the filters selects, in order. Only for a request that has passed a
     /// gate on the cluster.
-    pub(crate) async fn acls(&self, filters: &[AclFilter]) -> Vec<Acl> {
+    pub async fn acls(&self, filters: &[AclFilter]) -> Vec<Acl> {
         assert!(
             self.is_cleared || !self.is_restricted(),
             "ACLs are not for everybody"

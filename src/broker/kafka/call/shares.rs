@@ -4,6 +4,10 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_broker_coordinators::requests::GroupRequest;
+use streambus_broker_shard::asks::{ShareItem, ShareOutcome, ShareTerms};
+use streambus_broker_shard::remote_asks::{AboutMember, SessionAdvice, SessionEvent};
+use streambus_broker_shard::{asks, remote, remote_asks};
 use streambus_metadata::{Alteration, FOURTH_VERSION, NodeView, Refusal, THIRD_VERSION};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::SyncShareProgressRequest;
@@ -20,14 +24,10 @@ use streambus_storage::PartitionKey;
 
 use super::Call;
 use super::topics::partition;
-use crate::coordinators::requests::GroupRequest;
-use crate::kafka::access::Operation::{Describe, Read, Write};
-use crate::kafka::access::ResourceName::{Group, Topic};
-use crate::kafka::host::Host;
-use crate::kafka::share_sessions::{NamedPartition, ShareSession, ShareSessions};
-use crate::shard::asks::{ShareItem, ShareOutcome, ShareTerms};
-use crate::shard::remote_asks::{AboutMember, SessionAdvice, SessionEvent};
-use crate::shard::{asks, remote, remote_asks};
+use crate::access::Operation::{Describe, Read, Write};
+use crate::access::ResourceName::{Group, Topic};
+use crate::host::Host;
+use crate::share_sessions::{NamedPartition, ShareSession, ShareSessions};
 
 const DENIED: ErrorCode = ErrorCode::TopicAuthorizationFailed;
 /// Before cluster version 4, the coordinator is asked for backlogs once, after this time.
@@ -71,7 +71,7 @@ impl Call {
             .view
             .shown_core()
             .filter(|_| self.conn.service_number.is_none());
-        if shown.is_some_and(|core| core != self.broker.shard.owner(key).0) {
+        if shown.is_some_and(|core| core != self.broker.shard.messenger.owner(key).0) {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         Ok(key)
@@ -83,7 +83,7 @@ impl Call {
         terms: &ShareTerms,
         items: Vec<ShareItem>,
     ) -> Vec<ShareOutcome> {
-        asks::exchange_shares(&self.broker.shard, terms, items).await
+        asks::exchange_shares(&self.broker.shard.messenger, terms, items).await
     }
 
     /// Waits until a member may get about `bytes_min` bytes.
@@ -93,7 +93,13 @@ impl Call {
         keys: Vec<PartitionKey>,
         bytes_min: usize,
     ) {
-        asks::await_shares(&self.broker.shard, &session.key.0, keys, bytes_min).await;
+        asks::await_shares(
+            &self.broker.shard.messenger,
+            &session.key.0,
+            keys,
+            bytes_min,
+        )
+        .await;
     }
 
     /// Waits until another broker has records for a member. `false` if that is not known to happen
@@ -128,7 +134,12 @@ impl Call {
             idle_member_id: (&*session.key.1).into(),
             ..SyncShareProgressRequest::default()
         };
-        let response = remote_asks::sync_share_progress(&self.broker.shard, &request).await;
+        let response = remote_asks::sync_share_progress(
+            &self.broker.shard.coordinators.observers,
+            &self.broker.shard.messenger,
+            &request,
+        )
+        .await;
         response.backlogs.iter().any(|one| {
             let key = NamedPartition {
                 topic: one.topic_id,
@@ -143,7 +154,7 @@ impl Call {
     }
 
     /// Whether a group that the connection may describe reads each partition from its start.
-    pub(crate) fn shares_from_the_start(&self, group: &str) -> bool {
+    pub fn shares_from_the_start(&self, group: &str) -> bool {
         let stored = self.stored_id(group).filter(|_| self.may_see(Group(group)));
         let reset = stored.map(|id| {
             self.broker
@@ -153,18 +164,16 @@ impl Call {
     }
 
     /// The start and the high watermark of those partitions whose leaders answer, on any node.
-    pub(crate) async fn log_bounds(
-        &self,
-        keys: Vec<PartitionKey>,
-    ) -> BTreeMap<PartitionKey, (i64, i64)> {
-        let ends = remote::high_watermarks(&self.broker.shard, &keys).await;
+    pub async fn log_bounds(&self, keys: Vec<PartitionKey>) -> BTreeMap<PartitionKey, (i64, i64)> {
+        let ends = remote::high_watermarks(&self.broker.shard.messenger, &keys).await;
         let ends: BTreeMap<_, _> = keys
             .into_iter()
             .zip(ends)
             .filter_map(|(key, end)| Some((key, end?.0)))
             .collect();
         let starts =
-            remote_asks::log_starts(&self.broker.shard, ends.keys().copied().collect()).await;
+            remote_asks::log_starts(&self.broker.shard.messenger, ends.keys().copied().collect())
+                .await;
         starts
             .into_iter()
             .map(|(key, start)| (key, (start, ends[&key])))
@@ -195,7 +204,7 @@ impl<H: Host> Call<H> {
     ///
     /// # Errors
     /// The refusal for the client.
-    pub(crate) fn require_share_groups(&self) -> Result<(), Refusal> {
+    pub fn require_share_groups(&self) -> Result<(), Refusal> {
         self.broker
             .image(|image| image.require_version(THIRD_VERSION))
     }

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use streambus_proto::error_code::ErrorCode;
 use streambus_rules::groups::Answer;
 
-use crate::coordinators::requests::GroupRequest;
+use streambus_broker_coordinators::requests::GroupRequest;
 
 /// Calls `ask` with a request in which the group's and the transaction's id begin with `prefix`.
 pub(super) async fn ask_within(

@@ -2,6 +2,7 @@
 
 use std::ops::Bound::{Excluded, Unbounded};
 
+use streambus_broker_shard::remote_asks;
 use streambus_metadata::Refusal;
 use streambus_metadata::tables::Tenant;
 use streambus_proto::error_code::ErrorCode;
@@ -9,8 +10,7 @@ use streambus_proto::principal::Principal;
 use streambus_proto::tenant::split;
 
 use super::Call;
-use crate::kafka::host::Host;
-use crate::shard::remote_asks;
+use crate::host::Host;
 
 impl<H: Host> Call<H> {
     fn assert_above_tenants(&self) {
@@ -22,13 +22,13 @@ impl<H: Host> Call<H> {
     }
 
     /// A tenant. Only for a request that has passed a gate on the cluster.
-    pub(crate) fn tenant(&self, id: &str) -> Option<Tenant> {
+    pub fn tenant(&self, id: &str) -> Option<Tenant> {
         self.assert_above_tenants();
         self.broker.image(|image| image.tenant(id).cloned())
     }
 
     /// The same for the next `count` tenants after an id.
-    pub(crate) fn tenants(&self, after: &str, count: usize) -> Vec<(String, Tenant)> {
+    pub fn tenants(&self, after: &str, count: usize) -> Vec<(String, Tenant)> {
         self.assert_above_tenants();
         self.broker.image(|image| {
             let all = image.table::<Tenant>();
@@ -72,7 +72,7 @@ impl<H: Host> Call<H> {
     ///
     /// # Errors
     /// The refusal.
-    pub(crate) fn check_admins_stay(&self, id: &str) -> Result<(), Refusal> {
+    pub fn check_admins_stay(&self, id: &str) -> Result<(), Refusal> {
         let security = &self.config().security;
         let mut names = { security.super_user_names() }.chain(security.admin_user.as_deref());
         let Some(name) = names.find(|name| split(name).is_some_and(|(of, _)| of == id)) else {
@@ -87,8 +87,8 @@ impl<H: Host> Call<H> {
 
 impl Call {
     /// The connections of a tenant's clients to all nodes. `None` if one does not answer.
-    pub(crate) async fn tenant_connections(&self, id: &str) -> Option<u64> {
+    pub async fn tenant_connections(&self, id: &str) -> Option<u64> {
         self.assert_above_tenants();
-        remote_asks::tenant_connections(&self.broker.shard, id).await
+        remote_asks::tenant_connections(&self.broker.shard.messenger, id).await
     }
 }

@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use streambus_broker_control::QuorumState;
 use streambus_metadata::{MetadataIndex, NodeId};
 use streambus_proto::in_process::Reporter;
 use streambus_settings::Config;
@@ -12,34 +13,33 @@ use streambus_storage::CommitMeasurement;
 use streambus_telemetry::{CoreMetrics, Health, Registry};
 
 use super::Call;
-use crate::control::QuorumState;
-use crate::kafka::fetch_sessions::FetchSessions;
-use crate::kafka::host::Host;
-use crate::kafka::in_flight::InFlight;
+use crate::fetch_sessions::FetchSessions;
+use crate::host::Host;
+use crate::in_flight::InFlight;
 
 impl<H: Host> Call<H> {
     /// The settings that the node was started with.
-    pub(crate) fn config(&self) -> &Config {
+    pub fn config(&self) -> &Config {
         self.broker.config()
     }
 
     /// The wall clock, in milliseconds since 1970.
-    pub(crate) fn now_ms(&self) -> i64 {
+    pub fn now_ms(&self) -> i64 {
         self.broker.now_ms()
     }
 
     /// Whether the metadata may be outdated, because no controller answers.
-    pub(crate) fn is_cut_off(&self) -> bool {
+    pub fn is_cut_off(&self) -> bool {
         self.broker.is_cut_off()
     }
 
     /// Whether clients must ask another node for metadata.
-    pub(crate) fn hides_metadata(&self) -> bool {
+    pub fn hides_metadata(&self) -> bool {
         self.broker.hides_metadata()
     }
 
     /// What the controller last said of its voters, if one answers.
-    pub(crate) fn quorum(&self) -> Option<Arc<QuorumState>> {
+    pub fn quorum(&self) -> Option<Arc<QuorumState>> {
         self.broker.quorum()
     }
 }
@@ -50,12 +50,12 @@ impl Call {
     }
 
     /// What answers the services of other nodes.
-    pub(crate) fn reporter(&self) -> Option<&dyn Reporter> {
+    pub fn reporter(&self) -> Option<&dyn Reporter> {
         self.broker.reporter.get().map(|reporter| &**reporter)
     }
 
     /// What the health of this node is judged by.
-    pub(crate) fn health_sources(&self) -> Option<(Arc<Health>, Registry)> {
+    pub fn health_sources(&self) -> Option<(Arc<Health>, Registry)> {
         self.broker.health.get().cloned()
     }
 
@@ -65,20 +65,20 @@ impl Call {
     }
 
     /// Whether a node went out of service a moment ago.
-    pub(crate) fn left_lately(&self, node: NodeId) -> bool {
+    pub fn left_lately(&self, node: NodeId) -> bool {
         self.broker.shard.cluster.departures.left_lately(node)
     }
 
     /// The cores behind the broker that the client talks to. With a core listener, that is one.
-    pub(crate) fn cores(&self) -> impl Iterator<Item = CoreId> + use<> {
+    pub fn cores(&self) -> impl Iterator<Item = CoreId> + use<> {
         let shown = self.conn.view.shown_core();
-        let all = self.broker.shard.all_cores();
+        let all = self.broker.shard.messenger.all_cores();
         all.filter(move |core| shown.is_none_or(|shown| core.0 == shown))
     }
 
     /// All cores of the node.
-    pub(crate) fn all_cores(&self) -> impl Iterator<Item = CoreId> + use<> {
-        self.broker.shard.all_cores()
+    pub fn all_cores(&self) -> impl Iterator<Item = CoreId> + use<> {
+        self.broker.shard.messenger.all_cores()
     }
 
     /// Requests of this core that are read but not answered.
@@ -87,7 +87,7 @@ impl Call {
     }
 
     /// Bytes that the unsent responses of this core hold.
-    pub(crate) fn fetch_bytes(&self) -> &Cell<usize> {
+    pub fn fetch_bytes(&self) -> &Cell<usize> {
         &self.broker.fetch_bytes
     }
 
@@ -117,7 +117,7 @@ impl Call {
     }
 
     /// Waits until the node stops.
-    pub(crate) fn drain_began(&self) -> impl Future<Output = ()> {
+    pub fn drain_began(&self) -> impl Future<Output = ()> {
         self.broker.drain_began()
     }
 }

@@ -12,19 +12,21 @@ use streambus_settings::security::AuditOutput;
 use streambus_storage::PartitionKey;
 
 use super::Call;
-use crate::kafka::access::{Operation, ResourceName};
-use crate::kafka::host::Host;
+use crate::access::{Operation, ResourceName};
+use crate::host::Host;
 
 /// The key of no partition. A question has it until its partition is resolved.
-pub(crate) const NOWHERE: PartitionKey = PartitionKey {
+pub const NOWHERE: PartitionKey = PartitionKey {
     topic: TopicId::ZERO,
     index: -1,
 };
 
 /// A topic's name or id in a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum TopicName<'a> {
+pub enum TopicName<'a> {
+    /// By its name.
     Name(&'a str),
+    /// By its id.
     Id(TopicId),
 }
 
@@ -54,7 +56,7 @@ impl<H: Host> Call<H> {
     ///
     /// # Errors
     /// The error code for the request or its entry of this topic.
-    pub(crate) fn resolve<'a>(
+    pub fn resolve<'a>(
         &self,
         operation: Operation,
         topic: impl Into<TopicName<'a>>,
@@ -120,7 +122,7 @@ impl<H: Host> Call<H> {
     ///
     /// # Errors
     /// The error code for the entry of this topic.
-    pub(crate) fn resolve_to_delete(&self, topic: TopicName<'_>) -> Result<Rc<Topic>, ErrorCode> {
+    pub fn resolve_to_delete(&self, topic: TopicName<'_>) -> Result<Rc<Topic>, ErrorCode> {
         if self.is_restricted() {
             self.resolve(Operation::FindOffsets, topic)?;
         }
@@ -128,13 +130,13 @@ impl<H: Host> Call<H> {
     }
 
     /// Whether a resolved topic keeps the newest record of each key.
-    pub(crate) fn is_compacted(&self, topic: &Topic) -> bool {
+    pub fn is_compacted(&self, topic: &Topic) -> bool {
         self.broker
             .image(|image| image.topic_settings(topic).cleanup_policy.compact)
     }
 
     /// All topics that the connection may see, sorted by name.
-    pub(crate) fn topics(&self) -> Vec<Rc<Topic>> {
+    pub fn topics(&self) -> Vec<Rc<Topic>> {
         let mut seen = Vec::new();
         self.visit_topics("", |topic| {
             seen.push(Rc::clone(topic));
@@ -144,7 +146,7 @@ impl<H: Host> Call<H> {
     }
 
     /// Visits these topics from the name `first` on, until `visit` returns `false`.
-    pub(crate) fn visit_topics(&self, first: &str, mut visit: impl FnMut(&Rc<Topic>) -> bool) {
+    pub fn visit_topics(&self, first: &str, mut visit: impl FnMut(&Rc<Topic>) -> bool) {
         self.broker.image(|image| {
             // A tenant's topics follow each other, and those of the default tenant lie around them.
             let near = image.topics_from(&self.stored_name(first));
@@ -160,7 +162,7 @@ impl<H: Host> Call<H> {
 
     /// The reassignments in progress that `is_asked` selects by topic and partition. `None` stands
     /// for one in which replicas only change their cores.
-    pub(crate) fn reassignments(
+    pub fn reassignments(
         &self,
         is_asked: impl Fn(&str, i32) -> bool,
     ) -> Vec<(Rc<Topic>, i32, Option<Reassignment>)> {
@@ -200,7 +202,7 @@ fn unknown(operation: Operation, topic: TopicName<'_>) -> ErrorCode {
 ///
 /// # Errors
 /// `UNKNOWN_TOPIC_OR_PARTITION` if the topic has no such partition.
-pub(crate) fn partition(topic: &Topic, index: i32) -> Result<PartitionKey, ErrorCode> {
+pub fn partition(topic: &Topic, index: i32) -> Result<PartitionKey, ErrorCode> {
     match topic.partition(index) {
         Some(_) => Ok(PartitionKey {
             topic: topic.id,
@@ -213,9 +215,9 @@ pub(crate) fn partition(topic: &Topic, index: i32) -> Result<PartitionKey, Error
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::control::Submit;
-    use crate::kafka::access::Operation::{Alter, Delete, DeleteRecords, Describe, Read, Write};
-    use crate::kafka::api::test_host::{TestHost, answered, topic_id};
+    use crate::access::Operation::{Alter, Delete, DeleteRecords, Describe, Read, Write};
+    use crate::testing::{TestHost, answered, topic_id};
+    use streambus_broker_control::Submit;
     use streambus_metadata::{Command, Layout};
 
     #[test]

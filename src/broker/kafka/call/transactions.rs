@@ -3,6 +3,9 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use streambus_broker_coordinators::topics::OFFSETS_TOPIC;
+use streambus_broker_shard::asks;
+use streambus_broker_shard::asks::TransactionalWriter;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::tenant::split;
 use streambus_rules::transactions::{
@@ -10,12 +13,9 @@ use streambus_rules::transactions::{
 };
 
 use super::Call;
-use crate::coordinators::topics::OFFSETS_TOPIC;
-use crate::kafka::access::Operation;
-use crate::kafka::access::ResourceName::{Topic, TransactionalId};
-use crate::kafka::request_memory::Steps;
-use crate::shard::asks;
-use crate::shard::asks::TransactionalWriter;
+use crate::access::Operation;
+use crate::access::ResourceName::{Topic, TransactionalId};
+use crate::request_memory::Steps;
 
 /// The cost of a pattern that counts as one entry of a request.
 const PATTERN_COST_PER_STEP: usize = 128;
@@ -25,7 +25,7 @@ impl Call {
     ///
     /// # Errors
     /// The code for the client.
-    pub(crate) async fn transact(
+    pub async fn transact(
         &self,
         id: &str,
         mut request: TransactionRequest,
@@ -43,7 +43,13 @@ impl Call {
                 }
             }
         }
-        asks::transact(&self.broker.shard, &id, request).await
+        asks::transact(
+            &self.broker.shard.coordinators.transactions,
+            &self.broker.shard.messenger,
+            &id,
+            request,
+        )
+        .await
     }
 
     /// Checks the right to a transactional id, and returns its stored name.
@@ -80,12 +86,17 @@ impl Call {
     ///
     /// # Errors
     /// The code for the client.
-    pub(crate) async fn describe_transaction(
+    pub async fn describe_transaction(
         &self,
         id: &str,
     ) -> Result<Option<TransactionView>, ErrorCode> {
         let id = self.transactional_id(Operation::Describe, id)?;
-        let mut found = asks::describe_transaction(&self.broker.shard, &id).await?;
+        let mut found = asks::describe_transaction(
+            &self.broker.shard.coordinators.transactions,
+            &self.broker.shard.messenger,
+            &id,
+        )
+        .await?;
         if let Some(view) = &mut found {
             view.partitions.retain_mut(|one| {
                 if self.conn.tenant.is_some() {
@@ -104,13 +115,13 @@ impl Call {
     ///
     /// # Errors
     /// The code for the client.
-    pub(crate) async fn list_transactions(
+    pub async fn list_transactions(
         &self,
         mut filter: TransactionFilter,
     ) -> Result<Vec<TransactionListing>, ErrorCode> {
         // A tenant's pattern is about its own names, which the coordinators do not have.
         let pattern = filter.pattern.take_if(|_| self.conn.tenant.is_some());
-        let listed = asks::list_transactions(&self.broker.shard, self.cores(), filter);
+        let listed = asks::list_transactions(&self.broker.shard.messenger, self.cores(), filter);
         let listed = listed.await?;
         let own = |one: TransactionListing, id: String| TransactionListing {
             transactional_id: id.into(),

@@ -12,15 +12,15 @@ use streambus_telemetry::RefusalReason;
 use super::entrance::{enter, watch_tenant};
 use super::socket::Socket;
 use super::{ConnectionEnd, serve};
-use crate::kafka::access::NoAccess;
-use crate::kafka::broker::Broker;
-use crate::kafka::close_reason::CloseReason::{
+use crate::access::NoAccess;
+use crate::broker::Broker;
+use crate::close_reason::CloseReason::{
     AuditFull, LoggedOut, NoTenant, OverQuota, RateUsedUp, Renumbered, Unanswered,
 };
-use crate::kafka::conn::Conn;
-use crate::kafka::limits::ConnectionRefusal;
-use crate::kafka::listener::{ListenerPlan, View};
-use crate::kafka::session::SaslSession;
+use crate::conn::Conn;
+use crate::limits::ConnectionRefusal;
+use crate::listener::{ListenerPlan, View};
+use crate::session::SaslSession;
 
 /// How long to wait if the process has no file descriptor left for a connection.
 const OUT_OF_DESCRIPTORS_PAUSE: Duration = Duration::from_millis(100);

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use streambus_broker_shard::Rights;
 use streambus_proto::api::ApiKey;
 use streambus_proto::frame::LENGTH_BYTES;
 use streambus_proto::principal::Principal;
@@ -18,16 +19,14 @@ use streambus_shards::{Buf, BufMut, Stream, Task, sleep, spawn, timeout};
 
 use super::ConnectionEnd;
 use super::socket::Socket;
-use crate::kafka::answer::Answer;
-use crate::kafka::api::table::Row;
-use crate::kafka::broker::Broker;
-use crate::kafka::call::{Call, SaslReply};
-use crate::kafka::close_reason::CloseReason;
-use crate::kafka::conn::Conn;
-use crate::kafka::dispatch::dispatch;
-use crate::kafka::session::SaslSession;
-use crate::kafka::tenancy::TenantScope;
-use crate::shard::Rights;
+use crate::answer::Answer;
+use crate::broker::Broker;
+use crate::call::{Call, SaslReply};
+use crate::close_reason::CloseReason;
+use crate::conn::Conn;
+use crate::dispatch::dispatch;
+use crate::session::SaslSession;
+use crate::tenancy::TenantScope;
 
 /// The largest frame of a stranger. Large tokens have 16 KiB.
 const FRAME_BYTES_MAX: usize = 64 << 10;
@@ -63,7 +62,10 @@ pub(super) async fn enter(
 
 /// The context for what is no request.
 fn call_of(broker: &Rc<Broker>, conn: &Rc<Conn>) -> Call {
-    let row = Row::of(ApiKey::SaslAuthenticate as i16).expect("it is served");
+    let row = broker
+        .apis
+        .row(ApiKey::SaslAuthenticate as i16)
+        .expect("it is served");
     let memory = row.memory(0, usize::MAX).expect("it is empty");
     Call::new(Rc::clone(broker), Rc::clone(conn), 0, memory)
 }

@@ -24,8 +24,8 @@ use super::accept::admit;
 use super::pipe::{PipeEnd, pipe};
 use super::socket::Socket;
 use super::tunnel;
-use crate::kafka::broker::Broker;
-use crate::kafka::listener::{ListenerPlan, View};
+use crate::broker::Broker;
+use crate::listener::{ListenerPlan, View};
 
 /// Connections that wait for one core to accept them, like the backlog of a listener.
 const BACKLOG: usize = 256;
@@ -43,7 +43,7 @@ pub struct InProcessEntry {
     /// Core 0 keeps it up to date.
     has_mirror_links: AtomicBool,
     /// Rings when that changes.
-    pub(crate) mirror_links_changed: Arc<Doorbell>,
+    pub mirror_links_changed: Arc<Doorbell>,
 }
 
 /// A connection that waits for its core.

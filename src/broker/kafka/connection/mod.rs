@@ -23,19 +23,19 @@ use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
 
+use streambus_broker_shard::LongWork;
 use streambus_proto::frame::{LENGTH_BYTES, frame_length};
 use streambus_shards::sync::{Notify, either};
 use streambus_shards::{Buf, BufMut, now, spawn, timeout};
 use streambus_telemetry::RefusalReason;
 
-use crate::kafka::answer::{Answer, ResponseFuture};
-use crate::kafka::broker::Broker;
-use crate::kafka::close_reason::CloseReason;
-use crate::kafka::conn::Conn;
-use crate::kafka::dispatch::{check_announced, dispatch};
-use crate::kafka::in_flight::Charge;
-use crate::kafka::response::Slices;
-use crate::shard::LongWork;
+use crate::answer::{Answer, ResponseFuture};
+use crate::broker::Broker;
+use crate::close_reason::CloseReason;
+use crate::conn::Conn;
+use crate::dispatch::{check_announced, dispatch};
+use crate::in_flight::Charge;
+use crate::response::Slices;
 use progress_deadline::{ProgressDeadline, READ_STEP_BYTES, WRITE_STEP_BYTES};
 use sending::{Answers, SendError, send};
 use socket::Socket;

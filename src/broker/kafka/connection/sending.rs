@@ -4,15 +4,15 @@ use std::future::poll_fn;
 use std::io;
 use std::time::Duration;
 
+use streambus_broker_shard::LongWork;
 use streambus_shards::{Buf, Stream, WriteCursor, now, timeout, yield_if_needed};
 
 use super::pipe::{CHUNK_BYTES, PipeEnd};
 use super::progress_deadline::{ProgressDeadline, WRITE_STEP_BYTES};
 use super::socket::Socket;
 use super::{ConnectionState, Slices};
-use crate::kafka::broker::Broker;
-use crate::kafka::response::pinned_bytes_max;
-use crate::shard::LongWork;
+use crate::broker::Broker;
+use crate::response::pinned_bytes_max;
 
 /// After this time, small slices of a response are copied. Each slice keeps a larger piece of log
 /// memory allocated, and a slow client should not hold that.

@@ -1,35 +1,33 @@
 //! Connections to a core whose disk is slow, and then full.
 
-mod access;
 mod in_process;
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 
+use streambus_broker_config::lane_config;
+use streambus_broker_shard::asks::{AnyAnswer, AnyAsk};
+use streambus_broker_shard::{OpenedLane, Shard, Space};
+use streambus_metadata::{NodeId, NodeView};
 use streambus_proto::api::ApiKey;
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::frame::{self, RequestHeader};
 use streambus_proto::ids::Offset;
 use streambus_proto::messages::fetch_request::{FetchPartition, FetchTopic};
 use streambus_proto::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use streambus_proto::messages::{FetchRequest, Message, ProduceRequest, ProduceResponse};
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
-use streambus_proto::wire::{Reader, Records, Writer};
+use streambus_proto::wire::{Reader, Records};
+use streambus_settings::Config;
+use streambus_settings::node::Advertise;
 use streambus_shards::sim::{DiskFaults, Simulation, run};
 use streambus_shards::{Listener, MeshSeed, Stream, mesh_seeds, sleep, wall_ms};
 use streambus_storage::{Lane, PartitionKey};
 use streambus_telemetry::{CoreMetrics, Registry};
 
 use super::*;
-use crate::config::lane_config;
-use crate::kafka::api::table::Row;
-use crate::kafka::{ConnectionLimits, ListenerPlan, accept};
-use crate::shard::asks::{AnyAnswer, AnyAsk};
-use crate::shard::{OpenedLane, Shard, Space};
-use streambus_metadata::{NodeId, NodeView};
-use streambus_settings::Config;
-use streambus_settings::node::Advertise;
+use crate::testing::{RECORD_APIS, encode};
+use crate::{ConnectionLimits, ListenerPlan, accept};
 
 const TOPIC: &str = "rows";
 /// Its answers have a header of four bytes, the correlation id.
@@ -72,22 +70,6 @@ fn produce_of(acks: i16, value_bytes: usize) -> Vec<u8> {
     encode(ApiKey::Produce, &request, PRODUCE_VERSION)
 }
 
-/// The frame of a request.
-fn encode<'a>(key: ApiKey, request: &impl Message<'a>, version: i16) -> Vec<u8> {
-    let mut writer = Writer::new();
-    let header = RequestHeader {
-        api_key: key as i16,
-        api_version: version,
-        correlation_id: 1,
-        client_id: Some("test".into()),
-    };
-    header.write(key, &mut writer).unwrap();
-    request.write(&mut writer, version).unwrap();
-    let (bytes, splices) = frame::finish(writer).unwrap();
-    assert_eq!(splices.len(), 0);
-    bytes
-}
-
 /// Settings for lanes of few files.
 fn config() -> Config {
     let mut config = Config::default();
@@ -100,7 +82,7 @@ fn config() -> Config {
 }
 
 fn image() -> NodeView {
-    crate::kafka::api::test_host::image(&[(TOPIC, 1)])
+    crate::testing::image(&[(TOPIC, 1)])
 }
 
 /// The lane of the topic's partition.
@@ -141,7 +123,8 @@ fn accepting(shard: Rc<Shard>, config: Config, address: SocketAddr) -> Rc<Broker
         shard,
         Arc::new(config),
         ConnectionLimits::new(2 * ASKERS, 1_000),
-        crate::kafka::Guard::default(),
+        crate::Guard::default(),
+        &RECORD_APIS,
     );
     let plan = Rc::new(plan(address));
     let listener = Listener::bind(address, false).unwrap();
@@ -348,7 +331,7 @@ async fn for_another_core(_: DiskFaults, address: SocketAddr) {
         stream.write_all(&[Buf::from(produce(0))]).await.unwrap();
     }
     // Each with its topic and its partition.
-    let row = Row::of(ApiKey::Produce as i16).unwrap();
+    let row = RECORD_APIS.row(ApiKey::Produce as i16).unwrap();
     let memory = row.memory(request_bytes, usize::MAX).unwrap();
     let each = request_bytes + memory.cost_bytes(2);
     let all_count = || broker.in_flight.bytes() == UNANSWERED * each;

@@ -10,6 +10,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 
 use rkyv::{Archive, Deserialize, Serialize};
+use streambus_broker_peers::{CalledCore, FrameReader, PeerStream, SERVICE, send_frame};
 use streambus_metadata::codec::Bytes;
 use streambus_metadata::derived::Numbered;
 use streambus_metadata::{NodeView, SECOND_VERSION};
@@ -20,9 +21,8 @@ use streambus_shards::{Buf, BufMut, Stream, rng_u64, spawn};
 use super::accept::admit;
 use super::pipe::{CHUNK_BYTES, PipeEnd};
 use super::socket::Socket;
-use crate::kafka::broker::Broker;
-use crate::kafka::listener::{View, endpoint_of_services};
-use crate::peers::{CalledCore, FrameReader, PeerStream, SERVICE, send_frame};
+use crate::broker::Broker;
+use crate::listener::{View, endpoint_of_services};
 
 /// On whose behalf the requests in a tunnel are sent.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]

@@ -16,7 +16,7 @@ impl DataDisk {
 
 impl Disks {
     /// Notes that the disk at this position is not used until the next start.
-    pub(in crate::node) fn fail(&self, nth: usize, reason: &str) {
+    pub(crate) fn fail(&self, nth: usize, reason: &str) {
         let one = &self.all[nth];
         if !one.has_failed.swap(true, Ordering::AcqRel) {
             tracing::error!(directory = %one.path.display(), reason, "a disk has failed, so its replicas are offline; mend or mount it and restart the node; after you replace it, run `streambus storage repair`");
@@ -24,19 +24,19 @@ impl Disks {
     }
 
     /// The positions of the disks that have failed.
-    pub(in crate::node) fn failed(&self) -> Vec<usize> {
+    pub(crate) fn failed(&self) -> Vec<usize> {
         let all = 0..self.all.len();
         all.filter(|nth| self.all[*nth].has_failed()).collect()
     }
 
     /// Their directories.
-    pub(in crate::node) fn failed_directories(&self) -> impl Iterator<Item = &Path> {
+    pub(crate) fn failed_directories(&self) -> impl Iterator<Item = &Path> {
         let failed = self.all.iter().filter(|one| one.has_failed());
         failed.map(|one| one.path.as_path())
     }
 
     /// Whether the disk of a lane has failed.
-    pub(in crate::node) fn is_offline(&self, lane: u16) -> bool {
+    pub(crate) fn is_offline(&self, lane: u16) -> bool {
         self.all[self.disk_of(lane)].has_failed()
     }
 
@@ -44,7 +44,7 @@ impl Disks {
     ///
     /// # Errors
     /// If no listed directory can have had the lane, or the cluster can't do without a disk.
-    pub(in crate::node) fn take_missing_for_failed(
+    pub(crate) fn take_missing_for_failed(
         &mut self,
         image: &Image,
         node: NodeId,
@@ -93,7 +93,7 @@ impl Disks {
     }
 
     /// The report to the controller. A disk without an entry in `states` is sound unless it failed.
-    pub(in crate::node) fn report(&self, broker_epoch: u64, states: &[DiskState]) -> NodeDisks {
+    pub(crate) fn report(&self, broker_epoch: u64, states: &[DiskState]) -> NodeDisks {
         let disk = |(nth, one): (usize, &DataDisk)| ReportedDisk {
             path: one.path.to_string_lossy().into_owned(),
             state: match states.get(nth) {

@@ -3,13 +3,13 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use streambus_broker_control::Publish;
+use streambus_metadata::{Change, Delta};
 use streambus_planted as planted;
 use streambus_shards::{Traffic, yield_if_needed};
 
 use super::{Ask, CONTROLLER_CORE};
-use crate::control::Publish;
-use crate::shard::Shard;
-use streambus_metadata::{Change, Delta};
+use crate::{Messenger, Shard};
 
 /// Changes to absorb, in order and without gaps.
 #[derive(Debug, Clone)]
@@ -44,7 +44,7 @@ fn without_producer_ids(delta: &Delta) -> Delta {
     delta
 }
 
-impl Publish for Rc<Shard> {
+impl Publish for Messenger {
     async fn publish(&self, deltas: &[Arc<Delta>]) {
         // A core that has stopped needs no changes.
         self.ask_all(&Absorb(deltas.into())).await;

@@ -16,12 +16,14 @@ use streambus_telemetry::traces::tracer;
 
 use super::owners::{AboutPartition, CORE_ENDED, PARTITIONS_PER_STEP};
 use super::{Ask, RemoteAnswer};
-use crate::shard::append::AppendState;
-use crate::shard::{CommitStages, Shard, append};
+use crate::CoreImage;
+use crate::RefusedBatches;
+use crate::append::AppendState;
+use crate::{CommitStages, Shard, append};
 
 /// Batches to append.
 #[derive(Debug)]
-pub struct Append(pub(in crate::shard) Vec<AppendItem>);
+pub struct Append(pub(crate) Vec<AppendItem>);
 
 impl Ask for Append {
     /// In the order of the batches. Boxed, so that messages between cores stay small.
@@ -234,7 +236,7 @@ impl PendingAppends {
 
 /// Appends batches to their partitions on any core. When this returns, this core's batches are
 /// in the logs in order, and the others are on their way in order.
-pub(crate) async fn append(shard: &Rc<Shard>, items: Vec<AppendItem>) -> PendingAppends {
+pub async fn append(shard: &Rc<Shard>, items: Vec<AppendItem>) -> PendingAppends {
     let mut appending = PendingAppends {
         shard: Rc::clone(shard),
         count: items.len(),
@@ -242,15 +244,15 @@ pub(crate) async fn append(shard: &Rc<Shard>, items: Vec<AppendItem>) -> Pending
         here: None,
         remote: Vec::new(),
     };
-    let is_here = |item: &AppendItem| shard.owner(item.key) == shard.core();
+    let is_here = |item: &AppendItem| shard.messenger.owner(item.key) == shard.core();
     let own = if items.len() < PARTITIONS_PER_STEP && items.iter().all(is_here) {
         (!items.is_empty()).then(|| ((0..items.len()).collect(), items))
     } else {
-        let mut by_owner = shard.by_owner(items).await;
+        let mut by_owner = shard.messenger.by_owner(items).await;
         let own = by_owner.remove(&shard.core());
         for (core, (places, items)) in by_owner {
-            remember_if_moving(shard, &items);
-            let asked = shard.send(core, Append(items)).await;
+            remember_if_moving(&shard.image, &shard.refused, &items);
+            let asked = shard.messenger.send(core, Append(items)).await;
             appending.remote.push((places, asked));
         }
         own
@@ -265,12 +267,12 @@ pub(crate) async fn append(shard: &Rc<Shard>, items: Vec<AppendItem>) -> Pending
 /// Remembers batches for partitions that move between this node's cores. The old core may
 /// refuse one while the producer's next batch goes to the new core, and only this core sees
 /// both. If the old core appends it, the partition knows the producer and ignores the entry.
-fn remember_if_moving(shard: &Shard, items: &[AppendItem]) {
-    shard.image(|image| {
+fn remember_if_moving(image: &CoreImage, refused: &RefusedBatches, items: &[AppendItem]) {
+    image.with(|image| {
         for item in items {
             if image.core_move(item.key, image.node()).is_some() {
                 let topic = TopicRef::Id(item.key.topic);
-                shard.refused.remember(topic, item.key.index, &item.records);
+                refused.remember(topic, item.key.index, &item.records);
             }
         }
     });

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use streambus_broker_control::Submit;
 use streambus_metadata::commands::PrepareMirror;
 use streambus_metadata::tables::SkippedProducerIds;
 use streambus_metadata::tables::mirror_steps::SOURCE_EPOCH_MAX;
@@ -20,18 +21,18 @@ use streambus_telemetry::CoreMetrics;
 
 use super::owners::{AboutPartition, CORE_ENDED, Question};
 use super::{AppendRefusal, Ask, DeleteRecords};
-use crate::control::Submit;
+use crate::Messenger;
+use crate::append::{Appender, Goal};
 use crate::error;
-use crate::shard::append::{Appender, Goal};
-use crate::shard::hosted::{HostedPartition, Partitions};
-use crate::shard::image::CoreImage;
-use crate::shard::lease::NodeLease;
-use crate::shard::parts::BaseParts;
-use crate::shard::producers::KnownProducers;
-use crate::shard::replicas::{LeaderSide, LogCuts, OFFSET_MAX};
-use crate::shard::upkeep::Space;
-use crate::shard::waiters::End;
-use crate::shard::{LongWork, Shard};
+use crate::hosted::{HostedPartition, Partitions};
+use crate::image::CoreImage;
+use crate::lease::NodeLease;
+use crate::parts::BaseParts;
+use crate::producers::KnownProducers;
+use crate::replicas::{LeaderSide, LogCuts, OFFSET_MAX};
+use crate::upkeep::Space;
+use crate::waiters::End;
+use crate::{LongWork, Shard};
 
 /// Batches to append, for the partitions of one core.
 #[derive(Debug)]
@@ -97,7 +98,7 @@ impl Ask for AppendMirrored {
         }
         for command in needs.commands() {
             // If this fails, the batches that needed it are refused below.
-            let _ = shard.submit(command.into()).await;
+            let _ = shard.messenger.submit(command.into()).await;
         }
         // Append all before waiting for any, so that they share a commit.
         let mut goals = Vec::with_capacity(items.len());
@@ -205,7 +206,7 @@ fn producer_of(batch: &BatchView<'_>) -> Option<i64> {
 }
 
 /// Appends a source's batches to the mirrored partitions that this core leads.
-pub(in crate::shard) struct MirrorWriter {
+pub struct MirrorWriter {
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
     lease: Rc<NodeLease>,
@@ -218,7 +219,7 @@ pub(in crate::shard) struct MirrorWriter {
 }
 
 impl MirrorWriter {
-    pub(in crate::shard) fn new(
+    pub(crate) fn new(
         base: &BaseParts,
         producers: &Rc<KnownProducers>,
         appender: &Rc<Appender>,
@@ -406,11 +407,11 @@ impl MirrorWriter {
 }
 
 /// Appends mirrored batches to partitions on any core of this node.
-pub(crate) async fn append_mirrored(
-    shard: &Rc<Shard>,
+pub async fn append_mirrored(
+    messenger: &Messenger,
     items: Vec<MirroredBatches>,
 ) -> Vec<MirrorOutcome> {
-    let by_owner = shard.by_owner(items).await;
+    let by_owner = messenger.by_owner(items).await;
     let ended = || (Err(CORE_ENDED.into()), None);
-    shard.ask_owners(by_owner, AppendMirrored, ended).await
+    messenger.ask_owners(by_owner, AppendMirrored, ended).await
 }

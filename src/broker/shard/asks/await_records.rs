@@ -12,8 +12,9 @@ use streambus_storage::PartitionKey;
 
 use super::owners::{AboutPartition, let_others_run};
 use super::{Ask, ReadFrom};
-use crate::shard::waiters::{End, FetchWait};
-use crate::shard::{LongWork, Shard};
+use crate::Messenger;
+use crate::waiters::{End, FetchWait};
+use crate::{LongWork, Shard};
 
 /// Partitions that a fetch waits for.
 #[derive(Debug)]
@@ -89,19 +90,19 @@ impl AboutPartition for AwaitItem {
 
 /// Waits until the partitions have gained `missing` bytes in total, on any core. May return
 /// early. Dropping this ends the wait on all cores.
-pub(crate) async fn await_records(shard: &Rc<Shard>, items: Vec<AwaitItem>, missing: usize) {
-    let mut by_owner = shard.by_owner(items).await;
+pub async fn await_records(messenger: &Messenger, items: Vec<AwaitItem>, missing: usize) {
+    let mut by_owner = messenger.by_owner(items).await;
     // No core knows how much the others have. If `missing` bytes arrive in total, at least one
     // core gets its share. A fetch that is woken too early reads and waits again.
     let missing = missing.div_ceil(by_owner.len().max(1));
-    let own = by_owner.remove(&shard.core());
+    let own = by_owner.remove(&messenger.core());
     let mut asked = Vec::new();
     for (core, (_, items)) in by_owner {
-        asked.push(shard.send(core, AwaitRecords { items, missing }).await);
+        asked.push(messenger.send(core, AwaitRecords { items, missing }).await);
     }
     let here = async {
         match own {
-            Some((_, items)) => AwaitRecords { items, missing }.run(Rc::clone(shard)).await,
+            Some((_, items)) => drop(messenger.run_here(AwaitRecords { items, missing }).await),
             None => pending().await,
         }
     };

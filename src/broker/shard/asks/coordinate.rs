@@ -8,7 +8,7 @@ use streambus_rules::groups::Answer;
 use streambus_shards::Traffic;
 
 use super::Ask;
-use crate::shard::Shard;
+use crate::Shard;
 
 /// A client's request for a coordinator, as sent between cores.
 #[derive(Debug, Clone)]

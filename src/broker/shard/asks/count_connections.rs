@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use super::Ask;
-use crate::shard::Shard;
+use crate::Shard;
 
 /// Asks for the connections of the tenant with this id.
 #[derive(Debug, Clone)]

@@ -9,8 +9,8 @@ use streambus_shards::{Instant, now, sleep, spawn, timeout};
 use streambus_storage::PartitionKey;
 
 use super::owners::{AboutPartition, Question};
+use crate::Shard;
 use crate::error;
-use crate::shard::Shard;
 
 /// The offset that means the high watermark.
 const HIGH_WATERMARK: i64 = -1;

@@ -6,7 +6,7 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_storage::PartitionKey;
 
 use super::owners::{AboutPartition, Question};
-use crate::shard::{Shard, TierStatus};
+use crate::{Shard, TierStatus};
 
 /// The partition to ask about.
 #[derive(Debug, Clone, Copy)]

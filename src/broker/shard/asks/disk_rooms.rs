@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use super::Ask;
-use crate::shard::Shard;
+use crate::Messenger;
+use crate::Shard;
 
 /// Asks for that.
 #[derive(Debug, Clone, Copy)]
@@ -34,10 +35,10 @@ impl Ask for DiskRooms {
 }
 
 /// The space of each working disk of this node that has lanes.
-pub(crate) async fn disk_rooms(shard: &Rc<Shard>) -> BTreeMap<usize, DiskRoom> {
+pub async fn disk_rooms(messenger: &Messenger) -> BTreeMap<usize, DiskRoom> {
     let mut disks: BTreeMap<usize, DiskRoom> = BTreeMap::new();
     // A core that has stopped has no lanes.
-    let lanes = shard
+    let lanes = messenger
         .ask_all(&DiskRooms)
         .await
         .into_iter()

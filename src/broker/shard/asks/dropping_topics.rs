@@ -2,12 +2,12 @@
 
 use std::rc::Rc;
 
+use streambus_metadata::MetadataIndex;
 use streambus_proto::ids::TopicId;
 use streambus_shards::Traffic;
 
 use super::Ask;
-use crate::shard::Shard;
-use streambus_metadata::MetadataIndex;
+use crate::Shard;
 
 /// Asks for these topics.
 #[derive(Debug, Clone, Copy)]

@@ -11,7 +11,7 @@ use streambus_shards::now;
 use streambus_storage::PartitionKey;
 
 use super::owners::{AboutPartition, Question};
-use crate::shard::Shard;
+use crate::Shard;
 
 /// The other partitions of the request wait too. The download goes on, and clients ask again.
 const STORE_WAIT_MAX: Duration = Duration::from_secs(1);

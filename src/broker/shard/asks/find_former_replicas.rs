@@ -6,7 +6,7 @@ use streambus_metadata::tables::LogPoll;
 use streambus_proto::partition::PartitionKey;
 
 use super::Ask;
-use crate::shard::Shard;
+use crate::Shard;
 
 /// Asks for those of partitions with an open poll.
 #[derive(Debug, Clone, Copy)]

@@ -10,7 +10,7 @@ use streambus_rules::partition::Isolation;
 use streambus_storage::{KeyHit, PartitionKey};
 
 use super::owners::{AboutPartition, Question};
-use crate::shard::{LongWork, Shard};
+use crate::{LongWork, Shard};
 
 /// A partition, and the key of a record.
 #[derive(Debug, Clone)]

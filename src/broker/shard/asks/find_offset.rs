@@ -10,7 +10,7 @@ use streambus_shards::now;
 use streambus_storage::PartitionKey;
 
 use super::owners::{AboutPartition, Question};
-use crate::shard::Shard;
+use crate::Shard;
 
 /// `ListOffsets`: the high watermark, or the last stable offset for `read_committed`.
 pub const LATEST: i64 = -1;

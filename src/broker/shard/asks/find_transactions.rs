@@ -7,7 +7,9 @@ use streambus_rules::transactions::{TransactionFilter, TransactionListing, Trans
 use streambus_shards::CoreId;
 
 use super::Ask;
-use crate::shard::Shard;
+use crate::Messenger;
+use crate::Shard;
+use crate::asks::TransactionLink;
 
 /// Asks for one transactional id. The answer is `None` if it is unknown.
 #[derive(Debug, Clone)]
@@ -47,17 +49,14 @@ impl Ask for ListTransactions {
 ///
 /// # Errors
 /// The code for the client if the coordinator cannot answer.
-pub(crate) async fn describe_transaction(
-    shard: &Rc<Shard>,
+pub async fn describe_transaction(
+    transactions: &TransactionLink,
+    messenger: &Messenger,
     transactional_id: &str,
 ) -> Result<Option<TransactionView>, ErrorCode> {
-    let key = shard
-        .coordinators
-        .transactions
-        .service()?
-        .partition_of(transactional_id)?;
+    let key = transactions.service()?.partition_of(transactional_id)?;
     let ask = DescribeTransaction(transactional_id.into());
-    let answer = shard.ask(shard.owner(key), ask).await;
+    let answer = messenger.ask(messenger.owner(key), ask).await;
     let found = answer.unwrap_or(Err(ErrorCode::NotCoordinator))?;
     Ok(found.map(|view| *view))
 }
@@ -66,15 +65,15 @@ pub(crate) async fn describe_transaction(
 ///
 /// # Errors
 /// `COORDINATOR_LOAD_IN_PROGRESS` while a core still reads one of its logs.
-pub(crate) async fn list_transactions(
-    shard: &Rc<Shard>,
+pub async fn list_transactions(
+    messenger: &Messenger,
     cores: impl Iterator<Item = CoreId>,
     filter: TransactionFilter,
 ) -> Result<Vec<TransactionListing>, ErrorCode> {
     let ask = ListTransactions(Box::new(filter));
     let mut listings = Vec::new();
     for core in cores {
-        let answer = shard.ask(core, ask.clone()).await;
+        let answer = messenger.ask(core, ask.clone()).await;
         listings.extend(answer.unwrap_or(Err(ErrorCode::NotCoordinator))?);
     }
     Ok(listings)

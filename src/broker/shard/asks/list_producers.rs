@@ -7,7 +7,7 @@ use streambus_rules::partition::producers::ProducerView;
 use streambus_storage::PartitionKey;
 
 use super::owners::{AboutPartition, Question};
-use crate::shard::Shard;
+use crate::Shard;
 
 /// The partition to ask about.
 #[derive(Debug, Clone, Copy)]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use streambus_shards::Traffic;
 
 use super::Ask;
-use crate::shard::{Shard, disk_failures};
+use crate::{Shard, disk_failures};
 
 /// The core no longer uses these disks when it answers.
 #[derive(Debug, Clone)]

@@ -21,6 +21,7 @@ mod find_offset;
 mod find_transactions;
 mod list_producers;
 mod look_at_disks;
+mod messenger;
 mod owners;
 mod partition_sizes;
 mod pass_throttle;
@@ -36,33 +37,30 @@ mod transact;
 mod write_markers;
 
 use std::future::Future;
-use std::marker::PhantomData;
 use std::pin::Pin;
 use std::rc::Rc;
-use std::task::{Context, Poll};
 
-use streambus_planted as planted;
-use streambus_shards::{CoreId, CoreStopped, Reply, Traffic, spawn};
+use streambus_shards::Traffic;
 
 use super::Shard;
 use super::quotas::messages::ExchangeQuotas;
 use super::remote_asks::{AboutMember, WatchShares};
 pub use absorb::Absorb;
-pub(crate) use append::append;
+pub use append::append;
 pub use append::{
     Acks, Append, AppendItem, AppendOrigin, AppendOutcome, AppendReceipt, AppendRefusal,
     ConnectionKey, PendingAppends, TransactionalWriter,
 };
-pub(super) use append_mirrored::MirrorWriter;
-pub(crate) use append_mirrored::append_mirrored;
+pub use append_mirrored::MirrorWriter;
+pub use append_mirrored::append_mirrored;
 pub use append_mirrored::{AppendMirrored, MirrorOutcome, MirrorPosition, MirroredBatches};
-pub(crate) use await_records::await_records;
+pub use await_records::await_records;
 pub use await_records::{AwaitItem, AwaitRecords};
 pub use coordinate::{Coordinate, CoordinatorRequest};
 pub use count_connections::CountConnections;
 pub use delete_records::DeleteRecords;
 pub use describe_tier::DescribeTier;
-pub(crate) use disk_rooms::disk_rooms;
+pub use disk_rooms::disk_rooms;
 pub use disk_rooms::{DiskRoom, DiskRooms};
 pub use dropping_topics::DroppingTopics;
 pub use find_epoch_end::FindEpochEnd;
@@ -70,30 +68,31 @@ pub use find_former_replicas::{FindFormerReplicas, FoundReplica};
 pub use find_key::FindKey;
 pub use find_offset::{EARLIEST, FindOffset, FoundOffset, LATEST};
 pub use find_transactions::{DescribeTransaction, ListTransactions};
-pub(crate) use find_transactions::{describe_transaction, list_transactions};
+pub use find_transactions::{describe_transaction, list_transactions};
 pub use list_producers::ListProducers;
 pub use look_at_disks::{DiskTimes, LookAtDisks};
+pub use messenger::{Messenger, RemoteAnswer};
 pub use owners::Question;
 pub use partition_sizes::{PartitionSize, PartitionSizes};
 pub(super) use pass_throttle::NodeThrottle;
 pub use pass_throttle::{PassThrottle, THROTTLE_CORE};
-pub(super) use read::Fetcher;
-pub(crate) use read::read;
+pub use read::Fetcher;
+pub use read::read;
 pub use read::{Read, ReadEnd, ReadFrom, ReadItem, ReadOutcome};
 pub use read_for_move::{MoveObstacle, MovedBatches, ReadForMove};
 pub use renew_lease::RenewLease;
 pub use serve_peer::ServePeer;
-pub(crate) use serve_peer::pass_connection;
+pub use serve_peer::pass_connection;
 pub use settle_mirror::SettleLeaders;
 pub use share::{AwaitShares, ShareExchange, ShareItem, ShareOutcome, ShareTerms};
-pub(crate) use share::{await_shares, exchange_shares};
+pub use share::{await_shares, exchange_shares};
 pub use stop::{AwaitStart, BeginStop, ConnectionsClosed};
 pub use submit::{CONTROLLER_CORE, SubmitCommand};
-pub(super) use transact::TransactionLink;
-pub(crate) use transact::transact;
+pub use transact::TransactionLink;
+pub use transact::transact;
 pub use transact::{PendingListings, Transact, TransactOutcome, TransactionService};
 pub(super) use write_markers::MarkerWriter;
-pub(crate) use write_markers::write_markers_here;
+pub use write_markers::write_markers_here;
 pub use write_markers::{MarkerOutcome, MarkerPlace, WriteMarkers};
 
 /// Work that a core does for another core, or for itself.
@@ -199,90 +198,14 @@ asks! {
 /// Large asks and answers must box their content.
 const _: () = assert!(size_of::<AnyAsk>() <= 48 && size_of::<AnyAnswer>() <= 48);
 
-/// The pending answer of another core. Dropping it cancels the work there.
-#[must_use = "a dropped ask is cancelled"]
-pub struct RemoteAnswer<A> {
-    reply: Reply<AnyAsk, AnyAnswer>,
-    ask: PhantomData<fn() -> A>,
-}
-
-impl<A: MeshAsk> Future for RemoteAnswer<A> {
-    type Output = Result<A::Answer, CoreStopped>;
-
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let reply = Pin::new(&mut self.reply).poll(cx);
-        reply.map(|reply| reply.map(A::unwrap))
-    }
-}
-
 impl Shard {
-    /// Asks a core, which may be this one.
-    ///
-    /// # Errors
-    /// [`CoreStopped`] if the core has stopped. It may have done the work before.
-    pub async fn ask<A: MeshAsk>(
-        self: &Rc<Self>,
-        core: CoreId,
-        ask: A,
-    ) -> Result<A::Answer, CoreStopped> {
-        if core == self.core() {
-            return Ok(ask.run(Rc::clone(self)).await);
-        }
-        self.send(core, ask).await.await
-    }
-
-    /// Sends the same ask to every core at once. The answers are in the order of the cores.
-    pub async fn ask_all<A: MeshAsk + Clone>(
-        self: &Rc<Self>,
-        ask: &A,
-    ) -> Vec<Result<A::Answer, CoreStopped>> {
-        let own = self.core();
-        let mut others = Vec::new();
-        for core in self.all_cores().filter(|core| *core != own) {
-            others.push(self.send(core, ask.clone()).await);
-        }
-        let here = ask.clone().run(Rc::clone(self)).await;
-        let mut answers = Vec::with_capacity(self.cores());
-        for one in others {
-            answers.push(one.await);
-        }
-        answers.insert(usize::from(own.0), Ok(here));
-        answers
-    }
-
-    /// Sends the same ask to every core and does not wait for the answers.
-    pub(super) fn tell_all<A: MeshAsk + Clone>(self: &Rc<Self>, ask: A) {
-        let shard = Rc::clone(self);
-        spawn(async move {
-            shard.ask_all(&ask).await;
-        })
-        .detach();
-    }
-
-    /// Sends an ask to another core. When this returns, the ask is on its way, after all earlier
-    /// ones.
-    async fn send<A: MeshAsk>(&self, core: CoreId, ask: A) -> RemoteAnswer<A> {
-        let mut traffic = A::TRAFFIC;
-        if planted::on("control-waits-in-line") {
-            traffic = Traffic::Wait;
-        }
-        let sent = self.mesh.request(core, traffic, ask.wrap());
-        RemoteAnswer {
-            reply: sent.await,
-            ask: PhantomData,
-        }
-    }
-
-    /// The cores of this node.
-    pub fn all_cores(&self) -> impl Iterator<Item = CoreId> + use<> {
-        let cores = u16::try_from(self.cores()).expect("at most 256 cores");
-        (0..cores).map(CoreId)
-    }
-
-    /// Serves asks from other cores until this core stops.
-    pub async fn serve_mesh(self: Rc<Self>) {
+    /// Serves asks from other cores until this core stops. Behind a pointer, the loop is compiled
+    /// in this crate, for speed.
+    pub fn serve_mesh(self: Rc<Self>) -> Pin<Box<dyn Future<Output = ()>>> {
         let mesh = self.mesh.clone();
-        mesh.serve(move |_, ask: AnyAsk| ask.run(Rc::clone(&self)))
-            .await;
+        Box::pin(async move {
+            mesh.serve(move |_, ask: AnyAsk| ask.run(Rc::clone(&self)))
+                .await;
+        })
     }
 }

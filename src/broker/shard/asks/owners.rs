@@ -8,8 +8,8 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_shards::{CoreId, spawn};
 use streambus_storage::PartitionKey;
 
-use super::{Ask, MeshAsk};
-use crate::shard::{LongWork, Shard};
+use super::Ask;
+use crate::{LongWork, Shard};
 
 /// The code for partitions of a core that has stopped because the node stops. The client then looks
 /// for the leader and tries again.
@@ -81,82 +81,5 @@ pub(super) const PARTITIONS_PER_STEP: usize = 1_024;
 pub(super) async fn let_others_run(work: &mut LongWork, place: usize) {
     if place % PARTITIONS_PER_STEP == PARTITIONS_PER_STEP - 1 {
         work.yield_now().await;
-    }
-}
-
-impl Shard {
-    /// The core that owns a partition. If nobody does, this core, which then returns the error.
-    pub fn owner(&self, key: PartitionKey) -> CoreId {
-        if self.partitions.led(key).is_some() {
-            return self.core();
-        }
-        self.image(|image| {
-            let topic = image.topic_by_id(key.topic);
-            let place = topic.and_then(|topic| topic.partition(key.index));
-            let lane = place.and_then(|place| place.lane_on(image.node()));
-            lane.map_or(self.core(), |lane| self.core_of(lane))
-        })
-    }
-
-    /// Groups the parts of an ask by owning core.
-    pub(super) async fn by_owner<T: AboutPartition>(&self, parts: Vec<T>) -> ByOwner<T> {
-        let mut by_owner = ByOwner::new();
-        let mut work = LongWork::default();
-        for (place, part) in parts.into_iter().enumerate() {
-            let_others_run(&mut work, place).await;
-            let (places, own) = by_owner.entry(self.owner(part.partition())).or_default();
-            places.push(place);
-            own.push(part);
-        }
-        by_owner
-    }
-
-    /// Asks all cores that own partitions at once. Returns the results in the order of the parts.
-    /// `ended` gives the result for parts of a core that has stopped.
-    pub(super) async fn ask_owners<T, A, O>(
-        self: &Rc<Self>,
-        by_owner: ByOwner<T>,
-        ask: impl Fn(Vec<T>) -> A,
-        ended: impl Fn() -> O,
-    ) -> Vec<O>
-    where
-        A: MeshAsk + Ask<Answer = Vec<O>>,
-    {
-        let count = by_owner.values().map(|(places, _)| places.len()).sum();
-        let mut outcomes: Vec<O> = (0..count).map(|_| ended()).collect();
-        let mut put = |places: Vec<usize>, found: Vec<O>| {
-            for (place, outcome) in places.into_iter().zip(found) {
-                outcomes[place] = outcome;
-            }
-        };
-        let (mut own, mut others) = (None, Vec::new());
-        for (core, (places, parts)) in by_owner {
-            if core == self.core() {
-                own = Some((places, ask(parts)));
-            } else {
-                others.push((places, self.send(core, ask(parts)).await));
-            }
-        }
-        if let Some((places, ask)) = own {
-            put(places, ask.run(Rc::clone(self)).await);
-        }
-        for (places, asked) in others {
-            put(places, asked.await.unwrap_or_default());
-        }
-        outcomes
-    }
-
-    /// Asks a question about each partition, on any core. The answers are in the order of the
-    /// questions.
-    pub async fn ask_each<Q: Question>(
-        self: &Rc<Self>,
-        questions: Vec<Q>,
-    ) -> Vec<Result<Q::Answer, ErrorCode>>
-    where
-        Vec<Q>: MeshAsk + Ask<Answer = Vec<Result<Q::Answer, ErrorCode>>>,
-    {
-        let by_owner = self.by_owner(questions).await;
-        self.ask_owners(by_owner, |questions| questions, || Err(CORE_ENDED))
-            .await
     }
 }

@@ -6,7 +6,7 @@ use streambus_proto::ids::Offset;
 use streambus_storage::PartitionKey;
 
 use super::Ask;
-use crate::shard::{LongWork, Shard};
+use crate::{LongWork, Shard};
 
 /// Asks for the sizes of all partitions.
 #[derive(Debug, Clone, Copy)]

@@ -10,9 +10,9 @@ use streambus_rules::throttle::{Rates, Throttle};
 use streambus_shards::{CoreId, Instant, now};
 
 use super::Ask;
-use crate::shard::image::CoreImage;
-use crate::shard::parts::BaseParts;
-use crate::shard::{LongWork, Shard};
+use crate::image::CoreImage;
+use crate::parts::BaseParts;
+use crate::{LongWork, Shard};
 
 /// The core that keeps the throttle.
 pub const THROTTLE_CORE: CoreId = CoreId(0);
@@ -20,7 +20,7 @@ pub const THROTTLE_CORE: CoreId = CoreId(0);
 const COUNT_EVERY: Duration = Duration::from_secs(1);
 
 /// What the throttle's core knows.
-pub(in crate::shard) struct NodeThrottle {
+pub(crate) struct NodeThrottle {
     throttle: RefCell<Throttle<NodeId>>,
     /// For each follower: how many nodes lead its throttled replicas, and when they were counted.
     senders: RefCell<BTreeMap<NodeId, (u64, Instant)>>,
@@ -54,7 +54,7 @@ impl Ask for Box<PassThrottle> {
 }
 
 impl NodeThrottle {
-    pub(in crate::shard) fn new(base: &BaseParts) -> NodeThrottle {
+    pub(crate) fn new(base: &BaseParts) -> NodeThrottle {
         NodeThrottle {
             throttle: RefCell::default(),
             senders: RefCell::default(),

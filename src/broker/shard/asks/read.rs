@@ -15,14 +15,15 @@ use streambus_storage::{Batches, PartitionKey};
 
 use super::Ask;
 use super::owners::{AboutPartition, CORE_ENDED};
+use crate::Messenger;
 use crate::error;
-use crate::shard::hosted::{Partitions, in_epoch};
-use crate::shard::lease::NodeLease;
-use crate::shard::parts::BaseParts;
-use crate::shard::reader::{BatchRead, PartitionReader, TierRead};
-use crate::shard::tiers::TierAsk;
-use crate::shard::waiters::End;
-use crate::shard::{LongWork, Shard};
+use crate::hosted::{Partitions, in_epoch};
+use crate::lease::NodeLease;
+use crate::parts::BaseParts;
+use crate::reader::{BatchRead, PartitionReader, TierRead};
+use crate::tiers::TierAsk;
+use crate::waiters::End;
+use crate::{LongWork, Shard};
 
 /// Partitions that are read before other tasks run: about 100 µs.
 const READS_PER_STEP: usize = 64;
@@ -156,13 +157,13 @@ impl AboutPartition for ReadItem {
 }
 
 /// Decides what a fetch may see of this core's partitions, and reads it.
-pub(crate) struct Fetcher {
+pub struct Fetcher {
     partitions: Rc<Partitions>,
     lease: Rc<NodeLease>,
 }
 
 impl Fetcher {
-    pub(in crate::shard) fn new(base: &BaseParts) -> Fetcher {
+    pub(crate) fn new(base: &BaseParts) -> Fetcher {
         Fetcher {
             partitions: Rc::clone(&base.partitions),
             lease: Rc::clone(&base.lease),
@@ -201,7 +202,7 @@ impl Fetcher {
 
     /// About `bytes_max` bytes of this core's replica of a partition, committed or not. `None` if
     /// they can't be read.
-    pub(crate) async fn stored_batches(
+    pub async fn stored_batches(
         &self,
         key: PartitionKey,
         from: Offset,
@@ -331,18 +332,19 @@ impl Fetcher {
 }
 
 /// Reads partitions on any core, in order, until about `bytes_max` bytes are found.
-pub(crate) async fn read(
-    shard: &Rc<Shard>,
+pub async fn read(
+    fetcher: &Fetcher,
+    messenger: &Messenger,
     items: Vec<ReadItem>,
     bytes_max: usize,
 ) -> Vec<ReadOutcome> {
     let all_here = items
         .iter()
-        .all(|item| shard.owner(item.key) == shard.core());
+        .all(|item| messenger.owner(item.key) == messenger.core());
     if all_here {
-        return shard.fetcher.read(items, bytes_max).await;
+        return fetcher.read(items, bytes_max).await;
     }
-    let by_owner = shard.by_owner(items).await;
+    let by_owner = messenger.by_owner(items).await;
     // The cores read at the same time, so each gets an equal share of the limit.
     let bytes_each = bytes_max / by_owner.len();
     let ask = |items| Read {
@@ -350,7 +352,7 @@ pub(crate) async fn read(
         bytes_max: bytes_each,
     };
     let ended = || ReadOutcome::failed(CORE_ENDED);
-    let mut outcomes = shard.ask_owners(by_owner, ask, ended).await;
+    let mut outcomes = messenger.ask_owners(by_owner, ask, ended).await;
     limit_answer(&mut outcomes, bytes_max);
     outcomes
 }

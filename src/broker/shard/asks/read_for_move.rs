@@ -1,4 +1,4 @@
-//! Reads a replica for the core that it moves to. See [`crate::shard::core_moves`].
+//! Reads a replica for the core that it moves to. See [`crate::core_moves`].
 
 use std::rc::Rc;
 
@@ -9,9 +9,9 @@ use streambus_rules::partition::{LogTail, Overlap, compare};
 use streambus_shards::Buf;
 
 use super::Ask;
-use crate::shard::Shard;
-use crate::shard::reader::BatchRead;
-use crate::shard::replicas::Positions;
+use crate::Shard;
+use crate::reader::BatchRead;
+use crate::replicas::Positions;
 
 /// The bytes of one answer. Both cores serve their clients between two answers.
 const BYTES_MAX: usize = 1 << 20;

@@ -4,12 +4,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use streambus_broker_control::{Leaseholder, QuorumState};
 use streambus_rules::lease::Lease;
 use streambus_shards::Traffic;
 
 use super::{Ask, DiskTimes};
-use crate::control::{Leaseholder, QuorumState};
-use crate::shard::Shard;
+use crate::{Messenger, Shard};
 
 /// The node's lease from now on, and the controller that granted it.
 #[derive(Debug, Clone)]
@@ -36,14 +36,14 @@ impl Ask for RenewLease {
     }
 }
 
-impl Leaseholder for Rc<Shard> {
+impl Leaseholder for Messenger {
     async fn renew(&self, lease: Lease, quorum: Option<Arc<QuorumState>>) -> Duration {
         let times = self.ask_all(&RenewLease(lease, quorum)).await;
         let times = DiskTimes::of_all(times.into_iter().flatten())
             .commits
             .into_values();
         // A node that reports each disk is slow as a whole only if all of them are.
-        let reports_each = self.image(|image| image.disks(image.node()).is_some());
+        let reports_each = self.image.with(|image| image.disks(image.node()).is_some());
         if reports_each {
             times.min()
         } else {

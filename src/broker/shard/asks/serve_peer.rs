@@ -2,11 +2,12 @@
 
 use std::rc::Rc;
 
+use streambus_broker_peers::CoreConnection;
 use streambus_shards::{CoreId, Traffic};
 
 use super::Ask;
-use crate::peers::CoreConnection;
-use crate::shard::Shard;
+use crate::Messenger;
+use crate::Shard;
 
 /// A connection that the control thread has accepted.
 #[derive(Debug)]
@@ -20,7 +21,7 @@ impl Ask for ServePeer {
 
     async fn run(self, shard: Rc<Shard>) {
         // A core that is not in service yet closes the connection.
-        if let Some(nodes) = shard.cluster.nodes.get() {
+        if let Some(nodes) = shard.messenger.nodes.get() {
             nodes.serve(*self.0);
         }
     }
@@ -28,11 +29,13 @@ impl Ask for ServePeer {
 
 /// Passes a connection to its core. Closes it if this node has no such core: the caller has old
 /// metadata, and calls again.
-pub(crate) async fn pass_connection(shard: &Rc<Shard>, connection: Box<CoreConnection>) {
+pub async fn pass_connection(messenger: &Messenger, connection: Box<CoreConnection>) {
     let called = connection.called();
-    let is_here = called.node == shard.image(streambus_metadata::NodeView::node);
-    if is_here && usize::from(called.core) < shard.cores() {
+    let is_here = called.node == messenger.image.with(streambus_metadata::NodeView::node);
+    if is_here && usize::from(called.core) < messenger.cores() {
         // A core that has stopped closes it too.
-        let _ = shard.ask(CoreId(called.core), ServePeer(connection)).await;
+        let _ = messenger
+            .ask(CoreId(called.core), ServePeer(connection))
+            .await;
     }
 }

@@ -5,6 +5,7 @@
 
 use std::rc::Rc;
 
+use streambus_broker_control::Submit;
 use streambus_metadata::commands::SettleMirror;
 use streambus_metadata::tables::mirror_steps::{FORK_ABORTS_MAX, Fork, SettledPartition};
 use streambus_metadata::tables::{MirrorStep, MirrorTopic};
@@ -18,9 +19,11 @@ use streambus_shards::{Instant, wall_ms};
 use streambus_storage::{AppendError, PartitionKey};
 
 use super::{AppendRefusal, Ask};
-use crate::control::Submit;
+use crate::Space;
 use crate::error;
-use crate::shard::{LongWork, Shard};
+use crate::hosted::Partitions;
+use crate::replicas::LeaderSide;
+use crate::{LongWork, Shard};
 
 /// A topic to settle.
 #[derive(Debug, Clone, Copy)]
@@ -53,7 +56,17 @@ impl Ask for SettleLeaders {
         let (mut partitions, mut refusal) = (Vec::new(), None);
         for ((key, step), begun) in steps.iter().zip(begun) {
             let ended = match begun {
-                Ok(epoch) => end_step(&shard, *key, step, epoch, deadline).await,
+                Ok(epoch) => {
+                    end_step(
+                        &shard.partitions,
+                        &shard.replicas.leader,
+                        *key,
+                        step,
+                        epoch,
+                        deadline,
+                    )
+                    .await
+                }
                 Err(refusal) => Err(refusal),
             };
             match ended {
@@ -64,7 +77,10 @@ impl Ask for SettleLeaders {
         }
         if !partitions.is_empty() {
             let id = topic;
-            let decided = shard.submit(SettleMirror { id, partitions }.into()).await;
+            let decided = shard
+                .messenger
+                .submit(SettleMirror { id, partitions }.into())
+                .await;
             let refused = decided.err();
             refusal = refusal.or(refused.map(|one| AppendRefusal::new(one.code, one.message)));
         }
@@ -115,7 +131,7 @@ async fn begin_step(
     let reset = resets.then_some((RESET_PRODUCER, ProducerEpoch(0)));
     let mut work = LongWork::default();
     for producer in open.into_iter().chain(reset) {
-        abort_mirrored(shard, key, epoch, producer).await?;
+        abort_mirrored(&shard.partitions, &shard.space, key, epoch, producer).await?;
         work.yield_if_needed().await;
     }
     Ok(epoch)
@@ -123,7 +139,8 @@ async fn begin_step(
 
 /// Appends an abort marker, unless another request has done so.
 async fn abort_mirrored(
-    shard: &Shard,
+    partitions: &Partitions,
+    space: &Space,
     key: PartitionKey,
     epoch: LeaderEpoch,
     (producer_id, producer_epoch): (ProducerId, ProducerEpoch),
@@ -142,7 +159,7 @@ async fn abort_mirrored(
     let batch = BatchView::whole(&batch).expect("it was built here");
     loop {
         let full = {
-            let led = shard.partitions.led_mut(key).filter(|led| {
+            let led = partitions.led_mut(key).filter(|led| {
                 led.role().epoch() == epoch && led.mirror.state == MirrorState::Switching
             });
             let mut led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
@@ -168,13 +185,14 @@ async fn abort_mirrored(
                 }
             }
         };
-        shard.space.wait_for_room(&full).await?;
+        space.wait_for_room(&full).await?;
     }
 }
 
 /// Waits until the other replicas have the leader's log, and no more.
 async fn end_step(
-    shard: &Shard,
+    partitions: &Partitions,
+    leader: &LeaderSide,
     key: PartitionKey,
     step: &MirrorStep,
     leader_epoch: LeaderEpoch,
@@ -186,13 +204,9 @@ async fn end_step(
     if planted::on("cut-without-all-replicas") {
         needs_all = false;
     }
-    shard
-        .replicas
-        .leader
-        .agreed(key, needs_all, deadline)
-        .await?;
+    leader.agreed(key, needs_all, deadline).await?;
     let fork = match step {
-        MirrorStep::Switching(first_own) => Some(fork(shard, key, *first_own).await?),
+        MirrorStep::Switching(first_own) => Some(fork(partitions, key, *first_own).await?),
         MirrorStep::Cutting(_) | MirrorStep::Forked(_) => None,
     };
     Ok(SettledPartition {
@@ -203,9 +217,13 @@ async fn end_step(
 }
 
 /// Reads the fork from the log, because an earlier leader may have written the markers.
-async fn fork(shard: &Shard, key: PartitionKey, first_own: LeaderEpoch) -> Result<Fork, ErrorCode> {
+async fn fork(
+    partitions: &Partitions,
+    key: PartitionKey,
+    first_own: LeaderEpoch,
+) -> Result<Fork, ErrorCode> {
     let (reader, tail, from, log_end): (_, _, _, Offset) = {
-        let led = shard.partitions.led(key);
+        let led = partitions.led(key);
         let led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
         let log_end = led.partition.log_end();
         let mut epochs = led.epochs(key).into_iter();
@@ -216,7 +234,7 @@ async fn fork(shard: &Shard, key: PartitionKey, first_own: LeaderEpoch) -> Resul
     };
     let mut aborted = Vec::new();
     if tail.end < log_end {
-        aborted = reader.aborted(&shard.partitions, from, log_end).await?;
+        aborted = reader.aborted(partitions, from, log_end).await?;
     }
     let listed = aborted.iter().take(FORK_ABORTS_MAX);
     Ok(Fork {

@@ -13,8 +13,9 @@ use streambus_storage::PartitionKey;
 
 use super::Ask;
 use super::owners::{AboutPartition, CORE_ENDED};
-use crate::shard::Shard;
-use crate::shard::shares::LedGroup;
+use crate::Messenger;
+use crate::Shard;
+use crate::shares::LedGroup;
 
 /// Who asks, and for how much.
 #[derive(Debug, Clone)]
@@ -146,8 +147,8 @@ impl AboutPartition for PartitionKey {
 }
 
 /// Applies acknowledgements and acquires records, on any core. Earlier items get records first.
-pub(crate) async fn exchange_shares(
-    shard: &Rc<Shard>,
+pub async fn exchange_shares(
+    messenger: &Messenger,
     terms: &ShareTerms,
     items: Vec<ShareItem>,
 ) -> Vec<ShareOutcome> {
@@ -157,9 +158,9 @@ pub(crate) async fn exchange_shares(
         acknowledge_error: CORE_ENDED,
         ..ShareOutcome::default()
     };
-    let by_owner = shard.by_owner(items).await;
+    let by_owner = messenger.by_owner(items).await;
     if by_owner.len() <= 1 || terms.allowance.records == 0 {
-        return shard
+        return messenger
             .ask_owners(by_owner, |items| ask(terms, items), ended)
             .await;
     }
@@ -175,14 +176,17 @@ pub(crate) async fn exchange_shares(
     turns.sort_by_key(|(places, ..)| places[0]);
     let mut without_records = terms.clone();
     without_records.allowance.records = 0;
-    let mut outcomes = shard
+    let mut outcomes = messenger
         .ask_owners(by_owner, |items| ask(&without_records, items), ended)
         .await;
     for (places, core, items) in turns {
         if places.iter().all(|place| outcomes[*place].waiting == 0) {
             continue;
         }
-        let lent = shard.ask(core, ask(terms, items)).await.unwrap_or_default();
+        let lent = messenger
+            .ask(core, ask(terms, items))
+            .await
+            .unwrap_or_default();
         let has_records = lent.iter().any(|one| !one.acquired.is_empty());
         for (place, outcome) in places.into_iter().zip(lent) {
             outcomes[place].continue_with(outcome);
@@ -195,17 +199,17 @@ pub(crate) async fn exchange_shares(
 }
 
 /// Waits until a group may get about `bytes_min` bytes of these partitions. May return early.
-pub(crate) async fn await_shares(
-    shard: &Rc<Shard>,
+pub async fn await_shares(
+    messenger: &Messenger,
     group: &Arc<str>,
     keys: Vec<PartitionKey>,
     bytes_min: usize,
 ) {
-    let by_owner = shard.by_owner(keys).await;
+    let by_owner = messenger.by_owner(keys).await;
     let bytes_min = bytes_min.div_ceil(by_owner.len().max(1));
     let waits = by_owner.into_iter().map(|(core, (_, keys))| {
         let group = Arc::clone(group);
-        Box::pin(shard.ask(
+        Box::pin(messenger.ask(
             core,
             Box::new(AwaitShares {
                 group,

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use streambus_shards::Traffic;
 
 use super::Ask;
-use crate::shard::Shard;
+use crate::Shard;
 
 /// Answered once the core has started.
 #[derive(Debug, Clone, Copy)]

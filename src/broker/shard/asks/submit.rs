@@ -2,12 +2,12 @@
 
 use std::rc::Rc;
 
+use streambus_broker_control::{Submit, stops};
+use streambus_metadata::{Command, Decision, NodeFile};
 use streambus_shards::{CoreId, Traffic};
 
 use super::Ask;
-use crate::control::{Submit, stops};
-use crate::shard::Shard;
-use streambus_metadata::{Command, Decision, NodeFile};
+use crate::{Messenger, Shard};
 
 /// The core that the controller runs on.
 pub const CONTROLLER_CORE: CoreId = CoreId(0);
@@ -31,9 +31,9 @@ impl Ask for SubmitCommand {
     }
 }
 
-impl Submit for Rc<Shard> {
+impl Submit for Messenger {
     async fn submit(&self, command: Command) -> Decision {
-        let file = self.image(|image| image.file().clone());
+        let file = self.image.with(|image| image.file().clone());
         let submitted = SubmitCommand(Box::new((command, file)));
         self.ask(CONTROLLER_CORE, submitted)
             .await

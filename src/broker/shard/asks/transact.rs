@@ -14,7 +14,8 @@ use streambus_shards::Traffic;
 use streambus_storage::PartitionKey;
 
 use super::Ask;
-use crate::shard::Shard;
+use crate::Messenger;
+use crate::Shard;
 
 /// A transactional id and a request. Boxed to fit the slot of a ring.
 #[derive(Debug)]
@@ -71,15 +72,15 @@ impl Ask for Transact {
 
 /// The transaction coordinators of this core, once they are registered.
 #[derive(Default)]
-pub(crate) struct TransactionLink(RefCell<Option<Weak<dyn TransactionService>>>);
+pub struct TransactionLink(RefCell<Option<Weak<dyn TransactionService>>>);
 
 impl TransactionLink {
     /// Registers the service that answers requests about transactional ids, until it is dropped.
-    pub(crate) fn serve(&self, service: &Rc<dyn TransactionService>) {
+    pub fn serve(&self, service: &Rc<dyn TransactionService>) {
         *self.0.borrow_mut() = Some(Rc::downgrade(service));
     }
 
-    pub(in crate::shard) fn service(&self) -> Result<Rc<dyn TransactionService>, ErrorCode> {
+    pub(crate) fn service(&self) -> Result<Rc<dyn TransactionService>, ErrorCode> {
         let service = self.0.borrow();
         let service = service.as_ref().and_then(Weak::upgrade);
         service.ok_or(ErrorCode::CoordinatorNotAvailable)
@@ -90,17 +91,14 @@ impl TransactionLink {
 ///
 /// # Errors
 /// If the coordinator cannot answer. The client may retry after each of these codes.
-pub(crate) async fn transact(
-    shard: &Rc<Shard>,
+pub async fn transact(
+    transactions: &TransactionLink,
+    messenger: &Messenger,
     transactional_id: &str,
     request: TransactionRequest,
 ) -> TransactOutcome {
-    let key = shard
-        .coordinators
-        .transactions
-        .service()?
-        .partition_of(transactional_id)?;
+    let key = transactions.service()?.partition_of(transactional_id)?;
     let ask = Transact(Box::new((transactional_id.into(), request)));
-    let answer = shard.ask(shard.owner(key), ask).await;
+    let answer = messenger.ask(messenger.owner(key), ask).await;
     answer.map_or(Err(ErrorCode::NotCoordinator), |answer| *answer)
 }

@@ -13,18 +13,19 @@ use streambus_storage::{AppendError, Lane, PartitionKey};
 
 use super::Ask;
 use super::owners::{AboutPartition, CORE_ENDED};
+use crate::Messenger;
+use crate::append::Goal;
 use crate::error;
-use crate::shard::append::Goal;
-use crate::shard::hosted::{HostedPartition, Partitions};
-use crate::shard::image::CoreImage;
-use crate::shard::lease::NodeLease;
-use crate::shard::parts::BaseParts;
-use crate::shard::producers::KnownProducers;
-use crate::shard::remote::Markers;
-use crate::shard::roles::Observers;
-use crate::shard::upkeep::Space;
-use crate::shard::waiters::End;
-use crate::shard::{LongWork, Shard};
+use crate::hosted::{HostedPartition, Partitions};
+use crate::image::CoreImage;
+use crate::lease::NodeLease;
+use crate::parts::BaseParts;
+use crate::producers::KnownProducers;
+use crate::remote::Markers;
+use crate::roles::Observers;
+use crate::upkeep::Space;
+use crate::waiters::End;
+use crate::{LongWork, Shard};
 
 /// Markers to write. Boxed to fit the slot of a ring.
 #[derive(Debug)]
@@ -85,7 +86,7 @@ impl Ask for WriteMarkers {
 }
 
 /// Appends markers to the partitions that this core leads.
-pub(in crate::shard) struct MarkerWriter {
+pub(crate) struct MarkerWriter {
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
     lease: Rc<NodeLease>,
@@ -95,7 +96,7 @@ pub(in crate::shard) struct MarkerWriter {
 }
 
 impl MarkerWriter {
-    pub(in crate::shard) fn new(
+    pub(crate) fn new(
         base: &BaseParts,
         producers: &Rc<KnownProducers>,
         observers: &Rc<Observers>,
@@ -207,7 +208,7 @@ impl MarkerWriter {
 }
 
 /// Writes markers to partitions on any core of this node.
-pub(crate) async fn write_markers_here(shard: &Rc<Shard>, markers: Markers) -> Vec<MarkerOutcome> {
+pub async fn write_markers_here(messenger: &Messenger, markers: Markers) -> Vec<MarkerOutcome> {
     let Markers {
         end,
         epoch_is_new,
@@ -220,8 +221,10 @@ pub(crate) async fn write_markers_here(shard: &Rc<Shard>, markers: Markers) -> V
             places,
         }))
     };
-    let by_owner = shard.by_owner(places).await;
-    shard.ask_owners(by_owner, ask, || Err(CORE_ENDED)).await
+    let by_owner = messenger.by_owner(places).await;
+    messenger
+        .ask_owners(by_owner, ask, || Err(CORE_ENDED))
+        .await
 }
 
 /// The result of a marker that a topic does not take because it is not writable: the offset that

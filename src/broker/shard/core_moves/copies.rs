@@ -3,23 +3,23 @@
 use std::rc::Rc;
 
 use super::CoreMoves;
-use crate::shard::hosted::Partitions;
-use crate::shard::parts::BaseParts;
-use crate::shard::producers::KnownProducers;
-use crate::shard::replicas::{FollowerSide, LogCuts, ReplicaSources};
-use crate::shard::roles::Observers;
+use crate::hosted::Partitions;
+use crate::parts::BaseParts;
+use crate::producers::KnownProducers;
+use crate::replicas::{FollowerSide, LogCuts, ReplicaSources};
+use crate::roles::Observers;
 
 /// A second set of the parts that a follower needs. So no client, quota or retention meets a copy,
 /// and a core may have a replica and its copy at once.
-pub(in crate::shard) struct Copies {
-    pub(in crate::shard) partitions: Rc<Partitions>,
-    pub(in crate::shard) producers: Rc<KnownProducers>,
-    pub(in crate::shard) sources: Rc<ReplicaSources>,
+pub(crate) struct Copies {
+    pub(crate) partitions: Rc<Partitions>,
+    pub(crate) producers: Rc<KnownProducers>,
+    pub(crate) sources: Rc<ReplicaSources>,
     pub(super) follower: Rc<FollowerSide>,
 }
 
 impl Copies {
-    pub(in crate::shard) fn new(
+    pub(crate) fn new(
         base: &BaseParts,
         observers: &Rc<Observers>,
         moves: &Rc<CoreMoves>,

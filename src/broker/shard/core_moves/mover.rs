@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_broker_control::Submit;
 use streambus_metadata::commands::AdvanceCoreMove;
 use streambus_metadata::tables::CoreMove;
 use streambus_metadata::{FOURTH_VERSION, MetadataIndex, MoveStage, MoveStep, NodeView};
@@ -14,10 +15,9 @@ use streambus_rules::partition::LogTail;
 use streambus_shards::sync::either;
 use streambus_shards::{Instant, now, sleep, timeout, yield_if_needed};
 
-use crate::control::Submit;
-use crate::shard::Shard;
-use crate::shard::asks::{MoveObstacle, MovedBatches, ReadForMove};
-use crate::shard::replicas::{Content, ReplicateRequest, Source};
+use crate::Shard;
+use crate::asks::{MoveObstacle, MovedBatches, ReadForMove};
+use crate::replicas::{Content, ReplicateRequest, Source};
 
 /// How long a partition may stand still for a handover. It takes two changes of the metadata and a
 /// sync. This is half of the time after which a follower leaves its ISR by default.
@@ -59,7 +59,7 @@ struct Mover {
 }
 
 /// Carries out moves until the node stops. Call this once the cluster has accepted this start.
-pub(crate) async fn keep_moving(shard: Rc<Shard>) {
+pub async fn keep_moving(shard: Rc<Shard>) {
     let mover = Mover {
         shard: Rc::clone(&shard),
         warned: Cell::new(None),
@@ -201,7 +201,7 @@ impl Mover {
             .image
             .replica_lane(key)
             .ok_or(MoveObstacle::NotReady)?;
-        let from = shard.core_of(from);
+        let from = shard.messenger.core_of(from);
         let source = Source {
             node: shard.image(NodeView::node),
             core: from.0,
@@ -211,7 +211,10 @@ impl Mover {
         source.outbox.take();
         shard.copies.follower.next_ack(&source, key);
         let tail = self.tail(key).ok_or(MoveObstacle::NotReady)?;
-        let answer = shard.ask(from, Box::new(ReadForMove { key, tail })).await;
+        let answer = shard
+            .messenger
+            .ask(from, Box::new(ReadForMove { key, tail }))
+            .await;
         let mut moved = answer.unwrap_or(Err(MoveObstacle::NotReady))?;
         if let Some(producers) = moved.producers.take() {
             shard
@@ -287,7 +290,7 @@ impl Mover {
             step,
         };
         // After a refusal, the metadata show what to do next.
-        if self.shard.submit(command.into()).await.is_err() {
+        if self.shard.messenger.submit(command.into()).await.is_err() {
             sleep(LOOK_AGAIN_AFTER).await;
             return Some(LOOK_AGAIN_AFTER);
         }

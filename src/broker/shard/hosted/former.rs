@@ -17,21 +17,21 @@ use streambus_rules::partition::custody::Proof;
 use streambus_telemetry::{PartitionProblem, PartitionTrouble};
 
 use super::HostedPartition;
-use crate::shard::image::CoreImage;
-use crate::shard::lanes::Lanes;
-use crate::shard::lease::NodeLease;
-use crate::shard::parts::BaseParts;
-use crate::shard::replicas::LogChecks;
-use crate::shard::upkeep::Space;
+use crate::image::CoreImage;
+use crate::lanes::Lanes;
+use crate::lease::NodeLease;
+use crate::parts::BaseParts;
+use crate::replicas::LogChecks;
+use crate::upkeep::Space;
 
 /// The most that health names.
 const NAMED_MAX: usize = 10;
 
 /// A partition, and the number of a lane.
-pub(in crate::shard) type LogInLane = (PartitionKey, u16);
+pub(crate) type LogInLane = (PartitionKey, u16);
 
 /// The leader epoch of the last intact record of a log, and the offset after it.
-pub(in crate::shard) type LogReach = (Option<i32>, i64);
+pub(crate) type LogReach = (Option<i32>, i64);
 
 /// See the module.
 pub(super) struct FormerReplica {
@@ -61,7 +61,7 @@ impl FormerReplica {
 }
 
 /// The former replicas in the lanes of one core.
-pub(in crate::shard) struct FormerReplicas {
+pub(crate) struct FormerReplicas {
     kept: RefCell<BTreeMap<LogInLane, FormerReplica>>,
     image: Rc<CoreImage>,
     lanes: Rc<Lanes>,
@@ -87,7 +87,7 @@ impl FormerReplicas {
         assert!(other.is_none(), "{log:?} has left its lane twice");
     }
 
-    pub(in crate::shard) fn has(&self, log: LogInLane) -> bool {
+    pub(crate) fn has(&self, log: LogInLane) -> bool {
         self.kept.borrow().contains_key(&log)
     }
 
@@ -103,13 +103,13 @@ impl FormerReplicas {
     }
 
     /// The state of a log, for the events of its lane.
-    pub(in crate::shard) fn partition(&self, log: LogInLane) -> Option<RefMut<'_, Partition>> {
+    pub(crate) fn partition(&self, log: LogInLane) -> Option<RefMut<'_, Partition>> {
         let kept = self.kept.borrow_mut();
         RefMut::filter_map(kept, |kept| Some(&mut kept.get_mut(&log)?.partition)).ok()
     }
 
     /// A commit has ended that began while the log was a replica.
-    pub(in crate::shard) fn durable(&self, log: LogInLane, end: Offset) {
+    pub(crate) fn durable(&self, log: LogInLane, end: Offset) {
         let mut kept = self.kept.borrow_mut();
         if let Some(former) = kept.get_mut(&log).filter(|it| !it.is_being_cut) {
             former.partition.durable(end);
@@ -117,7 +117,7 @@ impl FormerReplicas {
     }
 
     /// A repair may have dropped records from this offset on. Returns whether there is such a log.
-    pub(in crate::shard) fn note_hole(&self, key: PartitionKey, start: Offset) -> bool {
+    pub(crate) fn note_hole(&self, key: PartitionKey, start: Offset) -> bool {
         let mut kept = self.kept.borrow_mut();
         let own = kept.range_mut((key, 0)..=(key, u16::MAX));
         own.map(|(_, former)| former.hole = Some(start)).count() > 0
@@ -176,7 +176,7 @@ impl FormerReplicas {
     }
 
     /// How far the logs of a partition reach that could become its replica.
-    pub(in crate::shard) fn reaches(&self, key: PartitionKey) -> Vec<(LogReach, u16)> {
+    pub(crate) fn reaches(&self, key: PartitionKey) -> Vec<(LogReach, u16)> {
         let kept = self.kept.borrow();
         let own = kept.range((key, 0)..=(key, u16::MAX));
         let reach = |(&(_, lane), former): (&LogInLane, &FormerReplica)| {
@@ -190,7 +190,7 @@ impl FormerReplicas {
     }
 
     /// What health says of them.
-    pub(in crate::shard) fn trouble(&self) -> Option<PartitionTrouble> {
+    pub(crate) fn trouble(&self) -> Option<PartitionTrouble> {
         let kept = self.kept.borrow();
         let named = kept.keys().take(NAMED_MAX).map(|log| self.name_of(*log));
         let is_shown = !kept.is_empty() && self.image.with(|image| self.is_current(image));

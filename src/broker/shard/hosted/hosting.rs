@@ -22,19 +22,17 @@ use streambus_telemetry::{CoreMetrics, TopicMetrics};
 
 use super::former::{FormerReplica, FormerReplicas, LogInLane};
 use super::{HostedPartition, Partitions, RecoveredPartitions, TrafficMarks, saved_producers};
-use crate::shard::core_moves::{Copies, CoreMoves, Holding};
-use crate::shard::image::CoreImage;
-use crate::shard::lanes::Lanes;
-use crate::shard::lifecycle::Lifecycle;
-use crate::shard::parts::{BaseParts, ReplicaParts};
-use crate::shard::producers::KnownProducers;
-use crate::shard::refused::RefusedBatches;
-use crate::shard::replicas::{
-    CacheMarks, Caching, HostedMirror, LogChecks, ReplicaRole, ReplicaSources,
-};
-use crate::shard::roles::{Observers, Role, RoleEvent};
-use crate::shard::tiers::Tiers;
-use crate::shard::upkeep::InSyncKeeper;
+use crate::core_moves::{Copies, CoreMoves, Holding};
+use crate::image::CoreImage;
+use crate::lanes::Lanes;
+use crate::lifecycle::Lifecycle;
+use crate::parts::{BaseParts, ReplicaParts};
+use crate::producers::KnownProducers;
+use crate::refused::RefusedBatches;
+use crate::replicas::{CacheMarks, Caching, HostedMirror, LogChecks, ReplicaRole, ReplicaSources};
+use crate::roles::{Observers, Role, RoleEvent};
+use crate::tiers::Tiers;
+use crate::upkeep::InSyncKeeper;
 
 /// The partitions that get new settings in one step, about 100 µs.
 const REFRESHED_AT_ONCE: i32 = 256;
@@ -49,7 +47,7 @@ struct TopicParts {
 }
 
 /// Adds and removes the partitions of one core, and gives them their roles and settings.
-pub(in crate::shard) struct Hosting {
+pub(crate) struct Hosting {
     former: FormerReplicas,
     is_judging: Cell<bool>,
     lifecycle: Rc<Lifecycle>,
@@ -70,7 +68,7 @@ pub(in crate::shard) struct Hosting {
 }
 
 impl Hosting {
-    pub(in crate::shard) fn new(
+    pub(crate) fn new(
         base: &BaseParts,
         producers: &Rc<KnownProducers>,
         observers: &Rc<Observers>,
@@ -98,12 +96,12 @@ impl Hosting {
         }
     }
 
-    pub(in crate::shard) fn former(&self) -> &FormerReplicas {
+    pub(crate) fn former(&self) -> &FormerReplicas {
         &self.former
     }
 
     /// Takes over what a lane has of a partition that is no longer in it.
-    pub(in crate::shard) fn found_former(self: &Rc<Self>, lane: u16, found: RecoveredPartition) {
+    pub(crate) fn found_former(self: &Rc<Self>, lane: u16, found: RecoveredPartition) {
         let key = found.key;
         let place = self.image.with(|image| image.place(key).cloned());
         let place = place.expect("only a known partition has moved");
@@ -116,7 +114,7 @@ impl Hosting {
     /// Call this if the core may have missed that a replica has left and come back: at a start, and
     /// for a snapshot. A replica that has come back stays among the added ones until it is in sync.
     /// Most of those have never left, so a log goes on if comparing its epochs is enough.
-    pub(in crate::shard) fn doubt(&self, key: PartitionKey) {
+    pub(crate) fn doubt(&self, key: PartitionKey) {
         let Some(mut hosted) = self.partitions.get_mut(key) else {
             return;
         };
@@ -138,7 +136,7 @@ impl Hosting {
     }
 
     /// Follows a delta that the image has absorbed. `deleted` are the topics that it deleted.
-    pub(in crate::shard) fn absorbed(self: &Rc<Self>, delta: &Delta, deleted: &[Rc<Topic>]) {
+    pub(crate) fn absorbed(self: &Rc<Self>, delta: &Delta, deleted: &[Rc<Topic>]) {
         self.in_sync.note_news();
         for topic in deleted {
             let events = self.drop_topic(topic);
@@ -199,7 +197,7 @@ impl Hosting {
 
     /// Gives all partitions their current settings. Call it after the defaults have changed. There
     /// may be very many partitions, so other tasks run in between.
-    pub(in crate::shard) async fn refresh_all(self: &Rc<Self>) {
+    pub(crate) async fn refresh_all(self: &Rc<Self>) {
         let topics: Vec<(TopicId, i32)> = self.image.with(|image| {
             let topics = image.topics();
             let counts = topics.map(|topic| (topic.id, topic.partition_count()));
@@ -227,7 +225,7 @@ impl Hosting {
 
     /// Hosts those of the given partitions that are on this core's lanes, with their current roles
     /// and settings. Removes partitions that this node no longer holds.
-    pub(in crate::shard) fn host(
+    pub(crate) fn host(
         self: &Rc<Self>,
         topic: &Topic,
         partitions: Range<i32>,
@@ -409,7 +407,7 @@ impl Hosting {
     }
 
     /// Removes the partitions of a deleted topic, and frees their space.
-    pub(in crate::shard) fn drop_topic(self: &Rc<Self>, topic: &Topic) -> Vec<RoleEvent> {
+    pub(crate) fn drop_topic(self: &Rc<Self>, topic: &Topic) -> Vec<RoleEvent> {
         self.refused.forget_topic(topic);
         self.metrics.topics.end(topic.id, &topic.name);
         let keys = (0..topic.partition_count()).map(|index| PartitionKey {
@@ -425,7 +423,7 @@ impl Hosting {
     }
 
     /// Removes what is in lanes whose disks have failed.
-    pub(in crate::shard) fn leave_failed_lanes(self: &Rc<Self>) {
+    pub(crate) fn leave_failed_lanes(self: &Rc<Self>) {
         let mut keys = Vec::new();
         for all in [&self.partitions, &self.copies.partitions] {
             all.each(|key, it| keys.extend(self.lanes.has_failed(it.lane_number).then_some(key)));
@@ -492,7 +490,7 @@ impl Hosting {
     }
 
     /// Drops the copy of a move, which its replica or the topic's deletion makes needless.
-    pub(in crate::shard) fn give_up_copy(self: &Rc<Self>, key: PartitionKey) {
+    pub(crate) fn give_up_copy(self: &Rc<Self>, key: PartitionKey) {
         if let Some(hosted) = self.take_copy(key) {
             self.drop_partition(key, hosted.lane_number);
         }
@@ -507,7 +505,7 @@ impl Hosting {
     }
 
     /// Frees the space of a partition that has left a lane. If the lane fails, the next start does.
-    pub(in crate::shard) fn drop_partition(self: &Rc<Self>, key: PartitionKey, number: u16) {
+    pub(crate) fn drop_partition(self: &Rc<Self>, key: PartitionKey, number: u16) {
         let Some(lane) = self.lanes.get(number).cloned() else {
             return;
         };

@@ -8,7 +8,7 @@ use streambus_shards::{Instant, now};
 const WINDOW: Duration = Duration::from_mins(5);
 
 /// The bytes that a replica had got at two earlier moments, the older one first.
-pub(in crate::shard) struct TrafficMarks([(Instant, u64); 2]);
+pub(crate) struct TrafficMarks([(Instant, u64); 2]);
 
 impl TrafficMarks {
     pub(super) fn new(appended_bytes: u64) -> TrafficMarks {

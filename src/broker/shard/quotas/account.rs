@@ -16,7 +16,7 @@ use super::messages::{AccountGrant, AccountReport, QuotaOwner, RateReport};
 const LOG_EVERY: Duration = Duration::from_secs(10);
 
 /// The rates of a tenant. Bytes count for each direction, so that readers can keep up with writers.
-pub(crate) const TENANT_RATES: [(Rate, Quota); 4] = [
+pub const TENANT_RATES: [(Rate, Quota); 4] = [
     (Rate::BytesIn, Quota::BytesPerSecond),
     (Rate::BytesOut, Quota::BytesPerSecond),
     (Rate::Records, Quota::RecordsPerSecond),
@@ -25,7 +25,7 @@ pub(crate) const TENANT_RATES: [(Rate, Quota); 4] = [
 
 /// The connections of a core share the account of their owner.
 #[derive(Debug)]
-pub(crate) struct Account {
+pub struct Account {
     owner: QuotaOwner,
     budgets: RefCell<[Budget; Rate::ALL.len()]>,
     stock: RefCell<Stock>,
@@ -66,7 +66,7 @@ impl Stock {
 
 /// One of a count, until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Held {
+pub struct Held {
     account: Rc<Account>,
     count: Count,
     /// The key of a producer.
@@ -75,7 +75,7 @@ pub(crate) struct Held {
 
 impl Held {
     /// Leaves it to the census, which will find what this stood for.
-    pub(crate) fn keep(self) {
+    pub fn keep(self) {
         self.account.add_counted(self.count, 1);
     }
 }
@@ -111,15 +111,18 @@ impl Account {
         &self.owner
     }
 
-    pub(crate) fn is_informed(&self) -> bool {
+    /// Whether the quota's home has answered yet.
+    pub fn is_informed(&self) -> bool {
         self.is_informed.get()
     }
 
-    pub(crate) fn limit(&self, rate: Rate) -> Option<u64> {
+    /// The limit of a rate for the whole cluster.
+    pub fn limit(&self, rate: Rate) -> Option<u64> {
         self.budgets.borrow()[rate as usize].limit()
     }
 
-    pub(crate) fn set_limit(&self, rate: Rate, limit: Option<u64>) {
+    /// Changes the limit of a rate. `None` removes it.
+    pub fn set_limit(&self, rate: Rate, limit: Option<u64>) {
         self.budgets.borrow_mut()[rate as usize].set_limit(rate, limit, now().since_start());
     }
 
@@ -134,18 +137,18 @@ impl Account {
     }
 
     /// Pays for a request. Returns how long its connection must pause.
-    pub(crate) fn spend(&self, rate: Rate, amount: u64, now: Instant) -> Duration {
+    pub fn spend(&self, rate: Rate, amount: u64, now: Instant) -> Duration {
         self.budgets.borrow_mut()[rate as usize].spend(amount, now.since_start())
     }
 
     /// The time until the debt of a rate is paid.
-    pub(crate) fn delay(&self, rate: Rate, now: Instant) -> Duration {
+    pub fn delay(&self, rate: Rate, now: Instant) -> Duration {
         self.budgets.borrow()[rate as usize].delay(now.since_start())
     }
 
     /// Whether a new connection may pass a long debt. All new ones together get as many requests
     /// as one open connection, so that open ones cannot shut them out.
-    pub(crate) fn take_exception(&self) -> bool {
+    pub fn take_exception(&self) -> bool {
         let is_due = self
             .excepted_at
             .get()
@@ -157,12 +160,12 @@ impl Account {
     }
 
     /// Counts a pause of a connection.
-    pub(crate) fn paused(&self, pause: Duration) {
+    pub fn paused(&self, pause: Duration) {
         self.throttled.set(self.throttled.get() + pause);
     }
 
     /// What the whole cluster holds, as far as this core knows.
-    pub(crate) fn used(&self, count: Count) -> u64 {
+    pub fn used(&self, count: Count) -> u64 {
         let stock = self.stock.borrow();
         stock
             .own(count)
@@ -174,14 +177,14 @@ impl Account {
     }
 
     /// Adds to a count until the next census.
-    pub(crate) fn add_counted(&self, count: Count, amount: u64) {
+    pub fn add_counted(&self, count: Count, amount: u64) {
         let mut stock = self.stock.borrow_mut();
         stock.counted[count as usize] += amount;
         stock.is_due = true;
     }
 
     /// Replaces one count of the last census.
-    pub(crate) fn recount(&self, count: Count, amount: u64) {
+    pub fn recount(&self, count: Count, amount: u64) {
         self.stock.borrow_mut().counted[count as usize] = amount;
     }
 
@@ -213,12 +216,12 @@ impl Account {
     }
 
     /// Whether a connection of this core has the producer.
-    pub(crate) fn has_producer(&self, key: u64) -> bool {
+    pub fn has_producer(&self, key: u64) -> bool {
         self.stock.borrow().producers.contains_key(&key)
     }
 
     /// Counts and logs a refusal. Returns the message for the client.
-    pub(crate) fn refuse(&self, quota: Quota, limit: u64, used: u64) -> String {
+    pub fn refuse(&self, quota: Quota, limit: u64, used: u64) -> String {
         let remedy = match quota {
             Quota::StoredBytes => "delete records or topics",
             Quota::Groups => "delete groups",

@@ -11,8 +11,9 @@ use streambus_shards::{CoreId, now, sleep, spawn, timeout};
 use super::CoreQuotas;
 use super::account::{Account, Held};
 use super::messages::{AccountReport, ClusterUse, ExchangeQuotas, QuotaGrants, QuotaOwner};
-use crate::shard::remote::RemoteCore;
-use crate::shard::{LongWork, Shard};
+use crate::Messenger;
+use crate::remote::RemoteCore;
+use crate::{LongWork, Shard};
 
 /// After this time without the home's answer, a core goes by what it knows.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
@@ -69,12 +70,13 @@ impl CoreQuotas {
 }
 
 async fn ask_home(
-    shard: &Rc<Shard>,
+    messenger: &Messenger,
+    quotas: &CoreQuotas,
     home: RemoteCore,
     reports: Vec<AccountReport>,
     describe: Option<String>,
 ) -> Option<QuotaGrants> {
-    let (node, core) = shard.quotas.own_place();
+    let (node, core) = quotas.own_place();
     let exchange = ExchangeQuotas {
         from: (node.0, core),
         reports,
@@ -82,9 +84,9 @@ async fn ask_home(
     };
     let asking = async {
         if home.0 != node {
-            return shard.ask_core(home, exchange).await;
+            return messenger.ask_core(home, exchange).await;
         }
-        let answer = shard.ask(CoreId(home.1), Box::new(exchange)).await;
+        let answer = messenger.ask(CoreId(home.1), Box::new(exchange)).await;
         answer.ok().map(|grants| *grants)
     };
     timeout(ANSWER_WITHIN, asking).await.ok().flatten()
@@ -93,32 +95,33 @@ async fn ask_home(
 /// Reports accounts of one home, and follows its answer. Returns whether another core has the
 /// new producer.
 async fn exchange(
-    shard: &Rc<Shard>,
+    messenger: &Messenger,
+    quotas: &CoreQuotas,
     home: RemoteCore,
     accounts: &[Rc<Account>],
     new_producer: Option<u64>,
 ) -> bool {
     for account in accounts {
-        shard.image(|image| account.follow_tenant(image));
+        messenger.image.with(|image| account.follow_tenant(image));
     }
     let reports = accounts.iter().map(|it| it.report(new_producer)).collect();
-    let answer = ask_home(shard, home, reports, None).await;
+    let answer = ask_home(messenger, quotas, home, reports, None).await;
     let grants = answer.map(|answer| answer.grants).unwrap_or_default();
-    let cores = shard.image(|image| {
+    let cores = messenger.image.with(|image| {
         let serving = image.nodes().filter(|(node, _)| image.serves(*node));
         serving.map(|(_, it)| usize::from(it.cores)).sum::<usize>()
     });
     for (nth, account) in accounts.iter().enumerate() {
         let grant = grants.get(nth).and_then(Option::as_ref);
-        account.follow(grant, cores.max(shard.cores()));
+        account.follow(grant, cores.max(messenger.cores()));
     }
     grants.iter().flatten().any(|grant| grant.knows_producer)
 }
 
 /// Learns now what the cluster has spent and holds for an account.
-pub(crate) async fn inform(shard: &Rc<Shard>, account: &Rc<Account>) {
-    let home = shard.quotas.home_of(account.owner());
-    exchange(shard, home, std::slice::from_ref(account), None).await;
+pub async fn inform(messenger: &Messenger, quotas: &CoreQuotas, account: &Rc<Account>) {
+    let home = quotas.home_of(account.owner());
+    exchange(messenger, quotas, home, std::slice::from_ref(account), None).await;
 }
 
 /// Takes one of a count. `key` identifies a producer. The core counts it before it asks the
@@ -126,8 +129,9 @@ pub(crate) async fn inform(shard: &Rc<Shard>, account: &Rc<Account>) {
 ///
 /// # Errors
 /// The tenant's use, if that has reached `limit`.
-pub(crate) async fn claim(
-    shard: &Rc<Shard>,
+pub async fn claim(
+    messenger: &Messenger,
+    quotas: &CoreQuotas,
     account: &Rc<Account>,
     (count, key): (Count, u64),
     limit: Option<u64>,
@@ -137,30 +141,34 @@ pub(crate) async fn claim(
         return Ok(held);
     };
     let (home, accounts) = (
-        shard.quotas.home_of(account.owner()),
+        quotas.home_of(account.owner()),
         std::slice::from_ref(account),
     );
     let new_producer = (count == Count::Producers).then_some(key);
-    let is_known = exchange(shard, home, accounts, new_producer).await;
+    let is_known = exchange(messenger, quotas, home, accounts, new_producer).await;
     let used = account.others(count).saturating_add(before);
     if is_known || used < limit {
         return Ok(held);
     }
     // Otherwise the home would count it until the next report, and might refuse others for it.
     drop(held);
-    exchange(shard, home, accounts, None).await;
+    exchange(messenger, quotas, home, accounts, None).await;
     Err(used)
 }
 
 /// What a tenant uses in the whole cluster. `None` if its home does not answer.
-pub(crate) async fn cluster_use(shard: &Rc<Shard>, tenant: &str) -> Option<ClusterUse> {
-    let home = shard.quotas.home_of(&QuotaOwner::of_tenant(tenant));
-    let answer = ask_home(shard, home, Vec::new(), Some(tenant.to_owned()));
+pub async fn cluster_use(
+    messenger: &Messenger,
+    quotas: &CoreQuotas,
+    tenant: &str,
+) -> Option<ClusterUse> {
+    let home = quotas.home_of(&QuotaOwner::of_tenant(tenant));
+    let answer = ask_home(messenger, quotas, home, Vec::new(), Some(tenant.to_owned()));
     answer.await?.described
 }
 
 /// Reports the accounts of this core, as long as it runs. Without accounts it has no timer.
-pub(crate) async fn keep_exchanging(shard: Rc<Shard>) {
+pub async fn keep_exchanging(shard: Rc<Shard>) {
     loop {
         let began = shard.quotas.began.notified();
         if shard.quotas.accounts.borrow().is_empty() {
@@ -172,7 +180,7 @@ pub(crate) async fn keep_exchanging(shard: Rc<Shard>) {
                 // In a task, so that a slow home does not delay the others.
                 let (shard, some) = (Rc::clone(&shard), some.to_vec());
                 let reporting = async move {
-                    exchange(&shard, home, &some, None).await;
+                    exchange(&shard.messenger, &shard.quotas, home, &some, None).await;
                     for account in some {
                         account.is_reporting.set(false);
                     }

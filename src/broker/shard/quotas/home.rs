@@ -15,9 +15,9 @@ use super::CoreQuotas;
 use super::messages::{
     AccountGrant, AccountReport, ClusterUse, ExchangeQuotas, QuotaGrants, QuotaOwner, RateGrant,
 };
-use crate::shard::asks::Ask;
-use crate::shard::remote_asks::RemoteAsk;
-use crate::shard::{LongWork, Shard};
+use crate::asks::Ask;
+use crate::remote_asks::RemoteAsk;
+use crate::{LongWork, Shard};
 
 /// The most ledgers of one core, about 2 KB each. Further clients are limited core by core.
 const LEDGERS_MAX: usize = 100_000;
@@ -109,7 +109,7 @@ impl CoreQuotas {
     }
 
     /// Forgets the ledgers that no core needs, and shows those of tenants in the metrics.
-    pub(crate) async fn tend_ledgers(&self, tenants_max: usize) {
+    pub async fn tend_ledgers(&self, tenants_max: usize) {
         let ledgers = &self.ledgers.0;
         let owners: Vec<QuotaOwner> = ledgers.borrow().keys().cloned().collect();
         let (mut shown, mut work) = (Vec::new(), LongWork::default());
@@ -144,11 +144,7 @@ impl CoreQuotas {
 }
 
 /// The limit and the use of each quota of a tenant. `None` if there is no such tenant.
-pub(crate) fn figures_of(
-    image: &NodeView,
-    id: &str,
-    used: &ClusterUse,
-) -> Option<Vec<QuotaFigure>> {
+pub fn figures_of(image: &NodeView, id: &str, used: &ClusterUse) -> Option<Vec<QuotaFigure>> {
     let quotas = image.tenant(id)?.quotas;
     let rate = |rate: Rate| used.per_second[rate as usize];
     let count = |count: Count| used.counts[count as usize];

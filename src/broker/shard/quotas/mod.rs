@@ -10,7 +10,7 @@
 mod account;
 mod exchange;
 mod home;
-pub(crate) mod messages;
+pub mod messages;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -27,20 +27,20 @@ use super::LongWork;
 use super::hosted::Partitions;
 use super::image::CoreImage;
 use super::parts::BaseParts;
-pub(crate) use account::{Account, Held, TENANT_RATES};
-pub(crate) use exchange::{claim, cluster_use, inform, keep_exchanging};
+pub use account::{Account, Held, TENANT_RATES};
+pub use exchange::{claim, cluster_use, inform, keep_exchanging};
 use home::Ledgers;
-pub(crate) use home::figures_of;
+pub use home::figures_of;
 use messages::QuotaOwner;
 
 /// From this many accounts on a core, new client ids share one. A client chooses its id freely.
 const ACCOUNTS_MAX: usize = 100_000;
 
 /// What each tenant has on one core.
-pub(crate) type TenantCensus = BTreeMap<String, Counts>;
+pub type TenantCensus = BTreeMap<String, Counts>;
 
 /// The accounts and ledgers of one core. Both are empty while no tenant or client quota is in use.
-pub(crate) struct CoreQuotas {
+pub struct CoreQuotas {
     /// Counts the changes of tenants and client quotas, so that connections notice them.
     changes: Cell<u64>,
     accounts: RefCell<BTreeMap<QuotaOwner, Rc<Account>>>,
@@ -70,7 +70,7 @@ impl CoreQuotas {
     }
 
     /// Differs after each change of a quota. Never zero.
-    pub(crate) fn generation(&self) -> u64 {
+    pub fn generation(&self) -> u64 {
         self.changes.get() + 1
     }
 
@@ -86,7 +86,7 @@ impl CoreQuotas {
     }
 
     /// The account of an owner. It ends once nobody refers to it and the home knows all about it.
-    pub(crate) fn account(&self, mut owner: QuotaOwner) -> Rc<Account> {
+    pub fn account(&self, mut owner: QuotaOwner) -> Rc<Account> {
         let mut accounts = self.accounts.borrow_mut();
         if accounts.is_empty() {
             self.began.notify_all();
@@ -103,7 +103,7 @@ impl CoreQuotas {
     }
 
     /// Waits until there is something to count, or to forget.
-    pub(crate) async fn in_use(&self) {
+    pub async fn in_use(&self) {
         loop {
             let began = self.began.notified();
             let has_tenants = self.image.with(|image| !image.table::<Tenant>().is_empty());
@@ -117,7 +117,7 @@ impl CoreQuotas {
 
     /// What each tenant stores on this core. Each replica counts for its part of one, so the sum of
     /// all cores does not jump when a leader changes.
-    pub(crate) async fn stored_by_tenants(&self) -> TenantCensus {
+    pub async fn stored_by_tenants(&self) -> TenantCensus {
         let (mut census, mut work) = (TenantCensus::new(), LongWork::default());
         if self.image.with(|image| image.table::<Tenant>().is_empty()) {
             return census;
@@ -138,7 +138,7 @@ impl CoreQuotas {
     }
 
     /// Replaces what tenants are known to have on this core. The next exchange reports it.
-    pub(crate) async fn take_census(&self, mut census: TenantCensus) {
+    pub async fn take_census(&self, mut census: TenantCensus) {
         let mut work = LongWork::default();
         for account in self.all_accounts() {
             if let Some(tenant) = account.owner().as_tenant() {

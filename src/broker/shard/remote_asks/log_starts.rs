@@ -9,8 +9,9 @@ use streambus_proto::partition::PartitionKey;
 use streambus_rules::partition::Isolation;
 
 use super::RemoteAsk;
-use crate::shard::Shard;
-use crate::shard::asks::{EARLIEST, FindOffset};
+use crate::Messenger;
+use crate::Shard;
+use crate::asks::{EARLIEST, FindOffset};
 
 /// Asks a leader about these topic ids and indexes.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
@@ -34,7 +35,11 @@ impl RemoteAsk for FindLogStarts {
             current_leader_epoch: -1,
             wait: None,
         });
-        let starts = shard.ask_each(questions.collect()).await.into_iter();
+        let starts = shard
+            .messenger
+            .ask_each(questions.collect())
+            .await
+            .into_iter();
         LogStarts(
             starts
                 .map(|start| start.map_or(0, |it| it.offset))
@@ -44,23 +49,20 @@ impl RemoteAsk for FindLogStarts {
 }
 
 /// The first offsets of those partitions whose leaders answer.
-pub(crate) async fn log_starts(
-    shard: &Rc<Shard>,
+pub async fn log_starts(
+    messenger: &Messenger,
     keys: Vec<PartitionKey>,
 ) -> BTreeMap<PartitionKey, i64> {
     let (mut by_core, mut starts) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::new());
     for key in keys {
         by_core
-            .entry(shard.image.remote_leader(key))
+            .entry(messenger.image.remote_leader(key))
             .or_default()
             .push(key);
     }
     for (core, keys) in by_core {
         let ask = FindLogStarts(keys.iter().map(|key| (key.topic.0, key.index)).collect());
-        let answer = match core {
-            Some(core) => shard.ask_core(core, ask).await,
-            None => Some(ask.answer(Rc::clone(shard)).await),
-        };
+        let answer = messenger.ask_at(core, ask).await;
         starts.extend(keys.into_iter().zip(answer.into_iter().flat_map(|it| it.0)));
     }
     starts

@@ -11,10 +11,11 @@ use streambus_shards::{Traffic, timeout};
 
 use super::RemoteAsk;
 use super::shares::partition_of_group;
-use crate::shard::Shard;
-use crate::shard::asks::Ask;
-use crate::shard::remote::RemoteCore;
-use crate::shard::shares::LedGroup;
+use crate::Messenger;
+use crate::Shard;
+use crate::asks::Ask;
+use crate::remote::RemoteCore;
+use crate::shares::LedGroup;
 
 /// The longest wait of one [`AboutMember`]. Another node does not learn that an ask was dropped.
 const MEMBER_WAIT_MAX: Duration = Duration::from_millis(500);
@@ -26,25 +27,41 @@ const WATCH_MAX: Duration = Duration::from_secs(5);
 /// A message from one of a member's sessions.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct AboutMember {
-    pub(crate) group: String,
-    pub(crate) member: String,
-    pub(crate) event: SessionEvent,
+    /// The group's id.
+    pub group: String,
+    /// The member's id.
+    pub member: String,
+    /// What has happened.
+    pub event: SessionEvent,
     wait_ms: u16,
 }
 
 /// What has happened in a session. A loan is its session's holder, and the number of its claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
-pub(crate) enum SessionEvent {
+pub enum SessionEvent {
     /// It has `waiting` records for a fetch that wants `poll`.
     Claim {
+        /// The loan.
         loan: (u64, u64),
+        /// The records that the session could lend.
         waiting: i64,
+        /// The records that the fetch asks for.
         poll: i64,
     },
     /// The member has not reacted to this many records.
-    Confirm { loan: (u64, u64), records: i64 },
+    Confirm {
+        /// The loan.
+        loan: (u64, u64),
+        /// The number of those records.
+        records: i64,
+    },
     /// A fetch finds nothing at this broker, and its client asks no other meanwhile.
-    Idle { node: u16, core: Option<u16> },
+    Idle {
+        /// The broker's node.
+        node: u16,
+        /// Its core, if each core is a broker.
+        core: Option<u16>,
+    },
 }
 
 /// The answer to [`AboutMember`].
@@ -62,12 +79,8 @@ pub enum SessionAdvice {
 }
 
 impl AboutMember {
-    pub(crate) fn new(
-        group: &str,
-        member: &str,
-        event: SessionEvent,
-        wait: Duration,
-    ) -> AboutMember {
+    /// A message whose answer may take as long as `wait`.
+    pub fn new(group: &str, member: &str, event: SessionEvent, wait: Duration) -> AboutMember {
         let wait_ms = wait.min(MEMBER_WAIT_MAX).as_nanos().div_ceil(1_000_000);
         AboutMember {
             group: group.to_owned(),
@@ -78,17 +91,21 @@ impl AboutMember {
     }
 
     /// How long the coordinator may wait for a change.
-    pub(crate) fn wait(&self) -> Duration {
+    pub fn wait(&self) -> Duration {
         Duration::from_millis(self.wait_ms.into()).min(MEMBER_WAIT_MAX)
     }
 
     /// Asks the coordinator, on any node.
-    pub(crate) async fn ask(self, shard: &Rc<Shard>) -> SessionAdvice {
+    pub async fn ask(self, shard: &Rc<Shard>) -> SessionAdvice {
         let within = self.wait() + ANSWER_WITHIN;
-        let key = partition_of_group(shard, &self.group).ok();
+        let key = partition_of_group(&shard.coordinators.observers, &self.group).ok();
         let asked = async {
             match key.and_then(|key| shard.image.remote_leader(key)) {
-                Some(core) => shard.ask_core(core, self).await.unwrap_or_default(),
+                Some(core) => shard
+                    .messenger
+                    .ask_core(core, self)
+                    .await
+                    .unwrap_or_default(),
                 None => self.answer(Rc::clone(shard)).await,
             }
         };
@@ -100,11 +117,12 @@ impl RemoteAsk for AboutMember {
     type Answer = SessionAdvice;
 
     async fn answer(self, shard: Rc<Shard>) -> SessionAdvice {
-        let Ok(key) = partition_of_group(&shard, &self.group) else {
+        let Ok(key) = partition_of_group(&shard.coordinators.observers, &self.group) else {
             return SessionAdvice::None;
         };
         shard
-            .ask(shard.owner(key), Box::new(self))
+            .messenger
+            .ask(shard.messenger.owner(key), Box::new(self))
             .await
             .unwrap_or_default()
     }
@@ -137,10 +155,11 @@ pub struct WatchShares {
 
 /// `None` if no record waits. The number changes when some are lent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
-pub struct BacklogMark(pub(crate) Option<i64>);
+pub struct BacklogMark(pub Option<i64>);
 
 impl WatchShares {
-    pub(crate) fn new(group: &str, keys: &[PartitionKey], seen: BacklogMark) -> WatchShares {
+    /// A watch that ends when the backlog of these partitions differs from `seen`.
+    pub fn new(group: &str, keys: &[PartitionKey], seen: BacklogMark) -> WatchShares {
         WatchShares {
             group: group.to_owned(),
             partitions: keys.iter().map(|key| (key.topic.0, key.index)).collect(),
@@ -149,16 +168,15 @@ impl WatchShares {
     }
 
     /// Asks a core of any node. `None` if it does not answer.
-    pub(crate) async fn ask(
-        self,
-        shard: &Rc<Shard>,
-        (node, core): RemoteCore,
-    ) -> Option<BacklogMark> {
-        if shard.image(streambus_metadata::NodeView::node) == node {
+    pub async fn ask(self, messenger: &Messenger, (node, core): RemoteCore) -> Option<BacklogMark> {
+        if messenger.image.with(streambus_metadata::NodeView::node) == node {
             // The registration may still be that of a start with more cores.
-            shard.ask(shard.core_of(core), Box::new(self)).await.ok()
+            messenger
+                .ask(messenger.core_of(core), Box::new(self))
+                .await
+                .ok()
         } else {
-            shard.ask_core((node, core), self).await
+            messenger.ask_core((node, core), self).await
         }
     }
 }

@@ -17,11 +17,13 @@ use streambus_rules::shares::{Allowance, Holder};
 use streambus_shards::{now, spawn};
 
 use super::RemoteAsk;
-use crate::shard::asks::{
+use crate::Messenger;
+use crate::asks::{
     Acks, AppendItem, AppendOrigin, ConnectionKey, Coordinate, CoordinatorRequest, ShareItem,
     ShareTerms,
 };
-use crate::shard::{Shard, asks};
+use crate::roles::Observers;
+use crate::{Shard, asks};
 
 /// A group, and its `SyncShareProgress` request in version 0.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
@@ -36,18 +38,20 @@ impl RemoteAsk for SyncShares {
 
     async fn answer(self, shard: Rc<Shard>) -> SyncedShares {
         SyncedShares(encoded(
-            &self.ask_here(&shard).await.unwrap_or_else(refused),
+            &self
+                .ask_here(&shard.coordinators.observers, &shard.messenger)
+                .await
+                .unwrap_or_else(refused),
         ))
     }
 }
 
 /// The partition whose leader coordinates a group.
-pub(super) fn partition_of_group(shard: &Shard, group: &str) -> Result<PartitionKey, ErrorCode> {
-    let coordinator = shard
-        .coordinators
-        .observers
-        .of(InternalTopic::OFFSETS.name())
-        .pop();
+pub(super) fn partition_of_group(
+    observers: &Observers,
+    group: &str,
+) -> Result<PartitionKey, ErrorCode> {
+    let coordinator = observers.of(InternalTopic::OFFSETS.name()).pop();
     let coordinator = coordinator.ok_or(ErrorCode::CoordinatorNotAvailable)?;
     coordinator
         .partition_of_group(group)
@@ -57,9 +61,10 @@ pub(super) fn partition_of_group(shard: &Shard, group: &str) -> Result<Partition
 impl SyncShares {
     async fn ask_here(
         self,
-        shard: &Rc<Shard>,
+        observers: &Observers,
+        messenger: &Messenger,
     ) -> Result<SyncShareProgressResponse<'static>, ErrorCode> {
-        let core = shard.owner(partition_of_group(shard, &self.0)?);
+        let core = messenger.owner(partition_of_group(observers, &self.0)?);
         let request = CoordinatorRequest {
             topic: InternalTopic::OFFSETS.name(),
             subject: self.0.into(),
@@ -71,7 +76,7 @@ impl SyncShares {
             message_version: 0,
             message: self.1.into(),
         };
-        let answer = shard.ask(core, Coordinate(Box::new(request))).await;
+        let answer = messenger.ask(core, Coordinate(Box::new(request))).await;
         let answer = answer.map_err(|_| ErrorCode::CoordinatorNotAvailable)??;
         Ok((*answer)
             .try_into()
@@ -176,31 +181,26 @@ impl RemoteAsk for OpenShares {
                 true,
             )
         });
-        let outcomes = asks::exchange_shares(&shard, &terms, items.collect()).await;
+        let outcomes = asks::exchange_shares(&shard.messenger, &terms, items.collect()).await;
         OpenedShares(outcomes.iter().all(|one| one.error == ErrorCode::None))
     }
 }
 
 /// Has the leaders of these partitions load a group's progress. So they store its start, and write
 /// its dead letters.
-pub(crate) async fn open_shares(shard: &Rc<Shard>, group: &str, keys: Vec<PartitionKey>) {
+pub async fn open_shares(messenger: &Messenger, group: &str, keys: Vec<PartitionKey>) {
     // One core of each node asks the others, which saves a link to each.
     let mut by_node = BTreeMap::<_, (_, Vec<_>)>::new();
     for key in keys {
-        let core = shard.image.remote_leader(key);
+        let core = messenger.image.remote_leader(key);
         let of_node = by_node
             .entry(core.map(|(node, _)| node))
             .or_insert((core, Vec::new()));
         of_node.1.push((key.topic.0, key.index));
     }
     let asked = by_node.into_values().map(|(core, partitions)| {
-        let (shard, ask) = (Rc::clone(shard), OpenShares(group.to_owned(), partitions));
-        spawn(async move {
-            match core {
-                Some(core) => shard.ask_core(core, ask).await,
-                None => Some(ask.answer(shard).await),
-            }
-        })
+        let (messenger, ask) = (messenger.clone(), OpenShares(group.to_owned(), partitions));
+        spawn(async move { messenger.ask_at(core, ask).await })
     });
     for answer in asked.collect::<Vec<_>>() {
         if answer.await != Some(OpenedShares(true)) {
@@ -210,40 +210,38 @@ pub(crate) async fn open_shares(shard: &Rc<Shard>, group: &str, keys: Vec<Partit
 }
 
 /// Asks the coordinator of a share group, on any node.
-pub(crate) async fn sync_share_progress(
-    shard: &Rc<Shard>,
+pub async fn sync_share_progress(
+    observers: &Observers,
+    messenger: &Messenger,
     request: &SyncShareProgressRequest<'_>,
 ) -> SyncShareProgressResponse<'static> {
     let ask = SyncShares(request.group_id.to_string(), encoded(request));
-    let response = match partition_of_group(shard, &ask.0)
+    let response = match partition_of_group(observers, &ask.0)
         .ok()
-        .and_then(|key| shard.image.remote_leader(key))
+        .and_then(|key| messenger.image.remote_leader(key))
     {
         Some(core) => {
-            let answer = shard.ask_core(core, ask).await;
+            let answer = messenger.ask_core(core, ask).await;
             answer
                 .and_then(SyncedShares::decode)
                 .ok_or(ErrorCode::CoordinatorNotAvailable)
         }
-        None => ask.ask_here(shard).await,
+        None => ask.ask_here(observers, messenger).await,
     };
     response.unwrap_or_else(refused)
 }
 
 /// Appends a batch on any node, and waits for its commit.
-pub(in crate::shard) async fn append_dead_letters(
-    shard: &Rc<Shard>,
+pub(crate) async fn append_dead_letters(
+    messenger: &Messenger,
     key: PartitionKey,
     batch: Vec<u8>,
 ) -> Result<(), String> {
     let ask = AppendDeadLetters(key.topic.0, key.index, batch);
-    let answer = match shard.image.remote_leader(key) {
-        Some(core) => shard
-            .ask_core(core, ask)
-            .await
-            .ok_or("its leader does not answer")?,
-        None => ask.answer(Rc::clone(shard)).await,
-    };
+    let answer = messenger
+        .ask_at(messenger.image.remote_leader(key), ask)
+        .await
+        .ok_or("its leader does not answer")?;
     answer.0.map_or(Ok(()), Err)
 }
 

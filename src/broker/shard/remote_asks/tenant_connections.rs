@@ -5,8 +5,9 @@ use std::rc::Rc;
 use rkyv::{Archive, Deserialize, Serialize};
 
 use super::RemoteAsk;
-use crate::shard::Shard;
-use crate::shard::asks::CountConnections;
+use crate::Messenger;
+use crate::Shard;
+use crate::asks::CountConnections;
 
 /// Asks a node for the connections of the tenant with this id.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
@@ -21,9 +22,12 @@ impl RemoteAsk for CountNodeConnections {
 
     async fn answer(self, shard: Rc<Shard>) -> TenantConnections {
         let mut count = 0;
-        for core in shard.all_cores() {
+        for core in shard.messenger.all_cores() {
             // A core that has stopped has none.
-            let own = shard.ask(core, CountConnections(self.0.clone())).await;
+            let own = shard
+                .messenger
+                .ask(core, CountConnections(self.0.clone()))
+                .await;
             count += own.unwrap_or(0);
         }
         TenantConnections(count)
@@ -31,16 +35,16 @@ impl RemoteAsk for CountNodeConnections {
 }
 
 /// The connections of a tenant to all nodes in service. `None` if one does not answer.
-pub(crate) async fn tenant_connections(shard: &Rc<Shard>, id: &str) -> Option<u64> {
+pub async fn tenant_connections(messenger: &Messenger, id: &str) -> Option<u64> {
     let ask = CountNodeConnections(id.to_owned());
-    let others: Vec<_> = shard.image(|image| {
+    let others: Vec<_> = messenger.image.with(|image| {
         let nodes = image.nodes().map(|(node, _)| node);
         let others = nodes.filter(|node| *node != image.node() && image.serves(*node));
         others.collect()
     });
-    let mut count = ask.clone().answer(Rc::clone(shard)).await.0;
+    let mut count = messenger.ask_at(None, ask.clone()).await?.0;
     for node in others {
-        count = count.saturating_add(shard.ask_core((node, 0), ask.clone()).await?.0);
+        count = count.saturating_add(messenger.ask_core((node, 0), ask.clone()).await?.0);
     }
     Some(count)
 }

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_broker_control::Submit;
 use streambus_metadata::Delta;
 use streambus_metadata::commands::{AdvanceCoreMove, AnswerPolls, ReportLogs};
 use streambus_metadata::tables::awaited_logs::{LogReport, ReportedLog};
@@ -18,13 +19,12 @@ use streambus_shards::{sleep, spawn, yield_if_needed};
 use streambus_telemetry::CoreMetrics;
 
 use super::{Caching, LogChecks};
-use crate::control::Submit;
-use crate::shard::Shard;
-use crate::shard::asks::FindFormerReplicas;
-use crate::shard::hosted::Partitions;
-use crate::shard::image::CoreImage;
-use crate::shard::parts::BaseParts;
-use crate::shard::roles::Role;
+use crate::Messenger;
+use crate::asks::FindFormerReplicas;
+use crate::hosted::Partitions;
+use crate::image::CoreImage;
+use crate::parts::BaseParts;
+use crate::roles::Role;
 
 /// How often a core looks at the partitions that wait.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
@@ -32,7 +32,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 const REPORTS_MAX: usize = 1_000;
 
 /// Reports the logs of one core, with at most one task.
-pub(in crate::shard) struct LogReporter {
+pub(crate) struct LogReporter {
     has_task: Cell<bool>,
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
@@ -41,7 +41,7 @@ pub(in crate::shard) struct LogReporter {
 }
 
 impl LogReporter {
-    pub(in crate::shard) fn new(base: &BaseParts, checks: &Rc<LogChecks>) -> LogReporter {
+    pub(crate) fn new(base: &BaseParts, checks: &Rc<LogChecks>) -> LogReporter {
         LogReporter {
             has_task: Cell::default(),
             image: Rc::clone(&base.image),
@@ -52,7 +52,7 @@ impl LogReporter {
     }
 
     /// Looks for waits that begin or end. Call this after the roles have changed.
-    pub(in crate::shard) fn absorbed(self: &Rc<Self>, delta: &Delta, controller: &Rc<Shard>) {
+    pub(crate) fn absorbed(self: &Rc<Self>, delta: &Delta, controller: &Messenger) {
         if self.checks.is_starting() {
             return;
         }
@@ -78,7 +78,7 @@ impl LogReporter {
     }
 
     /// Reports in the background, until no partition waits.
-    pub(super) fn report_awaited_logs(self: &Rc<Self>, controller: &Rc<Shard>) {
+    pub(super) fn report_awaited_logs(self: &Rc<Self>, controller: &Messenger) {
         let is_idle = self.image.with(|image| {
             image.table::<AwaitedLogs>().is_empty() && image.table::<LogPoll>().is_empty()
         });
@@ -87,7 +87,7 @@ impl LogReporter {
         }
     }
 
-    async fn keep_reporting_logs(self: Rc<Self>, controller: Rc<Shard>) {
+    async fn keep_reporting_logs(self: Rc<Self>, controller: Messenger) {
         loop {
             let (keys, polled): (Vec<_>, Vec<_>) = self.image.with(|image| {
                 (
@@ -194,11 +194,11 @@ impl LogReporter {
 
 /// Has replicas go back to former ones of this node that reach further. Those answer for themselves
 /// then. Returns the other answers.
-async fn resume_longer_logs(shard: &Rc<Shard>, answers: Vec<PollAnswer>) -> Vec<PollAnswer> {
+async fn resume_longer_logs(messenger: &Messenger, answers: Vec<PollAnswer>) -> Vec<PollAnswer> {
     if answers.is_empty() {
         return answers;
     }
-    let found = shard.ask_all(&FindFormerReplicas).await;
+    let found = messenger.ask_all(&FindFormerReplicas).await;
     let found: BTreeSet<_> = found.into_iter().flatten().flatten().collect();
     // The last one of a partition reaches furthest.
     let best: BTreeMap<_, _> = found.into_iter().map(|it| (it.key, it)).collect();
@@ -210,7 +210,7 @@ async fn resume_longer_logs(shard: &Rc<Shard>, answers: Vec<PollAnswer>) -> Vec<
             .filter(|it| it.reach > (log.last_epoch, log.end));
         let resume = longer.map(|it| AdvanceCoreMove::resume((key, log.node, it.lane)));
         let is_resumed = match resume {
-            Some(resume) => shard.submit(resume.into()).await.is_ok(),
+            Some(resume) => messenger.submit(resume.into()).await.is_ok(),
             None => false,
         };
         others.extend((!is_resumed).then_some(answer));

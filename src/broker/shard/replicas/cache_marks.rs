@@ -17,11 +17,11 @@ use streambus_proto::ids::TopicId;
 use streambus_shards::sync::Line;
 use streambus_shards::{CoreId, DiskError, File, OpenOptions, disk, sleep, spawn, yield_if_needed};
 
-use crate::shard::Shard;
-use crate::shard::hosted::Partitions;
-use crate::shard::image::CoreImage;
-use crate::shard::lifecycle::Lifecycle;
-use crate::shard::parts::BaseParts;
+use crate::Shard;
+use crate::hosted::Partitions;
+use crate::image::CoreImage;
+use crate::lifecycle::Lifecycle;
+use crate::parts::BaseParts;
 
 const DIRECTORY: &str = "caching";
 /// How long a mark waits for the last sync of its topic, or after a failure.
@@ -29,7 +29,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(500);
 
 /// Whether the batches of a replica count before their sync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::shard) enum Caching {
+pub(crate) enum Caching {
     Off,
     /// They will, once the mark is durable.
     Unmarked,
@@ -37,7 +37,7 @@ pub(in crate::shard) enum Caching {
 }
 
 /// The marks of one core.
-pub(in crate::shard) struct CacheMarks {
+pub(crate) struct CacheMarks {
     /// Set once the cluster knows of the marks of earlier starts.
     directory: OnceCell<PathBuf>,
     durable: RefCell<BTreeSet<TopicId>>,
@@ -106,7 +106,7 @@ fn topic_of(name: &str) -> Option<TopicId> {
 }
 
 impl CacheMarks {
-    pub(in crate::shard) fn new(base: &BaseParts) -> CacheMarks {
+    pub(crate) fn new(base: &BaseParts) -> CacheMarks {
         CacheMarks {
             directory: OnceCell::default(),
             durable: RefCell::default(),
@@ -127,7 +127,7 @@ impl CacheMarks {
     }
 
     /// The state of a replica of this topic. Call [`CacheMarks::tend`] afterwards.
-    pub(in crate::shard) fn caching(&self, topic: TopicId, is_wanted: bool) -> Caching {
+    pub(crate) fn caching(&self, topic: TopicId, is_wanted: bool) -> Caching {
         let is_marked = self.durable.borrow().contains(&topic);
         if is_marked != is_wanted {
             self.due.borrow_mut().insert(topic);
@@ -140,12 +140,12 @@ impl CacheMarks {
     }
 
     /// Leaves the mark of a topic for the next start.
-    pub(in crate::shard) fn keep(&self, topic: TopicId) {
+    pub(crate) fn keep(&self, topic: TopicId) {
         self.kept.borrow_mut().insert(topic);
     }
 
     /// Writes and removes the marks that are due, in the background.
-    pub(in crate::shard) fn tend(self: &Rc<Self>) {
+    pub(crate) fn tend(self: &Rc<Self>) {
         if self.directory.get().is_none()
             || self.due.borrow().is_empty()
             || self.has_task.replace(true)
@@ -174,7 +174,7 @@ impl CacheMarks {
     }
 
     /// Removes the marks of synced topics. Call this after the lanes are closed.
-    pub(in crate::shard) async fn end_caching(&self) {
+    pub(crate) async fn end_caching(&self) {
         let topics = self.durable.borrow().clone();
         for topic in topics {
             self.settle_mark(topic).await;
@@ -251,9 +251,12 @@ impl CacheMarks {
 }
 
 /// Begins to write marks. Call this once the cluster has accepted this start.
-pub(crate) fn begin_caching(shard: &Rc<Shard>, data_dir: &Path) {
+pub fn begin_caching(shard: &Rc<Shard>, data_dir: &Path) {
     shard.replicas.marks.begin(data_dir);
-    shard.replicas.log_reports.report_awaited_logs(shard);
+    shard
+        .replicas
+        .log_reports
+        .report_awaited_logs(&shard.messenger);
 }
 
 #[cfg(test)]

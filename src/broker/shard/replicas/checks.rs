@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_broker_control::Submit;
 use streambus_metadata::tables::UncleanElection;
 use streambus_metadata::{Command, Image, InSyncChange, NodeId, NodeView, PartitionPlace};
 use streambus_planted as planted;
@@ -26,11 +27,10 @@ use streambus_shards::{now, sleep, spawn, yield_if_needed};
 use streambus_telemetry::{PartitionProblem, PartitionTrouble};
 
 use super::{Comparison, FollowingNode, ReplicaRole};
-use crate::control::Submit;
-use crate::shard::hosted::{HostedPartition, Partitions};
-use crate::shard::image::CoreImage;
-use crate::shard::parts::BaseParts;
-use crate::shard::roles::{Observers, RoleEvent};
+use crate::hosted::{HostedPartition, Partitions};
+use crate::image::CoreImage;
+use crate::parts::BaseParts;
+use crate::roles::{Observers, RoleEvent};
 
 /// How often a check that waits is looked at again.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -54,7 +54,7 @@ pub(super) fn would_hide_a_planted_bug() -> bool {
 }
 
 /// The checks of one core.
-pub(crate) struct LogChecks {
+pub struct LogChecks {
     /// Whether the cluster has yet to accept this start. The metadata may be old until then.
     is_starting: Cell<bool>,
     /// The lanes that are known to be older copies, or whose disks had failed.
@@ -72,7 +72,7 @@ pub(crate) struct LogChecks {
 }
 
 impl LogChecks {
-    pub(in crate::shard) fn new(base: &BaseParts, observers: &Rc<Observers>) -> LogChecks {
+    pub(crate) fn new(base: &BaseParts, observers: &Rc<Observers>) -> LogChecks {
         LogChecks {
             is_starting: Cell::new(base.image.with(|image| !image.voters().is_empty())),
             suspect_lanes: RefCell::default(),
@@ -87,12 +87,12 @@ impl LogChecks {
     }
 
     /// Whether a partition that is new to the core may be older than this start.
-    pub(in crate::shard) fn is_starting(&self) -> bool {
+    pub(crate) fn is_starting(&self) -> bool {
         self.is_starting.get()
     }
 
     /// What health says of elections.
-    pub(in crate::shard) fn trouble(&self) -> Option<PartitionTrouble> {
+    pub(crate) fn trouble(&self) -> Option<PartitionTrouble> {
         let stuck = self.stuck.borrow();
         let (key, silent) = stuck.first_key_value()?;
         let silent: Vec<_> = silent.iter().map(|it| format!("node {}", it.0)).collect();
@@ -114,7 +114,7 @@ impl LogChecks {
 
     /// Begins to check the replicas that should lead. Call this once the cluster has accepted this
     /// start. `wait` bounds the wait for other replicas.
-    pub(crate) fn begin(
+    pub fn begin(
         self: &Rc<Self>,
         controller: impl Submit + 'static,
         suspect_lanes: Vec<u16>,
@@ -133,7 +133,7 @@ impl LogChecks {
     }
 
     /// Has a replica checked if it should lead and is not proven.
-    pub(in crate::shard) fn check_if_needed(
+    pub(crate) fn check_if_needed(
         &self,
         hosted: &mut HostedPartition,
         key: PartitionKey,
@@ -415,7 +415,7 @@ enum CheckStep {
 
 impl HostedPartition {
     /// The records before `end`, by the leader epoch of the last one.
-    pub(in crate::shard) fn tail_at(&self, key: PartitionKey, end: Offset) -> LogTail {
+    pub(crate) fn tail_at(&self, key: PartitionKey, end: Offset) -> LogTail {
         let mut epochs = self.lane().leader_epochs(key).into_iter();
         let last = epochs.rfind(|(_, start)| *start < end);
         let head = self.tier_head();

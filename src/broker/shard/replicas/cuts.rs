@@ -13,12 +13,12 @@ use streambus_shards::{sleep, spawn};
 use streambus_storage::{Lane, StorageError};
 
 use super::{ReplicaRole, ReplicaSources};
-use crate::shard::hosted::{HostedPartition, Partitions};
-use crate::shard::image::CoreImage;
-use crate::shard::parts::BaseParts;
-use crate::shard::producers::KnownProducers;
-use crate::shard::reader::PartitionReader;
-use crate::shard::roles::{Observers, Role, RoleEvent};
+use crate::hosted::{HostedPartition, Partitions};
+use crate::image::CoreImage;
+use crate::parts::BaseParts;
+use crate::producers::KnownProducers;
+use crate::reader::PartitionReader;
+use crate::roles::{Observers, Role, RoleEvent};
 
 /// How long to wait before a log is cut again, after the disk has refused it.
 const CUT_AGAIN_AFTER: Duration = Duration::from_secs(2);
@@ -33,7 +33,7 @@ pub(super) enum Cut {
 }
 
 /// Cuts the logs of one core. A partition is out of service during its cut, and has one at a time.
-pub(in crate::shard) struct LogCuts {
+pub(crate) struct LogCuts {
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
     producers: Rc<KnownProducers>,
@@ -42,7 +42,7 @@ pub(in crate::shard) struct LogCuts {
 }
 
 impl LogCuts {
-    pub(in crate::shard) fn new(
+    pub(crate) fn new(
         base: &BaseParts,
         producers: &Rc<KnownProducers>,
         observers: &Rc<Observers>,
@@ -73,7 +73,7 @@ impl LogCuts {
     }
 
     /// Lets a log that is not led begin anew after uploaded records, with the producers there.
-    pub(in crate::shard) fn restart_at(
+    pub(crate) fn restart_at(
         self: &Rc<Self>,
         hosted: &mut HostedPartition,
         key: PartitionKey,
@@ -168,7 +168,7 @@ impl LogCuts {
     }
 
     /// Removes the records from `offset` on from a log that this core leads.
-    pub(in crate::shard) async fn cut_led_log(
+    pub(crate) async fn cut_led_log(
         self: &Rc<Self>,
         key: PartitionKey,
         offset: Offset,
@@ -200,7 +200,7 @@ impl LogCuts {
     }
 
     /// Lets an empty log that this core leads begin at a later offset.
-    pub(in crate::shard) async fn restart_led_log(
+    pub(crate) async fn restart_led_log(
         self: &Rc<Self>,
         key: PartitionKey,
         start: Offset,

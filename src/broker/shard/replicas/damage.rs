@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 
+use streambus_broker_control::Submit;
 use streambus_metadata::FOURTH_VERSION;
 use streambus_metadata::commands::ReportDamage;
 use streambus_metadata::tables::DamagedReplica;
@@ -12,26 +13,28 @@ use streambus_planted as planted;
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
 
-use crate::control::Submit;
-use crate::shard::Shard;
-use crate::shard::remote::RemoteCore;
+use crate::CoreImage;
+use crate::Shard;
+use crate::hosted::Partitions;
+use crate::remote::RemoteCore;
 
 /// Reports the damaged replicas of one lane, and has them copied again.
-pub(crate) struct DamageReports {
+pub struct DamageReports {
     lane: u16,
     /// The records whose end was requested. That may still happen, so they allow no cut.
     ending: BTreeMap<PartitionKey, DamagedReplica>,
 }
 
 impl DamageReports {
-    pub(crate) fn new(lane: u16) -> DamageReports {
+    /// The reports about one lane, before any damage.
+    pub fn new(lane: u16) -> DamageReports {
         let ending = BTreeMap::new();
         DamageReports { lane, ending }
     }
 
     /// `lost` has the offset from which each damaged replica can't be trusted. `can_read` asks a
     /// core of another node whether it can read all of these records.
-    pub(crate) async fn tend(
+    pub async fn tend(
         &mut self,
         shard: &Rc<Shard>,
         lost: &BTreeMap<PartitionKey, Offset>,
@@ -50,7 +53,8 @@ impl DamageReports {
         let record_of = |key| shard.image(|image| image.damage(key, node));
         self.ending.retain(|key, it| record_of(*key) == Some(*it));
         for key in keys {
-            let (ends, Some(is_complete)) = (record_of(key), self.is_complete(shard, key)) else {
+            let (ends, Some(is_complete)) = (record_of(key), self.is_complete(&shard.image, key))
+            else {
                 continue;
             };
             let is_due = match (ends, lost.get(&key)) {
@@ -62,14 +66,17 @@ impl DamageReports {
                 (Some(_), Some(_)) if self.ending.contains_key(&key) => true,
                 (Some(_), Some(_)) if is_complete => false,
                 (Some(_), Some(from)) => {
-                    let (leader, range) =
-                        (shard.image.remote_leader(key), copied(shard, key, *from));
+                    let (leader, range) = (
+                        shard.image.remote_leader(key),
+                        copied(&shard.partitions, key, *from),
+                    );
                     let may_cut = match leader.zip(range) {
                         Some((leader, range)) => can_read(leader, key, range).await,
                         None => false,
                     };
                     if may_cut
-                        && (record_of(key), self.is_complete(shard, key)) == (ends, Some(false))
+                        && (record_of(key), self.is_complete(&shard.image, key))
+                            == (ends, Some(false))
                     {
                         shard.replicas.follower.copy_again(key, *from);
                     }
@@ -87,14 +94,17 @@ impl DamageReports {
                 }
                 let replica = (key, node);
                 // After a refusal, the next look asks again.
-                let _ = shard.submit(ReportDamage { replica, ends }.into()).await;
+                let _ = shard
+                    .messenger
+                    .submit(ReportDamage { replica, ends }.into())
+                    .await;
             }
         }
     }
 
     /// `None` if the replica is not in this lane.
-    fn is_complete(&self, shard: &Shard, key: PartitionKey) -> Option<bool> {
-        shard.image(|image| {
+    fn is_complete(&self, image: &CoreImage, key: PartitionKey) -> Option<bool> {
+        image.with(|image| {
             let (place, node) = (image.place(key)?, image.node());
             (place.lane_on(node) == Some(self.lane)).then(|| place.is_complete_on(node))
         })
@@ -102,8 +112,8 @@ impl DamageReports {
 }
 
 /// The committed records that a cut at `from` removes.
-fn copied(shard: &Shard, key: PartitionKey, from: Offset) -> Option<Range<Offset>> {
-    let hosted = shard.partitions.get(key)?;
+fn copied(partitions: &Partitions, key: PartitionKey, from: Offset) -> Option<Range<Offset>> {
+    let hosted = partitions.get(key)?;
     let (log, is_compacted) = (&hosted.partition, hosted.settings().cleanup_policy.compact);
     let start = if is_compacted { Offset(0) } else { from };
     Some(start.max(log.log_start())..log.high_watermark())

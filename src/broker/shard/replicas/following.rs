@@ -22,11 +22,11 @@ use super::{
     Caching, Comparison, Content, LogCuts, OFFSET_MAX, Outbox, Positions, ReplicaRole,
     ReplicateAck, ReplicateRequest, Source,
 };
-use crate::shard::hosted::{HostedPartition, Partitions};
-use crate::shard::image::CoreImage;
-use crate::shard::parts::BaseParts;
-use crate::shard::producers::KnownProducers;
-use crate::shard::upkeep::Space;
+use crate::hosted::{HostedPartition, Partitions};
+use crate::image::CoreImage;
+use crate::parts::BaseParts;
+use crate::producers::KnownProducers;
+use crate::upkeep::Space;
 
 /// How long a follower waits after a failure before it asks the leader again.
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(50);
@@ -47,7 +47,7 @@ enum Step {
 }
 
 /// A partition that this core copies from another node.
-pub(in crate::shard) struct FollowerReplica {
+pub struct FollowerReplica {
     source: Rc<Outbox>,
     step: Step,
     /// Whether the partition is in the outbox.
@@ -151,7 +151,7 @@ enum ReplicateOutcome {
 }
 
 /// Copies the partitions that this core follows.
-pub(crate) struct FollowerSide {
+pub struct FollowerSide {
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
     space: Rc<Space>,
@@ -161,7 +161,7 @@ pub(crate) struct FollowerSide {
 }
 
 impl FollowerSide {
-    pub(in crate::shard) fn new(
+    pub(crate) fn new(
         base: &BaseParts,
         producers: &Rc<KnownProducers>,
         cuts: &Rc<LogCuts>,
@@ -178,7 +178,7 @@ impl FollowerSide {
 
     /// Begins anew with a source, over another connection. Returns whether this core copies any
     /// partition from there.
-    pub(crate) async fn begin_again(self: &Rc<Self>, source: &Source) -> bool {
+    pub async fn begin_again(self: &Rc<Self>, source: &Source) -> bool {
         source.outbox.take();
         let mut any = false;
         for key in self.partitions.keys() {
@@ -208,11 +208,7 @@ impl FollowerSide {
     }
 
     /// What to tell the source about a partition in its outbox.
-    pub(crate) fn next_ack(
-        self: &Rc<Self>,
-        source: &Source,
-        key: PartitionKey,
-    ) -> Option<ReplicateAck> {
+    pub fn next_ack(self: &Rc<Self>, source: &Source, key: PartitionKey) -> Option<ReplicateAck> {
         let mut hosted = self.partitions.get_mut(key)?;
         self.follow_log_start(&mut hosted, key);
         let leader_epoch = hosted.partition.leader_epoch();
@@ -243,7 +239,7 @@ impl FollowerSide {
     ///
     /// # Errors
     /// If a batch is damaged. The connection must be closed then.
-    pub(crate) async fn follow(
+    pub async fn follow(
         self: &Rc<Self>,
         source: &Source,
         request: ReplicateRequest,

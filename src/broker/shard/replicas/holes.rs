@@ -21,13 +21,14 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_broker_config::StartRefusal;
 use streambus_metadata::codec::{Bytes, put_key, put_length};
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
 use streambus_shards::{Queue, disk, sleep, spawn_in};
 use streambus_storage::offline::note_hole;
 
-use crate::shard::Shard;
+use crate::Shard;
 
 /// How often a core looks whether a lane still has holes.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -46,15 +47,15 @@ impl Holes {
     ///
     /// # Errors
     /// If the file exists, but is damaged or can't be read.
-    pub(crate) async fn of(lane: &Path) -> Result<Holes, String> {
+    pub async fn of(lane: &Path) -> Result<Holes, StartRefusal> {
         let name = lane.file_name().unwrap_or_default().to_string_lossy();
         let path = lane.with_file_name(format!("HOLES-OF-{}", name.to_uppercase()));
         let mut first = BTreeMap::new();
         if disk::exists(&path) {
             let bytes = disk::read_file(&path).await;
-            let bytes = bytes.map_err(|error| format!("{error}; check the disk"))?;
+            let bytes = bytes.map_err(|error| StartRefusal(format!("{error}; check the disk")))?;
             first = decode(&bytes).ok_or_else(|| {
-                format!("{} is damaged, so it is unknown which records a repair has dropped; start the node with an empty directory, and it copies everything again", path.display())
+                StartRefusal(format!("{} is damaged, so it is unknown which records a repair has dropped; start the node with an empty directory, and it copies everything again", path.display()))
             })?;
         }
         Ok(Holes { path, first })
@@ -64,7 +65,7 @@ impl Holes {
     ///
     /// # Errors
     /// If the file can't be written.
-    pub(crate) async fn add(mut self, more: &BTreeMap<PartitionKey, Offset>) -> Result<(), String> {
+    pub async fn add(mut self, more: &BTreeMap<PartitionKey, Offset>) -> Result<(), StartRefusal> {
         for (key, start) in more {
             note_hole(&mut self.first, *key, *start);
         }
@@ -72,13 +73,13 @@ impl Holes {
             return Ok(());
         }
         let written = disk::replace_file(&self.path, encode(&self.first)).await;
-        written.map_err(|error| format!("{error}; make it writable and try again"))
+        written.map_err(|error| StartRefusal(format!("{error}; make it writable and try again")))
     }
 }
 
 /// Has the holes of a lane cut out, and then removes their file. Call this before partitions
 /// are copied, and after the cluster has accepted this start.
-pub(crate) fn cut_out(shard: &Rc<Shard>, Holes { path, mut first }: Holes) {
+pub fn cut_out(shard: &Rc<Shard>, Holes { path, mut first }: Holes) {
     for (key, start) in &first {
         if let Some(mut hosted) = shard.partitions.get_mut(*key) {
             hosted.note_hole(*start);
@@ -146,8 +147,8 @@ mod tests {
     use streambus_proto::ids::{LeaderEpoch, TopicId};
 
     use super::*;
-    use crate::peers::tests::on_a_host;
-    use crate::shard::tests::{absorb, batch, log, move_to, on_a_core};
+    use crate::tests::{absorb, batch, log, move_to, on_a_core};
+    use streambus_broker_peers::testing::on_a_host;
 
     #[test]
     fn a_second_repair_keeps_the_earlier_holes_and_a_damaged_file_is_an_error() {
@@ -170,7 +171,7 @@ mod tests {
             let mut damaged = encode(&first);
             damaged[10] ^= 1;
             disk::replace_file(&path, damaged).await.unwrap();
-            let error = Holes::of(lane).await.err().unwrap();
+            let error = Holes::of(lane).await.err().unwrap().0;
             assert!(error.contains("/HOLES-OF-LANE-3 is damaged"), "{error}");
         });
     }

@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_metadata::tables::{MirrorStep, TierHead};
+use streambus_metadata::{NodeId, PartitionPlace};
 use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset};
@@ -18,23 +19,22 @@ use streambus_shards::{Instant, now, sleep};
 use streambus_storage::{Batches, StorageError};
 
 use super::{Comparison, Content, LogChecks, Outbox, Positions, ReplicaRole, ReplicateRequest};
-use crate::shard::Shard;
-use crate::shard::asks::{AppendRefusal, PassThrottle, THROTTLE_CORE};
-use crate::shard::hosted::{HostedPartition, Partitions};
-use crate::shard::image::CoreImage;
-use crate::shard::lease::NodeLease;
-use crate::shard::lifecycle::Lifecycle;
-use crate::shard::parts::BaseParts;
-use crate::shard::reader::{BatchRead, PartitionReader};
-use crate::shard::upkeep::InSyncKeeper;
-use streambus_metadata::{NodeId, PartitionPlace};
+use crate::Messenger;
+use crate::asks::{AppendRefusal, PassThrottle, THROTTLE_CORE};
+use crate::hosted::{HostedPartition, Partitions};
+use crate::image::CoreImage;
+use crate::lease::NodeLease;
+use crate::lifecycle::Lifecycle;
+use crate::parts::BaseParts;
+use crate::reader::{BatchRead, PartitionReader};
+use crate::upkeep::InSyncKeeper;
 
 /// How often a leader looks whether its followers agree. That happens once for each switch.
 const LOOK_EVERY: Duration = Duration::from_millis(5);
 
 /// The replicas of a partition that this core leads.
-pub(in crate::shard) struct LeaderReplicas {
-    pub(in crate::shard) replicas: Replicas<NodeId>,
+pub(crate) struct LeaderReplicas {
+    pub(crate) replicas: Replicas<NodeId>,
     /// What followers with more records may have said.
     pub(super) check: LogCheck<NodeId>,
     /// The number of replicas, without those that a reassignment adds.
@@ -42,7 +42,7 @@ pub(in crate::shard) struct LeaderReplicas {
     /// A majority of them, if that commits.
     pub(super) majority: Option<usize>,
     /// Whether an election must still show that this log has all committed records.
-    pub(in crate::shard) awaits_members: bool,
+    pub(crate) awaits_members: bool,
     pub(super) all_are_in_sync: bool,
     /// Whether consumers may read from followers. These then need each new high watermark at once.
     pub(super) followers_serve: bool,
@@ -54,7 +54,7 @@ pub(in crate::shard) struct LeaderReplicas {
 
 /// The replicas of a partition without those that a reassignment adds, and a majority of them if
 /// that commits.
-pub(in crate::shard) type ReplicaCounts = (usize, Option<usize>);
+pub(crate) type ReplicaCounts = (usize, Option<usize>);
 
 /// A follower whose log has nothing that this one has not.
 struct Reader {
@@ -150,7 +150,7 @@ impl LeaderReplicas {
     }
 
     /// The controller has decided another place with the same leader epoch.
-    pub(in crate::shard) fn decided(&mut self, place: &PartitionPlace, counts: ReplicaCounts) {
+    pub(crate) fn decided(&mut self, place: &PartitionPlace, counts: ReplicaCounts) {
         let stays = |node: NodeId| place.lane_on(node).is_some();
         self.readers.retain(|reader| stays(reader.node));
         self.replicas.keep(stays);
@@ -174,7 +174,7 @@ impl LeaderReplicas {
     }
 
     /// Replicas may have begun to count. Their batches must not wait for the throttle any longer.
-    pub(in crate::shard) fn hurry(&self, key: PartitionKey) {
+    pub(crate) fn hurry(&self, key: PartitionKey) {
         for reader in &self.readers {
             if reader.is_listed && self.replicas.counts(reader.node) {
                 reader.outbox.push(key);
@@ -228,7 +228,7 @@ fn led(hosted: &mut HostedPartition, leader_epoch: LeaderEpoch) -> Option<&mut L
 }
 
 /// Serves the followers of the partitions that this core leads.
-pub(crate) struct LeaderSide {
+pub struct LeaderSide {
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
     lease: Rc<NodeLease>,
@@ -238,7 +238,7 @@ pub(crate) struct LeaderSide {
 }
 
 impl LeaderSide {
-    pub(in crate::shard) fn new(
+    pub(crate) fn new(
         base: &BaseParts,
         in_sync: &Rc<InSyncKeeper>,
         checks: &Rc<LogChecks>,
@@ -255,7 +255,7 @@ impl LeaderSide {
 
     /// Compares a follower's log with this core's. If the follower may copy, the partition gets
     /// into the outbox. Otherwise returns what to tell it.
-    pub(crate) fn compare(
+    pub fn compare(
         &self,
         outbox: &Rc<Outbox>,
         follower: FollowingNode,
@@ -324,7 +324,7 @@ impl LeaderSide {
     }
 
     /// A follower reports that its log is durable from `start` to `end`.
-    pub(crate) fn copied(
+    pub fn copied(
         &self,
         outbox: &Rc<Outbox>,
         key: PartitionKey,
@@ -359,7 +359,7 @@ impl LeaderSide {
 
     /// The next batches of a partition in the outbox, about `bytes_max` bytes. If there are more,
     /// the partition gets into the outbox again. `None` if there is nothing to tell any more.
-    pub(crate) fn next_request(
+    pub fn next_request(
         &self,
         outbox: &Rc<Outbox>,
         key: PartitionKey,
@@ -488,7 +488,7 @@ impl LeaderSide {
 
     /// Waits until the whole ISR has exactly the log of this leader. With `needs_all`, no other
     /// replica may have a record that the leader lacks either.
-    pub(in crate::shard) async fn agreed(
+    pub(crate) async fn agreed(
         &self,
         key: PartitionKey,
         needs_all: bool,
@@ -535,32 +535,29 @@ impl LeaderSide {
 }
 
 /// As [`LeaderSide::next_request`], but waits for the disk and for the throttle.
-pub(crate) async fn catch_up(
-    shard: &Rc<Shard>,
+pub async fn catch_up(
+    messenger: &Messenger,
+    leader: &LeaderSide,
     outbox: &Rc<Outbox>,
     key: PartitionKey,
     bytes_max: usize,
 ) -> Option<ReplicateRequest> {
-    let (stretch, log) = shard.replicas.leader.next_stretch(outbox, key)?;
+    let (stretch, log) = leader.next_stretch(outbox, key)?;
     let read = match stretch.read(&log, bytes_max) {
         BatchRead::Done(read) => read,
         BatchRead::Slow(slow) => slow.finish_for_replica().await,
     };
     let bytes = read.as_ref().map_or(0, |batches| batches.bytes);
-    while let Some(rates) = shard
-        .replicas
-        .leader
-        .throttle(shard.replicas.leader.next_stretch(outbox, key)?.0)
-    {
+    while let Some(rates) = leader.throttle(leader.next_stretch(outbox, key)?.0) {
         let waiting = Box::new(PassThrottle {
             follower: stretch.follower,
             bytes,
             rates,
         });
         // The core ends only when the node stops.
-        let passed = shard.ask(THROTTLE_CORE, waiting).await.ok()?;
+        let passed = messenger.ask(THROTTLE_CORE, waiting).await.ok()?;
         let Err(pause) = passed else { break };
         sleep(pause).await;
     }
-    shard.replicas.leader.request_for(outbox, stretch, read)
+    leader.request_for(outbox, stretch, read)
 }

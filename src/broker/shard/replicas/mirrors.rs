@@ -8,27 +8,27 @@ use streambus_proto::ids::LeaderEpoch;
 use streambus_proto::mirror::MirrorState;
 
 use super::ReplicaRole;
-use crate::shard::asks::AppendRefusal;
-use crate::shard::hosted::HostedPartition;
+use crate::asks::AppendRefusal;
+use crate::hosted::HostedPartition;
 
 /// What a hosted partition knows of mirrors.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::shard) struct HostedMirror {
+pub(crate) struct HostedMirror {
     /// The state of its topic.
-    pub(in crate::shard) state: MirrorState,
+    pub(crate) state: MirrorState,
     /// The leader epoch in which this core has written a marker that resets the producers.
-    pub(in crate::shard) reset_in: Option<LeaderEpoch>,
+    pub(crate) reset_in: Option<LeaderEpoch>,
 }
 
 impl HostedMirror {
     /// That of an ordinary topic.
-    pub(in crate::shard) const NONE: HostedMirror = HostedMirror {
+    pub(crate) const NONE: HostedMirror = HostedMirror {
         state: MirrorState::Writable,
         reset_in: None,
     };
 
     /// The refusal of a producer's batch, unless the topic is writable.
-    pub(in crate::shard) fn refusal(self) -> Option<AppendRefusal> {
+    pub(crate) fn refusal(self) -> Option<AppendRefusal> {
         let message = match self.state {
             MirrorState::Writable => return None,
             MirrorState::ReadOnly => {

@@ -12,9 +12,9 @@ use streambus_shards::sync::Notify;
 
 use super::leading::ReplicaCounts;
 use super::{FollowerReplica, LeaderReplicas, Outbox, ReplicaRole};
-use crate::shard::image::CoreImage;
-use crate::shard::parts::BaseParts;
-use crate::shard::roles::Role;
+use crate::image::CoreImage;
+use crate::parts::BaseParts;
+use crate::roles::Role;
 
 /// A core of another node that this core copies partitions from.
 #[derive(Clone)]
@@ -28,7 +28,7 @@ pub struct Source {
 }
 
 /// The sources of one core.
-pub(crate) struct ReplicaSources {
+pub struct ReplicaSources {
     by_core: RefCell<BTreeMap<(NodeId, u16), Rc<Outbox>>>,
     new: RefCell<Vec<Source>>,
     came: Notify,
@@ -38,7 +38,7 @@ pub(crate) struct ReplicaSources {
 }
 
 impl ReplicaSources {
-    pub(in crate::shard) fn new(base: &BaseParts, of_copies: Option<Rc<Outbox>>) -> ReplicaSources {
+    pub(crate) fn new(base: &BaseParts, of_copies: Option<Rc<Outbox>>) -> ReplicaSources {
         ReplicaSources {
             by_core: RefCell::default(),
             new: RefCell::default(),
@@ -64,7 +64,7 @@ impl ReplicaSources {
     }
 
     /// Waits for a core of another node that this core begins to copy from.
-    pub(crate) async fn next_source(&self) -> Source {
+    pub async fn next_source(&self) -> Source {
         loop {
             let came = self.came.notified();
             let next = self.new.borrow_mut().pop();
@@ -75,7 +75,7 @@ impl ReplicaSources {
         }
     }
 
-    pub(in crate::shard) fn replica_counts(&self, key: PartitionKey) -> ReplicaCounts {
+    pub(crate) fn replica_counts(&self, key: PartitionKey) -> ReplicaCounts {
         self.image.with(|image| {
             let topic = image.topic_by_id(key.topic);
             let majority = topic.and_then(|topic| image.majority(topic, key.index));
@@ -84,7 +84,7 @@ impl ReplicaSources {
     }
 
     /// What is known of the replicas when a role begins: nothing that was known before.
-    pub(in crate::shard) fn replica_role(
+    pub(crate) fn replica_role(
         &self,
         key: PartitionKey,
         role: Role,

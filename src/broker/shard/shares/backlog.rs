@@ -8,7 +8,7 @@ use streambus_storage::PartitionKey;
 
 use super::LedGroup;
 use super::partition::LedShare;
-use crate::shard::waiters::End;
+use crate::waiters::End;
 
 /// When a watch ends that lacks a partition. The next one tries to open it.
 const REOPEN_AFTER: Duration = Duration::from_millis(200);
@@ -25,7 +25,7 @@ impl LedGroup {
     }
 
     /// Returns the sum of the first waiting offsets once it differs from `seen`, or after `wait`.
-    pub(in crate::shard) async fn watch_backlog(
+    pub(crate) async fn watch_backlog(
         &self,
         keys: Vec<PartitionKey>,
         seen: Option<i64>,

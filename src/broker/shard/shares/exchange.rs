@@ -12,8 +12,8 @@ use streambus_storage::PartitionKey;
 
 use super::LedGroup;
 use super::partition::{LedShare, STATE_BYTES_MAX};
-use crate::shard::asks::{ShareItem, ShareOutcome, ShareTerms};
-use crate::shard::waiters::{End, FetchWait};
+use crate::asks::{ShareItem, ShareOutcome, ShareTerms};
+use crate::waiters::{End, FetchWait};
 
 /// How long acknowledgements wait for their commit, as in Kafka. They may still take effect later.
 const STORE_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -25,7 +25,7 @@ type PendingWrite = (Rc<LedShare>, i64);
 
 impl LedGroup {
     /// Applies the acknowledgements, and reads the next records while those are stored.
-    pub(in crate::shard) async fn exchange(
+    pub(crate) async fn exchange(
         &self,
         mut terms: ShareTerms,
         items: &[ShareItem],
@@ -153,7 +153,7 @@ impl LedGroup {
     }
 
     /// Waits until these partitions may have `bytes_min` bytes for a member.
-    pub(in crate::shard) async fn await_records(&self, keys: &[PartitionKey], bytes_min: usize) {
+    pub(crate) async fn await_records(&self, keys: &[PartitionKey], bytes_min: usize) {
         let (fetch, end) = (
             FetchWait::new(bytes_min),
             End::seen_by(self.settings().isolation),

@@ -12,8 +12,8 @@ use streambus_shards::{Buf, now, yield_if_needed};
 use super::LedGroup;
 use super::partition::LedShare;
 use super::window::BatchWindow;
-use crate::shard::asks::{ShareOutcome, ShareTerms};
-use crate::shard::waiters::End;
+use crate::asks::{ShareOutcome, ShareTerms};
+use crate::waiters::End;
 
 /// New records are read ahead by a little more than a stride of a table, which then needs no copy.
 const AHEAD_BYTES: usize = 9 << 17;

@@ -6,6 +6,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_broker_control::Submit;
 use streambus_metadata::{Command, DeadLetterTarget, Layout, Topic};
 use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
@@ -24,10 +25,9 @@ use streambus_storage::PartitionKey;
 use super::LedGroup;
 use super::partition::LedShare;
 use super::window::BatchWindow;
-use crate::control::Submit;
-use crate::shard::quotas::messages::QuotaOwner;
-use crate::shard::remote_asks;
-use crate::shard::tiers::SHARE_GROUPS;
+use crate::quotas::messages::QuotaOwner;
+use crate::remote_asks;
+use crate::tiers::SHARE_GROUPS;
 
 /// A batch ends at this many letters or bytes.
 const LETTERS_MAX: usize = 256;
@@ -282,7 +282,8 @@ impl LedGroup {
                 topic: target.id,
                 index: source_index % target.partition_count(),
             };
-            let written = remote_asks::append_dead_letters(&self.shard, key, batch.build()).await;
+            let written =
+                remote_asks::append_dead_letters(&self.shard.messenger, key, batch.build()).await;
             written.map_err(|why| format!("{} refuses them: {why}", target.name))?;
             self.shard
                 .metrics()
@@ -358,6 +359,7 @@ impl LedGroup {
             };
             refusal = self
                 .shard
+                .messenger
                 .submit(command)
                 .await
                 .err()

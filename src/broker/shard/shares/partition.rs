@@ -12,7 +12,7 @@ use streambus_shards::{Instant, now, rng_u64, wall_ms};
 use streambus_storage::PartitionKey;
 
 use super::window::BatchWindow;
-use crate::shard::waiters::Waiters;
+use crate::waiters::Waiters;
 
 /// With this much state, a core opens no partitions. Those with many ranges then deliver only
 /// records that they have delivered before.

@@ -21,9 +21,9 @@ use streambus_shards::{now, sleep, wall_ms};
 
 use super::LedGroup;
 use super::partition::{LedShare, millis};
-use crate::shard::asks::{EARLIEST, FindOffset, LATEST, Question};
-use crate::shard::remote_asks;
-use crate::shard::waiters::End;
+use crate::asks::{EARLIEST, FindOffset, LATEST, Question};
+use crate::remote_asks;
+use crate::waiters::End;
 
 /// A request ends at this many partitions or bytes. The coordinator handles it in one step.
 const PARTITIONS_MAX: usize = 128;
@@ -61,7 +61,12 @@ impl LedGroup {
                 partitions: partitions.into(),
                 ..SyncShareProgressRequest::default()
             };
-            let response = remote_asks::sync_share_progress(&self.shard, &request).await;
+            let response = remote_asks::sync_share_progress(
+                &self.shard.coordinators.observers,
+                &self.shard.messenger,
+                &request,
+            )
+            .await;
             let (mut results, mut must_retry) = (response.partitions.iter(), false);
             for (share, sequence) in sent {
                 let result = results

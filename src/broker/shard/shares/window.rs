@@ -12,9 +12,9 @@ use streambus_shards::Buf;
 use super::LedGroup;
 use super::partition::{CountedBytes, LedShare};
 use crate::error;
-use crate::shard::reader::{BatchRead, TierRead};
-use crate::shard::tiers::{SHARE_GROUPS, TierAsk};
-use crate::shard::waiters::End;
+use crate::reader::{BatchRead, TierRead};
+use crate::tiers::{SHARE_GROUPS, TierAsk};
+use crate::waiters::End;
 
 /// All batches of a range of offsets. It only moves forward.
 pub(super) struct BatchWindow {

@@ -1,7 +1,7 @@
 //! The rules of a hosted partition and of its reader.
 
 use super::*;
-use crate::shard::replicas::{Caching, Holes};
+use crate::replicas::{Caching, Holes};
 
 /// A partition that this core leads.
 fn led_partition(shard: &Rc<Shard>) -> PartitionKey {

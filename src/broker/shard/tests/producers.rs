@@ -4,8 +4,8 @@ use streambus_proto::records::{set_base_offset, set_partition_leader_epoch};
 use streambus_rules::partition::Overlap;
 
 use super::*;
-use crate::shard::replicas::{Content, Positions, ReplicateRequest};
-use crate::shard::{asks, remote};
+use crate::replicas::{Content, Positions, ReplicateRequest};
+use crate::{asks, remote};
 
 /// Appends records to a partition until another memtable is flushed.
 async fn flush(shard: &Rc<Shard>, key: PartitionKey) {
@@ -73,7 +73,7 @@ async fn write_abort(shard: &Rc<Shard>, key: PartitionKey, producer_id: Producer
         epoch_is_new: false,
         places: vec![place],
     };
-    let ended = remote::write_markers(shard, markers).await;
+    let ended = remote::write_markers(&shard.messenger, markers).await;
     assert_eq!(ended, [Ok(())]);
 }
 
@@ -91,7 +91,9 @@ async fn aborted(shard: &Rc<Shard>, key: PartitionKey) -> Vec<(i64, i64)> {
             isolation: Isolation::ReadCommitted,
             current_leader_epoch: -1,
         };
-        let read = asks::read(shard, vec![item], 20_000).await.remove(0);
+        let read = asks::read(&shard.fetcher, &shard.messenger, vec![item], 20_000)
+            .await
+            .remove(0);
         assert_eq!(read.error, ErrorCode::None);
         if read.records.is_empty() {
             return found.into_iter().collect();

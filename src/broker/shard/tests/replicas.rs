@@ -1,6 +1,6 @@
 //! Tests what a leader acknowledges while its followers and its leader epoch change.
 
-use crate::shard::asks;
+use crate::asks;
 
 use super::*;
 

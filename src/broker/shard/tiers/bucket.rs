@@ -16,7 +16,7 @@ use super::failure::{FailureCause, TierFailure};
 use super::marker::MarkerCheck;
 use super::permits::{Permits, TransferPace};
 use super::uptime;
-use crate::shard::image::CoreImage;
+use crate::image::CoreImage;
 
 /// How often a request that waits asks whether the store makes progress.
 const PROGRESS_POLL: Duration = Duration::from_secs(1);

@@ -12,7 +12,7 @@ use super::bucket::Bucket;
 use super::failure::TierFailure;
 use super::log::TieredLog;
 use super::uptime;
-use crate::shard::gauge;
+use crate::gauge;
 
 /// An object that has no more than a block comes together with its index.
 const SMALL_BYTES_MAX: usize = 1 << 20;

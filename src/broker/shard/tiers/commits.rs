@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
+use streambus_broker_control::Submit;
 use streambus_metadata::Command;
 use streambus_metadata::commands::ChangeTierHeads;
 use streambus_metadata::tables::tier_heads::{HeadChange, HeadRequest};
@@ -16,8 +17,7 @@ use streambus_shards::{Instant, now, sleep, timeout};
 
 use super::keeper::TierKeeper;
 use super::log::TieredLog;
-use crate::control::Submit;
-use crate::shard::Shard;
+use crate::Shard;
 
 /// Each core absorbs a delta in one step.
 const REQUESTS_MAX: usize = 128;
@@ -50,7 +50,7 @@ impl HeadQueue {
     pub(super) async fn submit(&self, command: Command) {
         if let Some(shard) = self.shard.upgrade() {
             // The callers ask again.
-            let _ = shard.submit(command).await;
+            let _ = shard.messenger.submit(command).await;
         }
     }
 
@@ -85,7 +85,7 @@ impl HeadQueue {
 impl TierKeeper {
     /// Moves the log start of a partition in its head, if it is tiered. The leader of `epoch` has
     /// found that `start` is committed and durable.
-    pub(in crate::shard) async fn trim(
+    pub(crate) async fn trim(
         &self,
         (key, epoch): (PartitionKey, LeaderEpoch),
         start: Offset,

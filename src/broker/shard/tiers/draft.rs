@@ -18,7 +18,7 @@ use super::commits::ASK_AGAIN_AFTER;
 use super::failure::{FailureCause, TierFailure};
 use super::keeper::TierKeeper;
 use super::log::TieredLog;
-use crate::shard::hosted::HostedPartition;
+use crate::hosted::HostedPartition;
 
 /// The most expired files that one manifest drops.
 const EXPIRED_MAX: usize = 1_000;

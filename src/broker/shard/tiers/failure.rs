@@ -29,7 +29,7 @@ pub(super) enum FailureCause {
 /// Whoever meets the cause logs and counts it. Others pass it on.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{message}")]
-pub(in crate::shard) struct TierFailure {
+pub(crate) struct TierFailure {
     pub(super) cause: FailureCause,
     message: Rc<str>,
 }

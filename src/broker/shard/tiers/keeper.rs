@@ -28,13 +28,13 @@ use super::permits::Permits;
 use super::reconcile::HeadCheck;
 use super::replica::TierStatus;
 use super::{Tiers, uptime};
-use crate::shard::hosted::{HostedPartition, Partitions};
-use crate::shard::image::CoreImage;
-use crate::shard::lanes::Lanes;
-use crate::shard::lease::NodeLease;
-use crate::shard::parts::BaseParts;
-use crate::shard::replicas::LogCuts;
-use crate::shard::{CoreClock, Lifecycle, Shard, Space, gauge};
+use crate::hosted::{HostedPartition, Partitions};
+use crate::image::CoreImage;
+use crate::lanes::Lanes;
+use crate::lease::NodeLease;
+use crate::parts::BaseParts;
+use crate::replicas::LogCuts;
+use crate::{CoreClock, Lifecycle, Shard, Space, gauge};
 
 /// A visit costs about a microsecond, and a fast producer fills several objects in this time.
 const VISIT_EVERY: Duration = Duration::from_millis(250);
@@ -60,7 +60,7 @@ pub(super) struct LeaderPermits {
 }
 
 /// See the module. Without a tiered topic it has no task.
-pub(crate) struct TierKeeper {
+pub struct TierKeeper {
     pub(super) tiers: Rc<Tiers>,
     pub(super) image: Rc<CoreImage>,
     pub(super) partitions: Rc<Partitions>,
@@ -81,11 +81,7 @@ pub(crate) struct TierKeeper {
 
 impl TierKeeper {
     /// `shard` is only the way to the controller.
-    pub(in crate::shard) fn new(
-        base: &BaseParts,
-        cuts: &Rc<LogCuts>,
-        shard: &Weak<Shard>,
-    ) -> TierKeeper {
+    pub(crate) fn new(base: &BaseParts, cuts: &Rc<LogCuts>, shard: &Weak<Shard>) -> TierKeeper {
         TierKeeper {
             tiers: Rc::clone(&base.tiers),
             image: Rc::clone(&base.image),
@@ -106,7 +102,7 @@ impl TierKeeper {
     }
 
     /// Takes the settings and the store of the node. Without a store, each request fails.
-    pub(crate) fn configure(&self, config: &Config, store: Option<&Arc<dyn ObjectStore>>) {
+    pub fn configure(&self, config: &Config, store: Option<&Arc<dyn ObjectStore>>) {
         let (tiers, settings) = (&self.tiers, &config.tiering);
         tiers.limits.set(UploadLimits {
             age: Duration::from_millis(settings.upload_age_ms),
@@ -122,12 +118,12 @@ impl TierKeeper {
     }
 
     /// What health says of the partitions that this core leads.
-    pub(in crate::shard) fn trouble(&self) -> Option<PartitionTrouble> {
+    pub(crate) fn trouble(&self) -> Option<PartitionTrouble> {
         self.conflicts.borrow().clone()
     }
 
     /// Lets the keeper run once a topic is tiered. Call this when the metadata are current.
-    pub(crate) async fn begin(self: &Rc<Self>) {
+    pub async fn begin(self: &Rc<Self>) {
         self.tiers.has_begun.set(true);
         self.start_if_needed();
         let (keys, began) = (self.tiers.keys.borrow().clone(), now());
@@ -140,7 +136,7 @@ impl TierKeeper {
     }
 
     /// Call this after each delta.
-    pub(in crate::shard) fn absorbed(self: &Rc<Self>, delta: &Delta) {
+    pub(crate) fn absorbed(self: &Rc<Self>, delta: &Delta) {
         self.start_if_needed();
         let describes_topics = |change: &Change| {
             matches!(

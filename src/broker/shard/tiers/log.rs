@@ -76,7 +76,7 @@ struct FailedDownload {
 }
 
 /// See the module. It belongs to one era of the topic.
-pub(in crate::shard) struct TieredLog {
+pub(crate) struct TieredLog {
     pub(super) tiers: Rc<Tiers>,
     pub(super) folder: PartitionFolder,
     head: Cell<TierHead>,
@@ -132,7 +132,7 @@ impl TieredLog {
         }
     }
 
-    pub(in crate::shard) fn head(&self) -> TierHead {
+    pub(crate) fn head(&self) -> TierHead {
         self.head.get()
     }
 
@@ -176,11 +176,11 @@ impl TieredLog {
     }
 
     /// Has the store serve all that it has.
-    pub(in crate::shard) fn distrust_the_disk(&self) {
+    pub(crate) fn distrust_the_disk(&self) {
         self.distrusted_end.set(self.head().end);
     }
 
-    pub(in crate::shard) fn distrusted_end(&self) -> Offset {
+    pub(crate) fn distrusted_end(&self) -> Offset {
         self.distrusted_end.get()
     }
 
@@ -212,7 +212,7 @@ impl TieredLog {
     }
 
     /// Reads the manifest from the store. Returns its end, and the producers there.
-    pub(in crate::shard) async fn verify(&self) -> Result<(Offset, Vec<u8>), TierFailure> {
+    pub(crate) async fn verify(&self) -> Result<(Offset, Vec<u8>), TierFailure> {
         let bucket = &self.tiers.bucket;
         let manifest = bucket
             .manifest(&self.folder, || FileId::of(&self.head()))
@@ -357,7 +357,7 @@ impl TieredLog {
     }
 
     /// Calls `poll` after each download, until it has a result.
-    pub(in crate::shard) async fn until_ready<T>(
+    pub(crate) async fn until_ready<T>(
         &self,
         deadline: Option<Instant>,
         poll: impl Fn() -> Polled<T>,

@@ -26,19 +26,19 @@ const AHEAD_MAX: usize = 64;
 /// The readers that are no connections.
 pub(super) const UPKEEP: ReaderId = ReaderId(1);
 const SEARCHES: ReaderId = ReaderId(2);
-pub(in crate::shard) const SHARE_GROUPS: ReaderId = ReaderId(3);
+pub(crate) const SHARE_GROUPS: ReaderId = ReaderId(3);
 
 /// Who reads, and how much.
 #[derive(Clone, Copy)]
-pub(in crate::shard) struct TierAsk {
-    pub(in crate::shard) reader: ReaderId,
-    pub(in crate::shard) bytes_max: usize,
+pub(crate) struct TierAsk {
+    pub(crate) reader: ReaderId,
+    pub(crate) bytes_max: usize,
     /// Whether the first batch may exceed that.
-    pub(in crate::shard) whole_first: bool,
+    pub(crate) whole_first: bool,
 }
 
 impl TierAsk {
-    pub(in crate::shard) fn at_least_a_batch(reader: ReaderId, bytes_max: usize) -> TierAsk {
+    pub(crate) fn at_least_a_batch(reader: ReaderId, bytes_max: usize) -> TierAsk {
         TierAsk {
             reader,
             bytes_max,
@@ -49,9 +49,9 @@ impl TierAsk {
 
 /// The result of a read. Without batches, the next offset is where the search should go on.
 #[derive(Default)]
-pub(in crate::shard) struct TieredBatches {
-    pub(in crate::shard) batches: Batches,
-    pub(in crate::shard) aborted: Vec<AbortedTransaction>,
+pub(crate) struct TieredBatches {
+    pub(crate) batches: Batches,
+    pub(crate) aborted: Vec<AbortedTransaction>,
 }
 
 /// A block in memory.
@@ -199,7 +199,7 @@ impl TieredLog {
     }
 
     /// Whether a read at the first of these offsets would have a result now.
-    pub(in crate::shard) fn poll_readable(
+    pub(crate) fn poll_readable(
         self: &Rc<Self>,
         offsets: Range<Offset>,
         reader: ReaderId,
@@ -214,7 +214,7 @@ impl TieredLog {
     }
 
     /// Whole batches within these offsets, from the one that contains the first.
-    pub(in crate::shard) fn poll_batches(
+    pub(crate) fn poll_batches(
         self: &Rc<Self>,
         offsets: Range<Offset>,
         ask: TierAsk,
@@ -318,7 +318,7 @@ impl TieredLog {
     }
 
     /// The first record within these offsets that has this timestamp or a later one.
-    pub(in crate::shard) async fn find_time(
+    pub(crate) async fn find_time(
         self: &Rc<Self>,
         lane: &Lane,
         (offsets, time_ms): (Range<Offset>, i64),

@@ -17,9 +17,9 @@ use streambus_tiers::TopicFolder;
 use super::log::{Polled, TieredLog, UploadMode};
 use super::reconcile::HeadCheck;
 use super::{Tiers, uptime};
-use crate::shard::hosted::HostedPartition;
-use crate::shard::replicas::ReplicaRole;
-use crate::shard::roles::Role;
+use crate::hosted::HostedPartition;
+use crate::replicas::ReplicaRole;
+use crate::roles::Role;
 
 /// An upload is overdue this long after it was due.
 const STALLED_AFTER: Duration = Duration::from_mins(1);
@@ -47,12 +47,7 @@ pub struct TierStatus {
 
 impl HostedPartition {
     /// Follows the metadata.
-    pub(in crate::shard) fn follow_tier(
-        &mut self,
-        key: PartitionKey,
-        image: &NodeView,
-        tiers: &Rc<Tiers>,
-    ) {
+    pub(crate) fn follow_tier(&mut self, key: PartitionKey, image: &NodeView, tiers: &Rc<Tiers>) {
         let era = image.tier_era(key.topic);
         self.tier.take_if(|log| Some(log.folder.topic.era) != era);
         let Some(era) = era else { return };
@@ -72,7 +67,7 @@ impl HostedPartition {
     }
 
     /// Keeps a log from leading if it is shorter than the store's, or differs from it.
-    pub(in crate::shard) fn compare_with_tier(&mut self, key: PartitionKey, image: &NodeView) {
+    pub(crate) fn compare_with_tier(&mut self, key: PartitionKey, image: &NodeView) {
         let head = self.tier_head();
         // Only an unclean election lets a log lead that differs. The epochs alone would also blame
         // one that was compacted or repaired, and cost its committed records.
@@ -94,7 +89,7 @@ impl HostedPartition {
     }
 
     /// Whether it takes no records until it has compared its head with the store.
-    pub(in crate::shard) fn awaits_store(&self) -> bool {
+    pub(crate) fn awaits_store(&self) -> bool {
         let check = self.tier.as_ref().map(|log| log.check());
         matches!(check, Some(HeadCheck::Awaited | HeadCheck::Adopting))
     }
@@ -120,12 +115,12 @@ impl HostedPartition {
     }
 
     /// The head of the partition. That of an untiered one is empty.
-    pub(in crate::shard) fn tier_head(&self) -> TierHead {
+    pub(crate) fn tier_head(&self) -> TierHead {
         self.tier.as_ref().map(|log| log.head()).unwrap_or_default()
     }
 
     /// The first offset in any tier. Clients see this one.
-    pub(in crate::shard) fn log_start(&self) -> Offset {
+    pub(crate) fn log_start(&self) -> Offset {
         let local = self.partition.log_start();
         self.tier
             .as_ref()
@@ -134,17 +129,17 @@ impl HostedPartition {
 
     /// The offset before which records are deleted, and gone from this replica. Other replicas
     /// follow this one.
-    pub(in crate::shard) fn deleted_end(&self) -> Offset {
+    pub(crate) fn deleted_end(&self) -> Offset {
         self.log_start().min(self.partition.log_start())
     }
 
     /// Whether the log begins with records that only the store has.
-    pub(in crate::shard) fn has_freed(&self) -> bool {
+    pub(crate) fn has_freed(&self) -> bool {
         self.log_start() < self.partition.log_start()
     }
 
     /// The leader epochs of both tiers, as far as they are known without a download.
-    pub(in crate::shard) fn known_epochs(&self, key: PartitionKey) -> Vec<(LeaderEpoch, Offset)> {
+    pub(crate) fn known_epochs(&self, key: PartitionKey) -> Vec<(LeaderEpoch, Offset)> {
         let (mut epochs, local_start) =
             (self.lane().leader_epochs(key), self.partition.log_start());
         let Some(log) = self.tier.as_ref().filter(|_| self.has_freed()) else {
@@ -169,7 +164,7 @@ impl HostedPartition {
     }
 
     /// The same, once they show where `oldest` and each later epoch end.
-    pub(in crate::shard) fn poll_epochs(
+    pub(crate) fn poll_epochs(
         &self,
         key: PartitionKey,
         oldest: LeaderEpoch,
@@ -212,7 +207,7 @@ impl HostedPartition {
     }
 
     /// The bytes of the log. A record in both tiers counts once.
-    pub(in crate::shard) fn stored_bytes(&self, key: PartitionKey) -> u64 {
+    pub(crate) fn stored_bytes(&self, key: PartitionKey) -> u64 {
         let local = self.lane().size_bytes(key).unwrap_or(0);
         self.tier.as_ref().map_or(local, |log| {
             log.head().live_bytes() + self.waiting_bytes(log)
@@ -220,7 +215,7 @@ impl HostedPartition {
     }
 
     /// The status of a leader.
-    pub(in crate::shard) fn tier_status(&self, key: PartitionKey, image: &NodeView) -> TierStatus {
+    pub(crate) fn tier_status(&self, key: PartitionKey, image: &NodeView) -> TierStatus {
         let (start, head, local) = (self.log_start(), self.tier_head(), &self.partition);
         let mut status = TierStatus {
             state: "off",

@@ -18,7 +18,7 @@ use super::failure::TierFailure;
 use super::keeper::TierKeeper;
 use super::log::{TieredLog, UploadMode};
 use super::reading::{ANY_TIME, UPKEEP};
-use crate::shard::hosted::HostedPartition;
+use crate::hosted::HostedPartition;
 
 /// The partitions of a core that search for overdue records at a time.
 const SEARCHES_MAX: usize = 8;
@@ -28,12 +28,7 @@ const VERIFY_AGAIN_AFTER: Duration = Duration::from_secs(5);
 impl TieredLog {
     /// Has the records deleted that exceed these limits. Without the store, the uploaded ones go
     /// once all of them have expired.
-    pub(in crate::shard) fn expire(
-        &self,
-        led: &HostedPartition,
-        limits: RetentionLimits,
-        now_ms: i64,
-    ) {
+    pub(crate) fn expire(&self, led: &HostedPartition, limits: RetentionLimits, now_ms: i64) {
         let head = self.head();
         let unit = |end, bytes, max_timestamp| RetentionUnit {
             end,
@@ -72,7 +67,7 @@ impl TieredLog {
     }
 
     /// Has the keeper move the log start.
-    pub(in crate::shard) fn delete_before(&self, led: &HostedPartition, start: Offset) {
+    pub(crate) fn delete_before(&self, led: &HostedPartition, start: Offset) {
         if start > led.log_start() {
             let found = Some((led.role().epoch(), start));
             self.leading.expired.update(|earlier| found.max(earlier));
@@ -206,7 +201,7 @@ impl HostedPartition {
     }
 
     /// Lets a leader delete what the head has deleted. Its followers follow it.
-    pub(in crate::shard) fn follow_trim(&mut self, key: PartitionKey) {
+    pub(crate) fn follow_trim(&mut self, key: PartitionKey) {
         if self.is_led() {
             // Only committed records are deleted. After a start, a short ISR would not show that,
             // and no follower could join it, because it has those records.

@@ -18,13 +18,13 @@ use super::failure::TierFailure;
 use super::keeper::TierKeeper;
 use super::reading::{ANY_TIME, TierAsk, UPKEEP};
 use super::upload::READ_BYTES;
-use crate::shard::asks::AppendRefusal;
+use crate::asks::AppendRefusal;
 
 impl TierKeeper {
     /// Removes the uploaded records from `offset` on, before a leader cuts its log. Returns where
     /// it must cut. That is earlier if an uploaded transaction loses its marker: the source may
     /// have ended it the other way.
-    pub(in crate::shard) async fn cut(
+    pub(crate) async fn cut(
         self: &Rc<Self>,
         (key, epoch): (PartitionKey, LeaderEpoch),
         offset: Offset,

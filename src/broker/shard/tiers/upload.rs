@@ -19,8 +19,8 @@ use super::failure::{FailureCause, TierFailure};
 use super::log::UploadMode;
 use super::permits::Permit;
 use super::uptime;
-use crate::shard::hosted::HostedPartition;
-use crate::shard::reader::BatchRead;
+use crate::hosted::HostedPartition;
+use crate::reader::BatchRead;
 
 /// The partitions of a core that write to the store at a time.
 const WRITERS_MAX: usize = 32;

@@ -19,12 +19,12 @@ use streambus_shards::sync::either;
 use streambus_shards::{DiskError, File, OpenOptions, Queue, Task, disk, sleep, spawn_in};
 use streambus_storage::{Lane, PartitionKey};
 
-use crate::shard::LongWork;
-use crate::shard::hosted::Partitions;
-use crate::shard::image::CoreImage;
-use crate::shard::lanes::Lanes;
-use crate::shard::lifecycle::Lifecycle;
-use crate::shard::parts::BaseParts;
+use crate::LongWork;
+use crate::hosted::Partitions;
+use crate::image::CoreImage;
+use crate::lanes::Lanes;
+use crate::lifecycle::Lifecycle;
+use crate::parts::BaseParts;
 
 /// As Kafka's `replica.high.watermark.checkpoint.interval.ms`.
 const EVERY: Duration = Duration::from_secs(5);
@@ -53,7 +53,7 @@ impl Checkpoint {
 }
 
 /// Reads and writes the checkpoints of one core.
-pub(crate) struct Checkpoints {
+pub struct Checkpoints {
     /// One for each lane. They end with the node.
     tasks: RefCell<Vec<Task<()>>>,
     image: Rc<CoreImage>,
@@ -63,7 +63,7 @@ pub(crate) struct Checkpoints {
 }
 
 impl Checkpoints {
-    pub(in crate::shard) fn new(base: &BaseParts) -> Checkpoints {
+    pub(crate) fn new(base: &BaseParts) -> Checkpoints {
         Checkpoints {
             tasks: RefCell::default(),
             image: Rc::clone(&base.image),
@@ -74,7 +74,7 @@ impl Checkpoints {
     }
 
     /// Reads the checkpoints in the data directory, and writes new ones from then on.
-    pub(crate) async fn begin(self: &Rc<Self>, directory: &Path) {
+    pub async fn begin(self: &Rc<Self>, directory: &Path) {
         for (lane, _) in self.lanes.working() {
             let path = directory.join(format!("HIGH-WATERMARKS-OF-LANE-{lane}"));
             let bytes = disk::read_file(&path).await.unwrap_or_default();
@@ -140,7 +140,7 @@ impl Checkpoints {
     }
 
     /// Waits for the last checkpoints of a node that stops.
-    pub(in crate::shard) async fn finish(&self) {
+    pub(crate) async fn finish(&self) {
         for last_checkpoint in self.tasks.take() {
             last_checkpoint.await;
         }
@@ -193,8 +193,8 @@ fn decode(file: &[u8]) -> Option<Vec<Checkpoint>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::Shard;
-    use crate::shard::tests::{on_a_core, uncommitted};
+    use crate::Shard;
+    use crate::tests::{on_a_core, uncommitted};
 
     async fn restarts(shard: Rc<Shard>) {
         let key = uncommitted(&shard).await;

@@ -6,35 +6,34 @@
 //! never knew are kept.
 
 use std::collections::BTreeSet;
-use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_broker_control::Submit;
+use streambus_metadata::{Command, MetadataIndex};
 use streambus_proto::ids::TopicId;
 use streambus_shards::sleep;
 
-use crate::control::Submit;
-use crate::shard::Shard;
-use crate::shard::asks::DroppingTopics;
-use streambus_metadata::{Command, MetadataIndex};
+use crate::Messenger;
+use crate::asks::DroppingTopics;
 
 /// How often the metadata forgets deleted topics that every lane has dropped.
 const EVERY: Duration = Duration::from_secs(10);
 
 /// Removes deleted topics from the metadata once no lane has data of them. Runs on the
 /// controller's core until the node stops.
-pub(crate) async fn keep_forgetting(shard: Rc<Shard>) {
+pub async fn keep_forgetting(messenger: Messenger) {
     loop {
         sleep(EVERY).await;
-        forget_deleted(&shard).await;
+        forget_deleted(&messenger).await;
     }
 }
 
 /// Tells again and again up to which index of the metadata no lane of this node has data of
 /// deleted topics. Runs on one core of a node in a cluster, until the node stops.
-pub(crate) async fn keep_reporting_dropped(shard: Rc<Shard>, tell: impl AsyncFn(MetadataIndex)) {
+pub async fn keep_reporting_dropped(messenger: Messenger, tell: impl AsyncFn(MetadataIndex)) {
     loop {
         sleep(EVERY).await;
-        let answers = shard.ask_all(&DroppingTopics).await;
+        let answers = messenger.ask_all(&DroppingTopics).await;
         let dropped_before = answers.into_iter().map(|answer| match answer {
             Ok((seen, topics)) if topics.is_empty() => Some(seen),
             _ => None,
@@ -48,15 +47,15 @@ pub(crate) async fn keep_reporting_dropped(shard: Rc<Shard>, tell: impl AsyncFn(
     }
 }
 
-async fn forget_deleted(shard: &Rc<Shard>) {
-    let (index, mut ids) = shard.image(|image| {
+async fn forget_deleted(messenger: &Messenger) {
+    let (index, mut ids) = messenger.image.with(|image| {
         let ids: BTreeSet<TopicId> = image.deleted_topics().iter().copied().collect();
         (image.index(), ids)
     });
     if ids.is_empty() {
         return;
     }
-    for answer in shard.ask_all(&DroppingTopics).await {
+    for answer in messenger.ask_all(&DroppingTopics).await {
         match answer {
             Ok((seen, topics)) if seen >= index => {
                 for topic in topics {
@@ -73,7 +72,7 @@ async fn forget_deleted(shard: &Rc<Shard>) {
     let command = Command::ForgetTopics {
         ids: ids.into_iter().collect(),
     };
-    if let Err(refusal) = shard.submit(command).await {
+    if let Err(refusal) = messenger.submit(command).await {
         tracing::warn!(%refusal, "could not remove deleted topics from the metadata; trying again later");
     }
 }

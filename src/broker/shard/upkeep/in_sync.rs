@@ -7,6 +7,9 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_broker_control::Submit;
+use streambus_metadata::commands::SetSlack;
+use streambus_metadata::{Command, InSyncChange, NodeId, NodeView, SlackChange};
 use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::LeaderEpoch;
@@ -16,15 +19,12 @@ use streambus_shards::sync::either;
 use streambus_shards::{Instant, now, sleep, yield_if_needed};
 use streambus_telemetry::CoreMetrics;
 
-use crate::control::Submit;
-use crate::shard::gauge;
-use crate::shard::hosted::Partitions;
-use crate::shard::image::CoreImage;
-use crate::shard::parts::BaseParts;
-use crate::shard::replicas::{Outbox, ReplicaRole};
-use crate::shard::roles::Role;
-use streambus_metadata::commands::SetSlack;
-use streambus_metadata::{Command, InSyncChange, NodeId, NodeView, SlackChange};
+use crate::gauge;
+use crate::hosted::Partitions;
+use crate::image::CoreImage;
+use crate::parts::BaseParts;
+use crate::replicas::{Outbox, ReplicaRole};
+use crate::roles::Role;
 
 /// How often each partition is looked at. Replicas that may get into a set are not waited for.
 const EVERY: Duration = Duration::from_secs(1);
@@ -51,7 +51,7 @@ fn unneeded(image: &NodeView, key: PartitionKey) -> Vec<NodeId> {
 }
 
 /// Keeps the ISRs of the partitions that this core leads.
-pub(crate) struct InSyncKeeper {
+pub struct InSyncKeeper {
     /// Partitions whose ISR may have to change.
     due: Outbox,
     /// Whether the metadata or the hosted partitions have changed since the last look.
@@ -62,7 +62,7 @@ pub(crate) struct InSyncKeeper {
 }
 
 impl InSyncKeeper {
-    pub(in crate::shard) fn new(base: &BaseParts) -> InSyncKeeper {
+    pub(crate) fn new(base: &BaseParts) -> InSyncKeeper {
         InSyncKeeper {
             due: Outbox::default(),
             has_news: Cell::new(true),
@@ -74,7 +74,7 @@ impl InSyncKeeper {
 
     /// Keeps the ISRs of the partitions that this core leads, for as long as it runs.
     /// `session` is how long a lease lasts.
-    pub(crate) async fn run(self: Rc<Self>, controller: impl Submit, session: Duration) {
+    pub async fn run(self: Rc<Self>, controller: impl Submit, session: Duration) {
         let (mut looked, mut looks, mut leaders) = (now(), 0, Vec::new());
         loop {
             let left = EVERY.saturating_sub(looked.elapsed());
@@ -107,14 +107,14 @@ impl InSyncKeeper {
     }
 
     /// Has a partition looked at soon if its reassignment waits for the leader.
-    pub(in crate::shard) fn continue_reassignment(&self, key: PartitionKey) {
+    pub(crate) fn continue_reassignment(&self, key: PartitionKey) {
         if self.image.with(|image| !unneeded(image, key).is_empty()) {
             self.due.push(key);
         }
     }
 
     /// Ends the rest of all partitions, because the metadata or the hosted partitions have changed.
-    pub(in crate::shard) fn note_news(&self) {
+    pub(crate) fn note_news(&self) {
         self.has_news.set(true);
     }
 
@@ -328,7 +328,7 @@ impl InSyncKeeper {
     }
 
     /// Has a partition looked at soon, because its ISR may have to change.
-    pub(in crate::shard) fn look_at(&self, key: PartitionKey) {
+    pub(crate) fn look_at(&self, key: PartitionKey) {
         self.due.push(key);
     }
 }

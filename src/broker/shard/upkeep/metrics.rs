@@ -9,16 +9,16 @@ use streambus_shards::disk::DiskActivity;
 use streambus_storage::{CommitMeasurement, LaneStats, SlowCommit};
 use streambus_telemetry::CoreMetrics;
 
-use crate::shard::Shard;
-use crate::shard::hosted::Partitions;
-use crate::shard::image::CoreImage;
-use crate::shard::lanes::Lanes;
-use crate::shard::parts::BaseParts;
-use crate::shard::producers::KnownProducers;
-use crate::shard::roles::Observers;
+use crate::Shard;
+use crate::hosted::Partitions;
+use crate::image::CoreImage;
+use crate::lanes::Lanes;
+use crate::parts::BaseParts;
+use crate::producers::KnownProducers;
+use crate::roles::Observers;
 
 /// The metrics of one core, and what was already counted.
-pub(crate) struct ShardMetrics {
+pub struct ShardMetrics {
     last_commit: Cell<Option<CommitMeasurement>>,
     /// The number of requests to other cores that the metrics already include.
     hops_counted: Cell<u64>,
@@ -35,7 +35,7 @@ pub(crate) struct ShardMetrics {
 }
 
 impl ShardMetrics {
-    pub(in crate::shard) fn new(
+    pub(crate) fn new(
         base: &BaseParts,
         producers: &Rc<KnownProducers>,
         observers: &Rc<Observers>,
@@ -55,7 +55,7 @@ impl ShardMetrics {
     }
 
     /// Counts a commit.
-    pub(in crate::shard) fn committed(&self, commit: CommitMeasurement) {
+    pub(crate) fn committed(&self, commit: CommitMeasurement) {
         let wal = &self.metrics.wal;
         wal.sync_ns.record(nanos(commit.sync));
         wal.commit_bytes.record(commit.bytes as u64);
@@ -75,7 +75,7 @@ impl ShardMetrics {
     }
 
     /// Measurements of the last commit.
-    pub(crate) fn last_commit(&self) -> Option<CommitMeasurement> {
+    pub fn last_commit(&self) -> Option<CommitMeasurement> {
         self.last_commit.get()
     }
 
@@ -146,7 +146,7 @@ impl ShardMetrics {
 }
 
 /// Updates the metrics that are read and not counted.
-pub(crate) fn report(shard: &Shard) {
+pub fn report(shard: &Shard) {
     shard
         .upkeep
         .figures
@@ -154,7 +154,7 @@ pub(crate) fn report(shard: &Shard) {
 }
 
 /// A duration in nanoseconds, for histograms.
-pub(crate) fn nanos(duration: Duration) -> u64 {
+pub fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
@@ -163,6 +163,6 @@ pub(crate) fn nanos(duration: Duration) -> u64 {
     clippy::cast_precision_loss,
     reason = "gauges are floats; past 2^53 bytes the last digits do not matter"
 )]
-pub(crate) fn gauge(value: u64) -> f64 {
+pub fn gauge(value: u64) -> f64 {
     value as f64
 }

@@ -10,11 +10,11 @@ mod shortfalls;
 mod space;
 
 pub(super) use checkpoints::Checkpoints;
-pub(crate) use deleted_topics::{keep_forgetting, keep_reporting_dropped};
+pub use deleted_topics::{keep_forgetting, keep_reporting_dropped};
 pub(super) use in_sync::InSyncKeeper;
 pub(super) use metrics::ShardMetrics;
-pub(crate) use metrics::{gauge, nanos, report};
+pub use metrics::{gauge, nanos, report};
 pub(super) use retention::Retention;
-pub(crate) use shortfalls::keep_logging_shortfalls;
+pub use shortfalls::keep_logging_shortfalls;
 pub use space::{DiskSpace, Space};
-pub(crate) use space::{HANGS_AFTER, tend_lanes};
+pub use space::{HANGS_AFTER, tend_lanes};

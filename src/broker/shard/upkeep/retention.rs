@@ -9,12 +9,12 @@ use streambus_shards::{now, sleep, yield_if_needed};
 use streambus_storage::{CleanPolicy, PartitionKey};
 use streambus_telemetry::CoreMetrics;
 
-use crate::shard::clock::CoreClock;
-use crate::shard::hosted::{HostedPartition, Partitions};
-use crate::shard::image::CoreImage;
-use crate::shard::parts::BaseParts;
-use crate::shard::producers::KnownProducers;
-use crate::shard::refused::RefusedBatches;
+use crate::clock::CoreClock;
+use crate::hosted::{HostedPartition, Partitions};
+use crate::image::CoreImage;
+use crate::parts::BaseParts;
+use crate::producers::KnownProducers;
+use crate::refused::RefusedBatches;
 
 /// How often retention by size and by key is applied. A fast producer can fill a disk within
 /// minutes, and looking at a partition costs about a microsecond.
@@ -24,7 +24,7 @@ const EVERY: Duration = Duration::from_secs(10);
 const JUMP_MS_MIN: i64 = 60_000;
 
 /// Applies retention to the partitions of one core.
-pub(crate) struct Retention {
+pub struct Retention {
     clock: Rc<CoreClock>,
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
@@ -34,7 +34,7 @@ pub(crate) struct Retention {
 }
 
 impl Retention {
-    pub(in crate::shard) fn new(base: &BaseParts, producers: &Rc<KnownProducers>) -> Retention {
+    pub(crate) fn new(base: &BaseParts, producers: &Rc<KnownProducers>) -> Retention {
         Retention {
             clock: Rc::clone(&base.clock),
             image: Rc::clone(&base.image),
@@ -48,7 +48,7 @@ impl Retention {
     /// Applies retention for as long as the core runs. Retention by age is applied every
     /// `ages_every` only, since records may be old when they come, and clients must be able to read
     /// them first (Kafka's `log.retention.check.interval.ms`).
-    pub(crate) async fn run(self: Rc<Self>, ages_every: Duration) {
+    pub async fn run(self: Rc<Self>, ages_every: Duration) {
         let mut aged = now();
         loop {
             sleep(EVERY.min(ages_every)).await;

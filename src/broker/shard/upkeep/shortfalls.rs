@@ -7,7 +7,7 @@ use streambus_metadata::Image;
 use streambus_metadata::tables::WantedReplicas;
 use streambus_shards::sleep;
 
-use crate::shard::Shard;
+use crate::Shard;
 
 /// The least time between two lines.
 const LOG_EVERY: Duration = Duration::from_secs(1);
@@ -15,7 +15,7 @@ const LOG_EVERY: Duration = Duration::from_secs(1);
 const NAMED_MAX: usize = 5;
 
 /// Warns at the start, and when topics or nodes come or go. Runs on one core of each node.
-pub(crate) async fn keep_logging_shortfalls(shard: Rc<Shard>) {
+pub async fn keep_logging_shortfalls(shard: Rc<Shard>) {
     let counts = |image: &Image| (image.table::<WantedReplicas>().len(), image.nodes().len());
     let mut logged = (0, 0);
     loop {

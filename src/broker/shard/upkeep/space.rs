@@ -13,8 +13,8 @@ use streambus_storage::{Lane, LaneConditions};
 use streambus_telemetry::{CoreMetrics, LowSpace};
 
 use super::gauge;
-use crate::shard::Shard;
-use crate::shard::asks::{AppendRefusal, DiskRoom};
+use crate::Shard;
+use crate::asks::{AppendRefusal, DiskRoom};
 
 /// The highest age of the last look at the file system when a batch is appended. A fast disk writes
 /// 250 MB in this time, half of the default `storage.min_free_bytes`. A look takes about a
@@ -33,7 +33,7 @@ const DEAD_PERCENT_BY_FILL: [(u64, u64); 4] = [(0, 50), (60, 15), (80, 8), (92, 
 const TIGHT_PERCENT: u64 = 90;
 
 /// A disk hangs if a commit, or a wait for room in a lane, takes this long.
-pub(crate) const HANGS_AFTER: Duration = Duration::from_secs(3);
+pub const HANGS_AFTER: Duration = Duration::from_secs(3);
 
 /// What has changed since the last look at the free space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -132,7 +132,7 @@ impl Watermark {
 }
 
 /// Tells the lanes of the cluster's version and of the free space. Call it about once a second.
-pub(crate) fn tend_lanes(shard: &Shard) {
+pub fn tend_lanes(shard: &Shard) {
     let may_write_once = shard.image(|image| image.version()) >= THIRD_VERSION;
     let space = &shard.space;
     let has_others = shard.image(|image| image.disks(image.node()).is_some());
@@ -216,36 +216,33 @@ impl Space {
     }
 
     /// The position of a lane's directory among the node's.
-    pub(in crate::shard) fn position_of(&self, lane: &Rc<Lane>) -> usize {
+    pub(crate) fn position_of(&self, lane: &Rc<Lane>) -> usize {
         self.disk(lane).position
     }
 
-    pub(in crate::shard) fn directory_of(&self, lane: &Rc<Lane>) -> String {
+    pub(crate) fn directory_of(&self, lane: &Rc<Lane>) -> String {
         self.disk(lane).directory.display().to_string()
     }
 
     /// The directories whose disks hang.
-    pub(in crate::shard) fn hung(&self) -> Vec<String> {
+    pub(crate) fn hung(&self) -> Vec<String> {
         let hung = self.working().filter(|disk| disk.hangs.get());
         hung.map(|it| it.directory.display().to_string()).collect()
     }
 
     /// The refusal of a request that would wait for a disk that hangs, and hold up other disks.
-    pub(in crate::shard) fn hang_refusal(&self, lane: &Rc<Lane>) -> Option<AppendRefusal> {
+    pub(crate) fn hang_refusal(&self, lane: &Rc<Lane>) -> Option<AppendRefusal> {
         (self.has_other_disks.get() && self.disk(lane).hangs.get()).then(unanswered)
     }
 
     /// Whether nobody waits for room in a lane, because its disk hangs or is slow.
-    pub(in crate::shard) fn is_spared(&self, lane: &Rc<Lane>) -> bool {
+    pub(crate) fn is_spared(&self, lane: &Rc<Lane>) -> bool {
         let disk = self.disk(lane);
         self.has_other_disks.get() && (disk.hangs.get() || disk.is_slow.get())
     }
 
     /// Waits until a full lane should be tried again, unless that would hold up other disks.
-    pub(in crate::shard) async fn wait_for_room(
-        &self,
-        lane: &Rc<Lane>,
-    ) -> Result<(), AppendRefusal> {
+    pub(crate) async fn wait_for_room(&self, lane: &Rc<Lane>) -> Result<(), AppendRefusal> {
         if !self.has_other_disks.get() {
             lane.writable().await;
             return Ok(());
@@ -270,7 +267,7 @@ impl Space {
     }
 
     /// What operators see while batches are refused: the disk with the least space.
-    pub(in crate::shard) fn low(&self) -> Option<LowSpace> {
+    pub(crate) fn low(&self) -> Option<LowSpace> {
         let low = |disk: &DiskSpace| disk.watermark.get().low(&disk.directory.to_string_lossy());
         self.working()
             .filter_map(low)
@@ -278,7 +275,7 @@ impl Space {
     }
 
     /// The position of a lane's disk, and its space. Only the lane's own dead bytes count.
-    pub(in crate::shard) fn room(&self, lane: &Rc<Lane>) -> (usize, DiskRoom) {
+    pub(crate) fn room(&self, lane: &Rc<Lane>) -> (usize, DiskRoom) {
         let (disk, dead_bytes) = (self.disk(lane), lane.stats().dead_bytes);
         let Watermark {
             free_bytes,
@@ -302,12 +299,12 @@ impl Space {
     }
 
     /// The positions of the disks that this core knows to have failed.
-    pub(crate) fn failed(&self) -> Vec<usize> {
+    pub fn failed(&self) -> Vec<usize> {
         self.failed.borrow().clone()
     }
 
     /// Returns whether that is news.
-    pub(in crate::shard) fn note_failure(&self, position: usize) -> bool {
+    pub(crate) fn note_failure(&self, position: usize) -> bool {
         let mut failed = self.failed.borrow_mut();
         let is_new = !failed.contains(&position);
         failed.extend(is_new.then_some(position));
@@ -315,30 +312,26 @@ impl Space {
     }
 
     /// Whether the disk of a lane should lose what the store has too.
-    pub(in crate::shard) fn is_tight(&self, lane: &Rc<Lane>) -> bool {
+    pub(crate) fn is_tight(&self, lane: &Rc<Lane>) -> bool {
         let watermark = self.disk(lane).watermark.get();
         watermark.is_nearly_full() || watermark.fill_percent() >= TIGHT_PERCENT
     }
 
     /// Whether the disk of a lane has too little space for what a move copies.
-    pub(in crate::shard) fn is_nearly_full(&self, lane: &Rc<Lane>, metrics: &CoreMetrics) -> bool {
+    pub(crate) fn is_nearly_full(&self, lane: &Rc<Lane>, metrics: &CoreMetrics) -> bool {
         self.look_if_due(metrics);
         self.disk(lane).watermark.get().is_nearly_full()
     }
 
     /// The refusal of a batch, if its lane has no space for it.
-    pub(in crate::shard) fn refusal(
-        &self,
-        lane: &Rc<Lane>,
-        metrics: &CoreMetrics,
-    ) -> Option<AppendRefusal> {
+    pub(crate) fn refusal(&self, lane: &Rc<Lane>, metrics: &CoreMetrics) -> Option<AppendRefusal> {
         self.look_if_due(metrics);
         self.disk(lane).watermark.get().refusal()
     }
 
     /// The same for the records of a coordinator. They may use half of the space that must stay
     /// free, so that consumers can go on reading.
-    pub(in crate::shard) fn coordinator_refusal(
+    pub(crate) fn coordinator_refusal(
         &self,
         lane: &Rc<Lane>,
         metrics: &CoreMetrics,

@@ -15,13 +15,13 @@ use streambus_rules::transactions::{TransactionFilter, TransactionView};
 use streambus_shards::Buf;
 
 use super::*;
-use crate::shard::asks::{
+use crate::asks::{
     Acks, ConnectionKey, MarkerPlace, PendingListings, TransactOutcome, TransactionService,
     TransactionalWriter,
 };
-use crate::shard::remote::Markers;
-use crate::shard::tests::{create, move_to, on_a_core};
-use crate::shard::{asks, remote};
+use crate::remote::Markers;
+use crate::tests::{create, move_to, on_a_core};
+use crate::{asks, remote};
 
 const PRODUCER: ProducerId = ProducerId(7);
 
@@ -65,7 +65,10 @@ impl TransactionService for Coordinator {
                         leader_epoch: None,
                     }],
                 };
-                assert_eq!(remote::write_markers(&self.shard, markers).await, [Ok(())]);
+                assert_eq!(
+                    remote::write_markers(&self.shard.messenger, markers).await,
+                    [Ok(())]
+                );
             }
             Ok(TransactionAnswer::Added)
         })

@@ -1,13 +1,13 @@
 //! Tests a voter against scripted others, which are wrong or of another history.
 
 use raft::eraftpb::{ConfState, Entry, Snapshot};
+use streambus_broker_peers::testing::on_a_host;
 use streambus_metadata::{Change, Image, MetadataIndex, NodeId, Registration, snapshot};
 use streambus_shards::sleep;
 
 use super::super::tests::{RESTART_WAIT, start};
 use super::super::{Quorum, message};
 use super::*;
-use crate::peers::tests::on_a_host;
 
 const TERM: u64 = 5;
 

@@ -10,7 +10,7 @@ use streambus_planted as planted;
 
 use super::layout::ImageLayout;
 use super::{PlannedReassignment, STEPS_MAX};
-use crate::control::usage::ClusterUsage;
+use crate::usage::ClusterUsage;
 
 /// The pause after a plan that found no place for any replica.
 const PLAN_AGAIN_AFTER: Duration = Duration::from_secs(30);

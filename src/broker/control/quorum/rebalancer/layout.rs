@@ -8,7 +8,7 @@ use streambus_rules::rebalance::{
 };
 
 use super::PlannedReassignment;
-use crate::control::usage::{ClusterUsage, NodeUsage};
+use crate::usage::{ClusterUsage, NodeUsage};
 
 /// A layout, and what its numbers stand for.
 pub(super) struct ImageLayout<'a> {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use streambus_broker_peers::HELLO;
 use streambus_metadata::codec::Bytes;
 use streambus_metadata::derived::assert_golden;
 use streambus_metadata::{
@@ -11,13 +12,12 @@ use streambus_metadata::{
 use streambus_proto::error_code::ErrorCode;
 use streambus_storage::journal::EntryId;
 
-use crate::control::hello::MemberHello;
-use crate::control::joining::{JOIN, JoinSnapshot, encode_answer};
-use crate::control::quorum::forwarding::{ForwardedCommands, encode_submit, put_decided};
-use crate::control::quorum::heartbeats::{Grant, Heartbeat, QuorumState};
-use crate::control::quorum::serving::{DECIDED, GRANT, HEARTBEAT, MESSAGE, SUBMIT};
-use crate::control::repair_check::{self, SPARE};
-use crate::peers::HELLO;
+use crate::hello::MemberHello;
+use crate::joining::{JOIN, JoinSnapshot, encode_answer};
+use crate::quorum::forwarding::{ForwardedCommands, encode_submit, put_decided};
+use crate::quorum::heartbeats::{Grant, Heartbeat, QuorumState};
+use crate::quorum::serving::{DECIDED, GRANT, HEARTBEAT, MESSAGE, SUBMIT};
+use crate::repair_check::{self, SPARE};
 
 /// A frame's name, its body, and its golden body.
 type Case = (&'static str, Vec<u8>, &'static [u8]);

@@ -5,9 +5,9 @@ use streambus_proto::ids::TopicId;
 use streambus_proto::messages::fetch_request::FetchRequest;
 use streambus_rules::partition::refusals::TopicRef;
 
-use crate::kafka::fetch_sessions::SessionRequest;
-use crate::kafka::read_position::ReadPosition;
-use crate::kafka::request_memory::Steps;
+use crate::fetch_sessions::SessionRequest;
+use crate::read_position::ReadPosition;
+use crate::request_memory::Steps;
 
 /// The first version that names topics by id.
 const TOPIC_IDS_FROM: i16 = 13;

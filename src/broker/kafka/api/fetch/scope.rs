@@ -6,16 +6,16 @@
 
 use std::future::pending;
 
+use streambus_broker_shard::asks::ReadOutcome;
 use streambus_metadata::MetadataIndex;
 use streambus_proto::error_code::ErrorCode;
 
 use super::{FetchOptions, Keys, PARKED_PARTITIONS_EACH};
-use crate::kafka::call::Call;
-use crate::kafka::fetch_sessions::Plan;
-use crate::kafka::quiet_partitions::QuietPartitions;
-use crate::kafka::read_position::ReadPosition;
-use crate::kafka::request_memory::Steps;
-use crate::shard::asks::ReadOutcome;
+use crate::call::Call;
+use crate::fetch_sessions::Plan;
+use crate::quiet_partitions::QuietPartitions;
+use crate::read_position::ReadPosition;
+use crate::request_memory::Steps;
 
 /// The most partitions of a request without a session that are filtered. That is one step.
 const NAMED_MAX: usize = 16_384;

@@ -4,7 +4,7 @@
 //! read. A response holds whole batches, so a read may stop below the limit although more is
 //! available. Such a partition counts as if it filled its limit.
 
-use crate::shard::asks::ReadEnd;
+use streambus_broker_shard::asks::ReadEnd;
 
 /// The result of reading one partition.
 #[derive(Debug, Clone, Copy)]

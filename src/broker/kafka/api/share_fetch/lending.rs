@@ -7,9 +7,9 @@ use streambus_shards::{Instant, now};
 
 use super::request::{ShareDemand, ShareRequest};
 use super::{ShareEntry, exchange, may_go_on};
-use crate::kafka::call::Call;
-use crate::kafka::call::topics::NOWHERE;
-use crate::kafka::share_sessions::ShareSession;
+use crate::call::Call;
+use crate::call::topics::NOWHERE;
+use crate::share_sessions::ShareSession;
 
 /// Why an attempt has left records where they are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,10 +9,10 @@ use streambus_proto::messages::{ShareAcknowledgeRequest, ShareFetchRequest};
 use streambus_proto::wire::Array;
 use streambus_rules::shares::{AcknowledgeType, Acknowledgement};
 
-use crate::kafka::call::Call;
-use crate::kafka::request_memory::Steps;
-use crate::kafka::routing::Routing;
-use crate::kafka::share_sessions::{CLOSE, NamedPartition, OPEN};
+use crate::call::Call;
+use crate::request_memory::Steps;
+use crate::routing::Routing;
+use crate::share_sessions::{CLOSE, NamedPartition, OPEN};
 
 /// The longest id of a group or a member.
 const ID_BYTES_MAX: usize = 1 << 10;

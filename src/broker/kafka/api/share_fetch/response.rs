@@ -10,12 +10,12 @@ use streambus_proto::messages::{
 use streambus_proto::wire::{ArrayBuilder, Records};
 
 use super::ShareEntry;
-use crate::kafka::api::leaders::Leaders;
-use crate::kafka::call::Call;
-use crate::kafka::close_reason::CloseReason;
-use crate::kafka::host::Host;
-use crate::kafka::request_memory::Steps;
-use crate::kafka::response::{ReplyTo, Slices};
+use crate::api::leaders::Leaders;
+use crate::call::Call;
+use crate::close_reason::CloseReason;
+use crate::host::Host;
+use crate::request_memory::Steps;
+use crate::response::{ReplyTo, Slices};
 
 /// The partitions of a response, sorted, and the duration of locks. Or the refusal of the request.
 pub(super) type ShareResult = Result<(Vec<ShareEntry>, i32), Refusal>;

@@ -12,7 +12,7 @@ use streambus_proto::messages::{
 use streambus_proto::wire::Array;
 
 use super::*;
-use crate::kafka::api::test_host::{TestHost, answered, restricted_conn, topic_id};
+use crate::testing::{TestHost, answered, restricted_conn, topic_id};
 
 /// What a restricted client gets if the coordinator answers with `coordinator`.
 fn asked(

@@ -7,7 +7,7 @@ use streambus_proto::in_process::{Caller, Channel, Entry, THIS_NODE};
 use streambus_proto::principal::Principal;
 
 use super::*;
-use crate::kafka::InProcessEntry;
+use crate::InProcessEntry;
 
 fn entry() -> Arc<InProcessEntry> {
     let endpoint = Endpoint {

@@ -13,9 +13,9 @@ use streambus_proto::ids::Offset;
 use streambus_proto::mirror::MirrorState;
 use streambus_proto::partition::PartitionKey;
 
-use crate::shard::hosted::HostedPartition;
-use crate::shard::replicas::checks::would_hide_a_planted_bug;
-use crate::shard::replicas::{CommittedLog, FollowerSide};
+use crate::hosted::HostedPartition;
+use crate::replicas::checks::would_hide_a_planted_bug;
+use crate::replicas::{CommittedLog, FollowerSide};
 
 impl FollowerSide {
     /// What a replica vouches for. `None` if a repair has left holes in it.

@@ -6,9 +6,9 @@ use streambus_proto::records::{set_base_offset, set_partition_leader_epoch};
 use streambus_shards::timeout;
 
 use super::*;
-use crate::shard::Shard;
-use crate::shard::replicas::Holes;
-use crate::shard::tests::{absorb, batch, log, move_to, on_a_core};
+use crate::Shard;
+use crate::replicas::Holes;
+use crate::tests::{absorb, batch, log, move_to, on_a_core};
 
 const EPOCH: LeaderEpoch = LeaderEpoch(4);
 

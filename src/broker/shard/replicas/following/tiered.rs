@@ -9,7 +9,7 @@ use streambus_rules::partition::custody::Proof;
 use streambus_shards::{sleep, spawn};
 
 use super::{FollowerSide, LONG_PAUSE, Step, followed};
-use crate::shard::replicas::Source;
+use crate::replicas::Source;
 
 impl FollowerSide {
     /// The leader's disk starts at `leaders_start`. A node that can't read the store stays out of
@@ -56,11 +56,7 @@ impl FollowerSide {
     }
 
     /// Empties a log that has nothing after `start`, and gives it the producers there.
-    pub(in crate::shard) fn restart_at(
-        &self,
-        key: PartitionKey,
-        (start, mut producers): (Offset, Vec<u8>),
-    ) {
+    pub(crate) fn restart_at(&self, key: PartitionKey, (start, mut producers): (Offset, Vec<u8>)) {
         let hosted = self.partitions.get_mut(key);
         let hosted = hosted.filter(|it| {
             !it.is_being_cut() && Proof::Store(start).lets_go(Offset(0)..it.partition.log_end())

@@ -1,0 +1,38 @@
+//! The controller: decides changes of the metadata, makes them durable, and sends them to all
+//! cores.
+
+#![forbid(unsafe_code)]
+
+use streambus_metadata::Limits;
+use streambus_settings::Config;
+
+use streambus_broker_config::lane_config;
+
+mod controller;
+pub mod founding;
+mod hello;
+pub mod joining;
+pub mod log;
+pub mod new_address;
+mod old_log;
+pub mod quorum;
+pub mod recovery;
+pub mod repair_check;
+mod scrub;
+pub mod second_cluster;
+pub mod usage;
+
+pub use controller::{Controller, Publish, Submit, stops};
+pub use quorum::{Leaseholder, QuorumState};
+pub use scrub::MetadataScrub;
+
+/// The limits on the metadata, from a node's settings.
+pub fn limits(config: &Config) -> Limits {
+    let limits = &config.limits;
+    Limits {
+        topics_max: limits.topics_max,
+        partitions_max: limits.partitions_max,
+        partitions_per_topic_max: limits.partitions_per_topic_max,
+        message_bytes_max: lane_config(&config.storage).batch_bytes_max(),
+    }
+}

@@ -1,0 +1,79 @@
+//! Copies partitions from the nodes that lead them.
+//!
+//! A core that follows partitions connects to each core that leads some of them. One connection
+//! serves all partitions of this pair of cores. `shard::replicas` decides what is said; this module
+//! has the connections and the bytes.
+//!
+//! A connection arrives at the node's `cluster.address`, and the control thread passes it to its
+//! core. In cluster version 1, each core listens at a port of its own instead.
+//!
+//! Coordinators of transactions ask cores of other nodes in the same way: see `shard::remote`.
+
+// The futures that answer other cores nest deeper than the default allows.
+#![recursion_limit = "256"]
+#![forbid(unsafe_code)]
+
+mod asks;
+mod follower;
+mod leader;
+mod restore;
+mod wire;
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use streambus_metadata::SECOND_VERSION;
+use streambus_shards::sync::either;
+use streambus_shards::{Listener, Queue, sleep, spawn, spawn_in};
+
+use streambus_broker_peers::Network;
+use streambus_broker_shard::Shard;
+use streambus_broker_shard::remote::OtherNodes;
+
+/// How often a core's network gets the present settings.
+const CONFIGURE_EVERY: Duration = Duration::from_secs(1);
+
+/// Copies partitions from other nodes and sends them to others, for as long as the core runs.
+/// The node must have registered.
+/// The result must be kept for as long. `session` is how long a lease lasts.
+pub fn start(shard: &Rc<Shard>, network: Rc<Network>, session: Duration) -> Rc<dyn OtherNodes> {
+    spawn(keep_configuring(Rc::clone(shard), Rc::clone(&network))).detach();
+    let (following, calling) = (Rc::clone(shard), Rc::clone(&network));
+    spawn(async move {
+        loop {
+            let source = following.replicas.sources.next_source().await;
+            spawn(follower::replicate_from(
+                Rc::clone(&following),
+                Rc::clone(&calling),
+                source,
+            ))
+            .detach();
+        }
+    })
+    .detach();
+    spawn(Rc::clone(&shard.replicas.in_sync).run(shard.messenger.clone(), session)).detach();
+    for (number, lane) in shard.lanes() {
+        let lane = (number, Rc::clone(lane));
+        let restoring = restore::keep_restoring(Rc::clone(shard), Rc::clone(&network), lane);
+        spawn_in(Queue::Background, restoring).detach();
+    }
+    let nodes: Rc<dyn OtherNodes> = asks::Asks::new(Rc::clone(shard), network);
+    shard.messenger.nodes.connect(&nodes);
+    nodes
+}
+
+/// Accepts connections at the core's own port, until the cluster no longer has version 1.
+pub async fn serve_own_port(shard: Rc<Shard>, network: Rc<Network>, listener: Listener) {
+    let leading = Rc::clone(&shard);
+    let serve = move |stream| leader::serve(Rc::clone(&leading), stream);
+    let accepting = network.accept(listener, serve);
+    either(shard.reaches_version(SECOND_VERSION), accepting).await;
+}
+
+async fn keep_configuring(shard: Rc<Shard>, network: Rc<Network>) {
+    loop {
+        shard.image(|image| network.configure(&image.settings().cluster));
+        network.forget_unused();
+        sleep(CONFIGURE_EVERY).await;
+    }
+}

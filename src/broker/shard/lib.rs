@@ -1,0 +1,334 @@
+//! What one core owns: its lanes, the partitions on them, and its copy of the metadata image.
+//!
+//! Everything here runs on that core. State is borrowed only between two `.await`s, never across
+//! one. After an `.await`, the partition is looked up again, because it may be gone.
+//!
+//! [`Shard`] is made of parts. Each is a type with private fields, and holds the other parts that
+//! it needs. A function takes the parts that it uses. Only an ask gets the whole shard.
+//!
+//! | To find out | Look in | Parts |
+//! |---|---|---|
+//! | which part needs which | `parts` | |
+//! | what the metadata say | `image` | `CoreImage` |
+//! | what one core can ask another | `asks` | `Messenger` |
+//! | how a batch gets into a log | `append`, `inspect`, `scans`, `validation`, `verify` | `Appender`, `SchemaChecks`, `KnownProducers` |
+//! | how a transaction ends in a log | `asks/write_markers` | `MarkerWriter` |
+//! | how anyone reads records | `reader` | `PartitionReader` |
+//! | what a fetch may see | `asks/read` | `Fetcher` |
+//! | which partitions are here, and who leads them | `hosted`, `roles`, `lease` | `Partitions`, `Hosting`, `Observers`, `NodeLease` |
+//! | when a log that is no longer a replica goes | `hosted/former` | `FormerReplicas` |
+//! | by which time data and tokens expire | `clock` | `CoreClock` |
+//! | which disks there are | `lanes`, `lane_owner`, `upkeep/space`, `disk_failures` | `Lanes`, `Space` |
+//! | how a partition gets to other nodes | [`replicas`] | `LeaderSide`, `FollowerSide`, `LogChecks`, `LogCuts`, `CacheMarks` |
+//! | how a mirror is written, switched and cut | `asks/append_mirrored`, `asks/settle_mirror` | `MirrorWriter` |
+//! | how a replica gets to another core or disk | `core_moves` | `CoreMoves`, `Copies` |
+//! | how records get to an object store and back | `tiers` | `TierKeeper`, `Tiers`, `TieredLog` |
+//! | what other nodes are asked | [`remote`], [`remote_asks`] | `NodeConnections` |
+//! | how records are lent to share groups | [`shares`] | `CoreShares` |
+//! | which ACLs there are | `rights` | `Rights` |
+//! | what tenants and clients may spend | `quotas` | `CoreQuotas` |
+//! | who waits for a commit or for records | `waiters` | |
+//! | what a core does in the background | `upkeep` | `Retention`, `InSyncKeeper`, `Checkpoints` |
+//! | how long work lets other clients through | `long_work` | |
+
+// The futures that answer other cores nest deeper than the default allows.
+#![recursion_limit = "256"]
+#![forbid(unsafe_code)]
+
+mod append;
+pub mod asks;
+mod clock;
+mod commit_times;
+mod contents;
+pub mod core_moves;
+mod departures;
+mod disk_failures;
+mod error;
+mod hosted;
+mod image;
+mod inspect;
+mod lane_owner;
+mod lanes;
+mod leader_log;
+mod lease;
+mod lifecycle;
+mod long_work;
+mod parts;
+mod producers;
+pub mod quotas;
+mod reader;
+mod refused;
+pub mod remote;
+pub mod remote_asks;
+pub mod replicas;
+mod rights;
+mod roles;
+mod scans;
+pub mod shares;
+mod tenant_header;
+mod tiers;
+pub mod upkeep;
+mod validation;
+pub mod verify;
+mod waiters;
+
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
+#[cfg(test)]
+mod tests;
+
+use std::cell::OnceCell;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use streambus_broker_control::Controller;
+use streambus_metadata::tables::{CoreMove, TierHead};
+use streambus_metadata::{Change, Delta, MoveStage, NodeView, Topic};
+use streambus_shards::{CoreId, Mesh};
+use streambus_storage::Lane;
+use streambus_telemetry::{CoreMetrics, Troubles};
+
+pub use asks::Messenger;
+use asks::{AnyAnswer, AnyAsk, Fetcher};
+pub use clock::CoreClock;
+pub use commit_times::CommitStages;
+use core_moves::{Copies, CoreMoves};
+pub use hosted::saved_producers;
+use hosted::{Hosting, Partitions, RecoveredPartitions};
+pub use image::CoreImage;
+use lane_owner::LaneOwner;
+use lanes::Lanes;
+pub use lanes::OpenedLane;
+pub use leader_log::LeaderLog;
+use lease::NodeLease;
+pub use lifecycle::Lifecycle;
+pub use long_work::LongWork;
+use parts::{BaseParts, ClusterParts, CoordinatorParts, ReplicaParts, UpkeepParts, WriterParts};
+use quotas::CoreQuotas;
+pub(crate) use refused::RefusedBatches;
+pub use rights::Rights;
+pub use roles::{AnswerFuture, LeadershipObserver};
+use tiers::TierKeeper;
+pub use tiers::TierStatus;
+pub use upkeep::{DiskSpace, Space};
+pub use upkeep::{gauge, nanos};
+
+/// Sees a lane with its number, and whether it was just opened. The simulator checks deletions so.
+pub type LaneWatch = Arc<dyn Fn(&NodeView, u16, &Lane, bool) + Send + Sync>;
+
+/// The parts of one core. The shard itself only starts and stops them, passes on the events of the
+/// metadata and the lanes, and routes asks. Each part keeps its state private.
+pub struct Shard {
+    mesh: Mesh<AnyAsk, AnyAnswer>,
+    /// The controller. Only on core 0.
+    controller: Option<Rc<Controller>>,
+    /// Sends asks to cores, and commands to the controller.
+    pub messenger: Messenger,
+    metrics: Rc<CoreMetrics>,
+    lanes: Rc<Lanes>,
+    partitions: Rc<Partitions>,
+    lane_watch: OnceCell<LaneWatch>,
+    hosting: Rc<Hosting>,
+    moves: Rc<CoreMoves>,
+    copies: Rc<Copies>,
+    /// This core's copy of the metadata.
+    pub image: Rc<CoreImage>,
+    /// The time by which data and tokens expire.
+    pub clock: Rc<CoreClock>,
+    /// Whether this node may lead.
+    pub lease: Rc<NodeLease>,
+    /// Whether the core starts, stops or has failed.
+    pub lifecycle: Rc<Lifecycle>,
+    /// The free space on its disks.
+    pub space: Rc<Space>,
+    /// The batches that it has refused.
+    pub refused: Rc<RefusedBatches>,
+    /// The ACLs, and the connections of tenants.
+    pub rights: Rc<Rights>,
+    /// What tenants and clients may spend here.
+    pub quotas: CoreQuotas,
+    /// Reads records for clients and other nodes.
+    pub fetcher: Fetcher,
+    /// Moves records to the object store.
+    pub tiers: Rc<TierKeeper>,
+    /// The parts that append.
+    pub writers: WriterParts,
+    /// The parts that replicate.
+    pub replicas: ReplicaParts,
+    /// What it knows of other nodes.
+    pub cluster: ClusterParts,
+    /// The way to its coordinators.
+    pub coordinators: CoordinatorParts,
+    /// The parts that work in the background.
+    pub upkeep: UpkeepParts,
+}
+
+impl Shard {
+    /// Takes over the lanes of a core, with the current image.
+    ///
+    /// Partitions of deleted topics are dropped. Their deletion is already durable in the metadata.
+    /// Partitions of topics that the image never knew are kept and logged. Those that have left
+    /// their lanes become former replicas.
+    pub fn new(
+        mesh: Mesh<AnyAsk, AnyAnswer>,
+        image: NodeView,
+        opened: Vec<OpenedLane>,
+        controller: Option<Rc<Controller>>,
+        metrics: Rc<CoreMetrics>,
+        space: Space,
+    ) -> Rc<Shard> {
+        // Topics are sorted by name, which gives the same order on every core. So all cores select
+        // the same topics for their own metric series.
+        for topic in image.topics() {
+            metrics.topics.begin(topic.id, &topic.name);
+        }
+        let mut recovered = RecoveredPartitions::default();
+        let mut lanes = Lanes::default();
+        let (mut dead, mut handovers, mut moved) = (Vec::new(), Vec::new(), Vec::new());
+        for OpenedLane {
+            number,
+            lane,
+            partitions,
+        } in opened
+        {
+            for found in partitions {
+                let key = found.key;
+                let own = image.place(key).map(|place| place.lane_on(image.node()));
+                let has_moved = own.is_some_and(|own| own != Some(number));
+                let moving = image.table::<CoreMove>().get(&(key, image.node(), number));
+                // The controller may have made this copy the replica already.
+                let is_handover = moving.is_some_and(|it| it.stage == MoveStage::HandingOver);
+                if image.deleted_topics().contains(&key.topic) {
+                    tracing::info!(partition = %key, "a lane has a partition that was deleted; it is dropped");
+                    lanes.begin_dropping(key, number);
+                    dead.push((key, number));
+                } else if has_moved && !is_handover {
+                    moved.push((number, found));
+                } else {
+                    handovers.extend(is_handover.then_some(key));
+                    recovered.insert((key, number), found);
+                }
+            }
+            lanes.add(number, lane);
+        }
+        let base = BaseParts::new(&mesh, image, lanes, space, metrics);
+        let shard = Rc::new_cyclic(|shard| parts::assemble(shard, base, mesh, controller));
+        for key in handovers {
+            shard.moves.recovered(key);
+        }
+        for (lane, found) in moved {
+            shard.hosting.found_former(lane, found);
+        }
+        let found: Vec<_> = recovered.keys().map(|(key, _)| *key).collect();
+        let topics: Vec<Rc<Topic>> = shard.image(|image| image.topics().cloned().collect());
+        for topic in &topics {
+            // Nobody observes the topic yet. Later observers are informed when they register.
+            shard.hosting.host(topic, 0..i32::MAX, &mut recovered);
+        }
+        for key in found {
+            shard.hosting.doubt(key);
+        }
+        for (key, _) in recovered.keys() {
+            tracing::warn!(partition = %key, "a lane has a partition of an unknown topic; it is kept, and not served");
+        }
+        for (lane, opened) in shard.lanes.working() {
+            let shard = Rc::clone(&shard);
+            opened.start(Rc::new(LaneOwner { shard, lane }));
+        }
+        for (key, lane) in dead {
+            shard.hosting.drop_partition(key, lane);
+        }
+        shard
+    }
+
+    /// The number of this core.
+    pub fn core(&self) -> CoreId {
+        self.mesh.core()
+    }
+
+    /// The lanes of this core that have not failed, with their numbers.
+    pub fn lanes(&self) -> impl Iterator<Item = (u16, &Rc<Lane>)> {
+        self.lanes.working()
+    }
+
+    /// Reads this core's view of the metadata. Nothing of it may be held across an `.await`.
+    pub fn image<T>(&self, look: impl FnOnce(&NodeView) -> T) -> T {
+        self.image.with(look)
+    }
+
+    /// Wakes all requests that wait for a commit on this core, because it may never happen.
+    fn wake_writers(&self) {
+        self.partitions
+            .each(|_, hosted| hosted.waiters().wake_writers());
+    }
+
+    /// The number of requests that wait for partitions of this core.
+    #[cfg(any(test, feature = "testing"))]
+    pub fn waiting(&self) -> usize {
+        let mut waiting = 0;
+        self.partitions
+            .each(|_, hosted| waiting += hosted.waiters().len());
+        waiting
+    }
+
+    /// Absorbs a delta: creates, deletes and reconfigures partitions and changes their roles.
+    pub fn absorb(self: &Rc<Self>, delta: &Delta) {
+        let deleted: Vec<Rc<Topic>> = self.image(|image| {
+            let ids = delta.changes.iter().filter_map(|change| match change {
+                Change::TopicDeleted { id } => Some(*id),
+                _ => None,
+            });
+            ids.filter_map(|id| image.topic_by_id(id).cloned())
+                .collect()
+        });
+        self.image(|image| self.rights.absorb(image, delta));
+        self.image.absorb(delta);
+        self.cluster.departures.learn(&delta.changes);
+        self.moves.learn(delta);
+        self.quotas.absorb(delta);
+        self.hosting.absorbed(delta, &deleted);
+        self.tiers.absorbed(delta);
+        self.replicas.log_reports.absorbed(delta, &self.messenger);
+        self.coordinators.observers.absorbed(delta, &deleted);
+        self.lifecycle.cluster_changed();
+        // A head may delete records and go, without a commit in between.
+        if let Some(watch) = self.lane_watch.get()
+            && delta.edits::<TierHead>().next().is_some()
+        {
+            for (number, lane) in self.lanes.working() {
+                self.image(|image| watch(image, number, lane, false));
+            }
+        }
+    }
+
+    /// The problems of this core, for the health report.
+    pub fn troubles(&self) -> Troubles {
+        let of_partitions = [
+            self.replicas.checks.trouble(),
+            self.tiers.trouble(),
+            self.hosting.former().trouble(),
+        ];
+        Troubles {
+            damage: self.lanes.damage(),
+            low_space: self.space.low(),
+            clock_jump_ms: self.clock.jump_ms(),
+            failed_disks: Vec::new(),
+            hung_disks: self.space.hung(),
+            partitions: of_partitions.into_iter().flatten().collect(),
+        }
+    }
+
+    /// Has a lane shown to `watch` now, after each of its commits, and when a head changes.
+    pub fn watch_lanes(&self, watch: Option<LaneWatch>) {
+        let Some(watch) = watch else { return };
+        for (number, lane) in self.lanes.working() {
+            self.image(|image| watch(image, number, lane, true));
+        }
+        self.lane_watch.get_or_init(|| watch);
+    }
+
+    /// The metrics of this core.
+    pub fn metrics(&self) -> &Rc<CoreMetrics> {
+        &self.metrics
+    }
+}
