@@ -106,9 +106,9 @@ pub struct Ready {
     pub memtables_kept_bytes: usize,
     /// The data directories.
     pub data_dirs: Vec<PathBuf>,
-    /// Those of them that had no data of this node before this start.
+    /// The directories that had no data of this node before this start.
     pub new_dirs: Vec<PathBuf>,
-    /// Those whose disks have failed, or are not mounted.
+    /// The directories whose disks have failed, or are not mounted.
     pub failed_dirs: Vec<PathBuf>,
     /// The listeners that accept connections.
     pub listeners: Vec<ReadyListener>,

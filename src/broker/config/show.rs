@@ -91,7 +91,7 @@ pub struct SettingView {
 }
 
 impl SettingView {
-    /// The same for other eyes than those of the node's own user.
+    /// The setting as others than the node's own user may see it.
     #[must_use]
     pub fn without_secrets(mut self) -> SettingView {
         if URL_SETTINGS.contains(&&*self.path) {

@@ -34,7 +34,7 @@ struct LogDir {
     usable_bytes: u64,
     /// The topic, partition and size of each log, in any order.
     sizes: Vec<(TopicId, i32, u64)>,
-    /// The same for the copies of moves, each with the records that it lacks.
+    /// The copies that moves are making, each with its size and the number of records it lacks.
     copies: Vec<((TopicId, i32, u64), i64)>,
     has_failed: bool,
     is_cordoned: bool,

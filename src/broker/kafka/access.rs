@@ -69,7 +69,7 @@ pub enum Needs {
     Login,
     /// A right on each resource that it names. The resolver checks them.
     Resources,
-    /// The same, or this right on the cluster for all of them.
+    /// A right on each resource that the request names, or this right on the cluster.
     ResourcesOr(Operation),
     /// This right on the cluster, and then no other.
     Cluster(Operation),

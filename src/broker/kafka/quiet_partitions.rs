@@ -74,7 +74,7 @@ impl QuietPartitions {
             .copied()
     }
 
-    /// Those of `named` that are not watched at their positions.
+    /// The partitions in `named` that are not watched at their positions.
     pub(crate) fn others(&self, named: &[ReadPosition]) -> Vec<ReadPosition> {
         let (quiet, mut others) = (self.watches.quiet.borrow(), Vec::new());
         for run in named.chunk_by(|one, other| one.topic == other.topic) {

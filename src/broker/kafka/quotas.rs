@@ -34,9 +34,9 @@ pub enum Pays {
     Free,
     /// One request, and its time. It carries no records.
     Request,
-    /// The same, and its bytes and records. A tenant that is full is refused.
+    /// One request, and its bytes and records. A tenant that is full is refused.
     Writes,
-    /// The same as a request, and the records of its response.
+    /// One request, and the records of its response.
     Reads,
 }
 

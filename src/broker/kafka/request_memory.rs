@@ -21,7 +21,8 @@ const ENTRIES_OF_LONG_STEP: usize = 16_384;
 /// limit, however little memory its entries take. The default allows 262,144 entries, which take
 /// about 2 ms.
 const LIMIT_BYTES_PER_ENTRY: usize = 192;
-/// The same for the strings of its entries, which take longer: by default 65,536.
+/// The memory limit divided by this bounds the strings of a request's entries: by default 65,536.
+/// Strings take longer to read than entries.
 const LIMIT_BYTES_PER_STRING: usize = 768;
 
 /// How many copies of a request's text exist at most: in the request's structs, in the response's

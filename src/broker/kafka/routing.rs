@@ -51,13 +51,13 @@ pub trait Routing {
     /// The brokers that hold a partition, the preferred leader first.
     fn replicas_of(&self, place: &PartitionPlace) -> Vec<BrokerId>;
 
-    /// Those of them whose replicas are in sync.
+    /// The brokers of a partition whose replicas are in sync.
     fn in_sync_of(&self, place: &PartitionPlace) -> Vec<BrokerId>;
 
-    /// Those of them that may lead although their replicas are not in the ISR.
+    /// The brokers of a partition that may lead although their replicas are not in the ISR.
     fn eligible_of(&self, place: &PartitionPlace) -> Vec<BrokerId>;
 
-    /// Those of them whose node is out of service.
+    /// The brokers of a partition whose node is out of service.
     fn offline_of(&self, place: &PartitionPlace) -> Vec<BrokerId>;
 
     /// The broker that accepts changes of the cluster.

@@ -45,7 +45,7 @@ pub enum Handler {
     Produce,
     /// Copies the request out of its frame first, so that a waiting fetch does not hold the frame.
     Fetch,
-    /// The same for the two requests of a share session.
+    /// Copies a request of a share session out of its frame, as for a fetch.
     Share,
     /// Responds before the next request is read, because the request changes what the connection
     /// knows.

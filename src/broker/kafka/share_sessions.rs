@@ -63,7 +63,7 @@ pub(crate) struct ShareSession {
     owner: Principal,
     holder: Holder,
     connection: Cell<ConnectionKey>,
-    /// That of the next request, or [`CLOSE`].
+    /// The session epoch of the next request, or [`CLOSE`].
     epoch: Cell<i32>,
     used: Cell<Instant>,
     /// Only [`ShareSessions::update`] adds and removes some.

@@ -18,7 +18,7 @@ use super::protection::Namespace;
 #[derive(Debug)]
 pub struct TenantScope {
     id: Box<str>,
-    /// That of the tenant when the connection began. 0 if there was none.
+    /// The tenant's `created` when the connection began. 0 if there was no such tenant.
     pub(crate) created: u64,
     /// What the stored names of its groups, transactional ids and ACLs begin with.
     pub(crate) marked: String,

@@ -72,7 +72,7 @@ impl Disks {
         Disks::survey(data, false)
     }
 
-    /// The same, but a further disk that can't be read counts as failed.
+    /// Finds the disks. Each one but the first counts as failed if it can't be read.
     pub(super) fn find_working(data: &DataConfig) -> Result<Disks, DisksError> {
         Disks::survey(data, true)
     }

@@ -41,7 +41,7 @@ pub(super) struct SocketRoom {
 /// Refuses a limit before anything is written. A new node gets a lane for each core.
 ///
 /// # Errors
-/// Those of [`divide`].
+/// As for [`divide`].
 pub(super) fn check(config: &Config, cores: usize, limit: u64) -> Result<(), NodeError> {
     let lanes = Some(config.data.lanes)
         .filter(|lanes| *lanes > 0)

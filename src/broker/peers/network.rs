@@ -112,7 +112,7 @@ impl fmt::Debug for WayToServices {
 pub struct CoreConnection {
     stream: DetachedStream,
     called: CalledCore,
-    /// Those of the caller.
+    /// The cluster versions that the calling node knows.
     versions: Versions,
 }
 
@@ -216,7 +216,7 @@ impl Network {
     /// Connects to a core of the node at `HOST:PORT`. This needs cluster version 2.
     ///
     /// # Errors
-    /// Those of [`Network::connect`]. `ConnectionRefused` if the core does not serve.
+    /// As for [`Network::connect`]. `ConnectionRefused` if the core does not serve.
     pub async fn connect_core(
         self: &Rc<Self>,
         to: &str,

@@ -14,7 +14,7 @@ use streambus_shards::sync::Notify;
 #[derive(Default)]
 pub struct Rights {
     acls: RefCell<AclIndex>,
-    /// Those of tenants, by the prefix of their stored names.
+    /// The ACLs of tenants, by the prefix of their stored names.
     tenant_acls: RefCell<FxHashMap<Box<str>, AclIndex>>,
     /// The connections of clients to this core, for each tenant that has any.
     connections: RefCell<FxHashMap<Box<str>, u64>>,
@@ -31,7 +31,7 @@ impl std::fmt::Debug for Rights {
 }
 
 impl Rights {
-    /// Those of an image.
+    /// The rights that the ACLs of an image give.
     pub fn of(image: &Image) -> Rights {
         let rights = Rights::default();
         for acl in image.table::<AclExists>().keys() {

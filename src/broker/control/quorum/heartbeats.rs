@@ -66,7 +66,7 @@ pub(super) struct Heartbeat {
 /// The controller's answer. See [`streambus_rules::lease`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Grant {
-    /// That of the heartbeat. After a restart of its machine, the node has another clock.
+    /// The broker epoch in the heartbeat. After its machine restarts, a node has another clock.
     pub(super) broker_epoch: u64,
     /// The last delta that the controller had decided.
     pub(super) index: MetadataIndex,

@@ -19,7 +19,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// The heartbeats of this node, and what it got for them.
 #[derive(Default)]
 pub(super) struct NodeSession {
-    /// That of the last heartbeat.
+    /// The broker epoch in the last heartbeat.
     broker_epoch: Cell<u64>,
     /// This node has no data of topics that were deleted before this index.
     dropped_before: Cell<MetadataIndex>,

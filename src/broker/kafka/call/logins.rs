@@ -347,7 +347,7 @@ impl Call {
         self.log_login_by(mechanism, None, user, reason);
     }
 
-    /// The same, with the name of the credential.
+    /// Logs a login with the name of its credential.
     fn log_login_by(
         &self,
         mechanism: &str,

@@ -27,7 +27,7 @@ impl<H: Host> Call<H> {
         self.broker.image(|image| image.tenant(id).cloned())
     }
 
-    /// The same for the next `count` tenants after an id.
+    /// The next `count` tenants after an id.
     pub fn tenants(&self, after: &str, count: usize) -> Vec<(String, Tenant)> {
         self.assert_above_tenants();
         self.broker.image(|image| {

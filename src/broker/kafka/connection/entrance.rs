@@ -30,7 +30,8 @@ use crate::tenancy::TenantScope;
 
 /// The largest frame of a stranger. Large tokens have 16 KiB.
 const FRAME_BYTES_MAX: usize = 64 << 10;
-/// The same with Kerberos. A ticket of Active Directory lists groups, and may have 64 KiB itself.
+/// The longest frame before a login with Kerberos. A ticket of Active Directory lists groups, and
+/// may have 64 KiB itself.
 const TICKET_FRAME_BYTES_MAX: usize = 128 << 10;
 /// `ApiVersions` twice, the handshake and three messages, with some to spare.
 const FRAMES_MAX: usize = 8;

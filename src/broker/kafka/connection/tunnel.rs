@@ -34,7 +34,7 @@ pub(super) struct TunnelCaller {
     peer: String,
 }
 
-/// The same for a caller of the tenant with this id.
+/// A [`TunnelCaller`] who belongs to the tenant with this id.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub(super) struct TenantCaller(String, TunnelCaller);
 

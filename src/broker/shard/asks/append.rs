@@ -176,7 +176,7 @@ impl PendingAppends {
         !self.remote.is_empty()
     }
 
-    /// Those of this core that were refused at once, by their places in the request.
+    /// The batches that this core has refused at once, by their places in the request.
     pub fn refused_here(&self) -> FxHashMap<usize, &AppendRefusal> {
         let here = self.here.iter();
         let batches = here.flat_map(|(places, pending)| places.iter().zip(pending));
@@ -206,7 +206,7 @@ impl PendingAppends {
         self.committed_in_stages().await.0
     }
 
-    /// The same, with the stages on the core that took longest.
+    /// Waits for the outcomes, and adds the stages of the commit on the core that took longest.
     pub async fn committed_in_stages(self) -> (Vec<AppendOutcome>, CommitStages) {
         let (places, pending) = self.here.unwrap_or_default();
         let (here, mut slowest) = self

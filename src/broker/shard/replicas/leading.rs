@@ -78,11 +78,11 @@ impl Reader {
 
 /// What a follower gets next.
 pub enum NextRequest {
-    /// This, from memory.
+    /// This request, whose batches were in memory.
     Now(ReplicateRequest),
     /// What [`catch_up`] returns. That takes time, so other partitions go first.
     CatchUp,
-    /// The same for a replica that is throttled. Replicas that producers wait for go first.
+    /// A catch-up of a replica that is throttled. Replicas that producers wait for go first.
     Throttled,
 }
 

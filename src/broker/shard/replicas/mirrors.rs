@@ -21,7 +21,7 @@ pub(crate) struct HostedMirror {
 }
 
 impl HostedMirror {
-    /// That of an ordinary topic.
+    /// The state of a topic that is no mirror.
     pub(crate) const NONE: HostedMirror = HostedMirror {
         state: MirrorState::Writable,
         reset_in: None,

@@ -54,7 +54,7 @@ impl HeadQueue {
         }
     }
 
-    /// The same for a change of a head.
+    /// Sends a change of a head once.
     pub(super) async fn change(
         &self,
         log: &TieredLog,

@@ -62,7 +62,7 @@ impl TierFailure {
         matches!(self.cause, FailureCause::Missing | FailureCause::Damaged)
     }
 
-    /// The same, or the file needs a key that the node lacks.
+    /// Whether the file is lost, or needs a key that the node lacks.
     pub(super) fn concerns_the_file(&self) -> bool {
         self.is_loss() || self.cause == FailureCause::Key
     }

@@ -163,7 +163,7 @@ impl HostedPartition {
         epochs
     }
 
-    /// The same, once they show where `oldest` and each later epoch end.
+    /// The leader epochs, once they show where `oldest` and each later epoch end.
     pub(crate) fn poll_epochs(
         &self,
         key: PartitionKey,

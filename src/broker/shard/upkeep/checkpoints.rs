@@ -34,8 +34,8 @@ const EVERY: Duration = Duration::from_secs(5);
 struct Checkpoint {
     key: PartitionKey,
     high_watermark: Offset,
-    /// That of the last committed record. After an unclean election, another record may have its
-    /// offset.
+    /// The leader epoch of the last committed record. After an unclean election, another record may
+    /// have its offset.
     leader_epoch: LeaderEpoch,
 }
 

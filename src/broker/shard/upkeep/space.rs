@@ -184,7 +184,7 @@ pub struct DiskSpace {
 }
 
 impl Space {
-    /// That of a core with one disk.
+    /// The space of a core with one disk.
     pub fn new(core: CoreId, directory: PathBuf, min_free_bytes: u64) -> Space {
         Space::of_disks(
             core,
@@ -329,8 +329,8 @@ impl Space {
         self.disk(lane).watermark.get().refusal()
     }
 
-    /// The same for the records of a coordinator. They may use half of the space that must stay
-    /// free, so that consumers can go on reading.
+    /// Why the disk refuses the records of a coordinator. They may use half of the space that must
+    /// stay free, so that consumers can go on reading.
     pub(crate) fn coordinator_refusal(
         &self,
         lane: &Rc<Lane>,
