@@ -87,7 +87,11 @@ impl Asks {
         let number = line.last.get() + 1;
         line.last.set(number);
         let slot = Rc::new(Slot::new());
-        line.open.borrow_mut().insert(number, Rc::clone(&slot));
+        let earlier = line.open.borrow_mut().insert(number, Rc::clone(&slot));
+        assert!(
+            earlier.is_none(),
+            "two requests would get the answer {number}"
+        );
         put(&mut line.waiting.borrow_mut(), number);
         line.came.notify_one();
         // After this time the caller asks again, or has its client ask again.

@@ -123,6 +123,7 @@ async fn replicate(
             }
             for key in keys.unwrap_or_default() {
                 if let Some(report) = follower.next_ack(source, key) {
+                    assert!(report.is_ordered(), "a follower reports {report:?}");
                     put_ack(&mut frames, &report);
                 }
                 yield_if_needed().await;

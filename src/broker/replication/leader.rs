@@ -122,7 +122,7 @@ impl FollowerLink {
                 put_derived_answer(&mut own.frames.borrow_mut(), asked.0, &answer);
             });
         }
-        match take_ack(frame) {
+        match take_ack(frame).filter(ReplicateAck::is_ordered) {
             Some(ReplicateAck::Compare(question)) => {
                 self.asked.borrow_mut().push(question);
                 self.outbox.wake();

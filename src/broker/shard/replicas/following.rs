@@ -454,8 +454,8 @@ impl FollowerSide {
             hosted.lane().append_replica(key, batch)
         };
         let (start, end) = (hosted.partition.log_start(), hosted.partition.log_end());
-        match appended {
-            Ok(_) => {}
+        let stored = match appended {
+            Ok(ends) => ends,
             // After an unclean election. An empty log names no epoch in a comparison, but it
             // remembers that of its last record.
             Err(AppendError::EpochGoesBack { .. }) if start == end => {
@@ -472,9 +472,15 @@ impl FollowerSide {
                 self.ask_later(source, key, leader_epoch);
                 return ReplicateOutcome::NoMore;
             }
-        }
+        };
         let now_ms = self.producers.now_ms();
         let is_new = hosted.partition.copied(&batch.header(), marker, now_ms);
+        // The leader learns the partition's end, so the lane must have every record before it.
+        assert_eq!(
+            stored.end,
+            hosted.partition.log_end(),
+            "{key} ends elsewhere in its lane"
+        );
         if hosted.caching() == Caching::On {
             hosted.partition.cache(end, batch, now().since_start());
             if hosted.partition.accepted_end() > end {

@@ -429,6 +429,7 @@ impl LeaderSide {
         } = stretch;
         let mut hosted = self.partitions.led_mut(key)?;
         let (positions, local_start) = (hosted.positions(), hosted.partition.log_start());
+        let log_end = hosted.partition.log_end();
         let led = led(&mut hosted, leader_epoch)?;
         let (sendable_end, epoch_start) = (led.sendable_end, led.replicas.epoch_start());
         // The follower may have compared the logs again during the read.
@@ -440,11 +441,17 @@ impl LeaderSide {
                 Content::NotLed
             }
             Ok(batches) => {
+                let next = batches.next_offset;
                 assert!(
-                    batches.next_offset >= from,
-                    "{key} is read backwards at {from}"
+                    (from..=log_end).contains(&next),
+                    "{key} is read from {from} to {next} of {log_end}"
                 );
-                reader.next = batches.next_offset;
+                // The follower's `checked_batch` refuses batches that end at `from`.
+                assert!(
+                    next > from || batches.bufs.is_empty(),
+                    "{key} repeats a batch before {from}"
+                );
+                reader.next = next;
                 reader.last_sent = Some(positions);
                 reader.is_listed = false;
                 // After records of earlier epochs, an empty request tells the follower that it has

@@ -156,6 +156,20 @@ pub enum ReplicateAck {
     Durable(PartitionKey, LeaderEpoch, (Offset, Offset)),
 }
 
+impl ReplicateAck {
+    /// Whether its offsets can be those of one log. The follower asserts this, and the leader
+    /// refuses a report without it: committed records beyond a log's end would cost the leadership,
+    /// and a start beyond the end would confirm a deletion.
+    pub fn is_ordered(&self) -> bool {
+        match self {
+            ReplicateAck::Compare(Comparison {
+                tail, committed, ..
+            }) => committed.is_none_or(|it| it.tail.end <= tail.end),
+            ReplicateAck::Durable(_, _, (start, end)) => start <= end,
+        }
+    }
+}
+
 /// What a follower must know of the leader's log, besides its batches.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Positions {

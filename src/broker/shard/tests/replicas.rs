@@ -243,3 +243,37 @@ fn a_coordinators_batch_that_waits_does_not_get_into_a_later_epoch() {
         assert_eq!(append.await, Err(ErrorCode::NotLeaderOrFollower.into()));
     });
 }
+
+#[test]
+fn a_report_whose_offsets_fit_no_log_is_not_ordered() {
+    use crate::replicas::{CommittedLog, ReplicateAck};
+    let (key, leader_epoch) = (
+        PartitionKey {
+            topic: TopicId([1; 16]),
+            index: 0,
+        },
+        LeaderEpoch(1),
+    );
+    let tail = |end| LogTail {
+        end: Offset(end),
+        epoch: None,
+    };
+    for (first, end, is_ordered) in [(0, 0, true), (4, 5, true), (5, 5, true), (6, 5, false)] {
+        let durable = ReplicateAck::Durable(key, leader_epoch, (Offset(first), Offset(end)));
+        let committed = Some(CommittedLog {
+            log_start: Offset(0),
+            tail: tail(first),
+        });
+        let compare = ReplicateAck::Compare(Comparison {
+            key,
+            leader_epoch,
+            tail: tail(end),
+            committed,
+        });
+        assert_eq!(
+            [durable.is_ordered(), compare.is_ordered()],
+            [is_ordered; 2],
+            "{first} {end}"
+        );
+    }
+}
