@@ -19,7 +19,6 @@ mod backend;
 mod clients;
 mod error;
 mod gate;
-mod int64;
 mod jobs;
 mod openapi;
 mod page;

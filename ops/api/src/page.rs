@@ -5,10 +5,9 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
 use streambus_client::blocking::Client;
-use streambus_client::gathered::{Gap, Gathered, Part};
-use streambus_client::partition::TopicPartition;
+use streambus_client::gathered::{Gap, Gathered};
 use streambus_operations::OperationError;
-use streambus_proto::ids::Offset;
+use streambus_operations::results::Missing;
 use utoipa::{IntoParams, ToSchema};
 
 use crate::ApiError;
@@ -38,52 +37,6 @@ pub(crate) struct Page<T> {
     /// What the items or their figures lack. It is left out if they are whole.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) missing: Vec<Missing>,
-}
-
-/// Parts that an answer lacks for one reason.
-#[derive(Debug, Clone, Serialize, ToSchema)]
-pub(crate) struct Missing {
-    /// Such as `orders-3` or `broker 1000`.
-    parts: Vec<String>,
-    /// The first parts and the reason, for people.
-    message: String,
-}
-
-impl Missing {
-    /// The end of a partition that earlier pages have skipped may have moved since.
-    pub(crate) fn begun_late(partition: &TopicPartition, first: Offset) -> Missing {
-        Missing {
-            parts: vec![partition.to_string()],
-            message: format!(
-                "{partition}: earlier pages lack it, and it is read only from offset {first} on"
-            ),
-        }
-    }
-
-    pub(crate) fn of(gap: &Gap) -> Missing {
-        Missing {
-            parts: gap.parts.iter().map(Part::to_string).collect(),
-            message: gap.to_string(),
-        }
-    }
-
-    /// For a lag that is too low or absent.
-    pub(crate) fn of_lag(why: &str) -> Missing {
-        Missing {
-            parts: vec!["lag".to_owned()],
-            message: why.to_owned(),
-        }
-    }
-
-    /// For nodes that have not sent their share of some figures.
-    pub(crate) fn of_nodes(nodes: &[i32], figures: &str) -> Option<Missing> {
-        let parts: Vec<String> = nodes.iter().map(|node| format!("node {node}")).collect();
-        let message = format!(
-            "{}: no answer, so {figures} may be too low",
-            parts.join(", ")
-        );
-        (!parts.is_empty()).then_some(Missing { parts, message })
-    }
 }
 
 /// Whether a list may lack items. A program that does not know `missing` must not get such a list.

@@ -16,11 +16,11 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use streambus_operations::int64::Int64;
 use streambus_operations::position::Position;
 use streambus_proto::records::Header;
 use utoipa::ToSchema;
 
-use crate::int64::Int64;
 use crate::session::Session;
 use crate::{ApiError, Routes};
 use codec::DecodedPart;

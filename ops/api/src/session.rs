@@ -11,6 +11,7 @@ use axum::response::{IntoResponse, Response};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use streambus_client::blocking::Client;
+use streambus_operations::int64::to_json;
 use streambus_proto::in_process::Caller;
 use streambus_proto::principal::Principal;
 use streambus_runtime::Turn;
@@ -19,7 +20,6 @@ use streambus_telemetry::State;
 use crate::backend::Backend;
 use crate::gate::Login;
 use crate::gate::tenants::covers_all_tenants;
-use crate::int64::to_json;
 use crate::shares::{self, busy, owner_of};
 use crate::{Api, ApiError};
 

@@ -4,6 +4,7 @@ use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
 use streambus_client::blocking::NodeDisk;
 use streambus_operations::disks::{self, ChosenDisk};
+use streambus_operations::results::Disk;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{bytes, count, print, table};
@@ -116,21 +117,6 @@ fn to_row((node, disk): &(i32, NodeDisk)) -> Vec<String> {
     [first, sizes].concat()
 }
 
-fn to_json((node, disk): &(i32, NodeDisk)) -> Value {
-    let known = |size: u64| (disk.capacity_bytes > 0).then_some(size);
-    json!({
-        "node": node,
-        "directory": disk.path,
-        "state": disk.state,
-        "cordoned": disk.is_cordoned,
-        "replicas": disk.replica_count,
-        "live_bytes": known(disk.live_bytes),
-        "dead_bytes": known(disk.dead_bytes),
-        "free_bytes": known(disk.free_bytes),
-        "capacity_bytes": known(disk.capacity_bytes),
-    })
-}
-
 impl ListDisks {
     fn run(&self) -> Result<(), CliError> {
         let found = disks::list(&mut connect_to_all(&self.bootstrap)?)?;
@@ -146,7 +132,14 @@ impl ListDisks {
         ];
         let text = match self.format {
             Format::Text => table(&heads, &found.disks.iter().map(to_row).collect::<Vec<_>>()),
-            Format::Json => format!("{}\n", found.disks.iter().map(to_json).collect::<Value>()),
+            Format::Json => format!(
+                "{}\n",
+                found
+                    .disks
+                    .into_iter()
+                    .map(|(node, disk)| json!(Disk::of(node, disk)))
+                    .collect::<Value>()
+            ),
         };
         print(&text).map_err(CliError::Output)?;
         if found.missing.is_empty() {

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 use streambus_client::blocking::Client;
 use streambus_client::gathered::Gap;
 use streambus_operations::acls;
+use streambus_operations::results::Missing;
 use streambus_operations::tiers::UNREADABLE;
 use streambus_proto::acl::ResourceType;
 use streambus_terminal::output::plain;
@@ -29,12 +30,8 @@ pub(crate) fn check(gaps: &[Gap]) -> Result<(), CliError> {
 
 /// Adds the gaps to a JSON object as the REST API does, if there are any.
 pub(crate) fn add_to(gaps: &[Gap], object: &mut Value) {
-    let rows = gaps.iter().map(|gap| {
-        let parts: Value = gap.parts.iter().map(ToString::to_string).collect();
-        json!({ "parts": parts, "message": gap.to_string() })
-    });
     if !gaps.is_empty() {
-        object["missing"] = rows.collect();
+        object["missing"] = gaps.iter().map(|gap| json!(Missing::of(gap))).collect();
     }
 }
 

@@ -9,6 +9,7 @@ use streambus_client::router::Topic;
 use streambus_operations::checkup::Checkup;
 use streambus_operations::nodes;
 use streambus_operations::nodes::{Node, known_topics};
+use streambus_operations::results::DiskView;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{bytes, print, table};
@@ -154,15 +155,13 @@ fn to_table(columns: &[&str], rows: &[Value]) -> String {
 fn summary(client: &mut Client, node: &Node, topics: Option<&[Topic]>) -> Result<Value, CliError> {
     let (first, held) = (node.brokers.first(), topics.map(|all| node.holdings(all)));
     let checkup = Checkup::with_disks(client, node);
-    let disks = checkup.disks.iter().map(|disk| {
- json!({ "path": disk.path, "total_bytes": disk.total_bytes, "free_bytes": disk.usable_bytes })
-});
+    let disks = checkup.disks.iter().cloned().map(DiskView::of);
     Ok(json!({
         "node": node.number,
         "role": node.role.as_str(),
         "state": checkup.state(node.state(client)?),
         "free_bytes": checkup.free_bytes(),
-        "disks": disks.collect::<Value>(),
+        "disks": disks.collect::<Vec<_>>(),
         "address": first.map(|broker| format!("{}:{}", broker.host, broker.port)),
         "rack": first.and_then(|broker| broker.rack.clone()),
         "leads": held.map(|it| it.leaders),

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use streambus_operations::PlannedReassignment;
 use streambus_operations::nodes::ids;
-use streambus_proto::ids::BrokerId;
+use streambus_operations::results::PlannedMove;
 use streambus_terminal::output::{bytes, table};
 
 /// A table, or nothing without moves. It has a column of directories only if a move names one.
@@ -34,24 +34,9 @@ pub(crate) fn to_text(moves: &[PlannedReassignment]) -> String {
 }
 
 pub(crate) fn to_json(moves: &[PlannedReassignment], is_dry_run: bool) -> Value {
-    let numbers = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<_>>();
-    let listed = moves.iter().map(|one| {
-        let directories = one
-            .directories
-            .iter()
-            .map(|(id, path)| json!({ "broker": id.0, "directory": path }));
-        json!({
-            "topic": &*one.partition.topic,
-            "partition": one.partition.index,
-            "from": numbers(&one.from),
-            "to": numbers(&one.to),
-            "bytes_to_copy": one.bytes_to_copy,
-            "directories": directories.collect::<Value>(),
-        })
-    });
     json!({
         "dry_run": is_dry_run,
-        "moves": listed.collect::<Value>(),
+        "moves": moves.iter().map(PlannedMove::of).collect::<Vec<_>>(),
         "bytes_to_copy": PlannedReassignment::total_bytes(moves),
     })
 }

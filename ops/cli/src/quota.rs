@@ -5,6 +5,7 @@ use serde_json::json;
 use streambus_client::blocking::{QuotaEntity, QuotaValues};
 use streambus_operations::quotas;
 use streambus_operations::quotas::{KEYS, QuotaHolder};
+use streambus_operations::results::ClientQuotas;
 use streambus_proto::acl::USER_PREFIX;
 use streambus_settings::units::parse_size;
 use streambus_terminal::Format;
@@ -207,8 +208,7 @@ impl ListQuotas {
                 table(&["USER", "CLIENT ID", "IP", "QUOTAS"], &rows)
             }
             Format::Json => {
-                let objects = all.iter();
-                let objects = objects.map(|(entity, it)| json!({"entity": entity, "quotas": it}));
+                let objects = all.into_iter().map(ClientQuotas::of);
                 format!("{}\n", json!(objects.collect::<Vec<_>>()))
             }
         };

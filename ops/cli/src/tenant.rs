@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
 use streambus_client::blocking::{TenantChange, TenantDescription};
+use streambus_operations::results::Tenant;
 use streambus_operations::tenants;
 use streambus_proto::tenant::{Quota, TenantStatus};
 use streambus_terminal::Format;
@@ -150,16 +151,7 @@ fn set_status(bootstrap: &str, id: &str, status: TenantStatus) -> Result<(), Cli
 
 /// A tenant as the REST API shows it.
 fn as_json(tenant: &TenantDescription) -> Value {
-    let quotas = Quota::ALL.into_iter();
-    let quotas: Value = quotas.map(|it| (it.name(), tenant.quotas[it])).collect();
-    json!({
-        "id": tenant.id,
-        "name": tenant.name,
-        "status": tenant.status.as_str(),
-        "metadata": tenant.metadata,
-        "admins": tenant.admins,
-        "quotas": quotas,
-    })
+    json!(Tenant::of(tenant.clone(), None))
 }
 
 impl ListTenants {

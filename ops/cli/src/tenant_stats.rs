@@ -1,8 +1,9 @@
 //! `streambus tenant stats`: what a tenant uses of its quotas.
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::{Map, Value, json};
+use serde_json::json;
 use streambus_client::blocking::{QuotaUse, TenantUse};
+use streambus_operations::results;
 use streambus_operations::tenants;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
@@ -31,7 +32,10 @@ impl TenantStats {
         let used = tenants::stats(&mut connect(&self.bootstrap)?, &self.id)?;
         let text = match self.format {
             Format::Text => as_text(&used),
-            Format::Json => format!("{}\n", as_json(&self.id, &used)),
+            Format::Json => format!(
+                "{}\n",
+                json!(results::TenantStats::of(self.id.clone(), used))
+            ),
         };
         print(&text).map(drop).map_err(CliError::Output)
     }
@@ -62,20 +66,4 @@ fn as_text(used: &TenantUse) -> String {
         used.throttled_ms,
         used.refusals
     )
-}
-
-/// The shape of the REST API's answer.
-fn as_json(id: &str, used: &TenantUse) -> Value {
-    let quotas = used.quotas.iter().map(|quota| {
-        let figures = json!({"limit": quota.limit, "used": quota.used, "share": quota.share()});
-        (quota.name.clone(), figures)
-    });
-    json!({
-        "id": id,
-        "quotas": quotas.collect::<Map<_, _>>(),
-        "bytes_in_per_second": used.bytes_in_per_second,
-        "bytes_out_per_second": used.bytes_out_per_second,
-        "throttled_ms": used.throttled_ms,
-        "refusals": used.refusals,
-    })
 }

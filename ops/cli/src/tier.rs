@@ -7,6 +7,7 @@ use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
 use streambus_client::blocking::{TierStatus, TierStatuses};
 use streambus_client::partition::TopicPartition;
+use streambus_operations::results::TierView;
 use streambus_operations::tiers;
 use streambus_operations::time::duration;
 use streambus_terminal::Format;
@@ -86,23 +87,6 @@ impl ShowTiers {
     }
 }
 
-fn to_json((partition, one): (&TopicPartition, &TierStatus)) -> Value {
-    json!({
-        "topic": &*partition.topic,
-        "partition": partition.index,
-        "state": one.state.name(),
-        "problem": one.problem,
-        "log_start": one.log_start.0,
-        "local_start": one.local_start.0,
-        "tiered_end": one.tiered_end.map(|end| end.0),
-        "high_watermark": one.high_watermark.0,
-        "local_bytes": one.local_bytes,
-        "remote_bytes": one.remote_bytes,
-        "waiting_bytes": one.waiting_bytes,
-        "waiting_ms": one.waiting_ms,
-    })
-}
-
 fn to_text(found: &TierStatuses) -> String {
     let rows = found.iter().map(|(partition, one)| {
         let waiting = match one.waiting_bytes {
@@ -138,4 +122,10 @@ fn to_text(found: &TierStatuses) -> String {
         Some(plain(&format!("{partition}: {}", one.problem.as_ref()?)) + "\n")
     }));
     text
+}
+
+fn to_json((partition, status): (&TopicPartition, &TierStatus)) -> Value {
+    let mut object = json!(TierView::of(partition.index, status));
+    object["topic"] = (*partition.topic).into();
+    object
 }

@@ -4,6 +4,7 @@ use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_auth::scram::ITERATIONS;
 use streambus_client::security::{Hash, Mechanism};
+use streambus_operations::results::User;
 use streambus_operations::users;
 use streambus_operations::users::Hashing;
 use streambus_terminal::Format;
@@ -186,13 +187,7 @@ impl ListUsers {
                 table(&["USER", "MECHANISMS"], &rows.collect::<Vec<_>>())
             }
             Format::Json => {
-                let objects = users.iter().map(|user| {
-                    let all = user.credentials.iter();
-                    let all = all.map(
-                        |(hash, count)| json!({"mechanism": name(*hash), "iterations": count}),
-                    );
-                    json!({"name": user.name, "credentials": all.collect::<Vec<_>>()})
-                });
+                let objects = users.into_iter().map(User::of);
                 format!("{}\n", json!(objects.collect::<Vec<_>>()))
             }
         };

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use serde::Serialize;
 use streambus_client::blocking::{Client, HealthProblem};
 use streambus_client::router::Topic;
 
@@ -13,7 +14,7 @@ use crate::nodes::{Node, NodeState, Role, known_topics};
 const SHOWN_MAX: usize = 10;
 
 /// The indexes of some partitions, by topic.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq, Serialize)]
 pub struct PartitionList(pub BTreeMap<String, Vec<i32>>);
 
 impl PartitionList {

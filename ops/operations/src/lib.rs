@@ -1,5 +1,5 @@
 //! Each admin operation once. The command line and the REST API are *faces* over these: they parse
-//! a request, call an operation, and show its result under their own field names.
+//! a request, call an operation, and show its result. The JSON that both show is in [`results`].
 //!
 //! * An operation acts through a client, with that client's rights. Nothing here prints.
 //! * A change with `dry_run` makes its checks and changes nothing.
@@ -22,6 +22,7 @@ pub mod disks;
 mod error;
 pub mod groups;
 pub mod health;
+pub mod int64;
 pub mod membership;
 mod mover;
 pub mod nodes;
@@ -33,6 +34,7 @@ pub mod reassignments;
 pub mod rebalance;
 pub mod resize;
 pub mod restart;
+pub mod results;
 pub mod seek;
 pub mod settings;
 mod survey;

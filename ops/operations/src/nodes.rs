@@ -201,7 +201,7 @@ fn is_set(settings: &[ConfigEntry], name: &str) -> bool {
 pub struct Holdings {
     /// Its replicas.
     pub replicas: usize,
-    /// Those of them that lead.
+    /// The number of its replicas that lead.
     pub leaders: usize,
 }
 

@@ -6,12 +6,14 @@
 
 use std::collections::BTreeMap;
 
+use serde::Serialize;
 use streambus_client::blocking::Client;
 use streambus_client::router::Topic;
 use streambus_proto::acl::ResourceType;
 use streambus_proto::ids::BrokerId;
 use streambus_settings::quorum::{COMMIT_QUORUM, INTERNAL_COMMIT_QUORUM, REPLICAS_MIN};
 use streambus_settings::topics::IN_SYNC_MIN;
+use utoipa::ToSchema;
 
 use crate::checkup::Checkup;
 use crate::health::PartitionList;
@@ -20,29 +22,36 @@ use crate::settings::SettingsOwner;
 use crate::{Result, acls, settings};
 
 /// The verdict on one node.
-#[derive(Debug)]
+#[derive(Debug, Serialize, ToSchema)]
 pub struct RestartSafety {
+    /// The node's number.
+    pub node: i32,
+    /// Whether there is no reason against a stop.
+    pub safe: bool,
     /// Harm that waiting avoids.
     pub reasons: Vec<Finding>,
     /// Harm that no waiting avoids.
     pub warnings: Vec<Finding>,
-    /// Whether the node runs and all its replicas are in sync.
+    /// Whether the node runs and all its replicas are in sync. Wait for this after a restart.
     pub caught_up: bool,
     /// All partitions that the findings are about.
     pub partitions: AffectedPartitions,
 }
 
 /// One harm that a stop would do.
-#[derive(Debug)]
+#[derive(Debug, Serialize, ToSchema)]
 pub struct Finding {
-    /// For programs.
+    /// `no_controller`, `quorum`, `offline`, `under_min_isr`, `single_replica` or `no_redundancy`.
+    #[serde(rename = "code")]
+    #[schema(value_type = String)]
     pub harm: Harm,
     /// For people.
     pub message: String,
 }
 
 /// A kind of harm.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Harm {
     /// The cluster has no controller even now.
     NoController,
@@ -58,30 +67,20 @@ pub enum Harm {
     NoRedundancy,
 }
 
-impl Harm {
-    /// Its code in all faces.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Harm::NoController => "no_controller",
-            Harm::Quorum => "quorum",
-            Harm::Offline => "offline",
-            Harm::UnderMinIsr => "under_min_isr",
-            Harm::SingleReplica => "single_replica",
-            Harm::NoRedundancy => "no_redundancy",
-        }
-    }
-}
-
-/// The partitions that a stop would harm.
-#[derive(Debug)]
+/// The indexes of the partitions that a stop would harm, by topic.
+#[derive(Debug, Serialize, ToSchema)]
 pub struct AffectedPartitions {
-    /// See [`Harm::Offline`].
+    /// They would have no leader.
+    #[schema(value_type = BTreeMap<String, Vec<i32>>)]
     pub offline: PartitionList,
-    /// See [`Harm::UnderMinIsr`].
+    /// They would refuse `acks=all`.
+    #[schema(value_type = BTreeMap<String, Vec<i32>>)]
     pub under_min_isr: PartitionList,
-    /// See [`Harm::SingleReplica`].
+    /// They have no other replica.
+    #[schema(value_type = BTreeMap<String, Vec<i32>>)]
     pub single_replica: PartitionList,
-    /// See [`Harm::NoRedundancy`].
+    /// They need all their replicas.
+    #[schema(value_type = BTreeMap<String, Vec<i32>>)]
     pub no_redundancy: PartitionList,
 }
 
@@ -135,12 +134,8 @@ impl RestartSafety {
         }
         let mut verdict = judge(node, &present, &topics, &minimums.collect());
         verdict.reasons.extend(apart(node, &cut));
+        verdict.safe = verdict.reasons.is_empty();
         Ok(verdict)
-    }
-
-    /// Whether there is no reason against a stop.
-    pub fn is_safe(&self) -> bool {
-        self.reasons.is_empty()
     }
 }
 
@@ -258,6 +253,8 @@ fn judge(
         list.push(Finding { harm, message });
     }
     RestartSafety {
+        node: node.number,
+        safe: reasons.is_empty(),
         reasons,
         warnings,
         caught_up,
@@ -315,12 +312,12 @@ mod tests {
             &[topic],
             &[("t".to_owned(), minimum)].into(),
         );
-        assert_eq!(found.is_safe(), found.reasons.is_empty());
+        assert_eq!(found.safe, found.reasons.is_empty());
         let is_apart = [&[1][..], &[1, 2]].map(|cut| apart(&nodes[0], cut).is_some());
         assert_eq!(is_apart, [false, !roles.starts_with('V')]);
         let codes = |all: &[Finding]| {
             all.iter()
-                .map(|one| one.harm.as_str())
+                .map(|one| serde_json::json!(one.harm).as_str().unwrap().to_owned())
                 .collect::<Vec<_>>()
                 .join(" ")
         };

@@ -5,14 +5,15 @@ use std::time::{Duration, Instant};
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use streambus_client::driver::AsyncClient;
+use streambus_operations::int64::Int64;
 use streambus_operations::position::Position;
+use streambus_operations::results::Missing;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
 use super::scan::{HELD_BYTES_MAX, Scan, ScanQuery};
 use super::{RecordView, transfer};
-use crate::int64::Int64;
-use crate::page::{Missing, Paging};
+use crate::page::Paging;
 use crate::session::{Names, Params, Session};
 use crate::{ApiError, Routes};
 

@@ -16,6 +16,7 @@ use streambus_client::gathered::Gap;
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_operations::position::Position;
+use streambus_operations::results::Missing;
 use streambus_operations::seek::SeekPlan;
 use streambus_operations::{partitions, tiers, topics};
 use streambus_proto::acl::AclOperation;
@@ -27,7 +28,7 @@ use super::codec::SchemaCodec;
 use super::filter::{Filter, Needle};
 use super::{Encoding, RecordView, position, transfer};
 use crate::ApiError;
-use crate::page::{Missing, wrong_cursor};
+use crate::page::wrong_cursor;
 use crate::rights::Right;
 use crate::session::Session;
 

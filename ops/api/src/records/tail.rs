@@ -13,6 +13,7 @@ use futures_util::stream::poll_fn;
 use serde::{Deserialize, Serialize};
 use streambus_client::driver::AsyncClient;
 use streambus_client::router::Topic;
+use streambus_operations::int64::to_json;
 use streambus_operations::position::Position;
 use streambus_operations::topics;
 use tokio::sync::mpsc::{Sender, channel};
@@ -21,7 +22,6 @@ use utoipa_axum::routes;
 
 use super::scan::{Scan, ScanQuery};
 use super::{RecordView, failure_event, transfer};
-use crate::int64::to_json;
 use crate::session::{Names, Params, Session};
 use crate::{ApiError, Routes};
 

@@ -8,13 +8,13 @@ use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use streambus_client::driver::AsyncClient;
 use streambus_client::router::Topic;
+use streambus_operations::int64::to_json;
 use streambus_proto::in_process::Entry;
 use streambus_runtime::{Turn, TurnLimits, Turns, WorkLost};
 use tracing::Instrument;
 
 use crate::ApiError;
 use crate::clients::AsyncClients;
-use crate::int64::to_json;
 use crate::session::Session;
 use crate::shares::wait_for;
 

@@ -10,6 +10,7 @@ use streambus_client::blocking::Client;
 use streambus_operations::health::HealthReport;
 use streambus_operations::nodes::Node;
 use streambus_operations::rebalance::RebalancePlan;
+use streambus_operations::results::{NodeProblem, NodeVersions, PlannedMove};
 use streambus_operations::upgrade::ClusterVersions;
 use streambus_operations::{nodes, upgrade};
 use streambus_proto::acl::AclOperation;
@@ -18,8 +19,6 @@ use streambus_rules::rebalance::Load;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
-use super::nodes::NodeProblem;
-use super::reassignments::PlannedMove;
 use crate::jobs::JobName;
 use crate::rights::Right;
 use crate::session::Session;
@@ -181,15 +180,6 @@ struct Upgrade {
     nodes: Vec<NodeVersions>,
 }
 
-/// The versions are null for a node that does not answer.
-#[derive(Serialize, ToSchema)]
-struct NodeVersions {
-    node: i32,
-    uses: Option<i16>,
-    oldest: Option<i16>,
-    newest: Option<i16>,
-}
-
 /// The answers show a gap as null.
 fn versions(client: &mut Client, nodes: &[Node]) -> ClusterVersions {
     client
@@ -201,12 +191,7 @@ fn versions(client: &mut Client, nodes: &[Node]) -> ClusterVersions {
 fn progress(client: &mut Client) -> Result<Upgrade, ApiError> {
     let nodes = Node::all(client)?;
     let versions = versions(client, &nodes);
-    let nodes = versions.nodes.iter().map(|(node, known)| NodeVersions {
-        node: *node,
-        uses: known.map(|it| it.finalized),
-        oldest: known.map(|it| it.oldest),
-        newest: known.map(|it| it.newest),
-    });
+    let nodes = versions.nodes.iter().map(NodeVersions::of);
     Ok(Upgrade {
         version: versions.finalized(),
         can_finalize: versions.can_finalize(),

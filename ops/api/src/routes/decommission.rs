@@ -8,11 +8,11 @@ use streambus_operations::decommission::{DecommissionPlan, DecommissionProgress}
 use streambus_operations::membership::set_maintenance;
 use streambus_operations::nodes;
 use streambus_operations::nodes::Node;
+use streambus_operations::results::PlannedMove;
 use streambus_proto::acl::AclOperation;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
-use super::reassignments::PlannedMove;
 use crate::jobs::JobName;
 use crate::rights::{Right, check_sees};
 use crate::session::{Names, Session};

@@ -5,11 +5,11 @@ use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use streambus_client::blocking::Client;
 use streambus_operations::disks::{self, ChosenDisk};
+use streambus_operations::results::{Disk, PlannedMove};
 use streambus_proto::acl::AclOperation;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
-use super::reassignments::PlannedMove;
 use crate::Routes;
 use crate::jobs::JobName;
 use crate::rights::{Right, check_sees};
@@ -31,17 +31,8 @@ struct DiskList {
 
 #[derive(Serialize, ToSchema)]
 struct ListedDisk {
-    node: i32,
-    directory: String,
-    /// `online`, `slow`, `full` or `failed`. A failed disk has no sizes.
-    state: String,
-    /// Whether it gets no new replicas.
-    cordoned: bool,
-    replicas: u64,
-    live_bytes: Option<u64>,
-    dead_bytes: Option<u64>,
-    free_bytes: Option<u64>,
-    capacity_bytes: Option<u64>,
+    #[serde(flatten)]
+    disk: Disk,
     /// Whether the node that answers drives its drain.
     draining: bool,
     /// Why that has failed.
@@ -75,17 +66,8 @@ async fn list_disks(session: Session) -> Response {
                 .api
                 .jobs
                 .state(&JobName::Drain(node, disk.path.clone()));
-            let known = |size: u64| (disk.capacity_bytes > 0).then_some(size);
             ListedDisk {
-                node,
-                cordoned: disk.is_cordoned,
-                replicas: disk.replica_count,
-                live_bytes: known(disk.live_bytes),
-                dead_bytes: known(disk.dead_bytes),
-                free_bytes: known(disk.free_bytes),
-                capacity_bytes: known(disk.capacity_bytes),
-                directory: disk.path,
-                state: disk.state,
+                disk: Disk::of(node, disk),
                 draining: job.running,
                 error: job.error,
             }

@@ -8,16 +8,16 @@ use streambus_client::blocking::{Client, GroupDescription};
 use streambus_client::partition::TopicPartition;
 use streambus_operations::groups;
 use streambus_operations::groups::{Group, GroupFilter, GroupProgress, lags};
+use streambus_operations::int64::Int64;
+use streambus_operations::results::{GroupOffset, Missing, MovedOffset, PartitionName};
 use streambus_operations::seek::{SeekPlan, SeekTarget};
 use streambus_proto::acl::AclOperation;
 use streambus_proto::ids::Offset;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
-use super::reassignments::PartitionName;
 use super::topics::{Deleted, SortOrder};
-use crate::int64::Int64;
-use crate::page::{Missing, Page, Paging, Wholeness, padded, partition_key};
+use crate::page::{Page, Paging, Wholeness, padded, partition_key};
 use crate::records::position;
 use crate::rights::Right;
 use crate::session::{Body, Names, Params, Session};
@@ -222,20 +222,6 @@ async fn delete_group(session: Session, Names(name): Names<String>) -> Response 
     session.run(work).await
 }
 
-#[derive(Serialize, ToSchema)]
-struct GroupOffset {
-    topic: String,
-    partition: i32,
-    /// The next offset that the group reads. A share group has done all records before it.
-    committed: Option<Int64>,
-    /// The offset after the last record. Null if no leader answers.
-    end_offset: Option<Int64>,
-    lag: Option<Int64>,
-    /// The member that reads the partition. Of a share group, one of them.
-    member: Option<String>,
-    member_count: usize,
-}
-
 /// The offsets and the lag of a group in each partition.
 #[utoipa::path(get, path = "/groups/{group}/offsets", tag = "groups", params(Paging), responses((status = 200, body = Page<GroupOffset>)))]
 async fn list_group_offsets(
@@ -248,15 +234,7 @@ async fn list_group_offsets(
         let (progress, gaps) = client
             .impatiently(|client| group.progress(client))?
             .partial();
-        let all = progress.into_iter().map(|one| GroupOffset {
-            topic: one.partition.topic.to_string(),
-            partition: one.partition.index,
-            committed: one.committed.map(Int64),
-            end_offset: one.latest.map(Int64),
-            lag: one.lag().map(Int64::saturating),
-            member: one.member,
-            member_count: one.members,
-        });
+        let all = progress.into_iter().map(|one| GroupOffset::of(&one));
         let page = paging.of(all, |one| partition_key(&one.topic, one.partition))?;
         Ok(page.lacking(&gaps))
     };
@@ -294,14 +272,6 @@ struct Sought {
     offsets: Vec<MovedOffset>,
     /// Offsets that are not in their partitions, and what was taken instead.
     notes: Vec<String>,
-}
-
-#[derive(Serialize, ToSchema)]
-struct MovedOffset {
-    topic: String,
-    partition: i32,
-    before: Option<Int64>,
-    after: Int64,
 }
 
 impl Seek {
@@ -352,12 +322,7 @@ async fn seek_group(
             Right::on_topic(AclOperation::Read, topic).require(client)?;
         }
         session.change(|| plan.apply(client, &id))?;
-        let offsets = plan.changes.iter().map(|one| MovedOffset {
-            topic: one.partition.topic.to_string(),
-            partition: one.partition.index,
-            before: one.before.map(|offset| Int64(offset.0)),
-            after: Int64(one.after.0),
-        });
+        let offsets = plan.changes.iter().map(MovedOffset::of);
         Ok(Sought {
             dry_run: session.dry_run,
             offsets: offsets.collect(),

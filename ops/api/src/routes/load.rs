@@ -10,12 +10,12 @@ use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_operations::groups::{self, Group, GroupFilter};
 use streambus_operations::nodes::Node;
+use streambus_operations::results::Missing;
 use streambus_operations::{acls, partitions};
 use streambus_proto::acl::{AclOperation, ResourceType};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
-use crate::page::Missing;
 use crate::reports::history::{
     CoreFigures, KEPT_MS, LagGaps, LoadPoint, RecentLoad, STEP_MS, TopicFigures, points,
     with_the_past,

@@ -11,11 +11,11 @@ use streambus_mirror::{
     JobKind, JobRequest, JobStatus, LinkReport, LinkSettings, LinkSpec, LinkState, MirrorError,
     PartitionSwitch, ProducerAtRisk, SourceSecurity,
 };
+use streambus_operations::int64::Int64;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
 use super::topics::Deleted;
-use crate::int64::Int64;
 use crate::page::{Page, Paging};
 use crate::rights::Right;
 use crate::session::{Body, Names, Params, Session};

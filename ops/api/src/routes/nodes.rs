@@ -2,11 +2,12 @@
 
 use axum::response::Response;
 use serde::Serialize;
-use streambus_client::blocking::{Client, HealthProblem};
+use streambus_client::blocking::Client;
 use streambus_client::router::Topic;
 use streambus_operations::checkup::Checkup;
 use streambus_operations::membership::set_maintenance;
 use streambus_operations::nodes::{Holdings, Node, known_topics};
+use streambus_operations::results::{DiskView, NodeProblem};
 use streambus_operations::{membership, nodes};
 use streambus_proto::acl::AclOperation;
 use utoipa::ToSchema;
@@ -45,36 +46,6 @@ struct NodeView {
 }
 
 #[derive(Serialize, ToSchema)]
-struct DiskView {
-    path: String,
-    total_bytes: Option<i64>,
-    free_bytes: Option<i64>,
-}
-
-/// What a node in service says about itself.
-#[derive(Serialize, ToSchema)]
-pub(super) struct NodeProblem {
-    node: i32,
-    /// `no_answer`, `full_disk`, `broken_link`, `storage`, `network`, `cluster`, `services` or
-    /// `outlier`.
-    code: String,
-    /// Whether clients get errors because of it.
-    severe: bool,
-    message: String,
-}
-
-impl NodeProblem {
-    pub(super) fn of((node, problem): (i32, HealthProblem)) -> NodeProblem {
-        NodeProblem {
-            node,
-            code: problem.code,
-            severe: problem.is_severe,
-            message: problem.message,
-        }
-    }
-}
-
-#[derive(Serialize, ToSchema)]
 struct CoreView {
     core: i32,
     /// Its id in Kafka's protocol.
@@ -101,11 +72,7 @@ fn view(client: &mut Client, node: &Node, topics: Option<&[Topic]>) -> Result<No
     let first = node.brokers.first();
     let checkup = Checkup::with_disks(client, node);
     let state = checkup.state(node.state(client)?);
-    let disks = checkup.disks.into_iter().map(|disk| DiskView {
-        path: disk.path,
-        total_bytes: disk.total_bytes,
-        free_bytes: disk.usable_bytes,
-    });
+    let disks = checkup.disks.into_iter().map(DiskView::of);
     let problems = checkup
         .problems
         .into_iter()

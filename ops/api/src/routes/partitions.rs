@@ -6,6 +6,7 @@ use streambus_client::blocking::{Client, LogRanges};
 use streambus_client::gathered::Gathered;
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::{Partition, Topic};
+use streambus_operations::int64::Int64;
 use streambus_operations::nodes::Node;
 use streambus_operations::partitions::Sizes;
 use streambus_operations::{partitions, topics};
@@ -15,7 +16,6 @@ use streambus_proto::ids::{BrokerId, Offset};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
-use crate::int64::Int64;
 use crate::page::{Page, Paging, padded};
 use crate::rights::Right;
 use crate::session::{Names, Params, Session};

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use streambus_client::blocking::{Client, QuotaEntity};
 use streambus_operations::quotas;
 use streambus_operations::quotas::QuotaHolder;
+use streambus_operations::results::{ClientQuotas, EntityName};
 use streambus_proto::acl::AclOperation;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
@@ -24,34 +25,12 @@ pub(super) fn routes() -> Routes {
     ))
 }
 
-/// A name, or null for the default.
-#[derive(Debug, Serialize, ToSchema)]
-struct EntityName(Option<String>);
-
-fn shown(entity: QuotaEntity) -> BTreeMap<String, EntityName> {
-    entity
-        .into_iter()
-        .map(|(kind, name)| (kind, EntityName(name)))
-        .collect()
-}
-
-#[derive(Serialize, ToSchema)]
-struct ClientQuotas {
-    /// Whom they are for: `user`, `client-id`, both, or `ip`.
-    entity: BTreeMap<String, EntityName>,
-    /// By Kafka's names.
-    quotas: BTreeMap<String, f64>,
-}
-
 /// The quotas of users and client ids. They hold for the whole cluster.
 #[utoipa::path(get, path = "/client-quotas", tag = "quotas", params(Paging), responses((status = 200, body = Page<ClientQuotas>)))]
 async fn list_client_quotas(session: Session, Params(paging): Params<Paging>) -> Response {
     let work = move |client: &mut Client, _: &Session| {
         let all = client.client_quotas()?.into_iter();
-        let all = all.map(|(entity, quotas)| ClientQuotas {
-            entity: shown(entity),
-            quotas,
-        });
+        let all = all.map(ClientQuotas::of);
         paging.of(all, |one| serde_json::json!(one.entity).to_string())
     };
     session.run(work).await
@@ -124,7 +103,7 @@ async fn alter_client_quotas(
         quotas::set(client, &entity, &changes, dry_run)?;
         Ok(ChangedQuotas {
             dry_run,
-            entity: shown(entity),
+            entity: EntityName::all(entity),
         })
     };
     session.run(work).await
@@ -138,7 +117,7 @@ async fn delete_client_quotas(session: Session, Params(holder): Params<HolderQue
         quotas::delete(client, &entity, dry_run)?;
         Ok(ChangedQuotas {
             dry_run,
-            entity: shown(entity),
+            entity: EntityName::all(entity),
         })
     };
     session.run(work).await

@@ -4,8 +4,9 @@ use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use streambus_client::blocking::{Client, Election};
 use streambus_client::partition::TopicPartition;
+use streambus_operations::reassignments;
 use streambus_operations::reassignments::Holders;
-use streambus_operations::{PlannedReassignment, reassignments};
+use streambus_operations::results::{PartitionName, PlannedMove, broker_numbers};
 use streambus_proto::ids::BrokerId;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
@@ -23,45 +24,6 @@ pub(super) fn routes() -> Routes {
         .routes(routes!(list_reassignments, reassign))
         .routes(routes!(cancel_reassignment))
         .routes(routes!(elect_leaders))
-}
-
-/// A partition, and its brokers before and after a move.
-#[derive(Serialize, ToSchema)]
-pub(super) struct PlannedMove {
-    pub(super) topic: String,
-    partition: i32,
-    from: Vec<i32>,
-    to: Vec<i32>,
-    /// Null if no node says how large it is, or if it moves already.
-    bytes_to_copy: Option<u64>,
-    /// Where the new replicas go, on nodes with several data directories.
-    directories: Vec<PlannedDirectory>,
-}
-
-#[derive(Serialize, ToSchema)]
-struct PlannedDirectory {
-    broker: i32,
-    directory: String,
-}
-
-impl PlannedMove {
-    pub(super) fn of(planned: &PlannedReassignment) -> PlannedMove {
-        let directories = planned
-            .directories
-            .iter()
-            .map(|(id, path)| PlannedDirectory {
-                broker: id.0,
-                directory: path.clone(),
-            });
-        PlannedMove {
-            bytes_to_copy: planned.bytes_to_copy,
-            directories: directories.collect(),
-            topic: planned.partition.topic.to_string(),
-            partition: planned.partition.index,
-            from: numbers(&planned.from),
-            to: numbers(&planned.to),
-        }
-    }
 }
 
 #[derive(Serialize, ToSchema)]
@@ -84,8 +46,8 @@ async fn list_reassignments(session: Session, Params(paging): Params<Paging>) ->
             .map(|one| Reassignment {
                 topic: one.partition.topic.to_string(),
                 partition: one.partition.index,
-                adding: numbers(&one.adding),
-                removing: numbers(&one.removing),
+                adding: broker_numbers(&one.adding),
+                removing: broker_numbers(&one.removing),
             });
         paging.of(all, |one| partition_key(&one.topic, one.partition))
     };
@@ -137,22 +99,6 @@ async fn reassign(session: Session, Body(new): Body<NewMoves>) -> Response {
         })
     };
     session.run(work).await
-}
-
-#[derive(Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct PartitionName {
-    topic: String,
-    partition: i32,
-}
-
-impl PartitionName {
-    pub(super) fn of(partition: &TopicPartition) -> PartitionName {
-        PartitionName {
-            topic: partition.topic.to_string(),
-            partition: partition.index,
-        }
-    }
 }
 
 #[derive(Serialize, ToSchema)]
@@ -209,8 +155,4 @@ async fn elect_leaders(session: Session, Body(new): Body<NewElection>) -> Respon
         })
     };
     session.run(work).await
-}
-
-fn numbers(brokers: &[BrokerId]) -> Vec<i32> {
-    brokers.iter().map(|id| id.0).collect()
 }

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use axum::http::StatusCode;
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
-use streambus_client::blocking::{Client, TenantChange, TenantDescription};
+use streambus_client::blocking::{Client, TenantChange};
+use streambus_operations::results::{Tenant, TenantQuotas};
 use streambus_operations::tenants;
-use streambus_proto::tenant::{Quota, Quotas, TenantStatus};
+use streambus_proto::tenant::TenantStatus;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
@@ -20,77 +21,6 @@ pub(super) fn routes() -> Routes {
     Routes::new()
         .routes(routes!(list_tenants, create_tenant))
         .routes(routes!(get_tenant, update_tenant, delete_tenant))
-}
-
-macro_rules! quotas {
-    ($($(#[$($doc:tt)*])* $field:ident $quota:ident;)*) => {
-        /// The limits for the whole cluster. -1 is unlimited. An answer has all of them.
-        #[derive(Default, Serialize, Deserialize, ToSchema)]
-        #[serde(deny_unknown_fields)]
-        struct TenantQuotas {
-            $($(#[$($doc)*])* #[schema(minimum = -1)] $field: Option<i64>,)*
-        }
-
-        impl TenantQuotas {
-            fn of(quotas: &Quotas) -> TenantQuotas {
-                TenantQuotas {
-                    $($field: Some(quotas[Quota::$quota]),)*
-                }
-            }
-
-            fn given(&self) -> Vec<(Quota, i64)> {
-                let all = [$((Quota::$quota, self.$field),)*].into_iter();
-                all.filter_map(|(quota, value)| Some((quota, value?))).collect()
-            }
-        }
-    };
-}
-
-quotas! {
-    /// For produce and for fetch, each.
-    bytes_per_second BytesPerSecond;
-    /// Produced records.
-    records_per_second RecordsPerSecond;
-    requests_per_second RequestsPerSecond;
-    /// Of one replica of all partitions.
-    stored_bytes StoredBytes;
-    connections Connections;
-    topics Topics;
-    partitions Partitions;
-    producers Producers;
-    consumers Consumers;
-    groups Groups;
-    /// The longest retention of a topic.
-    retention_ms RetentionMs;
-}
-
-#[derive(Serialize, ToSchema)]
-struct Tenant {
-    /// Only in the answer to a change.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    dry_run: Option<bool>,
-    id: String,
-    name: String,
-    /// `active`, `suspended`, or `deleting` if a deletion has begun.
-    status: &'static str,
-    metadata: BTreeMap<String, String>,
-    /// Its users who need no ACLs within it.
-    admins: Vec<String>,
-    quotas: TenantQuotas,
-}
-
-impl Tenant {
-    fn of(tenant: TenantDescription, dry_run: Option<bool>) -> Tenant {
-        Tenant {
-            dry_run,
-            id: tenant.id,
-            name: tenant.name,
-            status: tenant.status.as_str(),
-            metadata: tenant.metadata,
-            admins: tenant.admins,
-            quotas: TenantQuotas::of(&tenant.quotas),
-        }
-    }
 }
 
 #[derive(Clone, Copy, Deserialize, ToSchema)]

@@ -2,15 +2,15 @@
 
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
-use streambus_client::blocking::{Client, OpenTransaction, TransactionFilter};
+use streambus_client::blocking::{Client, TransactionFilter};
 use streambus_client::router::Topic;
+use streambus_operations::int64::Int64;
+use streambus_operations::results::{Hanging, TransactionDetails, TransactionSummary};
 use streambus_operations::{partitions, topics, transactions};
 use streambus_proto::acl::AclOperation;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
-use super::reassignments::PartitionName;
-use crate::int64::Int64;
 use crate::page::{Page, Paging, Wholeness, padded, partition_key};
 use crate::rights::Right;
 use crate::session::{Body, Names, Params, Session};
@@ -22,17 +22,6 @@ pub(super) fn routes() -> Routes {
         .routes(routes!(get_transaction))
         .routes(routes!(list_hanging_transactions))
         .routes(routes!(abort_hanging_transaction))
-}
-
-#[derive(Serialize, ToSchema)]
-struct TransactionSummary {
-    /// The transactional id.
-    id: String,
-    /// Kafka's name, such as `Ongoing` or `CompleteCommit`.
-    state: String,
-    producer_id: Int64,
-    /// The broker that looks after it.
-    coordinator: i32,
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -64,72 +53,21 @@ async fn list_transactions(
                 .as_ref()
                 .is_none_or(|it| it.eq_ignore_ascii_case(&one.state))
         });
-        let all = all.map(|one| TransactionSummary {
-            id: one.id,
-            state: one.state,
-            producer_id: Int64(one.producer.0),
-            coordinator: one.coordinator.0,
-        });
+        let all = all.map(|one| TransactionSummary::of(&one));
         Ok(paging.of(all, |one| one.id.clone())?.lacking(&gaps))
     };
     session.run(work).await
-}
-
-#[derive(Serialize, ToSchema)]
-struct TransactionDetails {
-    #[serde(flatten)]
-    summary: TransactionSummary,
-    producer_epoch: i16,
-    timeout_ms: i32,
-    /// When the current or last transaction began, in milliseconds since 1970.
-    started_ms: Option<i64>,
-    /// The partitions where it has still to end.
-    partitions: Vec<PartitionName>,
 }
 
 /// A transactional id with its current or last transaction.
 #[utoipa::path(get, path = "/transactions/{id}", tag = "transactions", responses((status = 200, body = TransactionDetails)))]
 async fn get_transaction(session: Session, Names(id): Names<String>) -> Response {
     let work = move |client: &mut Client, _: &Session| {
-        let found = transactions::describe(client, &id)?;
-        Ok(TransactionDetails {
-            summary: TransactionSummary {
-                id: found.id,
-                state: found.state,
-                producer_id: Int64(found.producer.0),
-                coordinator: found.coordinator.0,
-            },
-            producer_epoch: found.epoch.0,
-            timeout_ms: found.timeout_ms,
-            started_ms: found.started_ms,
-            partitions: found.partitions.iter().map(PartitionName::of).collect(),
-        })
+        Ok(TransactionDetails::of(&transactions::describe(
+            client, &id,
+        )?))
     };
     session.run(work).await
-}
-
-#[derive(Serialize, ToSchema)]
-struct Hanging {
-    topic: String,
-    partition: i32,
-    producer_id: Int64,
-    producer_epoch: i16,
-    /// Consumers of committed records wait here.
-    start_offset: Int64,
-    last_write_ms: i64,
-}
-
-impl Hanging {
-    fn of(open: &OpenTransaction) -> Hanging {
-        Hanging {
-            topic: open.partition.topic.to_string(),
-            partition: open.partition.index,
-            producer_id: Int64(open.producer.0),
-            producer_epoch: open.epoch.0,
-            start_offset: Int64(open.start.0),
-            last_write_ms: open.last_write_ms,
-        }
-    }
 }
 
 #[derive(Deserialize, IntoParams)]

@@ -1,9 +1,10 @@
 //! Users that log in with a password.
 
 use axum::response::Response;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use streambus_auth::scram::{Hash, ITERATIONS};
-use streambus_client::blocking::{Client, UserDescription};
+use streambus_client::blocking::Client;
+use streambus_operations::results::{Mechanism, User};
 use streambus_operations::users;
 use streambus_operations::users::Hashing;
 use utoipa::ToSchema;
@@ -19,55 +20,6 @@ pub(super) fn routes() -> Routes {
     Routes::new()
         .routes(routes!(list_users))
         .routes(routes!(get_user, put_user, delete_user))
-}
-
-#[derive(Clone, Copy, PartialEq, Serialize, Deserialize, ToSchema)]
-enum Mechanism {
-    #[serde(rename = "SCRAM-SHA-256")]
-    Sha256,
-    #[serde(rename = "SCRAM-SHA-512")]
-    Sha512,
-}
-
-impl Mechanism {
-    fn of(hash: Hash) -> Mechanism {
-        match hash {
-            Hash::Sha256 => Mechanism::Sha256,
-            Hash::Sha512 => Mechanism::Sha512,
-        }
-    }
-}
-
-#[derive(Serialize, ToSchema)]
-struct User {
-    /// Only in the answer to a change.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    dry_run: Option<bool>,
-    name: String,
-    credentials: Vec<Credential>,
-}
-
-#[derive(Serialize, ToSchema)]
-struct Credential {
-    mechanism: Mechanism,
-    iterations: u32,
-}
-
-impl User {
-    fn of(user: UserDescription) -> User {
-        let credentials = user
-            .credentials
-            .iter()
-            .map(|(hash, iterations)| Credential {
-                mechanism: Mechanism::of(*hash),
-                iterations: *iterations,
-            });
-        User {
-            dry_run: None,
-            credentials: credentials.collect(),
-            name: user.name,
-        }
-    }
 }
 
 /// The users with a password, including the first admin.
@@ -131,10 +83,9 @@ async fn put_user(
             &new.hashing(),
             session.dry_run,
         )?;
-        Ok(User {
-            dry_run: Some(session.dry_run),
-            ..User::of(user)
-        })
+        let mut user = User::of(user);
+        user.dry_run = Some(session.dry_run);
+        Ok(user)
     };
     session.run(work).await
 }

@@ -8,6 +8,7 @@ use serde_json::json;
 use streambus_client::blocking::Client;
 use streambus_operations::acls::sees_all;
 use streambus_operations::health::{HealthReport, some_of};
+use streambus_operations::results::NodeProblem;
 use streambus_operations::topics::Shortfall;
 use streambus_proto::acl::ResourceType;
 use streambus_terminal::Format;
@@ -140,10 +141,7 @@ fn to_text(report: &HealthReport, shortfalls: &[Shortfall]) -> String {
 
 fn to_json(report: &HealthReport, shortfalls: &[Shortfall]) -> String {
     let [problems, outliers] = [&report.problems, &report.outliers].map(|all| {
-        let listed = all.iter().map(|(node, one)| {
-            let (code, message) = (&one.code, &one.message);
-            json!({ "node": node, "code": code, "severe": one.is_severe, "message": message })
-        });
+        let listed = all.iter().cloned().map(NodeProblem::of);
         listed.collect::<Vec<_>>()
     });
     let mut value = json!({

@@ -4,6 +4,7 @@ use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_client::blocking::{Client, Feature};
 use streambus_operations::nodes::Node;
+use streambus_operations::results::NodeVersions;
 use streambus_operations::upgrade;
 use streambus_operations::upgrade::ClusterVersions;
 use streambus_terminal::Format;
@@ -67,15 +68,7 @@ fn status(client: &mut Client, format: Format) -> Result<(), CliError> {
 
 fn show(versions: Vec<(i32, Option<Feature>)>, format: Format) -> Result<(), CliError> {
     if format == Format::Json {
-        let nodes = versions.iter().map(|(node, feature)| {
-            let feature = feature.as_ref();
-            json!({
-                "node": node,
-                "uses": feature.map(|one| one.finalized),
-                "oldest": feature.map(|one| one.oldest),
-                "newest": feature.map(|one| one.newest),
-            })
-        });
+        let nodes = versions.iter().map(NodeVersions::of);
         let text = format!("{}\n", json!(nodes.collect::<Vec<_>>()));
         return print(&text).map(drop).map_err(CliError::Output);
     }

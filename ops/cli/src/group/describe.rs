@@ -5,12 +5,14 @@ use serde_json::json;
 use streambus_client::blocking::GroupDescription;
 use streambus_client::gathered::Gap;
 use streambus_operations::groups::{Group, GroupProgress, lags, uncommitted};
+use streambus_operations::results::GroupOffset;
 use streambus_proto::recovery::is_share_group;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{count, headline, print, table};
 
 use crate::connect::{BRIEF_PATIENCE, connect};
+use crate::json::with_old_keys;
 use crate::{CliError, gaps};
 
 /// Show members, committed offsets, and lag: how many records are not consumed yet.
@@ -118,17 +120,9 @@ fn to_text(group: &GroupDescription, progress: &[GroupProgress], gaps: &[Gap]) -
 }
 
 fn to_json(group: &GroupDescription, progress: &[GroupProgress], gaps: &[Gap]) -> String {
-    let partitions = progress.iter().map(|at| {
-        json!({
-            "topic": &*at.partition.topic,
-            "partition": at.partition.index,
-            "committed": at.committed,
-            "latest": at.latest,
-            "lag": at.lag(),
-            "member": at.member,
-            "member_count": at.members,
-        })
-    });
+    let partitions = progress
+        .iter()
+        .map(|at| with_old_keys(&GroupOffset::of(at), &[("latest", "end_offset")]));
     let members = group.members.iter().map(|member| {
         json!({
             "id": member.id,

@@ -3,6 +3,7 @@
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_operations::position::Position;
+use streambus_operations::results::MovedOffset;
 use streambus_operations::seek::{OffsetChange, SeekPlan, SeekTarget};
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
@@ -100,14 +101,7 @@ fn shown(changes: &[OffsetChange], format: Format) -> String {
             table(&heads, &rows.collect::<Vec<_>>())
         }
         Format::Json => {
-            let rows = changes.iter().map(|to| {
-                json!({
-                    "topic": &*to.partition.topic,
-                    "partition": to.partition.index,
-                    "before": to.before.map(|offset| offset.0),
-                    "after": to.after.0,
-                })
-            });
+            let rows = changes.iter().map(MovedOffset::of);
             format!("{}\n", json!(rows.collect::<Vec<_>>()))
         }
     }

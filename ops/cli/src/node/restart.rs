@@ -3,9 +3,9 @@
 use std::fmt::Write;
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::{Value, json};
+use serde_json::json;
 use streambus_operations::nodes::Node;
-use streambus_operations::restart::{Finding, RestartSafety};
+use streambus_operations::restart::RestartSafety;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::print;
@@ -38,23 +38,24 @@ impl JudgeRestart {
         let nodes = Node::all(&mut client)?;
         let found = RestartSafety::of(&mut client, &nodes, self.node)?;
         let text = match self.format {
-            Format::Text => to_text(self.node, &found),
-            Format::Json => format!("{}\n", to_json(self.node, &found)),
+            Format::Text => to_text(&found),
+            Format::Json => format!("{}\n", json!(found)),
         };
         print(&text).map_err(CliError::Output)?;
         Ok(if self.caught_up {
             found.caught_up
         } else {
-            found.is_safe()
+            found.safe
         })
     }
 }
 
-fn to_text(node: i32, found: &RestartSafety) -> String {
+fn to_text(found: &RestartSafety) -> String {
     let not = |is_so| if is_so { "" } else { "not " };
     let mut text = format!(
-        "node {node} is {}safe to stop, and has {}caught up\n",
-        not(found.is_safe()),
+        "node {} is {}safe to stop, and has {}caught up\n",
+        found.node,
+        not(found.safe),
         not(found.caught_up)
     );
     for (word, findings) in [("reason", &found.reasons), ("warning", &found.warnings)] {
@@ -63,22 +64,4 @@ fn to_text(node: i32, found: &RestartSafety) -> String {
         }
     }
     text
-}
-
-/// The shape of the REST API's answer.
-fn to_json(node: i32, found: &RestartSafety) -> Value {
-    let finding = |one: &Finding| json!({ "code": one.harm.as_str(), "message": one.message });
-    json!({
-        "node": node,
-        "safe": found.is_safe(),
-        "reasons": found.reasons.iter().map(finding).collect::<Value>(),
-        "warnings": found.warnings.iter().map(finding).collect::<Value>(),
-        "caught_up": found.caught_up,
-        "partitions": {
-            "offline": found.partitions.offline.0,
-            "under_min_isr": found.partitions.under_min_isr.0,
-            "single_replica": found.partitions.single_replica.0,
-            "no_redundancy": found.partitions.no_redundancy.0,
-        },
-    })
 }

@@ -385,6 +385,8 @@ fn to_json(
                 "in_sync": ids(&partition.in_sync),
                 "earliest": earliest,
                 "latest": latest,
+                "start_offset": earliest,
+                "end_offset": latest,
                 "size_bytes": size_bytes,
             })
         },

@@ -4,6 +4,7 @@ use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_client::blocking::OpenTransaction;
 use streambus_client::partition::TopicPartition;
+use streambus_operations::results::Hanging;
 use streambus_operations::time::{ago, duration};
 use streambus_operations::{acls, partitions, topics, transactions};
 use streambus_proto::acl::ResourceType;
@@ -14,6 +15,7 @@ use streambus_terminal::{Format, as_called};
 use crate::CliError;
 use crate::connect::connect_to_all;
 use crate::gaps::note_hidden_topics;
+use crate::json::with_old_keys;
 use crate::time::Age;
 
 /// Show transactions that are open in a partition but that no coordinator will end.
@@ -87,16 +89,14 @@ fn shown(hanging: &[OpenTransaction], now_ms: i64, format: Format) -> String {
             table(&heads, &rows.collect::<Vec<_>>())
         }
         Format::Json => {
-            let rows = hanging.iter().map(|open| {
-                json!({
-                    "topic": &*open.partition.topic,
-                    "partition": open.partition.index,
-                    "producer": open.producer.0,
-                    "epoch": open.epoch.0,
-                    "start": open.start.0,
-                    "last_write_ms": open.last_write_ms,
-                })
-            });
+            let old = [
+                ("producer", "producer_id"),
+                ("epoch", "producer_epoch"),
+                ("start", "start_offset"),
+            ];
+            let rows = hanging
+                .iter()
+                .map(|open| with_old_keys(&Hanging::of(open), &old));
             format!("{}\n", json!(rows.collect::<Vec<_>>()))
         }
     }

@@ -3,6 +3,7 @@
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_client::blocking::{ListedTransaction, TransactionDescription, TransactionFilter};
+use streambus_operations::results::{TransactionDetails, TransactionSummary};
 use streambus_operations::time::{ago, duration};
 use streambus_operations::transactions;
 use streambus_terminal::Format;
@@ -10,6 +11,7 @@ use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{headline, print, table};
 
 use crate::connect::connect;
+use crate::json::with_old_keys;
 use crate::time::Age;
 use crate::{CliError, gaps};
 
@@ -60,14 +62,10 @@ fn to_list(transactions: &[ListedTransaction], format: Format) -> String {
             table(&heads, &rows.collect::<Vec<_>>())
         }
         Format::Json => {
-            let rows = transactions.iter().map(|listed| {
-                json!({
-                    "id": listed.id,
-                    "state": listed.state,
-                    "producer": listed.producer.0,
-                    "coordinator": listed.coordinator.0,
-                })
-            });
+            let old = [("producer", "producer_id")];
+            let rows = transactions
+                .iter()
+                .map(|it| with_old_keys(&TransactionSummary::of(it), &old));
             format!("{}\n", json!(rows.collect::<Vec<_>>()))
         }
     }
@@ -137,18 +135,8 @@ fn to_text(described: &TransactionDescription, now_ms: i64) -> String {
 }
 
 fn to_json(described: &TransactionDescription) -> String {
-    let names = described.partitions.iter();
-    let partitions = names.map(|name| json!({"topic": &*name.topic, "partition": name.index}));
-    let value = json!({
-        "id": described.id,
-        "state": described.state,
-        "producer": described.producer.0,
-        "epoch": described.epoch.0,
-        "coordinator": described.coordinator.0,
-        "timeout_ms": described.timeout_ms,
-        "started_ms": described.started_ms,
-        "partitions": partitions.collect::<Vec<_>>(),
-    });
+    let old = [("producer", "producer_id"), ("epoch", "producer_epoch")];
+    let value = with_old_keys(&TransactionDetails::of(described), &old);
     format!("{value}\n")
 }
 

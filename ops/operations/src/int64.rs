@@ -17,16 +17,17 @@ thread_local! {
 
 /// An offset, a lag or a producer id. It is read from a number or a string.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Int64(pub(crate) i64);
+pub struct Int64(pub i64);
 
 impl Int64 {
-    pub(crate) fn saturating(number: u64) -> Int64 {
+    /// The number, or the largest one that fits.
+    pub fn saturating(number: u64) -> Int64 {
         Int64(i64::try_from(number).unwrap_or(i64::MAX))
     }
 }
 
 /// Encodes an answer, with each [`Int64`] as a string or as a number.
-pub(crate) fn to_json(answer: &impl Serialize, as_string: bool) -> String {
+pub fn to_json(answer: &impl Serialize, as_string: bool) -> String {
     AS_STRING.set(as_string);
     serde_json::to_string(answer).expect("the keys of all maps are strings")
 }
