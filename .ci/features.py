@@ -19,6 +19,8 @@ MANIFEST = ROOT / "src/features/Cargo.toml"
 MARK = "# `.ci/features.py --write` writes the rest of this file.\n"
 # A feature can bring in a crate whose features differ too. That chain is short.
 ROUNDS_MAX = 5
+# The codecs that the tests compare ours with turn on old formats of zstd, which the product must not get.
+LEFT_LEAN = ("zstd-safe", "zstd-sys")
 
 
 class Crate(NamedTuple):
@@ -57,7 +59,7 @@ def differences() -> dict[Crate, list[str]]:
         crate: whole[crate]
         for package in selected
         for crate, own in features("--package", package["name"]).items()
-        if whole.get(crate, own) != own
+        if whole.get(crate, own) != own and crate.name not in LEFT_LEAN
     }
 
 

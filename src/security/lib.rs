@@ -22,6 +22,7 @@ pub mod authority;
 mod certificates;
 pub mod delegation;
 mod error;
+pub mod http;
 mod java_regex;
 mod kerberos;
 pub mod login;

@@ -15,13 +15,12 @@ use jsonwebtoken::DecodingKey;
 use jsonwebtoken::jwk::{AlgorithmParameters, Jwk, PublicKeyUse};
 use serde_json::Value;
 use streambus_auth::files;
-use streambus_auth::tls::{self, Ciphers};
+use streambus_auth::tls;
 use streambus_settings::security::SecurityConfig;
 use streambus_settings::urls::without_secrets;
 use streambus_telemetry::Registry;
 use ureq::Agent;
 use ureq::http::Uri;
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
 
 use crate::error::SecurityError;
 use crate::watched::{Content, NamedFile, Watched};
@@ -226,15 +225,5 @@ fn agent(ca_file: Option<&str>) -> Result<Agent, SecurityError> {
         .transpose()
         .map_err(|reason| SecurityError::of("security.oauth_ca_file", reason))?;
     let roots = own.unwrap_or_else(tls::system_certificates);
-    let roots = roots
-        .iter()
-        .map(|one| Certificate::from_der(one).to_owned());
-    let tls = TlsConfig::builder()
-        .root_certs(RootCerts::Specific(Arc::new(roots.collect())))
-        .unversioned_rustls_crypto_provider(Ciphers::default().provider());
-    let config = Agent::config_builder()
-        .tls_config(tls.build())
-        .max_redirects(0)
-        .timeout_global(Some(FETCH_TIMEOUT));
-    Ok(config.build().into())
+    Ok(crate::http::agent(&roots, FETCH_TIMEOUT))
 }

@@ -1,16 +1,14 @@
 //! Where a collector is and what it needs, and how spans are posted to it over HTTP.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri};
 use streambus_auth::files;
-use streambus_auth::tls::{self, Ciphers};
+use streambus_auth::tls;
 use streambus_settings::tracing::{SpanExporter, TracingConfig};
 use streambus_settings::urls::without_secrets;
 use ureq::Agent;
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
 
 use super::WrongSetting;
 
@@ -161,23 +159,17 @@ impl HttpSender {
             None if collector.url.scheme_str() == Some("https") => tls::system_certificates(),
             None => Vec::new(),
         };
-        let roots = roots
-            .iter()
-            .map(|one| Certificate::from_der(one).to_owned());
-        let tls = TlsConfig::builder()
-            .root_certs(RootCerts::Specific(Arc::new(roots.collect())))
-            .unversioned_rustls_crypto_provider(Ciphers::default().provider());
-        let config = Agent::config_builder()
-            .tls_config(tls.build())
-            .max_redirects(0)
-            .http_status_as_error(false)
-            .timeout_global(Some(collector.timeout));
-        let agent = config.build().into();
+        let agent = streambus_security::http::agent(&roots, collector.timeout);
         Ok(HttpSender { collector, agent })
     }
 
     pub(super) fn send(&self, content_type: &str, body: &[u8]) -> Result<(), String> {
-        let mut request = self.agent.post(&self.collector.url);
+        let mut request = self
+            .agent
+            .post(&self.collector.url)
+            .config()
+            .http_status_as_error(false)
+            .build();
         for (name, value) in &self.collector.headers {
             request = request.header(name, value);
         }

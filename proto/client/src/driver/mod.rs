@@ -27,7 +27,7 @@ pub(crate) mod fetch;
 mod group_consumer;
 mod groups;
 mod health;
-#[cfg(feature = "tokio")]
+#[cfg(feature = "tokio-transports")]
 mod in_process;
 mod keys;
 pub(crate) mod leaders;
@@ -48,7 +48,7 @@ mod services;
 mod share_consumer;
 mod share_groups;
 mod share_member;
-#[cfg(feature = "tokio")]
+#[cfg(feature = "tokio-transports")]
 mod tcp;
 mod tenants;
 mod tiers;
@@ -100,7 +100,7 @@ pub use transactions::{
 };
 pub use transport::{Pending, Readiness, Stream, Transport, TransportError};
 pub use users::UserDescription;
-#[cfg(feature = "tokio")]
+#[cfg(feature = "tokio-transports")]
 pub use {in_process::InProcess, tcp::Tcp};
 
 use crate::category::NOT_AN_ADDRESS;
