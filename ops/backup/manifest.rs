@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use streambus_proto::inserted::Inserted;
 
 use crate::digest::{is_sha256, sha256};
 use crate::repository::PARTIAL;
@@ -236,7 +237,7 @@ impl Contents {
     }
 
     pub(crate) fn topics_by_name(&self) -> BTreeMap<&str, &SavedTopic> {
-        self.topics.iter().map(|one| (&*one.name, one)).collect()
+        self.topics.iter().map(|one| (&*one.name, one)).inserted()
     }
 
     /// The topics with records in an earlier backup whose names other topics have here.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::Serialize;
+use streambus_proto::inserted::Inserted;
 
 use crate::clock::now_ms;
 use crate::digest::is_sha256;
@@ -177,7 +178,10 @@ impl PruneRequest {
             kept.add(manifest);
             report.kept.push(id);
         }
-        let clusters: BTreeSet<_> = summaries.iter().map(|one| one.cluster_id.clone()).collect();
+        let clusters: BTreeSet<_> = summaries
+            .iter()
+            .map(|one| one.cluster_id.clone())
+            .inserted();
         if clusters.len() > 1 && self.cluster.is_none() {
             let clusters = some_of(&Vec::from_iter(clusters));
             report.notes.push(format!(

@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 
 use streambus_client::blocking::{Client, ConfigOwner};
 use streambus_client::error::{ClientError, Refusal};
+use streambus_proto::inserted::Inserted;
 use streambus_settings::table::changeable_broker;
 use streambus_streams::{QueryError, RefusalKind, recovery};
 
@@ -275,7 +276,7 @@ impl Restore<'_> {
         tally: &mut Tally<'_>,
     ) -> Result<(), BackupError> {
         let filled = targets.iter().filter(|target| target.is_filled());
-        let names: TopicNames = filled.map(|target| target.name.clone()).collect();
+        let names: TopicNames = filled.map(|target| target.name.clone()).inserted();
         let mut restore = |client: &mut Client, tenant: Option<&str>, groups: &[SavedGroup]| {
             groups.iter().try_for_each(|group| {
                 let moved =
@@ -335,7 +336,7 @@ impl Restore<'_> {
         let present: BTreeMap<_, _> = present
             .iter()
             .map(|one| ((&one.topic, one.partition), one.offset))
-            .collect();
+            .inserted();
         for of_topic in group.offsets.chunk_by(|one, next| one.topic == next.topic) {
             let Some(target) = target_of(&of_topic[0]) else {
                 continue;

@@ -12,6 +12,8 @@ pub mod error_code;
 pub mod frame;
 pub mod ids;
 pub mod in_process;
+#[doc(hidden)]
+pub mod inserted;
 pub mod messages;
 pub mod mirror;
 pub mod partition;

@@ -12,6 +12,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 
 use argh::{ArgsInfo, FromArgs};
+use streambus_proto::inserted::Inserted;
 use streambus_shards::{ask_to_stop, catch_stop_signals, wait_for_stop_signal};
 use streambus_terminal::files::expand_home;
 use streambus_terminal::output::count;
@@ -138,7 +139,7 @@ impl Dev {
         registry: Option<u16>,
     ) -> Result<(), String> {
         let mut ready = 0;
-        let mut running: BTreeMap<u16, u32> = (0..).zip(processes).collect();
+        let mut running: BTreeMap<u16, u32> = (0..).zip(processes).inserted();
         let mut outcome = None;
         while !running.is_empty() {
             match came.recv().expect("a thread for each node sends its end") {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use streambus::config::LoadedConfig;
+use streambus_proto::inserted::Inserted;
 use streambus_telemetry::logs;
 
 /// The only setting of the file that changes without a restart.
@@ -10,7 +11,7 @@ const LOG_LEVEL: &str = "log.level";
 
 fn values(loaded: &LoadedConfig) -> BTreeMap<String, Option<String>> {
     let shown = loaded.shown().into_iter();
-    shown.map(|one| (one.path, one.value)).collect()
+    shown.map(|one| (one.path, one.value)).inserted()
 }
 
 /// Has each SIGHUP `read` the settings again, apply the level of the log, and name the others that

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_auth::{files, random_text};
+use streambus_proto::inserted::Inserted;
 use streambus_security::authority::{Authority, NODE_SUBJECTS, PemPair};
 use streambus_terminal::files::{expand_home, write_private};
 use streambus_terminal::program;
@@ -144,7 +145,7 @@ impl Folder {
             let address = Some(name.replace('_', ":")).filter(|it| it.parse::<IpAddr>().is_ok());
             Some(address.unwrap_or_else(|| name.to_owned()))
         };
-        files.filter_map(host).collect()
+        files.filter_map(host).inserted()
     }
 
     /// Writes a file unless it exists.
@@ -281,7 +282,7 @@ impl Init {
         let authority = folder.authority()?;
         // The hosts may be several names of one node, so each certificate has all.
         let local = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
-        let names = Vec::from_iter(hosts.iter().cloned().chain(local).collect::<BTreeSet<_>>());
+        let names = Vec::from_iter(hosts.iter().cloned().chain(local).inserted::<BTreeSet<_>>());
         for host in &hosts {
             let file = node_file(host);
             let renews = self.renew && (given.is_empty() || given.contains(host));

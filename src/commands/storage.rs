@@ -15,6 +15,7 @@ use streambus::control::log::{LogError, MetadataLog};
 use streambus::node::{Disks, METADATA_DIR, await_late_writes, mark_repaired, repair_lane};
 use streambus_metadata::{Identity, Image};
 use streambus_proto::ids::TopicId;
+use streambus_proto::inserted::Inserted;
 use streambus_shards::{DirLock, LockError, disk, run_alone};
 use streambus_storage::offline::{Depth, Examination, Finding, LanePart, Remedy};
 use streambus_storage::{PartitionKey, offline};
@@ -320,7 +321,7 @@ impl Directory {
         image
             .flat_map(|(_, image)| image.topics())
             .map(|topic| (topic.id, topic.name.to_string()))
-            .collect()
+            .inserted()
     }
 
     fn report(&self) -> DirectoryReport {
@@ -397,7 +398,7 @@ fn lock(path: &Path, changes: bool) -> Result<Option<DirLock>, String> {
 /// Where a repair would create lanes. `partitions` counts those of each lane.
 fn missing_lanes(disks: &mut Disks, partitions: &[usize]) -> Vec<(PathBuf, usize)> {
     let mut needed: BTreeMap<u16, usize> =
-        disks.missing().into_iter().map(|lane| (lane, 0)).collect();
+        disks.missing().into_iter().map(|lane| (lane, 0)).inserted();
     needed.extend(
         (0..)
             .zip(partitions.iter().copied())

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use axum::http::StatusCode;
 use streambus_client::blocking::{Client, RightDecision, RightQuery};
 use streambus_proto::acl::{AclOperation, CLUSTER_NAME, ResourceType};
+use streambus_proto::inserted::Inserted;
 
 use crate::ApiError;
 
@@ -85,7 +86,7 @@ pub(crate) fn check_sees<'a>(
     client: &mut Client,
     topics: impl Iterator<Item = &'a str>,
 ) -> Result<(), ApiError> {
-    let topics: BTreeSet<&str> = topics.collect();
+    let topics: BTreeSet<&str> = topics.inserted();
     let mut rights = topics
         .into_iter()
         .map(|name| Right::on_topic(AclOperation::Describe, name));

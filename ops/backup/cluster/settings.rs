@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use streambus_client::blocking::{Client, ConfigChange, ConfigOperation, ConfigOwner, ConfigSet};
 use streambus_client::error::{ClientError, Refusal};
+use streambus_proto::inserted::Inserted;
 use streambus_settings::recovery::EFFECTIVE;
 use streambus_settings::{caching, tiering};
 
@@ -26,7 +27,7 @@ pub(crate) fn describe(
 pub(crate) fn own(set: &ConfigSet) -> Settings {
     set.own()
         .filter_map(|one| Some((one.name.clone(), one.value.clone()?)))
-        .collect()
+        .inserted()
 }
 
 /// The defaults that decide which records a topic takes and keeps.
@@ -41,7 +42,7 @@ pub(crate) fn inherited(set: &ConfigSet) -> Settings {
         .filter(|name| set.own().all(|one| one.name != *name));
     names
         .filter_map(|name| Some((name.to_owned(), set.value(name)?.to_owned())))
-        .collect()
+        .inserted()
 }
 
 /// Whether nobody has chosen the value of this setting.

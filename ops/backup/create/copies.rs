@@ -10,6 +10,7 @@ use streambus_client::gathered::{Gap, Gathered};
 use streambus_client::mirror::ANSWER_BYTES_MAX;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::TopicId;
+use streambus_proto::inserted::Inserted;
 use streambus_proto::recovery::is_query_state;
 
 use crate::clock::now_ms;
@@ -99,7 +100,7 @@ impl<'a> Copies<'a> {
             .iter()
             .flat_map(|one| &one.contents.topics)
             .map(|topic| (&*topic.id, topic))
-            .collect();
+            .inserted();
         let previous_ms = previous
             .map(|one| one.summary.started_ms)
             .filter(|ms| *ms <= now_ms());

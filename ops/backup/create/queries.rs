@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use streambus_client::blocking::Client;
+use streambus_proto::inserted::Inserted;
 use streambus_streams::recovery;
 use streambus_streams::recovery::ExportedQuery;
 
@@ -64,7 +65,7 @@ fn copy_until_still(
         .iter()
         .flat_map(|query| &query.changelogs)
         .map(String::as_str)
-        .collect();
+        .inserted();
     let mut restless = BTreeSet::new();
     for pass in 0..PASSES_MAX {
         if pass >= FREE_PASSES {
@@ -81,7 +82,7 @@ fn copy_until_still(
         let open = copies.advance(client, |topic| outputs.contains(topic))?;
         let after = copies.bounds(client, |topic| changelogs.contains(topic))?;
         let grown = after.keys().filter(|one| before.get(one) != after.get(one));
-        let moving: BTreeSet<&str> = grown.chain(&open).map(|one| &*one.topic).collect();
+        let moving: BTreeSet<&str> = grown.chain(&open).map(|one| &*one.topic).inserted();
         let is_moving =
             |query: &&ExportedQuery| query.outputs.iter().any(|topic| moving.contains(&**topic));
         restless = queries

@@ -12,6 +12,7 @@ use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
+use streambus_proto::inserted::Inserted;
 use streambus_proto::queries::{CATALOGUE_TOPIC, is_reserved_topic};
 use streambus_proto::recovery::{
     Carriage, InternalTopic, has_only_offsets, is_query_state, is_share_group,
@@ -134,7 +135,7 @@ impl Survey {
         pattern: Option<&TopicPattern>,
         notes: &mut Notes<'_>,
     ) -> Result<(), ClientError> {
-        let saved: BTreeSet<&str> = self.contents.topics.iter().map(|it| &*it.name).collect();
+        let saved: BTreeSet<&str> = self.contents.topics.iter().map(|it| &*it.name).inserted();
         for name in pattern.into_iter().flat_map(TopicPattern::names) {
             if !saved.contains(&*name) {
                 notes.omit(Omission::NamedTopic(name));
@@ -228,9 +229,9 @@ impl Survey {
             .iter()
             .flat_map(|query| &query.outputs)
             .map(String::as_str)
-            .collect();
+            .inserted();
         let chosen = topics.iter().filter(|it| is_chosen(&it.name, pattern));
-        let needed: BTreeSet<_> = chosen.map(|it| schemas_of(&it.name)).collect();
+        let needed: BTreeSet<_> = chosen.map(|it| schemas_of(&it.name)).inserted();
         self.omissions = topics
             .iter()
             .filter(|it| needed.contains(&*it.name) && !is_chosen(&it.name, pattern))
@@ -383,7 +384,7 @@ impl Survey {
         if users.iter().any(|user| lacks_tenant(&user.name)) {
             // An ordinary client sees only the users of the default tenant.
             let shown = connect_as(connector, "streambus-backup")?.describe_users()?;
-            let shown: BTreeSet<String> = shown.into_iter().map(|user| user.name).collect();
+            let shown: BTreeSet<String> = shown.into_iter().map(|user| user.name).inserted();
             users.retain(|user| !lacks_tenant(&user.name) || shown.contains(&user.name));
         }
         Ok(())

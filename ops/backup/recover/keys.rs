@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use streambus_objects::{FileFacts, KeyId};
+use streambus_proto::inserted::Inserted;
 use streambus_tiers::{CLUSTERS, ListedFile};
 
 use super::catalog;
@@ -40,7 +41,7 @@ pub fn key_uses(
     let names: BTreeMap<_, _> = folders
         .into_iter()
         .map(|it| (it.folder, it.facts.name))
-        .collect();
+        .inserted();
     let mut files = Vec::from_iter(store.files(CLUSTERS)?);
     for kind in ["manifests", "data"] {
         files.extend(store.files(&format!("{cluster}/{kind}"))?);

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use streambus_client::blocking::{Client, ConfigOwner};
 use streambus_client::error::ClientError;
 use streambus_proto::acl::{Permission, ResourceType};
+use streambus_proto::inserted::Inserted;
 use streambus_proto::recovery::InternalTopic;
 use streambus_proto::tenant::split;
 
@@ -52,7 +53,7 @@ impl Restore<'_> {
                 .users
                 .iter()
                 .map(|user| (&user.name, user))
-                .collect();
+                .inserted();
             for user in readable(rights::users(client))? {
                 if saved.get(&user.name).is_some_and(|saved| **saved != user) {
                     differs(format!("the password of user {:?}", user.name));
@@ -100,7 +101,7 @@ fn name_opened_topics(
     targets: &[Target<'_>],
     notes: &mut Notes<'_>,
 ) -> Result<(), ClientError> {
-    let restored: BTreeSet<&str> = targets.iter().map(|target| &*target.name).collect();
+    let restored: BTreeSet<&str> = targets.iter().map(|target| &*target.name).inserted();
     let mut own: Vec<String> = client
         .retrying(Client::list_topics)?
         .iter()

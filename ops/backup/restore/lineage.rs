@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use streambus_proto::inserted::Inserted;
 use streambus_proto::recovery::is_query_state;
 
 use super::Restore;
@@ -153,7 +154,7 @@ impl Restore<'_> {
             .topics
             .iter()
             .map(|one| (&*one.id, one))
-            .collect();
+            .inserted();
         let is_reduced = |then: &&SavedTopic| {
             now.get(&*then.id).is_none_or(|topic| {
                 let mut pairs = topic.partitions.iter().zip(&then.partitions);

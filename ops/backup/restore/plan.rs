@@ -9,6 +9,7 @@ use streambus_client::mirror::{
 };
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
+use streambus_proto::inserted::Inserted;
 use streambus_proto::recovery::{InternalTopic, is_query_state};
 
 use super::{Restore, lineage};
@@ -175,7 +176,7 @@ impl Restore<'_> {
             .retrying(Client::list_topics)?
             .into_iter()
             .map(|topic| topic.name)
-            .collect();
+            .inserted();
         let (mut targets, mut taken) = (Vec::new(), Vec::new());
         for saved in manifest
             .contents

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use streambus_client::partition::TopicPartition;
+use streambus_proto::inserted::Inserted;
 use streambus_proto::records::Batches;
 use streambus_proto::recovery::is_query_state;
 
@@ -92,7 +93,7 @@ impl Restore<'_> {
                 .flat_map(|one| &one.contents.topics)
                 .filter(|topic| topic.chunks().all(|chunk| inventory.has(chunk)))
                 .map(|topic| (&*topic.id, topic))
-                .collect::<BTreeMap<_, _>>()
+                .inserted::<BTreeMap<_, _>>()
         });
         let (mut cut_topics, mut count) = (BTreeSet::new(), 0);
         for topic in manifest
@@ -168,7 +169,7 @@ impl Restore<'_> {
                 .topics
                 .iter()
                 .map(|one| (&one.name, &one.id))
-                .collect();
+                .inserted();
             for group in contents
                 .groups
                 .iter()
@@ -192,7 +193,7 @@ impl Restore<'_> {
             .iter()
             .filter(|one| self.selects(one))
             .map(|one| (&one.name, one))
-            .collect();
+            .inserted();
         let stays = before.is_none() && cuts_no_output;
         for group in contents
             .groups
@@ -237,9 +238,9 @@ impl Restore<'_> {
 
 /// Adds the offsets that were deleted or have expired since the earlier backup.
 fn revive_offsets(contents: &mut Contents, before: &Contents) {
-    let ids: BTreeSet<_> = contents.topics.iter().map(|one| &one.id).collect();
+    let ids: BTreeSet<_> = contents.topics.iter().map(|one| &one.id).inserted();
     let same = before.topics.iter().filter(|one| ids.contains(&one.id));
-    let same: BTreeSet<_> = same.map(|one| &one.name).collect();
+    let same: BTreeSet<_> = same.map(|one| &one.name).inserted();
     let of_tenants = contents.tenants.iter_mut().filter_map(|one| {
         Some((
             &mut one.groups,
@@ -247,7 +248,8 @@ fn revive_offsets(contents: &mut Contents, before: &Contents) {
         ))
     });
     for (groups, earlier) in of_tenants.chain([(&mut contents.groups, &before.groups)]) {
-        let mut by_id: BTreeMap<_, _> = groups.drain(..).map(|one| (one.id.clone(), one)).collect();
+        let mut by_id: BTreeMap<_, _> =
+            groups.drain(..).map(|one| (one.id.clone(), one)).inserted();
         for then in earlier.iter().filter(|one| !is_query_state(&one.id)) {
             let group = by_id.entry(then.id.clone()).or_insert_with(|| SavedGroup {
                 offsets: Vec::new(),
@@ -268,7 +270,7 @@ fn revive_offsets(contents: &mut Contents, before: &Contents) {
             let all: BTreeMap<_, _> = old
                 .chain(group.offsets.drain(..))
                 .map(|one| ((one.topic.clone(), one.partition), one))
-                .collect();
+                .inserted();
             group.offsets.extend(all.into_values());
         }
         groups.extend(by_id.into_values());

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use streambus_client::blocking::{Client, RangeCursor};
 use streambus_client::consumer::Isolation;
 use streambus_client::partition::TopicPartition;
+use streambus_proto::inserted::Inserted;
 use streambus_proto::records::{Batches, Record};
 use streambus_proto::recovery::InternalTopic;
 
@@ -97,7 +98,7 @@ pub(super) fn warn_of_schemas(
         .iter()
         .filter(|it| InternalTopic::named(&it.saved.name).is_none())
         .map(|it| (schemas_of(&it.saved.name), schemas_of(&it.name)))
-        .collect();
+        .inserted();
     for target in targets {
         registries.remove(&(target.saved.name.clone(), target.name.clone()));
     }

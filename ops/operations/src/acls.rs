@@ -10,6 +10,7 @@ use streambus_proto::acl::{
     WILDCARD,
 };
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::CheckRightsRequest;
 use streambus_proto::protection::{Grantors, Protection};
 use streambus_rules::access::{Requester, applying};
@@ -100,7 +101,11 @@ pub fn sees_all(client: &mut Client, kind: ResourceType) -> Result<bool> {
     }
     (filter.name, filter.pattern) = (None, PatternType::Any);
     let closing = client.describe_acls(&filter)?;
-    for name in closing.iter().map(|acl| &acl.name).collect::<BTreeSet<_>>() {
+    for name in closing
+        .iter()
+        .map(|acl| &acl.name)
+        .inserted::<BTreeSet<_>>()
+    {
         if !may(client, AclOperation::Describe, kind, name)? {
             return Ok(false);
         }

@@ -10,6 +10,7 @@ use streambus_client::error::ClientError;
 use streambus_client::gathered::{Gap, Gathered, Part};
 use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::inserted::Inserted;
 use streambus_proto::recovery::is_share_group;
 
 use crate::{ErrorKind, Hint, OperationError, Result};
@@ -55,7 +56,7 @@ impl GroupFilter {
                 .iter()
                 .filter(|it| is_share_group(&it.kind))
                 .map(|it| &*it.id)
-                .collect();
+                .inserted();
             let (commits, more) = ask_each(client, &ids, |client, id| {
                 offsets(client, id, shared.contains(id))
             })
@@ -85,7 +86,7 @@ fn starts(positions: &SharePositions) -> Offsets {
     positions
         .iter()
         .filter_map(|(one, at)| Some((one.clone(), at.start?)))
-        .collect()
+        .inserted()
 }
 
 /// Asks about groups that were just listed. One that was deleted since is absent. A right on the
@@ -207,12 +208,12 @@ pub(crate) fn existing(
     client: &mut Client,
     mut partitions: Vec<TopicPartition>,
 ) -> Result<Vec<TopicPartition>> {
-    let names: BTreeSet<&str> = partitions.iter().map(|one| &*one.topic).collect();
+    let names: BTreeSet<&str> = partitions.iter().map(|one| &*one.topic).inserted();
     let topics = client.metadata(Some(&Vec::from_iter(names)))?.topics;
     let topics: BTreeMap<_, _> = topics
         .iter()
         .map(|topic| (&topic.name, &topic.partitions))
-        .collect();
+        .inserted();
     // A node without a controller shows a topic without its partitions.
     partitions.retain(|one| {
         topics
@@ -273,7 +274,7 @@ fn progress_with(
         .keys()
         .chain(positions.keys())
         .map(|name| (name, Vec::new()))
-        .collect();
+        .inserted();
     for member in &group.members {
         for name in &member.assignment {
             readers.entry(name).or_default().push(&member.id);

@@ -6,6 +6,7 @@ use streambus_client::blocking::{Client, Election};
 use streambus_client::partition::TopicPartition;
 use streambus_client::versions::VERSION_FEATURE;
 use streambus_proto::ids::BrokerId;
+use streambus_proto::inserted::Inserted;
 use streambus_rules::rebalance::{ClusterLayout, Load};
 use streambus_settings::units::count;
 
@@ -131,7 +132,7 @@ impl RebalancePlan {
                 (&partition.target, to, self.moves.directories_of(*at)),
             )
         });
-        let wanted: BTreeMap<_, _> = wanted.collect();
+        let wanted: BTreeMap<_, _> = wanted.inserted();
         carry_out(client, watcher, |now| {
             let mut left = Plan::default();
             for (at, partition) in now.partitions.iter().enumerate() {

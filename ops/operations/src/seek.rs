@@ -6,6 +6,7 @@ use streambus_client::blocking::{Client, LogRanges, OffsetSpec, Offsets};
 use streambus_client::consumer::Isolation;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
+use streambus_proto::inserted::Inserted;
 use streambus_proto::recovery::is_share_group;
 
 use crate::position::{PartitionFacts, Position};
@@ -149,7 +150,7 @@ impl SeekPlan {
         self.changes
             .iter()
             .map(|one| (one.partition.clone(), one.after))
-            .collect()
+            .inserted()
     }
 
     /// Commits them.

@@ -8,6 +8,7 @@ use streambus_client::blocking::{Client, MovingPartition, NodeDisk};
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_proto::ids::BrokerId;
+use streambus_proto::inserted::Inserted;
 use streambus_rules::rebalance::{ClusterLayout, LayoutNode, LayoutPartition, PlannedMove, Site};
 
 use crate::nodes::{Node, NodeState};
@@ -133,7 +134,7 @@ impl Survey {
             nodes: nodes.into_iter().map(|(node, _)| node).collect(),
             partitions: Vec::new(),
         };
-        let moving: BTreeMap<_, _> = moving.iter().map(|one| (&one.partition, one)).collect();
+        let moving: BTreeMap<_, _> = moving.iter().map(|one| (&one.partition, one)).inserted();
         for (number, topic) in topics.iter().enumerate() {
             for partition in topic.partitions.values() {
                 let name = TopicPartition::new(&*topic.name, partition.index);

@@ -13,6 +13,7 @@ use streambus_client::router::Topic;
 use streambus_proto::acl::ResourceType;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::ProducerId;
+use streambus_proto::inserted::Inserted;
 
 use crate::time::{ago, duration};
 use crate::{ErrorKind, Hint, OperationError, Result, acls, partitions};
@@ -72,7 +73,7 @@ pub fn hanging(
     open.retain(|open| !known.iter().any(|known| ends(known, open)));
     // A transaction that ended before the coordinators were asked is no longer open, so it does not
     // hang.
-    let partitions: BTreeSet<_> = open.iter().map(|open| open.partition.clone()).collect();
+    let partitions: BTreeSet<_> = open.iter().map(|open| open.partition.clone()).inserted();
     let partitions: Vec<_> = partitions.into_iter().collect();
     let still = client.open_transactions(&partitions)?;
     open.retain(|open| still.contains(open));
@@ -84,7 +85,7 @@ fn known_to_coordinators(
     client: &mut Client,
     open: &[OpenTransaction],
 ) -> Result<Vec<TransactionDescription>> {
-    let producers: BTreeSet<ProducerId> = open.iter().map(|open| open.producer).collect();
+    let producers: BTreeSet<ProducerId> = open.iter().map(|open| open.producer).inserted();
     if producers.is_empty() {
         // An empty filter would match all producers.
         return Ok(Vec::new());

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
+use streambus_proto::inserted::Inserted;
 use streambus_terminal::http::HttpClient;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -89,7 +90,7 @@ impl StageSums {
             let count = count.checked_sub(*before.slow_commits.get(beside)?)?;
             (count > 0).then(|| (beside.clone(), count))
         });
-        added.collect()
+        added.inserted()
     }
 
     /// The means of the requests since an earlier scrape.

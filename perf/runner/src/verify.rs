@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
+use streambus_proto::inserted::Inserted;
 
 use crate::error::PerfError;
 
@@ -122,7 +123,7 @@ pub(crate) fn settle(
         };
         return void(one.partition, one.writer, what);
     }
-    let known: BTreeSet<_> = written.iter().map(|w| (w.partition, w.writer)).collect();
+    let known: BTreeSet<_> = written.iter().map(|w| (w.partition, w.writer)).inserted();
     for ((_, partition, writer), streak) in found {
         if streak.next > 0 && !known.contains(&(partition, writer)) {
             return void(partition, writer, "nobody sent these records".to_owned());
@@ -148,7 +149,7 @@ pub(crate) fn settle_ends(
     let found: BTreeMap<u32, &[Streak]> = read
         .iter()
         .map(|one| (one.partition, &one.streaks[..]))
-        .collect();
+        .inserted();
     for (partition, Range { start, end }) in (0..).zip(offsets) {
         let own = writers.remove(&partition).unwrap_or_default();
         let streaks = found.get(&partition).copied().unwrap_or_default();

@@ -23,6 +23,7 @@ use streambus_broker_config::StartRefusal;
 use streambus_broker_peers::{Frame, FrameReader, Network, PeerStream, send_frame};
 use streambus_metadata::codec::{Bytes, put_members, put_text};
 use streambus_metadata::{JoinRequest, Member, MetadataIndex, NodeId};
+use streambus_proto::inserted::Inserted;
 use streambus_shards::{
     Buf, DiskError, File, Listener, OpenOptions, disk, now, rng_u64, sleep, spawn,
 };
@@ -127,7 +128,7 @@ fn judge(own: u64, answers: &[(String, Option<SeedAnswer>)]) -> Conclusion {
     let mut advertised = BTreeSet::new();
     for (_, candidate) in &empty {
         // Listeners of one node may share an advertised address.
-        let own: BTreeSet<_> = candidate.advertised.iter().collect();
+        let own: BTreeSet<_> = candidate.advertised.iter().inserted();
         if let Some((host, port)) = own.into_iter().find(|one| !advertised.insert(*one)) {
             return Conclusion::SameAdvertised(host.clone(), *port);
         }

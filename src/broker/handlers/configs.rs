@@ -15,6 +15,7 @@ use streambus_metadata::{
 };
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::BrokerId;
+use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::Message;
 use streambus_proto::messages::alter_configs_request::{AlterConfigsRequest, AlterConfigsResource};
 use streambus_proto::messages::alter_configs_response::{
@@ -544,7 +545,7 @@ async fn alter(
     validate_only: bool,
 ) -> Vec<(Resource, Result<(), Refusal>)> {
     let twice = duplicates(wishes.iter().map(|(resource, _)| resource)).await;
-    let twice: BTreeSet<Resource> = twice.into_iter().cloned().collect();
+    let twice: BTreeSet<Resource> = twice.into_iter().cloned().inserted();
     let judge = |resource: &Resource, alteration| {
         authorize(call, Operation::AlterConfigs, resource.0, &resource.1)?;
         if twice.contains(resource) {

@@ -10,6 +10,7 @@ use streambus_broker_kafka::close_reason::CloseReason;
 use streambus_broker_kafka::request_memory::Steps;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
+use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::Message;
 use streambus_proto::messages::describe_log_dirs_request::DescribeLogDirsRequest;
 use streambus_proto::messages::describe_log_dirs_response::{
@@ -121,7 +122,7 @@ async fn data_dirs(call: &Call, room: &ResponseRoom<'_>) -> Result<Vec<LogDir>, 
         }
     }
     // The replica of a copy may be on any core.
-    let mut ends: BTreeMap<_, _> = copies.iter().map(|copy| (copy.key, copy.end)).collect();
+    let mut ends: BTreeMap<_, _> = copies.iter().map(|copy| (copy.key, copy.end)).inserted();
     for core in call.all_cores().filter(|_| !copies.is_empty()) {
         for size in call
             .partition_sizes(core)

@@ -177,6 +177,8 @@ impl Leaseholder for CoresLink {
 
 #[cfg(test)]
 mod tests {
+    use std::rc::Rc;
+
     use streambus_shards::now;
 
     use super::*;

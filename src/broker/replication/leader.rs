@@ -118,7 +118,7 @@ impl FollowerLink {
         }
         if let Some(asked) = take_derived_ask(frame).map(Box::new) {
             return self.begin_answer(async move |own| {
-                let answer = Box::pin(asked.1.answer(Rc::clone(&own.shard))).await;
+                let answer = asked.1.answer(Rc::clone(&own.shard)).await;
                 put_derived_answer(&mut own.frames.borrow_mut(), asked.0, &answer);
             });
         }

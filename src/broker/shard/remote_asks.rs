@@ -8,6 +8,7 @@ mod tenant_connections;
 mod testing;
 mod usage;
 
+use std::pin::Pin;
 use std::rc::Rc;
 
 use streambus_metadata::derived::Derived;
@@ -44,11 +45,12 @@ macro_rules! remote_asks {
         }
 
         impl AnyRemoteAsk {
-            /// The bytes of this core's answer.
-            #[allow(unused_variables, clippy::unused_async, reason = "the list may be empty")]
-            pub async fn answer(self, shard: Rc<Shard>) -> Vec<u8> {
+            /// The bytes of this core's answer. Boxed, so that only this crate compiles the work.
+            pub fn answer(self, shard: Rc<Shard>) -> Pin<Box<dyn Future<Output = Vec<u8>>>> {
                 match self {
-                    $($(#[$when])* Self::$name(ask) => (*ask).answer(shard).await.to_archive(),)*
+                    $($(#[$when])* Self::$name(ask) => Box::pin(async move {
+                        (*ask).answer(shard).await.to_archive()
+                    }),)*
                 }
             }
         }

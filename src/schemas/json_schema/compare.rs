@@ -5,6 +5,8 @@
 
 use std::collections::{HashMap, HashSet};
 
+use streambus_proto::inserted::Inserted;
+
 use super::view::{At, Writes};
 use super::{JsonSchema, Logic, NodeIndex, OBJECT, ROOT, type_names};
 use crate::budget::Budget;
@@ -167,7 +169,7 @@ impl<'a> Proof<'a> {
 
     fn all(&mut self, reader: At<'a>, parts: &[Writes<'a>]) -> Findings {
         let found = parts.iter().flat_map(|part| self.accepts(reader, part));
-        found.take(FINDINGS_MAX).collect()
+        found.take(FINDINGS_MAX).inserted()
     }
 
     fn values(&mut self, reader: At<'a>, values: &[&crate::json::Json<'_>]) -> Findings {

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, HashMap};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use streambus_proto::inserted::Inserted;
+
 use super::locate::{Draft, Locator, Site};
 use super::{
     ANYTHING, ArrayRules, Limit, Logic, Node, NodeIndex, NumberRules, ObjectRules, Pattern,
@@ -285,7 +287,7 @@ impl<'a> NodeBuilder<'_, 'a> {
             let values = values
                 .iter()
                 .map(|value| (value.fingerprint(), value.clone()));
-            let mut values: BTreeMap<_, _> = values.collect();
+            let mut values: BTreeMap<_, _> = values.inserted();
             if let Some(earlier) = &self.node.values {
                 values.retain(|fingerprint, _| earlier.contains_key(fingerprint));
             }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use streambus_proto::inserted::Inserted;
+
 use super::compare::{Findings, Proof};
 use super::scalars::common;
 use super::view::{At, Writes};
@@ -50,7 +52,7 @@ impl<'a> Proof<'a> {
         let declared = writes
             .objects()
             .flat_map(|(_, rules)| rules.properties.keys());
-        let declared: BTreeSet<_> = declared.collect();
+        let declared: BTreeSet<_> = declared.inserted();
         let added = rules
             .properties
             .keys()
@@ -166,7 +168,7 @@ impl<'a> Proof<'a> {
             let implied = theirs()
                 .filter(|(one, _)| one == name)
                 .flat_map(|(_, others)| others);
-            let implied: BTreeSet<_> = implied.chain([name]).map(String::as_str).collect();
+            let implied: BTreeSet<_> = implied.chain([name]).map(String::as_str).inserted();
             if self.budget.spend(theirs().count() + others.len()).is_err() {
                 break;
             }

@@ -4,6 +4,8 @@ use std::collections::{BTreeSet, HashSet};
 use std::hash::{Hash, Hasher};
 use std::ops::Deref;
 
+use streambus_proto::inserted::Inserted;
+
 use super::validate::type_of;
 use super::{ALL_TYPES, JsonSchema, Logic, Node, NodeIndex, ObjectRules};
 use crate::budget::Budget;
@@ -205,7 +207,7 @@ impl<'a> Writes<'a> {
         self.objects()
             .flat_map(|(_, rules)| &rules.required)
             .map(String::as_str)
-            .collect()
+            .inserted()
     }
 
     /// The values of the property `name`.

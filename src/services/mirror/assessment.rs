@@ -13,6 +13,7 @@ use streambus_proto::acl::{
     Acl, AclFilter, PatternType, Permission, ResourceType, USER_PREFIX, WILDCARD,
 };
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::inserted::Inserted;
 use streambus_proto::protection::Protection;
 use streambus_proto::recovery::InternalTopic;
 use streambus_settings::security::ALLOW_EVERYONE;
@@ -114,7 +115,7 @@ fn closed_topics(acls: &[Acl]) -> BTreeSet<String> {
                 .filter(move |acl| acl.covers(name) && acl.name != name);
             wider.map(move |acl| format!("{name} for {}", acl.principal))
         });
-    closed.collect()
+    closed.inserted()
 }
 
 struct Assessor<'a> {
@@ -137,7 +138,7 @@ impl Assessor<'_> {
             .describe_users()?
             .into_iter()
             .map(|it| it.name)
-            .collect();
+            .inserted();
         let lacking = theirs
             .into_iter()
             .map(|it| it.name)
@@ -156,16 +157,16 @@ impl Assessor<'_> {
         let principals = acls
             .iter()
             .filter_map(|acl| acl.principal.strip_prefix(USER_PREFIX));
-        let principals: BTreeSet<_> = principals.filter(|name| *name != WILDCARD).collect();
+        let principals: BTreeSet<_> = principals.filter(|name| *name != WILDCARD).inserted();
         let view = self.source.metadata(None)?;
-        let seen: BTreeSet<_> = view.topics.iter().map(|it| &*it.name).collect();
+        let seen: BTreeSet<_> = view.topics.iter().map(|it| &*it.name).inserted();
         let named = acls.iter().filter(|it| {
             it.resource_type == ResourceType::Topic && it.pattern == PatternType::Literal
         });
         let unseen: BTreeSet<_> = named
             .map(|it| &*it.name)
             .filter(|it| *it != WILDCARD && !seen.contains(it))
-            .collect();
+            .inserted();
         let has_schemas = seen.contains(crate::settings::SCHEMAS_TOPIC);
         let number = count(acls.len() as u64, "ACL");
         Ok(vec![
@@ -252,7 +253,7 @@ impl Assessor<'_> {
         all.sort_unstable();
         let unread = all.len().saturating_sub(PROBED_MAX);
         let named = |(index, id, name)| (TopicPartition::new(name, index), id);
-        let ids: BTreeMap<_, _> = all.into_iter().take(PROBED_MAX).map(named).collect();
+        let ids: BTreeMap<_, _> = all.into_iter().take(PROBED_MAX).map(named).inserted();
         let starts = self
             .source
             .start_offsets(&ids.keys().cloned().collect::<Vec<_>>());

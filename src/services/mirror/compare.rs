@@ -14,6 +14,7 @@ use streambus_client::mirror::{MirrorState, MirroredTopic};
 use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
+use streambus_proto::inserted::Inserted;
 use streambus_proto::records::BatchView;
 use streambus_rules::mirror_pull::PullStop;
 
@@ -296,7 +297,7 @@ impl Comparison<'_> {
                 .chain(&theirs)
                 .filter(|(_, (at, _))| *at >= common.end)
                 .map(|(key, _)| *key)
-                .collect();
+                .inserted();
             theirs.retain(|key, _| !may_lack_keys || ours.contains_key(key));
             for side in [&mut ours, &mut theirs] {
                 side.retain(|key, (_, value)| value.is_some() && !replaced.contains(key));

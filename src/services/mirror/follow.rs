@@ -26,6 +26,7 @@ use streambus_client::partition::TopicPartition;
 use streambus_client::router::{ClusterView, Topic};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
+use streambus_proto::inserted::Inserted;
 
 use crate::error::{MirrorError, Result};
 use crate::link::{ActiveLink, Local};
@@ -376,7 +377,7 @@ impl Follower {
             let known = |partition: TopicPartition| {
                 Some((partition.clone(), *survey.source_ends.get(&partition)?))
             };
-            let ends: Offsets = partitions_of(source).filter_map(known).collect();
+            let ends: Offsets = partitions_of(source).filter_map(known).inserted();
             status
                 .source_ends
                 .extend(ends.iter().map(|(partition, end)| (partition.index, end.0)));

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use regex::{Regex, RegexBuilder};
+use streambus_proto::inserted::Inserted;
 
 use crate::error::{MirrorError, Result};
 
@@ -125,7 +126,7 @@ pub(crate) fn unmatched<'n>(text: &str, topics: impl Iterator<Item = &'n str>) -
             Scope::Name(name) => Some(name),
             Scope::Prefix(_) => None,
         });
-    let mut names: BTreeSet<_> = names.filter(|name| !name.is_empty()).collect();
+    let mut names: BTreeSet<_> = names.filter(|name| !name.is_empty()).inserted();
     for topic in topics {
         names.remove(topic);
     }

@@ -19,6 +19,7 @@ use streambus_client::partition::TopicPartition;
 use streambus_client::router::ClusterView;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{Offset, TopicId};
+use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::MirrorAppendRequest;
 use streambus_proto::messages::mirror_append_request::MirrorAppendPartition;
 use streambus_proto::records::BatchHeader;
@@ -91,7 +92,7 @@ impl Dispatcher {
         let mirroring = topics
             .iter()
             .filter(|topic| topic.state == MirrorState::Mirroring);
-        let mirroring: BTreeSet<TopicId> = mirroring.map(|topic| topic.id).collect();
+        let mirroring: BTreeSet<TopicId> = mirroring.map(|topic| topic.id).inserted();
         let mut slots: Vec<Arc<Slot>> = lock(&self.link.slots).values().cloned().collect();
         let is_paused =
             |slot: &mut Arc<Slot>| !mirroring.contains(&slot.local_id) || self.link.is_paused();
@@ -103,7 +104,7 @@ impl Dispatcher {
             self.fetchers.clear();
             return Ok(());
         }
-        let names: BTreeSet<&str> = slots.iter().map(|slot| &*slot.partition.topic).collect();
+        let names: BTreeSet<&str> = slots.iter().map(|slot| &*slot.partition.topic).inserted();
         let names: Vec<&str> = names.into_iter().collect();
         self.read_configs(&names, &slots)?;
         let view = self.source.ask(|client| {
@@ -185,10 +186,10 @@ impl Dispatcher {
         let before = lock(&self.link.slots).clone();
         let appended =
             |(key, slot): (&(TopicId, i32), &Arc<Slot>)| (*key, slot.state().appended_end);
-        let appended: BTreeMap<_, _> = before.iter().map(appended).collect();
+        let appended: BTreeMap<_, _> = before.iter().map(appended).inserted();
         let positions = self.positions(topics)?;
         let by_id: BTreeMap<TopicId, &MirroredTopic> =
-            topics.iter().map(|it| (it.id, *it)).collect();
+            topics.iter().map(|it| (it.id, *it)).inserted();
         let is_new_and_empty = |(key, position): (_, &MirrorPosition)| {
             !before.contains_key(key) && position.log_end.0 == 0
         };
@@ -291,8 +292,8 @@ impl Dispatcher {
 
     /// Gives each slot to the fetcher of its leader at the source.
     fn route(&mut self, slots: &[Arc<Slot>], view: &ClusterView) -> Result<()> {
-        let topics: BTreeMap<_, _> = view.topics.iter().map(|it| (&it.name, it)).collect();
-        let brokers: BTreeMap<_, _> = view.brokers.iter().map(|it| (it.id, it)).collect();
+        let topics: BTreeMap<_, _> = view.topics.iter().map(|it| (&it.name, it)).inserted();
+        let brokers: BTreeMap<_, _> = view.brokers.iter().map(|it| (it.id, it)).inserted();
         let mut routes: BTreeMap<String, Vec<Arc<Slot>>> = BTreeMap::new();
         for slot in slots {
             let Some(topic) = topics.get(&slot.partition.topic) else {

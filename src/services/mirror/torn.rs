@@ -14,6 +14,7 @@ use streambus_client::consumer::Isolation;
 use streambus_client::mirror::MirroredTopic;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
+use streambus_proto::inserted::Inserted;
 use streambus_proto::records::{ControlKind, EndTransactionMarker};
 
 use crate::failover::SwitchReport;
@@ -105,7 +106,7 @@ impl Findings {
         for topic in topics {
             let known = status.topics.get(&topic.name).cloned().unwrap_or_default();
             let forks = topic.forks.iter().filter(|_| !topic.state.is_mirror());
-            let forks: BTreeMap<_, _> = forks.map(|it| (it.partition, it.offset)).collect();
+            let forks: BTreeMap<_, _> = forks.map(|it| (it.partition, it.offset)).inserted();
             let more = known.source_ends.range(topic.partition_count..);
             for index in (0..topic.partition_count).chain(more.map(|(index, _)| *index)) {
                 let partition = TopicPartition::new(&*topic.name, index);
@@ -251,7 +252,7 @@ pub(crate) fn name_risks(
     });
     let lacking: BTreeSet<_> = lagging
         .chain(open.map(|one| format!("{}-{}", one.topic, one.partition)))
-        .collect();
+        .inserted();
     let lacking = Vec::from_iter(lacking);
     findings.tell(&lacking, report);
     if !report.producers_at_risk.is_empty() {

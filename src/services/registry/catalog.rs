@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use streambus_proto::inserted::Inserted;
 use streambus_proto::validation::RegistryUnavailable;
 use streambus_runtime::WorkLost;
 use streambus_schemas::{Catalog, Registered, SchemaError, SchemaId};
@@ -83,7 +84,7 @@ pub(crate) fn registered(state: &State, context: &str, id: SchemaId) -> Option<R
     let schema = rules::parsed(state, home, first, state.content(home, first)?);
     let uses = own().flat_map(|(home, id)| state.uses(home, *id));
     let live = uses.filter(|(.., version)| !version.is_deleted);
-    let names: BTreeSet<&str> = live.map(|(name, ..)| name).collect();
+    let names: BTreeSet<&str> = live.map(|(name, ..)| name).inserted();
     let aliases = state
         .aliases()
         .filter(|(alias, target)| split(alias).0 == context && names.contains(&**target));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use streambus_proto::inserted::Inserted;
 use streambus_schemas::Reference;
 
 use crate::state::State;
@@ -45,6 +46,6 @@ pub(crate) fn referrers(state: &State, subject: &str) -> Vec<String> {
     let all = state
         .versions(subject)
         .flat_map(|(number, _)| state.referrers(subject, number));
-    let names: BTreeSet<&str> = all.map(|(name, _)| name).collect();
+    let names: BTreeSet<&str> = all.map(|(name, _)| name).inserted();
     names.into_iter().map(str::to_owned).collect()
 }

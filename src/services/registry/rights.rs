@@ -9,6 +9,7 @@ use streambus_client::error::ClientError;
 use streambus_client::request::{Reply, Request as KafkaRequest};
 use streambus_proto::acl::AclOperation;
 use streambus_proto::in_process::Caller;
+use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::{AuthorizeSubjectsRequest, LogSubjectChangeRequest};
 use tokio::sync::Semaphore;
 
@@ -91,7 +92,7 @@ impl Needs {
                 .references
                 .iter()
                 .map(|it| qualified(context_of(&subject), &it.subject));
-            let names: BTreeSet<String> = names.collect();
+            let names: BTreeSet<String> = names.inserted();
             let mut required = one(operation);
             required.extend(names.into_iter().map(|name| (Read, vec![name])));
             required

@@ -14,6 +14,7 @@ use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_proto::ids::Offset;
+use streambus_proto::inserted::Inserted;
 use streambus_sql::{Destination, Halt, Local, Output, Plan};
 use utoipa::ToSchema;
 
@@ -419,7 +420,7 @@ impl Select {
         let quiet = self.open.iter().filter(|(partition, (next, _))| {
             consumer.position(partition).is_none_or(|now| now == *next)
         });
-        let quiet: BTreeSet<_> = quiet.map(|(partition, _)| partition.clone()).collect();
+        let quiet: BTreeSet<_> = quiet.map(|(partition, _)| partition.clone()).inserted();
         let since = self.stuck_since.unwrap_or_else(Instant::now);
         self.stuck_since = (quiet.len() == self.open.len()).then_some(since);
         for (partition, offset) in again {

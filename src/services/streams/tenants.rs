@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use streambus_client::driver::AsyncClient;
+use streambus_proto::inserted::Inserted;
 use streambus_proto::tenant::{Quota, TenantStatus};
 use tokio::time::sleep;
 
@@ -22,7 +23,7 @@ pub(crate) fn with_queries(stored: &Stored) -> BTreeSet<String> {
     let queries = stored.values().flatten();
     queries
         .filter_map(|query| query.owner.tenant.clone())
-        .collect()
+        .inserted()
 }
 
 /// Keeps [`Service::suspended`] up to date.

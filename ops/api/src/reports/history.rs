@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
+use streambus_proto::inserted::Inserted;
 use utoipa::ToSchema;
 
 use super::memory::PlotMemory;
@@ -157,7 +158,7 @@ impl History {
             };
             (*number, rates)
         });
-        self.cores = cores.collect();
+        self.cores = cores.inserted();
         let topics = sample.topics.iter().map(|(name, now)| {
             let before = before.topics.get(name).copied().unwrap_or_default();
             let rates = TopicFigures {
@@ -168,7 +169,7 @@ impl History {
             };
             (name.clone(), rates)
         });
-        self.topics = topics.collect();
+        self.topics = topics.inserted();
         let (mut produce_times, mut faster) = (Vec::new(), 0.0);
         for (place, (ms, count)) in sample.produce_times.iter().enumerate() {
             let new = count - before.produce_times.get(place).map_or(0.0, |it| it.1);

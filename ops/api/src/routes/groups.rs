@@ -13,6 +13,7 @@ use streambus_operations::results::{GroupOffset, Missing, MovedOffset, Partition
 use streambus_operations::seek::{SeekPlan, SeekTarget};
 use streambus_proto::acl::AclOperation;
 use streambus_proto::ids::Offset;
+use streambus_proto::inserted::Inserted;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
@@ -52,7 +53,7 @@ struct GroupSummary {
 }
 
 fn summary(group: &GroupDescription, progress: &[GroupProgress]) -> GroupSummary {
-    let topics: BTreeSet<&str> = progress.iter().map(|one| &*one.partition.topic).collect();
+    let topics: BTreeSet<&str> = progress.iter().map(|one| &*one.partition.topic).inserted();
     let (lag, lag_max) = lags(progress).unzip();
     GroupSummary {
         id: group.id.clone(),
@@ -317,7 +318,7 @@ async fn seek_group(
             .changes
             .iter()
             .map(|one| &*one.partition.topic)
-            .collect();
+            .inserted();
         for topic in topics {
             Right::on_topic(AclOperation::Read, topic).require(client)?;
         }

@@ -13,6 +13,7 @@ use streambus_operations::nodes::Node;
 use streambus_operations::results::Missing;
 use streambus_operations::{acls, partitions};
 use streambus_proto::acl::{AclOperation, ResourceType};
+use streambus_proto::inserted::Inserted;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
@@ -315,7 +316,7 @@ fn why_withheld(
             "the group is not found now, so the rights on its topics can't be checked",
         ));
     };
-    let topics: BTreeSet<&str> = found.committed.keys().map(|one| &*one.topic).collect();
+    let topics: BTreeSet<&str> = found.committed.keys().map(|one| &*one.topic).inserted();
     for topic in topics {
         if !Right::on_topic(AclOperation::Describe, topic).is_held(client)? {
             return Ok(Some(

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use streambus_client::blocking::{Client, TransactionFilter};
 use streambus_client::error::ClientError;
+use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::ListTransactionsRequest;
 use streambus_proto::recovery::{InternalTopic, is_query_state};
 
@@ -148,7 +149,7 @@ impl Survey {
 
 /// The outputs of queries end earlier than the cut, so the queries and their readers stay behind.
 fn merge(groups: &mut Vec<SavedGroup>, newer: Vec<SavedGroup>, search: &CutSearch<'_>) {
-    let mut by_id: BTreeMap<_, _> = groups.drain(..).map(|one| (one.id.clone(), one)).collect();
+    let mut by_id: BTreeMap<_, _> = groups.drain(..).map(|one| (one.id.clone(), one)).inserted();
     for group in newer {
         let mut topics = group.offsets.iter().map(|one| &one.topic);
         if !is_query_state(&group.id) && !topics.any(|topic| search.outputs.contains(topic)) {

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
+use streambus_proto::inserted::Inserted;
 use streambus_schemas::subjects::{context_of, escaped, references};
 use streambus_terminal::Format;
 use streambus_terminal::output::{count, plain};
@@ -211,7 +212,7 @@ impl ImportSchemas {
             .versions
             .keys()
             .map(|(subject, _)| &**subject)
-            .collect();
+            .inserted();
         let mut earlier = Vec::new();
         let opened = subjects.iter().try_for_each(|subject| {
             let path = scope_path("mode", Some(subject));

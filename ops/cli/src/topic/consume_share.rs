@@ -15,6 +15,7 @@ use streambus_client::share::{Acknowledgement, ShareConfig};
 use streambus_operations::tiers::unreadable;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
+use streambus_proto::inserted::Inserted;
 use streambus_terminal::interrupt::stop_flag;
 use streambus_terminal::output::count;
 use streambus_terminal::progress::Progress;
@@ -207,7 +208,7 @@ fn remote_starts(
         let start = positions.get(&partition)?.start?.max(one.log_start);
         (start < one.local_start).then_some((partition, start))
     });
-    remote.collect()
+    remote.inserted()
 }
 
 /// The printed records that the member has not settled.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use streambus_auth::scram::Hash;
 use streambus_client::blocking::{QuotaEntity, QuotaValues, UserDescription};
+use streambus_proto::inserted::Inserted;
 use utoipa::ToSchema;
 
 /// A variant of SCRAM.
@@ -73,7 +74,7 @@ impl EntityName {
         entity
             .into_iter()
             .map(|(kind, name)| (kind, EntityName(name)))
-            .collect()
+            .inserted()
     }
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use streambus_client::blocking::{Client, NodeDisk};
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
+use streambus_proto::inserted::Inserted;
 use streambus_rules::rebalance::LayoutDisk;
 
 use super::Survey;
@@ -20,7 +21,7 @@ impl Survey {
             return Ok(());
         }
         let names = self.partitions.iter().map(|one| one.name.clone());
-        let positions: BTreeMap<TopicPartition, usize> = names.zip(0..).collect();
+        let positions: BTreeMap<TopicPartition, usize> = names.zip(0..).inserted();
         for node in 0..self.nodes.len() {
             let Some(broker) = self.nodes[node].brokers.first() else {
                 continue;

@@ -14,6 +14,7 @@ use streambus_client::blocking::GroupConsumer;
 use streambus_client::consumer::{ConsumerConfig, Start};
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
+use streambus_proto::inserted::Inserted;
 
 use super::shared::{PATIENCE, Shared};
 use super::{Job, Tally, Work, by_connection, consumer};
@@ -141,7 +142,7 @@ impl Group {
             has_rebalanced |= poll(member)? != own && shared.measures(shared.now_ns());
             if committed.elapsed() >= COMMIT_INTERVAL {
                 committed = Instant::now();
-                let offsets: BTreeMap<_, _> = own.iter().map(position).collect();
+                let offsets: BTreeMap<_, _> = own.iter().map(position).inserted();
                 // A commit fails during a rebalance, and the next one makes up for it.
                 tally.events.retries += u64::from(member.commit(&offsets).is_err());
             }

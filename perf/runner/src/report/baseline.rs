@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde_json::{Value, json};
+use streambus_proto::inserted::Inserted;
 
 use super::{FORMAT_VERSION, Figures, Report, figure, label};
 use crate::error::PerfError;
@@ -104,7 +105,7 @@ fn headlines(report: &Value) -> BTreeMap<HeadlineKey, Spread> {
             let ratio = serde_json::from_value(first["ratio"].clone()).ok()?;
             (first["name"] == key.figure).then_some((key, ratio))
         });
-    runs.chain(ratios).collect()
+    runs.chain(ratios).inserted()
 }
 
 impl Baseline {

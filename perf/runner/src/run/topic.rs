@@ -10,6 +10,7 @@ use streambus_client::consumer::Isolation;
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
+use streambus_proto::inserted::Inserted;
 use streambus_settings::caching::{self, WRITE_CACHING};
 use streambus_settings::topics::IN_SYNC_MIN;
 
@@ -129,7 +130,7 @@ impl<'r> LoadedTopic<'r> {
             .describe_log_dirs(first.leader?, &topic.name, &[0]);
         let free = dirs.ok()?.iter().filter_map(|dir| dir.usable_bytes).min()?;
         let brokers = self.client.router().brokers();
-        let hosts: BTreeSet<_> = brokers.map(|broker| &broker.host).collect();
+        let hosts: BTreeSet<_> = brokers.map(|broker| &broker.host).inserted();
         let replicas = first.replicas.len().max(1);
         Some(free as u64 / 2 / replicas as u64 * hosts.len().max(1) as u64)
     }

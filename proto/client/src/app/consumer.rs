@@ -16,6 +16,7 @@ use std::task::{Context, Poll};
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
+use streambus_proto::inserted::Inserted;
 use tokio::sync::{Notify, oneshot};
 
 use super::record::ConsumedRecord;
@@ -446,7 +447,7 @@ impl StreamConsumer {
             let lag = own.end?.0 - own.cursor.as_ref()?.taken().0;
             Some((partition.clone(), lag.max(0)))
         });
-        lags.collect()
+        lags.inserted()
     }
 
     /// Why records may be missing now, such as a broker that is away. `None`: the partitions are

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{BrokerId, Offset};
+use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::create_partitions_request::{
     CreatePartitionsAssignment, CreatePartitionsRequest, CreatePartitionsTopic,
 };
@@ -238,7 +239,7 @@ impl AsyncClient {
         let (view, reply) =
             patiently!(self, |client| client.refresh_with_reply(Some(names)).await)?;
         let left_out = |name: &&str| ((*name).to_owned(), Err(Refusal::left_out()));
-        let mut topics: BTreeMap<_, _> = names.iter().map(left_out).collect();
+        let mut topics: BTreeMap<_, _> = names.iter().map(left_out).inserted();
         for topic in &reply.read()?.topics {
             if let (Some(name), Some(refusal)) = (topic.name, refusal(topic.error_code, None)) {
                 topics.insert(name.into_owned(), Err(refusal));

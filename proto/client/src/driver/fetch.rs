@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use streambus_proto::ids::{BrokerId, LeaderEpoch, Offset, ProducerId, TopicId};
+use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::fetch_request::{FetchPartition, FetchTopic};
 use streambus_proto::messages::fetch_response::PartitionData;
 use streambus_proto::messages::{FetchRequest, FetchResponse};
@@ -53,7 +54,7 @@ pub(crate) fn asked_for(positions: &[FetchPosition]) -> AskedPartitions {
     let asked = positions.iter();
     asked
         .map(|one| (one.partition.clone(), one.topic_id))
-        .collect()
+        .inserted()
 }
 
 /// Takes the partitions that an answer has out of `asked`, and returns them with their parts.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 
 use streambus_proto::ids::{Offset, TopicId};
+use streambus_proto::inserted::Inserted;
 use streambus_proto::records::{BatchView, Record};
 
 use super::{AsyncClient, AsyncConsumer, Pending};
@@ -456,7 +457,7 @@ impl GroupReader<'_> {
                     .in_topic(topic),
             )
         };
-        offsets.iter().map(bookmark).collect()
+        offsets.iter().map(bookmark).inserted()
     }
 
     async fn commit(

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{BrokerId, Offset};
+use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::alter_mirror_link_request::{AlterMirrorLinkRequest, LinkOption};
 use streambus_proto::messages::mirror_append_request::{
     MirrorAppendPartition, MirrorAppendRequest,
@@ -129,7 +130,7 @@ impl AsyncClient {
             }
             let view = client.metadata(Some(&[topic])).await?;
             let partitions = view.topics.iter().flat_map(|one| one.partitions.values());
-            let leaders: BTreeSet<BrokerId> = partitions.filter_map(|one| one.leader).collect();
+            let leaders: BTreeSet<BrokerId> = partitions.filter_map(|one| one.leader).inserted();
             let request = SettleMirrorRequest {
                 topic_id: found.id,
                 timeout_ms: REPLICAS_TIMEOUT_MS,

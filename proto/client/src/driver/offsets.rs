@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use streambus_proto::ids::{BrokerId, Offset};
+use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
@@ -108,7 +109,7 @@ fn ranges(starts: &Offsets, ends: Offsets) -> LogRanges {
         let start = starts[&partition];
         (partition, start..end.max(start))
     };
-    ends.into_iter().map(range).collect()
+    ends.into_iter().map(range).inserted()
 }
 
 impl AsyncClient {
@@ -131,7 +132,7 @@ impl AsyncClient {
         wanted: &[(TopicPartition, OffsetSpec)],
         isolation: Isolation,
     ) -> Gathered<BTreeMap<TopicPartition, ListedOffset>> {
-        let specs: BTreeMap<_, _> = wanted.iter().cloned().collect();
+        let specs: BTreeMap<_, _> = wanted.iter().cloned().inserted();
         let partitions: Vec<_> = specs.keys().cloned().collect();
         self.ask_leaders(&partitions, &OffsetQuestion { specs, isolation })
             .await

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use streambus_proto::api::ApiKey;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{BrokerId, LeaderEpoch, Offset};
+use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::fetch_response::PartitionData;
 
 use super::inquiry::{Finding, Inquiry};
@@ -280,7 +281,7 @@ impl Fetcher {
         let names = || {
             let own = core.partitions().map(|it| Arc::clone(&it.topic));
             let named = topics.iter().map(|name| Arc::from(name.as_str()));
-            Vec::from_iter(own.chain(named).collect::<BTreeSet<_>>())
+            Vec::from_iter(own.chain(named).inserted::<BTreeSet<_>>())
         };
         self.lookout.keep_pace(core.config().retry_pause_ms);
         match self.lookout.refresh(router, turn, names) {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{BrokerId, LeaderEpoch, Offset, TopicId};
+use streambus_proto::inserted::Inserted;
 
 use super::{Line, Turn};
 use crate::connection::Answer;
@@ -46,7 +47,7 @@ impl Inquiry {
             .map(|(leader, some)| (leader, Inquiry::Lookups(some)));
         lookups
             .chain(checks.map(|(leader, some)| (leader, Inquiry::Checks(some))))
-            .collect()
+            .inserted()
     }
 
     pub(super) fn partitions(&self) -> Vec<TopicPartition> {

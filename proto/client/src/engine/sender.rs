@@ -6,6 +6,7 @@ use std::sync::Arc;
 use streambus_proto::api::ApiKey;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{BrokerId, ProducerEpoch, ProducerId, TopicId};
+use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::ProduceRequest;
 
 use super::queries::{AnyBroker, Lookout, REFRESH_EVERY_MS, TopicNews};
@@ -202,7 +203,7 @@ impl Sender {
                 .core
                 .waiting_partitions()
                 .map(|it| Arc::clone(&it.topic));
-            Vec::from_iter(waiting.chain(topics()).collect::<BTreeSet<_>>())
+            Vec::from_iter(waiting.chain(topics()).inserted::<BTreeSet<_>>())
         };
         self.lookout.keep_pace(outbox.core.config().retry_pause_ms);
         let news = self.lookout.refresh(router, turn, names)?;

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use streambus_proto::inserted::Inserted;
+
 use super::subscription::MemberSubscription;
 use crate::partition::TopicPartition;
 
@@ -80,7 +82,7 @@ impl Strategy {
 fn readers<'m>(members: &'m Members, sizes: &Sizes) -> BTreeMap<&'m str, Vec<&'m str>> {
     let mut readers: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for (id, member) in members {
-        let topics: BTreeSet<&String> = member.topics.iter().collect();
+        let topics: BTreeSet<&String> = member.topics.iter().inserted();
         for topic in topics {
             if sizes.contains_key(topic) {
                 readers.entry(topic).or_default().push(id);
@@ -91,7 +93,7 @@ fn readers<'m>(members: &'m Members, sizes: &Sizes) -> BTreeMap<&'m str, Vec<&'m
 }
 
 fn nothing(members: &Members) -> Assignment {
-    members.keys().map(|id| (id.clone(), Vec::new())).collect()
+    members.keys().map(|id| (id.clone(), Vec::new())).inserted()
 }
 
 fn range(members: &Members, sizes: &Sizes) -> Assignment {
@@ -203,7 +205,7 @@ impl<'m> Sticky<'m> {
             let Some((load, from)) = most else { return };
             let topics: BTreeSet<_> = { self.assigned[from].iter() }
                 .map(|partition| std::sync::Arc::clone(&partition.topic))
-                .collect();
+                .inserted();
             let relief = topics.iter().find_map(|topic| {
                 let (least, to) = self.least_loaded(topic)?;
                 (least + 2 <= load).then_some((topic, to))
@@ -238,7 +240,7 @@ impl<'m> Sticky<'m> {
             };
             (id.to_owned(), own.into_iter().filter(is_free).collect())
         });
-        assigned.collect()
+        assigned.inserted()
     }
 }
 
@@ -272,5 +274,5 @@ fn owners<'m>(
     let owners = owners.into_iter();
     owners
         .filter_map(|(partition, (_, owner))| Some((partition, owner?)))
-        .collect()
+        .inserted()
 }

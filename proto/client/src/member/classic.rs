@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use regex::Regex;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
+use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::join_group_request::JoinGroupRequestProtocol;
 use streambus_proto::messages::leave_group_request::MemberIdentity;
 use streambus_proto::messages::sync_group_request::SyncGroupRequestAssignment;
@@ -224,7 +225,7 @@ impl ClassicProtocol {
             members.insert(member.member_id.into_owned(), subscription);
         }
         let topics = members.values().flat_map(|member| &member.topics);
-        self.group_topics = topics.cloned().collect();
+        self.group_topics = topics.cloned().inserted();
         let assigns = self.is_leader && !answer.skip_assignment;
         self.stage = Stage::Syncing(assigns.then_some(members));
         self.look_up_at_ms = if assigns {

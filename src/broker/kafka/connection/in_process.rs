@@ -6,6 +6,7 @@
 use std::future::poll_fn;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
@@ -81,7 +82,7 @@ impl InProcessEntry {
         self: Arc<Self>,
         broker: Rc<Broker>,
         mut plan: ListenerPlan,
-    ) -> impl Future<Output = ()> {
+    ) -> Pin<Box<dyn Future<Output = ()>>> {
         let core = broker.shard.core().0;
         // A service has connected to no address that could be advertised instead.
         plan.advertised_host = Some(self.endpoint.host.clone());
@@ -91,7 +92,7 @@ impl InProcessEntry {
         let (sender, arrivals) = sync_channel(BACKLOG);
         let opened = self.cores[usize::from(core)].arrivals.set(sender);
         assert!(opened.is_ok(), "core {core} accepts only once");
-        async move {
+        Box::pin(async move {
             let watch = || spawn(Arc::clone(&self).watch_links(Rc::clone(&broker)));
             let _watching = (core == 0).then(watch);
             loop {
@@ -119,7 +120,7 @@ impl InProcessEntry {
                 }
                 yield_if_needed().await;
             }
-        }
+        })
     }
 
     /// At another node's listener, a caller would lose its tenant.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use streambus_client::blocking::Client;
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::inserted::Inserted;
 use streambus_settings::units::count;
 
 use super::{RecordLine, Return, Tail, groups, left_out, naming_returns, returns};
@@ -97,7 +98,7 @@ impl Failback<'_> {
             .topics
             .iter()
             .filter_map(|it| tenant_of(&it.name))
-            .collect();
+            .inserted();
         for id in tenants
             .into_iter()
             .filter(|id| !selection.tenants.matches(id))
@@ -234,7 +235,7 @@ impl Failback<'_> {
         for tenant in topics
             .keys()
             .map(|name| tenant_of(name))
-            .collect::<BTreeSet<_>>()
+            .inserted::<BTreeSet<_>>()
         {
             let client = match tenant {
                 Some(id) => &mut within_tenant(client, id)?,

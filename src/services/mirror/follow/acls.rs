@@ -12,6 +12,7 @@ use streambus_client::mirror::{MirrorState, MirroredTopic};
 use streambus_client::router::ClusterView;
 use streambus_proto::acl::{Acl, AclFilter, PatternType, Permission, ResourceType};
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::ListTransactionsRequest;
 use streambus_proto::recovery::InternalTopic;
 use streambus_proto::tenant::MARK;
@@ -186,7 +187,7 @@ impl Follower {
             .topics
             .iter()
             .map(|it| it.name.to_string())
-            .collect();
+            .inserted();
         let coming = view
             .topics
             .iter()
@@ -198,7 +199,7 @@ impl Follower {
                     .iter()
                     .map(|it| it.name.clone()),
             )
-            .collect();
+            .inserted();
         foreign.retain(|name| {
             !present.contains(name) && (holds_schemas(name) || InternalTopic::named(name).is_none())
         });
@@ -308,7 +309,7 @@ impl Follower {
             .iter()
             .filter(|it| it.state == MirrorState::Writable)
             .map(|it| &it.name)
-            .collect();
+            .inserted();
         let has_moved =
             |acl: &mut &Acl| acl.pattern == PatternType::Literal && moved.contains(&acl.name);
         wanted.extend(revoked.extract_if(.., has_moved).cloned());
@@ -346,7 +347,7 @@ impl Follower {
             .iter()
             .filter(|acl| !KINDS.contains(&acl.resource_type))
             .cloned()
-            .collect();
+            .inserted();
         if tenant.is_none() {
             notes.extend(
                 std::mem::take(&mut wanted)
@@ -388,7 +389,7 @@ impl Follower {
             .filter(|acl| sides.is_of_link(acl))
             .partition(|acl| sides.is_inherited(acl));
         // The lists come first. After a crash they may name an ACL too many, but never one too few.
-        let copied: BTreeSet<_> = made.iter().chain(&new).copied().map(key).collect();
+        let copied: BTreeSet<_> = made.iter().chain(&new).copied().map(key).inserted();
         let verbatim = made
             .iter()
             .chain(&new)
@@ -457,7 +458,7 @@ impl Follower {
 
 /// A mirror whose topic the source no longer has. Unless `one_is_enough`, it must lack all.
 fn lost_topic(topics: &[MirroredTopic], view: &ClusterView, one_is_enough: bool) -> Option<String> {
-    let present: BTreeSet<_> = view.topics.iter().map(|it| (&*it.name, it.id)).collect();
+    let present: BTreeSet<_> = view.topics.iter().map(|it| (&*it.name, it.id)).inserted();
     let mirrors = topics.iter().filter(|it| it.state.is_mirror());
     let (kept, lost): (Vec<_>, Vec<_>) =
         mirrors.partition(|it| present.contains(&(&*it.name, it.source.topic_id)));

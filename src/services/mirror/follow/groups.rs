@@ -10,6 +10,7 @@ use streambus_client::mirror::MirrorState;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::acl::{AclFilter, AclOperation};
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::DescribeClusterRequest;
 use streambus_proto::recovery::{InternalTopic, has_only_offsets, is_query_state, is_share_group};
 use streambus_proto::tenant::Quota;
@@ -126,7 +127,7 @@ impl Follower {
     pub(super) fn follow_groups(&mut self, survey: &Survey) -> Result<Vec<String>> {
         if self.groups.unvisited.is_empty() {
             self.groups.unvisited = self.source_groups()?.partial().0.into();
-            let names: BTreeSet<_> = self.groups.unvisited.iter().map(name_of).collect();
+            let names: BTreeSet<_> = self.groups.unvisited.iter().map(name_of).inserted();
             self.groups.notes.retain(|name, _| names.contains(name));
             self.groups.unread.retain(|name, _| names.contains(name));
         }
@@ -170,7 +171,7 @@ impl Follower {
     /// A group is no risk once the mirror has all that the source had when its offsets were read.
     /// The same holds for a transaction and its markers.
     pub(super) fn clear_groups(&mut self, survey: &Survey, surveyed_ms: i64) {
-        let names: BTreeSet<&str> = survey.topics.iter().map(|it| &*it.name).collect();
+        let names: BTreeSet<&str> = survey.topics.iter().map(|it| &*it.name).inserted();
         // A topic that the source no longer lists may only be hidden, and take records.
         let is_whole = !self.has_new_topics
             && survey
@@ -248,7 +249,7 @@ impl Follower {
             one.commit.offset = one.commit.offset.min(*ends.get(&stored)?);
             Some((partition, one))
         });
-        let mut wanted: GroupPositions = clamped.collect();
+        let mut wanted: GroupPositions = clamped.inserted();
         if wanted.is_empty() {
             return Ok(None);
         }

@@ -12,6 +12,7 @@ use streambus_client::mirror::{MirrorChange, MirrorQuery, MirrorState, MirroredT
 use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::LeaderEpoch;
+use streambus_proto::inserted::Inserted;
 
 use super::{Follower, NOTES_MAX, Survey};
 use crate::error::{MirrorError, Result};
@@ -211,7 +212,7 @@ impl Follower {
             .iter()
             .filter(|it| !it.state.is_mirror())
             .map(|it| it.name.clone())
-            .collect();
+            .inserted();
         leaving.extend(topics.iter().map(|topic| topic.name.clone()));
         let is_shared =
             |topic: &MirroredTopic| {
@@ -292,7 +293,7 @@ impl Follower {
         promotion: &mut Promotion,
     ) -> Result<(), Hindrance> {
         let known = |it: &TopicPartition| Some((it.clone(), *survey.source_ends.get(it)?));
-        let ends: Offsets = partitions.iter().filter_map(known).collect();
+        let ends: Offsets = partitions.iter().filter_map(known).inserted();
         if let Some(silent) = partitions.iter().find(|it| !ends.contains_key(it)) {
             return wait(format!("the source does not answer for {silent}"));
         }

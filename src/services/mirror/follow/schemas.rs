@@ -10,6 +10,7 @@ use streambus_client::mirror::Mirrors;
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::{ClusterView, Topic};
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::inserted::Inserted;
 
 use super::Follower;
 use crate::error::Result;
@@ -94,7 +95,7 @@ pub(super) fn other_registries<'t>(
     source: &ClusterView,
     topics: impl Iterator<Item = &'t str>,
 ) -> Result<Vec<String>> {
-    let tenants: BTreeSet<_> = topics.map(tenant_of).collect();
+    let tenants: BTreeSet<_> = topics.map(tenant_of).inserted();
     let names: Vec<&str> = source
         .topics
         .iter()

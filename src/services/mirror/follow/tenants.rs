@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use streambus_client::blocking::{Client, TenantChange};
 use streambus_client::driver::TenantDescription;
 use streambus_client::router::ClusterView;
+use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::DescribeMirrorsRequest;
 use streambus_proto::tenant::{Quota, TenantStatus};
 
@@ -89,10 +90,10 @@ impl Follower {
             .describe_tenants(None)?
             .into_iter()
             .map(|it| (it.id.clone(), it))
-            .collect();
+            .inserted();
         // A tenant of the same id may be another customer, unless both share a topic.
         let (mirrors, mut shares_topic) = (latest(local, false)?, BTreeMap::<&str, bool>::new());
-        let at_source: BTreeSet<_> = view.topics.iter().map(|topic| topic.id).collect();
+        let at_source: BTreeSet<_> = view.topics.iter().map(|topic| topic.id).inserted();
         let mut mirroring = BTreeSet::new();
         for topic in topics_of(&mirrors, &self.link.name) {
             if let Some(id) = tenant_of(&topic.name) {
@@ -129,7 +130,7 @@ impl Follower {
             notes.push(format!("tenant {id} is left out: {why}"));
             false
         });
-        let carried: BTreeSet<String> = theirs.iter().map(|it| it.id.clone()).collect();
+        let carried: BTreeSet<String> = theirs.iter().map(|it| it.id.clone()).inserted();
         self.tenants.carried.retain(|id| carried.contains(id));
         after.tenants.extend(carried.iter().cloned());
         if after != before {

@@ -13,6 +13,7 @@ use streambus_client::mirror::{
 };
 use streambus_client::router::{ClusterView, Topic};
 use streambus_proto::ids::Offset;
+use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::DescribeMirrorsRequest;
 use streambus_proto::tenant::Quota;
 use streambus_rules::mirror_pull::PullStop;
@@ -52,7 +53,7 @@ pub(crate) fn plan<'v>(
     let own: BTreeSet<&str> = topics_of(mirrors, link)
         .iter()
         .map(|it| it.name.as_str())
-        .collect();
+        .inserted();
     let is_wanted = |topic: &&Topic| {
         let is_new = !own.contains(&*topic.name) && !topic.partitions.is_empty();
         is_new && !topic.is_internal && selection.has_topic(&topic.name)
@@ -77,7 +78,7 @@ pub(crate) fn plan<'v>(
     others.retain(|name| !returning.contains(name));
     let (mut new, mut notes): (_, Vec<_>) =
         (Vec::new(), others.iter().map(|name| clash(name)).collect());
-    let existing: BTreeMap<&str, &Topic> = here.topics.iter().map(|it| (&*it.name, it)).collect();
+    let existing: BTreeMap<&str, &Topic> = here.topics.iter().map(|it| (&*it.name, it)).inserted();
     for topic in wanted
         .into_iter()
         .filter(|topic| !returning.contains(&*topic.name))
@@ -230,7 +231,7 @@ impl Follower {
         let (link, local, mut has_changed) = (&self.link, self.local.client()?, false);
         let mut missing = std::mem::take(&mut self.missing);
         let sources: BTreeMap<&str, &Topic> =
-            view.topics.iter().map(|it| (&*it.name, it)).collect();
+            view.topics.iter().map(|it| (&*it.name, it)).inserted();
         for topic in topics_of(mirrors, &link.name) {
             if topic.state != MirrorState::Mirroring {
                 continue;

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use streambus_proto::inserted::Inserted;
+
 use super::settings::check_writable;
 use super::{Plan, find_version, no_subject, version_record};
 use crate::error::{Code, Result};
@@ -93,7 +95,7 @@ fn check_unused(
 ) -> Result<()> {
     let referrers = state.referrers(subject, number).into_iter();
     let referrers = referrers.filter(|(name, it)| counts(name) && (is_permanent || !it.is_deleted));
-    let ids: BTreeSet<i32> = referrers.map(|(_, version)| version.id).collect();
+    let ids: BTreeSet<i32> = referrers.map(|(_, version)| version.id).inserted();
     if ids.is_empty() {
         return Ok(());
     }

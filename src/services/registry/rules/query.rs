@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashSet};
 
 use serde::Serialize;
 use serde_json::{Value, json};
+use streambus_proto::inserted::Inserted;
 use streambus_schemas::{DataError, Format, Framed, SchemaId};
 
 use super::register::{Candidate, check};
@@ -244,7 +245,7 @@ fn by_id(
         }
         IdQuestion::Text => found.text(options)?,
         IdQuestion::Subjects => {
-            let names: BTreeSet<&str> = uses.map(|(name, ..)| name).collect();
+            let names: BTreeSet<&str> = uses.map(|(name, ..)| name).inserted();
             json_list(options.page(names.into_iter()))
         }
         IdQuestion::Versions => {
@@ -291,7 +292,7 @@ fn of_subject(
         SubjectQuestion::Referrers(name) => {
             let all = state.referrers(subject, find(*name)?.0).into_iter();
             let all = all.filter(|(name, it)| visible.has(name) && options.shows(it.is_deleted));
-            let ids: BTreeSet<i32> = all.map(|(_, it)| it.id).collect();
+            let ids: BTreeSet<i32> = all.map(|(_, it)| it.id).inserted();
             return Ok(json_list(options.page(ids.into_iter())));
         }
         SubjectQuestion::Version(name) => find(*name)?,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use streambus_proto::inserted::Inserted;
 use streambus_runtime::ForeignCopies;
 
 use crate::record::{HighestIds, Key, StoredRecord};
@@ -33,7 +34,7 @@ pub(crate) fn skip_ids(state: &State, copies: ForeignCopies, random: u64) -> Opt
         .map(|(name, _)| name)
         .chain([DEFAULT_CONTEXT, EVERY_CONTEXT])
         .map(|name| (name.to_owned(), raised(state.highest_id(name))))
-        .collect();
+        .inserted();
     Some(Key::HighestIds.with(&HighestIds {
         highest_ids,
         sources,

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering::{AcqRel, Acquire, Release};
 use std::sync::{Arc, Mutex};
 
 use streambus_proto::ids::Offset;
+use streambus_proto::inserted::Inserted;
 
 use crate::consumer::Bookmark;
 use crate::engine::group::Bookmarks;
@@ -148,7 +149,7 @@ impl TakenPositions {
         let places = self.places.iter();
         places
             .map(|(partition, (_, at))| (partition.clone(), at.clone()))
-            .collect()
+            .inserted()
     }
 
     pub(super) fn settle(&self) {
