@@ -163,7 +163,7 @@ mod tests {
         );
         assert_eq!(
             to_list(&listed, Format::Json),
-            "[{\"coordinator\":1,\"id\":\"copier\",\"producer\":4000,\"state\":\"Ongoing\"}]\n"
+            "[{\"coordinator\":1,\"id\":\"copier\",\"producer\":4000,\"producer_id\":4000,\"state\":\"Ongoing\"}]\n"
         );
     }
 
