@@ -144,8 +144,11 @@ const ALIASES: [(&str, &str); 10] = [
 
 /// Adds the parts that the aliases in a filter stand for.
 fn without_aliases(level: &str) -> String {
-    let mut items = Vec::new();
-    for item in level.replace(' ', "").split(',') {
+    let (level, mut items) = (level.replace(' ', ""), Vec::new());
+    // Two paths may stand for one part. Its last item wins, so the longer path goes last.
+    let mut given: Vec<_> = level.split(',').collect();
+    given.sort_by_key(|item| item.find('=').unwrap_or(item.len()));
+    for item in given {
         let (path, level) = item.split_at(item.find('=').unwrap_or(item.len()));
         items.push(item.to_owned());
         for (alias, part) in ALIASES {
@@ -511,6 +514,10 @@ mod tests {
             (
                 "streambus::kafka=off",
                 "streambus_broker_kafka=off streambus_broker_handlers=off",
+            ),
+            (
+                "streambus::kafka::api=off,streambus::kafka=debug",
+                "streambus_broker_kafka=debug streambus_broker_handlers=off",
             ),
             (
                 "streambus::kafka::api::acls=info",
