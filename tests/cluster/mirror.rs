@@ -293,6 +293,9 @@ fn a_link_neither_locks_out_the_users_of_a_moved_topic_nor_opens_a_mirror() {
         source.port
     );
     assert!(mirror.good(&plan).errors.contains("the link copies no ACL"));
+    source.good("topic create bare -p 1");
+    let said = mirror.good(&format!("{plan} --all-acls")).errors;
+    assert!(said.contains("give them ACLs first: bare\n"), "{said}");
     mirror.link("dr", &source, "--all-acls");
     source.write("moved", "a");
     mirror.await_records("moved", &source);
@@ -318,6 +321,13 @@ fn an_open_cluster_mirrors_no_topic_whose_acls_the_link_cannot_read() {
     mirror.link("dr", &source, "--all-acls --no-check");
     mirror.await_note("topic orders is not mirrored yet: without its ACLs");
     assert!(!mirror.good("topic list").out.contains("orders"));
+    mirror.await_note("new topics wait for their ACLs");
+    let report = mirror.json("mirror describe dr");
+    assert!(report["error"].is_string() && report["lag_seconds"].is_null());
+    let said = mirror
+        .good("mirror update dr --acls false --dry-run")
+        .errors;
+    assert!(said.contains("open to everybody"), "{said}");
 }
 
 #[test]

@@ -22,7 +22,7 @@ use streambus_settings::{Effect, table};
 
 use crate::error::{MirrorError, Result};
 use crate::secret::SourceSecurity;
-use crate::settings::LinkSettings;
+use crate::settings::{LinkSettings, tenant_of};
 
 /// The most names in one finding.
 const NAMED_MAX: usize = 50;
@@ -64,7 +64,10 @@ fn acls_of(client: &mut Client) -> Result<Option<Vec<Acl>>, ClientError> {
 
 /// Whether a cluster leaves resources without ACLs open. Such a cluster shows its settings at least
 /// to its operators.
-pub(crate) fn opens_the_uncovered(client: &mut Client) -> Result<bool, ClientError> {
+///
+/// # Errors
+/// If it does not answer, or hides its settings.
+pub fn opens_the_uncovered(client: &mut Client) -> Result<bool, ClientError> {
     let Some(broker) = client.describe_cluster()?.brokers.first().map(|it| it.id) else {
         return Ok(false);
     };
@@ -82,6 +85,7 @@ pub(crate) fn exposure(
     local: &mut Client,
     source: &mut Client,
     settings: &LinkSettings,
+    topics: &[&Topic],
 ) -> Result<Option<String>> {
     const OPEN: &str = "this cluster opens topics without ACLs to everybody";
     if !opens_the_uncovered(local).unwrap_or(false) {
@@ -91,7 +95,19 @@ pub(crate) fn exposure(
         Err(error) if settings.acls => Err(MirrorError::Conflict(format!(
             "{OPEN}, and the source does not show its ACLs: {error}; let the link's user describe the source's cluster"
         ))),
-        Ok(acls) if settings.acls || acls.as_ref().is_none_or(Vec::is_empty) => Ok(None),
+        Ok(None) => Ok(None),
+        // Kafka does not show whether it opens such topics too.
+        Ok(Some(mut acls)) if settings.acls || acls.is_empty() => {
+            acls.extend(acls_of(local).ok().flatten().unwrap_or_default());
+            acls.retain(|acl| acl.resource_type == ResourceType::Topic);
+            let names = topics.iter().map(|topic| &*topic.name);
+            let bare = names.filter(|name| !acls.iter().any(|acl| acl.covers(name)));
+            let words = format!("{OPEN}; if the source closes these, give them ACLs first");
+            Ok(finding(
+                &words,
+                bare.filter(|name| tenant_of(name).is_none()),
+            ))
+        }
         _ => Ok(Some(format!(
             "{OPEN}, and the link copies no ACL; add --all-acls, or create ACLs first"
         ))),

@@ -42,7 +42,7 @@ mod source;
 mod status;
 mod torn;
 
-pub use assessment::{Assessment, CopiedQuotas, quotas_to_copy};
+pub use assessment::{Assessment, CopiedQuotas, opens_the_uncovered, quotas_to_copy};
 pub use error::MirrorError;
 pub use failback::{
     Tail,

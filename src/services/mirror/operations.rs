@@ -384,7 +384,7 @@ pub fn preview(
     let found = plan((client, &mirrors), (&mut source, &view), (name, &selection))?;
     let hidden = Vec::from_iter(hidden_schemas(&mut source, &view, settings)?);
     Ok(LinkPreview {
-        exposure: exposure(client, &mut source, settings)?,
+        exposure: exposure(client, &mut source, settings, &found.new)?,
         assessment: assesses.then(|| assess((client, &mut source), settings, &found.new)),
         topics: found.new.iter().map(|it| it.name.to_string()).collect(),
         notes: [found.notes, hidden, settings.unlisted_topics(&view)].concat(),

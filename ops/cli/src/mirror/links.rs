@@ -6,7 +6,7 @@ use argh::{ArgsInfo, FromArgs};
 use streambus_client::blocking::Client;
 use streambus_mirror::{
     Assessment, LinkSettings, LinkSpec, LinkState, SourceSecurity, check_new, delete, describe,
-    pause, preview, put, quotas_to_copy, resume, settings_of,
+    opens_the_uncovered, pause, preview, put, quotas_to_copy, resume, settings_of,
 };
 use streambus_settings::units::{bytes, parse_size};
 use streambus_terminal::bootstrap::local_broker;
@@ -298,7 +298,11 @@ impl UpdateLink {
         replace(&mut settings.tenants, &self.tenants);
         settings.schemas = self.schemas.unwrap_or(settings.schemas);
         settings.deletions = self.deletions.unwrap_or(settings.deletions);
+        let had_acls = settings.acls;
         settings.choose_acls(self.acls, self.all_acls)?;
+        if had_acls && !settings.acls && opens_the_uncovered(client).unwrap_or(false) {
+            eprintln!("warning: the link's new topics get no ACLs, so they are open to everybody");
+        }
         settings.bytes_per_second = self
             .bandwidth
             .or(settings.bytes_per_second)

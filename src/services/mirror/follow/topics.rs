@@ -187,6 +187,10 @@ impl Follower {
         let lacks_acls = !new.is_empty() && !is_paused && !self.follow_rights(view);
         self.has_new_topics = !new.is_empty();
         if lacks_acls && link.settings.acls && opens_the_uncovered(self.local.client()?)? {
+            if new.iter().any(|it| tenant_of(&it.name).is_none()) {
+                let why = "new topics wait for their ACLs; the link's user must describe the source's cluster";
+                link.failed(&MirrorError::Conflict(why.to_owned()));
+            }
             let exposed = new.extract_if(.., |it| tenant_of(&it.name).is_none());
             notes.extend(exposed.map(|topic| {
                 format!(
