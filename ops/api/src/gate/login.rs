@@ -63,7 +63,7 @@ impl Proof {
         let parsed = header
             .filter(|it| it.len() <= HEADER_BYTES_MAX)
             .and_then(Proof::parse);
-        let message = "the header Authorization is malformed; send Basic with USER:PASSWORD in base64, or Bearer with a token";
+        let message = "the header Authorization is malformed; send Basic with USER:PASSWORD in base64, or Bearer with a token; Negotiate is not supported";
         parsed
             .map(Some)
             .ok_or_else(|| ApiError::unauthenticated(message))
@@ -216,7 +216,7 @@ impl Logins {
         // A task of its own, so that a caller who leaves does not skip the delay after a failure.
         let checking = tokio::spawn(async move {
             let _turns = (claim, check);
-            let message = "the login failed; check the user and password or the token; the node's log has the reason";
+            let message = "the login failed; check the user and password, the token or the ticket; the node's log has the reason";
             let login = logins.ask(&proof, address, port).await?;
             let login = login.ok_or_else(|| ApiError::unauthenticated(message))?;
             if proof.kind == ProofType::KerberosPass {
