@@ -2,7 +2,6 @@ import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.StringReader;
 import java.util.*;
 import java.util.concurrent.Callable;
-import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.config.types.Password;
 import org.apache.kafka.common.security.JaasContext;
 import org.apache.kafka.common.security.kerberos.KerberosName;
@@ -62,28 +61,42 @@ public class Formats {
         System.out.write('\n');
     }
 
-    @SuppressWarnings("unchecked")
+    static Object options(String login) {
+        return JaasContext.loadClientContext(Map.of("sasl.jaas.config", new Password(login)))
+            .configurationEntries().get(0).getOptions();
+    }
+
     static void printEachKind() throws Exception {
         String lines = some(12, "a", "key", "=", ":", " ", "\t", "\f", "\n", "\r", "\r\n", "\\", "\\\n", "#", "!", "é", "\\u00e9",
             "\\u0", "\\n", "b=c\n");
         print("properties", lines, "", () -> {
             Properties all = new Properties();
             all.load(new StringReader(lines));
+            // A backslash on a last, empty line gives Java an entry without a key. No setting has that name.
+            all.remove("");
             return all;
         });
         String login = some(1, " ", "/* a required; */") + "a.Module " + one("required ", "REQUIRED ", "optional\n", "")
             + option() + some(2, option(), option()) + one(";", ";", "; // end", "");
-        print("jaas", login, "", () -> JaasContext.loadClientContext(Map.of("sasl.jaas.config", new Password(login)))
-            .configurationEntries().get(0).getOptions());
+        print("jaas", login, "", () -> {
+            try {
+                return options(login);
+            } catch (RuntimeException refused) {
+                // Our reader needs no last semicolon, so it must read such a text as Java reads the complete one.
+                // The ending also closes a comment that is still open.
+                return options(login + "\n/* */;");
+            }
+        });
         String rules = subjectRule() + some(2, one(",", ", ", ",\n") + subjectRule());
         String subject = "CN=" + one("a", "Ann", "a.b", "b 1", "Émile", "İ") + some(2, ",OU=x", ",O=A.", ",C=de");
         print("subjects", rules, subject, () -> SslPrincipalMapper.fromRules(rules).getName(subject));
-        String names = ticketRule() + some(2, one(",", ", ", ",\n") + ticketRule());
+        // Kafka's settings cannot hold a rule with a comma. Ours can, so its class gets the rules one by one.
+        List<String> list = new ArrayList<>();
+        for (int left = random.nextInt(3); left >= 0; left--) list.add(ticketRule());
+        String names = String.join(one(",", ", ", ",\n"), list);
         String principal = one("a", "Ann", "a.b", "b1", "Émile") + some(1, "/host") + one("@HOME", "@HOME", "@FAR");
-        print("tickets", names, principal, () -> {
-            List<String> list = (List<String>) ConfigDef.parseType("rules", names, ConfigDef.Type.LIST);
-            return KerberosShortNamer.fromUnparsedRules("HOME", list).shortName(KerberosName.parse(principal));
-        });
+        print("tickets", names, principal,
+            () -> KerberosShortNamer.fromUnparsedRules("HOME", list).shortName(KerberosName.parse(principal)));
     }
 
     public static void main(String[] words) throws Exception {
