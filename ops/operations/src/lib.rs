@@ -32,6 +32,7 @@ pub mod quotas;
 pub mod readiness;
 pub mod reassignments;
 pub mod rebalance;
+pub mod recording;
 pub mod resize;
 pub mod restart;
 pub mod results;

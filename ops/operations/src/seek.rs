@@ -146,7 +146,7 @@ impl SeekPlan {
     }
 
     /// The new offsets.
-    fn offsets(&self) -> Offsets {
+    pub fn offsets(&self) -> Offsets {
         self.changes
             .iter()
             .map(|one| (one.partition.clone(), one.after))

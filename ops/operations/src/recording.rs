@@ -1,0 +1,328 @@
+//! Reads a fixed range of partitions as one stream, in the order of the records' times. Replays and
+//! captures share it.
+
+mod merge;
+mod pace;
+
+use std::collections::BTreeMap;
+use std::ops::{ControlFlow, Range};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use streambus_client::blocking::{BlockingConsumer, Client, FetchBounds, Offsets};
+use streambus_client::consumer::{ConsumeError, ConsumerConfig, Isolation, Reset, Start};
+use streambus_client::error::ClientError;
+use streambus_client::partition::TopicPartition;
+use streambus_proto::ids::Offset;
+use streambus_proto::records::{BatchView, Record};
+
+use crate::{ErrorKind, Hint, OperationError, Result};
+use merge::Merge;
+pub use merge::MergedRecord;
+pub use pace::Pace;
+
+/// The read-ahead of all partitions together. [`Merge`] may hold twice as much.
+const AHEAD_BYTES: usize = 32 << 20;
+/// What a record takes in memory besides its bytes, and likewise each header.
+const OVERHEAD_BYTES: usize = 150;
+const PATIENCE: Duration = Duration::from_secs(30);
+/// The pause after fetches that brought nothing.
+const RETRY_PAUSE: Duration = Duration::from_millis(5);
+
+/// The committed records of some partitions, between offsets that do not move.
+#[derive(Debug)]
+pub struct Recording {
+    /// Sorted by topic and partition, which decides between records of the same time.
+    pub ranges: Vec<(TopicPartition, Range<Offset>)>,
+    /// What open transactions leave out.
+    pub notes: Vec<String>,
+    /// A reading fails if no partition advances for this long.
+    pub patience: Duration,
+    /// The header that has the time of a record, in place of its timestamp.
+    time_header: Option<String>,
+}
+
+/// A partition that is not read to its end.
+struct OpenSource {
+    source: usize,
+    position: Offset,
+    is_paused: bool,
+}
+
+/// Says what a reader keeps of a record.
+pub type Keep<'k, T> = dyn FnMut(&BatchView<'_>, &Record<'_>) -> T + 'k;
+
+impl Recording {
+    /// The records from `starts` on, up to `untils` or the current ends.
+    pub fn new(
+        client: &mut Client,
+        starts: Offsets,
+        untils: &Offsets,
+        time_header: Option<String>,
+    ) -> Result<Recording> {
+        let partitions: Vec<_> = starts.keys().cloned().collect();
+        let logs = client
+            .log_ranges(&partitions, Isolation::ReadUncommitted)
+            .whole()?;
+        let stable = client
+            .end_offsets(&partitions, Isolation::ReadCommitted)
+            .whole()?;
+        let (mut ranges, mut notes) = (Vec::new(), Vec::new());
+        for (one, start) in starts {
+            let log = &logs[&one];
+            let until = untils.get(&one).map_or(log.end, |at| log.end.min(*at));
+            let end = until.min(stable[&one]);
+            if start < log.start.min(end) {
+                return Err(deleted(&one, start, log.start));
+            }
+            if end < until && start < until {
+                notes.push(format!(
+                    "an open transaction holds back {one} from offset {end} to {until}"
+                ));
+            }
+            ranges.push((one, start.min(end)..end));
+        }
+        Ok(Recording {
+            ranges,
+            notes,
+            patience: PATIENCE,
+            time_header,
+        })
+    }
+
+    /// The offsets in the ranges. Compaction and transactions leave fewer records.
+    pub fn offset_count(&self) -> u64 {
+        let ranges = self.ranges.iter();
+        ranges.map(|(_, it)| it.end.0.abs_diff(it.start.0)).sum()
+    }
+
+    /// Passes each record to `each` in the merged order, until that breaks or `stop` is set.
+    pub fn read<T>(
+        &self,
+        client: &mut Client,
+        stop: &AtomicBool,
+        keep: &mut Keep<'_, T>,
+        each: &mut dyn FnMut(MergedRecord<T>) -> ControlFlow<()>,
+    ) -> Result<()> {
+        client.with_timeout(self.patience, |it| self.read_all(it, stop, keep, each))
+    }
+
+    fn read_all<T>(
+        &self,
+        client: &mut Client,
+        stop: &AtomicBool,
+        keep: &mut Keep<'_, T>,
+        each: &mut dyn FnMut(MergedRecord<T>) -> ControlFlow<()>,
+    ) -> Result<()> {
+        let mut merge = Merge::new(self.ranges.len(), AHEAD_BYTES);
+        let (mut consumer, mut open) = self.open(client, merge.bytes_each());
+        let mut advanced = Instant::now();
+        while !stop.load(Relaxed) {
+            let mut has_moved = false;
+            open.retain_mut(|it| {
+                let (one, range) = &self.ranges[it.source];
+                let position = consumer.position(one).unwrap_or(it.position);
+                has_moved |= std::mem::replace(&mut it.position, position) != position;
+                if position >= range.end {
+                    consumer.unassign(one);
+                    merge.end(it.source);
+                }
+                position < range.end
+            });
+            while let Some(record) = merge.pop() {
+                if each(record).is_break() {
+                    return Ok(());
+                }
+            }
+            if open.is_empty() {
+                break;
+            } else if has_moved {
+                advanced = Instant::now();
+            } else if advanced.elapsed() >= self.patience {
+                return Err(self.stalled(&open, consumer.trouble()));
+            } else {
+                std::thread::sleep(RETRY_PAUSE);
+            }
+            if let Err(error) = self.fetch(&mut consumer, &mut open, &mut merge, keep) {
+                drop(consumer);
+                return Err(self.explained(client, &open, error));
+            }
+        }
+        Ok(())
+    }
+
+    fn open<'c>(
+        &self,
+        client: &'c mut Client,
+        bytes_each: usize,
+    ) -> (BlockingConsumer<'c>, Vec<OpenSource>) {
+        let config = ConsumerConfig {
+            reset: Reset::Fail,
+            isolation: Isolation::ReadCommitted,
+            ..ConsumerConfig::default()
+        };
+        // Without a wait, a poll leaves no fetch in flight. Resuming a partition would abandon such
+        // a fetch with its connection.
+        let bounds = FetchBounds {
+            wait_ms_max: 0,
+            bytes_max: 8 << 20,
+            partition_bytes_max: i32::try_from(bytes_each.clamp(64 << 10, 1 << 20)).unwrap_or(0),
+            ..FetchBounds::default()
+        };
+        let (mut consumer, mut open) = (client.consumer(config).with_bounds(bounds), Vec::new());
+        for (source, (one, range)) in self.ranges.iter().enumerate() {
+            consumer.assign(one.clone(), Start::Offset(range.start));
+            open.push(OpenSource {
+                source,
+                position: range.start,
+                is_paused: false,
+            });
+        }
+        (consumer, open)
+    }
+
+    /// Fetches the partitions that run low. What does not fit is fetched again later.
+    fn fetch<T>(
+        &self,
+        consumer: &mut BlockingConsumer<'_>,
+        open: &mut [OpenSource],
+        merge: &mut Merge<T>,
+        keep: &mut Keep<'_, T>,
+    ) -> Result<()> {
+        for it in open {
+            match (it.is_paused, merge.runs_low(it.source)) {
+                (true, true) => consumer.resume(&self.ranges[it.source].0),
+                (false, false) => consumer.pause(&self.ranges[it.source].0),
+                _ => continue,
+            }
+            it.is_paused = !it.is_paused;
+        }
+        let (mut cuts, mut failure) = (BTreeMap::new(), None);
+        consumer.poll(&mut |one, batch, record| {
+            let found = self.ranges.binary_search_by(|(known, _)| known.cmp(one));
+            let source = found.expect("only these partitions are assigned");
+            if record.offset >= self.ranges[source].1.end || failure.is_some() {
+                return;
+            }
+            if !merge.has_room(source) {
+                cuts.entry(source).or_insert(record.offset);
+                return;
+            }
+            match self.time_of(one, record) {
+                Err(error) => failure = Some(error),
+                Ok(time_ns) => merge.push(MergedRecord {
+                    source,
+                    offset: record.offset,
+                    time_ns,
+                    behind_ns: 0,
+                    bytes: bytes_of(record) + (1 + record.headers.len()) * OVERHEAD_BYTES,
+                    kept: keep(batch, record),
+                }),
+            }
+        })?;
+        for (source, offset) in cuts {
+            consumer.assign(self.ranges[source].0.clone(), Start::Offset(offset));
+        }
+        failure.map_or(Ok(()), Err)
+    }
+
+    fn time_of(&self, one: &TopicPartition, record: &Record<'_>) -> Result<Option<i64>> {
+        let Some(name) = &self.time_header else {
+            return Ok((record.timestamp >= 0).then(|| record.timestamp.saturating_mul(1_000_000)));
+        };
+        let named = record.headers.iter().filter(|it| it.key == name.as_bytes());
+        let time_ns = named.last().and_then(|it| nanoseconds(it.value?));
+        time_ns.map(Some).ok_or_else(|| {
+            ErrorKind::Invalid.because(format!(
+                "offset {} of {one} has no header {name} with nanoseconds, as digits or as 8 bytes \
+                 (big-endian)",
+                record.offset
+            ))
+        })
+    }
+
+    fn stalled(&self, open: &[OpenSource], trouble: Option<String>) -> OperationError {
+        let awaited = open.iter().find(|it| !it.is_paused).unwrap_or(&open[0]);
+        let message = format!(
+            "offset {} of {} has not arrived for {} s{}",
+            awaited.position,
+            self.ranges[awaited.source].0,
+            self.patience.as_secs(),
+            trouble.map(|why| format!(": {why}")).unwrap_or_default()
+        );
+        ErrorKind::Unavailable
+            .because(message)
+            .hinting(Hint::Health)
+    }
+
+    /// Names the offsets that were deleted before their turn. The client's error has no partition.
+    fn explained(
+        &self,
+        client: &mut Client,
+        open: &[OpenSource],
+        error: OperationError,
+    ) -> OperationError {
+        let Some(ClientError::Consume(ConsumeError::OutOfRange(at))) = error.cause.as_deref()
+        else {
+            return error;
+        };
+        let suspects = open.iter().filter(|it| it.position == *at);
+        let suspects: Vec<_> = suspects
+            .map(|it| self.ranges[it.source].0.clone())
+            .collect();
+        let logs = client.log_ranges(&suspects, Isolation::ReadUncommitted);
+        let mut logs = logs.partial().0.into_iter();
+        let names: Vec<_> = suspects.iter().map(ToString::to_string).collect();
+        match logs.find(|(_, log)| log.start > *at) {
+            Some((one, log)) => deleted(&one, *at, log.start),
+            None => ErrorKind::Conflict.because(format!(
+                "{} no longer has offset {at}: its topic was deleted, or its log was cut",
+                names.join(" or ")
+            )),
+        }
+    }
+}
+
+fn deleted(partition: &TopicPartition, from: Offset, start: Offset) -> OperationError {
+    ErrorKind::NotFound.because(format!(
+        "offsets {from} to {} of {partition} are deleted; begin later, or raise the retention",
+        start.0 - 1
+    ))
+}
+
+/// The bytes of a record's key, value and headers.
+pub fn bytes_of(record: &Record<'_>) -> usize {
+    let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
+    let headers = record.headers.iter();
+    let headers: usize = headers.map(|it| it.key.len() + length(it.value)).sum();
+    length(record.key) + length(record.value) + headers
+}
+
+/// Eight bytes that are all digits would be a time after 2079, so they count as text.
+fn nanoseconds(bytes: &[u8]) -> Option<i64> {
+    if bytes.iter().all(u8::is_ascii_digit) {
+        return str::from_utf8(bytes).ok()?.parse().ok();
+    }
+    Some(i64::from_be_bytes(bytes.try_into().ok()?)).filter(|time| *time >= 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_is_digits_or_eight_bytes() {
+        const TIME: i64 = 1_797_604_200_000_000_001;
+        for (bytes, time) in [
+            (&b"1797604200000000001"[..], Some(TIME)),
+            (&TIME.to_be_bytes(), Some(TIME)),
+            (b"12345678", Some(12_345_678)),
+            (&(-1_i64).to_be_bytes(), None),
+            (b"99999999999999999999", None),
+            (b"1.5", None),
+            (b"", None),
+        ] {
+            assert_eq!(nanoseconds(bytes), time, "{bytes:?}");
+        }
+    }
+}
