@@ -136,13 +136,19 @@ impl Comparison {
         headline: &'static str,
         pairs: &[[&RunResult; 2]],
     ) -> Self {
+        let mut runs = pairs.iter().flatten();
+        let was_late = runs.any(|run| run.conditions.sender_late == Some(true));
         let compared = |name: &str| {
             let value = |run: &RunResult| run.figures.get(name).copied().filter(|one| *one > 0.0);
             let values = pairs.iter().filter_map(|[a, b]| value(a).zip(value(b)));
             let (first, second): (Vec<f64>, Vec<f64>) = values.unzip();
             let ratios: Vec<f64> = first.iter().zip(&second).map(|(a, b)| a / b).collect();
             let ratio = Spread::of(&ratios)?;
-            let verdict = Verdict::of(&ratios, figure::more_is_better(name));
+            let verdict = if was_late {
+                Verdict::SenderLate
+            } else {
+                Verdict::of(&ratios, figure::more_is_better(name))
+            };
             let interval = Interval::of(&ratios);
             Some(ComparedFigure {
                 name: name.to_owned(),

@@ -4,8 +4,9 @@ use std::fmt::Display;
 
 use serde::{Deserialize, Serialize};
 use streambus_client::error::ClientError;
+use streambus_operations::OperationError;
 use streambus_terminal::profile::ProfileError;
-use streambus_terminal::remedy::remedy;
+use streambus_terminal::remedy::{remedy, worded};
 
 /// Why there is no result. Agents send it as it is.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
@@ -27,6 +28,15 @@ pub(crate) enum PerfError {
 impl From<ClientError> for PerfError {
     fn from(error: ClientError) -> Self {
         PerfError::Failed(format!("{error}{}", remedy(&error)))
+    }
+}
+
+impl From<OperationError> for PerfError {
+    fn from(error: OperationError) -> Self {
+        match error.cause {
+            Some(cause) => (*cause).into(),
+            None => PerfError::Failed(worded(&error)),
+        }
     }
 }
 

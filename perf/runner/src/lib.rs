@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `commands` | the verbs and their flags |
 //! | `scenarios`, `workload` | the table of presets; what a load consists of |
+//! | `shape` | captured traffic, and its file |
 //! | `run` | one measurement: creates a topic, drives the load, verifies, deletes the topic |
 //! | `load` | the threads that produce and consume, and what they count |
 //! | `agent` | the same threads on another machine |
@@ -39,6 +40,7 @@ mod report;
 mod run;
 mod scenarios;
 mod search;
+mod shape;
 mod sink;
 mod stages;
 mod stalls;

@@ -64,6 +64,7 @@ pub(crate) enum Verdict {
     Worse,
     NoDifference,
     TooFewPairs,
+    SenderLate,
 }
 
 /// The geometric mean of the ratios of pairs, and its 95 % confidence interval.
@@ -113,7 +114,7 @@ impl Verdict {
     /// Whether the pairs show neither a difference, nor that there is none.
     pub(crate) fn is_inconclusive(self, interval: Option<Interval>) -> bool {
         let is_wide = |one: Interval| one.high > EQUAL_RATIO_MAX || one.low < 1.0 / EQUAL_RATIO_MAX;
-        self == Verdict::TooFewPairs
+        matches!(self, Verdict::TooFewPairs | Verdict::SenderLate)
             || self == Verdict::NoDifference && interval.is_none_or(is_wide)
     }
 
@@ -124,6 +125,7 @@ impl Verdict {
             Verdict::NoDifference if self.is_inconclusive(interval) => "inconclusive",
             Verdict::NoDifference => "no difference",
             Verdict::TooFewPairs => "inconclusive: too few pairs",
+            Verdict::SenderLate => "inconclusive: the sender was late",
         }
     }
 }

@@ -1,5 +1,6 @@
 //! What a load consists of. Scenarios are presets of it, and flags change single fields.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -7,6 +8,7 @@ use streambus_proto::records::Codec;
 
 use crate::connect::REQUEST_TIMEOUT;
 use crate::error::PerfError;
+use crate::shape::Shape;
 
 pub(crate) const KIB: u64 = 1 << 10;
 pub(crate) const MIB: u64 = 1 << 20;
@@ -67,9 +69,17 @@ pub(crate) struct RecordShape {
     pub(crate) keys: u64,
     /// Kafka's name of the codec.
     pub(crate) compression: String,
+    /// Captured traffic, which then gives each record its time, partition, key and sizes.
+    #[serde(
+        skip_deserializing,
+        skip_serializing_if = "Option::is_none",
+        serialize_with = "crate::shape::checksum"
+    )]
+    pub(crate) shape: Option<Arc<Shape>>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a choice of its own")]
 pub(crate) struct Producing {
     /// Each has a thread and a connection for each broker that leads a partition.
     pub(crate) producers: u32,
@@ -80,6 +90,9 @@ pub(crate) struct Producing {
     /// If set, the records of this time come in its first 100 ms.
     #[serde(default)]
     pub(crate) burst_every_ms: Option<u64>,
+    /// Whether the records of a shape come at an even rate, in place of their own times.
+    #[serde(skip)]
+    pub(crate) evens_shape: bool,
     /// Whether each record goes to a random partition. Otherwise partitions take turns.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_random_keys: bool,
@@ -159,6 +172,23 @@ impl Workload {
             connections: Connecting::default(),
             client: None,
         }
+    }
+
+    /// Replaces the partitions, the records and the rate with those of captured traffic.
+    pub(crate) fn follow(&mut self, shape: &Arc<Shape>) {
+        let (bytes_min, bytes_max) = shape.sizes();
+        self.topic.partitions = shape.partitions.len() as u32;
+        self.records = RecordShape {
+            bytes_min: bytes_min.max(1),
+            bytes_max: bytes_max.max(1),
+            compression: shape.codec.name().to_owned(),
+            shape: Some(Arc::clone(shape)),
+            ..RecordShape::default()
+        };
+        let produce = &mut self.produce;
+        produce.rate = Some(shape.rate());
+        (produce.in_bursts, produce.burst_every_ms) = (false, None);
+        produce.has_random_keys = false;
     }
 
     /// How long a producer or a consumer waits for an answer.
@@ -262,9 +292,17 @@ impl Workload {
         self.check_ranges()?;
         let (records, produce, consume) = (&self.records, &self.produce, &self.consume);
         let has_backlog = consume.readers > 0 && self.topic.fill_bytes > 0;
+        let compacts = |it: &(String, String)| it.0 == "cleanup.policy" && it.1.contains("compact");
         let refusal = if Codec::from_name(&records.compression).is_none() {
             let name = &records.compression;
             format!("--compression {name} is refused: it must be none, gzip, snappy, lz4 or zstd")
+        } else if records.shape.is_some()
+            && (self.topic.is_compacted
+                || self.topic.configs.iter().any(compacts)
+                || self.topic.fill_bytes > 0
+                || produce.transaction_records.is_some())
+        {
+            "--shape is refused with compaction, a backlog or transactions".to_owned()
         } else if self.topic.is_compacted && records.keys == 0 {
             "--keys 0 is refused: a compacted topic needs keys".to_owned()
         } else if produce.producers == 0 && !has_backlog && self.connections.loops == 0 {
@@ -321,6 +359,7 @@ impl Workload {
                 "a number of records for each batch",
             ),
             (records.lines_checksum.is_some(), "--lines"),
+            (records.shape.is_some(), "--shape"),
             (
                 records.bytes_min < 16 || records.bytes_max > 1_000_000,
                 "records below 16 B or above 1 MB",

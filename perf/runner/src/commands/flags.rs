@@ -1,16 +1,20 @@
 //! The flags that `run`, `suite` and `compare` share, and the plan that follows from them.
 
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use argh::FromArgValue;
 use streambus_terminal::Format;
 
 use crate::error::PerfError;
 use crate::launch::JavaJars;
 use crate::load::{Lines, Window};
 use crate::run::{Plan, RunPreparation};
-use crate::scenarios::{Background, Fault, SUSTAINED, Scenario, Stress, bulk_load, replayed_load};
+use crate::scenarios::{
+    Background, Fault, SCENARIOS, SUSTAINED, Scenario, Stress, bulk_load, replayed_load,
+};
+use crate::shape::Shape;
 use crate::units::nanos;
 use crate::workload::{KIB, RANDOM_KEYS, StockClient, Workload};
 
@@ -82,6 +86,9 @@ macro_rules! with_shared_flags {
             /// take the values from the lines of this file, which must not change meanwhile
             #[argh(option)]
             lines: Option<PathBuf>,
+            /// send the traffic in this file of `perf capture`; --rate then changes its speed
+            #[argh(option)]
+            shape: Option<ShapeFile>,
             /// how many different keys the records have; 0 for none
             #[argh(option, from_str_fn(units::count))]
             keys: Option<u64>,
@@ -216,6 +223,30 @@ const SETTLE_MAX: Duration = Duration::from_secs(15);
 /// A shorter run only tries a command out, so it gets no long preparation.
 pub(super) const SERIOUS_DURATION_MIN: Duration = Duration::from_secs(1);
 
+/// The file of `--shape`. The first plan reads it, and the others share its content.
+#[derive(Debug, Clone)]
+pub(super) struct ShapeFile {
+    path: String,
+    content: Arc<OnceLock<Result<Arc<Shape>, String>>>,
+}
+
+impl FromArgValue for ShapeFile {
+    fn from_arg_value(path: &str) -> Result<Self, String> {
+        Ok(ShapeFile {
+            path: path.to_owned(),
+            content: Arc::default(),
+        })
+    }
+}
+
+impl ShapeFile {
+    fn read(&self) -> Result<&Arc<Shape>, PerfError> {
+        let content = self.content.get_or_init(|| Shape::open(&self.path));
+        let refused = |why| PerfError::Usage(format!("--shape {} is refused: {why}", self.path));
+        content.as_ref().map_err(refused)
+    }
+}
+
 fn set<T>(field: &mut T, flag: Option<T>) {
     if let Some(value) = flag {
         *field = value;
@@ -252,6 +283,10 @@ impl SharedFlags {
             self.beside.map(|load| Some(Stress::Beside(load))),
         );
         let mut workload = scenario.workload();
+        if let Some(shape) = &self.shape {
+            self.check_beside_shape()?;
+            workload.follow(shape.read()?);
+        }
         self.change_load(&mut workload);
         if let Some(lines) = lines {
             if self.record_size.is_some() {
@@ -296,6 +331,29 @@ impl SharedFlags {
             sweep: self.sweep.clone(),
             preparation: RunPreparation::default(),
         })
+    }
+
+    fn check_beside_shape(&self) -> Result<(), PerfError> {
+        let flags = [
+            ("--partitions", self.partitions.is_some()),
+            ("--record-size", self.record_size.is_some()),
+            ("--lines", self.lines.is_some()),
+            ("--keys", self.keys.is_some()),
+            ("--random-keys", self.random_keys),
+            ("--burst-every", self.burst_every.is_some()),
+            ("--agent", !self.agent.is_empty()),
+        ];
+        match flags.into_iter().find(|(_, is_given)| *is_given) {
+            Some((flag, _)) => Err(PerfError::Usage(format!("use either --shape or {flag}"))),
+            None => Ok(()),
+        }
+    }
+
+    /// The scenario of a command that names none.
+    pub(super) fn usual_scenario(&self) -> Scenario {
+        let name = self.shape.as_ref().map(|_| "end-to-end");
+        let named = SCENARIOS.iter().find(|one| Some(one.name) == name);
+        *named.unwrap_or(&SCENARIOS[0])
     }
 
     /// The plans of several scenarios, each at every point of a sweep. With several scenarios,
@@ -431,17 +489,22 @@ impl SharedFlags {
                 stress,
                 Some(Stress::FullDisk | Stress::Fault(Fault::RollingRestart))
             );
+        let paced = workload.records.shape.as_ref().zip(workload.produce.rate);
+        let cycle = paced.map(|(shape, rate)| shape.cycle_ns as f64 * shape.stretch(rate));
+        let cycle = Duration::from_nanos(cycle.unwrap_or(0.0) as u64).min(Window::OPEN.duration);
         let usual = match (ends_itself, stress) {
             (true, Some(Stress::Backlog | Stress::History)) => DURATION_OF_A_LARGE_BACKLOG,
             (true, _) => DURATION_TO_AN_END,
-            _ if is_sustained || workload.produce.rate.is_some() => Window::LONG,
+            _ if is_sustained || workload.produce.rate.is_some() => Window::LONG.max(cycle),
             _ => DURATION,
         };
         let duration = self.duration.unwrap_or(usual);
         // Work that is used up must not be spent on a warm-up.
         let is_limited =
             ends_itself || workload.connections.loops > 0 || stress == Some(Stress::AfterBulk);
-        let warm_up = self.warm_up.unwrap_or((duration / 5).min(WARM_UP_MAX));
+        // The beginning of a shape, such as a market's open, is what its user wants measured.
+        let usual_warm_up = paced.map_or((duration / 5).min(WARM_UP_MAX), |_| Duration::ZERO);
+        let warm_up = self.warm_up.unwrap_or(usual_warm_up);
         let is_sized = self.duration.is_some() || self.bytes_max.is_some();
         let is_long = is_sustained && !is_sized && stress.is_none();
         Window {

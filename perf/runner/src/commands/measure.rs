@@ -8,7 +8,7 @@ use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 
 use super::Delivery;
-use super::flags::SharedFlags;
+use super::flags::{ShapeFile, SharedFlags};
 use super::session::{Session, Side};
 use crate::compare::compare;
 use crate::error::PerfError;
@@ -25,9 +25,9 @@ with_shared_flags!(verb {
     /// Measure one scenario on one broker, and verify every record.
     #[argh(subcommand, name = "run")]
     struct RunVerb {
-        /// the scenario; `streambus perf list` shows all
+        /// the scenario; `streambus perf list` shows all (default with --shape: end-to-end)
         #[argh(positional)]
-        scenario: Scenario,
+        scenario: Option<Scenario>,
         /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
         #[argh(option, short = 'b')]
         bootstrap: Option<String>,
@@ -82,7 +82,7 @@ with_shared_flags!(verb {
         /// more brokers that the first is compared with
         #[argh(positional)]
         others: Vec<Target>,
-        /// the scenario (default: high-throughput); may be repeated
+        /// the scenario (default: high-throughput, or end-to-end with --shape); may be repeated
         #[argh(option)]
         scenario: Vec<Scenario>,
         /// how often each broker is measured (default: 7)
@@ -182,7 +182,12 @@ fn search_bound(
 impl RunVerb {
     pub(super) fn run(&self) -> Result<Delivery, PerfError> {
         let side = one_side(self.bootstrap.as_ref(), self.start.as_ref(), &self.admin)?;
-        let mut session = Session::new(self.shared(), &[self.scenario], false)?;
+        if self.scenario.is_none() && self.shape.is_none() {
+            return usage("name a scenario, or give --shape; `streambus perf list` shows all");
+        }
+        let flags = self.shared();
+        let scenario = self.scenario.unwrap_or(flags.usual_scenario());
+        let mut session = Session::new(flags, &[scenario], false)?;
         let p99 = search_bound(self.find_max, self.p99, &session.plans)?;
         session.each_plan(&[side], |runner, subjects, plan, report| {
             let subject = &mut subjects[0];
@@ -231,8 +236,9 @@ impl CompareVerb {
                 "--pairs {pairs} is refused: it must be from 1 to {PAIRS_MAX}"
             ));
         }
+        let usual = [self.shared().usual_scenario()];
         let scenarios = distinct(if self.scenario.is_empty() {
-            &SCENARIOS[..1]
+            &usual
         } else {
             &self.scenario
         });

@@ -2,6 +2,7 @@
 
 #[macro_use]
 mod flags;
+mod capture;
 mod measure;
 mod session;
 mod sweep;
@@ -23,6 +24,7 @@ use crate::probe::{machine_limits, sustained_limits};
 use crate::report::Report;
 use crate::scenarios::{SCENARIOS, Scenario};
 use crate::units;
+use capture::CaptureVerb;
 use flags::{SERIOUS_DURATION_MIN, SharedFlags};
 use measure::{CompareVerb, RunVerb, SuiteVerb};
 use session::Outputs;
@@ -57,6 +59,7 @@ enum PerfVerb {
     Run(RunVerb),
     Suite(SuiteVerb),
     Compare(CompareVerb),
+    Capture(CaptureVerb),
     Probe(ProbeVerb),
     Agent(AgentVerb),
 }
@@ -92,6 +95,7 @@ impl PerfCommand {
             PerfVerb::Run(verb) => verb.run(),
             PerfVerb::Suite(verb) => verb.run(),
             PerfVerb::Compare(verb) => verb.run(),
+            PerfVerb::Capture(verb) => verb.run(),
             PerfVerb::Probe(verb) => verb.run(),
             PerfVerb::Agent(verb) => verb.run(),
         }

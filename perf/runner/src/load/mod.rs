@@ -26,6 +26,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::connect::{Address, Endpoint, Routes};
 use crate::error::{Context, PerfError};
+use crate::shape::Shape;
 use crate::units::nanos;
 use crate::workload::Workload;
 pub(crate) use groups::group_name;
@@ -255,6 +256,9 @@ fn by_connection(
 fn producers(job: &Job, routes: &Routes) -> Vec<Work> {
     let (produce, partitions) = (&job.workload.produce, job.workload.topic.partitions);
     let (machine, machines) = job.share;
+    if let Some(shape) = &job.workload.records.shape {
+        return shaped_producers(job, routes, shape);
+    }
     let parts = match produce.transaction_records {
         Some(_) => vec![(0..partitions).collect()],
         None => by_connection(job, routes, 0..partitions),
@@ -278,6 +282,27 @@ fn producers(job: &Job, routes: &Routes) -> Vec<Work> {
                     producer::produce(shared, tally, writer, &own, schedule)
                 }),
             });
+        }
+    }
+    work
+}
+
+/// The producers divide the partitions of a shape, so each partition keeps its order.
+fn shaped_producers(job: &Job, routes: &Routes, shape: &Shape) -> Vec<Work> {
+    let produce = &job.workload.produce;
+    let records = |partition: &u32| shape.partitions[*partition as usize].len();
+    let used = (0..job.workload.topic.partitions).filter(|it| records(it) > 0);
+    let mut work: Vec<Work> = Vec::new();
+    for producer in 0..produce.producers as usize {
+        let writer = job.first_writer + producer as u16;
+        let all = used.clone().skip(producer);
+        for own in by_connection(job, routes, all.step_by(produce.producers as usize)) {
+            let weight = own.iter().map(records).sum::<usize>() as f64 / shape.records as f64;
+            let even = |rate| schedule::Schedule::new(rate as f64 * weight, 0.0, None);
+            let schedule = produce.rate.map(even);
+            work.push(Box::new(move |shared, tally| {
+                producer::produce(shared, tally, writer, &own, schedule)
+            }));
         }
     }
     work

@@ -10,12 +10,15 @@ use streambus_mapped::MappedFile;
 use streambus_proto::records::{Codec, Header, NewRecord, Record};
 
 use crate::error::{Context, PerfError};
+use crate::shape::{Shape, ShapedRecord};
 use crate::workload::{RECORD_BYTES_MAX, Workload};
 
 const STAMP_BYTES: usize = 16;
 const KEY_BYTES: usize = 16;
 /// The header that holds the stamp if the value cannot: it is short, or a line of a file.
 const STAMP_HEADER: &[u8] = b"perf";
+/// The header that gives a record of a shape its bytes of headers.
+const FILLER_HEADER: &[u8] = b"h";
 /// Values are slices of a pool. This one stays in the CPU's cache.
 const POOL_BYTES: usize = 128 << 10;
 /// For compressed batches the pool is larger than a batch, or values would repeat in it.
@@ -92,6 +95,7 @@ impl Lines {
 #[derive(Debug)]
 pub(super) struct Payload {
     lines: Option<Arc<Lines>>,
+    shape: Option<Arc<Shape>>,
     pool: Vec<u8>,
     /// A value starts at a position of the pool that has only these bits.
     position_mask: u64,
@@ -106,10 +110,17 @@ impl Payload {
         let records = &workload.records;
         let is_text = workload.codec() != Codec::None;
         let starts = if is_text { TEXT_POOL_BYTES } else { POOL_BYTES };
+        let bytes = starts + records.bytes_max as usize;
         Payload {
             stamps_in_header: lines.is_some() || records.bytes_min < STAMP_BYTES as u64,
             lines,
-            pool: pool(starts + records.bytes_max as usize, is_text),
+            shape: records.shape.clone(),
+            pool: match &records.shape {
+                Some(shape) if shape.codec != Codec::None => {
+                    diluted_pool(bytes, shape.compressed_percent)
+                }
+                _ => pool(bytes, is_text),
+            },
             position_mask: starts as u64 - 1,
             bytes_min: records.bytes_min,
             bytes_max: records.bytes_max,
@@ -130,9 +141,14 @@ impl Payload {
             0 => self.bytes_min,
             span => self.bytes_min + mix(number) % (span + 1),
         };
+        self.slice(number, bytes as usize)
+    }
+
+    #[inline]
+    fn slice(&self, number: u64, bytes: usize) -> &[u8] {
         // An odd step visits every position before it repeats one.
         let start = (number.wrapping_mul(self.bytes_max | 1) & self.position_mask) as usize;
-        &self.pool[start..start + bytes as usize]
+        &self.pool[start..start + bytes]
     }
 
     #[inline]
@@ -172,9 +188,70 @@ impl Payload {
         })
     }
 
+    /// The same for a shape, whose partition must have records. The stamp is in the value if that
+    /// has room, and otherwise takes the place of some header bytes.
+    pub(super) fn with_shaped_record<T>(
+        &self,
+        (partition, stamp, timestamp): (u32, Stamp, i64),
+        scratch: &mut Vec<u8>,
+        take: impl FnOnce(&NewRecord<'_>) -> T,
+    ) -> T {
+        let shaped = self.shaped(partition, stamp).expect("it has records");
+        let (key_bytes, value_bytes) = (shaped.key_bytes(), shaped.value_bytes());
+        let number = mix(u64::from(partition) << 40 ^ stamp.sequence);
+        let (stamped, key_end) = (stamp.to_bytes(), key_bytes.unwrap_or(0));
+        scratch.clear();
+        scratch.extend_from_slice(&shaped.key.to_le_bytes());
+        scratch.resize(key_end, b'k');
+        scratch.extend_from_slice(self.slice(number, value_bytes.unwrap_or(0)));
+        let (mut headers, mut filler_bytes) = (Vec::new(), shaped.header_bytes as usize);
+        if let Some(start) = scratch[key_end..].first_chunk_mut() {
+            *start = stamped;
+        } else {
+            filler_bytes = filler_bytes.saturating_sub(STAMP_HEADER.len() + STAMP_BYTES);
+            headers.push(Header {
+                key: STAMP_HEADER,
+                value: Some(&stamped),
+            });
+        }
+        let filler = filler_bytes.checked_sub(FILLER_HEADER.len());
+        headers.extend(filler.map(|bytes| Header {
+            key: FILLER_HEADER,
+            value: Some(self.slice(mix(number), bytes)),
+        }));
+        take(&NewRecord {
+            timestamp,
+            key: key_bytes.map(|_| &scratch[..key_end]),
+            value: value_bytes.map(|_| &scratch[key_end..]),
+            headers: &headers,
+        })
+    }
+
+    fn shaped(&self, partition: u32, stamp: Stamp) -> Option<&ShapedRecord> {
+        self.shape.as_ref()?.record(partition, stamp.sequence)
+    }
+
+    fn check_shaped(&self, partition: u32, record: &Record<'_>) -> Option<Stamp> {
+        let in_header = || record.headers.iter().next()?.value?.first_chunk();
+        let stamped = record
+            .value
+            .and_then(<[u8]>::first_chunk)
+            .or_else(in_header);
+        let stamp = Stamp::from_bytes(*stamped?);
+        let scratch = &mut Vec::with_capacity(self.shaped(partition, stamp)?.bytes() as usize);
+        let is_whole = self.with_shaped_record((partition, stamp, 0), scratch, |sent| {
+            (sent.key, sent.value) == (record.key, record.value)
+                && record.headers.iter().eq(sent.headers.iter().copied())
+        });
+        is_whole.then_some(stamp)
+    }
+
     /// The stamp of a record, or `None` if the record is not as it was sent.
     #[inline]
     pub(super) fn check(&self, partition: u32, record: &Record<'_>) -> Option<Stamp> {
+        if self.shape.is_some() {
+            return self.check_shaped(partition, record);
+        }
         let value = record.value?;
         let (stamped, skipped) = if self.stamps_in_header {
             (record.headers.iter().next()?.value?, 0)
@@ -209,6 +286,21 @@ fn pool(bytes: usize, is_text: bool) -> Vec<u8> {
         } else {
             pool.extend_from_slice(&random.to_le_bytes());
         }
+    }
+    pool
+}
+
+/// Random bytes between runs of zeros, of which a codec leaves about this percentage.
+fn diluted_pool(bytes: usize, percent: u8) -> Vec<u8> {
+    let mut pool = pool(bytes, false);
+    for block in pool.chunks_exact_mut(100) {
+        // A run of zeros still takes about three bytes.
+        let random = if percent < 100 {
+            percent.max(4) - 3
+        } else {
+            100
+        };
+        block[usize::from(random)..].fill(0);
     }
     pool
 }

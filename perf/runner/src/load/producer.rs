@@ -1,7 +1,7 @@
 //! A producer's thread for the partitions of one leader.
 //!
 //! It makes records only when a request can leave, so a slow broker costs no memory. Partitions
-//! take turns, a batch each, unless the keys are random.
+//! take turns, a batch each, unless the keys are random or a shape gives the order.
 
 use std::collections::BTreeMap;
 use std::thread::sleep;
@@ -14,7 +14,7 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::records::BatchBuilder;
 
 use super::payload::Stamp;
-use super::schedule::Schedule;
+use super::schedule::{CapturedTimes, Schedule};
 use super::shared::{NAP, PATIENCE, RETRY_PAUSE, Shared, stopped_serving, wall_clock_ms};
 use super::{Tally, Volume, mix};
 use crate::error::PerfError;
@@ -38,6 +38,8 @@ struct Batch {
     /// The number of its first record in the schedule.
     first: u64,
     made_ns: u64,
+    /// When each record of a shape was due. Their numbers in the schedule have gaps.
+    dues_ns: Vec<u64>,
 }
 
 struct Producer<'s> {
@@ -45,7 +47,11 @@ struct Producer<'s> {
     tally: &'s mut Tally,
     client: BlockingProducer<'s>,
     names: Vec<TopicPartition>,
-    schedule: Option<Schedule>,
+    schedule: Option<Schedule<'s>>,
+    /// The order of a shape's records. Empty without a shape.
+    turns: &'s [(u64, usize)],
+    /// When the last answer made room for a request.
+    room_ns: u64,
     written: Vec<Written>,
     /// The place of the partition whose turn it is.
     turn: usize,
@@ -64,9 +70,19 @@ pub(super) fn produce(
     tally: &mut Tally,
     writer: u16,
     partitions: &[u32],
-    schedule: Option<Schedule>,
+    schedule: Option<Schedule<'_>>,
 ) -> Result<(), PerfError> {
     let workload = &shared.job.workload;
+    let shape = workload.records.shape.as_ref();
+    let turns = shape.map(|it| it.turns(partitions)).unwrap_or_default();
+    let schedule = schedule.map(|even| match shape.zip(workload.produce.rate) {
+        Some((shape, rate)) if !workload.produce.evens_shape => even.following(CapturedTimes {
+            turns: &turns,
+            cycle_ns: shape.cycle_ns,
+            stretch: shape.stretch(rate),
+        }),
+        _ => even,
+    });
     let (mut client, names) = shared.client(partitions)?;
     let config = ProducerConfig {
         idempotent: workload.produce.is_idempotent,
@@ -93,6 +109,8 @@ pub(super) fn produce(
         client: client.producer(config).with_acks(acks),
         names,
         schedule,
+        turns: &turns,
+        room_ns: 0,
         written: partitions.iter().map(nothing).collect(),
         turn: usize::from(writer) % partitions.len(),
         made: 0,
@@ -119,7 +137,7 @@ pub(super) fn produce(
 
 /// Counts the records that were due in the window and never sent. Each has waited until now at
 /// least, and leaving that out would make an overloaded broker look fast.
-pub(super) fn count_unsent(shared: &Shared, tally: &mut Tally, schedule: &Schedule, made: u64) {
+pub(super) fn count_unsent(shared: &Shared, tally: &mut Tally, schedule: &Schedule<'_>, made: u64) {
     let first = made.max(schedule.due_by(shared.from_ns));
     let end = schedule.due_by(shared.until_ns().saturating_sub(1));
     let now = shared.now_ns();
@@ -150,7 +168,12 @@ impl Producer<'_> {
         let wait = match next {
             Some((time, records)) if has_room && time <= now => {
                 self.requests += 1;
-                if self.shared.job.workload.produce.has_random_keys {
+                if !self.turns.is_empty() {
+                    let made = self.make_shaped_batches(records, now);
+                    if self.schedule.is_some() && self.shared.measures(time) {
+                        self.tally.late.record(now - time.max(self.room_ns), made);
+                    }
+                } else if self.shared.job.workload.produce.has_random_keys {
                     self.make_keyed_batches(records, now);
                 } else {
                     self.make_batches(records, now);
@@ -190,7 +213,16 @@ impl Producer<'_> {
         let due = schedule
             .due_by(now.min(until - 1))
             .saturating_sub(self.made);
-        Some((filled.min(lingered), due))
+        // The sizes of a shape differ too much to foresee a full batch.
+        let is_even = self.turns.is_empty();
+        Some((
+            if is_even {
+                filled.min(lingered)
+            } else {
+                lingered
+            },
+            due,
+        ))
     }
 
     /// Makes the batches of a request, with at most `records` in all.
@@ -243,6 +275,54 @@ impl Producer<'_> {
         }
     }
 
+    /// The same for a shape. Each record keeps its own partition and time. Returns their number.
+    fn make_shaped_batches(&mut self, records: u64, now: u64) -> u64 {
+        let (workload, payload) = (&self.shared.job.workload, &self.shared.payload);
+        let (produce, timestamp) = (&workload.produce, wall_clock_ms());
+        let batches_max = produce.batch_records.map_or(REQUEST_BATCHES_MAX, |_| 1);
+        let records_max = produce.batch_records.map_or(u64::MAX, u64::from);
+        let (mut open, mut bytes, first) = (BTreeMap::new(), 0, self.made);
+        while self.made - first < records && bytes < REQUEST_BYTES {
+            let place = self.turns[(self.made % self.turns.len() as u64) as usize].1;
+            if open.len() == batches_max && !open.contains_key(&place) {
+                break;
+            }
+            let (builder, batch) = open.entry(place).or_insert_with(|| {
+                let batch = self.batch(place, Volume::default(), now);
+                (BatchBuilder::new(workload.codec()), batch)
+            });
+            let written = &mut self.written[place];
+            let stamp = Stamp {
+                writer: written.writer,
+                sequence: written.sent,
+                due_ns: self.schedule.map_or(now, |times| times.time_of(self.made)),
+            };
+            let record = (written.partition, stamp, timestamp);
+            let pushed = payload.with_shaped_record(record, &mut self.scratch, |record| {
+                let fits = builder.len_with(record) as u64 <= produce.batch_bytes
+                    && batch.volume.records < records_max;
+                (fits || builder.is_empty()).then(|| {
+                    builder.push(record);
+                    record.value.map_or(0, <[u8]>::len) as u64
+                })
+            });
+            let Some(value_bytes) = pushed else { break };
+            batch.volume += Volume {
+                records: 1,
+                bytes: value_bytes,
+            };
+            batch.dues_ns.push(stamp.due_ns);
+            (written.sent, self.made) = (written.sent + 1, self.made + 1);
+            bytes += value_bytes + 1;
+        }
+        for (builder, batch) in open.into_values() {
+            self.builder = builder;
+            self.shared.may_send_more(batch.volume.bytes);
+            self.offer(batch);
+        }
+        self.made - first
+    }
+
     /// Makes a batch with at least one record, for the partition whose turn it is.
     fn make_batch(&mut self, records_max: u64, now: u64) -> Volume {
         let (payload, written) = (&self.shared.payload, &mut self.written[self.turn]);
@@ -267,21 +347,31 @@ impl Producer<'_> {
             }
         }
         written.sent += volume.records;
+        self.offer(self.batch(self.turn, volume, now));
         self.made += volume.records;
-        let batch = Batch {
-            place: self.turn,
+        volume
+    }
+
+    /// A batch of the current request, which begins with the next record.
+    fn batch(&self, place: usize, volume: Volume, now: u64) -> Batch {
+        Batch {
+            place,
             request: self.requests,
             volume,
-            first: self.made - volume.records,
+            first: self.made,
             made_ns: now,
-        };
+            dues_ns: Vec::new(),
+        }
+    }
+
+    /// Gives the records in the builder to the client.
+    fn offer(&mut self, batch: Batch) {
         let id = self
             .client
-            .offer_batch(&self.names[self.turn], &mut self.builder);
+            .offer_batch(&self.names[batch.place], &mut self.builder);
         self.batches
             .insert(id.ok().flatten().expect("its buffer has no limit"), batch);
         *self.flights.entry(self.requests).or_default() += 1;
-        volume
     }
 
     /// Sends the new batches, and waits at most `wait` for answers. Returns whether it goes on.
@@ -292,6 +382,9 @@ impl Producer<'_> {
             let batch = self.batches.remove(&end.batch).expect("it was offered");
             *self.flights.entry(batch.request).or_default() -= 1;
             if self.flights[&batch.request] == 0 {
+                if self.flights.len() >= self.shared.job.workload.produce.in_flight as usize {
+                    self.room_ns = now;
+                }
                 self.flights.remove(&batch.request);
             }
             failure = failure.or(end.result.err());
@@ -333,7 +426,13 @@ impl Producer<'_> {
 }
 
 /// Counts an acknowledged batch, and the latency of each of its records.
-fn count(shared: &Shared, tally: &mut Tally, schedule: Option<Schedule>, batch: &Batch, now: u64) {
+fn count(
+    shared: &Shared,
+    tally: &mut Tally,
+    schedule: Option<Schedule<'_>>,
+    batch: &Batch,
+    now: u64,
+) {
     let Some(schedule) = schedule else {
         if shared.measures(batch.made_ns) {
             let records = batch.volume.records;
@@ -341,8 +440,9 @@ fn count(shared: &Shared, tally: &mut Tally, schedule: Option<Schedule>, batch: 
         }
         return shared.count_produced(tally, batch.volume, batch.made_ns, now);
     };
-    for record in batch.first..batch.first + batch.volume.records {
-        let due_ns = schedule.time_of(record);
+    for record in 0..batch.volume.records {
+        let own = batch.dues_ns.get(record as usize).copied();
+        let due_ns = own.unwrap_or_else(|| schedule.time_of(batch.first + record));
         if shared.measures(due_ns) {
             tally.produce.record(now.saturating_sub(due_ns), 1);
         }

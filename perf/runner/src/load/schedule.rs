@@ -12,26 +12,72 @@ const BURST_NS: f64 = 1e8;
 
 /// The times of one thread's records, in nanoseconds since the start.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Schedule {
+pub(super) struct Schedule<'t> {
     interval_ns: f64,
     /// A share of the interval, so that threads take turns.
     phase: f64,
     /// From one burst to the next.
     period_ns: Option<u64>,
+    /// It replaces the fields above.
+    captured: Option<CapturedTimes<'t>>,
 }
 
-impl Schedule {
+/// The times of a shape, which repeat.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct CapturedTimes<'t> {
+    /// As `Shape::turns` returns them. There is at least one.
+    pub(super) turns: &'t [(u64, usize)],
+    pub(super) cycle_ns: u64,
+    pub(super) stretch: f64,
+}
+
+impl CapturedTimes<'_> {
+    fn time_of(&self, record: u64) -> u64 {
+        let count = self.turns.len() as u64;
+        let began_ns = (record / count) as f64 * self.cycle_ns as f64;
+        ((began_ns + self.turns[(record % count) as usize].0 as f64) * self.stretch) as u64
+    }
+
+    fn due_by(&self, time_ns: u64) -> u64 {
+        let cycles = (time_ns as f64 / self.stretch / self.cycle_ns as f64) as u64;
+        let (mut low, mut high) = (0, (cycles + 2).saturating_mul(self.turns.len() as u64));
+        while low < high {
+            let middle = low.midpoint(high);
+            if self.time_of(middle) <= time_ns {
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
+        }
+        low
+    }
+}
+
+impl Schedule<'_> {
     pub(super) fn new(per_second: f64, phase: f64, burst_period: Option<Duration>) -> Self {
         Schedule {
             interval_ns: SECOND_NS as f64 / per_second,
             phase,
             period_ns: burst_period.map(nanos),
+            captured: None,
+        }
+    }
+
+    pub(super) fn following(self, times: CapturedTimes<'_>) -> Schedule<'_> {
+        Schedule {
+            interval_ns: self.interval_ns,
+            phase: self.phase,
+            period_ns: None,
+            captured: Some(times),
         }
     }
 
     /// When the record with this number is due.
     #[inline]
     pub(super) fn time_of(&self, record: u64) -> u64 {
+        if let Some(captured) = &self.captured {
+            return captured.time_of(record);
+        }
         let even = (record as f64 + self.phase) * self.interval_ns;
         let Some(period) = self.period_ns.map(|period| period as f64) else {
             return even as u64;
@@ -42,6 +88,9 @@ impl Schedule {
 
     /// How many records are due at `time_ns` or earlier.
     pub(super) fn due_by(&self, time_ns: u64) -> u64 {
+        if let Some(captured) = &self.captured {
+            return captured.due_by(time_ns);
+        }
         let even = self.period_ns.map_or(time_ns as f64, |period| {
             let within = (time_ns % period) as f64;
             time_ns as f64 - within + (within / BURST_NS).min(1.0) * period as f64
@@ -65,7 +114,15 @@ mod tests {
         for seed in 0..2_000 {
             let rate = (1 + mix(seed) % 5_000_000) as f64 / 3.0;
             let period = (seed % 3 > 0).then(|| Duration::from_secs(seed % 3));
-            let schedule = Schedule::new(rate, (seed % 7) as f64 / 7.0, period);
+            let mut schedule = Schedule::new(rate, (seed % 7) as f64 / 7.0, period);
+            let turns = [(0, 0), (0, 1), (mix(seed) % SECOND_NS, 0)];
+            if seed % 5 == 0 {
+                schedule = schedule.following(CapturedTimes {
+                    turns: &turns,
+                    cycle_ns: SECOND_NS,
+                    stretch: 1e5 / rate,
+                });
+            }
             let time = mix(seed + 1) % (100 * SECOND_NS);
             let due = schedule.due_by(time);
             assert!(schedule.time_of(due) > time, "seed {seed}");

@@ -81,6 +81,9 @@ pub(crate) struct Tally {
     pub(crate) produce: Latencies,
     pub(crate) end_to_end: Latencies,
     pub(crate) connect: Latencies,
+    /// How long the records of a shape waited for the runner itself.
+    #[serde(default)]
+    pub(crate) late: Latencies,
     pub(crate) events: Events,
     #[serde(default)]
     pub(crate) stalls: Spans,
@@ -127,6 +130,7 @@ impl Tally {
         self.produce.add(other.produce.pairs());
         self.end_to_end.add(other.end_to_end.pairs());
         self.connect.add(other.connect.pairs());
+        self.late.add(other.late.pairs());
         self.events.transactions += other.events.transactions;
         self.events.retries += other.events.retries;
         self.events.unsent += other.events.unsent;

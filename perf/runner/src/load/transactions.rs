@@ -22,7 +22,7 @@ pub(super) fn produce(
     tally: &mut Tally,
     writer: u16,
     records: u32,
-    schedule: Option<Schedule>,
+    schedule: Option<Schedule<'_>>,
 ) -> Result<(), PerfError> {
     let (job, records) = (&shared.job, u64::from(records));
     let config = ProducerConfig {
@@ -89,7 +89,7 @@ pub(super) fn produce(
 /// Waits until a record is due, and returns the time. `None` if the window ends before.
 fn wait_for_record(
     shared: &Shared,
-    schedule: Option<Schedule>,
+    schedule: Option<Schedule<'_>>,
     record: u64,
 ) -> Result<Option<u64>, PerfError> {
     loop {

@@ -20,6 +20,9 @@ pub(crate) struct RunConditions {
     pub(crate) warm_up: Option<WarmUp>,
     pub(crate) disk_settled: Option<bool>,
     pub(crate) machine_busy: Option<bool>,
+    /// Whether the runner sent a shape so late that the latencies may be its own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) sender_late: Option<bool>,
     /// The most produce requests that all producers together have in flight.
     pub(crate) requests_in_flight: Option<u64>,
 }
@@ -70,6 +73,11 @@ pub(super) fn notes(runs: &[&RunResult]) -> Vec<String> {
     if let Some(times) = how_often(|run| run.disk_settled == Some(false)) {
         notes.push(format!(
             "the disk had not settled{times}; raise --settle-max"
+        ));
+    }
+    if let Some(times) = how_often(|run| run.sender_late == Some(true)) {
+        notes.push(format!(
+            "the runner sent the shape late{times}; give it more CPUs, or lower --rate"
         ));
     }
     notes.extend(stall_notes(runs));

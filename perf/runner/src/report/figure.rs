@@ -30,6 +30,7 @@ produce_p99_to_untiered | p99 beside the background, to untiered | times
 background_to_quota | rate of the background, to its quota | times
 end_to_end_*_ms | end-to-end latency, * | ms
 connect_*_ms | connect latency, * | ms
+sender_late_p99_ms | delay of the runner itself, p99 | ms
 unsent_records | due and never sent | records
 retries | retries after an error | times
 broker_cpu_seconds_per_gb | broker CPU for each GB | s
@@ -116,6 +117,7 @@ pub(crate) fn more_is_better(name: &str) -> bool {
 pub(crate) fn is_compared(name: &str) -> bool {
     !name.ends_with("_cores")
         && !name.starts_with("machine_pause")
+        && !name.starts_with("sender_")
         && !["last_sync_seconds", "offload_seconds", "topic_to_disk"].contains(&name)
         && !["refused_after_mb", "retries", "background_to_quota"].contains(&name)
 }

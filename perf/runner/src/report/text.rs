@@ -134,6 +134,7 @@ impl RunResult {
             (Some(why), _) => {
                 return format!("{} on {} is void: {why}", self.label(), self.broker);
             }
+            (None, Some(1)) => "1 record verified".to_owned(),
             (None, Some(records)) => format!("{} records verified", whole(records)),
             (None, None) => "records are discarded".to_owned(),
         };

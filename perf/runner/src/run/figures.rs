@@ -21,6 +21,8 @@ const CPU_SECONDS_MIN: f64 = 0.03;
 const OBSERVED_SECONDS_MIN: f64 = 0.1;
 /// A machine is busy if other work takes this share of its CPUs.
 const BUSY_SHARE: f64 = 0.1;
+/// The sender of a shape is late if its p99 exceeds this, and half of the produce latency's.
+const LATE_NS_MAX: u64 = 1_000_000;
 
 pub(super) fn fill_in(
     result: &mut RunResult,
@@ -51,6 +53,7 @@ pub(super) fn fill_in(
     add_latencies(result, "produce", &tally.produce);
     add_latencies(result, "end_to_end", &tally.end_to_end);
     add_latencies(result, "connect", &tally.connect);
+    add_sender_lateness(result, tally);
     let events = &tally.events;
     let refused_after = seen.last.status.produced.bytes as f64 / 1e6;
     for (name, value) in [
@@ -80,6 +83,16 @@ pub(super) fn fill_in(
     result.stages = seen.last.stages.since(&seen.first.stages);
     result.slow_commits = seen.last.stages.slow_commits_since(&seen.first.stages);
     Ok(())
+}
+
+/// A latency counts from the time when its record was due, so it includes the runner's own delay.
+fn add_sender_lateness(result: &mut RunResult, tally: &Tally) {
+    if tally.late.0.is_empty() {
+        return;
+    }
+    let [late_ns, all_ns] = [&tally.late, &tally.produce].map(|it| it.0.value_at_quantile(0.99));
+    result.set("sender_late_p99_ms", late_ns as f64 / 1e6);
+    result.conditions.sender_late = Some(late_ns > LATE_NS_MAX.max(all_ns / 2));
 }
 
 /// Adds the latencies of the same load on a quiet broker.

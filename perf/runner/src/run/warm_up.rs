@@ -126,6 +126,7 @@ fn endless(workload: &Workload) -> Workload {
     load.topic.displace_bytes = 0;
     // Pauses would make the cost of a step uneven.
     load.produce.burst_every_ms = None;
+    load.produce.evens_shape = true;
     load.topic.fill_bytes = match load.produce.producers {
         0 => load.topic.fill_bytes.min(BACKLOG_BYTES_MAX),
         _ => 0,

@@ -3,6 +3,7 @@
 
 mod fairness;
 mod lasting;
+mod shapes;
 mod store;
 
 use std::sync::Arc;
