@@ -68,8 +68,12 @@ impl RunningCommand {
             .unwrap();
     }
 
+    pub(crate) fn id(&self) -> u32 {
+        self.process.id()
+    }
+
     pub(crate) fn interrupt(&self) {
-        crate::process::signal(self.process.id(), "INT");
+        crate::process::signal(self.id(), "INT");
     }
 
     /// Waits for its end, the input still open.

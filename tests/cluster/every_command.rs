@@ -17,13 +17,13 @@ use crate::process::{Broker, eventually};
 const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 
 /// The last words of commands that change something or run a node. All others only read.
-pub(crate) const CHANGING: &str = "start dev completion create alter delete produce abort move \
+pub(crate) const CHANGING: &str = "start dev completion create alter delete produce replay abort move \
     restore recover prune transfer-leader decommission drain uncordon maintenance recommission remove add-voter remove-voter finalize \
     update pause resume promote failover failback unfreeze \
     set unset recover-quorum rejoin init certificate use import suspend activate transfer replace";
 
 /// Commands that run for long without arguments. `perf.rs` tests those that measure.
-const LONG: &str = "query worker, start, dev, perf run, perf suite, perf compare, perf probe, perf agent, debug bundle";
+const LONG: &str = "query worker, start, dev, perf run, perf suite, perf compare, perf probe, perf agent, perf capture, debug bundle";
 
 /// The arguments of commands that need some.
 const ARGUMENTS: &[(&str, &str)] = &[

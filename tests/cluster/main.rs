@@ -51,6 +51,7 @@ mod quotas;
 mod rebalance;
 mod records;
 mod registry;
+mod replay;
 mod restore;
 mod scrub;
 mod security;

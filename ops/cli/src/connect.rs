@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use streambus_client::blocking::{Client, ClientConfig, TransportError};
 use streambus_client::error::ClientError;
+use streambus_client::security::Security;
 use streambus_proto::tenant::ALL_TENANTS_CLIENT;
 use streambus_terminal::bootstrap::{BOOTSTRAP, BOOTSTRAP_VARIABLE, from_variable};
 use streambus_terminal::profile;
@@ -45,18 +46,26 @@ pub(crate) fn connect_briefly(bootstrap: &str) -> Result<Client, CliError> {
     connect_within(bootstrap, CLIENT_ID, BRIEF_PATIENCE)
 }
 
+/// Connects to a second cluster, which gets no credentials of the current profile.
+pub(crate) fn connect_other(bootstrap: &str, security: Security) -> Result<Client, ClientError> {
+    Client::connect_securely(bootstrap, config(CLIENT_ID, PATIENCE), security)
+}
+
+fn config(client_id: &str, patience: Duration) -> ClientConfig {
+    ClientConfig {
+        client_id: client_id.to_owned(),
+        connect_timeout: patience,
+        patience,
+        ..ClientConfig::default()
+    }
+}
+
 fn connect_within(
     bootstrap: &str,
     client_id: &str,
     patience: Duration,
 ) -> Result<Client, CliError> {
     check_addresses(bootstrap)?;
-    let config = ClientConfig {
-        client_id: client_id.to_owned(),
-        connect_timeout: patience,
-        patience,
-        ..ClientConfig::default()
-    };
     let security = profile::current()?.security;
     let has_tls = security.tls.is_some();
     let lacks = match (&security.tls, &security.login) {
@@ -65,7 +74,7 @@ fn connect_within(
         (Some(_), None) => "a login",
         (Some(_), Some(_)) => "a certificate of the client",
     };
-    Client::connect_securely(bootstrap, config, security).map_err(|error| match error {
+    Client::connect_securely(bootstrap, config(client_id, patience), security).map_err(|error| match error {
         // The alert of a listener with TLS looks like the length of a huge answer.
         ClientError::Protocol(_) if !has_tls => CliError::Refused(format!(
             "{bootstrap} speaks TLS, or is no Kafka broker; for TLS, give a --profile: see `streambus profile create --help`"

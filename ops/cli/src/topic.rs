@@ -1,5 +1,5 @@
-//! `streambus topic`: creates, describes, changes and deletes topics, and produces and consumes
-//! records.
+//! `streambus topic`: creates, describes, changes and deletes topics, and produces, consumes
+//! and replays records.
 
 mod admin;
 mod codecs;
@@ -11,6 +11,7 @@ mod describe;
 mod layout;
 mod outages;
 mod produce;
+mod replay;
 mod separator;
 mod span;
 mod trim;
@@ -39,6 +40,7 @@ enum TopicVerb {
     Trim(trim::Trim),
     Produce(produce::Produce),
     Consume(consume::Consume),
+    Replay(replay::Replay),
 }
 
 impl TopicCommand {
@@ -56,6 +58,7 @@ impl TopicCommand {
             TopicVerb::Trim(trim) => trim.run(),
             TopicVerb::Produce(produce) => produce.run(),
             TopicVerb::Consume(consume) => consume.run(),
+            TopicVerb::Replay(replay) => replay.run(),
         }
     }
 }

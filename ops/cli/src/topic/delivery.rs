@@ -59,8 +59,17 @@ impl Tally {
         records
     }
 
+    /// Adds the failed records to the parts of a message, with their reason if it has no other.
+    pub(super) fn add_loss(&self, parts: &mut Vec<String>) {
+        if let Some(loss) = self.loss() {
+            let reason = self.reason.as_deref().filter(|_| parts.is_empty());
+            let reason = reason.map(|reason| format!(" ({reason})"));
+            parts.push(format!("{loss}{}", reason.unwrap_or_default()));
+        }
+    }
+
     /// Describes failed records. `None` if all were stored.
-    pub(super) fn loss(&self) -> Option<String> {
+    fn loss(&self) -> Option<String> {
         let mut parts = Vec::new();
         if self.not_stored > 0 {
             let were = if self.not_stored == 1 { "was" } else { "were" };
@@ -115,18 +124,18 @@ impl Stall {
 }
 
 /// Why no more records are accepted.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(super) enum DeliveryStop {
     /// No record was stored for this time. Includes the reason, if known.
+    #[error(
+        "gave up: the broker has stored nothing for {} s{}",
+        .0.as_secs(),
+        .1.as_ref().map(|why| format!(" ({why})")).unwrap_or_default()
+    )]
     Silent(Duration, Option<String>),
     /// The producer has failed.
-    Failed(ClientError),
-}
-
-impl From<ClientError> for DeliveryStop {
-    fn from(error: ClientError) -> Self {
-        Self::Failed(error)
-    }
+    #[error(transparent)]
+    Failed(#[from] ClientError),
 }
 
 /// A producer that counts its records and does not wait for them longer than a limit.
@@ -134,6 +143,8 @@ pub(super) struct Delivery<'c> {
     producer: BlockingProducer<'c>,
     progress: Progress,
     pub(super) tally: Tally,
+    /// If set, it gets the end of each batch with its time. The owner empties it.
+    pub(super) ended: Option<Vec<(producer::Delivery, Instant)>>,
     stall: Stall,
 }
 
@@ -144,6 +155,7 @@ impl<'c> Delivery<'c> {
             producer,
             progress,
             tally: Tally::default(),
+            ended: None,
             stall: Stall {
                 since: None,
                 reported: false,
@@ -164,6 +176,11 @@ impl<'c> Delivery<'c> {
         Ok(())
     }
 
+    /// Writes a line above the progress bar.
+    pub(super) fn say(&self, line: &str) {
+        self.progress.say(line);
+    }
+
     /// Whether no records are being sent.
     pub(super) fn is_idle(&self) -> bool {
         self.producer.is_idle()
@@ -172,6 +189,11 @@ impl<'c> Delivery<'c> {
     /// Sends what is due and counts the answers, without waiting.
     pub(super) fn look(&mut self) -> Result<(), DeliveryStop> {
         self.turn(false, Duration::ZERO)
+    }
+
+    /// Sends everything, and waits at most `wait` for an answer.
+    pub(super) fn send(&mut self, wait: Duration) -> Result<(), DeliveryStop> {
+        self.turn(true, wait.min(TURN))
     }
 
     /// Sends everything and waits until it is stored or given up. Once `hurry` returns true, stops
@@ -204,7 +226,7 @@ impl<'c> Delivery<'c> {
                 let why = self.producer.trouble().map(|why| format!(": {why}"));
                 let limit = self.stall.limit.as_secs();
                 self.progress.say(&format!(
-                    "the broker has not answered for {} s{}; given up after {limit} s",
+                    "the broker has not answered for {} s{}; giving up after {limit} s",
                     REPORT_AFTER.as_secs(),
                     why.unwrap_or_default(),
                 ));
@@ -227,6 +249,9 @@ impl<'c> Delivery<'c> {
         let invalid = self.producer.first_invalid().map(str::to_owned);
         for delivery in self.producer.take_delivered() {
             records += self.tally.take(&delivery, invalid.as_deref());
+            if let Some(ended) = &mut self.ended {
+                ended.push((delivery, Instant::now()));
+            }
         }
         self.progress.advance(records);
         records > 0

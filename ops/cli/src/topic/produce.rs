@@ -27,16 +27,16 @@ use crate::topic::delivery::{Delivery, DeliveryStop, Tally};
 use crate::topic::separator::Separator;
 
 /// The setting that limits the size of a topic's batches.
-const BATCH_BYTES_SETTING: &str = "max.message.bytes";
+pub(super) const BATCH_BYTES_SETTING: &str = "max.message.bytes";
 /// Its default, for brokers that do not return settings.
-const BATCH_BYTES_DEFAULT: usize = 1_048_588;
+pub(super) const BATCH_BYTES_DEFAULT: usize = 1_048_588;
 /// How long to wait for input before handling answers: about as long as a batch waits for more
 /// records.
 const INPUT_WAIT: Duration = Duration::from_millis(5);
 /// The same while no records are being sent. A signal is noticed after at most this time.
 const IDLE_WAIT: Duration = Duration::from_millis(100);
 /// How long to wait for a broker that does not answer, in seconds. Kafka's `request.timeout.ms`.
-const TIMEOUT_SECONDS: u64 = 30;
+pub(super) const TIMEOUT_SECONDS: u64 = 30;
 
 /// The error for input whose lines would all become one record.
 const ONLY_RETURNS: &str = "the lines of the input end in \\r alone; convert them with \
@@ -311,20 +311,9 @@ impl Produce {
             }
             InputEnd::Wrong(CliError::Refused(why)) => parts.push(why),
             InputEnd::Wrong(error) => parts.push(error.to_string()),
-            InputEnd::Gone(DeliveryStop::Silent(since, why)) => {
-                let why = why.map(|why| format!(" ({why})")).unwrap_or_default();
-                parts.push(format!(
-                    "gave up: the broker has stored nothing for {} s{why}",
-                    since.as_secs()
-                ));
-            }
-            InputEnd::Gone(DeliveryStop::Failed(error)) => parts.push(error.to_string()),
+            InputEnd::Gone(stop) => parts.push(stop.to_string()),
         }
-        if let Some(loss) = tally.loss() {
-            let reason = tally.reason.as_deref().filter(|_| parts.is_empty());
-            let reason = reason.map(|reason| format!(" ({reason})"));
-            parts.push(format!("{loss}{}", reason.unwrap_or_default()));
-        }
+        tally.add_loss(&mut parts);
         if unread {
             let bytes = input.unread_bytes(taken.bytes);
             let bytes = bytes.map(|bytes| format!(" ({})", count(bytes, "byte")));
@@ -352,18 +341,24 @@ impl Produce {
 }
 
 /// The largest batch that a topic accepts.
-fn batch_bytes_max(client: &mut Client, topic: &str) -> Result<usize, CliError> {
+pub(super) fn batch_bytes_max(client: &mut Client, topic: &str) -> Result<usize, CliError> {
+    Ok(setting(client, topic, BATCH_BYTES_SETTING)?.unwrap_or(BATCH_BYTES_DEFAULT))
+}
+
+/// A setting of a topic, unless it is negative or the broker does not return it.
+pub(super) fn setting(
+    client: &mut Client,
+    topic: &str,
+    name: &str,
+) -> Result<Option<usize>, CliError> {
     let configs = match client.describe_configs(&ConfigResource::Topic(topic.to_owned()), false) {
         Ok(configs) => configs,
         // The broker does not support this request, or the user may write but not describe.
         Err(ClientError::Unsupported(_) | ClientError::Refused { .. }) => Vec::new(),
         Err(error) => return Err(error.into()),
     };
-    let setting = configs
-        .iter()
-        .find(|config| config.name == BATCH_BYTES_SETTING);
-    let value = setting.and_then(|config| config.value.as_ref()?.parse().ok());
-    Ok(value.unwrap_or(BATCH_BYTES_DEFAULT))
+    let setting = configs.iter().find(|config| config.name == name);
+    Ok(setting.and_then(|config| config.value.as_ref()?.parse().ok()))
 }
 
 fn header((name, value): &(String, String)) -> Header<'_> {

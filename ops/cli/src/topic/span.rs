@@ -80,13 +80,7 @@ pub(super) fn offsets_at(
             .map(|one| (one.clone(), Offset(*at)))
             .collect()),
         Position::File(path) => in_file(path, chosen),
-        _ => {
-            let found = SeekPlan::at(client, chosen.to_vec(), position, &Offsets::new())?.changes;
-            Ok(found
-                .into_iter()
-                .map(|one| (one.partition, one.after))
-                .collect())
-        }
+        _ => Ok(SeekPlan::at(client, chosen.to_vec(), position, &Offsets::new())?.offsets()),
     }
 }
 
