@@ -211,11 +211,15 @@ fn a_partition_that_changes_before_its_shared_table_is_published_is_left_out() {
         let (lane, owner, _) = started(dir.path(), roomy()).await;
         owner.truncates.set(true);
         request_all(&lane, 400).await;
+        // The requests wake the keeper, which must not clean beside this run.
+        let requests = std::mem::take(&mut lane.state.borrow_mut().cleans);
+        settled(&lane).await;
+        lane.state.borrow_mut().cleans = requests;
         let mut run = lane.begin_cleaning().unwrap();
         while lane.state.borrow().cleans.contains_key(&key(3)) {
             assert!(lane.clean_step(&mut run).await.unwrap());
         }
-        // The keeper must not clean beside this run.
+        assert_eq!(lane.stats().cleanings, 0, "the table is not published");
         lane.state.borrow_mut().cleans.clear();
         lane.truncate_to(key(1), Offset(1)).await.unwrap();
         lane.reset_to(key(2), Offset(0)).await.unwrap();
