@@ -236,9 +236,16 @@ fn a_query_that_keeps_ending_it_is_paused_and_the_others_go_on() {
         1
     );
 
-    let failed = http.bare(409, &select(greedy)).to_string();
+    let (mut status, mut failed) = http.call(&select(greedy), &Value::Null);
+    // If `calm` was at work in that moment, only the next process can tell the two apart.
+    if status == 503 && failed.to_string().contains("of memory; try again") {
+        (status, failed) = http.call(&select(greedy), &Value::Null);
+    }
     assert!(
-        failed.contains("of memory because of this query"),
+        status == 409
+            && failed
+                .to_string()
+                .contains("of memory because of this query"),
         "{failed}"
     );
     assert!(
