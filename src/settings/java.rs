@@ -32,15 +32,18 @@ pub struct Property {
     pub key: String,
     /// Its value with the escapes, as librdkafka takes it.
     pub written: String,
+    /// Whether its key has a broken escape. The key is then as written.
+    pub has_broken_key: bool,
 }
 
 impl Property {
     /// Its value. Kafka trims most values, and Java does not.
     ///
     /// # Errors
-    /// If an escape is broken.
+    /// If an escape in the key or the value is broken.
     pub fn value(&self) -> Result<String, JavaError> {
-        unescaped(&self.written).ok_or(JavaError::Escape(self.line))
+        let value = unescaped(&self.written).filter(|_| !self.has_broken_key);
+        value.ok_or(JavaError::Escape(self.line))
     }
 }
 
@@ -82,9 +85,11 @@ fn property(line: usize, entry: &str) -> Property {
     let (key, rest) = entry.split_at(end.unwrap_or(entry.len()));
     let rest = rest.trim_start_matches(BLANKS);
     let written = rest.strip_prefix(['=', ':']).unwrap_or(rest);
+    let read = unescaped(key);
     Property {
         line,
-        key: unescaped(key).unwrap_or_else(|| key.to_owned()),
+        has_broken_key: read.is_none(),
+        key: read.unwrap_or_else(|| key.to_owned()),
         written: written.trim_start_matches(BLANKS).to_owned(),
     }
 }
@@ -266,8 +271,7 @@ mod tests {
 
     #[test]
     fn properties_have_javas_comments_separators_and_escapes() {
-        let text =
-            "# a \\\na=1\r b : 2 \\\r\n  #3\\\\\nc\\=\\ d  \\u00fc\\t=\n\\\n!e\nf\ng=\\u12\nh=\\";
+        let text = "# a \\\na=1\r b : 2 \\\r\n  #3\\\\\nc\\=\\ d  \\u00fc\\t=\n\\\n!e\nf\ng=\\u12\ni\\u=\nh=\\";
         let show = |it: &Property| format!("{} {}>{:?}", it.line, it.key, it.value());
         let found: Vec<_> = properties(text).iter().map(show).collect();
         let expected = [
@@ -276,7 +280,8 @@ mod tests {
             r#"5 c= d>Ok("ü\t=")"#,
             r#"8 f>Ok("")"#,
             "9 g>Err(Escape(9))",
-            r#"10 h>Ok("")"#,
+            r"10 i\u>Err(Escape(10))",
+            r#"11 h>Ok("")"#,
         ];
         assert_eq!(found, expected);
     }

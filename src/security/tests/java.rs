@@ -36,11 +36,7 @@ fn each_reader_gives_javas_result_or_refuses() {
     for line in cases.lines() {
         let (kind, text, name, java): (String, String, String, Option<Value>) =
             serde_json::from_str(line).unwrap();
-        // Java refuses a file with a broken escape in a key. For us that key names no setting.
-        let has_broken_key = kind == "properties"
-            && java.is_none()
-            && properties(&text).iter().any(|it| it.key.contains("\\u"));
-        let ours = read(&kind, &text, &name).filter(|_| !has_broken_key);
+        let ours = read(&kind, &text, &name);
         let (taken_by_java, taken_by_both) = counts.entry(kind).or_default();
         *taken_by_java += u32::from(java.is_some());
         *taken_by_both += u32::from(java.is_some() && ours.is_some());

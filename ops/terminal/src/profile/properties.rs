@@ -64,7 +64,7 @@ fn used(all: Vec<java::Property>) -> Result<Properties, String> {
     let mut given = Properties::new();
     for one in all
         .into_iter()
-        .filter(|it| prefixes.iter().any(|start| it.key.starts_with(start)))
+        .filter(|it| it.has_broken_key || prefixes.iter().any(|start| it.key.starts_with(start)))
     {
         // Only librdkafka has this key, and it knows no escapes.
         let value = match &*one.key {
