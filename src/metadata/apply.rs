@@ -24,7 +24,7 @@ use super::tables::{
 };
 use super::view::NodeFile;
 use super::{
-    availability, eligible, majority, members, plans, reassignments, replication,
+    availability, conditions, eligible, majority, members, plans, reassignments, replication,
     successors::spread, topic_name, versions,
 };
 
@@ -233,6 +233,7 @@ pub(crate) fn create_topic(
     let replicas = partitions.first().map_or(0, |place| place.replicas.len());
     replication::default_in_sync_min(image, file, replicas, &mut configs);
     replication::prepare_caching(image, file, &mut configs)?;
+    conditions::prepare(image, name, &mut configs)?;
     majority::check_topic(image, &configs, replicas)?;
     dead_letters::check_version(image, &configs)?;
     let created = Change::TopicCreated {
@@ -547,6 +548,7 @@ fn alter_topic_config(
     let current = |name: &str| topic_value(&layers, Some(&topic.configs), name);
     let mut configs = alteration::altered(&topic.configs, alteration, &topic_rules(&current))?;
     replication::prepare_caching(image, file, &mut configs)?;
+    conditions::prepare(image, name, &mut configs)?;
     let planned = |index| reassignments::planned_replicas(image, topic.id, index);
     let replicas = (0..topic.partition_count()).map(planned).min();
     // A cancelled reassignment may have left too few. Other settings can still be changed.

@@ -2,9 +2,11 @@
 
 use std::rc::Rc;
 
+use streambus_proto::conditions::ConditionMode;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::recovery::InternalTopic;
 use streambus_proto::tenant::{joined, split_marked};
+use streambus_settings::conditions;
 use streambus_settings::groups::GroupsConfig;
 use streambus_settings::layers::{ConfigMap, Layers};
 use streambus_settings::shares::{self, DEAD_LETTER_TOPIC, ShareOptions, TAKES_DEAD_LETTERS};
@@ -43,6 +45,9 @@ pub enum DeadLetterRefusal {
         "{0} is compacted, so it would refuse letters without a key and drop others; set cleanup.policy=delete on it"
     )]
     Compacted(String),
+    /// This topic takes only records that name their offset.
+    #[error("{0} has append.conditions=required, so it would refuse letters; choose another topic")]
+    Conditional(String),
     /// The settings of this topic do not allow them.
     #[error("{0} takes no dead letters; set {TAKES_DEAD_LETTERS}=true on that topic")]
     NotEnabled(String),
@@ -83,6 +88,9 @@ impl Image {
                     .is_some_and(|policy| policy.contains("compact")) =>
             {
                 Err(DeadLetterRefusal::Compacted(name.to_owned()))
+            }
+            Some(topic) if conditions::mode(&topic.configs) == ConditionMode::Required => {
+                Err(DeadLetterRefusal::Conditional(name.to_owned()))
             }
             Some(topic) if shares::takes_dead_letters(&topic.configs) => {
                 Ok(DeadLetterTarget::Existing(Rc::clone(topic)))

@@ -14,6 +14,7 @@ mod cluster;
 pub mod codec;
 mod command;
 pub mod commands;
+mod conditions;
 mod dead_letters;
 mod delta;
 pub mod derived;

@@ -23,6 +23,7 @@
 
 pub mod caching;
 pub mod cluster;
+pub mod conditions;
 mod config;
 mod error;
 mod field;

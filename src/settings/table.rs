@@ -2,6 +2,8 @@
 
 use std::sync::LazyLock;
 
+use streambus_proto::conditions::APPEND_CONDITIONS;
+
 use crate::cluster::{self, ClusterConfig};
 use crate::groups::{GroupSettings, GroupsConfig};
 use crate::layers::ConfigMap;
@@ -18,7 +20,9 @@ use crate::topics::{TopicSettings, TopicsConfig};
 use crate::tracing::{ProfilingConfig, TracingConfig};
 use crate::transactions::TransactionsConfig;
 use crate::value::suggestion;
-use crate::{Effect, Scope, Setting, SettingError, caching, kafka, quorum, shares, validation};
+use crate::{
+    Effect, Scope, Setting, SettingError, caching, conditions, kafka, quorum, shares, validation,
+};
 
 /// The tables. Rows are shown in this order in `streambus.toml`.
 const TABLES: &[&[Setting]] = &[
@@ -48,6 +52,7 @@ const TABLES: &[&[Setting]] = &[
     cluster::THROTTLES,
     validation::SETTINGS,
     caching::SETTINGS,
+    conditions::SETTINGS,
     quorum::SETTINGS,
     tiering::SETTINGS,
     shares::SETTINGS,
@@ -145,6 +150,7 @@ pub fn of_topic(own: &ConfigMap) -> impl Iterator<Item = &'static Setting> {
     let is_ours = |name: &str| {
         validation::is_setting(name)
             || [
+                APPEND_CONDITIONS,
                 caching::WRITE_CACHING,
                 quorum::COMMIT_QUORUM,
                 crate::tiering::CONFLICT_WINNER,

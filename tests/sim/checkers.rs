@@ -1,6 +1,7 @@
 //! What must hold for any history. Each checker is a pure function of the history, runs in O(n log
 //! n), and knows nothing of the workload or the faults.
 
+pub mod chain;
 pub mod commits;
 mod compacted;
 pub mod custody;
@@ -48,6 +49,8 @@ pub enum Rule {
     ProducerOrder,
     /// A retry is known as one, and what follows is expected.
     Sequence,
+    /// Each record with a condition follows the record that its writer meant.
+    Chain,
     /// An offset that a group has committed is there until it commits another.
     LostCommit,
     /// A member that its group has replaced commits no offsets.

@@ -6,6 +6,7 @@
 //! [`Reader`](reader::Reader) do.
 
 mod admin;
+mod chain;
 mod configs;
 mod group_member;
 mod group_reader;
@@ -36,6 +37,7 @@ use streambus_proto::messages::{FindCoordinatorRequest, InitProducerIdRequest};
 use streambus_proto::wire::{DecodeError, EncodeError};
 use streambus_shards::{now, timeout};
 
+pub use chain::ChainWriter;
 pub use group_member::{Change, GroupMember};
 pub use group_reader::GroupReader;
 pub use link::PendingCall;

@@ -36,6 +36,14 @@ pub(crate) fn mixes(seed: u64, feature: &str, percent: u64) -> bool {
     is_mixed(seed) && feature.bytes().fold(stir(seed, 0), stir) % 100 < percent
 }
 
+/// From this seed on, writers with conditions may race. Kept seeds are below it.
+pub const FIRST_RACE_SEED: u64 = 12_012_000;
+
+/// Whether they do. Their topic needs the newest version from the start.
+pub(crate) fn has_race(seed: u64) -> bool {
+    seed >= FIRST_RACE_SEED && mixes(seed, "race", 50) && upgrades_from(seed).is_none()
+}
+
 /// Whether a seed may lose a disk while its partitions have no third replica.
 pub(crate) fn is_lean(seed: u64) -> bool {
     mixes(seed, "lean", 30)

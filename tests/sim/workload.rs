@@ -12,6 +12,7 @@ mod finale;
 mod members;
 mod operator;
 mod produce;
+mod race;
 mod replicas;
 mod restore;
 mod rewind;
@@ -42,7 +43,8 @@ use crate::dice::Dice;
 use crate::history::{FIRST_DRIFTING_PRODUCER, Recorder};
 use crate::store::SimStore;
 use crate::swarm::{
-    FaultKind, Mix, has_majority, has_share_group, has_tiers, is_mixed, rewinds, upgrades_from,
+    FaultKind, Mix, has_majority, has_race, has_share_group, has_tiers, is_mixed, rewinds,
+    upgrades_from,
 };
 
 pub(crate) use faults::PANIC;
@@ -66,6 +68,8 @@ pub(crate) struct Scene {
     pub(crate) copies: Recorder,
     /// What the share group did.
     loans: RefCell<Loans>,
+    /// What the writers with conditions have got acknowledged.
+    wins: race::Wins,
     /// What clients do.
     pub(crate) work: Dice,
     /// What goes wrong.
@@ -207,6 +211,7 @@ pub(crate) async fn run(world: World) -> Vec<Breach> {
         recorder: Recorder::new(),
         copies: Recorder::new(),
         loans: RefCell::default(),
+        wins: RefCell::default(),
         work,
         trouble,
         partitions: RefCell::default(),
@@ -223,6 +228,9 @@ pub(crate) async fn run(world: World) -> Vec<Breach> {
     let mut breaches: Vec<Breach> = act(&scene).await.err().into_iter().collect();
     if breaches.is_empty() && has_share_group(scene.world.seed()) {
         breaches = share_group::finish(&scene).await;
+    }
+    if breaches.is_empty() && has_race(scene.world.seed()) {
+        breaches = race::finish(&scene).await;
     }
     let images = scene.nodes.iter().flat_map(Node::images).collect();
     scene.recorder.with(|history| history.images = images);
@@ -267,7 +275,11 @@ async fn act(scene: &Rc<Scene>) -> Result<(), Breach> {
             "the share group could not be made".to_owned(),
         ));
     }
+    if has_race(scene.world.seed()) && !race::create(scene).await {
+        return Err(Breach::liveness("a topic could not be made".to_owned()));
+    }
     let mut tasks = begin(scene);
+    tasks.extend(race::begin(scene));
     for id in share_group::MEMBERS.into_iter().filter(|_| shares) {
         let (host, client) = scene.client();
         tasks.push(

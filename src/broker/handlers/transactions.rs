@@ -47,6 +47,7 @@ use streambus_rules::transactions::{
     Asker, ProducerIdAndEpoch, Refusal, TopicPartition, TransactionAnswer, TransactionFilter,
     TransactionRequest, TransactionState, TransactionVersion, TransactionView,
 };
+use streambus_settings::conditions;
 use streambus_shards::wall_ms;
 
 use super::coordinators::idempotent_producer_id;
@@ -204,6 +205,13 @@ async fn add_partitions(
     for topic in &transaction.topics {
         steps.next().await;
         let found = allowed.and_then(|()| call.resolve(Operation::Write, &*topic.name));
+        // The transaction's marker would take the offset of a record with a condition.
+        let found = found.and_then(|topic| {
+            let takes_markers = !conditions::mode(&topic.configs).is_on();
+            takes_markers
+                .then_some(topic)
+                .ok_or(ErrorCode::PolicyViolation)
+        });
         let name: Arc<str> = (&*topic.name).into();
         for index in &topic.partitions {
             steps.next().await;

@@ -7,26 +7,31 @@
 //! whose records must be scanned waits in the line of its partition. A batch that finds its lane
 //! full waits in the line of the lane. Further queues are in `verify.rs` and `scans.rs`.
 
-use std::ops::Range;
+mod commit;
+
+use std::ops::{ControlFlow, Range};
 use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_planted as planted;
+use streambus_proto::conditions::ConditionMode;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset, ProducerId};
 use streambus_proto::records::{self, BatchView};
 use streambus_proto::validation::TopicValidation;
-use streambus_rules::lease::Certainty;
+use streambus_rules::partition::conditions::{BatchConditions, ConditionRefusal};
 use streambus_rules::partition::refusals::TopicRef;
 use streambus_rules::partition::{Admission, BatchFacts, Partition, Verification};
 use streambus_settings::topics::TimestampSource;
 use streambus_shards::sync::{Line, Place};
-use streambus_shards::{Instant, LastingTask, now, spawn, timeout, wall_ms};
+use streambus_shards::{Instant, LastingTask, now, spawn, wall_ms};
 use streambus_storage::{AppendError, Lane, PartitionKey};
 use streambus_telemetry::CoreMetrics;
 
-use super::asks::{Acks, AppendItem, AppendOrigin, AppendOutcome, AppendReceipt, AppendRefusal};
+use super::asks::{Acks, AppendItem, AppendOrigin, AppendReceipt, AppendRefusal};
 use super::commit_times::CommitTimes;
+use super::conditions::{ConditionPass, conditions_at_once};
+use super::contents::unsound;
 use super::hosted::{HostedPartition, Partitions};
 use super::image::CoreImage;
 use super::inspect::{InspectionOutcome, SoundBatch, coordinated, inspect, too_large};
@@ -41,7 +46,7 @@ use super::tenant_header::passes_at_once;
 use super::upkeep::Space;
 use super::validation::{RETRY, SchemaChecks};
 use super::waiters::End;
-use super::{CommitStages, LongWork, Shard, verify};
+use super::{LongWork, Shard, verify};
 use crate::error;
 
 /// The most small batches of one request that are decompressed at once, about half a millisecond
@@ -66,9 +71,12 @@ pub(super) enum AppendState {
         /// The answer for the client.
         appended: AppendReceipt,
     },
-    /// As `Committing`, for a batch that repeats one of this producer, whose transaction has ended.
-    Repeated(Box<(Goal, AppendReceipt, ProducerId)>),
+    /// As `Committing`, for a repeated batch whose answer needs a look at the log.
+    Repeated(Box<Repetition>),
 }
+
+/// The goal and the answer of an original, and its producer if its transaction has ended.
+type Repetition = (Goal, AppendReceipt, Option<ProducerId>);
 
 /// What a partition must reach before something in its log is acknowledged.
 #[derive(Debug, Clone, Copy)]
@@ -98,6 +106,8 @@ pub(super) struct CheckedBatch {
     pub(super) inspected: InspectionOutcome,
     /// What its records must still pass.
     validation: Option<Rc<TopicValidation>>,
+    /// Whether the conditions of its records must still be read.
+    lacks_conditions: bool,
     lane: Rc<Lane>,
     line: Rc<Line>,
 }
@@ -167,6 +177,7 @@ impl Appender {
         let CheckedBatch {
             inspected,
             validation,
+            lacks_conditions,
             lane,
             line,
         } = judged;
@@ -176,7 +187,9 @@ impl Appender {
             (is_next, lane_is_free) = (true, true);
         }
         match inspected {
-            InspectionOutcome::Sound(batch) if is_next && validation.is_none() => {
+            InspectionOutcome::Sound(batch)
+                if is_next && validation.is_none() && !lacks_conditions =>
+            {
                 if lane_is_free && let Ok(pending) = self.try_append(item, &batch) {
                     return AppendProgress::Done(pending);
                 }
@@ -196,7 +209,15 @@ impl Appender {
                     {
                         return appender.not_validated(&item, &inspected, refusal);
                     }
-                    appender.append_after_look(&item, inspected, &lane).await
+                    let mut conditions = None;
+                    if lacks_conditions {
+                        match Box::pin(appender.read_conditions(&item, &lane)).await {
+                            Ok(read) => conditions = Some(read),
+                            Err(refusal) => return AppendState::Refused(refusal),
+                        }
+                    }
+                    let looked = (inspected, conditions);
+                    appender.append_after_look(&item, looked, &lane).await
                 });
                 AppendProgress::InLine(turn.lasting())
             }
@@ -216,7 +237,7 @@ impl Appender {
         if let Some(refusal) = mirror_refusal(&led) {
             return Err(refusal);
         }
-        let inspected = match item.origin {
+        let mut inspected = match item.origin {
             AppendOrigin::Client | AppendOrigin::ClientAt(_) if led.is_internal() => {
                 return Err(ErrorCode::InvalidTopicException.into());
             }
@@ -226,13 +247,67 @@ impl Appender {
             }
             AppendOrigin::Coordinator(_) => InspectionOutcome::Sound(coordinated(&item.records)?),
         };
+        let mut lacks_conditions = led.conditions.is_on();
+        if lacks_conditions {
+            // Before the coordinator hears of the partition: its marker would take an offset.
+            let mut is_transactional = inspected.transactional().is_some();
+            if planted::on("conditions-in-transactions") {
+                is_transactional = false;
+            }
+            if is_transactional {
+                return Err(ConditionRefusal::Transactional.into());
+            }
+            if let InspectionOutcome::Sound(batch) = &mut inspected {
+                batch.conditions = conditions_at_once(&item.records);
+                lacks_conditions = batch.conditions.is_none();
+            }
+        }
         Ok(CheckedBatch {
             inspected,
+            lacks_conditions,
             validation: { led.validation().cloned() }
                 .filter(|topic| !led.is_internal() && !passes_at_once(topic, &item.records)),
             lane: Rc::clone(led.lane()),
             line: Rc::clone(led.line()),
         })
+    }
+
+    async fn read_conditions(
+        &self,
+        item: &AppendItem,
+        lane: &Lane,
+    ) -> Result<Box<BatchConditions>, AppendRefusal> {
+        let (batch, _) = BatchView::split_first(&item.records).map_err(|error| unsound(&error))?;
+        let pass = ConditionPass(batch);
+        Ok(self.scans.scan(item.connection, &pass, lane).await?.0)
+    }
+
+    /// The refusal of a batch that would be appended now, at an offset that it has not asked for.
+    fn unmet_condition(
+        &self,
+        led: &mut HostedPartition,
+        item: &AppendItem,
+        batch: &SoundBatch,
+    ) -> Option<AppendState> {
+        let (end, mut mode) = (led.partition.log_end(), led.conditions);
+        match item.origin {
+            AppendOrigin::ClientAt(offset) if offset != end => {
+                let message = format!("the log ends at offset {end}");
+                return Some(AppendState::refused(ErrorCode::OffsetOutOfRange, message));
+            }
+            _ if !mode.is_on() => return None,
+            // The request has named the offset.
+            AppendOrigin::ClientAt(_) => mode = ConditionMode::Optional,
+            _ => {}
+        }
+        let Some(conditions) = &batch.conditions else {
+            let message = "append.conditions was set while the batch waited; send it again";
+            let refusal = AppendRefusal::new(RETRY, message.to_owned());
+            return Some(self.put_off(led, item, &batch.facts, refusal));
+        };
+        let (asked, is_for_all) = ((&batch.facts, &**conditions), item.acks != Acks::Leader);
+        let unmet = led.partition.check_conditions(asked, mode, is_for_all);
+        Some(AppendState::Refused(unmet.err()?.into()))
     }
 
     /// Refuses a batch that has not passed validation. If its producer will send it again, no later
@@ -259,10 +334,10 @@ impl Appender {
     async fn append_after_look(
         &self,
         item: &AppendItem,
-        inspected: InspectionOutcome,
+        (inspected, conditions): (InspectionOutcome, Option<Box<BatchConditions>>),
         lane: &Rc<Lane>,
     ) -> AppendState {
-        let (batch, _turn) = match inspected {
+        let (mut batch, _turn) = match inspected {
             InspectionOutcome::Sound(batch) => (batch, None),
             InspectionOutcome::Unseen(inspection) => {
                 let scan = self.scans.scan(item.connection, &inspection, lane);
@@ -272,6 +347,7 @@ impl Appender {
                 }
             }
         };
+        batch.conditions = batch.conditions.or(conditions);
         if lane.line().is_empty()
             && let Ok(pending) = self.try_append(item, &batch)
         {
@@ -341,6 +417,11 @@ impl Appender {
                 led.settings().message_max_bytes
             }
         };
+        if planted::on("check-conditions-first")
+            && let Some(refused) = self.unmet_condition(&mut led, item, batch)
+        {
+            return Ok(refused);
+        }
         let pending = match admission(&led.partition, item.origin, facts, bytes_max) {
             Admission::Append { base_offset } => {
                 // Checked only here, because a duplicate is answered even if the disk has no space.
@@ -356,16 +437,14 @@ impl Appender {
                 if planted::on("retry-at-zero") {
                     base_offset = Offset(0);
                 }
-                let (goal, appended) = led.original(item, base_offset..end_offset);
-                AppendState::Committing { goal, appended }
+                led.original(item, base_offset..end_offset, None)
             }
             Admission::DuplicateOfEnded {
                 base_offset,
                 end_offset,
             } => {
-                let (goal, appended) = led.original(item, base_offset..end_offset);
                 let producer = facts.producer.expect("it is a duplicate").producer_id;
-                AppendState::Repeated(Box::new((goal, appended, producer)))
+                led.original(item, base_offset..end_offset, Some(producer))
             }
             Admission::ReusedSequence => AppendState::Refused(reused_sequence()),
             Admission::TooLarge => AppendState::Refused(too_large(facts.size_bytes, bytes_max)),
@@ -444,11 +523,12 @@ impl Appender {
             return Ok(AppendState::Refused(refusal));
         }
         let (key, facts, now_ms) = (item.key, &batch.facts, self.producers.now_ms());
-        if matches!(item.origin, AppendOrigin::ClientAt(offset) if offset != base_offset) {
-            let message = format!("the log ends at offset {}", base_offset.0);
-            return Ok(AppendState::refused(ErrorCode::OffsetOutOfRange, message));
+        if (led.conditions.is_on() || matches!(item.origin, AppendOrigin::ClientAt(_)))
+            && let Some(refused) = self.unmet_condition(led, item, batch)
+        {
+            return Ok(refused);
         }
-        let stamps_time = led.settings().message_timestamp_type == TimestampSource::LogAppendTime;
+        let stamps_time = led.stamps_time();
         let mut replica = Vec::new();
         let mut records: &[u8] = &batch.records;
         if stamps_time {
@@ -509,23 +589,6 @@ impl Appender {
         })
     }
 
-    /// Waits until this node is sure that it leads a partition, or that it does not. Records that
-    /// no other replica has confirmed are acknowledged only then.
-    async fn sure_to_lead(&self, goal: Goal) -> Result<(), AppendRefusal> {
-        let is_sure = || {
-            let led = self
-                .partitions
-                .get(goal.key)
-                .filter(|led| led.is_led_since(goal.leader_epoch));
-            match led.map(|led| self.lease.certainty_of(&led)) {
-                Some(Certainty::Sure) => Some(Ok(())),
-                Some(Certainty::InDoubt) => None,
-                Some(Certainty::CutOff) | None => Some(Err(ErrorCode::NotLeaderOrFollower.into())),
-            }
-        };
-        self.lifecycle.watch_cluster(is_sure).await
-    }
-
     /// The refusal of a batch whose partition this core does not lead.
     fn not_led(&self, item: &AppendItem) -> AppendRefusal {
         let topic = TopicRef::Id(item.key.topic);
@@ -543,6 +606,9 @@ impl Appender {
     ) -> Option<AppendRefusal> {
         let producer = facts.producer.as_ref()?;
         let base_sequence = producer.base_sequence?;
+        if planted::on("overtake-a-refused-batch") {
+            return None;
+        }
         if led.partition.producers().knows(producer.producer_id) {
             return None;
         }
@@ -565,105 +631,6 @@ impl Appender {
         });
         let message = format!("sequence {expected} of this producer was refused; send both again");
         was_refused.then(|| AppendRefusal::new(ErrorCode::NotLeaderOrFollower, message))
-    }
-
-    /// Waits until each batch is committed, or can never be.
-    async fn committed(&self, pending: Vec<AppendState>) -> Vec<AppendOutcome> {
-        let mut outcomes = Vec::with_capacity(pending.len());
-        for one in pending {
-            outcomes.push(match one {
-                AppendState::Refused(refusal) => Err(refusal),
-                AppendState::Committing { goal, appended } => {
-                    let reached = match self.reached(goal).await {
-                        Ok(()) if goal.end == End::Durable => self.sure_to_lead(goal).await,
-                        reached => reached,
-                    };
-                    reached.map(|()| appended)
-                }
-                AppendState::Repeated(original) => Box::pin(self.unless_aborted(*original)).await,
-            });
-        }
-        outcomes
-    }
-
-    /// Answers a repeated batch with its original, if the log shows that this was not aborted.
-    async fn unless_aborted(
-        &self,
-        (goal, original, producer): (Goal, AppendReceipt, ProducerId),
-    ) -> AppendOutcome {
-        self.reached(goal).await?;
-        let led = self.partitions.led(goal.key);
-        // Compaction forgets aborted transactions.
-        let led = led.filter(|led| !led.settings().cleanup_policy.compact);
-        let reader = led.map(|led| led.reader(goal.key));
-        let (reader, from) = (reader.ok_or_else(reused_sequence)?, original.base_offset);
-        let aborted = reader.aborted(&self.partitions, from, goal.offset).await;
-        let is_committed = aborted.is_ok_and(|all| {
-            let mut own = all.iter().filter(|it| it.producer_id == producer);
-            !own.any(|it| (it.first_offset..it.last_offset).contains(&from))
-        });
-        is_committed.then_some(original).ok_or_else(reused_sequence)
-    }
-
-    /// Waits until a partition has reached a goal. Fails instead of waiting for space on a full
-    /// disk, or for more replicas.
-    pub(super) async fn reached(&self, goal: Goal) -> Result<(), AppendRefusal> {
-        loop {
-            let reached = match self.partitions.get(goal.key) {
-                // The replica has moved, or its disk has failed.
-                None if self.image.replica_lane(goal.key).is_some() => {
-                    return Err(ErrorCode::NotLeaderOrFollower.into());
-                }
-                // The partition was deleted.
-                None => return Err(ErrorCode::UnknownTopicOrPartition.into()),
-                Some(hosted)
-                    if !hosted.is_led_since(goal.leader_epoch)
-                        || !self.lease.may_append(&hosted) =>
-                {
-                    return Err(ErrorCode::NotLeaderOrFollower.into());
-                }
-                Some(led) if led.end(goal.end) >= goal.offset => return Ok(()),
-                Some(_) if self.lifecycle.has_failed() => {
-                    return Err(ErrorCode::KafkaStorageError.into());
-                }
-                // The batch may still be committed later, so the client must not assume that it
-                // failed.
-                Some(led) if led.lane().is_starved() => return Err(starved()),
-                // The same here. A wait would hold up the connection's other partitions.
-                Some(led) if goal.end == End::HighWatermark && !led.has_enough_replicas() => {
-                    return Err(ErrorCode::NotEnoughReplicasAfterAppend.into());
-                }
-                Some(led) => match self.space.hang_refusal(led.lane()) {
-                    Some(refusal) => return Err(refusal),
-                    None => led.waiters().reach(goal.end, goal.offset),
-                },
-            };
-            let Some(deadline) = goal.deadline else {
-                reached.await;
-                continue;
-            };
-            let is_late = timeout(deadline.since(now()), reached).await.is_err();
-            let led = self.partitions.led(goal.key).filter(|_| is_late);
-            if led.is_some_and(|led| led.end(goal.end) < goal.offset) {
-                return Err(ErrorCode::RequestTimedOut.into());
-            }
-        }
-    }
-
-    /// As [`Appender::committed`], with the stages since `appended` for a traced request.
-    pub(super) async fn committed_in_stages(
-        &self,
-        pending: Vec<AppendState>,
-        appended: Option<Instant>,
-    ) -> (Vec<AppendOutcome>, CommitStages) {
-        // Only a wait for other nodes has a deadline.
-        let is_replicated = pending.iter().any(
-            |one| matches!(one, AppendState::Committing { goal, .. } if goal.deadline.is_some()),
-        );
-        let outcomes = self.committed(pending).await;
-        let times = &self.commit_times;
-        let stages = appended.map(|appended| times.stages((appended, now()), is_replicated));
-        (outcomes, stages.unwrap_or_default())
     }
 
     /// Queues a request of another core behind the earlier ones.
@@ -696,8 +663,8 @@ pub(super) fn begin_append(
         Err(refusal) => return AppendProgress::Done(AppendState::Refused(refusal)),
     };
     match verify::verify_first(shard, item, judged) {
-        Ok(begun) => begun,
-        Err(judged) => shard.writers.appender.begin_judged(item, judged),
+        ControlFlow::Break(begun) => begun,
+        ControlFlow::Continue(judged) => shard.writers.appender.begin_judged(item, judged),
     }
 }
 
@@ -742,15 +709,28 @@ impl HostedPartition {
         }
     }
 
-    /// What the duplicate of the batch at these offsets waits for, and its answer.
-    fn original(&self, item: &AppendItem, offsets: Range<Offset>) -> (Goal, AppendReceipt) {
-        let receipt = AppendReceipt {
+    fn stamps_time(&self) -> bool {
+        self.settings().message_timestamp_type == TimestampSource::LogAppendTime
+    }
+
+    /// The state of the duplicate of the batch at these offsets. See [`Repetition`] for `ended`.
+    fn original(
+        &self,
+        item: &AppendItem,
+        offsets: Range<Offset>,
+        ended: Option<ProducerId>,
+    ) -> AppendState {
+        let appended = AppendReceipt {
             base_offset: offsets.start,
             log_append_time_ms: -1,
             log_start: self.log_start(),
             record_count: 0,
         };
-        (self.goal(item, offsets.end), receipt)
+        let goal = self.goal(item, offsets.end);
+        if ended.is_some() || self.stamps_time() {
+            return AppendState::Repeated(Box::new((goal, appended, ended)));
+        }
+        AppendState::Committing { goal, appended }
     }
 
     /// What a batch of the log waits for that ends before `offset`.
@@ -810,10 +790,4 @@ fn admission(
 fn reused_sequence() -> AppendRefusal {
     let message = "an earlier transaction of this producer has used this sequence; abort the transaction, and begin it again";
     AppendRefusal::new(ErrorCode::UnknownProducerId, message.to_owned())
-}
-
-/// The refusal of a batch that is in memory while the disk has no space for its log file.
-fn starved() -> AppendRefusal {
-    let message = "the disk has no space for the log file that this batch needs; it may still be committed when there is space: free some space, and send it again";
-    AppendRefusal::new(ErrorCode::KafkaStorageError, message.to_owned())
 }

@@ -9,6 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
+use streambus_proto::conditions::ConditionMode;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
@@ -41,6 +42,8 @@ pub(super) struct HostedPartition {
     settings: Rc<TopicSettings>,
     /// What the topic requires of the schemas of its records, if anything.
     validation: Option<Rc<TopicValidation>>,
+    /// Whether records may ask for their offsets.
+    pub(super) conditions: ConditionMode,
     /// Whether the topic is one of the broker's own.
     is_internal: bool,
     /// Whether the topic takes the batches of producers, or those of a source.

@@ -13,6 +13,7 @@ use streambus_proto::records::{
     STEP_BYTES,
 };
 use streambus_rules::partition::BatchFacts;
+use streambus_rules::partition::conditions::BatchConditions;
 use streambus_rules::partition::producers::ProducerBatch;
 use streambus_settings::topics::TopicSettings;
 use streambus_shards::Buf;
@@ -45,6 +46,8 @@ pub(super) struct SoundBatch {
     pub(super) facts: BatchFacts,
     /// The largest timestamp of its records, if the header has another one.
     pub(super) max_timestamp: Option<i64>,
+    /// What its records ask for, if that was read.
+    pub(super) conditions: Option<Box<BatchConditions>>,
 }
 
 /// The result of [`inspect`].
@@ -264,22 +267,12 @@ impl Scan for Inspection {
         self.own_codec != Codec::None || self.codec.is_some()
     }
 
-    async fn in_steps(&self) -> Result<SoundBatch, AppendRefusal> {
-        self.scan(DecompressLimits::default()).await
+    fn is_long(&self) -> bool {
+        self.records.len() > SHORT_BYTES_MAX
     }
 
-    async fn if_short(&self) -> Result<Option<SoundBatch>, AppendRefusal> {
-        if self.records.len() > SHORT_BYTES_MAX {
-            return Ok(None);
-        }
-        let limits = DecompressLimits {
-            bytes_max: SHORT_BYTES_MAX,
-            ..DecompressLimits::default()
-        };
-        match self.scan(limits).await {
-            Err(refusal) if refusal.code == ErrorCode::MessageTooLarge => Ok(None),
-            scanned => scanned.map(Some),
-        }
+    async fn within(&self, limits: DecompressLimits) -> Result<SoundBatch, AppendRefusal> {
+        self.scan(limits).await
     }
 }
 
@@ -307,6 +300,7 @@ fn sound(records: Buf, batch: &BatchView<'_>, max_timestamp: i64) -> SoundBatch 
             producer,
         },
         max_timestamp: (max_timestamp != batch.max_timestamp()).then_some(max_timestamp),
+        conditions: None,
         records,
     }
 }

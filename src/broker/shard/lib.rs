@@ -39,6 +39,7 @@ mod append;
 pub mod asks;
 mod clock;
 mod commit_times;
+mod conditions;
 mod contents;
 pub mod core_moves;
 mod departures;

@@ -9,7 +9,7 @@ use std::task::Poll;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
-use streambus_proto::records::{self, AbortedTransaction};
+use streambus_proto::records::{self, AbortedTransaction, BatchView, TimestampType};
 use streambus_rules::partition::producers::Producers;
 use streambus_rules::tiers::ReaderId;
 use streambus_shards::{Instant, wall_ms};
@@ -144,6 +144,16 @@ impl PartitionReader {
         // The log may start within the batch that is asked for.
         let read = self.batches(from.max(ends.start), bytes_max, ends.durable_end);
         read.finish().await.ok()
+    }
+
+    /// The time that the broker has stamped on the batch at `base`, if the lane still has that.
+    pub(super) async fn append_time(&self, base: Offset) -> Option<i64> {
+        let ends = self.lane.ends(self.key)?;
+        let read = self.batches(base.max(ends.start), 1, ends.end);
+        let batches = read.finish().await.ok()?;
+        let (batch, _) = BatchView::split_first(batches.bufs.first()?).ok()?;
+        let is_stamped = batch.attributes().timestamp_type() == TimestampType::LogAppendTime;
+        (is_stamped && batch.base_offset() == base).then(|| batch.max_timestamp())
     }
 
     /// The newest record of a key before `until`, outside the `skipped` transactions.

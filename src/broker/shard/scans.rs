@@ -8,14 +8,20 @@
 //! time. So a connection with many batches takes turns with the others. Later batches of the same
 //! partition still wait for its batches, whoever sent them.
 
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::rc::Rc;
 
 use rustc_hash::FxHashMap;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::records::{BatchView, Codec, DecompressLimits, Progress};
 use streambus_shards::sync::{Line, Place};
 use streambus_storage::Lane;
 
+use super::LongWork;
 use super::asks::{AppendRefusal, ConnectionKey};
+use super::contents::unsound;
+use super::inspect::SHORT_BYTES_MAX;
 
 /// Work that reads all records of a batch.
 pub(super) trait Scan {
@@ -26,10 +32,54 @@ pub(super) trait Scan {
     fn takes_memory(&self) -> bool;
 
     /// Scans all records in steps, and yields between them.
-    async fn in_steps(&self) -> Result<Self::Outcome, AppendRefusal>;
+    async fn within(&self, limits: DecompressLimits) -> Result<Self::Outcome, AppendRefusal>;
+
+    /// Whether the batch is known to be larger than usual without a scan.
+    fn is_long(&self) -> bool {
+        false
+    }
+
+    /// As [`Scan::within`] the limits of any batch.
+    async fn in_steps(&self) -> Result<Self::Outcome, AppendRefusal> {
+        self.within(DecompressLimits::default()).await
+    }
 
     /// As [`Scan::in_steps`], but returns `None` if the batch is larger than usual.
-    async fn if_short(&self) -> Result<Option<Self::Outcome>, AppendRefusal>;
+    async fn if_short(&self) -> Result<Option<Self::Outcome>, AppendRefusal> {
+        if self.is_long() {
+            return Ok(None);
+        }
+        let limits = DecompressLimits {
+            bytes_max: SHORT_BYTES_MAX,
+            ..DecompressLimits::default()
+        };
+        match self.within(limits).await {
+            Err(refusal) if refusal.code == ErrorCode::MessageTooLarge => Ok(None),
+            scanned => scanned.map(Some),
+        }
+    }
+}
+
+/// The records of a batch without their compression.
+pub(super) async fn payload<'a>(
+    batch: &BatchView<'a>,
+    limits: DecompressLimits,
+    work: &mut LongWork,
+) -> Result<Cow<'a, [u8]>, AppendRefusal> {
+    if batch.codec() == Ok(Codec::None) {
+        return Ok(Cow::Borrowed(batch.body()));
+    }
+    let decompressor = batch.decompression(limits);
+    let mut decompressor = Box::new(decompressor.map_err(|error| unsound(&error))?);
+    let mut payload = Vec::new();
+    while decompressor
+        .step(&mut payload)
+        .map_err(|error| unsound(&error))?
+        == Progress::More
+    {
+        work.yield_if_needed().await;
+    }
+    Ok(Cow::Owned(payload))
 }
 
 /// The queues of one core. That for large batches is in the lanes, because searches by time use it.

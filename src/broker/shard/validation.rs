@@ -9,7 +9,7 @@ use std::cell::OnceCell;
 use std::rc::Rc;
 
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::records::{BatchView, Codec, DecompressLimits, Progress};
+use streambus_proto::records::{BatchView, Codec, DecompressLimits};
 use streambus_proto::validation::{
     BatchValidator, CoreValidator, RecordVerdict, TopicValidation, Validators,
 };
@@ -20,9 +20,8 @@ use streambus_telemetry::CoreMetrics;
 use super::LongWork;
 use super::asks::{AppendItem, AppendRefusal};
 use super::contents::{NAMED_RECORDS_MAX, unsound};
-use super::inspect::SHORT_BYTES_MAX;
 use super::parts::BaseParts;
-use super::scans::{Scan, Scans};
+use super::scans::{Scan, Scans, payload};
 use super::tenant_header::TenantHeaderCheck;
 
 /// The work between two yields, in the validator's units: about 100 µs.
@@ -145,42 +144,14 @@ impl Scan for ValidationPass<'_> {
         self.is_compressed
     }
 
-    async fn in_steps(&self) -> Result<PassOutcome, AppendRefusal> {
-        self.run(DecompressLimits::default()).await
-    }
-
-    async fn if_short(&self) -> Result<Option<PassOutcome>, AppendRefusal> {
-        let limits = DecompressLimits {
-            bytes_max: SHORT_BYTES_MAX,
-            ..DecompressLimits::default()
-        };
-        match self.run(limits).await {
-            Err(refusal) if refusal.code == ErrorCode::MessageTooLarge => Ok(None),
-            outcome => outcome.map(Some),
-        }
+    async fn within(&self, limits: DecompressLimits) -> Result<PassOutcome, AppendRefusal> {
+        let mut work = LongWork::default();
+        let payload = payload(&self.batch, limits, &mut work).await?;
+        self.check(&payload, &mut work).await
     }
 }
 
 impl ValidationPass<'_> {
-    async fn run(&self, limits: DecompressLimits) -> Result<PassOutcome, AppendRefusal> {
-        let mut work = LongWork::default();
-        if !self.is_compressed {
-            return self.check(self.batch.body(), &mut work).await;
-        }
-        let decompressor = self.batch.decompression(limits);
-        let mut decompressor = Box::new(decompressor.map_err(|error| unsound(&error))?);
-        let mut payload = Vec::new();
-        while decompressor
-            .step(&mut payload)
-            .map_err(|error| unsound(&error))?
-            == Progress::More
-        {
-            work.yield_if_needed().await;
-        }
-        drop(decompressor);
-        self.check(&payload, &mut work).await
-    }
-
     async fn check(
         &self,
         payload: &[u8],

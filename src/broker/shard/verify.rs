@@ -6,6 +6,7 @@
 //! producer do not overtake it. Other producers are not delayed.
 
 use std::cell::RefCell;
+use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -72,20 +73,24 @@ pub(super) fn verify_first(
     shard: &Rc<Shard>,
     item: &AppendItem,
     judged: CheckedBatch,
-) -> Result<AppendProgress, CheckedBatch> {
+) -> ControlFlow<AppendProgress, CheckedBatch> {
     let facts = match judged.inspected.transactional() {
         Some(facts) if item.origin == AppendOrigin::Client => facts,
-        _ => return Err(judged),
+        _ => return ControlFlow::Continue(judged),
     };
     let Some(producer) = facts.producer.map(|producer| producer.producer_id) else {
-        return Err(judged);
+        return ControlFlow::Continue(judged);
     };
     let key = item.key;
     let line = match shard.coordinators.verifications.line(key, producer) {
         Some(line) => line,
-        None if unverified(&shard.partitions, key, &facts).is_none() => return Err(judged),
+        None if unverified(&shard.partitions, key, &facts).is_none() => {
+            return ControlFlow::Continue(judged);
+        }
         // Its coordinator is out of reach too. Only the append's refusal sends the client away.
-        None if is_cut_off(&shard.lease, &shard.partitions, key) => return Err(judged),
+        None if is_cut_off(&shard.lease, &shard.partitions, key) => {
+            return ControlFlow::Continue(judged);
+        }
         None => shard.coordinators.verifications.begin_line(key, producer),
     };
     let (place, shard, mut item) = (line.join(), Rc::clone(shard), item.clone());
@@ -115,7 +120,7 @@ pub(super) fn verify_first(
         shard.coordinators.verifications.left(key, producer);
         pending
     });
-    Ok(AppendProgress::InLine(turn.lasting()))
+    ControlFlow::Break(AppendProgress::InLine(turn.lasting()))
 }
 
 fn is_cut_off(lease: &NodeLease, partitions: &Partitions, key: PartitionKey) -> bool {

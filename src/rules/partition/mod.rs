@@ -15,6 +15,7 @@
 //!    answer.
 
 mod aborted;
+pub mod conditions;
 pub mod custody;
 mod epochs;
 pub mod log_check;
@@ -204,6 +205,9 @@ impl Partition {
             "leader epoch {leader_epoch} after {}",
             self.leader_epoch
         );
+        if planted::on("a-new-leader-forgets-producers") && leader_epoch > self.leader_epoch {
+            self.producers = Producers::default();
+        }
         self.leader_epoch = leader_epoch;
     }
 

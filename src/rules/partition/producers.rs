@@ -407,6 +407,11 @@ impl Producers {
         window.any(|known| known.last_offset() == batch.last_offset())
     }
 
+    /// The offset after the producer's last record, if the producer is known.
+    pub(super) fn end_of(&self, id: ProducerId) -> Option<Offset> {
+        Some(self.get(id)?.window.newest()?.last_offset().next())
+    }
+
     /// Whether the producer has an open transaction.
     pub fn has_transaction(&self, id: ProducerId) -> bool {
         self.get(id)

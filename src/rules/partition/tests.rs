@@ -6,7 +6,7 @@ use super::*;
 
 const BYTES_MAX: usize = 1_000;
 
-fn plain(record_count: i32) -> BatchFacts {
+pub(super) fn plain(record_count: i32) -> BatchFacts {
     BatchFacts {
         size_bytes: 100,
         record_count,
@@ -15,7 +15,7 @@ fn plain(record_count: i32) -> BatchFacts {
 }
 
 /// One record of an idempotent producer.
-fn idempotent(id: i64, epoch: i16, base_sequence: i32) -> BatchFacts {
+pub(super) fn idempotent(id: i64, epoch: i16, base_sequence: i32) -> BatchFacts {
     let producer = ProducerBatch {
         producer_id: ProducerId(id),
         producer_epoch: ProducerEpoch(epoch),
@@ -37,7 +37,7 @@ fn transactional(id: i64, epoch: i16, base_sequence: i32) -> BatchFacts {
     batch
 }
 
-fn empty() -> Partition {
+pub(super) fn empty() -> Partition {
     Partition::new(LeaderEpoch(0), Offset(0), Offset(0), Producers::default())
 }
 

@@ -8,6 +8,7 @@ use streambus_client::driver::{AsyncClient, NewTopic, OffsetSpec};
 use streambus_client::mirror::{MirrorQuery, MirrorState};
 use streambus_client::router::Topic;
 use streambus_proto::acl::{AclOperation, ResourceType};
+use streambus_proto::conditions::{APPEND_CONDITIONS, ConditionMode};
 use streambus_proto::tenant::ALL_TENANTS_CLIENT;
 use streambus_sql::PLAN_VERSION;
 
@@ -21,6 +22,7 @@ use crate::error::{RefusalKind, Result};
 use crate::masks;
 use crate::outlets::OWN_RECORD_BYTES_MAX;
 use crate::outline::Outline;
+use crate::owner::Owner;
 use crate::ownership::password_mark;
 use crate::rights::Visitor;
 use crate::schemas::TopicSchemas;
@@ -111,6 +113,7 @@ pub(crate) async fn create(
     )];
     let policy = Box::pin(sink_policy(service, &query, &plan, &mut notes)).await?;
     if let Some(topic) = find_topic(&mut visitor.client, sink).await? {
+        Box::pin(refuse_conditions(service, &query.owner, sink)).await?;
         notes.extend(Box::pin(repeated_rows(&mut visitor.client, &topic, &new)).await);
     } else {
         let config = policy.as_deref().map(|it| ("cleanup.policy", it));
@@ -138,6 +141,18 @@ pub(crate) async fn create(
         name: new.name,
         notes,
     })
+}
+
+async fn refuse_conditions(service: &Service, owner: &Owner, sink: &str) -> Result<()> {
+    let mode = service
+        .topic_setting(owner, sink, APPEND_CONDITIONS)
+        .await?;
+    if !ConditionMode::of(Some(&mode)).is_on() {
+        return Ok(());
+    }
+    Err(RefusalKind::Invalid.because(format!(
+        "topic {sink} has {APPEND_CONDITIONS}={mode}, so it takes no transactions of a query; choose another topic"
+    )))
 }
 
 async fn readable_sources(

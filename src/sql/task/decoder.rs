@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 
+use streambus_proto::conditions::is_condition;
 use streambus_schemas::{
     DataError, Datum, Format, Framed, KEY_HEADER, Named, Schema, SchemaId, Spelling, VALUE_HEADER,
 };
@@ -544,8 +545,10 @@ fn header_of<'a>(record: &Record<'a>, name: &str) -> Option<&'a [u8]> {
 fn headers(record: &Record<'_>) -> Value<'static> {
     let mut packed = Vec::new();
     codec::put_value(&Value::Null, &mut packed);
-    // These name the schemas of this record, and would be wrong on a result.
-    let is_own = |name: &[u8]| name != KEY_HEADER.as_bytes() && name != VALUE_HEADER.as_bytes();
+    // These name the schemas and the offset of this record, and would be wrong on a result.
+    let is_own = |name: &[u8]| {
+        name != KEY_HEADER.as_bytes() && name != VALUE_HEADER.as_bytes() && !is_condition(name)
+    };
     for (name, value) in record.headers.iter().filter(|header| is_own(header.0)) {
         let value = value.map(|given| match String::from_utf8_lossy(given) {
             Cow::Owned(_) if edition::is_faithful() => bytes(given),

@@ -197,7 +197,7 @@ impl ShareReply {
         };
         for topic in &response.responses {
             for one in &topic.partitions {
-                let (index, records) = (one.partition_index, decoded(one.records).0);
+                let (index, records) = (one.partition_index, decoded(one.records));
                 reply.codes.insert(
                     index,
                     [one.error_code, one.acknowledge_error_code].map(ErrorCode::from_i16),
@@ -220,7 +220,11 @@ impl ShareReply {
 }
 
 impl Client {
-    async fn place(&self, topic: &str, index: i32) -> Result<(BrokerId, TopicId), CallError> {
+    pub(super) async fn place(
+        &self,
+        topic: &str,
+        index: i32,
+    ) -> Result<(BrokerId, TopicId), CallError> {
         let name = TopicPartition::new(topic, index);
         self.find_leaders(std::slice::from_ref(&name)).await;
         let found = self
@@ -239,39 +243,53 @@ impl Client {
         partition: i32,
     ) -> Result<BTreeMap<i64, PlainRecord>, CallError> {
         self.refresh(&[topic]).await?;
-        let (broker, topic_id) = self.place(topic, partition).await?;
-        let (mut all, mut next) = (BTreeMap::new(), Some(0));
-        while let Some(fetch_offset) = next {
-            let one = fetch_request::FetchPartition {
-                partition,
-                fetch_offset,
-                partition_max_bytes: 1 << 20,
-                ..Default::default()
+        let (mut all, mut next) = (BTreeMap::new(), 0);
+        loop {
+            let (records, _) = self.plain_records_from((topic, partition), next).await?;
+            let Some((last, _)) = records.last_key_value() else {
+                return Ok(all);
             };
-            let topic = fetch_request::FetchTopic {
-                topic_id,
-                partitions: vec![one].into(),
-                ..Default::default()
-            };
-            let request = FetchRequest {
-                topics: vec![topic].into(),
-                ..Default::default()
-            };
-            let reply = self.call(Some(broker), &request).await?;
-            let topic = reply.read()?.responses.iter().next().unwrap_or_default();
-            let one = topic.partitions.iter().next().unwrap_or_default();
-            CallError::check(one.error_code)?;
-            let (records, end) = decoded(one.records);
+            next = last + 1;
             all.extend(records);
-            next = end;
         }
-        Ok(all)
+    }
+
+    /// The records of one fetch, and the high watermark.
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub async fn plain_records_from(
+        &self,
+        (topic, partition): (&str, i32),
+        fetch_offset: i64,
+    ) -> Result<(BTreeMap<i64, PlainRecord>, i64), CallError> {
+        let (broker, topic_id) = self.place(topic, partition).await?;
+        let one = fetch_request::FetchPartition {
+            partition,
+            fetch_offset,
+            partition_max_bytes: 1 << 20,
+            ..Default::default()
+        };
+        let topic = fetch_request::FetchTopic {
+            topic_id,
+            partitions: vec![one].into(),
+            ..Default::default()
+        };
+        let request = FetchRequest {
+            topics: vec![topic].into(),
+            ..Default::default()
+        };
+        let reply = self.call(Some(broker), &request).await?;
+        let topic = reply.read()?.responses.iter().next().unwrap_or_default();
+        let one = topic.partitions.iter().next().unwrap_or_default();
+        CallError::check(one.error_code).inspect_err(|_| self.suspect())?;
+        Ok((decoded(one.records), one.high_watermark))
     }
 }
 
-/// The records of some batches by their offsets, and the end of the last batch.
-fn decoded(records: Records<'_>) -> (BTreeMap<i64, PlainRecord>, Option<i64>) {
-    let (mut all, mut end, mut scratch) = (BTreeMap::new(), None, Vec::new());
+/// The records of some batches by their offsets.
+fn decoded(records: Records<'_>) -> BTreeMap<i64, PlainRecord> {
+    let (mut all, mut scratch) = (BTreeMap::new(), Vec::new());
     let bytes = if let Records::Bytes(bytes) = records {
         bytes
     } else {
@@ -280,7 +298,6 @@ fn decoded(records: Records<'_>) -> (BTreeMap<i64, PlainRecord>, Option<i64>) {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     for batch in Batches::new(bytes) {
         let batch = batch.expect("a whole batch");
-        end = Some(batch.next_offset().0);
         for record in batch
             .records(&mut scratch, DecompressLimits::default())
             .expect("a sound batch")
@@ -300,5 +317,5 @@ fn decoded(records: Records<'_>) -> (BTreeMap<i64, PlainRecord>, Option<i64>) {
             );
         }
     }
-    (all, end)
+    all
 }

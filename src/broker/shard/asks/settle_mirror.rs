@@ -125,6 +125,11 @@ async fn begin_step(
         let topic = image.table::<MirrorTopic>().get(&key.topic);
         topic.is_some_and(|topic| topic.shares_producer_ids)
     });
+    // The source may have records that this log lacks, so a claim from there must end.
+    resets |= shard
+        .partitions
+        .get(key)
+        .is_some_and(|it| it.conditions.is_on());
     if planted::on("switch-keeps-producers") {
         resets = false;
     }

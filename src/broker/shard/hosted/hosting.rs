@@ -9,13 +9,14 @@ use std::time::Duration;
 use streambus_metadata::tables::{MirrorTopic, TierFolder, TierHead};
 use streambus_metadata::{Change, Delta, PartitionPlace, Topic};
 use streambus_planted as planted;
+use streambus_proto::conditions::ConditionMode;
 use streambus_proto::ids::{Offset, TopicId};
 use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_rules::partition::Partition;
 use streambus_rules::partition::producers::Producers;
 use streambus_settings::tiering::{DELETE_ON_DISABLE, is_on};
 use streambus_settings::topics::TopicSettings;
-use streambus_settings::validation;
+use streambus_settings::{conditions, validation};
 use streambus_shards::{sleep, spawn, wall_ms, yield_if_needed};
 use streambus_storage::RecoveredPartition;
 use streambus_telemetry::{CoreMetrics, TopicMetrics};
@@ -43,6 +44,7 @@ const JUDGE_EVERY: Duration = Duration::from_millis(200);
 struct TopicParts {
     figures: Arc<TopicMetrics>,
     settings: Rc<TopicSettings>,
+    conditions: ConditionMode,
     is_internal: bool,
 }
 
@@ -237,6 +239,7 @@ impl Hosting {
         let parts = TopicParts {
             figures: self.metrics.topics.begin(topic.id, &topic.name),
             settings: self.image.with(|image| image.topic_settings(topic)),
+            conditions: conditions::mode(&topic.configs),
             is_internal: topic.is_internal(),
         };
         let validation = validation::of_topic(&topic.name, &topic.configs).map(Rc::new);
@@ -268,7 +271,7 @@ impl Hosting {
                 continue;
             };
             hosted.validation.clone_from(&validation);
-            hosted.mirror.state = mirror;
+            (hosted.conditions, hosted.mirror.state) = (parts.conditions, mirror);
             let may_cache = self.image.with(|image| image.may_cache(topic, index));
             hosted.caching = self
                 .marks
@@ -388,6 +391,7 @@ impl Hosting {
                 lane_number,
                 settings: Rc::clone(&parts.settings),
                 validation: None,
+                conditions: parts.conditions,
                 is_internal: parts.is_internal,
                 mirror: HostedMirror::NONE,
                 waiters: Rc::default(),

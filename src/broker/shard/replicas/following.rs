@@ -447,6 +447,12 @@ impl FollowerSide {
             return ReplicateOutcome::NoMore;
         }
         assert!(!hosted.is_led(), "{key} has two writers");
+        if planted::on("followers-judge-writers")
+            && hosted.conditions.is_on()
+            && batch.producer_id().is_none()
+        {
+            return ReplicateOutcome::NoMore;
+        }
         // Nobody waits for a replica that is not in sync, so it leaves the last free space alone.
         let appended = if self.lacks_space(&hosted, key) && !self.image.is_in_sync(key) {
             Err(AppendError::NoSpace)

@@ -9,6 +9,7 @@ use std::time::Duration;
 use streambus_broker_control::Submit;
 use streambus_metadata::{Command, DeadLetterTarget, Layout, Topic};
 use streambus_planted as planted;
+use streambus_proto::conditions::is_condition;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{Offset, TopicId};
 use streambus_proto::records::{
@@ -128,7 +129,7 @@ impl LetterBatch<'_> {
         let kept = copied
             .into_iter()
             .flat_map(|record| record.headers.iter())
-            .filter(|header| !header.key.starts_with(HEADER_PREFIX));
+            .filter(|header| !header.key.starts_with(HEADER_PREFIX) && !is_condition(header.key));
         let headers: Vec<Header<'_>> = kept.take(self.bytes_max / 2).chain(own).collect();
         let letter = NewRecord {
             timestamp: wall_ms(),

@@ -1,0 +1,44 @@
+//! The controller's part of `append.conditions`. A condition holds only while no offset is given
+//! out twice, so the topic may have no setting that gives up acknowledged records.
+
+use streambus_planted as planted;
+use streambus_proto::conditions::APPEND_CONDITIONS;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::recovery::{InternalTopic, is_query_state};
+use streambus_settings::caching::{self, WRITE_CACHING};
+use streambus_settings::conditions::mode;
+use streambus_settings::layers::ConfigMap;
+
+use crate::{FIFTH_VERSION, Image, Refusal};
+
+const UNCLEAN: &str = "unclean.leader.election.enable";
+
+/// Checks the settings of a topic. One with conditions forbids unclean elections by a value of its
+/// own, so that no default of a node or of the cluster applies.
+pub(super) fn prepare(image: &Image, name: &str, configs: &mut ConfigMap) -> Result<(), Refusal> {
+    if planted::on("conditions-at-any-version") {
+        return Ok(());
+    }
+    if configs.contains_key(APPEND_CONDITIONS) {
+        image.require_version(FIFTH_VERSION)?;
+    }
+    if planted::on("conditions-with-reused-offsets") {
+        return Ok(());
+    }
+    if !mode(configs).is_on() {
+        return Ok(());
+    }
+    let is_on = |name: &&str| configs.get(*name).is_some_and(|it| caching::is_on(it));
+    let why = if InternalTopic::named(name).is_some() || is_query_state(name) {
+        "is refused for an internal topic, whose writers name no offsets".to_owned()
+    } else if let Some(other) = [WRITE_CACHING, UNCLEAN].into_iter().find(is_on) {
+        format!(
+            "can't be combined with {other}=true, which may give an offset to a second record; choose one of them"
+        )
+    } else {
+        configs.insert(UNCLEAN.to_owned(), false.to_string());
+        return Ok(());
+    };
+    let message = format!("{APPEND_CONDITIONS} {why}");
+    Err(Refusal::new(ErrorCode::InvalidConfig, message))
+}
