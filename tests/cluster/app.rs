@@ -2,6 +2,7 @@
 //!
 //! With `STREAMBUS_TEST_KAFKA=HOST:PORT`, the tests of one sound node use that broker instead.
 
+mod conditions;
 mod faults;
 mod groups;
 #[path = "../../proto/client/examples/metrics.rs"]
@@ -15,6 +16,9 @@ mod silent_leader;
 #[path = "../../proto/client/examples/tracing.rs"]
 #[expect(dead_code, reason = "its `main` reads the command line")]
 mod tracing;
+#[path = "../../proto/client/examples/trading.rs"]
+#[expect(dead_code, reason = "its `main` reads the command line")]
+mod trading;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;

@@ -135,7 +135,7 @@ def go_programs():
     place.mkdir(parents=True, exist_ok=True)
     # Go itself knows what is built already. GOTOOLCHAIN: never another compiler than this machine's.
     build = ["go", "build", "-mod=readonly"]
-    for arguments in (["-o", f"{place}/", "./franz", "./sarama", "./shares"],
+    for arguments in (["-o", f"{place}/", "./franz", "./sarama", "./sequencer", "./shares"],
                       ["-modfile=sarama-1.43.mod", "-o", f"{place}/sarama-1.43", "./sarama"]):
         run([*build, *arguments], cwd=HERE / "go", extra={"GOTOOLCHAIN": "local"})
     return place

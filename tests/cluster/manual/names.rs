@@ -12,6 +12,7 @@ use super::page::Page;
 /// Dotted names that are no settings of the broker: settings of clients or the chart, and features.
 const OTHER_NAMES: &[&str] = &[
     "max.poll.records",
+    "retry.backoff.ms",
     "metadata.recovery.strategy",
     "share.acquire.mode",
     "share.version",

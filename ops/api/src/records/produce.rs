@@ -360,7 +360,9 @@ async fn send(
         };
         tokio::time::sleep(retry.pause_for(Category::Retriable).ok_or(unwritten)?).await;
     };
+    let is_unmet = matches!(&sent, Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange));
     let receipt = sent.map_err(|error| match ApiError::from(error) {
+        error if is_unmet => ApiError::conflict(error.message),
         error if error.code == "unavailable" => ApiError::unavailable(format!(
             "{}; the records for {partition} may have been written",
             error.message
@@ -409,6 +411,7 @@ async fn send_all(
 /// Write records, and wait until all replicas in sync have them.
 ///
 /// This is no transaction. If a partition fails, the message says which records were written.
+/// On a topic with `append.conditions`, a header `streambus-at` that does not hold gives 409.
 #[utoipa::path(post, path = "/topics/{topic}/records", tag = "records", request_body = NewRecords, responses((status = 200, body = Produced)))]
 async fn produce(
     session: Session,

@@ -3,11 +3,13 @@
 use std::time::{Duration, Instant};
 
 use streambus_client::blocking::BlockingProducer;
-use streambus_client::error::ClientError;
+use streambus_client::error::{ClientError, Refusal};
 use streambus_client::partition::TopicPartition;
 use streambus_client::producer;
 use streambus_client::producer::DeliveryError;
+use streambus_proto::conditions::{APPEND_CONDITIONS, Condition};
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::Offset;
 use streambus_proto::records::NewRecord;
 use streambus_terminal::output::count;
 use streambus_terminal::progress::Progress;
@@ -46,11 +48,17 @@ impl Tally {
                  after the topic's compression"
             }
             DeliveryError::Refused(ErrorCode::InvalidRecord) => {
-                "; a compacted topic needs keys, and a topic that validates schemas needs --encode"
+                "; a compacted topic needs keys, one that validates schemas needs --encode, and \
+                 one that requires conditions needs --at"
             }
             _ => "",
         };
-        let explained = [ErrorCode::InvalidRecord, ErrorCode::PolicyViolation];
+        let explained = [
+            ErrorCode::InvalidRecord,
+            ErrorCode::InvalidRequiredAcks,
+            ErrorCode::OffsetOutOfRange,
+            ErrorCode::PolicyViolation,
+        ];
         let invalid = invalid.filter(|_| explained.map(DeliveryError::Refused).contains(&error));
         let said = invalid.map(|why| format!(" ({})", why.replace(char::is_control, " ")));
         let (partition, said) = (&delivery.partition, said.unwrap_or_default());
@@ -133,9 +141,54 @@ pub(super) enum DeliveryStop {
         .1.as_ref().map(|why| format!(" ({why})")).unwrap_or_default()
     )]
     Silent(Duration, Option<String>),
+    /// A record of a [`Chain`] is not at its offset, so no later one can be.
+    #[error("{0}")]
+    Broken(String),
     /// The producer has failed.
     #[error(transparent)]
     Failed(#[from] ClientError),
+}
+
+/// Records of one partition that must get the offsets from `first` on.
+pub(super) struct Chain {
+    first: Offset,
+    taken: i64,
+    /// Why it has ended.
+    broken: Option<String>,
+}
+
+impl Chain {
+    pub(super) fn new(first: Offset) -> Chain {
+        Chain {
+            first,
+            taken: 0,
+            broken: None,
+        }
+    }
+
+    /// The condition of the next record. Only the first may follow a record of somebody else.
+    fn condition(&mut self) -> Condition {
+        self.taken += 1;
+        match self.taken - 1 {
+            0 => Condition::at(self.first),
+            before => Condition::next(Offset(self.first.0.saturating_add(before))),
+        }
+    }
+
+    /// Takes the end of a batch, which follows `stored` records. `refusal` is the producer's first.
+    fn check(&mut self, end: &producer::Delivery, stored: u64, refusal: Option<&Refusal>) {
+        let asked = self.first.0.saturating_add_unsigned(stored);
+        let why = match (end.result, refusal) {
+            (Ok(Some(offset)), _) if offset.0 != asked => format!(
+                "the record for offset {asked} got offset {offset}, so the topic checks no conditions; set {APPEND_CONDITIONS}=required on it"
+            ),
+            (Ok(_), _) => return,
+            (Err(DeliveryError::Refused(_)), Some(refusal)) => refusal.to_string(),
+            (Err(_), _) => format!("the claim has ended at offset {asked}; read what is there"),
+        };
+        self.broken
+            .get_or_insert_with(|| format!("{}: {why}", end.partition));
+    }
 }
 
 /// A producer that counts its records and does not wait for them longer than a limit.
@@ -145,6 +198,8 @@ pub(super) struct Delivery<'c> {
     pub(super) tally: Tally,
     /// If set, it gets the end of each batch with its time. The owner empties it.
     pub(super) ended: Option<Vec<(producer::Delivery, Instant)>>,
+    /// If set, each record gets its condition.
+    pub(super) chain: Option<Chain>,
     stall: Stall,
 }
 
@@ -156,6 +211,7 @@ impl<'c> Delivery<'c> {
             progress,
             tally: Tally::default(),
             ended: None,
+            chain: None,
             stall: Stall {
                 since: None,
                 reported: false,
@@ -170,8 +226,21 @@ impl<'c> Delivery<'c> {
         partition: &TopicPartition,
         record: &NewRecord<'_>,
     ) -> Result<(), DeliveryStop> {
+        let condition = self.chain.as_mut().map(Chain::condition);
+        let own = record.headers.iter().copied();
+        let all: Option<Vec<_>> = condition
+            .as_ref()
+            .map(|it| own.chain([it.header()]).collect());
+        let record = &NewRecord {
+            headers: all.as_deref().unwrap_or(record.headers),
+            ..*record
+        };
         while !self.producer.offer(partition, record)? {
             self.turn(true, TURN)?;
+        }
+        // Only the answer to the claim shows whether the topic checks conditions.
+        if self.chain.as_ref().is_some_and(|chain| chain.taken == 1) {
+            self.flush(|| false)?;
         }
         Ok(())
     }
@@ -220,6 +289,12 @@ impl<'c> Delivery<'c> {
         self.producer.turn_within(flush, wait)?;
         let moved = self.take_delivered();
         let waits = !self.producer.is_idle();
+        if let Some(why) = self.chain.as_mut().and_then(|it| it.broken.take()) {
+            // The answers to the other records say that they are not stored.
+            self.chain = None;
+            self.flush(|| false)?;
+            return Err(DeliveryStop::Broken(why));
+        }
         match self.stall.look(waits, moved, Instant::now()) {
             Verdict::Fine => Ok(()),
             Verdict::Report => {
@@ -247,8 +322,17 @@ impl<'c> Delivery<'c> {
     fn take_delivered(&mut self) -> bool {
         let mut records = 0;
         let invalid = self.producer.first_invalid().map(str::to_owned);
+        let refusal = self.producer.refusal().map(|(_, refusal)| refusal.clone());
         for delivery in self.producer.take_delivered() {
-            records += self.tally.take(&delivery, invalid.as_deref());
+            if let Some(chain) = &mut self.chain {
+                chain.check(&delivery, self.tally.stored, refusal.as_ref());
+            }
+            let is_its = |it: &&Refusal| delivery.result == Err(DeliveryError::Refused(it.code));
+            let said = refusal
+                .as_ref()
+                .filter(is_its)
+                .and_then(|it| it.message.as_deref());
+            records += self.tally.take(&delivery, invalid.as_deref().or(said));
             if let Some(ended) = &mut self.ended {
                 ended.push((delivery, Instant::now()));
             }

@@ -3,12 +3,14 @@
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgValue, FromArgs};
-use streambus_client::blocking::{Acks, Client, ConfigResource};
+use streambus_client::blocking::{Acks, Client, ConfigEntry, ConfigResource};
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
 use streambus_client::partitioner::Partitioner;
 use streambus_client::producer::ProducerConfig;
 use streambus_operations::{partitions, topics};
+use streambus_proto::conditions::{APPEND_CONDITIONS, ConditionMode, is_condition};
+use streambus_proto::ids::Offset;
 use streambus_proto::records::{Codec, Header, NewRecord};
 use streambus_schemas::subjects::context_of;
 use streambus_terminal::bootstrap::local_broker;
@@ -23,7 +25,7 @@ use crate::line::{Lines, TooLong, split_key};
 use crate::registry::RegistryClient;
 use crate::time::seconds;
 use crate::topic::codecs::{RecordEncoder, subject_prefix};
-use crate::topic::delivery::{Delivery, DeliveryStop, Tally};
+use crate::topic::delivery::{Chain, Delivery, DeliveryStop, Tally};
 use crate::topic::separator::Separator;
 
 /// The setting that limits the size of a topic's batches.
@@ -102,6 +104,10 @@ pub(super) struct Produce {
     /// key)
     #[argh(option, short = 'p')]
     partition: Option<i32>,
+    /// write the first line only at this offset, and each further one only right behind it; the
+    /// topic needs append.conditions
+    #[argh(option)]
+    at: Option<i64>,
     /// how batches are compressed: none, gzip, snappy, lz4 or zstd (default: none)
     #[argh(option, short = 'z', default = "CodecName(Codec::None)")]
     codec: CodecName,
@@ -206,6 +212,7 @@ impl Produce {
             is_raw: self.raw,
             bytes_max: batch_bytes_max(&mut client, &self.name)?,
         };
+        let chain = self.chain(&mut client, &recipe)?;
         let input = Input::begin()?;
         let progress = if Input::is_typed() {
             // A progress bar would overwrite what the person types.
@@ -219,6 +226,7 @@ impl Produce {
             .with_acks(self.acks.0);
         let limit = Duration::from_secs(self.timeout.max(1));
         let mut delivery = Delivery::new(producer, progress, limit);
+        delivery.chain = chain;
         let mut taken = InputTotals::default();
         let mut ended = recipe.produce_lines(&input, &mut delivery, &mut taken);
         // Even after a bad line or a signal, write the lines before it.
@@ -240,6 +248,30 @@ impl Produce {
             elapsed.as_secs_f64()
         );
         Self::verdict(ended, tally, &input, taken)
+    }
+
+    /// Checks that the records can have the conditions of `--at`.
+    fn chain(&self, client: &mut Client, recipe: &Recipe<'_>) -> Result<Option<Chain>, CliError> {
+        let Some(at) = self.at else {
+            return Ok(None);
+        };
+        let name = &self.name;
+        let why = if at < 0 {
+            "an offset is not negative; give the end of the partition".to_owned()
+        } else if recipe.partitions.len() > 1 {
+            format!("{name} has several partitions; choose one with --partition")
+        } else if !self.config(0).idempotent {
+            "it needs idempotence and --acks all; leave out the flags that say otherwise".to_owned()
+        } else if recipe.headers.iter().any(|it| is_condition(it.key)) {
+            "a --header is a condition too; leave one out".to_owned()
+        } else if condition_mode(client, name)? == Some(ConditionMode::Off) {
+            format!(
+                "{name} checks no conditions; turn them on with `streambus topic alter {name} --set {APPEND_CONDITIONS}=required`"
+            )
+        } else {
+            return Ok(Some(Chain::new(Offset(at))));
+        };
+        Err(CliError::Refused(format!("--at {at} is refused: {why}")))
     }
 
     /// The encoders of keys and of values that the flags ask for.
@@ -311,6 +343,11 @@ impl Produce {
             }
             InputEnd::Wrong(CliError::Refused(why)) => parts.push(why),
             InputEnd::Wrong(error) => parts.push(error.to_string()),
+            InputEnd::Gone(DeliveryStop::Broken(why)) => {
+                // Lines that were read have failed too, so their count names no place to go on.
+                unread = false;
+                parts.push(why);
+            }
             InputEnd::Gone(stop) => parts.push(stop.to_string()),
         }
         tally.add_loss(&mut parts);
@@ -351,14 +388,29 @@ pub(super) fn setting(
     topic: &str,
     name: &str,
 ) -> Result<Option<usize>, CliError> {
-    let configs = match client.describe_configs(&ConfigResource::Topic(topic.to_owned()), false) {
-        Ok(configs) => configs,
+    Ok(settings(client, topic)?.and_then(|all| value(&all, name)?.parse().ok()))
+}
+
+/// What a topic does with conditions, if the user may see that.
+pub(super) fn condition_mode(
+    client: &mut Client,
+    topic: &str,
+) -> Result<Option<ConditionMode>, CliError> {
+    Ok(settings(client, topic)?.map(|all| ConditionMode::of(value(&all, APPEND_CONDITIONS))))
+}
+
+/// The settings of a topic, unless the broker does not return them.
+fn settings(client: &mut Client, topic: &str) -> Result<Option<Vec<ConfigEntry>>, CliError> {
+    match client.describe_configs(&ConfigResource::Topic(topic.to_owned()), false) {
+        Ok(configs) => Ok(Some(configs)),
         // The broker does not support this request, or the user may write but not describe.
-        Err(ClientError::Unsupported(_) | ClientError::Refused { .. }) => Vec::new(),
-        Err(error) => return Err(error.into()),
-    };
-    let setting = configs.iter().find(|config| config.name == name);
-    Ok(setting.and_then(|config| config.value.as_ref()?.parse().ok()))
+        Err(ClientError::Unsupported(_) | ClientError::Refused { .. }) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}
+
+fn value<'a>(settings: &'a [ConfigEntry], name: &str) -> Option<&'a str> {
+    settings.iter().find(|it| it.name == name)?.value.as_deref()
 }
 
 fn header((name, value): &(String, String)) -> Header<'_> {

@@ -21,7 +21,8 @@ pub use consumer::{ConsumerEvent, ConsumerItem, ConsumerOptions, StreamConsumer}
 pub use exactly_once::ExactlyOnceProducer;
 pub use jobs::{Job, JobStream};
 pub use producer::{
-    DeliveryFuture, OutgoingRecord, ProducerOptions, ProducerStats, Receipt, SharedProducer,
+    ClaimError, DeliveryFuture, OutgoingRecord, ProducerOptions, ProducerStats, Receipt,
+    SharedProducer, SoleDelivery, SoleWriter,
 };
 pub use record::ConsumedRecord;
 

@@ -1,6 +1,7 @@
 //! A producer that many tasks share, and that sends in the background.
 
 mod outgoing;
+mod sole;
 mod state;
 mod task;
 mod topics;
@@ -24,6 +25,7 @@ use crate::produce::Acks;
 use crate::producer::{Producer, ProducerConfig};
 use crate::versions::TransactionVersion;
 pub use outgoing::{DeliveryFuture, OutgoingRecord, Receipt};
+pub use sole::{ClaimError, SoleDelivery, SoleWriter};
 pub use state::ProducerStats;
 use state::{AppendAttempt, Intake};
 use task::ProducerTask;

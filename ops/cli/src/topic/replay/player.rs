@@ -16,6 +16,7 @@ use streambus_client::partition::TopicPartition;
 use streambus_operations::OperationError;
 use streambus_operations::recording::{MergedRecord, Pace, Recording};
 use streambus_operations::time::ago;
+use streambus_proto::conditions::is_condition;
 use streambus_proto::records::{Header, NewRecord, Record};
 
 use super::{Replay, ReplayTimestamps};
@@ -46,11 +47,12 @@ struct CopiedRecord {
 impl CopiedRecord {
     fn of(record: &Record<'_>) -> CopiedRecord {
         let header = |it: Header<'_>| (it.key.to_vec(), it.value.map(<[u8]>::to_vec));
+        let kept = record.headers.iter().filter(|it| !is_condition(it.key));
         CopiedRecord {
             timestamp: record.timestamp,
             key: record.key.map(<[u8]>::to_vec),
             value: record.value.map(<[u8]>::to_vec),
-            headers: record.headers.iter().map(header).collect(),
+            headers: kept.map(header).collect(),
         }
     }
 }

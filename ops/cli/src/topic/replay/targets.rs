@@ -11,13 +11,16 @@ use streambus_client::router::Topic;
 use streambus_operations::recording::Recording;
 use streambus_operations::time::ago;
 use streambus_operations::{ErrorKind, partitions, topics};
+use streambus_proto::conditions::ConditionMode;
 use streambus_proto::ids::TopicId;
 use streambus_proto::records::Codec;
 
 use super::preview::Preview;
 use super::{Replay, ReplayTimestamps};
 use crate::CliError;
-use crate::topic::produce::{BATCH_BYTES_DEFAULT, BATCH_BYTES_SETTING, batch_bytes_max, setting};
+use crate::topic::produce::{
+    BATCH_BYTES_DEFAULT, BATCH_BYTES_SETTING, batch_bytes_max, condition_mode, setting,
+};
 
 /// Room for the header of a batch, and for the lengths in a record.
 const FRAMING_BYTES: usize = 16 << 10;
@@ -140,6 +143,12 @@ impl ReplayTargets {
                 missing.push(new_topic(name, target.partitions, bytes));
                 continue;
             };
+            if condition_mode(client, name)? == Some(ConditionMode::Required) {
+                return Err(CliError::Refused(format!(
+                    "the target {name} has append.conditions=required, and a replay names no \
+                     offsets; choose another --prefix or --into"
+                )));
+            }
             let bytes_max = batch_bytes_max(client, name)?;
             config.batch_bytes_max = config.batch_bytes_max.min(bytes_max);
             if let Some((source, it)) = largest.filter(|(_, it)| it.bytes > bytes_max)

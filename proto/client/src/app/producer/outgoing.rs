@@ -23,7 +23,7 @@ pub struct OutgoingRecord<'a> {
     pub(super) key: Option<&'a [u8]>,
     pub(super) value: Option<&'a [u8]>,
     pub(super) timestamp: Option<i64>,
-    headers: &'a [Header<'a>],
+    pub(super) headers: &'a [Header<'a>],
     trace: Option<&'a TraceContext>,
 }
 
@@ -158,6 +158,11 @@ impl DeliveryFuture {
             offset_delta,
             waits_at: None,
         }
+    }
+
+    /// Another future of the same record, if that begins its batch.
+    pub(super) fn twin_if_first(&self) -> Option<DeliveryFuture> {
+        (self.offset_delta == 0).then(|| DeliveryFuture::new(Arc::clone(&self.batch), 0))
     }
 
     /// The result, if it is known. It never blocks.

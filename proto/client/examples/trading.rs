@@ -1,0 +1,151 @@
+//! The programs of a small trading pipeline. `ops/manual/trading.md` shows how they work together.
+//!
+//! Its arguments are `feed`, `sequencer` or `strategy`, and the address of a broker.
+
+use std::error::Error;
+use std::time::Duration;
+
+use streambus_client::app::{
+    ClaimError, Cluster, ConsumedRecord, ConsumerOptions, OutgoingRecord, SoleWriter,
+    StreamConsumer,
+};
+use streambus_client::consumer::Start;
+use streambus_client::partition::TopicPartition;
+use streambus_client::producer::ProducerConfig;
+use streambus_proto::ids::Offset;
+use streambus_proto::records::Header;
+use tokio::time::{sleep, timeout};
+
+type TradingResult<T> = Result<T, Box<dyn Error>>;
+
+/// The trades of one run of the feed.
+pub(crate) const TRADES: i32 = 2_000;
+/// A primary that writes nothing for this long is replaced. A wrong guess loses no record.
+const SILENCE: Duration = Duration::from_millis(100);
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> TradingResult<()> {
+    let address = std::env::args().nth(2).unwrap_or("127.0.0.1:9092".into());
+    let cluster = Cluster::connect(&address).await?;
+    match std::env::args().nth(1).as_deref() {
+        Some("feed") => feed(&cluster).await?,
+        Some("sequencer") => sequencer(&cluster).await.map_err(|it| it.to_string())?,
+        Some("strategy") => println!("profit: {} cents", strategy(&cluster).await?),
+        _ => return Err("name a program: feed, sequencer or strategy".into()),
+    }
+    Ok(())
+}
+
+/// Writes the trades of two gateways, each to its partition of `feed`.
+pub(crate) async fn feed(cluster: &Cluster) -> TradingResult<()> {
+    let producer = cluster.producer(ProducerConfig::default());
+    for number in 0..TRADES {
+        let (cents, size) = (10_000 + (number % 200 - 100).abs(), 1 + number % 7);
+        let trade = format!(r#"{{"cents":{cents},"size":{size}}}"#);
+        let record = OutgoingRecord::to("feed").partition(number % 2);
+        producer.send(record.key("ACME").value(&trade)).await?;
+        sleep(Duration::from_millis(1)).await;
+    }
+    Ok(producer.close().await?)
+}
+
+/// All that a sequencer knows comes from the log.
+struct Ledger {
+    log: StreamConsumer,
+    end: Offset,
+    /// Where each gateway's trades go on.
+    positions: [Offset; 2],
+}
+
+impl Ledger {
+    /// Reads until the log is silent. Returns whether it had anything new.
+    async fn follow(&mut self) -> TradingResult<bool> {
+        let before = self.end;
+        while let Ok(record) = timeout(SILENCE, self.log.recv()).await {
+            let record = record?;
+            let source = record.headers().find(|it| it.key == b"source");
+            let source = str::from_utf8(source.and_then(|it| it.value).unwrap_or_default())?;
+            let (gateway, offset) = source.split_once(':').ok_or("a trade has no source")?;
+            self.positions[gateway.parse::<usize>()?] = Offset(offset.parse()?).next();
+            self.end = record.offset().next();
+        }
+        Ok(self.end > before)
+    }
+}
+
+/// Copies each trade of `feed` to `trades` once, where its offset is its sequence number. Start as
+/// many as you like: one writes, and the others stand by.
+pub(crate) async fn sequencer(cluster: &Cluster) -> TradingResult<()> {
+    let partition = TopicPartition::new("trades", 0);
+    let config = ProducerConfig::default();
+    let mut writer = cluster.sole_writer(partition, config).await?;
+    let mut ledger = Ledger {
+        log: cluster.consumer(ConsumerOptions::of_topics(&["trades"]))?,
+        end: Offset(0),
+        positions: [Offset(0); 2],
+    };
+    loop {
+        ledger.follow().await?;
+        let start = |(index, at)| (TopicPartition::new("feed", index), Start::Offset(at));
+        let starts = (0..).zip(ledger.positions).map(start);
+        let mut feed = cluster.consumer(ConsumerOptions::of_partitions(starts))?;
+        let first = feed.recv().await?;
+        // A primary that is alive writes that trade now.
+        if !ledger.follow().await? {
+            match lead(&mut writer, &mut feed, (ledger.end, first)).await {
+                Err(error @ ClaimError::Unchecked(_)) => return Err(error.into()),
+                Err(why) => println!("standing by: {why}"),
+            }
+        }
+    }
+}
+
+/// Claims the log at `end`, and writes until that fails.
+async fn lead(
+    writer: &mut SoleWriter,
+    feed: &mut StreamConsumer,
+    (end, mut trade): (Offset, ConsumedRecord),
+) -> Result<std::convert::Infallible, ClaimError> {
+    let mut is_claimed = false;
+    loop {
+        let source = format!("{}:{}", trade.partition().index, trade.offset());
+        let headers = [Header {
+            key: b"source",
+            value: Some(source.as_bytes()),
+        }];
+        let record = OutgoingRecord::default()
+            .key(trade.key().unwrap_or_default())
+            .value(trade.value().unwrap_or_default())
+            .headers(&headers);
+        if is_claimed {
+            writer.send(record).await?;
+        } else {
+            writer.claim(end, record).await?;
+            println!("leading from offset {end}");
+            is_claimed = true;
+        }
+        trade = loop {
+            match timeout(SILENCE, feed.recv()).await {
+                Ok(next) => break next?,
+                // Only a send or a flush learns of a failure.
+                Err(_) => writer.flush().await?,
+            }
+        };
+    }
+}
+
+/// Trades on the first [`TRADES`] records of `test-trades`: it holds one share while the price
+/// rises. Returns its profit in cents.
+pub(crate) async fn strategy(cluster: &Cluster) -> TradingResult<i64> {
+    let mut trades = cluster.consumer(ConsumerOptions::of_topics(&["test-trades"]))?;
+    let (mut last, mut holds, mut profit) = (None, false, 0);
+    for _ in 0..TRADES {
+        let trade = trades.recv().await?;
+        let text = str::from_utf8(trade.value().unwrap_or_default())?;
+        let cents: i64 = text.split([':', ',']).nth(1).unwrap_or_default().parse()?;
+        let rise = cents - last.replace(cents).unwrap_or(cents);
+        profit += if holds { rise } else { 0 };
+        holds = rise > 0;
+    }
+    Ok(profit)
+}

@@ -1,0 +1,220 @@
+//! Conditional appends through `SoleWriter`, and the manual's trading pipeline.
+
+use std::pin::pin;
+use std::process::Command;
+use std::time::Duration;
+
+use serde_json::Value;
+use streambus_client::app::{ClaimError, Cluster, ConsumerOptions, OutgoingRecord, SoleWriter};
+use streambus_client::driver::{ConfigChange, ConfigOperation, ConfigOwner};
+use streambus_client::partition::TopicPartition;
+use streambus_client::produce::Acks;
+use streambus_client::producer::ProducerConfig;
+use streambus_harness::command::CommandOutput;
+use streambus_harness::site::Site;
+use streambus_proto::ids::Offset;
+use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
+use tokio::time::{sleep, timeout};
+
+use super::{PATIENCE, SMALL, on_a_node, run, runtime, trading};
+use crate::PROGRAM;
+use crate::cli::good;
+use crate::process::Broker;
+
+async fn set(cluster: &Cluster, topic: &str, (name, value): (&str, &str)) {
+    let change = ConfigChange {
+        name: name.to_owned(),
+        operation: ConfigOperation::Set(value.to_owned()),
+    };
+    let mut client = cluster.client();
+    let changes = [change];
+    let altering = client.alter_configs_of(ConfigOwner::Topic, topic, &changes, false);
+    altering.await.unwrap();
+}
+
+async fn writer(cluster: &Cluster, topic: &str) -> Result<SoleWriter, ClaimError> {
+    let config = ProducerConfig {
+        batch_bytes_max: 1,
+        ..ProducerConfig::default()
+    };
+    let partition = TopicPartition::new(topic, 1);
+    cluster.sole_writer(partition, config).await
+}
+
+fn record(text: &str) -> OutgoingRecord<'_> {
+    OutgoingRecord::default().value(text)
+}
+
+#[test]
+fn a_claim_of_one_offset_fences_a_pipeline() {
+    on_a_node("claimed", async |cluster, topic| {
+        let unchecked = writer(&cluster, topic).await;
+        assert!(matches!(unchecked, Err(ClaimError::Unchecked(_))));
+        set(&cluster, topic, ("append.conditions", "required")).await;
+        let mut one = writer(&cluster, topic).await.unwrap();
+        let mut two = writer(&cluster, topic).await.unwrap();
+        let early = one.send(record("early")).await;
+        assert!(matches!(early, Err(ClaimError::Unclaimed(_))));
+        one.claim(Offset(0), record("a0")).await.unwrap();
+        let late = two.claim(Offset(0), record("late")).await.unwrap_err();
+        assert!(late.to_string().contains("would get 1"), "{late}");
+
+        two.claim(Offset(1), record("b1")).await.unwrap();
+        let mut fenced = Vec::new();
+        for text in ["a1", "a2", "a3"] {
+            fenced.push(one.send(record(text)).await.unwrap());
+        }
+        for delivery in fenced {
+            assert!(matches!(delivery.await, Err(ClaimError::Fenced(_))));
+        }
+        let learnt = one.send(record("a4")).await;
+        assert!(matches!(learnt, Err(ClaimError::Fenced(_))));
+        assert_eq!(one.next_offset(), None);
+
+        // A record that is not taken takes no offset.
+        assert!(two.send(record(&"x".repeat(2 << 20))).await.is_err());
+        let stored = two.send(record("b2")).await.unwrap().await;
+        assert_eq!(stored.unwrap(), Offset(2));
+        one.claim(Offset(3), record("a3")).await.unwrap();
+        two.send(record("b3")).await.unwrap();
+        assert!(matches!(two.flush().await, Err(ClaimError::Fenced(_))));
+        let mut log = cluster
+            .consumer(ConsumerOptions::of_topics(&[topic]))
+            .unwrap();
+        for text in ["a0", "b1", "b2", "a3"] {
+            assert_eq!(log.recv().await.unwrap().value(), Some(text.as_bytes()));
+        }
+
+        set(&cluster, topic, ("append.conditions", "off")).await;
+        let misplaced = two.claim(Offset(0), record("b0")).await;
+        assert!(matches!(misplaced, Err(ClaimError::Unchecked(_))));
+    });
+}
+
+#[test]
+fn a_repeated_batch_gets_the_time_of_its_original() {
+    on_a_node("stamped", async |cluster, topic| {
+        set(&cluster, topic, ("message.timestamp.type", "LogAppendTime")).await;
+        let (mut client, partition) = (cluster.client(), TopicPartition::new(topic, 0));
+        let (id, epoch) = client.init_producer_id().await.unwrap();
+        let mut receipts = Vec::new();
+        for sequence in [0, 1, 0, 1] {
+            let mut batch = BatchBuilder::new(Codec::None);
+            batch.push(&NewRecord::default());
+            batch.set_producer(id, epoch, sequence);
+            let sent = client
+                .produce_batch(&partition, &batch.build(), Acks::All)
+                .await;
+            receipts.push(sent.unwrap().unwrap());
+            sleep(Duration::from_millis(20)).await;
+        }
+        assert!(receipts[0].log_append_time_ms < receipts[1].log_append_time_ms);
+        assert_eq!(receipts[..2], receipts[2..]);
+    });
+}
+
+/// Runs the block of the page that has these words.
+fn run_block(address: &str, words: &str) -> String {
+    let page = include_str!("../../../ops/manual/trading.md");
+    let mut blocks = page
+        .split("```sh\n")
+        .skip(1)
+        .filter_map(|it| it.split("```").next());
+    let block = blocks.find(|block| block.contains(words)).unwrap();
+    let script = format!(r#"streambus() {{ "$0" "$@" -b {address}; }}; {block}"#);
+    let ran = Command::new("bash")
+        .args(["-ec", &script, PROGRAM])
+        .output();
+    let ran = CommandOutput::from(ran.unwrap());
+    assert_eq!(ran.code, Some(0), "{block}: {ran:?}");
+    ran.out
+}
+
+async fn await_trades(address: &str, count: i32) {
+    let cluster = Cluster::connect(address).await.unwrap();
+    let mut log = cluster
+        .consumer(ConsumerOptions::of_topics(&["trades"]))
+        .unwrap();
+    for _ in 0..count {
+        log.recv().await.unwrap();
+    }
+}
+
+#[test]
+fn the_trading_pipeline_survives_a_frozen_primary() {
+    let site = Site::new(PROGRAM);
+    let node = site.start(0, SMALL);
+    let address = node.core.to_string();
+    run_block(&address, "topic create");
+    // Each has a runtime, and is frozen while that does not run.
+    let [primary, standby] = [(); 2].map(|()| runtime());
+    let sequence = async || trading::sequencer(&Cluster::connect(&address).await?).await;
+    let (mut first, mut second) = (pin!(sequence()), pin!(sequence()));
+    let feed = async || trading::feed(&Cluster::connect(&address).await.unwrap()).await;
+    std::thread::scope(|scope| {
+        scope.spawn(|| run(async { feed().await.unwrap() }));
+        for eighth in 1..=8 {
+            let (runtime, sequencer) = match eighth % 2 {
+                1 => (&primary, first.as_mut()),
+                _ => (&standby, second.as_mut()),
+            };
+            runtime.block_on(async {
+                let awaited = await_trades(&address, trading::TRADES * eighth / 8);
+                tokio::select! {
+                    ended = sequencer => panic!("{ended:?}"),
+                    waited = timeout(PATIENCE, awaited) => waited.unwrap(),
+                }
+            });
+        }
+    });
+    let sources = site.good(&format!(
+        "topic consume trades -b {address} -f %h{{source}}\\n"
+    ));
+    let mut sources: Vec<_> = sources.out.lines().collect();
+    sources.sort_by_key(|it| it.starts_with('1'));
+    let all = (0..2)
+        .flat_map(|gateway| (0..trading::TRADES / 2).map(move |it| format!("{gateway}:{it}")));
+    assert_eq!(sources, all.collect::<Vec<_>>());
+
+    let bars = run_block(&address, "TUMBLE");
+    let volume = |bar: &str| bar.parse::<Value>().unwrap()["volume"].as_i64().unwrap();
+    let sizes = (0..trading::TRADES).map(|number| i64::from(1 + number % 7));
+    assert_eq!(bars.lines().map(volume).sum::<i64>(), sizes.sum::<i64>());
+
+    run_block(&address, "topic replay");
+    let values = |topic| {
+        site.good(&format!(
+            "topic consume {topic} -b {address} -f %v%h{{streambus-next}}\\n"
+        ))
+        .out
+    };
+    assert!(values("trades").lines().any(|it| !it.ends_with('}')));
+    assert!(values("test-trades").lines().all(|it| it.ends_with('}')));
+    let prices = values("test-trades");
+    let prices: Vec<_> = prices
+        .lines()
+        .map(|it| it.parse::<Value>().unwrap()["cents"].as_i64().unwrap())
+        .collect();
+    let held = prices.windows(3).filter(|it| it[1] > it[0]);
+    let profit: i64 = held.map(|it| it[2] - it[1]).sum();
+    run(async {
+        let cluster = Cluster::connect(&address).await.unwrap();
+        assert_eq!(trading::strategy(&cluster).await.unwrap(), profit);
+    });
+}
+
+#[test]
+fn a_restore_into_a_new_cluster_ends_all_claims() {
+    let site = Site::without_services();
+    let [old, new] = [0, 1].map(|node| site.start(node, SMALL));
+    let folder = site.path("backup");
+    let on = |node: &Broker, line: &str| {
+        good(node.core, &line.split(' ').collect::<Vec<_>>(), b"first");
+    };
+    on(&old, "topic create t -p 1 --set append.conditions=required");
+    on(&old, "topic produce t --at 0");
+    on(&old, &format!("backup create --to {}", folder.display()));
+    on(&new, &format!("backup restore --from {}", folder.display()));
+    // A marker has offset 1.
+    on(&new, "topic produce t --at 2");
+}
