@@ -29,7 +29,10 @@ fn write_apis() {
     emit::apis(&mut keys, &apis);
     let pairs = apis.iter().map(|api| [&api.request, &api.response]);
     emit::every_message(&mut keys, "every_message", pairs);
-    let of_kafka = apis.iter().filter(|api| api.key < 10_000);
+    // For the comparison with the crate kafka-protocol, which has no streams groups.
+    let of_kafka = apis
+        .iter()
+        .filter(|api| api.key < 10_000 && !matches!(api.key, 88 | 89));
     let pairs = of_kafka.map(|api| [&api.request, &api.response]);
     emit::every_message(&mut keys, "every_kafka_message", pairs);
     write("messages.rs", &messages);

@@ -84,6 +84,16 @@ topic_records! {
 }
 
 topic_records! {
+    /// A record of a streams group in `__consumer_offsets`, from cluster version 5 on. Kafka does
+    /// not have these types, and its tools skip them. The topology is kept as a
+    /// `StreamsGroupHeartbeat` of version 0 that has nothing else.
+    StreamsRecord:
+    Epochs(StreamsEpochsKey<'a>, StreamsEpochsValue<'a>);
+    Topology(StreamsTopologyKey<'a>, StreamsTopologyValue<'a>);
+    Member(StreamsMemberKey<'a>, StreamsMemberValue<'a>);
+}
+
+topic_records! {
     /// A record of `__transaction_state`.
     TransactionRecord:
     TransactionLog(TransactionLogKey<'a>, TransactionLogValue<'a>);

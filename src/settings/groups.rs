@@ -10,6 +10,7 @@ use crate::{Scope::Cluster, Scope::Group, Scope::Node, SettingError, TextList};
 
 /// The test that shows that these settings reach the rules of groups.
 const REACHES_GROUPS: Effect = Tested("groups_have_the_brokers_settings");
+const REACHES_STREAMS: Effect = Tested("streams_groups_have_their_settings_from_version_5_on");
 
 section! {
     /// Settings for all groups together.
@@ -58,6 +59,29 @@ section! {
         /// The longest assignment interval that a group of the consumer protocol may have.
         consumer_max_assignment_interval_ms: i32 = 15_000, AtLeast(0),
             Cluster(&["group.consumer.max.assignment.interval.ms"]), REACHES_GROUPS;
+        /// The lowest assignment interval that a streams group may have.
+        streams_min_assignment_interval_ms: i32 = 0, AtLeast(0),
+            Cluster(&["group.streams.min.assignment.interval.ms"]), REACHES_STREAMS;
+        /// The highest assignment interval that a streams group may have.
+        streams_max_assignment_interval_ms: i32 = 15_000, AtLeast(0),
+            Cluster(&["group.streams.max.assignment.interval.ms"]), REACHES_STREAMS;
+        /// The lowest heartbeat interval that a streams group may have.
+        streams_min_heartbeat_interval_ms: i32 = 5_000, AtLeast(1),
+            Cluster(&["group.streams.min.heartbeat.interval.ms"]), REACHES_STREAMS;
+        /// The highest heartbeat interval that a streams group may have.
+        streams_max_heartbeat_interval_ms: i32 = 15_000, AtLeast(1),
+            Cluster(&["group.streams.max.heartbeat.interval.ms"]), REACHES_STREAMS;
+        /// The lowest session timeout that a streams group may have.
+        streams_min_session_timeout_ms: i32 = 45_000, AtLeast(1),
+            Cluster(&["group.streams.min.session.timeout.ms"]), REACHES_STREAMS;
+        /// The highest session timeout that a streams group may have.
+        streams_max_session_timeout_ms: i32 = 60_000, AtLeast(1),
+            Cluster(&["group.streams.max.session.timeout.ms"]), REACHES_STREAMS;
+        /// The most standby tasks of each task that a streams group may have.
+        streams_max_standby_replicas: i32 = 2, AtLeast(0),
+            Cluster(&["group.streams.max.standby.replicas"]), REACHES_STREAMS;
+        /// The most members of a streams group.
+        streams_max_size: i32 = i32::MAX, AtLeast(1), Cluster(&["group.streams.max.size"]), REACHES_STREAMS;
         /// The lowest assignment interval that a share group may have.
         share_min_assignment_interval_ms: i32 = 0, AtLeast(0),
             Cluster(&["group.share.min.assignment.interval.ms"]), REACHES_SHARES;
@@ -142,6 +166,22 @@ section! {
         /// The shortest time between two assignments of a group of the consumer protocol.
         consumer_assignment_interval_ms: i32 = 1_000, AtLeast(0),
             Group("consumer.assignment.interval.ms", &["group.consumer.assignment.interval.ms"]), REACHES_GROUPS;
+        /// The shortest time between two assignments of a streams group.
+        streams_assignment_interval_ms: i32 = 1_000, AtLeast(0),
+            Group("streams.assignment.interval.ms", &["group.streams.assignment.interval.ms"]), REACHES_STREAMS;
+        /// The longest time between two heartbeats in a streams group. The broker asks for them
+        /// more often, unless the group has a value of its own.
+        streams_heartbeat_interval_ms: i32 = 5_000, AtLeast(1),
+            Group("streams.heartbeat.interval.ms", &["group.streams.heartbeat.interval.ms"]), REACHES_STREAMS;
+        /// How long an empty streams group waits for more members before its first assignment.
+        streams_initial_rebalance_delay_ms: i32 = 3_000, AtLeast(0),
+            Group("streams.initial.rebalance.delay.ms", &["group.streams.initial.rebalance.delay.ms"]), REACHES_STREAMS;
+        /// How many further processes of a streams group keep the state of each task.
+        streams_num_standby_replicas: i32 = 0, AtLeast(0),
+            Group("streams.num.standby.replicas", &["group.streams.num.standby.replicas"]), REACHES_STREAMS;
+        /// A member of a streams group is removed after this time without a heartbeat.
+        streams_session_timeout_ms: i32 = 45_000, AtLeast(1),
+            Group("streams.session.timeout.ms", &["group.streams.session.timeout.ms"]), REACHES_STREAMS;
         /// The shortest time between two assignments of a share group.
         share_assignment_interval_ms: i32 = 1_000, AtLeast(0),
             Group("share.assignment.interval.ms", &["group.share.assignment.interval.ms"]), REACHES_SHARES;
@@ -177,63 +217,36 @@ impl GroupSettings {
         settings
     }
 
-    fn ranges(&mut self, groups: &GroupsConfig) -> [Range<'_>; 9] {
+    #[rustfmt::skip]
+    fn ranges(&mut self, groups: &GroupsConfig) -> [Range<'_>; 13] {
         [
-            Range {
-                name: "share.assignment.interval.ms",
-                value: &mut self.share_assignment_interval_ms,
-                least: groups.share_min_assignment_interval_ms,
-                most: groups.share_max_assignment_interval_ms,
-            },
-            Range {
-                name: "share.heartbeat.interval.ms",
-                value: &mut self.share_heartbeat_interval_ms,
-                least: groups.share_min_heartbeat_interval_ms,
-                most: groups.share_max_heartbeat_interval_ms,
-            },
-            Range {
-                name: "share.session.timeout.ms",
-                value: &mut self.share_session_timeout_ms,
-                least: groups.share_min_session_timeout_ms,
-                most: groups.share_max_session_timeout_ms,
-            },
-            Range {
-                name: "share.record.lock.duration.ms",
-                value: &mut self.share_record_lock_duration_ms,
-                least: groups.share_min_record_lock_duration_ms,
-                most: groups.share_max_record_lock_duration_ms,
-            },
-            Range {
-                name: "share.delivery.count.limit",
-                value: &mut self.share_delivery_count_limit,
-                least: groups.share_min_delivery_count_limit,
-                most: groups.share_max_delivery_count_limit,
-            },
-            Range {
-                name: "share.partition.max.record.locks",
-                value: &mut self.share_partition_max_record_locks,
-                least: groups.share_min_partition_max_record_locks,
-                most: groups.share_max_partition_max_record_locks,
-            },
-            Range {
-                name: "consumer.heartbeat.interval.ms",
-                value: &mut self.consumer_heartbeat_interval_ms,
-                least: groups.consumer_min_heartbeat_interval_ms,
-                most: groups.consumer_max_heartbeat_interval_ms,
-            },
-            Range {
-                name: "consumer.session.timeout.ms",
-                value: &mut self.consumer_session_timeout_ms,
-                least: groups.consumer_min_session_timeout_ms,
-                most: groups.consumer_max_session_timeout_ms,
-            },
-            Range {
-                name: "consumer.assignment.interval.ms",
-                value: &mut self.consumer_assignment_interval_ms,
-                least: groups.consumer_min_assignment_interval_ms,
-                most: groups.consumer_max_assignment_interval_ms,
-            },
-        ]
+            ("share.assignment.interval.ms", &mut self.share_assignment_interval_ms,
+                groups.share_min_assignment_interval_ms, groups.share_max_assignment_interval_ms),
+            ("share.heartbeat.interval.ms", &mut self.share_heartbeat_interval_ms,
+                groups.share_min_heartbeat_interval_ms, groups.share_max_heartbeat_interval_ms),
+            ("share.session.timeout.ms", &mut self.share_session_timeout_ms,
+                groups.share_min_session_timeout_ms, groups.share_max_session_timeout_ms),
+            ("share.record.lock.duration.ms", &mut self.share_record_lock_duration_ms,
+                groups.share_min_record_lock_duration_ms, groups.share_max_record_lock_duration_ms),
+            ("share.delivery.count.limit", &mut self.share_delivery_count_limit,
+                groups.share_min_delivery_count_limit, groups.share_max_delivery_count_limit),
+            ("share.partition.max.record.locks", &mut self.share_partition_max_record_locks,
+                groups.share_min_partition_max_record_locks, groups.share_max_partition_max_record_locks),
+            ("consumer.heartbeat.interval.ms", &mut self.consumer_heartbeat_interval_ms,
+                groups.consumer_min_heartbeat_interval_ms, groups.consumer_max_heartbeat_interval_ms),
+            ("consumer.session.timeout.ms", &mut self.consumer_session_timeout_ms,
+                groups.consumer_min_session_timeout_ms, groups.consumer_max_session_timeout_ms),
+            ("consumer.assignment.interval.ms", &mut self.consumer_assignment_interval_ms,
+                groups.consumer_min_assignment_interval_ms, groups.consumer_max_assignment_interval_ms),
+            ("streams.assignment.interval.ms", &mut self.streams_assignment_interval_ms,
+                groups.streams_min_assignment_interval_ms, groups.streams_max_assignment_interval_ms),
+            ("streams.heartbeat.interval.ms", &mut self.streams_heartbeat_interval_ms,
+                groups.streams_min_heartbeat_interval_ms, groups.streams_max_heartbeat_interval_ms),
+            ("streams.session.timeout.ms", &mut self.streams_session_timeout_ms,
+                groups.streams_min_session_timeout_ms, groups.streams_max_session_timeout_ms),
+            ("streams.num.standby.replicas", &mut self.streams_num_standby_replicas,
+                0, groups.streams_max_standby_replicas),
+        ].map(|(name, value, least, most)| Range { name, value, least, most })
     }
 }
 
@@ -269,21 +282,35 @@ pub fn check_together(layers: &Layers<'_>, own: &ConfigMap) -> Result<(), Settin
             value if value > most => ("less", "max", most),
             _ => continue,
         };
-        let of_broker = name.replacen('.', &format!(".{bound}."), 1);
+        let of_broker = name
+            .replacen('.', &format!(".{bound}."), 1)
+            .replace(".num.", ".");
         return Err(SettingError::Conflict(format!(
             "{name} must be {word} than or equal to group.{of_broker}, which is {limit}"
         )));
     }
-    if settings.consumer_session_timeout_ms <= settings.consumer_heartbeat_interval_ms {
-        return Err(SettingError::Conflict(
-            "consumer.session.timeout.ms must be greater than consumer.heartbeat.interval.ms"
-                .to_owned(),
-        ));
-    }
-    if settings.share_session_timeout_ms <= settings.share_heartbeat_interval_ms {
-        return Err(SettingError::Conflict(
-            "share.session.timeout.ms must be greater than share.heartbeat.interval.ms".to_owned(),
-        ));
+    for (kind, timeout, interval) in [
+        (
+            "consumer",
+            settings.consumer_session_timeout_ms,
+            settings.consumer_heartbeat_interval_ms,
+        ),
+        (
+            "share",
+            settings.share_session_timeout_ms,
+            settings.share_heartbeat_interval_ms,
+        ),
+        (
+            "streams",
+            settings.streams_session_timeout_ms,
+            settings.streams_heartbeat_interval_ms,
+        ),
+    ] {
+        if timeout <= interval {
+            return Err(SettingError::Conflict(format!(
+                "{kind}.session.timeout.ms must be greater than {kind}.heartbeat.interval.ms"
+            )));
+        }
     }
     Ok(())
 }

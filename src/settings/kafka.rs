@@ -20,7 +20,8 @@ const DIRECTORIES: &str =
     "a data directory has logs and sorted tables, no segments, and a scheduler of its own";
 const SHARE: &str =
     "share groups have one assignor, and keep their state with the offsets of groups";
-const STREAMS: &str = "there are no streams groups";
+const STREAMS: &str =
+    "streams groups have the sticky assignor, which ignores tags, and keep no description";
 const THREADS: &str = "each core serves its connections with one thread";
 const TIERED: &str = "tiered storage is built in, and the settings of [tiering] describe it";
 
@@ -68,12 +69,6 @@ pub(crate) const ABSENT: &[Setting] = &[
     kept(Scope::Topic("segment.index.bytes", &["log.index.size.max.bytes"]), Kind::Int, Bound::AtLeast(4), "10485760", SEGMENTS),
     kept(Scope::Topic("segment.jitter.ms", &["log.roll.jitter.ms", "log.roll.jitter.hours"]), Kind::Long, Bound::AtLeast(0), "0", SEGMENTS),
 
-    kept(Scope::Group("streams.assignment.interval.ms", &["group.streams.assignment.interval.ms"]), Kind::Int, Bound::AtLeast(0), "1000", STREAMS),
-    kept(Scope::Group("streams.heartbeat.interval.ms", &["group.streams.heartbeat.interval.ms"]), Kind::Int, Bound::AtLeast(1), "5000", STREAMS),
-    kept(Scope::Group("streams.initial.rebalance.delay.ms", &["group.streams.initial.rebalance.delay.ms"]), Kind::Int, Bound::AtLeast(0), "3000", STREAMS),
-    kept(Scope::Group("streams.num.standby.replicas", &["group.streams.num.standby.replicas"]), Kind::Int, Bound::AtLeast(0), "0", STREAMS),
-    kept(Scope::Group("streams.session.timeout.ms", &["group.streams.session.timeout.ms"]), Kind::Int, Bound::AtLeast(1), "45000", STREAMS),
-
     absent(&["add.partitions.to.txn.retry.backoff.max.ms"], Kind::Int, Preset::Text("100"), COORDINATORS),
     absent(&["add.partitions.to.txn.retry.backoff.ms"], Kind::Int, Preset::Text("20"), COORDINATORS),
     absent(&["alter.config.policy.class.name"], Kind::Class, Preset::Unset, PLUGINS),
@@ -116,14 +111,6 @@ pub(crate) const ABSENT: &[Setting] = &[
     absent(&["group.coordinator.cached.buffer.max.bytes"], Kind::Int, Preset::Text("1048588"), COORDINATORS),
     absent(&["group.coordinator.threads"], Kind::Int, Preset::Text("4"), COORDINATORS),
     absent(&["group.share.assignors"], Kind::List, Preset::Text("simple"), SHARE),
-    absent(&["group.streams.max.assignment.interval.ms"], Kind::Int, Preset::Text("15000"), STREAMS),
-    absent(&["group.streams.max.heartbeat.interval.ms"], Kind::Int, Preset::Text("15000"), STREAMS),
-    absent(&["group.streams.max.session.timeout.ms"], Kind::Int, Preset::Text("60000"), STREAMS),
-    absent(&["group.streams.max.size"], Kind::Int, Preset::Text("2147483647"), STREAMS),
-    absent(&["group.streams.max.standby.replicas"], Kind::Int, Preset::Text("2"), STREAMS),
-    absent(&["group.streams.min.assignment.interval.ms"], Kind::Int, Preset::Text("0"), STREAMS),
-    absent(&["group.streams.min.heartbeat.interval.ms"], Kind::Int, Preset::Text("5000"), STREAMS),
-    absent(&["group.streams.min.session.timeout.ms"], Kind::Int, Preset::Text("45000"), STREAMS),
     absent(&["initial.broker.registration.timeout.ms"], Kind::Int, Preset::Text("60000"), QUORUM),
     absent(&["inter.broker.listener.name"], Kind::String, Preset::Unset, QUORUM),
     absent(&["kafka.metrics.polling.interval.secs"], Kind::Int, Preset::Text("10"), METRICS),

@@ -216,6 +216,20 @@ impl Client {
         self.call_coordinator(subject, request, i16::MAX).await
     }
 
+    /// Finds the coordinator of a group anew, and asks it.
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub async fn ask_group<R: Request>(
+        &self,
+        group: &str,
+        request: &R,
+    ) -> Result<Reply<R>, CallError> {
+        let subject = (CoordinatorOf::Group, group.to_owned());
+        let broker = self.look_up_coordinator(subject).await?;
+        self.call(Some(broker), request).await
+    }
+
     async fn look_up_coordinator(
         &self,
         subject: (CoordinatorOf, String),

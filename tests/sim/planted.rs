@@ -6,8 +6,8 @@ use crate::checkers::Rule;
 use crate::run::{Outcome, run_seed};
 use crate::swarm::{
     FIRST_CLUSTER_SEED, compacts, decays, forgets_quickly, has_commits, has_crowd, has_members,
-    has_race, has_share_group, has_tiers, has_transactions, has_two_disks, is_lean, is_mixed,
-    may_restore, repeats, rewinds,
+    has_race, has_share_group, has_streams_group, has_tiers, has_transactions, has_two_disks,
+    is_lean, is_mixed, may_restore, repeats, rewinds,
 };
 
 /// A bug in the broker's code, behind [`planted::on`].
@@ -89,7 +89,7 @@ const fn bug_of_shares(name: &'static str, breaks: Rule, within: u64) -> Bug {
 }
 
 /// Every bug that seeds must find.
-pub const BUGS: [Bug; 45] = [
+pub const BUGS: [Bug; 46] = [
     bug("acknowledge-before-sync", Rule::LostWrite, 100),
     bug("skip-wal-crc", Rule::Garbage, 400),
     bug_of_decay("skip-table-crc", Rule::Garbage, 40),
@@ -158,6 +158,10 @@ pub const BUGS: [Bug; 45] = [
     Bug {
         seeds: has_race,
         ..bug("next-after-anybody", Rule::Chain, 20)
+    },
+    Bug {
+        seeds: has_streams_group,
+        ..bug("run-a-task-before-its-release", Rule::TwoOwners, 20)
     },
 ];
 

@@ -44,6 +44,11 @@ pub(crate) fn has_race(seed: u64) -> bool {
     seed >= FIRST_RACE_SEED && mixes(seed, "race", 50) && upgrades_from(seed).is_none()
 }
 
+/// Whether a seed has a streams group. The same holds for it.
+pub(crate) fn has_streams_group(seed: u64) -> bool {
+    seed >= FIRST_RACE_SEED && mixes(seed, "streams", 40) && upgrades_from(seed).is_none()
+}
+
 /// Whether a seed may lose a disk while its partitions have no third replica.
 pub(crate) fn is_lean(seed: u64) -> bool {
     mixes(seed, "lean", 30)
@@ -275,6 +280,13 @@ impl NodeMix {
         config.group_defaults.consumer_session_timeout_ms = 1_000;
         config.group_defaults.consumer_heartbeat_interval_ms = 200;
         config.group_defaults.consumer_assignment_interval_ms = 100;
+        config.groups.streams_min_session_timeout_ms = 1;
+        config.groups.streams_min_heartbeat_interval_ms = 50;
+        config.group_defaults.streams_session_timeout_ms = 1_000;
+        config.group_defaults.streams_heartbeat_interval_ms = 200;
+        config.group_defaults.streams_assignment_interval_ms = 100;
+        config.group_defaults.streams_initial_rebalance_delay_ms = 50;
+        config.group_defaults.streams_num_standby_replicas = 1;
     }
 }
 

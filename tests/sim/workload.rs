@@ -18,6 +18,7 @@ mod restore;
 mod rewind;
 mod share_group;
 mod sharers;
+mod tasks;
 mod tiers;
 mod topics;
 mod transactions;
@@ -43,8 +44,8 @@ use crate::dice::Dice;
 use crate::history::{FIRST_DRIFTING_PRODUCER, Recorder};
 use crate::store::SimStore;
 use crate::swarm::{
-    FaultKind, Mix, has_majority, has_race, has_share_group, has_tiers, is_mixed, rewinds,
-    upgrades_from,
+    FaultKind, Mix, has_majority, has_race, has_share_group, has_streams_group, has_tiers,
+    is_mixed, rewinds, upgrades_from,
 };
 
 pub(crate) use faults::PANIC;
@@ -70,6 +71,8 @@ pub(crate) struct Scene {
     loans: RefCell<Loans>,
     /// What the writers with conditions have got acknowledged.
     wins: race::Wins,
+    /// What the threads of the streams group have.
+    tasks: RefCell<tasks::TaskLedger>,
     /// What clients do.
     pub(crate) work: Dice,
     /// What goes wrong.
@@ -212,6 +215,7 @@ pub(crate) async fn run(world: World) -> Vec<Breach> {
         copies: Recorder::new(),
         loans: RefCell::default(),
         wins: RefCell::default(),
+        tasks: RefCell::default(),
         work,
         trouble,
         partitions: RefCell::default(),
@@ -225,13 +229,10 @@ pub(crate) async fn run(world: World) -> Vec<Breach> {
     for recorder in [&scene.recorder, &scene.copies] {
         recorder.with(|history| history.is_of_cluster = scene.mix.cluster.is_some());
     }
-    let mut breaches: Vec<Breach> = act(&scene).await.err().into_iter().collect();
-    if breaches.is_empty() && has_share_group(scene.world.seed()) {
-        breaches = share_group::finish(&scene).await;
-    }
-    if breaches.is_empty() && has_race(scene.world.seed()) {
-        breaches = race::finish(&scene).await;
-    }
+    let mut breaches = match act(&scene).await {
+        Ok(()) => finish_own_work(&scene).await,
+        Err(breach) => vec![breach],
+    };
     let images = scene.nodes.iter().flat_map(Node::images).collect();
     scene.recorder.with(|history| history.images = images);
     breaches.extend(scene.recorder.with(|history| check(history)));
@@ -248,6 +249,21 @@ pub(crate) async fn run(world: World) -> Vec<Breach> {
         if panic != faults::PANIC {
             breaches.push(Breach::liveness(format!("the broker panicked: {panic}")));
         }
+    }
+    breaches
+}
+
+/// Ends the kinds of work that keep a history of their own, and checks that.
+async fn finish_own_work(scene: &Rc<Scene>) -> Vec<Breach> {
+    let (seed, mut breaches) = (scene.world.seed(), Vec::new());
+    if has_share_group(seed) {
+        breaches.extend(share_group::finish(scene).await);
+    }
+    if has_race(seed) {
+        breaches.extend(race::finish(scene).await);
+    }
+    if has_streams_group(seed) {
+        breaches.extend(tasks::finish(scene).await);
     }
     breaches
 }
@@ -279,7 +295,7 @@ async fn act(scene: &Rc<Scene>) -> Result<(), Breach> {
         return Err(Breach::liveness("a topic could not be made".to_owned()));
     }
     let mut tasks = begin(scene);
-    tasks.extend(race::begin(scene));
+    tasks.extend(race::begin(scene).chain(tasks::begin(scene)));
     for id in share_group::MEMBERS.into_iter().filter(|_| shares) {
         let (host, client) = scene.client();
         tasks.push(

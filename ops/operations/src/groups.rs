@@ -22,7 +22,7 @@ pub struct GroupFilter {
     pub search: Option<String>,
     /// The state, in any case.
     pub state: Option<String>,
-    /// `classic`, `consumer` or `share`, in any case.
+    /// `classic`, `consumer`, `share` or `streams`, in any case.
     pub kind: Option<String>,
     /// A topic of which the group has committed offsets.
     pub topic: Option<String>,
@@ -35,7 +35,7 @@ impl GroupFilter {
         let kind = self.kind.as_deref().map(str::to_lowercase);
         if let Some(kind) = kind.as_deref().filter(|it| !known.contains(it)) {
             return Err(ErrorKind::Invalid.because(format!(
-                "{kind:?} is no type of group: use classic, consumer or share"
+                "{kind:?} is no type of group: use classic, consumer, share or streams"
             )));
         }
         let (mut groups, mut gaps) = client.gather_groups()?.partial();

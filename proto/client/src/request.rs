@@ -104,6 +104,8 @@ requests! {
     ListConfigResources: ListConfigResourcesRequest<'_> => ListConfigResourcesResponse<'f>;
     DescribeTopicPartitions: DescribeTopicPartitionsRequest<'_> => DescribeTopicPartitionsResponse<'f>;
     ShareGroupHeartbeat: ShareGroupHeartbeatRequest<'_> => ShareGroupHeartbeatResponse<'f>;
+    StreamsGroupHeartbeat: StreamsGroupHeartbeatRequest<'_> => StreamsGroupHeartbeatResponse<'f>;
+    StreamsGroupDescribe: StreamsGroupDescribeRequest<'_> => StreamsGroupDescribeResponse<'f>;
     ShareGroupDescribe: ShareGroupDescribeRequest<'_> => ShareGroupDescribeResponse<'f>;
     ShareFetch: ShareFetchRequest<'_> => ShareFetchResponse<'f>;
     ShareAcknowledge: ShareAcknowledgeRequest<'_> => ShareAcknowledgeResponse<'f>;

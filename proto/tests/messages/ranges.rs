@@ -74,6 +74,8 @@ const KAFKA: &[(i16, &str, i16, i16, i16)] = &[
     (79, "ShareAcknowledge", 1, 2, 0),
     (80, "AddRaftVoter", 0, 1, 0),
     (81, "RemoveRaftVoter", 0, 0, 0),
+    (88, "StreamsGroupHeartbeat", 0, 1, 0),
+    (89, "StreamsGroupDescribe", 0, 1, 0),
     (90, "DescribeShareGroupOffsets", 0, 1, 0),
     (91, "AlterShareGroupOffsets", 0, 0, 0),
     (92, "DeleteShareGroupOffsets", 0, 0, 0),

@@ -11,7 +11,7 @@ use streambus_proto::messages::{
     ConsumerGroupHeartbeatResponse, ImportShareProgressResponse, ShareGroupHeartbeatResponse,
 };
 use streambus_proto::tenant::{self, MARK, Quota};
-use streambus_rules::groups::{Answer, Groups};
+use streambus_rules::groups::{Answer, Groups, StreamsBeat};
 use streambus_rules::quota::Count;
 use streambus_shards::{sleep, yield_if_needed};
 
@@ -112,6 +112,9 @@ impl GroupCoordinator {
                     ..ShareGroupHeartbeatResponse::default()
                 }))
             }
+            GroupRequest::StreamsGroupHeartbeat(_) => Ok(Answer::StreamsHeartbeat(
+                StreamsBeat::refused(code, message),
+            )),
             GroupRequest::ImportShareProgress(_) => {
                 Ok(Answer::ShareImported(ImportShareProgressResponse {
                     error_code: ErrorCode::PolicyViolation.into(),
@@ -169,6 +172,9 @@ impl GroupCoordinator {
         let member = match request {
             GroupRequest::JoinGroup(it) => Some((&*it.member_id, it.group_instance_id.as_deref())),
             GroupRequest::ConsumerGroupHeartbeat(it) if it.member_epoch == 0 => {
+                Some((&*it.member_id, it.instance_id.as_deref()))
+            }
+            GroupRequest::StreamsGroupHeartbeat(it) if it.member_epoch == 0 => {
                 Some((&*it.member_id, it.instance_id.as_deref()))
             }
             GroupRequest::ShareGroupHeartbeat(it) if it.member_epoch == 0 => {

@@ -8,7 +8,8 @@ use streambus_proto::messages::{
     DeleteShareGroupOffsetsRequest, DescribeGroupsRequest, ExportShareProgressRequest,
     HeartbeatRequest, ImportShareProgressRequest, JoinGroupRequest, LeaveGroupRequest, Message,
     OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, ShareGroupDescribeRequest,
-    ShareGroupHeartbeatRequest, SyncGroupRequest, SyncShareProgressRequest, TxnOffsetCommitRequest,
+    ShareGroupHeartbeatRequest, StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest,
+    SyncGroupRequest, SyncShareProgressRequest, TxnOffsetCommitRequest,
 };
 use streambus_proto::wire::{EncodeError, Reader, Writer};
 use streambus_rules::groups::{Answer, Caller, Context, Groups, Outcome};
@@ -106,6 +107,12 @@ requests! {
     };
     ConsumerGroupDescribe(ConsumerGroupDescribeRequest) => |event, _asked| {
         event.groups.describe_consumer_group(event.caller, event.group, event.context)
+    };
+    StreamsGroupHeartbeat(StreamsGroupHeartbeatRequest) => |event, asked| {
+        event.groups.streams_heartbeat(event.caller, asked, event.context)
+    };
+    StreamsGroupDescribe(StreamsGroupDescribeRequest) => |event, asked| {
+        event.groups.describe_streams_group((event.caller, event.group, event.context), asked)
     };
     ShareGroupHeartbeat(ShareGroupHeartbeatRequest) => |event, asked| {
         event.groups.share_heartbeat((event.caller, event.group, event.context), asked)

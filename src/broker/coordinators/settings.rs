@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use streambus_metadata::{FIFTH_VERSION, FOURTH_VERSION, NodeView};
 use streambus_rules::groups::assign::Assignor;
-use streambus_rules::groups::{GroupSettings, MigrationPolicy, OwnSettings, ShareSettings};
+use streambus_rules::groups::{
+    GroupSettings, MigrationPolicy, OwnSettings, ShareSettings, StreamsSettings,
+};
 use streambus_rules::transactions::TransactionSettings;
 
 /// The settings of all groups.
@@ -43,6 +45,7 @@ pub(super) fn group_settings(image: &NodeView) -> GroupSettings {
             groups.offsets_retention_check_interval_ms.unsigned_abs(),
         ),
         share: share_settings(image, &defaults),
+        streams: (image.version() >= FIFTH_VERSION).then(|| streams_settings(image, &defaults)),
         marks_silence: image.version() >= FIFTH_VERSION,
     }
 }
@@ -55,8 +58,7 @@ pub(super) fn own_settings(image: &NodeView, group: &str) -> OwnSettings {
         let is_set = own.is_some_and(|own| own.contains_key(name));
         is_set.then(|| millis(ms))
     };
-    let has_share_settings =
-        own.is_some_and(|own| own.keys().any(|name| name.starts_with("share.")));
+    let has = |prefix| own.is_some_and(|own| own.keys().any(|name| name.starts_with(prefix)));
     OwnSettings {
         session_timeout: set(
             "consumer.session.timeout.ms",
@@ -70,7 +72,26 @@ pub(super) fn own_settings(image: &NodeView, group: &str) -> OwnSettings {
             "consumer.assignment.interval.ms",
             settings.consumer_assignment_interval_ms,
         ),
-        share: has_share_settings.then(|| share_settings(image, &settings)),
+        share: has("share.").then(|| share_settings(image, &settings)),
+        streams: has("streams.").then(|| StreamsSettings {
+            is_interval_fixed: has("streams.heartbeat.interval.ms"),
+            ..streams_settings(image, &settings)
+        }),
+    }
+}
+
+fn streams_settings(
+    image: &NodeView,
+    own: &streambus_settings::groups::GroupSettings,
+) -> StreamsSettings {
+    StreamsSettings {
+        session_timeout: millis(own.streams_session_timeout_ms),
+        heartbeat_interval: millis(own.streams_heartbeat_interval_ms),
+        is_interval_fixed: false,
+        assignment_interval: millis(own.streams_assignment_interval_ms),
+        initial_delay: millis(own.streams_initial_rebalance_delay_ms),
+        standbys: count(own.streams_num_standby_replicas),
+        max_size: count(image.settings().groups.streams_max_size),
     }
 }
 
@@ -154,6 +175,41 @@ mod tests {
     }
 
     #[test]
+    fn streams_groups_have_their_settings_from_version_5_on() {
+        let mut image = view(&[
+            ("group.streams.session.timeout.ms", "900"),
+            ("group.streams.min.session.timeout.ms", "500"),
+            ("group.streams.max.session.timeout.ms", "700"),
+            ("group.streams.heartbeat.interval.ms", "1"),
+            ("group.streams.min.heartbeat.interval.ms", "8"),
+            ("group.streams.max.heartbeat.interval.ms", "10"),
+            ("group.streams.assignment.interval.ms", "1"),
+            ("group.streams.min.assignment.interval.ms", "11"),
+            ("group.streams.max.assignment.interval.ms", "13"),
+            ("group.streams.initial.rebalance.delay.ms", "3"),
+            ("group.streams.num.standby.replicas", "5"),
+            ("group.streams.max.standby.replicas", "4"),
+            ("group.streams.max.size", "14"),
+        ]);
+        assert_eq!(group_settings(&image).streams, None);
+        image.absorb(&Delta {
+            after: image.index(),
+            index: image.index().next(),
+            changes: vec![Change::VersionFinalized { version: 5 }],
+        });
+        let expected = StreamsSettings {
+            session_timeout: millis(700),
+            heartbeat_interval: millis(8),
+            is_interval_fixed: false,
+            assignment_interval: millis(11),
+            initial_delay: millis(3),
+            standbys: 4,
+            max_size: 14,
+        };
+        assert_eq!(group_settings(&image).streams, Some(expected));
+    }
+
+    #[test]
     fn groups_have_the_brokers_settings() {
         // Proves that each setting reaches the field of its name, and that the settings of one
         // group stay within the limits.
@@ -200,6 +256,7 @@ mod tests {
             offset_metadata_max_bytes: 15,
             offsets_retention: Duration::from_mins(16),
             offsets_retention_check_interval: millis(17),
+            streams: None,
             marks_silence: false,
             ..GroupSettings::default()
         };

@@ -7,7 +7,7 @@
 use streambus_broker_kafka::call::{Call, ClusterFacts};
 use streambus_broker_kafka::close_reason::CloseReason;
 use streambus_broker_kafka::host::Host;
-use streambus_metadata::{Command, Refusal, THIRD_VERSION};
+use streambus_metadata::{Command, FIFTH_VERSION, Refusal, THIRD_VERSION};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::BrokerId;
 use streambus_proto::messages::api_versions_response::{
@@ -27,6 +27,9 @@ const FEATURES: [(&str, i16); 2] = [("group.version", 1), ("transaction.version"
 /// The feature of share groups. It comes with the cluster version that has their formats. Level 2
 /// has dead letters. Scripts turn share groups on by an upgrade to level 1, so that succeeds too.
 const SHARE_FEATURE: (&str, i16) = ("share.version", 2);
+
+/// The feature of streams groups. It comes with the cluster version that has their formats.
+const STREAMS_FEATURE: (&str, i16) = ("streams.version", 1);
 
 /// The feature for the version of the cluster.
 const CLUSTER_VERSION: &str = "streambus.version";
@@ -108,6 +111,9 @@ pub(crate) fn versions(
     if cluster.version() >= THIRD_VERSION {
         features.push((SHARE_FEATURE.0, [1, SHARE_FEATURE.1, SHARE_FEATURE.1]));
     }
+    if cluster.version() >= FIFTH_VERSION {
+        features.push((STREAMS_FEATURE.0, [STREAMS_FEATURE.1; 3]));
+    }
     features.push((
         CLUSTER_VERSION,
         [own.oldest, cluster.version(), own.newest].map(i16::from),
@@ -165,6 +171,9 @@ async fn update(
             {
                 call.require_share_groups()?;
             }
+            (name, _) if (name, update.max_version_level) == STREAMS_FEATURE => {
+                call.require_version(FIFTH_VERSION)?;
+            }
             _ => return Err(refused(&update, call.version)),
         }
     }
@@ -188,7 +197,7 @@ fn refused(update: &FeatureUpdateKey<'_>, version: i16) -> Refusal {
         "A feature version cannot be less than 0.".to_owned()
     } else if FEATURES
         .iter()
-        .chain([&SHARE_FEATURE])
+        .chain([&SHARE_FEATURE, &STREAMS_FEATURE])
         .any(|(name, has)| *name == &*update.feature && level < *has)
     {
         "This broker can't switch the feature off.".to_owned()
@@ -316,7 +325,7 @@ mod tests {
             let updates = updates
                 .into_iter()
                 .map(|(max_version_level, upgrade_type)| FeatureUpdateKey {
-                    feature: "streams.version".into(),
+                    feature: "kraft.version".into(),
                     max_version_level,
                     upgrade_type,
                     ..FeatureUpdateKey::default()
@@ -331,8 +340,8 @@ mod tests {
         };
         assert_eq!(answer(vec![], 2), (0, String::new()));
         for (update, version, part) in [
-            ((2, 1), 2, "streams.version. This broker does not support"),
-            ((0, 1), 1, "Feature streams.version not found."),
+            ((2, 1), 2, "kraft.version. This broker does not support"),
+            ((0, 1), 1, "Feature kraft.version not found."),
             ((-1, 1), 1, "cannot be less than 0"),
             ((2, 7), 1, "does not support the given upgrade type"),
             ((2, 7), 0, "This broker does not support"),

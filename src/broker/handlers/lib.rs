@@ -35,6 +35,7 @@ mod response_room;
 mod sasl;
 mod services;
 mod share_groups;
+mod streams_groups;
 mod table;
 mod tenants;
 #[cfg(test)]

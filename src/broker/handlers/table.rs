@@ -153,6 +153,8 @@ pub(crate) const TABLE: &[Row] = table! {
     ShareAcknowledge             1-2   READ     Request [Resources]                   Share;
     AddRaftVoter                 0-1   STRUCTS  Request [Cluster(Alter)]              InTurn quorum::add_raft_voter;
     RemoveRaftVoter              0-0   STRUCTS  Request [Cluster(Alter)]              InTurn quorum::remove_raft_voter;
+    StreamsGroupHeartbeat        0-1   STRUCTS  Request [Resources]                   InTurn super::streams_groups::heartbeat;
+    StreamsGroupDescribe         0-1   STRUCTS  Request [Resources]                   InTurn super::streams_groups::describe;
     DescribeShareGroupOffsets    0-1   STRUCTS  Request [Resources]                   InTurn share_groups::describe_offsets;
     AlterShareGroupOffsets       0-0   MEMBER   Request [Resources]                   InTurn share_groups::alter_offsets;
     DeleteShareGroupOffsets      0-0   MEMBER   Request [Resources]                   InTurn share_groups::delete_offsets;

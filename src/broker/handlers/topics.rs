@@ -45,6 +45,19 @@ pub(crate) async fn create_topics(
     call: &Call<impl Host>,
     request: &CreateTopicsRequest<'_>,
 ) -> Result<CreateTopicsResponse<'static>, CloseReason> {
+    let encoding = (call.version, CreateTopicsResponse::FLEXIBLE_FROM);
+    let results = create_each(call, request).await;
+    Ok(CreateTopicsResponse {
+        topics: Steps::default().array(encoding, results).await?,
+        ..CreateTopicsResponse::default()
+    })
+}
+
+/// Creates topics with the rights and quotas of the caller.
+pub(super) async fn create_each(
+    call: &Call<impl Host>,
+    request: &CreateTopicsRequest<'_>,
+) -> Vec<CreatableTopicResult<'static>> {
     let twice: BTreeSet<String> =
         duplicates(request.topics.iter().map(|topic| topic.name.into_owned())).await;
     let mut steps = Steps::default();
@@ -105,15 +118,7 @@ pub(crate) async fn create_topics(
             Err(refusal) => refused_topic(result, refusal),
         };
     }
-    let mut topics = ArrayBuilder::new(call.version, CreateTopicsResponse::FLEXIBLE_FROM);
-    for result in results {
-        steps.next().await;
-        topics.push(result)?;
-    }
-    Ok(CreateTopicsResponse {
-        topics: topics.finish(),
-        ..CreateTopicsResponse::default()
-    })
+    results
 }
 
 /// What the controller would decide.

@@ -93,6 +93,8 @@ pub(crate) fn is_open_to_tenants(api: ApiKey) -> bool {
             | A::LeaveGroup
             | A::ConsumerGroupHeartbeat
             | A::ConsumerGroupDescribe
+            | A::StreamsGroupHeartbeat
+            | A::StreamsGroupDescribe
             | A::ShareGroupHeartbeat
             | A::ShareGroupDescribe
             | A::ShareFetch

@@ -18,6 +18,7 @@ impl Groups {
             Group::Classic(group) => (&**id, group.size()),
             Group::Consumer(group) => (&**id, group.size()),
             Group::Share(group) => (&**id, group.size()),
+            Group::Streams(group) => (&**id, group.size()),
         })
     }
 
@@ -28,6 +29,7 @@ impl Groups {
             Group::Classic(group) => group.knows(member, instance),
             Group::Consumer(group) => group.knows(member, instance),
             Group::Share(group) => group.knows(member),
+            Group::Streams(group) => group.knows(member, instance),
         })
     }
 }

@@ -15,6 +15,7 @@ use super::classic::{self, ClassicGroup};
 use super::consumer::ConsumerGroup;
 use super::offsets::{Committer, Retention};
 use super::share::ShareGroup;
+use super::streams::StreamsGroup;
 use super::{Answer, Answers, Caller, Ticket, Turn};
 
 /// The kinds of groups.
@@ -30,6 +31,8 @@ pub(crate) enum Group {
     Consumer(Box<ConsumerGroup>),
     /// The members share the partitions, and acknowledge single records.
     Share(Box<ShareGroup>),
+    /// The broker assigns the tasks of an application of Kafka Streams.
+    Streams(Box<StreamsGroup>),
 }
 
 impl Group {
@@ -39,6 +42,7 @@ impl Group {
             Group::Classic(group) => group.loaded(turn),
             Group::Consumer(group) => group.loaded(turn),
             Group::Share(group) => group.loaded(turn),
+            Group::Streams(group) => group.loaded(turn),
         }
     }
 
@@ -48,15 +52,16 @@ impl Group {
             Group::Classic(group) => group.elapsed(turn),
             Group::Consumer(group) => group.elapsed(turn),
             Group::Share(group) => group.elapsed(turn),
+            Group::Streams(group) => group.elapsed(turn),
         }
     }
 
     /// Makes the group check its subscribed topics soon.
     pub(crate) fn topics_changed(&self, turn: &mut Turn<'_>) {
         match self {
-            // Members of classic groups check the topics themselves, and share groups check them
-            // with each heartbeat.
-            Group::Classic(_) | Group::Share(_) => {}
+            // Members of classic groups check the topics themselves, and share groups and streams
+            // groups check them with each heartbeat.
+            Group::Classic(_) | Group::Share(_) | Group::Streams(_) => {}
             Group::Consumer(_) => turn.wake_by(turn.context.now),
         }
     }
@@ -68,10 +73,8 @@ impl Group {
         request: &JoinGroupRequest<'_>,
         turn: &mut Turn<'_>,
     ) {
-        if let Group::Consumer(group) = self
-            && group.is_empty()
-        {
-            group.delete(turn);
+        if matches!(self, Group::Consumer(_) | Group::Streams(_)) && self.is_unused() {
+            self.delete_records(turn);
             let mut group = ClassicGroup::new(turn.context.now_ms);
             // Write the group, so that it still exists after a restart for clients that have listed
             // it.
@@ -84,7 +87,7 @@ impl Group {
                 let response = group.join(caller, request, turn);
                 turn.answer(caller.ticket, Answer::Join(response));
             }
-            Group::Share(_) => {
+            Group::Share(_) | Group::Streams(_) => {
                 let error = ErrorCode::InconsistentGroupProtocol;
                 let response = classic::join_refused(error, &request.member_id, caller.version);
                 turn.answer(caller.ticket, Answer::Join(response));
@@ -106,7 +109,7 @@ impl Group {
                 let response = response.unwrap_or_else(classic::sync_refused);
                 turn.answer(caller.ticket, Answer::Sync(response));
             }
-            Group::Share(_) => {
+            Group::Share(_) | Group::Streams(_) => {
                 let response = classic::sync_refused(ErrorCode::UnknownMemberId);
                 turn.answer(caller.ticket, Answer::Sync(response));
             }
@@ -130,7 +133,7 @@ impl Group {
                 };
                 turn.answer(caller.ticket, Answer::Heartbeat(response));
             }
-            Group::Share(_) => {
+            Group::Share(_) | Group::Streams(_) => {
                 let response = HeartbeatResponse {
                     error_code: ErrorCode::UnknownMemberId.into(),
                     ..HeartbeatResponse::default()
@@ -153,7 +156,7 @@ impl Group {
                 let response = group.leave(caller, request, turn);
                 turn.answer(caller.ticket, Answer::Leave(response));
             }
-            Group::Share(_) => {
+            Group::Share(_) | Group::Streams(_) => {
                 let response =
                     classic::leave_refused(caller.version, request, ErrorCode::UnknownMemberId);
                 turn.answer(caller.ticket, Answer::Leave(response));
@@ -177,7 +180,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.forget(ticket),
             // These answer each request at once.
-            Group::Consumer(_) | Group::Share(_) => {}
+            Group::Consumer(_) | Group::Share(_) | Group::Streams(_) => {}
         }
     }
 
@@ -185,7 +188,7 @@ impl Group {
     pub(crate) fn resign(&mut self, answers: &mut Answers) {
         match self {
             Group::Classic(group) => group.dismiss(ErrorCode::NotCoordinator, answers),
-            Group::Consumer(_) | Group::Share(_) => {}
+            Group::Consumer(_) | Group::Share(_) | Group::Streams(_) => {}
         }
     }
 
@@ -204,6 +207,7 @@ impl Group {
                 .check_commit(committer, turn)
                 .map(|()| BTreeSet::new()),
             Group::Consumer(group) => group.check_commit(committer, partitions),
+            Group::Streams(group) => group.check_commit(committer, partitions, turn),
             Group::Share(_) => Err(ErrorCode::GroupIdNotFound),
         }
     }
@@ -214,6 +218,7 @@ impl Group {
         match self {
             Group::Classic(_) | Group::Share(_) => Ok(()),
             Group::Consumer(group) => group.check_fetch(member, epoch),
+            Group::Streams(group) => group.check_fetch(member, epoch),
         }
     }
 
@@ -222,7 +227,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.check_delete_offsets(),
             // Offsets of topics that no member consumes.
-            Group::Consumer(_) => Ok(()),
+            Group::Consumer(_) | Group::Streams(_) => Ok(()),
             Group::Share(_) => Err(ErrorCode::GroupIdNotFound),
         }
     }
@@ -232,6 +237,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.retain_unread(&mut topics),
             Group::Consumer(group) => topics.retain(|topic| !group.reads(topic)),
+            Group::Streams(group) => topics.retain(|topic| !group.reads(topic)),
             Group::Share(_) => {}
         }
         topics
@@ -242,6 +248,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.retention(),
             Group::Consumer(group) => group.retention(),
+            Group::Streams(group) => group.retention(),
             Group::Share(_) => Retention::Needed,
         }
     }
@@ -252,14 +259,16 @@ impl Group {
             Group::Classic(group) => !group.is_empty(),
             Group::Consumer(group) => !group.is_empty(),
             Group::Share(group) => group.size() > 0,
+            Group::Streams(group) => group.size() > 0,
         }
     }
 
-    /// The number of members, if this is a consumer group.
+    /// The number of members, if this is a consumer group or a streams group.
     pub(crate) fn consumer_members(&self) -> usize {
         match self {
             Group::Classic(_) | Group::Share(_) => 0,
             Group::Consumer(group) => group.size(),
+            Group::Streams(group) => group.size(),
         }
     }
 
@@ -269,6 +278,7 @@ impl Group {
             Group::Classic(group) => (group.state_name(), group.size()),
             Group::Consumer(group) => (group.state_name(), group.size()),
             Group::Share(group) => (group.state_name(), group.size()),
+            Group::Streams(group) => (group.state_name(), group.size()),
         }
     }
 
@@ -278,6 +288,15 @@ impl Group {
             Group::Classic(group) => group.bytes(),
             Group::Consumer(group) => group.bytes(),
             Group::Share(group) => group.bytes(),
+            Group::Streams(group) => group.bytes(),
+        }
+    }
+
+    /// The memory of a topology, which outlasts the members.
+    pub(crate) fn topology_bytes(&self) -> usize {
+        match self {
+            Group::Streams(group) => group.topology_bytes(),
+            Group::Classic(_) | Group::Consumer(_) | Group::Share(_) => 0,
         }
     }
 
@@ -287,6 +306,7 @@ impl Group {
             Group::Classic(group) => group.listed(id),
             Group::Consumer(group) => group.listed(id),
             Group::Share(group) => group.listed(id),
+            Group::Streams(group) => group.listed(id),
         }
     }
 
@@ -294,7 +314,7 @@ impl Group {
     pub(crate) fn described(&self, id: &str) -> Option<DescribedGroup<'static>> {
         match self {
             Group::Classic(group) => Some(group.described(id)),
-            Group::Consumer(_) | Group::Share(_) => None,
+            Group::Consumer(_) | Group::Share(_) | Group::Streams(_) => None,
         }
     }
 
@@ -303,6 +323,7 @@ impl Group {
         match self {
             Group::Classic(group) => group.is_unused(),
             Group::Consumer(group) => group.is_empty(),
+            Group::Streams(group) => group.size() == 0,
             // Its progress never expires.
             Group::Share(_) => false,
         }
@@ -311,10 +332,15 @@ impl Group {
     /// Writes that the group was deleted.
     pub(crate) fn delete(&self, turn: &mut Turn<'_>) {
         turn.is_deleted = true;
+        self.delete_records(turn);
+    }
+
+    fn delete_records(&self, turn: &mut Turn<'_>) {
         match self {
             Group::Classic(_) => ClassicGroup::delete(turn),
             Group::Consumer(group) => group.delete(turn),
             Group::Share(group) => group.delete(turn),
+            Group::Streams(group) => group.delete(turn),
         }
     }
 }

@@ -12,6 +12,7 @@
 //! | how members of the classic protocol rebalance | `classic` |
 //! | how members of the new protocol (KIP-848) get partitions | `consumer` |
 //! | the members and the progress of share groups (KIP-932) | `share` |
+//! | how Kafka Streams gets its tasks (KIP-1071) | `streams` |
 //! | who may commit offsets, and when they expire | `offsets` |
 //! | which member gets which partition, if the broker assigns | [`assign`] |
 
@@ -27,6 +28,7 @@ mod outcome;
 mod replay;
 mod settings;
 mod share;
+mod streams;
 mod topics;
 mod turn;
 
@@ -50,7 +52,8 @@ pub use consumer::{Pattern, PatternError};
 pub use memory::CoreMemory;
 pub(crate) use memory::MemoryShare;
 pub use outcome::{Answer, Answers, BatchNumber, Outcome, Ticket};
-pub use settings::{GroupSettings, MigrationPolicy, OwnSettings, ShareSettings};
+pub use settings::{GroupSettings, MigrationPolicy, OwnSettings, ShareSettings, StreamsSettings};
+pub use streams::{StreamsBeat, check_streams_heartbeat, topics_of_topology};
 pub use topics::{Topic, Topics};
 pub use turn::{Caller, Context};
 
@@ -129,7 +132,7 @@ impl Entry {
         let (offsets, members) = (self.offsets.bytes(), self.group.bytes());
         debug_assert!(offsets == 0 || !self.offsets.is_empty(), "{self:?}");
         debug_assert!(members == 0 || !self.group.is_unused(), "{self:?}");
-        let bytes = fixed + offsets + members;
+        let bytes = fixed + offsets + members + self.group.topology_bytes();
         total.resize(self.bytes, bytes);
         self.bytes = bytes;
     }
@@ -327,7 +330,10 @@ impl Groups {
     ) -> Option<Outcome> {
         let is_full = self.memory.core_bytes() >= BYTES_MAX;
         let entry = self.by_id.get_mut(id)?;
-        self.consumer_members -= entry.group.consumer_members();
+        // Members from the log count from the first event of their group on.
+        if !entry.is_replayed {
+            self.consumer_members -= entry.group.consumer_members();
+        }
         let of_tenant = context.topics.of_group(id);
         let context = &Context {
             topics: of_tenant.as_deref().unwrap_or(context.topics),

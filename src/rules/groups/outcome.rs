@@ -7,6 +7,7 @@ use streambus_proto::messages::delete_groups_response::DeletableGroupResult;
 use streambus_proto::messages::describe_groups_response::DescribedGroup;
 use streambus_proto::messages::offset_fetch_response::OffsetFetchResponseGroup;
 use streambus_proto::messages::share_group_describe_response::DescribedGroup as DescribedShareGroup;
+use streambus_proto::messages::streams_group_describe_response::DescribedGroup as DescribedStreamsGroup;
 use streambus_proto::messages::{
     ConsumerGroupHeartbeatResponse, DeleteShareGroupOffsetsResponse, ExportShareProgressResponse,
     HeartbeatResponse, ImportShareProgressResponse, JoinGroupResponse, LeaveGroupResponse,
@@ -14,6 +15,7 @@ use streambus_proto::messages::{
     SyncShareProgressResponse, TxnOffsetCommitResponse,
 };
 
+use super::StreamsBeat;
 use super::admin::Listing;
 
 /// The number that the driver gave to a request. The answer has the same number.
@@ -44,6 +46,8 @@ pub enum Answer {
     ConsumerDescribed(DescribedConsumerGroup<'static>),
     Described(DescribedGroup<'static>),
     Deleted(DeletableGroupResult<'static>),
+    StreamsHeartbeat(Box<StreamsBeat>),
+    StreamsDescribed(Box<DescribedStreamsGroup<'static>>),
     ShareHeartbeat(ShareGroupHeartbeatResponse<'static>),
     ShareDescribed(DescribedShareGroup<'static>),
     ShareExported(ExportShareProgressResponse<'static>),
@@ -88,6 +92,8 @@ responses! {
     ShareImported(ImportShareProgressResponse<'a>);
     ShareDeleted(DeleteShareGroupOffsetsResponse<'a>);
     ShareSynced(SyncShareProgressResponse<'a>);
+    StreamsHeartbeat(Box<StreamsBeat>);
+    StreamsDescribed(Box<DescribedStreamsGroup<'a>>);
     Listed(Listing);
 }
 

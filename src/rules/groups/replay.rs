@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use streambus_proto::coordinators::{GroupRecord, OffsetCommitKey, OffsetCommitValue};
+use streambus_proto::coordinators::{
+    GroupRecord, OffsetCommitKey, OffsetCommitValue, StreamsRecord,
+};
 use streambus_proto::ids::ProducerId;
 use streambus_proto::wire::DecodeError;
 
@@ -35,7 +37,10 @@ impl Groups {
                 self.replay_offset(producer, &key, value.as_ref());
             }
             Some(record) => self.replay_consumer(record),
-            None => self.replay_share(key, value)?,
+            None => match StreamsRecord::decode(key, value)? {
+                Some(record) => self.replay_streams(record, value.is_some())?,
+                None => self.replay_share(key, value)?,
+            },
         }
         Ok(())
     }

@@ -52,6 +52,8 @@ pub struct GroupSettings {
     pub offsets_retention_check_interval: Duration,
     /// `group.share.*`
     pub share: ShareSettings,
+    /// `group.streams.*`. `None` before cluster version 5.
+    pub streams: Option<StreamsSettings>,
     /// Whether the record of a classic group may mark silent members. It needs cluster version 5.
     pub marks_silence: bool,
 }
@@ -69,6 +71,39 @@ pub struct ShareSettings {
     pub max_size: usize,
 }
 
+/// The settings of a streams group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct StreamsSettings {
+    /// `streams.session.timeout.ms`
+    pub session_timeout: Duration,
+    /// `streams.heartbeat.interval.ms`: the longest interval.
+    pub heartbeat_interval: Duration,
+    /// Whether the group has set that interval itself. Members then get no shorter one.
+    pub is_interval_fixed: bool,
+    /// `streams.assignment.interval.ms`
+    pub assignment_interval: Duration,
+    /// `streams.initial.rebalance.delay.ms`
+    pub initial_delay: Duration,
+    /// `streams.num.standby.replicas`
+    pub standbys: usize,
+    /// `group.streams.max.size`
+    pub max_size: usize,
+}
+
+impl Default for StreamsSettings {
+    fn default() -> StreamsSettings {
+        StreamsSettings {
+            session_timeout: Duration::from_secs(45),
+            heartbeat_interval: Duration::from_secs(5),
+            is_interval_fixed: false,
+            assignment_interval: Duration::from_secs(1),
+            initial_delay: Duration::from_secs(3),
+            standbys: 0,
+            max_size: usize::MAX,
+        }
+    }
+}
+
 /// Settings of a single consumer group, limited by those for all groups.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct OwnSettings {
@@ -80,6 +115,8 @@ pub struct OwnSettings {
     pub assignment_interval: Option<Duration>,
     /// `share.*`
     pub share: Option<ShareSettings>,
+    /// `streams.*`
+    pub streams: Option<StreamsSettings>,
 }
 
 impl OwnSettings {
@@ -92,7 +129,7 @@ impl OwnSettings {
             session_timeout: Some(Duration::from_secs(3)),
             heartbeat_interval: Some(Duration::from_millis(500)),
             assignment_interval: Some(Duration::ZERO),
-            share: None,
+            ..OwnSettings::default()
         }
     }
 }
@@ -159,6 +196,7 @@ impl Default for GroupSettings {
                 assignment_interval: Duration::from_secs(1),
                 max_size: 200,
             },
+            streams: Some(StreamsSettings::default()),
             marks_silence: true,
         }
     }

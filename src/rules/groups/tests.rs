@@ -16,4 +16,5 @@ mod offsets;
 mod rolling;
 mod share;
 mod stage;
+mod streams;
 mod targets;

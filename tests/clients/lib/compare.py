@@ -15,6 +15,7 @@ from lib.compare_allowed import ALLOWED
 from lib.compare_cases import CASES, CREDENTIAL, RECORDS, TOPICS
 from lib.compare_groups import GROUP_CASES, GROUP_SEQUENCES
 from lib.compare_shares import SHARE_CASES, SHARE_SEQUENCES
+from lib.compare_streams import STREAMS_CASES, STREAMS_SEQUENCES
 from lib.compare_steps import SEQUENCES
 from lib.compare_transactions import TRANSACTION_CASES, TRANSACTION_SEQUENCES
 from lib.outcome import Outcome
@@ -273,11 +274,11 @@ def run(kafka_address, our_address):
         yield compare_sequence(title, steps, kafka, ours)
     for side in (kafka, ours):
         side.make_coordinators()
-    cases = [*CASES, *GROUP_CASES, *TRANSACTION_CASES, *SHARE_CASES]
+    cases = [*CASES, *GROUP_CASES, *TRANSACTION_CASES, *SHARE_CASES, *STREAMS_CASES]
     names = list(dict.fromkeys(case[0] for case in cases))
     for name in names:
         yield compare_api(name, [case[1:] for case in cases if case[0] == name], kafka, ours)
-    for title, steps in {**GROUP_SEQUENCES, **TRANSACTION_SEQUENCES, **SHARE_SEQUENCES}.items():
+    for title, steps in {**GROUP_SEQUENCES, **TRANSACTION_SEQUENCES, **SHARE_SEQUENCES, **STREAMS_SEQUENCES}.items():
         yield compare_sequence(title, steps, kafka, ours)
     yield judged("dead letters", *compare_letters.run(kafka, ours, differences))
     by_key = {api.key: name for name, api in apis.items()}

@@ -14,6 +14,7 @@ from lib.cluster import wait_until
 from lib.compare_allowed import Allowed
 from lib.compare_cases import CASES, TIMEOUT, TOPICS, create, delete_records, fetch, topic_id
 from lib.compare_shares import SHARE_CASES
+from lib.compare_streams import STREAMS_CASES
 from lib.outcome import Outcome
 from lib.secured import ADMIN, APIS
 
@@ -51,7 +52,7 @@ OWN_CASES = [
     ("EndTxn", TAKEN, {**PRODUCER, "committed": True}, 0),
     ("DescribeTransactions", TAKEN, {"transactional_ids": [TAKEN]}, 0),
 ]
-ALL_CASES = [*CASES, *groups.GROUP_CASES, *transactions.TRANSACTION_CASES, *SHARE_CASES, *OWN_CASES]
+ALL_CASES = [*CASES, *groups.GROUP_CASES, *transactions.TRANSACTION_CASES, *SHARE_CASES, *STREAMS_CASES, *OWN_CASES]
 # Kafka never answers a denied request for the users null. An empty list means all users too.
 FOR_KAFKA = {("DescribeUserScramCredentials", "all"): {"users": []}}
 CODE = r"(.*\.)?error_code"

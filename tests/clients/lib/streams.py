@@ -20,9 +20,10 @@ STEP_TIMEOUT_S = 150
 class Application:
     """The process that counts. Use it in a `with`."""
 
-    def __init__(self, bootstrap, log):
+    def __init__(self, bootstrap, log, *settings):
         self._state = tempfile.TemporaryDirectory(prefix="streambus-word-count-")
-        self._command = ["java", "-Xmx256m", "-cp", tools.java_classpath(), "WordCount", bootstrap, self._state.name]
+        self._command = ["java", "-Xmx256m", "-cp", tools.java_classpath(), "WordCount", bootstrap, self._state.name,
+                         *settings]
         self._log, self._process = log, None
 
     def __enter__(self):
@@ -32,6 +33,11 @@ class Application:
     def start(self):
         """Starts it; it finds its work by itself."""
         self._process = subprocess.Popen(self._command, stdin=subprocess.DEVNULL, stdout=self._log, stderr=self._log)
+
+    def stop(self):
+        """As an operator: it leaves its group."""
+        self._process.terminate()
+        self._process.wait(STEP_TIMEOUT_S)
 
     def kill(self):
         """As a crash."""

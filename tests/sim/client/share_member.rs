@@ -6,7 +6,6 @@ use std::rc::Rc;
 
 use streambus_client::partition::TopicPartition;
 use streambus_client::request::{Reply, Request};
-use streambus_client::router::CoordinatorOf;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{BrokerId, TopicId};
 use streambus_proto::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
@@ -90,9 +89,7 @@ impl ShareMember {
     /// # Errors
     /// [`CallError`].
     pub async fn ask<R: Request>(&self, request: &R) -> Result<Reply<R>, CallError> {
-        let subject = (CoordinatorOf::Group, Self::GROUP.to_owned());
-        let broker = self.client.look_up_coordinator(subject).await?;
-        self.client.call(Some(broker), request).await
+        self.client.ask_group(Self::GROUP, request).await
     }
 
     /// Joins with epoch 0, and leaves with -1. Returns the heartbeat interval.

@@ -15,7 +15,7 @@ use crate::checkers::{Breach, disk};
 use crate::client::{Client, Reader};
 use crate::cluster::Node;
 use crate::history::{History, Log, Pass, Recorder};
-use crate::swarm::{has_share_group, is_mixed};
+use crate::swarm::{has_share_group, has_streams_group, is_mixed};
 
 /// How long clients work on after healing.
 const WORK_ON_MS: (u64, u64) = (200, 1_500);
@@ -264,6 +264,7 @@ async fn disk_at_rest(scene: &Rc<Scene>) -> Vec<Breach> {
         wal_file_bytes: scene.mix.node.wal_file_bytes,
         empty: !scene.mix.has_groups()
             && !has_share_group(scene.world.seed())
+            && !has_streams_group(scene.world.seed())
             && !scene.mix.has_transactions,
         rest_bytes_max: REST_BYTES_MAX,
     };

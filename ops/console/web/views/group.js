@@ -61,13 +61,19 @@ export default function Group({ group, tab }) {
   );
 }
 
+/** @type {Map<unknown, RegExp>} */
+const PREFIXES = new Map([
+  ["share", /^(share|errors)\./],
+  ["streams", /^streams\./],
+]);
+
 /**
  * Every group has the settings of all protocols.
  * @param {import("../api.js").Setting} setting
  * @param {GroupDetails} details
  */
 const applies = ({ name, source }, { protocol }) =>
-  source === "group" || (protocol === "share" ? /^(share|errors)\./ : /^consumer\./).test(name);
+  source === "group" || (PREFIXES.get(protocol) ?? /^consumer\./).test(name);
 
 /** @param {{ own: GroupDetails }} props */
 function Progress({ own }) {

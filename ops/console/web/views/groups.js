@@ -39,6 +39,7 @@ export default function Groups() {
             ["classic", "Classic"],
             ["consumer", "Consumer"],
             ["share", "Share"],
+            ["streams", "Streams"],
           ],
           protocol,
           (chosen) => setParams({ protocol: chosen }),

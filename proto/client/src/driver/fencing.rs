@@ -29,6 +29,7 @@ pub(super) fn may_be_abandoned(key: ApiKey) -> bool {
             | ApiKey::DescribeGroups
             | ApiKey::ConsumerGroupDescribe
             | ApiKey::ShareGroupDescribe
+            | ApiKey::StreamsGroupDescribe
             | ApiKey::DescribeShareGroupOffsets
             | ApiKey::ExportShareProgress
             | ApiKey::DescribeLogDirs

@@ -9,7 +9,7 @@ use streambus_proto::messages::offset_commit_request::{
 };
 use streambus_proto::messages::{
     ConsumerGroupDescribeRequest, DeleteGroupsRequest, DescribeGroupsRequest,
-    FindCoordinatorRequest, ListGroupsRequest, OffsetFetchRequest,
+    FindCoordinatorRequest, ListGroupsRequest, OffsetFetchRequest, StreamsGroupDescribeRequest,
     consumer_group_describe_response,
 };
 
@@ -42,7 +42,7 @@ pub struct ListedGroup {
     pub id: String,
     /// Kafka's name of its state, such as `Stable`; empty if the broker does not say.
     pub state: String,
-    /// `classic`, `consumer` (KIP-848) or `share`; empty if the broker does not say.
+    /// `classic`, `consumer` (KIP-848), `share` or `streams`; empty if the broker does not say.
     pub kind: String,
     /// What its members do: `consumer` if they read topics; empty if it never had members.
     pub protocol_type: String,
@@ -55,7 +55,7 @@ pub struct GroupDescription {
     pub id: String,
     /// Kafka's name of its state, such as `Stable`.
     pub state: String,
-    /// `classic`, `consumer` (KIP-848) or `share`.
+    /// `classic`, `consumer` (KIP-848), `share` or `streams`.
     pub kind: &'static str,
     /// How partitions are assigned; empty if it has no members.
     pub assignor: String,
@@ -128,11 +128,80 @@ impl AsyncClient {
                 Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => error,
                 described => return described,
             };
-            match client.describe_share_group(group, coordinator).await {
-                Err(ClientError::Unsupported(_)) => Err(absent),
-                Err(error) if error.code() == Some(ErrorCode::UnsupportedVersion) => Err(absent),
+            let is_absent = |error: &ClientError| {
+                use ErrorCode::{GroupIdNotFound, UnsupportedVersion};
+                matches!(error, ClientError::Unsupported(_))
+                    || matches!(error.code(), Some(GroupIdNotFound | UnsupportedVersion))
+            };
+            let absent = match client.describe_share_group(group, coordinator).await {
+                Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => error,
+                Err(error) if is_absent(&error) => absent,
+                described => return described,
+            };
+            match client.describe_streams_group(group, coordinator).await {
+                Err(error) if is_absent(&error) => Err(absent),
                 described => described,
             }
+        })
+    }
+
+    /// A member's assignment is the input partitions of its active tasks.
+    async fn describe_streams_group(
+        &mut self,
+        group: &str,
+        coordinator: BrokerId,
+    ) -> Result<GroupDescription, ClientError> {
+        let request = StreamsGroupDescribeRequest {
+            group_ids: vec![group.into()].into(),
+            ..Default::default()
+        };
+        let reply = self.call(Some(coordinator), &request).await?;
+        let answer = reply.read()?;
+        let described = answer.groups.iter().next();
+        let described = described.ok_or_else(|| unanswered(group))?;
+        let message = described.error_message.as_deref();
+        ClientError::check(group, described.error_code, message)?;
+        let parts = described.topology.iter().flat_map(|it| &it.subtopologies);
+        let inputs = parts.flatten().map(|part| {
+            let managed = part.repartition_source_topics.iter().map(|it| it.name);
+            let names: Vec<_> = part.source_topics.iter().chain(managed).collect();
+            (part.subtopology_id, names)
+        });
+        let inputs: BTreeMap<_, _> = inputs.collect();
+        // The inputs of a task may differ in their number of partitions.
+        let names: Vec<&str> = inputs.values().flatten().map(|name| &**name).collect();
+        self.metadata(Some(&names)).await?;
+        let members = described.members.iter().map(|member| {
+            let mut assignment = Vec::new();
+            for tasks in &member.assignment.active_tasks {
+                for topic in inputs.get(&tasks.subtopology_id).into_iter().flatten() {
+                    let own = tasks
+                        .partitions
+                        .iter()
+                        .map(|it| TopicPartition::new(&**topic, it));
+                    assignment.extend(own.filter(|it| self.router.partition(it).is_some()));
+                }
+            }
+            assignment.sort_unstable();
+            GroupMember {
+                id: member.member_id.into_owned(),
+                instance_id: member.instance_id.map(std::borrow::Cow::into_owned),
+                client_id: member.client_id.into_owned(),
+                host: member.client_host.into_owned(),
+                assignment,
+            }
+        });
+        Ok(GroupDescription {
+            members: members.collect(),
+            id: group.to_owned(),
+            state: described.group_state.to_string(),
+            kind: "streams",
+            assignor: described
+                .assignor_name
+                .as_deref()
+                .unwrap_or("sticky")
+                .to_owned(),
+            coordinator,
         })
     }
 

@@ -96,6 +96,8 @@ fn no_request_reaches_a_denied_group_or_transactional_id() {
             OffsetDeleteRequest 0 { group_id: name() }
             DescribeGroupsRequest 5 { groups: vec![name()].into() }
             ConsumerGroupDescribeRequest 0 { group_ids: vec![name()].into() }
+            StreamsGroupHeartbeatRequest 1 { group_id: name() }
+            StreamsGroupDescribeRequest 1 { group_ids: vec![name()].into() }
             ShareGroupHeartbeatRequest 1 { group_id: name() }
             ShareGroupDescribeRequest 1 { group_ids: vec![name()].into() }
             ShareFetchRequest 2 { group_id: Some(name()), member_id: Some(name()) }

@@ -17,13 +17,14 @@ use streambus_proto::messages::offset_delete_response::{
 use streambus_proto::messages::offset_fetch_response::{
     OffsetFetchResponsePartitions, OffsetFetchResponseTopics,
 };
+use streambus_proto::messages::streams_group_describe_response::DescribedGroup as DescribedStreamsGroup;
 use streambus_proto::messages::txn_offset_commit_response::{
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
 use streambus_proto::messages::{
     OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, TxnOffsetCommitRequest,
 };
-use streambus_rules::groups::Answer;
+use streambus_rules::groups::{Answer, topics_of_topology};
 
 use super::Call;
 use crate::access::Operation::{self, Describe, Read};
@@ -108,6 +109,16 @@ impl<H: Host> Call<H> {
                 Answer::ConsumerDescribed(group) if !self.may_see_topics_of(&group) => Err(DENIED),
                 answer => Ok(answer),
             },
+            GroupRequest::StreamsGroupHeartbeat(asked) => {
+                for name in asked.topology.iter().flat_map(topics_of_topology) {
+                    self.authorize(Describe, Topic(&name))?;
+                }
+                ask(request).await
+            }
+            GroupRequest::StreamsGroupDescribe(_) => match ask(request).await? {
+                Answer::StreamsDescribed(group) if !self.may_see_topology_of(&group) => Err(DENIED),
+                answer => Ok(answer),
+            },
             GroupRequest::ShareGroupHeartbeat(_)
             | GroupRequest::ShareGroupDescribe(_)
             | GroupRequest::ExportShareProgress(_)
@@ -172,6 +183,23 @@ impl<H: Host> Call<H> {
             assignment.topic_partitions = seen.collect();
         }
         answer
+    }
+
+    fn may_see_topology_of(&self, group: &DescribedStreamsGroup<'_>) -> bool {
+        let parts = group.topology.iter().flat_map(|it| &it.subtopologies);
+        parts.flatten().all(|part| {
+            let managed = part
+                .repartition_source_topics
+                .iter()
+                .chain(&part.state_changelog_topics);
+            let names = part
+                .source_topics
+                .iter()
+                .chain(&part.repartition_sink_topics);
+            names
+                .chain(managed.map(|it| it.name))
+                .all(|name| self.may_see(Topic(&name)))
+        })
     }
 
     /// Whether the connection may see all topics that the members subscribe to or have.

@@ -148,12 +148,14 @@ fn operation(request: GroupRequest<'_>) -> Operation {
         | GroupRequest::LeaveGroup(_)
         | GroupRequest::SyncGroup(_)
         | GroupRequest::ConsumerGroupHeartbeat(_)
+        | GroupRequest::StreamsGroupHeartbeat(_)
         | GroupRequest::ShareGroupHeartbeat(_)
         | GroupRequest::ImportShareProgress(_)
         | GroupRequest::SyncShareProgress(_) => Operation::Read,
         GroupRequest::OffsetFetch(_)
         | GroupRequest::DescribeGroups(_)
         | GroupRequest::ConsumerGroupDescribe(_)
+        | GroupRequest::StreamsGroupDescribe(_)
         | GroupRequest::ShareGroupDescribe(_)
         | GroupRequest::ExportShareProgress(_) => Operation::Describe,
         GroupRequest::DeleteGroups(_)

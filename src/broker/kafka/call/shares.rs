@@ -205,8 +205,15 @@ impl<H: Host> Call<H> {
     /// # Errors
     /// The refusal for the client.
     pub fn require_share_groups(&self) -> Result<(), Refusal> {
-        self.broker
-            .image(|image| image.require_version(THIRD_VERSION))
+        self.require_version(THIRD_VERSION)
+    }
+
+    /// Checks that the cluster has finalized a version.
+    ///
+    /// # Errors
+    /// The refusal for the client.
+    pub fn require_version(&self, version: u8) -> Result<(), Refusal> {
+        self.broker.image(|image| image.require_version(version))
     }
 
     /// Passes a request about a share group to `ask`, as far as the connection may use its topics.

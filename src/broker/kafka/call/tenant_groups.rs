@@ -33,6 +33,7 @@ pub(super) async fn ask_within(
         GroupRequest::LeaveGroup(asked) => renamed!(LeaveGroup, asked),
         GroupRequest::OffsetDelete(asked) => renamed!(OffsetDelete, asked),
         GroupRequest::ConsumerGroupHeartbeat(asked) => renamed!(ConsumerGroupHeartbeat, asked),
+        GroupRequest::StreamsGroupHeartbeat(asked) => renamed!(StreamsGroupHeartbeat, asked),
         GroupRequest::ShareGroupHeartbeat(asked) => renamed!(ShareGroupHeartbeat, asked),
         GroupRequest::ImportShareProgress(asked) => renamed!(ImportShareProgress, asked),
         GroupRequest::OffsetCommit(asked) => {
@@ -58,6 +59,7 @@ pub(super) async fn ask_within(
         | GroupRequest::ExportShareProgress(_)
         | GroupRequest::DeleteShareGroupOffsets(_)
         | GroupRequest::SyncShareProgress(_)
+        | GroupRequest::StreamsGroupDescribe(_)
         | GroupRequest::DescribeGroups(_)
         | GroupRequest::DeleteGroups(_)
         | GroupRequest::ConsumerGroupDescribe(_) => ask(&stored, request).await,
@@ -75,6 +77,10 @@ fn without(prefix: &str, mut answer: Answer) -> Answer {
             (Some(&mut group.group_id), group.error_message.as_mut())
         }
         Answer::ConsumerHeartbeat(response) => (None, response.error_message.as_mut()),
+        Answer::StreamsHeartbeat(beat) => (None, beat.response.error_message.as_mut()),
+        Answer::StreamsDescribed(group) => {
+            (Some(&mut group.group_id), group.error_message.as_mut())
+        }
         Answer::ShareDescribed(group) => (Some(&mut group.group_id), group.error_message.as_mut()),
         Answer::ShareHeartbeat(response) => (None, response.error_message.as_mut()),
         Answer::ShareExported(response) => (None, response.error_message.as_mut()),

@@ -5,20 +5,20 @@ use streambus_proto::ids::TopicId;
 use super::taken::TakenPartitions;
 
 /// A partition of a topic.
-pub(super) type PartitionId = (TopicId, i32);
+pub(crate) type PartitionId = (TopicId, i32);
 
 /// A partition that a member has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct HeldPartition {
-    pub(super) partition: PartitionId,
+pub(crate) struct HeldPartition {
+    pub(crate) partition: PartitionId,
     /// The epoch in which the member got it. Commits from earlier epochs do not come from this
     /// member.
-    pub(super) since: i32,
+    pub(crate) since: i32,
 }
 
 /// How far a member has reached its target.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum State {
+pub(crate) enum State {
     /// The member has all its target partitions.
     #[default]
     Stable,
@@ -30,31 +30,31 @@ pub(super) enum State {
 
 /// A member's partitions. The lists are sorted and have no partition in common.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Current {
-    pub(super) epoch: i32,
+pub(crate) struct Current {
+    pub(crate) epoch: i32,
     /// The previous epoch. A member that missed a response still names it.
-    pub(super) previous_epoch: i32,
-    pub(super) state: State,
-    pub(super) assigned: Vec<HeldPartition>,
+    pub(crate) previous_epoch: i32,
+    pub(crate) state: State,
+    pub(crate) assigned: Vec<HeldPartition>,
     /// The partitions that it must still give up.
-    pub(super) revoking: Vec<HeldPartition>,
+    pub(crate) revoking: Vec<HeldPartition>,
 }
 
 /// The target of a member, and what is known of its situation.
-pub(super) struct Goal<'a> {
+pub(crate) struct Goal<'a> {
     /// The epoch of the target assignment.
-    pub(super) epoch: i32,
+    pub(crate) epoch: i32,
     /// The partitions that the member should have, sorted.
-    pub(super) partitions: &'a [PartitionId],
+    pub(crate) partitions: &'a [PartitionId],
     /// Whether the member subscribes to a topic. Its subscription may have changed since the target
     /// was computed.
-    pub(super) subscribes: &'a dyn Fn(TopicId) -> bool,
+    pub(crate) subscribes: &'a dyn Fn(TopicId) -> bool,
     /// The partitions that the member says it has, sorted. `None` if it did not say.
-    pub(super) owned: Option<&'a [PartitionId]>,
+    pub(crate) owned: Option<&'a [PartitionId]>,
     /// The partitions that any member has.
-    pub(super) taken: &'a TakenPartitions,
+    pub(crate) taken: &'a TakenPartitions,
     /// Whether the member has just changed its subscription.
-    pub(super) resubscribed: bool,
+    pub(crate) resubscribed: bool,
 }
 
 impl Goal<'_> {
@@ -69,12 +69,43 @@ impl Goal<'_> {
 
 impl Current {
     /// Whether nothing is left to do until there is another target.
-    pub(super) fn is_settled(&self, epoch: i32) -> bool {
+    pub(crate) fn is_settled(&self, epoch: i32) -> bool {
         self.state == State::Stable && self.epoch == epoch
     }
 
+    /// The epoch in which the member got the partition, if it still has it.
+    pub(crate) fn since(&self, partition: PartitionId) -> Option<i32> {
+        let lists = [&self.assigned, &self.revoking].into_iter();
+        let mut found = lists.filter_map(|list| {
+            let place = list.binary_search_by_key(&partition, |held| held.partition);
+            place.ok().map(|place| list[place].since)
+        });
+        found.next()
+    }
+
+    /// Whether the member has had these partitions since the epoch that it names (KIP-1251). It may
+    /// not know the newest epoch.
+    pub(crate) fn may_commit(&self, epoch: i32, partitions: &[PartitionId]) -> bool {
+        let current = self.epoch;
+        let mut partitions = partitions.iter();
+        epoch == current
+            || epoch < current
+                && partitions.all(|own| self.since(*own).is_some_and(|since| since <= epoch))
+    }
+
+    /// That of a static member which has left for a while. It keeps its partitions.
+    pub(crate) fn parked(&self) -> Current {
+        let unused = |held: &HeldPartition| HeldPartition { since: 0, ..*held };
+        Current {
+            epoch: super::LEAVE_FOR_A_WHILE,
+            assigned: self.assigned.iter().map(unused).collect(),
+            revoking: Vec::new(),
+            ..*self
+        }
+    }
+
     /// The member's partitions after the next step. May be unchanged.
-    pub(super) fn next(&self, goal: &Goal<'_>) -> Current {
+    pub(crate) fn next(&self, goal: &Goal<'_>) -> Current {
         let has_to_revoke = self.state == State::Revoking && goal.may_use(&self.revoking);
         if has_to_revoke || self.is_settled(goal.epoch) {
             if goal.resubscribed {

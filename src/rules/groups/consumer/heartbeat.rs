@@ -15,6 +15,7 @@ use super::ConsumerGroup;
 use super::current::{Current, PartitionId};
 use super::member::Member;
 use super::pattern::Pattern;
+use super::roster::{Enrolled, Roster};
 use crate::groups::assign::Assignor;
 use crate::groups::{Caller, GroupSettings, ID_BYTES_MAX, MemberId, Turn};
 
@@ -22,7 +23,7 @@ use crate::groups::{Caller, GroupSettings, ID_BYTES_MAX, MemberId, Turn};
 /// keeps its partitions.
 pub(crate) const JOIN: i32 = 0;
 const LEAVE: i32 = -1;
-pub(super) const LEAVE_FOR_A_WHILE: i32 = -2;
+pub(crate) const LEAVE_FOR_A_WHILE: i32 = -2;
 /// From this version on, members choose their own ids.
 const OWN_ID_FROM: i16 = 1;
 /// The most bytes of topic names that a member subscribes to. They are written as one record.
@@ -255,53 +256,24 @@ impl ConsumerGroup {
         caller: &Caller<'_>,
         request: &ConsumerGroupHeartbeatRequest<'_>,
     ) -> Result<Sender, MemberRefusal> {
-        let id = &*request.member_id;
-        let known = self.members.get_key_value(id);
-        let joins = request.member_epoch == JOIN;
-        let new_id = || match id {
+        let new_id = || match &*request.member_id {
             // Kafka generates ids of this form too.
             "" => TopicId(caller.random.to_be_bytes()).to_string().into(),
             id => id.into(),
         };
-        let Some(instance) = request.instance_id.as_deref() else {
-            return match known {
-                Some((id, member)) => member
-                    .check_epoch(request)
-                    .map(|()| Sender::Known(id.clone())),
-                None if joins => Ok(Sender::New(new_id())),
-                None => Err(unknown_member(id)),
-            };
-        };
-        let Some(owner) = self.instances.get(instance) else {
-            if !joins {
-                return Err(unknown_member(instance));
-            }
-            // A dynamic member may become a static one.
-            let known = known.map(|(id, _)| Sender::Known(id.clone()));
-            return Ok(known.unwrap_or_else(|| Sender::New(new_id())));
-        };
-        let member = &self.members[owner];
-        if **owner == *id {
-            return member
-                .check_epoch(request)
-                .map(|()| Sender::Known(owner.clone()));
+        let owned = || request.topic_partitions.as_ref().map(owned);
+        self.roster().sender(
+            (&request.member_id, request.instance_id.as_deref()),
+            (request.member_epoch, &owned),
+            new_id,
+        )
+    }
+
+    fn roster(&self) -> Roster<'_, Member> {
+        Roster {
+            members: &self.members,
+            instances: &self.instances,
         }
-        if !joins {
-            let message = format!("Instance {instance} is now member {owner}, not {id}.");
-            return Err(MemberRefusal::new(ErrorCode::FencedInstanceId, message));
-        }
-        if member.current.epoch != LEAVE_FOR_A_WHILE && member.profile.classic.is_none() {
-            let message = format!("Instance {instance} is still used by member {owner}.");
-            return Err(MemberRefusal::new(ErrorCode::UnreleasedInstanceId, message));
-        }
-        if known.is_some() {
-            let message = format!("Member {id} can't take instance {instance} from {owner}.");
-            return Err(MemberRefusal::new(ErrorCode::FencedInstanceId, message));
-        }
-        Ok(Sender::Returned {
-            old: owner.clone(),
-            id: new_id(),
-        })
     }
 
     /// Handles a heartbeat of a member that stays, after [`admit`](ConsumerGroup::admit).
@@ -379,9 +351,7 @@ impl ConsumerGroup {
         let longest = settings.consumer_heartbeat_interval;
         let shortest = settings.consumer_min_heartbeat_interval.min(longest);
         let asked_interval = if current.is_settled(self.epoch) {
-            let members = u32::try_from(turn.context.core_members).unwrap_or(u32::MAX);
-            let fair = INTERVAL_FOR_A_MEMBER.saturating_mul(members);
-            fair.max(STABLE_INTERVAL).clamp(shortest, longest)
+            stable_interval(turn).clamp(shortest, longest)
         } else {
             shortest
         };
@@ -398,28 +368,11 @@ impl ConsumerGroup {
         request: &ConsumerGroupHeartbeatRequest<'_>,
         turn: &mut Turn<'_>,
     ) -> Result<ConsumerGroupHeartbeatResponse<'static>, MemberRefusal> {
-        let id = &*request.member_id;
-        let id = match request.instance_id.as_deref() {
-            None => self.members.get_key_value(id).map(|(id, _)| id),
-            Some(instance) => match self.instances.get(instance) {
-                Some(owner) if **owner != *id => {
-                    let message = format!("Instance {instance} is now member {owner}, not {id}.");
-                    return Err(MemberRefusal::new(ErrorCode::FencedInstanceId, message));
-                }
-                owner => owner,
-            },
-        };
-        let Some(id) = id.cloned() else {
-            return Err(unknown_member(&request.member_id));
-        };
+        let named = (&*request.member_id, request.instance_id.as_deref());
+        let id = self.roster().leaver(named)?;
         if request.member_epoch == LEAVE_FOR_A_WHILE {
             // The member keeps its partitions until its session ends.
-            let mut current = self.members[&id].current.clone();
-            current.epoch = LEAVE_FOR_A_WHILE;
-            current.revoking.clear();
-            for held in &mut current.assigned {
-                held.since = 0;
-            }
+            let current = self.members[&id].current.parked();
             self.set_current(&id, current, turn);
         } else {
             self.remove(std::slice::from_ref(&id), turn);
@@ -433,33 +386,20 @@ impl ConsumerGroup {
     }
 }
 
-impl Member {
-    /// Checks the member epoch of a request. A member that missed a response may be one epoch
-    /// behind, if it has no partitions that it should have given up.
-    fn check_epoch(
-        &self,
-        request: &ConsumerGroupHeartbeatRequest<'_>,
-    ) -> Result<(), MemberRefusal> {
-        let (said, current) = (request.member_epoch, &self.current);
-        let missed_answer = || {
-            let owned = request.topic_partitions.as_ref().map(owned);
-            let assigned = |partition: &PartitionId| {
-                let found = current
-                    .assigned
-                    .binary_search_by_key(partition, |held| held.partition);
-                found.is_ok()
-            };
-            said == current.previous_epoch && owned.is_some_and(|owned| owned.iter().all(assigned))
-        };
-        if said == JOIN || said == current.epoch || said < current.epoch && missed_answer() {
-            return Ok(());
-        }
-        let message = format!(
-            "The member is in epoch {}, not {said}. It must give up all partitions and join again.",
-            current.epoch
-        );
-        Err(MemberRefusal::new(ErrorCode::FencedMemberEpoch, message))
+impl Enrolled for Member {
+    fn current(&self) -> &Current {
+        &self.current
     }
+
+    fn may_be_replaced(&self) -> bool {
+        self.current.epoch == LEAVE_FOR_A_WHILE || self.profile.classic.is_some()
+    }
+}
+
+/// The interval that a member with a settled assignment would get without the limits of settings.
+pub(crate) fn stable_interval(turn: &Turn<'_>) -> Duration {
+    let members = u32::try_from(turn.context.core_members).unwrap_or(u32::MAX);
+    STABLE_INTERVAL.max(INTERVAL_FOR_A_MEMBER.saturating_mul(members))
 }
 
 /// The refusal of what the coordinator has no memory for. Clients report it to the application.
@@ -467,11 +407,6 @@ pub(crate) fn no_room() -> MemberRefusal {
     let message =
         "The coordinator has no memory for more groups and members: delete unused groups.";
     MemberRefusal::new(ErrorCode::GroupMaxSizeReached, message)
-}
-
-fn unknown_member(name: &str) -> MemberRefusal {
-    let message = format!("{name} is not a member of the group.");
-    MemberRefusal::new(ErrorCode::UnknownMemberId, message)
 }
 
 /// The partitions that a member says it has, sorted.

@@ -36,19 +36,19 @@ pub(super) struct ClassicProfile {
 
 /// When a member is removed from the group, unless it acts before.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Deadlines {
+pub(crate) struct Deadlines {
     /// It must send any request by then.
-    pub(super) session: Duration,
+    pub(crate) session: Duration,
     /// It must give up partitions by then.
-    pub(super) revocation: Option<Duration>,
+    pub(crate) revocation: Option<Duration>,
     /// It must join again by then. For classic members only.
-    pub(super) join: Option<Duration>,
+    pub(crate) join: Option<Duration>,
     /// It must ask for its assignment by then. For classic members only.
-    pub(super) sync: Option<Duration>,
+    pub(crate) sync: Option<Duration>,
 }
 
 impl Deadlines {
-    pub(super) fn first(&self) -> Duration {
+    pub(crate) fn first(&self) -> Duration {
         let others = [self.revocation, self.join, self.sync];
         let others = others.into_iter().flatten();
         others.fold(self.session, Duration::min)

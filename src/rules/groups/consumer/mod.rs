@@ -16,7 +16,7 @@
 
 mod classic;
 mod convert;
-mod current;
+pub(super) mod current;
 mod describe;
 mod heartbeat;
 mod interests;
@@ -27,7 +27,8 @@ mod pattern;
 mod protocol;
 mod record;
 mod requests;
-mod taken;
+pub(super) mod roster;
+pub(super) mod taken;
 mod target;
 
 use std::borrow::Cow;
@@ -42,13 +43,17 @@ use super::assign::{Assignor, Work};
 use super::classic::millis;
 use super::{GroupSettings, Topics, Turn};
 use current::{Current, Goal, PartitionId, State};
-use heartbeat::Sender;
-pub(super) use heartbeat::{MemberRefusal, no_room, too_long};
+pub(super) use heartbeat::{
+    JOIN, LEAVE_FOR_A_WHILE, MemberRefusal, Sender, no_room, stable_interval, too_long,
+};
 use interests::{Interests, Subscription};
 use matching::PatternSearch;
-use member::{Deadlines, Member, Profile};
+pub(super) use member::Deadlines;
+use member::{Member, Profile};
+pub(super) use offsets::EPOCH_FROM;
 pub use pattern::{Pattern, PatternError};
 use record::ReplayedGroup;
+pub(super) use requests::not_found;
 use taken::TakenPartitions;
 use target::TargetComputation;
 

@@ -11,7 +11,7 @@ use super::member::Member;
 use crate::groups::offsets::{Committer, Retention};
 
 /// From this version on, `OffsetCommit` has the member's epoch.
-const EPOCH_FROM: i16 = 9;
+pub(crate) const EPOCH_FROM: i16 = 9;
 
 impl ConsumerGroup {
     /// Whether offsets of these partitions may be committed. Returns the partitions to ignore.
@@ -44,7 +44,7 @@ impl ConsumerGroup {
         } else {
             committer.exact(ErrorCode::StaleMemberEpoch)
         };
-        if !member.may_commit(committer.generation, partitions) {
+        if !member.current.may_commit(committer.generation, partitions) {
             return Err(stale);
         }
         let foreign = self.foreign(member, partitions);
@@ -72,7 +72,7 @@ impl ConsumerGroup {
             self.taken.of(*topic).contains(*index) || shared.contains(topic)
         };
         let others = partitions.iter().copied();
-        let others = others.filter(|one| member.since(*one).is_none());
+        let others = others.filter(|one| member.current.since(*one).is_none());
         others.filter(is_assigned).collect()
     }
 
@@ -104,27 +104,5 @@ impl ConsumerGroup {
     /// Whether any member consumes the topic.
     pub(crate) fn reads(&self, topic: &str) -> bool {
         self.interests.has(topic)
-    }
-}
-
-impl Member {
-    /// The epoch in which the member got the partition, if it still has it.
-    fn since(&self, partition: PartitionId) -> Option<i32> {
-        let lists = [&self.current.assigned, &self.current.revoking].into_iter();
-        let mut found = lists.filter_map(|list| {
-            let place = list.binary_search_by_key(&partition, |held| held.partition);
-            place.ok().map(|place| list[place].since)
-        });
-        found.next()
-    }
-
-    /// Whether the member has had these partitions since the epoch that it names (KIP-1251). It may
-    /// not know the newest epoch.
-    fn may_commit(&self, epoch: i32, partitions: &[PartitionId]) -> bool {
-        let current = self.current.epoch;
-        let mut partitions = partitions.iter();
-        epoch == current
-            || epoch < current
-                && partitions.all(|own| self.since(*own).is_some_and(|since| since <= epoch))
     }
 }

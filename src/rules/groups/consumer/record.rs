@@ -29,7 +29,7 @@ const VERSION: i16 = 0;
 
 impl State {
     /// The number of the state in the log.
-    fn number(self) -> i8 {
+    pub(crate) fn number(self) -> i8 {
         match self {
             State::Stable => 0,
             State::Revoking => 1,
@@ -38,7 +38,7 @@ impl State {
     }
 
     /// An unknown state of a newer version means that the member has not reached its target.
-    fn from_number(number: i8) -> State {
+    pub(crate) fn from_number(number: i8) -> State {
         match number {
             0 => State::Stable,
             1 => State::Revoking,

@@ -66,7 +66,9 @@ impl Groups {
                 Group::Consumer(group) => {
                     Answer::ConsumerDescribed(group.consumer_described(id, turn))
                 }
-                Group::Classic(_) | Group::Share(_) => refused(not_a_consumer_group(id)),
+                Group::Classic(_) | Group::Share(_) | Group::Streams(_) => {
+                    refused(not_a_consumer_group(id))
+                }
             };
             turn.answer(caller.ticket, answer);
         });
@@ -136,7 +138,9 @@ impl Group {
                 *self = Group::Consumer(Box::new(group));
                 Ok(response)
             }
-            Group::Classic(_) | Group::Share(_) => Err(not_a_consumer_group(turn.id)),
+            Group::Classic(_) | Group::Share(_) | Group::Streams(_) => {
+                Err(not_a_consumer_group(turn.id))
+            }
         }
     }
 }
@@ -163,7 +167,7 @@ fn upgraded(classic: &ClassicGroup, turn: &Turn<'_>) -> Result<ConsumerGroup, Me
     group.ok_or_else(|| refused("its assignment strategy says more than topics and partitions"))
 }
 
-fn not_found(id: &str) -> MemberRefusal {
+pub(crate) fn not_found(id: &str) -> MemberRefusal {
     MemberRefusal::new(ErrorCode::GroupIdNotFound, format!("Group {id} not found."))
 }
 

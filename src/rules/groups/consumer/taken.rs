@@ -3,29 +3,34 @@
 use rustc_hash::FxHashMap;
 use streambus_proto::ids::TopicId;
 
-use super::current::{Current, HeldPartition};
+use super::current::{Current, HeldPartition, PartitionId};
 
 /// All partitions that members have, including those that they are giving up. A partition in here
 /// is not assigned to another member, so two members never have the same one.
 #[derive(Debug, Clone, Default)]
-pub(super) struct TakenPartitions(FxHashMap<TopicId, Partitions>);
+pub(crate) struct TakenPartitions(FxHashMap<TopicId, Partitions>);
 
 /// A set of a topic's partitions, one bit each.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Partitions(Vec<u64>);
+pub(crate) struct Partitions(Vec<u64>);
 
 impl TakenPartitions {
     /// The partitions of one topic.
-    pub(super) fn of(&self, topic: TopicId) -> &Partitions {
+    pub(crate) fn of(&self, topic: TopicId) -> &Partitions {
         const NONE: &Partitions = &Partitions(Vec::new());
         self.0.get(&topic).unwrap_or(NONE)
+    }
+
+    /// Adds one partition.
+    pub(crate) fn insert(&mut self, (topic, partition): PartitionId) {
+        self.0.entry(topic).or_default().insert(partition);
     }
 
     /// Adds all partitions of a member.
     ///
     /// # Panics
     /// If another member has one of them.
-    pub(super) fn take(&mut self, current: &Current) {
+    pub(crate) fn take(&mut self, current: &Current) {
         self.each(current, |partitions, held| {
             let was_free = partitions.insert(held.partition.1);
             assert!(was_free, "{held:?} belongs to another member");
@@ -33,7 +38,7 @@ impl TakenPartitions {
     }
 
     /// Adds a member's partitions from the log. Returns those that another member already has.
-    pub(super) fn take_free(&mut self, current: &mut Current) {
+    pub(crate) fn take_free(&mut self, current: &mut Current) {
         let is_free = |held: &HeldPartition| {
             let (topic, partition) = held.partition;
             !self.of(topic).contains(partition)
@@ -44,7 +49,7 @@ impl TakenPartitions {
     }
 
     /// Removes all partitions of a member.
-    pub(super) fn free(&mut self, current: &Current) {
+    pub(crate) fn free(&mut self, current: &Current) {
         self.each(current, |partitions, held| {
             partitions.remove(held.partition.1);
         });
@@ -67,7 +72,7 @@ impl TakenPartitions {
 }
 
 impl Partitions {
-    pub(super) fn contains(&self, partition: i32) -> bool {
+    pub(crate) fn contains(&self, partition: i32) -> bool {
         let (word, bit) = place(partition);
         self.0.get(word).is_some_and(|word| word & bit != 0)
     }

@@ -66,6 +66,7 @@ fn stored(log: &[LogEntry], topics: &dyn Topics) -> Vec<String> {
         let members = match &mut entry.group {
             Group::Classic(group) => format!("{:?}", group.described(&id)),
             Group::Share(group) => format!("{group:?}"),
+            Group::Streams(group) => format!("{:?}", group.durable()),
             Group::Consumer(group) => {
                 group.restore(topics);
                 format!("{:?}", group.stored())

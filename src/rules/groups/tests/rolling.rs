@@ -255,7 +255,7 @@ impl Model {
                 group.restore(&self.stage.topics);
                 Some(format!("{:#?}", group.stored()))
             }
-            Group::Classic(_) | Group::Share(_) => None,
+            Group::Classic(_) | Group::Share(_) | Group::Streams(_) => None,
         };
         let (live, again) = (group(&self.stage), group(&replayed));
         assert!(
@@ -579,7 +579,7 @@ impl Model {
             return;
         };
         let members: Vec<String> = match &entry.group {
-            Group::Share(_) => unreachable!("no member shares"),
+            Group::Share(_) | Group::Streams(_) => unreachable!("no member shares"),
             Group::Consumer(group) => group.member_ids().iter().map(ToString::to_string).collect(),
             Group::Classic(group) => {
                 let generation = group.migrants().map_or(0, |(generation, _)| generation);

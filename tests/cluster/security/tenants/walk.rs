@@ -25,7 +25,7 @@ const OPEN: &str = "Produce Fetch ListOffsets Metadata OffsetCommit OffsetFetch 
     PayCall LogEvent AppendAt CatchUp AuthorizeSubjects LogSubjectChange CallQueries \
     ShareGroupHeartbeat ShareGroupDescribe ShareFetch ShareAcknowledge DescribeShareGroupOffsets \
     AlterShareGroupOffsets DeleteShareGroupOffsets ExportShareProgress ImportShareProgress \
-    DescribeTiers";
+    DescribeTiers StreamsGroupHeartbeat StreamsGroupDescribe";
 
 /// Gives a tenant one of everything by this name, and one by a name that no request has.
 pub(super) fn furnish(client: &mut Client, known: &str) {
