@@ -12,6 +12,7 @@ use std::process::ExitCode;
 use argh::{ArgsInfo, FromArgs};
 use streambus_cli::acl::AclCommand;
 use streambus_cli::backup::BackupCommand;
+use streambus_cli::client::ClientCommand;
 use streambus_cli::cluster::ClusterCommand;
 use streambus_cli::completion::CompletionCommand;
 use streambus_cli::debug::DebugCommand;
@@ -74,6 +75,7 @@ enum Command {
     Topic(TopicCommand),
     Group(GroupCommand),
     Transaction(TransactionCommand),
+    Client(ClientCommand),
     Schema(SchemaCommand),
     Sql(SqlCommand),
     Query(QueryCommand),
@@ -148,6 +150,7 @@ fn run(command: Command) -> ExitCode {
         Command::Transaction(transaction) => {
             outcome(transaction.run().map_err(|error| error.to_string()))
         }
+        Command::Client(client) => outcome(client.run().map_err(|error| error.to_string())),
         Command::Schema(schema) => match schema.run() {
             Ok(is_good) => ExitCode::from(u8::from(!is_good)),
             Err(error) => outcome(Err(error.to_string())),

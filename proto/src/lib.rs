@@ -7,6 +7,7 @@
 
 pub mod acl;
 pub mod api;
+pub mod client_metrics;
 pub mod conditions;
 pub mod coordinators;
 pub mod error_code;

@@ -66,6 +66,7 @@ state_kinds! {
     ClientQuotas "client quotas", backup: Carried,
         mirror: Left("set them on both clusters; --quota-factor copies them once");
     ClusterSettings "settings of the cluster", backup: Carried, mirror: OWN;
+    MetricSubscriptions "subscriptions to client metrics", backup: OWN, mirror: OWN;
     Queries "stored queries", backup: Carried,
         mirror: Left("their state would not fit topics that lag unevenly");
     AuditLog "the audit topic", backup: Carried, mirror: OWN;

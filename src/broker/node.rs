@@ -10,6 +10,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use streambus_proto::client_metrics::ClientMetricsSink;
 use streambus_proto::in_process::Entry;
 use streambus_proto::in_process::Reporter;
 use streambus_proto::queries::QueryService;
@@ -164,6 +165,8 @@ pub struct Services {
     pub validators: Option<Arc<dyn Validators>>,
     /// What answers the services of other nodes.
     pub reporter: Option<Arc<dyn Reporter>>,
+    /// What keeps the metrics of clients.
+    pub client_metrics: Option<Arc<dyn ClientMetricsSink>>,
     /// What keeps and runs SQL queries.
     pub queries: Option<Arc<dyn QueryService>>,
     /// The store of tiered topics.
@@ -234,6 +237,7 @@ pub fn run(
         sockets: Arc::default(),
         validators: services.validators.clone(),
         reporter: services.reporter.clone(),
+        client_metrics: services.client_metrics.clone(),
         queries: services.queries.clone(),
         store: services.store.clone(),
         metadata: Box::new(|_: &Image| {}),

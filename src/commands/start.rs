@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use argh::{ArgsInfo, FromArgs};
 use streambus::config::{CorePlan, LoadedConfig, Origin, SettingView};
@@ -11,6 +12,8 @@ use streambus_api::ReportSources;
 use streambus_debug::{DebugService, traced};
 use streambus_http::{CurrentTls, Handles, OpsConfig};
 use streambus_mirror::MirrorService;
+use streambus_proto::in_process::Reporter;
+use streambus_settings::Config;
 use streambus_settings::node::{Advertise, ConsoleMode, LogFormat};
 use streambus_settings::security::AuditOutput;
 use streambus_shards::{catch_stop_signals, chosen_backend};
@@ -125,6 +128,22 @@ fn start_debug(loaded: &LoadedConfig, node: &NodeHandles) -> Result<DebugService
     .map_err(|error| error.to_string())
 }
 
+fn start_reporter(
+    settings: &Config,
+    node: &NodeHandles,
+    debug: &DebugService,
+    has_console: bool,
+) -> Result<Arc<dyn Reporter>, String> {
+    streambus_api::start_reporter(ReportSources {
+        metrics: node.registry.clone(),
+        keeps_history: has_console,
+        slow_requests: debug.slow_requests(),
+        audit_file: (settings.audit.output == AuditOutput::File)
+            .then(|| streambus_audit::file_path(settings)),
+    })
+    .map_err(|error| error.to_string())
+}
+
 /// Starts the services. They stop in the order of `running`.
 fn start_services(
     loaded: &LoadedConfig,
@@ -158,14 +177,7 @@ fn start_services(
     if has_console {
         api = api.merge(streambus_console::router());
     }
-    let reporter = streambus_api::start_reporter(ReportSources {
-        metrics: node.registry.clone(),
-        keeps_history: has_console,
-        slow_requests: debug.slow_requests(),
-        audit_file: (settings.audit.output == AuditOutput::File)
-            .then(|| streambus_audit::file_path(settings)),
-    })
-    .map_err(|error| error.to_string())?;
+    let reporter = start_reporter(settings, &node, &debug, has_console)?;
     let mirror = MirrorService::start(
         node.in_process.clone(),
         node.mirror_links_changed.clone(),
@@ -182,6 +194,7 @@ fn start_services(
             .map(|tls| Box::new(move || tls.config()) as CurrentTls),
     };
     let ops = streambus_http::start(&config, handles).map_err(|error| error.to_string())?;
+    let client_metrics = streambus_debug::keep_client_metrics(settings, &node.registry);
     super::hold::wait(&node.health);
     let audit = node
         .audit
@@ -192,6 +205,7 @@ fn start_services(
         queries: Some(queries),
         store: store.map(|threads| threads as _),
         reporter: Some(reporter),
+        client_metrics: client_metrics.map_err(|error| error.to_string())?,
         running: Box::new((
             mirror,
             ops,

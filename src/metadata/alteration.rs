@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use rkyv::{Archive, Deserialize, Serialize};
 use streambus_proto::error_code::ErrorCode;
 use streambus_settings::layers::ConfigMap;
 use streambus_settings::value::{Kind, list_items};
@@ -13,7 +14,7 @@ use super::command::Refusal;
 const VALUE_BYTES_MAX: usize = i16::MAX as usize;
 
 /// A change of settings.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub enum Alteration {
     /// Replace all settings by these.
     Replace(Vec<(String, Option<String>)>),
@@ -48,7 +49,7 @@ impl Alteration {
 }
 
 /// A change of one setting.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct ConfigEdit {
     /// The setting's name.
     pub name: String,
@@ -59,7 +60,7 @@ pub struct ConfigEdit {
 }
 
 /// An operation on a setting, with Kafka's number.
-#[derive(Copy, Clone, Debug, PartialEq, Eq)]
+#[derive(Copy, Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub enum ConfigOp {
     /// Set the value.
     Set = 0,

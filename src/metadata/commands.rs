@@ -18,6 +18,7 @@ use crate::tables::damaged_replicas;
 use crate::tables::delegation_tokens;
 use crate::tables::log_polls;
 use crate::tables::longest_lease;
+use crate::tables::metric_subscriptions;
 use crate::tables::mirror_links;
 use crate::tables::mirror_steps;
 use crate::tables::mirror_topics;
@@ -63,6 +64,7 @@ crate::command::commands! {
     111 => node_links::ReportLinks since 4;
     120 => tier_heads::ChangeTierHeads since 4;
     121 => tier_folders::ForgetTierFolder since 4;
+    140 => metric_subscriptions::AlterSubscription since 5;
     #[cfg(test)]
     65_535 => tests::WriteNote since 2;
 }

@@ -18,6 +18,7 @@ pub mod delegation_tokens;
 pub mod group_configs;
 pub mod log_polls;
 pub mod longest_lease;
+pub mod metric_subscriptions;
 pub mod mirror_links;
 pub mod mirror_steps;
 pub mod mirror_topics;
@@ -61,6 +62,7 @@ crate::table::tables! {
     210 => node_links::NodeLinks since 4 as Nodes;
     220 => tier_folders::TierFolder since 4 as Nodes;
     221 => tier_heads::TierHead since 4 as Nodes;
+    240 => metric_subscriptions::MetricSubscription since 5 as MetricSubscriptions;
     #[cfg(test)]
     65_535 => tests::Note since 2 as Nodes;
 }

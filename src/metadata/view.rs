@@ -11,7 +11,7 @@ use streambus_settings::NodeSettings;
 use streambus_settings::groups::GroupSettings;
 use streambus_settings::layers::{ConfigMap, Layers};
 use streambus_settings::tiering;
-use streambus_settings::topics::TopicSettings;
+use streambus_settings::topics::{DECOMPRESSED_BYTES_ANY, TopicSettings};
 
 use super::apply::{Limits, apply};
 use super::command::{Command, Refusal};
@@ -190,7 +190,7 @@ impl NodeView {
                     self.topics.get_mut().remove(id);
                 }
                 // These are the defaults of all topics.
-                Change::BrokerConfigsSet { .. } => self.resolve(),
+                Change::BrokerConfigsSet { .. } | Change::VersionFinalized { .. } => self.resolve(),
                 _ => {}
             }
         }
@@ -208,6 +208,10 @@ impl NodeView {
         settings.min_insync_replicas = settings.min_insync_replicas.max(least.unwrap_or(1));
         // A later default must not compact what is uploaded.
         settings.cleanup_policy.compact &= !tiering::is_on(own, tiering::ENABLE);
+        // Leaders of both releases must take the same records.
+        if self.image.version() < crate::FIFTH_VERSION {
+            settings.max_decompressed_message_bytes = DECOMPRESSED_BYTES_ANY;
+        }
         settings
     }
 }

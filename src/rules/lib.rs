@@ -12,6 +12,7 @@
 //! | which member of a group consumes which partitions | [`groups`] |
 //! | which member of a share group holds which records | [`shares`] |
 //! | what a user may do | [`access`] |
+//! | which metrics a client pushes, and how often | [`client_metrics`] |
 //! | how a quota is shared among all cores of a cluster | [`quota`] |
 //! | which nodes the controller still hears from | [`sessions`] |
 //! | whether a node can be sure that it still leads its partitions | [`lease`] |
@@ -28,6 +29,7 @@
 
 pub mod access;
 pub mod breaker;
+pub mod client_metrics;
 pub mod clock;
 pub mod deletions;
 pub mod groups;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::clients::ClientsConfig;
 use crate::cluster::ClusterConfig;
 use crate::groups::{GroupSettings, GroupsConfig};
 use crate::layers::{ConfigMap, Layers};
@@ -65,6 +66,8 @@ pub struct Config {
     pub queries: QueriesConfig,
     /// Settings of `/metrics`.
     pub metrics: MetricsConfig,
+    /// The metrics that clients push.
+    pub clients: ClientsConfig,
     /// What is logged.
     pub log: LogConfig,
     /// What is traced, and where spans go.
@@ -126,6 +129,7 @@ impl Default for Config {
             registry: RegistryConfig::default(),
             queries: QueriesConfig::default(),
             metrics: MetricsConfig::default(),
+            clients: ClientsConfig::default(),
             log: LogConfig::default(),
             tracing: TracingConfig::default(),
             profiling: ProfilingConfig::default(),
@@ -162,6 +166,7 @@ impl Config {
             ("registry", &self.registry),
             ("queries", &self.queries),
             ("metrics", &self.metrics),
+            ("clients", &self.clients),
             ("log", &self.log),
             ("tracing", &self.tracing),
             ("profiling", &self.profiling),
@@ -195,6 +200,7 @@ impl Config {
             &mut self.registry,
             &mut self.queries,
             &mut self.metrics,
+            &mut self.clients,
             &mut self.log,
             &mut self.tracing,
             &mut self.profiling,

@@ -280,7 +280,6 @@ pub(crate) const ABSENT: &[Setting] = &[
     absent(&["ssl.truststore.location"], Kind::String, Preset::Unset, SECURITY),
     absent(&["ssl.truststore.password"], Kind::Password, Preset::Unset, SECURITY),
     absent(&["ssl.truststore.type"], Kind::String, Preset::Text("JKS"), SECURITY),
-    absent(&["telemetry.max.bytes"], Kind::Int, Preset::Text("1048576"), METRICS),
     absent(&["transaction.abort.timed.out.transaction.cleanup.interval.ms"], Kind::Int, Preset::Text("10000"), COORDINATORS),
     absent(&["transaction.remove.expired.transaction.cleanup.interval.ms"], Kind::Int, Preset::Text("3600000"), COORDINATORS),
     absent(&["transaction.state.log.load.buffer.size"], Kind::Int, Preset::Text("5242880"), COORDINATORS),
@@ -291,8 +290,6 @@ pub(crate) const ABSENT: &[Setting] = &[
 /// More such settings, which nodes before cluster version 4 do not know.
 #[rustfmt::skip]
 pub(crate) const FROM_FOURTH_VERSION: &[Setting] = &[
-    kept(Scope::Topic("max.decompressed.message.bytes", &["max.decompressed.message.bytes"]), Kind::Int, Bound::Between(1, 2_147_483_639), "2147483639",
-        "most batches are stored without being decompressed, and the others have a fixed limit"),
     kept(Scope::Group("streams.rack.aware.assignment.tags", &["group.streams.rack.aware.assignment.tags"]), Kind::List, Bound::Any, "", STREAMS),
     kept(Scope::Group("streams.assignor.name", &[]), Kind::String, Bound::Any, "sticky", STREAMS),
     absent(&["group.streams.assignors"], Kind::List, Preset::Text("sticky"), STREAMS),

@@ -35,6 +35,8 @@ pub enum ConfigSource {
     Default = 5,
     /// A logger's level.
     Logger = 6,
+    /// A subscription to the metrics of clients.
+    Subscription = 7,
     /// The group.
     Group = 8,
 }

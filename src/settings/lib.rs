@@ -22,6 +22,7 @@
 #![forbid(unsafe_code)]
 
 pub mod caching;
+pub mod clients;
 pub mod cluster;
 pub mod conditions;
 mod config;

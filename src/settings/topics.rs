@@ -132,6 +132,11 @@ section! {
         local_retention_bytes: i64 = -2, AtLeast(-2),
             Topic("local.retention.bytes", &["log.local.retention.bytes"]),
             Tested("the_disks_keep_the_local_retention");
+        /// The largest record in a compressed batch, after its decompression. With a lower value
+        /// than the default, each such batch is decompressed. From cluster version 5 on.
+        max_decompressed_message_bytes: usize = DECOMPRESSED_BYTES_ANY, Between(1, 2_147_483_639),
+            Topic(DECOMPRESSED_BYTES_MAX, &[DECOMPRESSED_BYTES_MAX]),
+            Tested("a_compressed_record_above_the_topics_limit_is_refused");
         /// How old records are before they are uploaded, unless remote.copy.lag.bytes lets them
         /// go; 0 for no lag of either kind, -1 for the local retention. From cluster version 5 on.
         remote_copy_lag_ms: i64 = 0, AtLeast(-1),
@@ -211,6 +216,11 @@ section! {
             Tested("an_incomplete_replica_leads_only_if_its_topic_allows_it");
     }
 }
+
+/// The setting that limits the records in compressed batches.
+pub const DECOMPRESSED_BYTES_MAX: &str = "max.decompressed.message.bytes";
+/// Its default, which is no limit.
+pub const DECOMPRESSED_BYTES_ANY: usize = 2_147_483_639;
 
 /// Why Kafka's settings of segments have no effect.
 pub(crate) const SEGMENTS: &str = "sorted tables take the place of segments";

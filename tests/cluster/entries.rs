@@ -97,7 +97,13 @@ fn stall_max() -> Duration {
 }
 
 fn start(home: &Path) -> (Broker, Client) {
-    let broker = Broker::start(home, &[("STREAMBUS_PROFILING__ENABLED", "true")]);
+    let broker = Broker::start(
+        home,
+        &[
+            ("STREAMBUS_PROFILING__ENABLED", "true"),
+            ("STREAMBUS_CLIENTS__METRICS", "true"),
+        ],
+    );
     let client = Client::connect(&broker.core.to_string(), ClientConfig::default()).unwrap();
     (broker, client)
 }

@@ -12,6 +12,7 @@ use streambus_client::producer::ProducerConfig;
 use streambus_harness::site::Site;
 
 use crate::cli::{CommandOutput, client, good};
+use crate::client_metrics::Pusher;
 use crate::process::{Broker, eventually};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
@@ -20,7 +21,7 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 pub(crate) const CHANGING: &str = "start dev completion create alter delete produce replay abort move \
     restore recover prune transfer-leader decommission drain uncordon maintenance recommission remove add-voter remove-voter finalize \
     update pause resume promote failover failback unfreeze \
-    set unset recover-quorum rejoin init certificate use import suspend activate transfer replace";
+    subscribe unsubscribe set unset recover-quorum rejoin init certificate use import suspend activate transfer replace";
 
 /// Commands that run for long without arguments. `perf.rs` tests those that measure.
 const LONG: &str = "query worker, start, dev, perf run, perf suite, perf compare, perf probe, perf agent, perf capture, debug bundle";
@@ -33,6 +34,7 @@ const ARGUMENTS: &[(&str, &str)] = &[
     ("backup list", "--from=b"),
     ("backup verify", "--from=b"),
     ("tier keys", "--from=store"),
+    ("client describe", "AQEBAQEBAQEBAQEBAQEBAQ"),
     ("group describe", "g"),
     ("group config get", "g"),
     ("query describe", "q"),
@@ -128,8 +130,11 @@ fn prepared(site: &Site) -> Broker {
     std::fs::write(home.join("store/clusters/c"), "clusters/c").unwrap();
     let broker = site.start(
         0,
-        "security.authorize=true security.super_users=User:ANONYMOUS admin.anonymous=change",
+        "security.authorize=true security.super_users=User:ANONYMOUS admin.anonymous=change \
+         clients.metrics=true",
     );
+    good(broker.core, &["client", "subscribe", "all"], b"");
+    assert_eq!(Pusher::connect(broker.core, 1).push(1.0), 0);
     std::fs::write(home.join("s.avsc"), "\"int\"").unwrap();
     std::fs::write(home.join("message.json"), "1").unwrap();
     let registry = format!("--registry={}/registry", broker.admin);

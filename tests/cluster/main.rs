@@ -11,6 +11,7 @@ mod backup;
 mod bed;
 mod broker_ids;
 mod cli;
+mod client_metrics;
 mod cores;
 mod crash;
 mod debug;

@@ -14,6 +14,7 @@ const SETTINGS = {
   "node.cores": 2,
   "node.spin_us": 0,
   "log.format": "text",
+  "clients.metrics": true,
   "storage.wal_file_bytes": 16 << 20,
   "storage.min_free_bytes": 16 << 20,
   // A busy machine must not look like a failed node.

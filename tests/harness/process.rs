@@ -98,6 +98,7 @@ fn start_services(
         validators: None,
         store: None,
         reporter: None,
+        client_metrics: None,
         queries: None,
         running: Box::new(ops),
     })

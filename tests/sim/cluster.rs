@@ -416,6 +416,7 @@ async fn begin(
         validators: None,
         store: store.map(|store| Arc::new(store) as _),
         reporter: None,
+        client_metrics: None,
         queries: None,
         guard: streambus::kafka::Guard::default(),
         open_files: None,

@@ -79,7 +79,7 @@ const CAUSED: [(&str, &[&str]); 10] = [
 
 /// The commands that no seed gives, with the reason.
 #[cfg(test)]
-const EXCUSED: [(&str, &[&str]); 4] = [
+const EXCUSED: [(&str, &[&str]); 5] = [
     (
         "they change who may ask, or how fast, and no replica",
         &[
@@ -93,6 +93,10 @@ const EXCUSED: [(&str, &[&str]); 4] = [
             "AlterAddressQuota",
             "ClaimRegistryTopic",
         ],
+    ),
+    (
+        "it changes only which metrics clients push",
+        &["AlterSubscription"],
     ),
     ("it deletes topics as DeleteTopic does", &["DeleteTenant"]),
     (

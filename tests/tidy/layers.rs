@@ -34,7 +34,7 @@ const KAFKA: Layers = Layers {
         &["access", "fetch_sessions", "host", "in_flight", "limits"],
         &["protection", "share_sessions"],
         &["guard", "request_memory", "routing", "session"],
-        &["tenancy"],
+        &["subscriptions", "tenancy"],
         &["listener", "quotas"],
         &["conn"],
         &["trace"],

@@ -1,6 +1,7 @@
 //! The routes that describe and change the cluster, one file for each noun.
 
 mod acls;
+mod client_metrics;
 mod cluster;
 mod decommission;
 mod disks;
@@ -29,6 +30,7 @@ use crate::Routes;
 pub(crate) fn all() -> Routes {
     let all = vec![
         acls::routes(),
+        client_metrics::routes(),
         cluster::routes(),
         decommission::routes(),
         disks::routes(),

@@ -13,6 +13,7 @@ extern crate streambus_terminal;
 pub mod acl;
 mod arguments;
 pub mod backup;
+pub mod client;
 pub mod cluster;
 pub mod completion;
 pub mod confirm;

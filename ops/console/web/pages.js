@@ -18,6 +18,7 @@ export const VIEWS = [
   ["topics/:topic/:tab?", () => import("./views/topic.js")],
   ["groups", () => import("./views/groups.js")],
   ["groups/:group/:tab?", () => import("./views/group.js")],
+  ["clients", () => import("./views/clients.js")],
   ["transactions", () => import("./views/transactions.js")],
   ["queries/:name?", () => import("./views/queries.js")],
   ["mirrors/:name?", () => import("./views/mirrors.js")],
@@ -37,6 +38,7 @@ const MENU = [
   { section: "Cluster", name: "Nodes and cores", path: "nodes", icon: "nodes" },
   { section: "Data", name: "Topics", path: "topics", icon: "topics" },
   { section: "Data", name: "Groups", path: "groups", icon: "groups" },
+  { section: "Data", name: "Clients", path: "clients", icon: "clock" },
   { section: "Data", name: "Transactions", path: "transactions", icon: "transactions" },
   { section: "Data", name: "Schemas", path: "schemas", icon: "schemas" },
   { section: "Data", name: "Queries", path: "queries", icon: "queries" },
@@ -46,7 +48,7 @@ const MENU = [
 ];
 
 /** The users of a tenant may call only the routes of these pages. */
-const OF_TENANTS = ["topics", "groups", "transactions", "schemas", "queries", "security"];
+const OF_TENANTS = ["topics", "groups", "clients", "transactions", "schemas", "queries", "security"];
 
 /** The entries of the menu for who is logged in. */
 export const ownMenu = () => MENU.filter(({ path }) => !session.value?.tenant || OF_TENANTS.includes(path));

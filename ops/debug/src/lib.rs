@@ -6,9 +6,11 @@
 //! | how HTTP requests are traced | `http_spans.rs` |
 //! | what `/debug` serves | `routes.rs`, `slow.rs`, `stats.rs`, `tasks.rs` |
 //! | how the waits of tasks are sampled | `waits.rs` |
+//! | what becomes of the metrics that clients push | `clients.rs` |
 //! | how profiles are written | `profiles.rs`, `pprof.rs`, `flame_graph.rs` |
 #![forbid(unsafe_code)]
 
+mod clients;
 mod export;
 mod flame_graph;
 mod http_spans;
@@ -32,6 +34,7 @@ use streambus_settings::tracing::{SpanExporter, SpanSampler, TracingConfig};
 use streambus_telemetry::traces::{self, Sampler, TracerConfig};
 use streambus_telemetry::{Registry, core_stats, task_dumps};
 
+pub use clients::keep_client_metrics;
 use export::{Exporter, SpanThreads, WrongSetting};
 pub use http_spans::traced;
 use routes::Debugged;

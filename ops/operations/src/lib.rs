@@ -17,6 +17,7 @@
 
 pub mod acls;
 pub mod checkup;
+pub mod client_metrics;
 pub mod decommission;
 pub mod disks;
 mod error;

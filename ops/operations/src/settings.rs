@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use streambus_client::blocking::{
-    Client, ConfigChange, ConfigEntry, ConfigOwner, ConfigResource, ConfigSet,
+    Client, ConfigChange, ConfigEntry, ConfigOperation, ConfigOwner, ConfigResource, ConfigSet,
 };
 use streambus_client::error::ClientError;
 use streambus_client::router::Topic;
@@ -104,6 +104,24 @@ impl SettingsOwner<'_> {
             }
         })
     }
+}
+
+/// A sentence for each of these settings that is stored, and has no effect.
+pub fn without_effect<'a>(names: impl Iterator<Item = &'a String>) -> Vec<String> {
+    let sentences = names.filter_map(|name| {
+        let reason = table::why_without_effect(name)
+            .or_else(|| table::why_without_effect(broker_name(name).ok()?))?;
+        Some(format!("{name} is stored, and has no effect: {reason}"))
+    });
+    sentences.collect()
+}
+
+/// As [`without_effect`], for the settings that get a value.
+pub fn set_without_effect(changes: &[ConfigChange]) -> Vec<String> {
+    let set = changes
+        .iter()
+        .filter(|it| !matches!(it.operation, ConfigOperation::Delete));
+    without_effect(set.map(|it| &it.name))
 }
 
 /// Where a value comes from: `topic`, `group`, `node`, `cluster`, `file` or `default`.

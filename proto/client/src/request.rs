@@ -123,6 +123,7 @@ requests! {
     AppendAt: AppendAtRequest<'_> => AppendAtResponse<'f>;
     CatchUp: CatchUpRequest => CatchUpResponse;
     DescribeTiers: DescribeTiersRequest<'_> => DescribeTiersResponse<'f>;
+    DescribeClients: DescribeClientsRequest<'_> => DescribeClientsResponse<'f>;
     DescribeDisks: DescribeDisksRequest => DescribeDisksResponse<'f>;
     DescribeHealth: DescribeHealthRequest => DescribeHealthResponse<'f>;
     AuthorizeSubjects: AuthorizeSubjectsRequest<'_> => AuthorizeSubjectsResponse<'f>;

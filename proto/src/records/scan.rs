@@ -101,6 +101,11 @@ impl<'a> RecordScan<'a> {
         Ok(progress)
     }
 
+    /// The largest size that a record has claimed so far, without its field of the length.
+    pub fn largest_record_bytes(&self) -> usize {
+        self.fields.largest
+    }
+
     /// The decompressed bytes of the last step.
     pub fn chunk(&self) -> &[u8] {
         match &self.source {
@@ -131,6 +136,8 @@ struct Fields {
     skip: usize,
     /// The remaining bytes of the record, including those to skip.
     left: usize,
+    /// The bytes of the largest record.
+    largest: usize,
     /// The remaining headers of the record.
     headers: usize,
     /// The bits of a variable-length integer read so far.
@@ -156,6 +163,7 @@ impl Fields {
             next: Field::Length,
             skip: 0,
             left: 0,
+            largest: 0,
             headers: 0,
             number: 0,
             number_bytes: 0,
@@ -251,6 +259,7 @@ impl Fields {
             Field::Length => {
                 self.left =
                     usize::try_from(value).map_err(|_| RecordsError::Corrupt("negative length"))?;
+                self.largest = self.largest.max(self.left);
                 Field::Attributes
             }
             Field::Attributes | Field::Timestamp => {

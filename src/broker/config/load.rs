@@ -69,13 +69,22 @@ pub fn load(sources: &Sources) -> Result<LoadedConfig, ConfigError> {
     }
     let near_miss = |(name, value): &(String, String)| variables::near_miss(&config, name, value);
     let near_misses = sources.variables.iter().filter_map(near_miss);
+    let idle = origins.keys().filter_map(|path| without_effect(path));
     let loaded = LoadedConfig {
-        warnings: near_misses.chain(otel.warnings).collect(),
+        warnings: near_misses.chain(otel.warnings).chain(idle).collect(),
         config,
         origins,
     };
     loaded.check()?;
     Ok(loaded)
+}
+
+/// The warning for a setting that is only accepted, by its dotted path.
+fn without_effect(path: &str) -> Option<String> {
+    let (section, key) = path.split_once('.')?;
+    let name = streambus_settings::table::in_file(section, key)?.broker_name()?;
+    let reason = streambus_settings::table::why_without_effect(name)?;
+    Some(format!("{path} has no effect: {reason}"))
 }
 
 fn apply(config: &mut Config, assignment: &Assignment) -> Result<(), ConfigError> {

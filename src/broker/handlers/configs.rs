@@ -45,6 +45,7 @@ use streambus_settings::value::Kind;
 use streambus_settings::{Setting, table};
 
 use super::admin::{STEPS_OF_A_COMMAND, carry_out, check_settings, duplicates, shown};
+use super::client_metrics;
 use super::topics::code_and_message;
 
 /// Resource types, by Kafka's numbers.
@@ -180,8 +181,17 @@ fn describe(
                 .map_err(|code| Refusal::new(code, code.name()))?;
             Ok(own_entries(cluster, table::groups(), &own, asked, with))
         }
-        // Client metrics are not supported, so they have no settings.
-        CLIENT_METRICS => Ok(Vec::new()),
+        CLIENT_METRICS => {
+            let mut entries = client_metrics::entries(cluster, name)?;
+            entries.retain(|entry| asked(&entry.name));
+            for entry in &mut entries {
+                entry.documentation.take_if(|_| !with.documentation);
+                if !with.synonyms {
+                    entry.synonyms = Vec::new().into();
+                }
+            }
+            Ok(entries)
+        }
         other => Err(unexpected_type(other)),
     }
 }
@@ -209,7 +219,8 @@ fn authorize(
 fn unexpected_type(resource_type: i8) -> Refusal {
     let message = format!(
         "Unexpected resource type {resource_type}; topics ({TOPIC}), brokers ({BROKER}), their \
-         loggers ({BROKER_LOGGER}) and groups ({GROUP}) have settings"
+         loggers ({BROKER_LOGGER}), subscriptions to client metrics ({CLIENT_METRICS}) and groups \
+         ({GROUP}) have settings"
     );
     Refusal::new(ErrorCode::InvalidRequest, message)
 }
@@ -552,7 +563,7 @@ async fn alter(
             let message = "Each resource must appear at most once.";
             return Err(Refusal::new(ErrorCode::InvalidRequest, message));
         }
-        let command = call.routing(|routing| alteration_of(routing, resource, alteration?))?;
+        let command = alteration_of(call, resource, alteration?)?;
         if validate_only {
             call.judge(&command)?;
             return Ok(None);
@@ -570,7 +581,7 @@ async fn alter(
 }
 
 fn alteration_of(
-    routing: &impl Routing,
+    call: &Call<impl Host>,
     (resource_type, name): &Resource,
     alteration: Alteration,
 ) -> Result<Command, Refusal> {
@@ -581,11 +592,11 @@ fn alteration_of(
             alteration,
         }),
         BROKER => {
-            let scope = scope(routing, name)?;
+            let scope = call.routing(|routing| scope(routing, name))?;
             Ok(Command::AlterBrokerConfig { scope, alteration })
         }
         BROKER_LOGGER => invalid("Log levels are set by log.level in streambus.toml"),
-        CLIENT_METRICS => invalid("Client metrics subscriptions are not supported"),
+        CLIENT_METRICS => client_metrics::alteration_of(call, name, alteration),
         GROUP => Ok(Command::AlterGroupConfig {
             group: name.clone(),
             alteration,
@@ -594,7 +605,7 @@ fn alteration_of(
     }
 }
 
-/// `ListConfigResources`. Version 0 lists only client metrics, and there are none.
+/// `ListConfigResources`. Version 0 lists only the subscriptions to client metrics.
 pub(crate) async fn list_config_resources(
     call: &Call<impl Host>,
     request: &ListConfigResourcesRequest<'_>,
@@ -625,6 +636,10 @@ pub(crate) async fn list_config_resources(
                 .iter()
                 .map(|broker| broker.id.0.to_string().into())
                 .collect(),
+            CLIENT_METRICS if call.conn.tenant.is_none() => call.cluster(|cluster| {
+                let names = cluster.subscriptions().map(|(name, _)| name.as_str());
+                names.map(Rc::from).collect()
+            }),
             GROUP => call.groups_with_configs(),
             _ => Vec::new(),
         };

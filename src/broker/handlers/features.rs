@@ -225,11 +225,15 @@ mod tests {
         // version still gets the list of supported versions.
         for code in [ErrorCode::None, ErrorCode::UnsupportedVersion] {
             let (image, conn) = (streambus_broker_shard::testing::view(), conn());
-            let answer = versions(code, served(""), ClusterFacts::new(&image, &conn.view));
+            let answer = versions(
+                code,
+                served("", true),
+                ClusterFacts::new(&image, &conn.view),
+            );
             assert_eq!(answer.error_code, i16::from(code));
             let of_kafka = TABLE.iter().filter(|row| !row.api.is_own());
             assert_eq!(answer.api_keys.len(), of_kafka.count());
-            assert_eq!(served("streambus-client").len(), TABLE.len());
+            assert_eq!(served("streambus-client", true).len(), TABLE.len());
             let finalized = answer.finalized_features.iter();
             let finalized: Vec<_> = finalized
                 .map(|feature| (feature.name.into_owned(), feature.max_version_level))
@@ -267,7 +271,7 @@ mod tests {
                 ..ApiVersionsRequest::default()
             };
             let call = host.call(version);
-            let answer = answered(api_versions(&call, &request, served(name)));
+            let answer = answered(api_versions(&call, &request, served(name, true)));
             assert_eq!(answer.error_code, code, "{name} in version {version}");
             let kept = call.conn.to_string().ends_with(&format!(" {name} 4.0.1"));
             assert_eq!(kept, code == 0 && version >= 3, "{name}");
@@ -296,7 +300,7 @@ mod tests {
                 cluster_id: cluster_id.map(Into::into),
                 node_id,
             };
-            let answer = answered(api_versions(&call, &request, served("a")));
+            let answer = answered(api_versions(&call, &request, served("a", true)));
             assert_eq!(answer.error_code, code.code(), "{request:?}");
         }
     }

@@ -12,6 +12,7 @@
 mod acls;
 mod admin;
 mod attributes;
+mod client_metrics;
 mod cluster;
 mod configs;
 mod coordinators;

@@ -25,9 +25,9 @@ use streambus_proto::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use streambus_proto::wire::Array;
 
 use super::{
-    acls, attributes, cluster, configs, coordinators, disks, features, group_offsets, groups, keys,
-    log_dirs, metadata, offsets, queries, quorum, quotas, registry, replicas, sasl, services,
-    share_groups, topic_partitions, topics, transactions, users,
+    acls, attributes, client_metrics, cluster, configs, coordinators, disks, features,
+    group_offsets, groups, keys, log_dirs, metadata, offsets, queries, quorum, quotas, registry,
+    replicas, sasl, services, share_groups, topic_partitions, topics, transactions, users,
 };
 
 /// Calls a handler, and applies what only then is known of its column [`Pays`].
@@ -145,6 +145,8 @@ pub(crate) const TABLE: &[Row] = table! {
     ListTransactions             0-2   STRUCTS  Request [Resources]                   InTurn transactions::list_transactions;
     ConsumerGroupHeartbeat       0-1   NAMED    Request [Resources]                   InTurn groups::consumer_group_heartbeat => consumer_heartbeat;
     ConsumerGroupDescribe        0-1   STRUCTS  Request [Resources]                   InTurn groups::consumer_group_describe;
+    GetTelemetrySubscriptions    0-0   STRUCTS  Request [Login]                       InTurn client_metrics::get_subscriptions;
+    PushTelemetry                0-0   STRUCTS  Request [Login]                       InTurn client_metrics::push;
     ListConfigResources          0-1   STRUCTS  Request [Cluster(DescribeConfigs)]    InTurn configs::list_config_resources;
     DescribeTopicPartitions      0-0   STRUCTS  Request [Resources]                   InTurn topic_partitions::describe_topic_partitions;
     ShareGroupHeartbeat          1-1   NAMED    Request [Resources]                   InTurn share_groups::heartbeat => share_heartbeat;
@@ -166,6 +168,7 @@ pub(crate) const TABLE: &[Row] = table! {
     DescribeHealth               0-0   STRUCTS  Request [Cluster(Describe)]           InTurn services::describe_health;
     DescribeDisks                0-0   STRUCTS  Request [Cluster(Describe)]           InTurn disks::describe_disks;
     DescribeTiers                0-0   STRUCTS  Request [Resources]                   InTurn offsets::tiers::describe_tiers;
+    DescribeClients              0-0   STRUCTS  Request [Cluster(Describe)]           InTurn client_metrics::describe_clients;
     AppendAt                     0-0   STRUCTS  Writes  [Resources]                   InTurn registry::append_at;
     CatchUp                      0-0   STRUCTS  Request [Cluster(Describe)]           InTurn registry::catch_up;
     AuthorizeSubjects            0-0   NAMED    Request [Login]                       InTurn registry::authorize_subjects;
@@ -191,14 +194,18 @@ pub(crate) const TABLE: &[Row] = table! {
 pub static APIS: ApiTable = ApiTable {
     rows: TABLE,
     unsupported_version: |cluster| {
-        features::versions(ErrorCode::UnsupportedVersion, served(""), cluster)
+        features::versions(ErrorCode::UnsupportedVersion, served("", false), cluster)
     },
 };
 
 /// The rows as `ApiVersions` lists them for a client library. Others than ours do not see our own
-/// APIs, because they may size arrays by the highest key.
-pub(crate) fn served(software: &str) -> Array<'static, ApiVersion> {
-    let is_listed = |row: &&Row| !row.api.is_own() || software == OWN_SOFTWARE;
+/// APIs, because they may size arrays by the highest key. Clients push metrics only if those APIs
+/// are listed.
+pub(crate) fn served(software: &str, asks_for_metrics: bool) -> Array<'static, ApiVersion> {
+    let is_listed = |row: &&Row| match row.api {
+        ApiKey::GetTelemetrySubscriptions | ApiKey::PushTelemetry => asks_for_metrics,
+        api => !api.is_own() || software == OWN_SOFTWARE,
+    };
     let keys = TABLE.iter().filter(is_listed).map(|row| ApiVersion {
         api_key: row.api as i16,
         min_version: row.first,
@@ -212,7 +219,8 @@ async fn api_versions(
     call: &Call,
     request: &ApiVersionsRequest<'_>,
 ) -> Result<ApiVersionsResponse<'static>, CloseReason> {
-    features::api_versions(call, request, served(&request.client_software_name)).await
+    let served = served(&request.client_software_name, call.config().clients.metrics);
+    features::api_versions(call, request, served).await
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use streambus_broker_coordinators::transactions::TransactionCoordinator;
 use streambus_broker_peers::Network;
 use streambus_broker_shard::Shard;
 use streambus_metadata::{Command, Decision, NodeView};
+use streambus_proto::client_metrics::ClientMetricsSink;
 use streambus_proto::in_process::{MIRROR_SERVICE, Reporter};
 use streambus_proto::principal::Principal;
 use streambus_proto::queries::QueryService;
@@ -30,6 +31,7 @@ use super::limits::ConnectionLimits;
 use super::listener::View;
 use super::row::ApiTable;
 use super::share_sessions::ShareSessions;
+use super::subscriptions::SubscriptionCache;
 use super::tenancy::{TenantAccess, TenantScope};
 
 /// From this number of connections on, their memory is worth returning: about 10 MB per thousand.
@@ -62,6 +64,9 @@ pub struct Broker {
     pub health: OnceCell<(Arc<Health>, Registry)>,
     /// The service of SQL queries, if the node has one.
     pub queries: OnceCell<Arc<dyn QueryService>>,
+    /// What keeps the metrics of clients, if the node asks for them.
+    pub client_metrics: OnceCell<Arc<dyn ClientMetricsSink>>,
+    pub(super) subscriptions: SubscriptionCache,
     pub(super) sessions: RefCell<FetchSessions>,
     pub(super) share_sessions: ShareSessions,
     producer_ids: Rc<ProducerIds>,
@@ -116,6 +121,8 @@ impl Broker {
             reporter: OnceCell::new(),
             health: OnceCell::new(),
             queries: OnceCell::new(),
+            client_metrics: OnceCell::new(),
+            subscriptions: SubscriptionCache::default(),
             sessions: RefCell::new(sessions),
             share_sessions,
             producer_ids,

@@ -1,6 +1,6 @@
 //! What the broker knows about a connection: its client and its listener.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::hash::BuildHasher;
 use std::net::SocketAddr;
@@ -11,6 +11,7 @@ use rustc_hash::{FxBuildHasher, FxHashMap};
 use streambus_broker_shard::asks::ConnectionKey;
 use streambus_proto::principal::Principal;
 use streambus_proto::tenant::ALL_TENANTS_CLIENT;
+use streambus_rules::client_metrics::PushPace;
 use streambus_shards::Instant;
 use streambus_telemetry::audit::AuditQueue;
 
@@ -52,6 +53,8 @@ pub struct Conn {
     pub(crate) quotas: ConnQuotas,
     /// What its next fetch without a session may skip.
     pub(crate) quiet: RefCell<Option<QuietPartitions>>,
+    /// When it has pushed its metrics.
+    pub(crate) pushes: Cell<PushPace>,
     client_id: RefCell<Rc<str>>,
     software: RefCell<Option<Software>>,
 }
@@ -97,6 +100,7 @@ impl Conn {
             session: None,
             quotas: ConnQuotas::default(),
             quiet: RefCell::new(None),
+            pushes: Cell::default(),
             client_id: RefCell::new("".into()),
             software: RefCell::new(None),
         }

@@ -45,6 +45,7 @@ mod session;
 mod share_loans;
 mod share_sessions;
 mod stats;
+mod subscriptions;
 mod tenancy;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

@@ -130,10 +130,10 @@ pub(crate) fn is_open_to_tenants(api: ApiKey) -> bool {
             | A::AuthorizeSubjects
             | A::LogSubjectChange
             | A::CallQueries
-    ) || is_about_tokens(api)
+    ) || is_about_tokens_or_metrics(api)
 }
 
-fn is_about_tokens(api: ApiKey) -> bool {
+fn is_about_tokens_or_metrics(api: ApiKey) -> bool {
     use ApiKey as A;
     matches!(
         api,
@@ -141,6 +141,9 @@ fn is_about_tokens(api: ApiKey) -> bool {
             | A::RenewDelegationToken
             | A::ExpireDelegationToken
             | A::DescribeDelegationToken
+            | A::GetTelemetrySubscriptions
+            | A::PushTelemetry
+            | A::DescribeClients
     )
 }
 

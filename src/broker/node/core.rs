@@ -123,6 +123,9 @@ fn offer_services(start: &Start, broker: &Broker) {
     broker
         .health
         .get_or_init(|| (Arc::clone(&around.health), around.registry.clone()));
+    if let Some(sink) = &start.around.client_metrics {
+        broker.client_metrics.get_or_init(|| Arc::clone(sink));
+    }
     if let Some(reporter) = &start.around.reporter {
         broker.reporter.get_or_init(|| Arc::clone(reporter));
     }

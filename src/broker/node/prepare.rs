@@ -18,6 +18,7 @@ use streambus_broker_peers::{Network, SocketBudget};
 use streambus_metadata::{
     Endpoint, Identity, Image, JoinRequest, Member, NodeId, Registration, Versions,
 };
+use streambus_proto::client_metrics::ClientMetricsSink;
 use streambus_proto::in_process::Reporter;
 use streambus_proto::queries::QueryService;
 use streambus_proto::validation::Validators;
@@ -77,6 +78,8 @@ pub struct Surroundings {
     pub validators: Option<Arc<dyn Validators>>,
     /// What answers the services of other nodes.
     pub reporter: Option<Arc<dyn Reporter>>,
+    /// What keeps the metrics of clients.
+    pub client_metrics: Option<Arc<dyn ClientMetricsSink>>,
     /// What keeps and runs SQL queries.
     pub queries: Option<Arc<dyn QueryService>>,
     /// The store of tiered topics.

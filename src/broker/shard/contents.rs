@@ -11,7 +11,7 @@
 //!   timestamp is negative, it is below the base timestamp, or one of the two is outside
 //!   `message.timestamp.before.max.ms` and `message.timestamp.after.max.ms`. Then the batch is
 //!   decompressed and its records count. They also count if it is decompressed for another reason:
-//!   to check its keys, or to compress it with another codec.
+//!   to check its keys or the sizes of its records, or to compress it with another codec.
 //! * If the header differs from the records, their largest timestamp is stamped into it, with a new
 //!   CRC.
 //!

@@ -15,7 +15,7 @@ use streambus_proto::records::{
 use streambus_rules::partition::BatchFacts;
 use streambus_rules::partition::conditions::BatchConditions;
 use streambus_rules::partition::producers::ProducerBatch;
-use streambus_settings::topics::TopicSettings;
+use streambus_settings::topics::{DECOMPRESSED_BYTES_ANY, TopicSettings};
 use streambus_shards::Buf;
 
 use super::LongWork;
@@ -99,7 +99,8 @@ pub(super) fn inspect(
     let mut max_timestamp = batch.max_timestamp();
     let mut seen = !rules.keys && codec.is_none();
     if own != Codec::None {
-        seen &= rules.believe(&batch);
+        seen &= rules.believe(&batch)
+            && settings.max_decompressed_message_bytes == DECOMPRESSED_BYTES_ANY;
     } else if rules.timestamps.is_some() && seen {
         seen = batch.record_count() <= WALKED_RECORDS_MAX;
         if seen {
@@ -186,6 +187,7 @@ impl Inspection {
         let mut scan = begin(&batch, DecompressLimits::default())?;
         let mut contents = Contents::new(self.rules.clone());
         let progress = scan.step(|record| contents.see(record));
+        self.check_records(&scan)?;
         if progress.map_err(|error| unsound(&error))? == Progress::More {
             return Ok(None);
         }
@@ -212,6 +214,7 @@ impl Inspection {
         let mut work = LongWork::default();
         loop {
             let progress = scan.step(|record| contents.see(record));
+            self.check_records(&scan)?;
             let progress = progress.map_err(|error| unsound(&error))?;
             if let Some(rewrite) = &mut rewrite {
                 for records in scan.chunk().chunks(REWRITE_STEP_BYTES) {
@@ -241,6 +244,20 @@ impl Inspection {
         self.check_size(records.len())?;
         let batch = BatchView::produced(&records).map_err(|error| broken(&error))?;
         Ok(sound(records.clone(), &batch, max_timestamp))
+    }
+
+    /// Checks the sizes that the records have claimed so far. As in Kafka, the limit is only for
+    /// batches that came compressed.
+    fn check_records(&self, scan: &RecordScan<'_>) -> Result<(), AppendRefusal> {
+        let bytes = scan.largest_record_bytes();
+        let bytes_max = self.settings.max_decompressed_message_bytes;
+        if bytes <= bytes_max || self.own_codec == Codec::None {
+            return Ok(());
+        }
+        let message = format!(
+            "a record decompresses to {bytes} bytes, above max.decompressed.message.bytes={bytes_max} of the topic; send smaller records or raise it"
+        );
+        Err(AppendRefusal::new(ErrorCode::InvalidRecord, message))
     }
 
     /// Checks the size of the batch as it will be stored. As in Kafka, the limit applies to it too.
@@ -391,6 +408,23 @@ mod tests {
                 (false, in_steps(&inspection).map_err(|refusal| refusal.code))
             }
             Err(refusal) => (true, Err(refusal.code)),
+        }
+    }
+
+    #[test]
+    fn a_compressed_record_above_the_topics_limit_is_refused() {
+        // A record with a value of 90 bytes has 100 after its length.
+        let limited = settings(&[("max.decompressed.message.bytes", "100")]);
+        for (codec, records, value_bytes, is_taken) in [
+            (Codec::Gzip, 3, 90, true),
+            (Codec::Gzip, 3, 91, false),
+            (Codec::Zstd, 5_000, 80, true),
+            (Codec::Lz4, 1, 3_000_000, false),
+            (Codec::None, 3, 5_000, true),
+        ] {
+            let (_, outcome) = inspected(&batch(codec, records, value_bytes), &limited);
+            let expected = (!is_taken).then_some(ErrorCode::InvalidRecord);
+            assert_eq!(outcome.err(), expected, "{codec:?} {value_bytes}");
         }
     }
 

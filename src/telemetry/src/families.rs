@@ -326,6 +326,10 @@ families! {
         "Times a part of a service started again after a failure.";
     SERVICE_PARTS_DOWN = "streambus_service_parts_down", Kind::Gauge,
         "Parts of a service that have failed and wait for their restart.";
+    CLIENT_PUSHES = "streambus_client_pushes_total", Kind::Counter,
+        "Pushes of client metrics, by outcome: kept, dropped, too_large.";
+    CLIENTS_PUSHING = "streambus_clients_pushing", Kind::Gauge,
+        "Clients that push their metrics, by where they are slow: queue, wire, loop, nowhere.";
     LOG_LINES_DROPPED = "streambus_log_lines_dropped_total", Kind::Counter,
         "Log lines dropped because standard error was read too slowly.";
     PROCESS_CPU = "process_cpu_seconds_total", Kind::Counter,

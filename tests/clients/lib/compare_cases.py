@@ -157,6 +157,13 @@ ALTERATIONS = [
     ("broker", BROKER, broker_name, "log.retention.ms", "7"),
     ("fixed broker setting", BROKER, broker_name, "log.dirs", "/x"),
     ("unknown broker", BROKER, "7777", "log.retention.ms", "7"),
+    ("subscription", METRICS, "some", "match", "client_id=a.*,client_source_port=1"),
+    ("nameless subscription", METRICS, "", "metrics", "*"),
+    ("unknown setting of a subscription", METRICS, "some", "no.such", "7"),
+    ("short interval", METRICS, "some", "interval.ms", "99"),
+    ("no interval", METRICS, "some", "interval.ms", "x"),
+    ("unknown label", METRICS, "some", "match", "user=a"),
+    ("wrong pattern", METRICS, "some", "match", "client_id=("),
     ("unknown type", 99, "x", "a", "b"),
 ]
 

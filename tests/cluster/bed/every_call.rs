@@ -18,6 +18,7 @@ const ONLY: &str = "STREAMBUS_TEST_ROWS";
 const STARTERS: [&str; 2] = ["start", "dev"];
 /// Without the first, no producer could leave a hanging transaction.
 const SETTINGS: &str = "transactions.partition_verification_enable=false profiling.enabled=true \
+    clients.metrics=true \
     node.cores=2 groups.initial_rebalance_delay_ms=0 \
     tiering.url=file://@tiers tiering.upload_age_ms=100";
 

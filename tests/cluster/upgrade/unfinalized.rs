@@ -1,6 +1,9 @@
 //! A cluster that is not finalized takes topics from one that knows later settings.
 
+use streambus_client::partition::TopicPartition;
+use streambus_client::produce::Acks;
 use streambus_harness::site::Site;
+use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 
 use super::*;
 
@@ -36,4 +39,62 @@ fn a_later_setting_costs_a_cluster_of_the_third_release_no_restored_or_mirrored_
     let restored = site.good(&restore);
     assert!(restored.errors.contains("max.decompressed"), "{restored:?}");
     assert_eq!(read("copy"), "a\n");
+}
+
+#[test]
+fn values_that_the_last_release_has_stored_are_named_and_count_after_finalize() {
+    let Some(released) = std::env::var_os("STREAMBUS_RELEASED_BINARY") else {
+        return skip("STREAMBUS_RELEASED_BINARY is not set");
+    };
+    let released = std::fs::canonicalize(released).unwrap();
+    let site = Site::new(PROGRAM);
+    let address = site.addresses(0).peers;
+    let member =
+        format!("cluster.address={address} cluster.seeds={address} listeners.node.tenant=a");
+    let old = site.launch(0, site.node_command(Some(&released), 0, &member));
+    let (operator, tenant) = (old.core, old.node);
+    let command = |line: &str| site.run(&format!("{line} -b {operator}"));
+    for line in [
+        "topic create t -p 1 --set max.decompressed.message.bytes=100 --set segment.ms=5",
+        "group config set g streams.num.standby.replicas=1 streams.assignor.name=sticky",
+        "cluster config set log.remote.copy.lag.ms=5",
+        "tenant create a",
+    ] {
+        assert_eq!(command(line).code, Some(0), "{line}");
+    }
+    site.good(&format!(
+        "group config set own streams.num.standby.replicas=2 -b {tenant}"
+    ));
+    old.stop();
+    let _new = site.start(0, &format!("{member} clients.metrics=true"));
+    let is_taken = || {
+        let mut batch = BatchBuilder::new(Codec::Zstd);
+        batch.push(&NewRecord {
+            value: Some(&[0; 200]),
+            ..NewRecord::default()
+        });
+        let partition = TopicPartition::new("t", 0);
+        crate::cli::client(operator)
+            .produce_batch(&partition, &batch.build(), Acks::All)
+            .is_ok()
+    };
+    assert!(is_taken());
+    assert!(
+        command("client subscribe all")
+            .errors
+            .contains("cluster version 5")
+    );
+    let notes = command("cluster upgrade status").errors;
+    let expected = [
+        "log.remote.copy.lag.ms=5 of the cluster",
+        "max.decompressed.message.bytes=100 of topic t",
+        "streams.num.standby.replicas=1 of group \"g\"",
+        "streams.num.standby.replicas=2 of group \"own\" of tenant a",
+    ];
+    let expected =
+        expected.map(|it| format!("note: {it} begins to count with cluster version 5\n"));
+    assert_eq!(notes, expected.concat());
+    assert_eq!(command("cluster upgrade finalize").code, Some(0));
+    assert!(!is_taken());
+    assert_eq!(command("cluster upgrade status").errors, "");
 }

@@ -41,6 +41,7 @@ const OPEN: &[(&str, Payment)] = &[
     ("/groups/{group}/offsets", ByClient),
     ("/groups/{group}/seek", ByClient),
     ("/groups/{group}/settings", ByClient),
+    ("/clients", ByClient),
     ("/transactions", ByClient),
     ("/transactions/{id}", ByClient),
     ("/users", ByClient),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use streambus_client::blocking::{Client, ConfigChange, ConfigEntry, ConfigOperation};
-use streambus_operations::settings::{SettingsOwner, set_by};
+use streambus_operations::settings::{SettingsOwner, set_by, set_without_effect};
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
@@ -106,6 +106,9 @@ struct AlteredSettings {
     dry_run: bool,
     /// Kafka's names of the settings.
     names: Vec<String>,
+    /// A sentence for each setting that is stored, and has no effect.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    without_effect: Vec<String>,
 }
 
 fn alter(
@@ -114,9 +117,11 @@ fn alter(
     owner: SettingsOwner<'_>,
     patch: &SettingsPatch,
 ) -> Result<AlteredSettings, ApiError> {
+    let changes = changes(&patch.settings)?;
     Ok(AlteredSettings {
         dry_run: session.dry_run,
-        names: owner.alter(client, changes(&patch.settings)?, session.dry_run)?,
+        without_effect: set_without_effect(&changes),
+        names: owner.alter(client, changes, session.dry_run)?,
     })
 }
 

@@ -13,6 +13,7 @@ use streambus_operations::acls::protection_of;
 use streambus_operations::int64::Int64;
 use streambus_operations::partitions::Sizes;
 use streambus_operations::results::Missing;
+use streambus_operations::settings::{set_without_effect, without_effect};
 use streambus_operations::topics::TopicEdit;
 use streambus_operations::{partitions, resize, topics};
 use streambus_proto::acl::AclOperation;
@@ -299,6 +300,9 @@ struct TopicChange {
     name: String,
     partitions: i32,
     replication_factor: i16,
+    /// A sentence for each setting that is stored, and has no effect.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    without_effect: Vec<String>,
 }
 
 fn check_counts(partitions: Option<i32>, factor: Option<i16>) -> Result<(), ApiError> {
@@ -340,6 +344,7 @@ async fn create_topic(session: Session, Body(new): Body<NewTopic>) -> Response {
             name: new.name.clone(),
             partitions: created.partitions,
             replication_factor: created.replication_factor,
+            without_effect: without_effect(topic.configs.iter().map(|(name, _)| name)),
         };
         Ok((session.unless_dry(StatusCode::CREATED), answer))
     };
@@ -425,6 +430,7 @@ async fn alter_topic(
             name,
             partitions: patch.partitions.unwrap_or(count),
             replication_factor: patch.replication_factor.unwrap_or(now),
+            without_effect: set_without_effect(&edit.settings),
         })
     };
     session.run(work).await

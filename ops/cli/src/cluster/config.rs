@@ -3,12 +3,12 @@
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_client::blocking::{ConfigChange, ConfigEntry, ConfigOperation};
-use streambus_operations::settings::{SettingsOwner, broker_name, set_by};
+use streambus_operations::settings::{SettingsOwner, broker_name, set_by, set_without_effect};
 use streambus_settings::layers::ConfigSource;
 use streambus_settings::table;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
-use streambus_terminal::output::{print, table};
+use streambus_terminal::output::{plain, print, table};
 use streambus_terminal::usage::closest;
 
 use crate::CliError;
@@ -163,9 +163,17 @@ pub(crate) fn alter(
     if changes.is_empty() {
         return Err(CliError::Refused("name the settings to change".to_owned()));
     }
+    let notes = set_without_effect(&changes);
     let names = owner.alter(&mut connect(bootstrap)?, changes, false)?;
     eprintln!("{} changed for {owner}", names.join(", "));
+    print_notes(&notes);
     Ok(())
+}
+
+pub(crate) fn print_notes(notes: &[String]) {
+    for note in notes {
+        eprintln!("note: {}", plain(note));
+    }
 }
 
 pub(crate) fn shown(entries: &[ConfigEntry], format: Format) -> String {

@@ -11,7 +11,8 @@ use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{print, table};
 
-use crate::connect::connect;
+use super::config::print_notes;
+use crate::connect::{connect, connect_to_all};
 use crate::{CliError, gaps};
 
 /// The version of the cluster, during and after a rolling upgrade.
@@ -53,7 +54,7 @@ struct Finalize {
 impl Upgrade {
     pub(super) fn run(&self) -> Result<(), CliError> {
         match &self.verb {
-            UpgradeVerb::Status(verb) => status(&mut connect(&verb.bootstrap)?, verb.format),
+            UpgradeVerb::Status(verb) => status(&mut connect_to_all(&verb.bootstrap)?, verb.format),
             UpgradeVerb::Finalize(verb) => finalize(&mut connect(&verb.bootstrap)?),
         }
     }
@@ -62,7 +63,8 @@ impl Upgrade {
 fn status(client: &mut Client, format: Format) -> Result<(), CliError> {
     let nodes = Node::all(client)?;
     let (versions, gaps) = ClusterVersions::gather(client, &nodes).partial();
-    show(versions.nodes, format)?;
+    show(versions.nodes.clone(), format)?;
+    print_notes(&client.impatiently(|client| versions.dormant_settings(client, &nodes)));
     gaps::check(&gaps)
 }
 

@@ -2,6 +2,7 @@
 
 use argh::{ArgsInfo, FromArgs};
 use streambus_client::blocking::{ConfigChange, ConfigOperation, ConfigResource, NewTopic};
+use streambus_operations::settings::{set_without_effect, without_effect};
 use streambus_operations::topics::{Shortfall, TopicEdit};
 use streambus_operations::{ErrorKind, OperationError, resize, topics};
 use streambus_settings::topics::IN_SYNC_MIN;
@@ -9,6 +10,7 @@ use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::count;
 use streambus_terminal::progress::printing;
 
+use crate::cluster::config::print_notes;
 use crate::confirm::confirm_deletion;
 use crate::connect::{connect, pair};
 use crate::{CliError, shortfall};
@@ -73,6 +75,7 @@ impl Create {
             count(topic.partitions.len() as u64, "partition"),
             in_sync_min.map_or_else(String::new, |value| format!(", {IN_SYNC_MIN}={value}")),
         );
+        print_notes(&without_effect(new.configs.iter().map(|(name, _)| name)));
         let shortfalls = Shortfall::among(&mut client, &[topic]).unwrap_or_default();
         eprint!("{}", shortfall::to_text(&shortfalls));
         Ok(())
@@ -137,6 +140,7 @@ impl Alter {
             resize::change(&mut client, &self.name, factor, &mut printing())?;
         }
         eprintln!("topic {} altered", self.name);
+        print_notes(&set_without_effect(&edit.settings));
         Ok(())
     }
 }

@@ -373,6 +373,7 @@ impl Client {
         ) -> Result<Gathered<BTreeMap<String, ConfigSet>>, ClientError>;
         wait fn inherited_configs(topic: &str) -> Result<BTreeMap<String, String>, ClientError>;
         wait fn configured_groups() -> Result<Vec<String>, ClientError>;
+        wait fn configured(owner: ConfigOwner) -> Result<Vec<String>, ClientError>;
         wait fn alter_configs_of(
             owner: ConfigOwner, name: &str, changes: &[ConfigChange], validate_only: bool
         ) -> Result<(), ClientError>;

@@ -26,6 +26,8 @@ pub enum ConfigOwner {
     Group,
     /// All brokers together. Its name is empty.
     Cluster,
+    /// A subscription to the metrics of clients (KIP-714).
+    MetricsSubscription,
 }
 
 impl ConfigOwner {
@@ -34,6 +36,7 @@ impl ConfigOwner {
             ConfigOwner::Topic => 2,
             ConfigOwner::Group => 32,
             ConfigOwner::Cluster => 4,
+            ConfigOwner::MetricsSubscription => 16,
         }
     }
 
@@ -43,6 +46,7 @@ impl ConfigOwner {
             ConfigOwner::Topic => 1,
             ConfigOwner::Group => 8,
             ConfigOwner::Cluster => 3,
+            ConfigOwner::MetricsSubscription => 7,
         }
     }
 
@@ -50,7 +54,7 @@ impl ConfigOwner {
         match self {
             ConfigOwner::Topic => Part::Topic(name.to_owned()),
             ConfigOwner::Group => Part::Group(name.to_owned()),
-            ConfigOwner::Cluster => Part::Cluster,
+            ConfigOwner::Cluster | ConfigOwner::MetricsSubscription => Part::Cluster,
         }
     }
 }
@@ -176,12 +180,20 @@ impl AsyncClient {
     /// # Errors
     /// [`ClientError::Unsupported`] or [`ClientError::Encode`] from Kafka before 4.1.
     pub async fn configured_groups(&mut self) -> Result<Vec<String>, ClientError> {
+        self.configured(ConfigOwner::Group).await
+    }
+
+    /// The names of all owners of one kind.
+    ///
+    /// # Errors
+    /// As [`AsyncClient::configured_groups`].
+    pub async fn configured(&mut self, owner: ConfigOwner) -> Result<Vec<String>, ClientError> {
         let request = ListConfigResourcesRequest {
-            resource_types: vec![ConfigOwner::Group.resource_type()].into(),
+            resource_types: vec![owner.resource_type()].into(),
         };
         let reply = self.call_repeatable(None, &request).await?;
         let answer = reply.read()?;
-        ClientError::check("list the settings of groups", answer.error_code, None)?;
+        ClientError::check("list what has settings", answer.error_code, None)?;
         Ok(answer
             .config_resources
             .iter()

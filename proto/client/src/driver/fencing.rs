@@ -33,6 +33,7 @@ pub(super) fn may_be_abandoned(key: ApiKey) -> bool {
             | ApiKey::DescribeShareGroupOffsets
             | ApiKey::ExportShareProgress
             | ApiKey::DescribeLogDirs
+            | ApiKey::DescribeClients
             | ApiKey::DescribeDisks
             | ApiKey::DescribeProducers
             | ApiKey::DescribeTiers

@@ -42,7 +42,7 @@ const _: fn() = || {
         list_transactions(_) describe_transaction(_) open_transactions(_) abort_in_partition(_)
         transactional_producer(_ _ _) wanted_replicas(_) create_acls(_) describe_acls(_)
         delete_acls(_) describe_users() set_password(_ _ _ _) delete_credentials(_ _)
-        describe_tiers(_)
+        describe_tiers(_) configured(_)
         client_quotas() alter_client_quotas(_ _) update_client_quotas(_ _ _) tenant_use(_)
         describe_mirrors(_) put_mirror_link(_ _ _ _) delete_mirror_link(_) alter_mirror(_ _ _)
         settle_mirror(_) mirror_append(_ _ _ _) mirror_position(_) describe_health(_)

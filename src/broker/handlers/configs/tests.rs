@@ -291,7 +291,7 @@ fn what_has_no_settings_is_refused() {
         assert!(result.configs.is_empty() && result.resource_name == name);
     }
     let result = described(&host, resource(CLIENT_METRICS, "any", None), false);
-    assert_eq!((result.error_code, result.configs.len()), (0, 0));
+    assert_eq!((result.error_code, result.configs.len()), (0, 3));
 }
 
 #[test]

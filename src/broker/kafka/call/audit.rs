@@ -268,6 +268,11 @@ fn of_derived(command: &DerivedCommand) -> Option<Value> {
         DerivedCommand::DeleteTenant(it) => {
             of_tenant("delete_tenant", &it.id, &json!({"force": it.force}))
         }
+        DerivedCommand::AlterSubscription(it) => {
+            let mut details = altered(&it.alteration);
+            details["subscription"] = short(&it.name).into();
+            of_cluster("alter_settings", details)
+        }
         DerivedCommand::AlterClientQuota(it) => {
             of_cluster("alter_client_quotas", super::quotas::audited(it))
         }

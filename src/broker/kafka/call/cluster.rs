@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use streambus_metadata::tables::LogPoll;
+use streambus_metadata::tables::{LogPoll, MetricSubscription};
 use streambus_metadata::{
     DiskState, Member, MetadataIndex, NodeFile, NodeId, NodeView, PartitionPlace, Registration,
     Replica, ShownSettings, Topic,
@@ -10,6 +10,7 @@ use streambus_metadata::{
 use streambus_proto::ids::BrokerId;
 use streambus_proto::partition::PartitionKey;
 use streambus_settings::NodeSettings;
+use streambus_settings::layers::ConfigMap;
 
 use super::Call;
 use crate::host::Host;
@@ -129,6 +130,12 @@ impl<'a> ClusterFacts<'a> {
     /// The replication factor of a topic that waits for more nodes.
     pub fn wanted_replicas(self, topic: &Topic) -> Option<usize> {
         self.image.wanted_replicas(topic.id)
+    }
+
+    /// The subscriptions to the metrics of clients, with their settings.
+    pub fn subscriptions(self) -> impl Iterator<Item = (&'a String, &'a ConfigMap)> {
+        let records = self.image.table::<MetricSubscription>().iter();
+        records.map(|(name, it)| (name, &it.configs))
     }
 
     /// The cluster's id.

@@ -121,7 +121,10 @@ impl<H: Host> Call<H> {
             Command::AlterGroupConfig { group, alteration } => self
                 .authorize(AlterConfigs, Group(group))
                 .and_then(|()| self.authorize_dead_letters(group, alteration)),
-            Command::AlterBrokerConfig { .. } => self.authorize(AlterConfigs, Cluster),
+            Command::AlterBrokerConfig { .. }
+            | Command::Derived(DerivedCommand::AlterSubscription(_)) => {
+                self.authorize(AlterConfigs, Cluster)
+            }
             Command::Derived(DerivedCommand::CreateMirror(it)) => self
                 .authorize(Alter, Cluster)
                 .and_then(|()| self.authorize(Create, Topic(&it.name))),

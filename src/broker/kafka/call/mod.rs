@@ -22,12 +22,14 @@
 //! | to log a change that is no command | `audit.rs`, and `group_changes.rs` for groups |
 //! | to pay for a request, or the quotas | `quotas.rs` |
 //! | a link, or the state of a mirrored topic | `mirrors.rs` |
+//! | the metrics of clients | `client_metrics.rs` |
 //! | to name a topic in a span | `spans.rs` |
 //! | to decide or log for the user of a service | `behalf.rs` |
 //! | the limits, counts and metrics of its core | `this_core.rs` |
 
 mod audit;
 mod behalf;
+mod client_metrics;
 mod cluster;
 mod commands;
 pub mod coordinators;

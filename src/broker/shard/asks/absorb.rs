@@ -28,7 +28,12 @@ impl Ask for Absorb {
                 continue;
             }
             shard.absorb(delta);
-            let are_defaults = |change: &Change| matches!(change, Change::BrokerConfigsSet { .. });
+            let are_defaults = |change: &Change| {
+                matches!(
+                    change,
+                    Change::BrokerConfigsSet { .. } | Change::VersionFinalized { .. }
+                )
+            };
             if delta.changes.iter().any(are_defaults) {
                 shard.hosting.refresh_all().await;
             }

@@ -294,15 +294,19 @@ fn a_task_goes_where_its_state_is_and_no_other_moves() {
     let mut threads = ["a1", "b1", "c1"].map(|id| AppThread::new(id, "c +c"));
     settle(&mut stage, &mut threads);
     let before = threads.clone();
+    let orphans = before[2].has[0].clone();
+    assert!(
+        before[..2]
+            .iter()
+            .any(|it| !it.has[1].is_disjoint(&orphans))
+    );
     threads[2].leave(&mut stage, -1);
     settle(&mut stage, &mut threads[..2]);
     for (now, before) in threads.iter().zip(&before).take(2) {
         assert!(now.has[0].len() == 3 && now.has[0].is_superset(&before.has[0]));
-        assert!(
-            now.has[0]
-                .iter()
-                .all(|it| before.has.iter().any(|own| own.contains(it)))
-        );
+        // It has room for one more, and prefers a task of which it was the standby.
+        let mut known = before.has[1].intersection(&orphans).peekable();
+        assert!(known.peek().is_none() || known.any(|it| now.has[0].contains(it)));
     }
 
     // After a restart of all, the disks decide.

@@ -25,7 +25,8 @@ const OPEN: &str = "Produce Fetch ListOffsets Metadata OffsetCommit OffsetFetch 
     PayCall LogEvent AppendAt CatchUp AuthorizeSubjects LogSubjectChange CallQueries \
     ShareGroupHeartbeat ShareGroupDescribe ShareFetch ShareAcknowledge DescribeShareGroupOffsets \
     AlterShareGroupOffsets DeleteShareGroupOffsets ExportShareProgress ImportShareProgress \
-    DescribeTiers StreamsGroupHeartbeat StreamsGroupDescribe";
+    DescribeTiers StreamsGroupHeartbeat StreamsGroupDescribe GetTelemetrySubscriptions \
+    PushTelemetry DescribeClients";
 
 /// Gives a tenant one of everything by this name, and one by a name that no request has.
 pub(super) fn furnish(client: &mut Client, known: &str) {
@@ -250,7 +251,7 @@ fn walk(broker: &Broker, user: &str, subjects: &[Subject<'_>], ids: &[TopicId]) 
 #[test]
 fn no_api_shows_or_changes_anything_of_another_tenant() {
     let site = Site::with_certificates(PROGRAM);
-    let broker = site.start(0, SECURED);
+    let broker = site.start(0, &format!("{SECURED} clients.metrics=true"));
     let [mut alpha, ..] = ["alpha", "bet1", "bet2"].map(|id| tenant(&site, &broker, id));
     // A user of the default tenant who may do all but alter the cluster.
     let mut operator = site.admin(&broker, &["wide"]);
