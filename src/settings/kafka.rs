@@ -20,8 +20,7 @@ const DIRECTORIES: &str =
     "a data directory has logs and sorted tables, no segments, and a scheduler of its own";
 const SHARE: &str =
     "share groups have one assignor, and keep their state with the offsets of groups";
-const STREAMS: &str =
-    "streams groups have the sticky assignor, which ignores tags, and keep no description";
+const STREAMS: &str = "streams groups always use the sticky assignor, ignore tags, and store no description of the topology";
 const THREADS: &str = "each core serves its connections with one thread";
 const TIERED: &str = "tiered storage is built in, and the settings of [tiering] describe it";
 

@@ -17,6 +17,10 @@ pub const EFFECTIVE: [&str; 11] = [
     "retention.ms",
 ];
 
+/// As [`EFFECTIVE`], but only a value that somebody has chosen is carried. The built-in one is no
+/// limit, and a cluster before version 4 would refuse it.
+pub const EFFECTIVE_IF_CHOSEN: &str = crate::topics::DECOMPRESSED_BYTES_MAX;
+
 /// Whether a setting is about replicas and durability, which each cluster decides for itself.
 pub fn is_placement(name: &str) -> bool {
     let prefixes = [
@@ -41,6 +45,7 @@ mod tests {
         let mut left: Vec<_> = with_defaults.filter_map(crate::Setting::own_name).collect();
         left.retain(|name| {
             !is_placement(name)
+                && *name != EFFECTIVE_IF_CHOSEN
                 && !name.starts_with("compression.")
                 && !name.starts_with("segment.")
         });

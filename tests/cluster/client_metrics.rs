@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use serde_json::{Value, json};
+use streambus_client::blocking::Client;
 use streambus_harness::http::{Http, column};
 use streambus_harness::metrics::{counter, scrape};
 use streambus_harness::site::Site;
@@ -66,6 +67,26 @@ impl Pusher {
     }
 }
 
+/// Sends an empty push for the instance whose bytes are all 1, once a subscription asks for it.
+pub(crate) fn push_nothing(client: &mut Client) {
+    let client_instance_id = TopicId([1; 16]);
+    eventually("the node asks for metrics, and takes them", || {
+        let asked = client.call(
+            None,
+            &GetTelemetrySubscriptionsRequest { client_instance_id },
+        );
+        let asked = asked.unwrap();
+        let order = asked.read().unwrap();
+        let push = PushTelemetryRequest {
+            client_instance_id,
+            subscription_id: order.subscription_id,
+            ..PushTelemetryRequest::default()
+        };
+        !order.requested_metrics.is_empty()
+            && client.call(None, &push).unwrap().read().unwrap().error_code == 0
+    });
+}
+
 #[test]
 fn the_apis_are_announced_only_on_request() {
     let site = Site::new(PROGRAM);
@@ -98,12 +119,15 @@ fn subscriptions_choose_clients_and_metrics() {
         command("subscribe a --metrics a --interval 1h").code,
         Some(0)
     );
-    let own = format!("subscribe b --metrics b --interval 2s --match client_instance_id={second}");
+    let own =
+        format!("subscribe b --metrics b --interval 2500ms --match client_instance_id={second}");
     assert_eq!(command(&own).code, Some(0));
     for (line, reason) in [
         ("subscribe c --interval 99ms", "at least 100"),
         ("subscribe c --match user=x", "LABEL=PATTERN"),
         ("subscribe c --match client_id=(", "unclosed group"),
+        ("subscribe c --match client_id=a{1,2}", "has a comma"),
+        ("subscribe c --metrics org.*", "plain prefix"),
         ("unsubscribe c", "no subscription"),
         ("describe x", "no instance id"),
     ] {
@@ -123,7 +147,7 @@ fn subscriptions_choose_clients_and_metrics() {
     );
     assert_eq!(
         (chosen.prefixes.concat(), chosen.interval_ms),
-        ("ab".into(), 2_000)
+        ("ab".into(), 2_500)
     );
     broker.kill();
     let _again = site.start(0, ON);
@@ -135,6 +159,7 @@ fn subscriptions_choose_clients_and_metrics() {
         "{described}"
     );
 
+    assert!(command("subscriptions").out.contains(" 2500ms "));
     assert_eq!(command("unsubscribe b").code, Some(0));
     let left: Value = command("subscriptions --format json").out.parse().unwrap();
     let expected = json!([{"name": "a", "interval_ms": 3_600_000, "match": [], "metrics": ["a"]}]);
@@ -186,7 +211,7 @@ fn bad_pushes_get_kafkas_errors() {
     assert_eq!(column(&all, "is_closed"), json!([true, false, false]));
     assert_eq!(
         column(&all, "problem"),
-        json!([null, "its push is not valid OTLP", null])
+        json!([null, null, "its push is not valid OTLP"])
     );
     let too_large = r#"streambus_client_pushes_total{outcome="too_large"}"#;
     assert!(scrape(broker.admin).contains(&format!("{too_large} 1")));
@@ -236,4 +261,6 @@ fn the_slowest_clients_of_all_nodes_come_first_and_a_tenant_sees_its_own() {
     eventually("the other nodes answer", || {
         delays(operator) == (json!([30.0, 20.0, 2.0]), Some(0))
     });
+    let notes = site.run(&format!("client list -b {operator}")).errors;
+    assert!(notes.contains("is out of service"), "{notes}");
 }

@@ -66,6 +66,7 @@ mod sql_process;
 mod startup;
 mod storage_command;
 mod storm;
+mod streams_groups;
 mod tiers;
 mod topics;
 mod tour;

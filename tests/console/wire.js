@@ -71,3 +71,17 @@ export async function initProducer(port, id) {
   const answer = await ask(found.readInt32BE(found.length - 4), 22, 1, string(id), int(4, 60_000));
   return answer.readInt16BE(4) === 0;
 }
+
+/** Pushes a producer's time in its queue. Returns whether it was taken, which needs a subscription. */
+export async function pushQueueTime(port, queueMs) {
+  const [instance, noTags] = [Buffer.alloc(16, 1), int(1, 0)];
+  const order = await ask(port, 71, 0, noTags, instance, noTags);
+  const field = (tag, ...parts) => Buffer.concat([int(1, (tag << 3) | 2), int(1, Buffer.concat(parts).length), ...parts]);
+  const value = Buffer.alloc(9, (4 << 3) | 1);
+  value.writeDoubleLE(queueMs, 1);
+  const name = Buffer.from("org.apache.kafka.producer.record.queue.time.avg");
+  const metrics = field(1, field(2, field(2, field(1, name), field(5, field(1, value)))));
+  const [subscription, length] = [order.subarray(23, 27), int(1, metrics.length + 1)];
+  const answer = await ask(port, 72, 0, noTags, instance, subscription, int(2, 0), length, metrics, noTags);
+  return answer.readInt16BE(5) === 0;
+}

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use streambus_client::blocking::{Client, ConfigChange, ConfigOperation, ConfigOwner, ConfigSet};
 use streambus_client::error::{ClientError, Refusal};
 use streambus_proto::inserted::Inserted;
-use streambus_settings::recovery::EFFECTIVE;
+use streambus_settings::recovery::{EFFECTIVE, EFFECTIVE_IF_CHOSEN};
 use streambus_settings::{caching, tiering};
 
 use super::is_final;
@@ -39,6 +39,7 @@ pub(crate) fn inherited(set: &ConfigSet) -> Settings {
     let names = EFFECTIVE
         .into_iter()
         .chain(local)
+        .chain(Some(EFFECTIVE_IF_CHOSEN).filter(|name| !is_built_in(set, name)))
         .filter(|name| set.own().all(|one| one.name != *name));
     names
         .filter_map(|name| Some((name.to_owned(), set.value(name)?.to_owned())))

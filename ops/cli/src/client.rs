@@ -14,6 +14,9 @@ use streambus_terminal::output::{plain, print, table};
 use crate::connect::connect;
 use crate::{CliError, gaps};
 
+/// A larger number gets an exponent, so that one client's nonsense does not widen the table.
+const PLAIN_MAX: f64 = 1e15;
+
 /// The metrics that clients push.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "client")]
@@ -206,6 +209,11 @@ fn show(all: &ClientReports, format: Format, text: impl Fn() -> String) -> Resul
     for node in &all.nodes_without_metrics {
         eprintln!("note: node {node} asks for no metrics; start it with clients.metrics=true");
     }
+    for node in &all.fenced_nodes {
+        eprintln!(
+            "note: node {node} is out of service; its clients are missing until they push to another node"
+        );
+    }
     for node in &all.full_nodes {
         eprintln!(
             "note: node {node} has dropped pushes, so clients may be missing; subscribe to fewer metrics or clients"
@@ -215,8 +223,11 @@ fn show(all: &ClientReports, format: Format, text: impl Fn() -> String) -> Resul
 }
 
 fn overview(clients: &[ClientReport]) -> String {
-    let ms =
-        |figure: Option<f64>| figure.map_or_else(|| "-".to_owned(), |it| format!("{it:.1} ms"));
+    let ms = |figure: Option<f64>| match figure {
+        Some(ms) if ms.abs() < PLAIN_MAX => format!("{ms:.1} ms"),
+        Some(ms) => format!("{ms:.1e} ms"),
+        None => "-".to_owned(),
+    };
     let rows = clients.iter().map(|it| {
         let (figures, age) = (it.figures, duration(it.age_ms.into()));
         let slow_in = match it.slow_in {
@@ -263,7 +274,10 @@ fn details(client: &ClientReport) -> String {
         let labels = labels.collect::<Vec<_>>().join(" ");
         vec![
             plain(&metric.name),
-            metric.value.to_string(),
+            match metric.value {
+                value if value.abs() < PLAIN_MAX => value.to_string(),
+                value => format!("{value:e}"),
+            },
             plain(&labels),
         ]
     });
@@ -308,7 +322,10 @@ impl ListSubscriptions {
             let rows = rows.map(|(name, interval_ms, selectors, metrics)| {
                 vec![
                     plain(name),
-                    duration(interval_ms),
+                    match interval_ms % 1_000 {
+                        0 => duration(interval_ms),
+                        _ => format!("{interval_ms}ms"),
+                    },
                     plain(selectors),
                     plain(metrics),
                 ]

@@ -33,23 +33,30 @@ pub fn slowest(
     instance_id: Option<&str>,
     limit: u16,
 ) -> Result<Gathered<ClientReports>> {
+    // librdkafka logs its id in the other alphabet of Base64.
+    let instance_id = instance_id.map(|it| it.replace('+', "-").replace('/', "_"));
+    let instance_id = instance_id.as_deref();
     if let Some(id) = instance_id.filter(|it| TopicId::parse(it).is_none()) {
         let message = format!("{id:.40?} is no instance id, which has 22 letters, digits, - and _");
         return Err(ErrorKind::Invalid.because(message));
     }
     client.metadata(Some(&[]))?;
-    let (_, brokers, _) = ask(client, None, &DescribeClientsRequest::default())?;
+    let first = ask(client, None, &DescribeClientsRequest::default())?;
     let request = DescribeClientsRequest {
         search: search[..search.floor_char_boundary(255)].into(),
         instance_id: instance_id.unwrap_or_default().into(),
         limit: limit.into(),
     };
     let (mut all, mut gaps) = (ClientReports::default(), Vec::new());
-    for broker in brokers {
+    all.fenced_nodes = first.fenced_nodes;
+    for broker in first.brokers {
         match client.impatiently(|client| ask(client, Some(broker), &request)) {
             Err(cause) => gaps.push(Gap::of(Part::Broker(broker), cause)),
-            Ok((node, _, None)) => all.nodes_without_metrics.push(node),
-            Ok((node, _, Some(own))) => {
+            Ok(NodeAnswer { node, clients, .. }) => {
+                let Some(own) = clients else {
+                    all.nodes_without_metrics.push(node);
+                    continue;
+                };
                 all.total += own.total;
                 all.full_nodes.extend(own.has_dropped.then_some(node));
                 let items = own.items.into_iter();
@@ -73,22 +80,34 @@ pub fn slowest(
     Ok(Gathered::new(all, gaps))
 }
 
-/// Returns the node that answers, one broker of each node, and the clients if it keeps any.
+struct NodeAnswer {
+    node: i32,
+    /// One broker of each node that serves.
+    brokers: Vec<BrokerId>,
+    fenced_nodes: Vec<i32>,
+    /// `None` if the node asks for no metrics.
+    clients: Option<NodeClients>,
+}
+
 fn ask(
     client: &mut Client,
     broker: Option<BrokerId>,
     request: &DescribeClientsRequest<'_>,
-) -> std::result::Result<(i32, Vec<BrokerId>, Option<NodeClients>), ClientError> {
+) -> std::result::Result<NodeAnswer, ClientError> {
     const WHAT: &str = "describe clients";
     let reply = client.call(broker, request)?;
     let answer = reply.read()?;
     ClientError::check(WHAT, answer.error_code, None)?;
     let reports = (!answer.reports.is_empty()).then(|| serde_json::from_slice(&answer.reports));
-    let reports = reports.transpose().map_err(|error| {
+    let clients = reports.transpose().map_err(|error| {
         ClientError::refused(WHAT, ErrorCode::CorruptMessage, error.to_string())
     })?;
-    let brokers = answer.brokers.iter().map(BrokerId).collect();
-    Ok((answer.node, brokers, reports))
+    Ok(NodeAnswer {
+        node: answer.node,
+        brokers: answer.brokers.iter().map(BrokerId).collect(),
+        fenced_nodes: answer.fenced_nodes.iter().collect(),
+        clients,
+    })
 }
 
 /// The settings of all subscriptions, by their names.
@@ -106,26 +125,49 @@ pub fn subscribe(
     prefixes: &[String],
     selectors: &[String],
 ) -> Result<()> {
+    let is_pattern = |it: &&String| it.is_empty() || (it.contains('*') && *it != "*");
+    if let Some(prefix) = prefixes.iter().find(is_pattern) {
+        let message =
+            format!("no metric begins with {prefix:.80?}: give a plain prefix, or * alone");
+        return Err(ErrorKind::Invalid.because(message));
+    }
+    if let Some(item) = selectors.iter().find(|it| it.contains(',')) {
+        let message =
+            format!("{item:.80?} has a comma: give each LABEL=PATTERN apart, without one");
+        return Err(ErrorKind::Invalid.because(message));
+    }
     let metrics = match prefixes {
         [] => USUAL_METRICS.join(","),
         _ => prefixes.join(","),
     };
     let values = [interval.to_owned(), selectors.join(","), metrics];
-    alter(client, name, values.map(ConfigOperation::Set))
+    alter(client, name, values.map(ConfigOperation::Set), false)
 }
 
 /// Deletes a subscription that exists.
 pub fn unsubscribe(client: &mut Client, name: &str) -> Result<()> {
-    client.catch_up()?;
+    // Whoever may not delete it gets that refusal, and not a list without it.
+    let deletions = [const { ConfigOperation::Delete }; 3];
+    alter(client, name, deletions.clone(), true)?;
+    match client.catch_up() {
+        // Catching up needs `describe`, which deleting does not.
+        Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => {}
+        caught_up => caught_up?,
+    }
     if !client.configured(SUBSCRIPTION)?.iter().any(|it| it == name) {
         return Err(ErrorKind::NotFound.because(format!("there is no subscription {name:?}")));
     }
-    alter(client, name, [const { ConfigOperation::Delete }; 3])
+    alter(client, name, deletions, false)
 }
 
-fn alter(client: &mut Client, name: &str, operations: [ConfigOperation; 3]) -> Result<()> {
+fn alter(
+    client: &mut Client,
+    name: &str,
+    operations: [ConfigOperation; 3],
+    dry_run: bool,
+) -> Result<()> {
     let names = [INTERVAL, MATCH, METRICS].map(String::from).into_iter();
     let changes = names.zip(operations);
     let changes = changes.map(|(name, operation)| ConfigChange { name, operation });
-    Ok(client.alter_configs_of(SUBSCRIPTION, name, &changes.collect::<Vec<_>>(), false)?)
+    Ok(client.alter_configs_of(SUBSCRIPTION, name, &changes.collect::<Vec<_>>(), dry_run)?)
 }

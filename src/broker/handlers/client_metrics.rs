@@ -105,11 +105,17 @@ pub(crate) async fn describe_clients(
         });
         firsts.map(|id| id.0).collect()
     });
+    let fenced_nodes = call.cluster(|cluster| {
+        let nodes = cluster.members().map(|it| it.node);
+        let fenced = nodes.filter(|node| !cluster.serves(*node));
+        fenced.map(|node| node.0.into()).collect()
+    });
     let code = reports.as_ref().err().copied();
     Ok(DescribeClientsResponse {
         error_code: code.unwrap_or(ErrorCode::None).into(),
         node: call.cluster(|cluster| cluster.node().0.into()),
         brokers,
+        fenced_nodes,
         reports: reports.unwrap_or_default().into(),
         ..DescribeClientsResponse::default()
     })

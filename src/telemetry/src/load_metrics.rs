@@ -7,13 +7,14 @@ use metrics::{Counter, Gauge};
 use crate::{cells::Seconds, families, registry::Registry};
 
 /// The states of groups in Kafka's words, in the order of [`CoordinatorMetrics::groups`].
-pub const GROUP_STATES: [&str; 6] = [
+pub const GROUP_STATES: [&str; 7] = [
     "Empty",
     "PreparingRebalance",
     "CompletingRebalance",
     "Assigning",
     "Reconciling",
     "Stable",
+    "NotReady",
 ];
 
 /// The load of one core.

@@ -1,5 +1,6 @@
-"""Client metrics (KIP-714) from stock clients. Java and librdkafka each run a quick producer, one that lingers, an idle
-consumer and a busy one. The broker must say which are slow, and where."""
+"""Client metrics (KIP-714) from stock clients. Java and librdkafka each run a quick producer, an idle consumer and a
+busy one. Java also runs a producer that lingers, which librdkafka would not report. The broker must say which are slow,
+and where."""
 
 import contextlib
 import subprocess
@@ -21,10 +22,11 @@ CREATE = [
     Call("describe", r"interval\.ms=2000.*match=client_id=", TOOL, "--describe --name all"),
     Call("wrong pattern", "Illegal client matching pattern", TOOL, "--alter --name all --match user=x"),
 ]
-DELETE = [Call("delete", "Deleted client metrics config", TOOL, "--delete --name all"), Call("gone", "!all", TOOL, "--list")]
+DELETE = [Call("delete", "Deleted client metrics config", TOOL, "--delete --name all"),
+          Call("gone", "!all", TOOL, "--list")]
 # A busy machine may make any request slow, so the wire is no wrong answer for the sound clients.
 EXPECTED = {f"{library}-{kind}": parts for library in ("java", "c") for kind, parts in {
-    "quick": (None, "wire"), "lingers": ("queue",), "idle": (None,), "busy": ("loop",)}.items()}
+    "quick": (None, "wire"), "idle": (None,), "busy": ("loop",)}.items()} | {"java-lingers": ("queue",)}
 
 
 def verdicts(user):
@@ -67,7 +69,8 @@ def story(broker, logs):
         wait_until("Java has the same id and figure", lambda: any(
             abs(float(line[len(own):] or 0) - pushed) < pushed / 10
             for line in path.read_text().splitlines() if line.startswith(own)), LIMIT_S)
-        names = {one["name"] for one in user.call(f"GET /clients?instance_id={lingers['instance_id']}")["items"][0]["metrics"]}
+        described = user.call(f"GET /clients?instance_id={lingers['instance_id']}")["items"][0]
+        names = {one["name"] for one in described["metrics"]}
         assert "org.apache.kafka.producer.record.send.total" in names, names
         yield Outcome(f"{NAME} as Java's metrics()", "PASS")
         user.run("client", "subscribe", "all", "--interval", "1s")

@@ -1,7 +1,7 @@
 """How soon the tasks of a streams group's member run elsewhere after its clean leave, beside Apache Kafka.
 
-Two processes share the four tasks of a word count without records. The time runs from the SIGTERM of one until the other
-runs all. Both brokers have their default settings."""
+Two processes share the four tasks of a word count without records. The time runs from the SIGTERM of one until the
+other runs all. Both brokers have their default settings."""
 
 import random
 import re
@@ -43,4 +43,5 @@ def run(address, logs, _tests):
     with kafka.Kafka(logs) as peer:
         other = handovers_ms(peer.bootstrap, logs, "kafka-streams")
     ratio = statistics.median(own) / statistics.median(other)
-    yield Outcome("streams-handover", "PASS" if ratio <= 0.5 else "FAIL", f"{ratio:.2f}: {own} ms, and Kafka {other} ms")
+    figures = f"{ratio:.2f}: {own} ms, and Kafka {other} ms"
+    yield Outcome("streams-handover", "PASS" if ratio <= 0.5 else "FAIL", figures)

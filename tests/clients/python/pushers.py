@@ -1,4 +1,4 @@
-"""librdkafka's four clients of lib/client_metrics.py."""
+"""librdkafka's three clients of lib/client_metrics.py."""
 
 import sys
 import threading
@@ -7,8 +7,8 @@ import time
 from confluent_kafka import Consumer, Producer
 
 
-def produce(name, linger_ms):
-    producer = Producer({"bootstrap.servers": sys.argv[1], "client.id": name, "linger.ms": linger_ms})
+def produce(name):
+    producer = Producer({"bootstrap.servers": sys.argv[1], "client.id": name})
     while True:
         producer.produce("pushed", b"record", partition=0)
         producer.poll(0.1)
@@ -23,6 +23,5 @@ def consume(name, work_s):
         time.sleep(work_s)
 
 
-for work, *arguments in [(produce, "c-quick", 0), (produce, "c-lingers", 500), (consume, "c-idle", 0),
-                         (consume, "c-busy", 0.5)]:
+for work, *arguments in [(produce, "c-quick"), (consume, "c-idle", 0), (consume, "c-busy", 0.5)]:
     threading.Thread(target=work, args=arguments).start()

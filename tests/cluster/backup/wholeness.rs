@@ -64,6 +64,7 @@ fn inherited_settings_and_the_largest_records_come_along() {
         .produce_batch(&first("large"), &batch, Acks::All)
         .unwrap();
     old.set_for_cluster("log.cleaner.delete.retention.ms", "5000");
+    old.set_for_cluster("max.decompressed.message.bytes", "1");
     old.back_up();
 
     let mut new = Node::start_with(&site, 1, &format!("{files} limits.request_bytes_max=2MiB"));
@@ -84,12 +85,13 @@ fn inherited_settings_and_the_largest_records_come_along() {
         "retention.ms",
         "delete.retention.ms",
         "unclean.leader.election.enable",
+        "max.decompressed.message.bytes",
     ];
     assert_eq!(
         names.map(|name| new
             .setting(&ConfigResource::Topic("t".to_owned()), name)
             .unwrap()),
-        ["-1", "5000", "false"]
+        ["-1", "5000", "false", "1"]
     );
     assert_eq!(new.read("t"), "0:ancient");
     let half = new.json("backup create --to half")["omissions"].to_string();

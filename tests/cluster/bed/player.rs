@@ -274,6 +274,7 @@ impl Player<'_> {
                         .unwrap(),
                 );
             }
+            ("push", "") => crate::client_metrics::push_nothing(&mut user.client()),
             ("hang", topic) => leave_hanging(user, topic),
             _ => panic!("there is no step @{step}"),
         }

@@ -13,6 +13,7 @@ use super::page::Page;
 const OTHER_NAMES: &[&str] = &[
     "max.poll.records",
     "retry.backoff.ms",
+    "interval.ms",
     "metadata.recovery.strategy",
     "share.acquire.mode",
     "share.version",

@@ -63,8 +63,10 @@ const delay = (ms) => (typeof ms === "number" ? duration(ms) : UNKNOWN);
 const user = (client) => (client.tenant ? `${client.tenant}/${client.user}` : client.user);
 
 /** @param {import("../api.js").ClientReports} all */
-const notices = ({ items, total, missing, full_nodes, nodes_without_metrics }) => [
+const notices = ({ items, total, missing, fenced_nodes, full_nodes, nodes_without_metrics }) => [
   missing.map(({ message }) => notice("warn", "Clients may be missing", message)),
+  fenced_nodes.length > 0 &&
+    notice("warn", `Node ${fenced_nodes.join(", ")} is out of service`, "Its clients are missing until they push again."),
   full_nodes.length > 0 &&
     notice("warn", `Node ${full_nodes.join(", ")} has dropped pushes`, "Subscribe to fewer metrics or clients."),
   nodes_without_metrics.length > 0 &&

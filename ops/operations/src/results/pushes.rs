@@ -132,6 +132,8 @@ pub struct ClientReports {
     pub nodes_without_metrics: Vec<i32>,
     /// The nodes that have dropped pushes in the last five minutes, so clients may be missing.
     pub full_nodes: Vec<i32>,
+    /// The nodes that are out of service. Their clients are missing until they push elsewhere.
+    pub fenced_nodes: Vec<i32>,
     /// The brokers that have not answered.
     pub missing: Vec<Missing>,
 }

@@ -9,6 +9,7 @@ use streambus_metadata::tables::tier_heads::HeadChange;
 use streambus_planted as planted;
 use streambus_proto::ids::LeaderEpoch;
 use streambus_rules::tiers::SweepTimer;
+use streambus_settings::layers::ConfigSource;
 use streambus_settings::{recovery, table};
 use streambus_shards::{Task, rng_u64, sleep, spawn};
 use streambus_tiers::{Entry, FileId, Manifest, ObjectWriter, TopicFacts};
@@ -78,6 +79,11 @@ impl TierLeader {
                 if !LOCAL_RETENTION.contains(&name) || value != "-2" {
                     settings.insert(name.to_owned(), value);
                 }
+            }
+            let limit = table::topic(recovery::EFFECTIVE_IF_CHOSEN)?;
+            let (value, source) = image.layers().effective(limit, Some(&topic.configs));
+            if source != ConfigSource::Default {
+                settings.insert(recovery::EFFECTIVE_IF_CHOSEN.to_owned(), value);
             }
             Some(TopicFacts {
                 name: topic.name.to_string(),

@@ -97,7 +97,7 @@ pub(super) fn check_size(topology: &wire::Topology<'_>) -> Result<usize, MemberR
     };
     count(0, 0)?;
     for part in &topology.subtopologies {
-        count(1, part.subtopology_id.len())?;
+        count(0, part.subtopology_id.len())?;
         let names = part.source_topics.iter().chain(&part.source_topic_regex);
         for name in names.chain(&part.repartition_sink_topics) {
             count(1, name.len())?;
@@ -117,7 +117,7 @@ pub(super) fn check_size(topology: &wire::Topology<'_>) -> Result<usize, MemberR
             count(1 + places + group.source_topic_regex.len(), 0)?;
         }
     }
-    Ok(2 * (bytes + 64 * entries))
+    Ok(2 * (bytes + 64 * (entries + topology.subtopologies.len())))
 }
 
 impl AppTopology {

@@ -17,7 +17,7 @@ use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::DescribeMirrorsRequest;
 use streambus_proto::tenant::Quota;
 use streambus_rules::mirror_pull::PullStop;
-use streambus_settings::recovery::{EFFECTIVE, is_placement};
+use streambus_settings::recovery::{EFFECTIVE, EFFECTIVE_IF_CHOSEN, is_placement};
 use streambus_settings::{caching, shares, table, tiering};
 
 use super::quotas::above_quotas;
@@ -126,7 +126,9 @@ pub(crate) fn mirrors_of(source: &mut Client, cluster: Option<&str>) -> Result<B
 /// The settings of a source that its mirror must have.
 fn carried(source: &ConfigSet) -> impl Iterator<Item = (&ConfigEntry, &String)> {
     let entries = source.entries().iter().filter(|one| {
-        (one.source == OWN || EFFECTIVE.contains(&&*one.name)) && !is_placement(&one.name)
+        let is_chosen = one.name == EFFECTIVE_IF_CHOSEN && one.source != DEFAULT;
+        (one.source == OWN || is_chosen || EFFECTIVE.contains(&&*one.name))
+            && !is_placement(&one.name)
     });
     entries.filter_map(|one| Some((one, one.value.as_ref()?)))
 }

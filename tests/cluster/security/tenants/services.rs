@@ -40,6 +40,7 @@ fn no_route_shows_or_changes_anything_of_another_tenant() {
         "/session",
         "/topics",
         "/groups",
+        "/clients",
         "/transactions",
         "/users",
         "/acls",

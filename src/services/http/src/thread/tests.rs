@@ -148,6 +148,7 @@ fn every_family_has_a_series_from_the_start() {
     streambus_telemetry::MirrorMetrics::new(&registry, "dr");
     streambus_telemetry::ServiceMetrics::new(&registry, "mirror");
     streambus_telemetry::QueryMetrics::new(&registry);
+    streambus_telemetry::PushMetrics::new(&registry);
     registry.set_certificate_expiry("admin.tls_cert_file", 1);
     let config = OpsConfig {
         admin_address: Some(([127, 0, 0, 1], 0).into()),
