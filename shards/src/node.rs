@@ -14,7 +14,7 @@ use crate::epoll::EpollExecutor;
 use crate::file_threads::FileThreads;
 use crate::heartbeat::{self, FirstPoll};
 use crate::mesh::{CoreId, Mesh, mesh_seeds};
-use crate::ring_memory::patiently;
+use crate::ring_memory::{patiently, with_its_code};
 use crate::sim::world;
 use crate::sockets::Sockets;
 use crate::spin;
@@ -199,7 +199,7 @@ pub(crate) fn executor(placement: &Placement) -> io::Result<LocalExecutor> {
             .preempt_timer(PREEMPT_AFTER)
             .spin_before_park(Duration::ZERO)
             .make()
-            .map_err(io::Error::from)
+            .map_err(|error| with_its_code(error.into()))
     })
 }
 

@@ -71,3 +71,27 @@ pub(crate) fn patiently<T>(make: impl Fn() -> io::Result<T>) -> io::Result<T> {
 fn is_of_memory(error: &io::Error) -> bool {
     error.raw_os_error() == Some(libc::ENOMEM)
 }
+
+/// glommio's first check of a ring reports a lack of memory only as text.
+pub(crate) fn with_its_code(error: io::Error) -> io::Error {
+    let of_memory = io::Error::from_raw_os_error(libc::ENOMEM);
+    if error.to_string().contains(&of_memory.to_string()) {
+        return of_memory;
+    }
+    error
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lack_of_memory_in_words_names_the_limit() {
+        for (code, is_memlock) in [(libc::ENOMEM, true), (libc::EMFILE, false)] {
+            let cause = io::Error::from_raw_os_error(code);
+            let error = io::Error::other(format!("failed to create an io_uring: {cause}"));
+            let refusal = UringRefused::from(with_its_code(error)).to_string();
+            assert_eq!(refusal.contains("ulimit -l"), is_memlock, "{refusal}");
+        }
+    }
+}
