@@ -38,7 +38,7 @@ fn a_run_reports_latencies_costs_and_stages_and_leaves_nothing_behind() {
     let (bootstrap, admin) = (broker.core, broker.admin);
     let words = format!(
         "run end-to-end --bootstrap {bootstrap} --admin {admin} --duration 1s --rate 200 \
-         --warm-up 0 --warm-up-max 200ms --json report.json --html report.html"
+         --warm-up 0 --warm-up-max 200ms --watch-disk --json report.json --html report.html"
     );
     let report = perf(home.path(), &words);
     let run = &report["runs"][0];
@@ -48,6 +48,7 @@ fn a_run_reports_latencies_costs_and_stages_and_leaves_nothing_behind() {
         assert!(positive(&run["figures"][name]), "{name}: {run}");
     }
     assert!(positive(&run["shares"]["produce_p50_ms"]["value"]), "{run}");
+    assert!(run["figures"]["own_stalls_percent"].is_number(), "{run}");
     let read = |name| std::fs::read_to_string(home.path().join(name)).unwrap();
     assert_eq!(report, read("report.json").parse::<Value>().unwrap());
     assert!(read("report.html").contains("Stages of a produce request"));
@@ -197,6 +198,19 @@ fn a_pause_of_the_runners_threads_is_the_machines_and_one_of_the_broker_is_not()
         let mut lengths = [1, 2, 4, 8, 8].into_iter();
         assert!(lengths.any(|seconds| is_recognized(is_machine, seconds)));
     }
+}
+
+#[test]
+fn a_broker_that_is_not_warm_gets_no_verdict() {
+    let home = tempfile::tempdir().unwrap();
+    let broker = Broker::start(&home.path().join("data"), &[]);
+    let words = format!(
+        "compare {0} {0} --scenario end-to-end --pairs 1 --duration 200ms --rate 100 --no-probe \
+         --warm-up-max 100ms --settle-max 0",
+        broker.core
+    );
+    let headline = &perf(home.path(), &words)["comparisons"][0]["figures"][0];
+    assert_eq!(headline["verdict"], "not_warm", "{headline}");
 }
 
 #[test]

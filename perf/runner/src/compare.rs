@@ -8,7 +8,7 @@ use crate::error::PerfError;
 use crate::report::{RunResult, figure, label};
 use crate::run::{Plan, Runner, Subject};
 use crate::search::{self, find_max};
-use crate::statistics::{Interval, Spread, Verdict};
+use crate::statistics::{Interval, Spread, Verdict, still_falls};
 use crate::units::number;
 
 /// A broker that is not warmed by its CPU time gets one round before the pairs.
@@ -107,6 +107,16 @@ pub(crate) fn compare(
     Ok((1..subjects.len()).map(against).collect())
 }
 
+/// Whether the runs of one broker show that it was not warm. A JVM can pass the warm-up, and still
+/// gain over minutes.
+fn is_cold<'r>(runs: impl Iterator<Item = &'r RunResult> + Clone) -> bool {
+    let of_jvm = runs.clone();
+    let of_jvm = of_jvm.filter(|run| run.conditions.uses_page_cache == Some(true));
+    let costs = of_jvm.filter_map(|run| run.figures.get("broker_cpu_us_per_record").copied());
+    let mut warm_ups = runs.filter_map(|run| run.conditions.warm_up);
+    warm_ups.any(|done| !done.is_steady) || still_falls(&costs.collect::<Vec<_>>())
+}
+
 /// Who goes first changes, so that what a run leaves behind does not always hit the same broker.
 fn order(pair: usize, sides: usize) -> impl Iterator<Item = usize> {
     (0..sides).map(move |turn| (turn + pair + sides - 1) % sides)
@@ -138,6 +148,7 @@ impl Comparison {
     ) -> Self {
         let mut runs = pairs.iter().flatten();
         let was_late = runs.any(|run| run.conditions.sender_late == Some(true));
+        let was_cold = (0..2).any(|side| is_cold(pairs.iter().map(|pair| pair[side])));
         let compared = |name: &str| {
             let value = |run: &RunResult| run.figures.get(name).copied().filter(|one| *one > 0.0);
             let values = pairs.iter().filter_map(|[a, b]| value(a).zip(value(b)));
@@ -146,6 +157,8 @@ impl Comparison {
             let ratio = Spread::of(&ratios)?;
             let verdict = if was_late {
                 Verdict::SenderLate
+            } else if was_cold {
+                Verdict::NotWarm
             } else {
                 Verdict::of(&ratios, figure::more_is_better(name))
             };

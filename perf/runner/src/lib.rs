@@ -12,7 +12,7 @@
 //! | `verify` | finds records that are lost, doubled or reordered |
 //! | `search`, `compare`, `statistics` | the highest rate; paired runs; what counts as a difference |
 //! | `launch`, `process`, `stages` | starts local brokers; reads their CPU time and their metrics |
-//! | `stalls` | tells the machine's pauses from the broker's |
+//! | `stalls` | tells the stalls of the machine and its disk from the broker's |
 //! | `probe`, `sink` | the limits of the machine; a server that discards |
 //! | `report` | the results as text, JSON and HTML |
 #![forbid(unsafe_code)]

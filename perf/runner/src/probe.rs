@@ -93,6 +93,28 @@ pub(crate) fn sustained_limits(
     Ok(rates.map(|(name, rate)| (name.to_owned(), rate)).into())
 }
 
+/// Overwrites one block of a file of its own, as a small commit does.
+#[derive(Debug)]
+pub(crate) struct BareWriter {
+    file: File,
+    memory: Vec<u8>,
+}
+
+impl BareWriter {
+    pub(crate) fn create(dir: &Path) -> io::Result<BareWriter> {
+        // The open file outlives its name.
+        let file = open_synced(temporary_file(dir)?.path())?;
+        let memory = random_memory();
+        let mut writer = BareWriter { file, memory };
+        writer.write().map(|()| writer)
+    }
+
+    pub(crate) fn write(&mut self) -> io::Result<()> {
+        let block = &aligned(&mut self.memory)[..SMALL_BYTES];
+        self.file.write_all_at(block, 0)
+    }
+}
+
 fn random_memory() -> Vec<u8> {
     (0..(LARGE_BYTES + SMALL_BYTES) as u64 / 8)
         .flat_map(|place| mix(place).to_le_bytes())

@@ -1,10 +1,12 @@
-//! Tells the stalls of a broker from the pauses of its machine.
+//! Tells the stalls of a broker from those of its machine and of its disk.
 //!
 //! A hypervisor may stop a CPU for many milliseconds. Threads that only sleep notice that: their
-//! timers ring late. A thread that waits for a busy CPU is late too, so that wait is taken out.
+//! timers ring late. Another thread notices a stalled disk: its synced writes end late. A thread
+//! that waits for a busy CPU is late too, so that wait is taken out.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread::{self, JoinHandle};
@@ -13,6 +15,7 @@ use std::time::{Duration, Instant};
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use serde::{Deserialize, Serialize};
 
+use crate::probe::BareWriter;
 use crate::units::nanos;
 
 /// A longer wait for an acknowledgement is a stall.
@@ -59,12 +62,40 @@ pub(crate) struct Stall {
     /// How long the machine paused during a stall.
     #[serde(skip_serializing_if = "Option::is_none")]
     paused_ms: Option<f64>,
+    /// How long a bare synced write waited during a stall.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    disk_ms: Option<f64>,
+    /// For how long the records that were due had to wait too long.
+    #[serde(skip)]
+    pub(crate) late_ns: u64,
+}
+
+/// Whose fault a stall was, as far as the runner sees.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Culprit {
+    Machine,
+    Disk,
+    Broker,
+}
+
+/// The times in which the machine and its disk stood still. `None` if they were not watched.
+#[derive(Debug, Default)]
+pub(crate) struct Standstills {
+    pub(crate) pauses: Option<Spans>,
+    pub(crate) disk: Option<Spans>,
 }
 
 impl Stall {
-    /// Whether pauses explain half of it.
-    pub(crate) fn is_in_pause(&self) -> bool {
-        self.paused_ms.is_some_and(|paused| 2.0 * paused >= self.ms)
+    /// What explains half of it. A pause of the machine also delays the bare write.
+    pub(crate) fn culprit(&self) -> Culprit {
+        let explains = |ms: Option<f64>| ms.is_some_and(|ms| 2.0 * ms >= self.ms);
+        if explains(self.paused_ms) {
+            Culprit::Machine
+        } else if explains(self.disk_ms) {
+            Culprit::Disk
+        } else {
+            Culprit::Broker
+        }
     }
 }
 
@@ -92,17 +123,21 @@ impl Spans {
     }
 
     /// Those that reach into a window which begins at `from_ns`.
-    pub(crate) fn listed(&self, from_ns: u64, pauses: Option<&Spans>) -> Vec<Stall> {
+    pub(crate) fn listed(&self, from_ns: u64, beside: &Standstills) -> Vec<Stall> {
+        let shared_ms =
+            |all: &Option<Spans>, span| Some(all.as_ref()?.overlap_ns(span) as f64 / 1e6);
         let inside = self.0.iter().filter(|span| span.until > from_ns);
-        let stall = |span: &Span| Stall {
+        let stall = |&span: &Span| Stall {
             seconds: span.from.saturating_sub(from_ns) as f64 / 1e9,
             ms: span.longest as f64 / 1e6,
-            paused_ms: pauses.map(|all| all.overlap_ns(span) as f64 / 1e6),
+            paused_ms: shared_ms(&beside.pauses, span),
+            disk_ms: shared_ms(&beside.disk, span),
+            late_ns: span.until.saturating_sub(span.from.max(from_ns) + STALL_NS),
         };
         inside.map(stall).collect()
     }
 
-    fn overlap_ns(&self, other: &Span) -> u64 {
+    fn overlap_ns(&self, other: Span) -> u64 {
         let shared = |own: &Span| {
             own.until
                 .min(other.until)
@@ -112,37 +147,52 @@ impl Spans {
     }
 }
 
-/// Watches the first CPUs that this process may use.
+/// Watches the first CPUs that this process may use, and perhaps a disk.
 #[derive(Debug)]
 pub(crate) struct PauseWatch {
     stop: Arc<AtomicBool>,
-    threads: Vec<JoinHandle<Option<Spans>>>,
+    cpus: Vec<JoinHandle<Option<Spans>>>,
+    disk: Option<JoinHandle<Option<Spans>>>,
 }
 
 impl PauseWatch {
-    pub(crate) fn start(origin: Instant) -> PauseWatch {
+    /// `dir` is a folder on the disk to watch.
+    pub(crate) fn start(origin: Instant, dir: Option<&Path>) -> PauseWatch {
         let (stop, allowed) = (Arc::<AtomicBool>::default(), sched_getaffinity(None));
+        let named = |name: &str| thread::Builder::new().name(name.to_owned());
         let cpus = (0..CpuSet::MAX_CPU).filter(|cpu| allowed.is_ok_and(|set| set.is_set(*cpu)));
-        let threads = cpus.take(WATCHED_CPUS_MAX).filter_map(|cpu| {
-            let (stop, thread) = (
-                Arc::clone(&stop),
-                thread::Builder::new().name("perf-pauses".to_owned()),
-            );
-            thread.spawn(move || watch(cpu, origin, &stop)).ok()
+        let cpus = cpus.take(WATCHED_CPUS_MAX).filter_map(|cpu| {
+            let stop = Arc::clone(&stop);
+            let watcher = move || {
+                let mut only = CpuSet::new();
+                only.set(cpu);
+                sched_setaffinity(None, &only).ok()?;
+                watch(origin, &stop, None)
+            };
+            named("perf-pauses").spawn(watcher).ok()
         });
-        let threads = threads.collect();
-        PauseWatch { stop, threads }
+        let cpus = cpus.collect();
+        let disk = dir.and_then(|dir| {
+            let (stop, dir) = (Arc::clone(&stop), dir.to_owned());
+            let watcher = move || watch(origin, &stop, Some(BareWriter::create(&dir).ok()?));
+            named("perf-disk").spawn(watcher).ok()
+        });
+        PauseWatch { stop, cpus, disk }
     }
 
-    /// `None` if the kernel does not say how long a thread has waited for its CPU.
-    pub(crate) fn finish(mut self) -> Option<Spans> {
+    /// It has seen nothing if the kernel does not say how long a thread has waited for its CPU.
+    pub(crate) fn finish(mut self) -> Standstills {
         self.stop.store(true, Relaxed);
-        let mut threads = self.threads.drain(..).map(|thread| thread.join().ok()?);
-        let mut all = threads.next()??;
-        for pauses in threads {
-            all.add(pauses?);
+        let seen = |thread: JoinHandle<Option<Spans>>| thread.join().ok()?;
+        let each: Option<Vec<Spans>> = self.cpus.drain(..).map(seen).collect();
+        let both = |mut all: Spans, more| {
+            all.add(more);
+            all
+        };
+        Standstills {
+            pauses: each.and_then(|each| each.into_iter().reduce(both)),
+            disk: self.disk.take().and_then(seen),
         }
-        Some(all)
     }
 }
 
@@ -152,10 +202,8 @@ impl Drop for PauseWatch {
     }
 }
 
-fn watch(cpu: usize, origin: Instant, stop: &AtomicBool) -> Option<Spans> {
-    let mut only = CpuSet::new();
-    only.set(cpu);
-    sched_setaffinity(None, &only).ok()?;
+/// Returns the times in which this thread's timer was overdue, or else the writer's write.
+fn watch(origin: Instant, stop: &AtomicBool, mut writer: Option<BareWriter>) -> Option<Spans> {
     let statistics = File::open("/proc/thread-self/schedstat").ok()?;
     let queued_ns = || {
         let mut text = [0; 80];
@@ -172,11 +220,14 @@ fn watch(cpu: usize, origin: Instant, stop: &AtomicBool) -> Option<Spans> {
     let (mut pauses, mut before) = (Spans::default(), read()?);
     while !stop.load(Relaxed) {
         thread::sleep(SLEEP);
+        let mut due = before.1 + nanos(SLEEP);
+        if let Some(writer) = &mut writer {
+            before = read()?;
+            due = before.1;
+            writer.write().ok()?;
+        }
         let (queued, now) = read()?;
-        let (due, rang) = (
-            before.1 + nanos(SLEEP),
-            now.saturating_sub(queued - before.0),
-        );
+        let rang = now.saturating_sub(queued - before.0);
         if rang >= due + PAUSE_NS_MIN {
             pauses.push(Span::new(due, rang));
         }
@@ -219,16 +270,33 @@ mod tests {
     }
 
     #[test]
-    fn overlapping_waits_are_one_stall_and_a_pause_explains_only_its_own() {
-        let stalls = spans(&[(3_000, 3_040), (100, 200), (2_000, 2_030), (2_020, 2_040)]);
-        let pauses = spans(&[(2_005, 2_025), (2_990, 3_010)]);
-        let listed = stalls.listed(1_000_000_000, Some(&pauses));
-        let expected = [(1.0, 30.0, 20.0), (2.0, 40.0, 10.0)].map(|(seconds, ms, paused)| Stall {
+    fn overlapping_waits_are_one_stall_and_a_standstill_explains_only_its_own() {
+        let stalls = [
+            (3_000, 3_040),
+            (100, 200),
+            (2_000, 2_030),
+            (2_020, 2_040),
+            (4_000, 4_100),
+        ];
+        let beside = Standstills {
+            pauses: Some(spans(&[(2_005, 2_025), (2_990, 3_010)])),
+            disk: Some(spans(&[(2_005, 2_025), (4_004, 4_099)])),
+        };
+        let listed = spans(&stalls).listed(1_000_000_000, &beside);
+        let expected = [
+            (1.0, 30.0, 20.0, 20.0, 30),
+            (2.0, 40.0, 10.0, 0.0, 30),
+            (3.0, 100.0, 0.0, 95.0, 90),
+        ];
+        let expected = expected.map(|(seconds, ms, paused, disk, late_ms)| Stall {
             seconds,
             ms,
             paused_ms: Some(paused),
+            disk_ms: Some(disk),
+            late_ns: late_ms * 1_000_000,
         });
         assert_eq!(listed, expected);
-        assert!(listed[0].is_in_pause() && !listed[1].is_in_pause());
+        let culprits = [Culprit::Machine, Culprit::Broker, Culprit::Disk];
+        assert_eq!(expected.map(|one| one.culprit()), culprits);
     }
 }

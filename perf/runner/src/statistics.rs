@@ -56,6 +56,16 @@ impl Spread {
     }
 }
 
+/// Whether a cost still falls from run to run: each run of the later half costs less than each of
+/// the earlier half, and by over a tenth on average.
+pub(crate) fn still_falls(costs: &[f64]) -> bool {
+    let half = costs.len() / 2;
+    let (earlier, later) = (&costs[..half], &costs[costs.len() - half..]);
+    let is_apart = later.iter().all(|it| earlier.iter().all(|then| it < then));
+    let sum = |costs: &[f64]| costs.iter().sum::<f64>();
+    half > 0 && is_apart && sum(later) * EQUAL_RATIO_MAX < sum(earlier)
+}
+
 /// How the first broker compares with the second.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -65,6 +75,7 @@ pub(crate) enum Verdict {
     NoDifference,
     TooFewPairs,
     SenderLate,
+    NotWarm,
 }
 
 /// The geometric mean of the ratios of pairs, and its 95 % confidence interval.
@@ -114,8 +125,10 @@ impl Verdict {
     /// Whether the pairs show neither a difference, nor that there is none.
     pub(crate) fn is_inconclusive(self, interval: Option<Interval>) -> bool {
         let is_wide = |one: Interval| one.high > EQUAL_RATIO_MAX || one.low < 1.0 / EQUAL_RATIO_MAX;
-        matches!(self, Verdict::TooFewPairs | Verdict::SenderLate)
-            || self == Verdict::NoDifference && interval.is_none_or(is_wide)
+        matches!(
+            self,
+            Verdict::TooFewPairs | Verdict::SenderLate | Verdict::NotWarm
+        ) || self == Verdict::NoDifference && interval.is_none_or(is_wide)
     }
 
     pub(crate) fn words(self, interval: Option<Interval>) -> &'static str {
@@ -126,6 +139,7 @@ impl Verdict {
             Verdict::NoDifference => "no difference",
             Verdict::TooFewPairs => "inconclusive: too few pairs",
             Verdict::SenderLate => "inconclusive: the sender was late",
+            Verdict::NotWarm => "inconclusive: a broker was not warm",
         }
     }
 }
@@ -193,6 +207,21 @@ mod tests {
             };
             let count = (0..10_000).filter(holds).count();
             assert!((9_430..=9_570).contains(&count), "{pairs} pairs: {count}");
+        }
+    }
+
+    #[test]
+    fn a_cost_falls_only_by_a_trend() {
+        let table: [(&[f64], bool); 6] = [
+            (&[9.0, 8.0, 7.5, 7.0, 6.8], true),
+            (&[9.0, 8.0, 7.0], true),
+            (&[9.0, 6.0, 7.0, 7.0, 6.5], false),
+            (&[7.4, 7.3, 7.2, 7.1, 7.0], false),
+            (&[6.0, 7.0, 8.0, 9.0], false),
+            (&[9.0], false),
+        ];
+        for (costs, expected) in table {
+            assert_eq!(still_falls(costs), expected, "{costs:?}");
         }
     }
 

@@ -157,6 +157,10 @@ macro_rules! with_shared_flags {
             /// a folder on the disk to measure, for started brokers and the probe (default: .)
             #[argh(option)]
             dir: Option<PathBuf>,
+            /// beside a load at a rate, write and sync a block in --dir every 4 ms, to tell the
+            /// disk's stalls from those of a local broker
+            #[argh(switch)]
+            watch_disk: bool,
             /// take the machine's limits from this JSON file of `perf probe`
             #[argh(option)]
             limits: Option<PathBuf>,

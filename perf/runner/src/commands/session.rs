@@ -16,7 +16,7 @@ use crate::connect::Endpoint;
 use crate::error::{Context, PerfError};
 use crate::launch::{JavaClient, LocalCluster, Product, Recipe, SmallDisk, Target};
 use crate::load::Lines;
-use crate::probe::machine_limits;
+use crate::probe::{BareWriter, machine_limits};
 use crate::report::{Baseline, Report, read_limits};
 use crate::run::{Plan, Runner, Subject};
 use crate::scenarios::{Fault, Scenario, Stress};
@@ -85,6 +85,7 @@ pub(super) fn runner(agents: Vec<String>, token: String) -> Result<Runner, PerfE
         agents,
         token,
         java: None,
+        watched_dir: None,
         stop: interrupt::stop_flag().cannot("catch signals")?,
         bar: bar.with_finish(indicatif::ProgressFinish::AndClear),
     })
@@ -222,6 +223,11 @@ impl Session {
         let mut runner = runner(flags.agent.clone(), token.unwrap_or_default())?;
         let start = |jars| JavaClient::start(&runner, jars);
         runner.java = flags.client.as_ref().map(start).transpose()?;
+        let dir = || flags.dir.clone().unwrap_or_else(|| ".".into());
+        runner.watched_dir = flags.watch_disk.then(dir);
+        if let Some(dir) = &runner.watched_dir {
+            BareWriter::create(dir).cannot(format_args!("watch the disk in {}", dir.display()))?;
+        }
         Ok(Session {
             runner,
             wants_probe: !flags.no_probe && flags.limits.is_none(),

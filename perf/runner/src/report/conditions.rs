@@ -8,7 +8,7 @@ use streambus_terminal::output::count;
 use super::RunResult;
 use crate::load::Window;
 use crate::run::WarmUp;
-use crate::stalls::Stall;
+use crate::stalls::Culprit;
 use crate::units::number;
 
 /// `None` stands for what the runner could not see, or did not do.
@@ -86,13 +86,14 @@ pub(super) fn notes(runs: &[&RunResult]) -> Vec<String> {
 
 /// Whose fault the stalls of these runs were, as far as the runner sees.
 fn stall_notes(runs: &[&RunResult]) -> impl Iterator<Item = String> {
-    let stalls = runs.iter().flat_map(|run| &run.stalls);
-    let (paused, others): (Vec<&Stall>, Vec<&Stall>) = stalls.partition(|one| one.is_in_pause());
-    let describe = |stalls: Vec<&Stall>, when: &str| {
-        let longest = stalls.iter().map(|one| one.ms).reduce(f64::max)?;
-        let (stalls, longest) = (count(stalls.len() as u64, "stall"), number(longest));
+    let describe = |culprit: Culprit, when: &str| {
+        let stalls = runs.iter().flat_map(|run| &run.stalls);
+        let stalls = stalls.filter(|one| one.culprit() == culprit);
+        let longest = stalls.clone().map(|one| one.ms).reduce(f64::max)?;
+        let (stalls, longest) = (count(stalls.count() as u64, "stall"), number(longest));
         Some(format!("{stalls} above 10 ms{when}, up to {longest} ms"))
     };
+    let has_disk = |run: &&RunResult| run.figures.contains_key("disk_stalled_ms");
     let is_watched = runs.iter().all(|run| run.pauses.is_some());
     let mut causes: BTreeMap<&str, u64> = BTreeMap::new();
     for (beside, commits) in runs.iter().flat_map(|run| &run.slow_commits) {
@@ -103,13 +104,14 @@ fn stall_notes(runs: &[&RunResult]) -> impl Iterator<Item = String> {
         .map(|(beside, commits)| format!("{beside} {commits}"))
         .collect();
     let notes = [
-        describe(paused, " while the machine paused"),
+        describe(Culprit::Machine, " while the machine paused"),
+        describe(Culprit::Disk, " while a bare synced write stalled too"),
         describe(
-            others,
-            if is_watched {
-                " while the machine ran"
-            } else {
-                ""
+            Culprit::Broker,
+            match (is_watched, runs.iter().all(has_disk)) {
+                (true, true) => " while the machine and its disk ran",
+                (true, false) => " while the machine ran",
+                (false, _) => "",
             },
         ),
         (!causes.is_empty()).then(|| format!("slow commits, beside: {}", causes.join(", "))),

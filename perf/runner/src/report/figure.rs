@@ -44,7 +44,10 @@ broker_read_bytes_per_byte | read from disk for each byte consumed | bytes
 generator_cpu_cores | generator CPU | cores
 other_cpu_cores | CPU of other work | cores
 machine_paused_ms | pauses of the machine, in all | ms
-machine_pause_max_ms | pauses of the machine, longest | ms";
+machine_pause_max_ms | pauses of the machine, longest | ms
+disk_stalled_ms | stalls of a bare synced write, in all | ms
+disk_stall_max_ms | stalls of a bare synced write, longest | ms
+own_stalls_percent | time in the broker's own stalls | %";
 
 /// The same for the limits of a machine.
 const LIMITS: &str = "\
@@ -117,6 +120,7 @@ pub(crate) fn more_is_better(name: &str) -> bool {
 pub(crate) fn is_compared(name: &str) -> bool {
     !name.ends_with("_cores")
         && !name.starts_with("machine_pause")
+        && !name.contains("_stall")
         && !name.starts_with("sender_")
         && !["last_sync_seconds", "offload_seconds", "topic_to_disk"].contains(&name)
         && !["refused_after_mb", "retries", "background_to_quota"].contains(&name)

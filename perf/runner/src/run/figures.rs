@@ -4,6 +4,7 @@ use super::Observation;
 use crate::error::PerfError;
 use crate::load::{Job, Latencies, Tally, Volume};
 use crate::report::{Curve, Moment, RunResult};
+use crate::stalls::{Culprit, Spans, Standstills};
 use crate::units::{nanos, number, whole};
 use crate::workload::MIB;
 
@@ -110,20 +111,28 @@ pub(super) fn add_quiet(result: &mut RunResult, quiet: RunResult) {
     result.latencies.extend(alone);
 }
 
-/// Lists the machine's pauses and the load's stalls. No figure leaves either out.
+/// Lists the load's stalls, and what else stood still. The latencies leave none of them out.
 fn add_stalls(result: &mut RunResult, job: &Job, tally: &Tally, seen: &Observation) {
-    let from_ns = nanos(job.window.warm_up);
-    let pauses = seen.pauses.as_ref();
-    result.stalls = tally.stalls.listed(from_ns, pauses);
-    result.pauses = pauses.map(|all| all.listed(from_ns, None));
-    if let Some(pauses) = &result.pauses {
-        let lengths = pauses.iter().map(|one| one.ms);
-        let (sum, longest) = (
-            lengths.clone().fold(0.0, |a, b| a + b),
-            lengths.fold(0.0, f64::max),
-        );
-        result.set("machine_paused_ms", sum);
-        result.set("machine_pause_max_ms", longest);
+    let (from_ns, beside) = (nanos(job.window.warm_up), &seen.standstills);
+    let listed = |all: &Spans| all.listed(from_ns, &Standstills::default());
+    result.stalls = tally.stalls.listed(from_ns, beside);
+    result.pauses = beside.pauses.as_ref().map(listed);
+    for (spans, sum, longest) in [
+        (&beside.pauses, "machine_paused_ms", "machine_pause_max_ms"),
+        (&beside.disk, "disk_stalled_ms", "disk_stall_max_ms"),
+    ] {
+        if let Some(all) = spans.as_ref().map(listed) {
+            let lengths = all.iter().map(|one| one.ms);
+            result.set(sum, lengths.clone().fold(0.0, |a, b| a + b));
+            result.set(longest, lengths.fold(0.0, f64::max));
+        }
+    }
+    if beside.disk.is_some() {
+        let own = result.stalls.iter();
+        let own = own.filter(|one| one.culprit() == Culprit::Broker);
+        let late_ns: u64 = own.map(|one| one.late_ns).sum();
+        let share = late_ns as f64 / tally.measured_ns as f64;
+        result.set("own_stalls_percent", 100.0 * share);
     }
 }
 

@@ -10,6 +10,7 @@ mod tiers;
 mod topic;
 mod warm_up;
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -24,7 +25,7 @@ use crate::process::{Processes, Usage, machine_time};
 use crate::report::{RunResult, label};
 use crate::scenarios::{Fault, Scenario, Stress};
 use crate::stages::{self, StageSums};
-use crate::stalls::{PauseWatch, Spans};
+use crate::stalls::{PauseWatch, Standstills};
 use crate::units::{number, whole};
 use crate::workload::Workload;
 use last_sync::Totals;
@@ -121,6 +122,8 @@ pub(crate) struct Runner {
     pub(crate) agents: Vec<String>,
     pub(crate) token: String,
     pub(crate) java: Option<JavaClient>,
+    /// Where a bare synced write runs beside a local broker.
+    pub(crate) watched_dir: Option<PathBuf>,
     /// Set by Ctrl-C.
     pub(crate) stop: Arc<AtomicBool>,
     pub(crate) bar: ProgressBar,
@@ -143,8 +146,8 @@ struct Observation {
     resident_bytes_max: u64,
     /// When the load began.
     start: Instant,
-    /// Those of this machine. `None` if the broker is on another one.
-    pauses: Option<Spans>,
+    /// Empty if the broker is on another machine.
+    standstills: Standstills,
 }
 
 impl Runner {
@@ -291,7 +294,9 @@ impl Runner {
         let mut first = sample(team)?;
         let start = team.start()?;
         let from = start + plan.window.warm_up;
-        let watch = (!processes.0.is_empty()).then(|| PauseWatch::start(start));
+        // At full speed, the disk is always busy.
+        let dir = plan.workload.produce.rate.and(self.watched_dir.as_deref());
+        let watch = (!processes.0.is_empty()).then(|| PauseWatch::start(start, dir));
         let is_over = |status: &Status| status.measuring == 0 || status.running == 0;
         if !plan.window.warm_up.is_zero() {
             team.wait("warming up", |now| {
@@ -329,7 +334,7 @@ impl Runner {
             last,
             resident_bytes_max,
             start,
-            pauses: watch.and_then(PauseWatch::finish),
+            standstills: watch.map(PauseWatch::finish).unwrap_or_default(),
         })
     }
 

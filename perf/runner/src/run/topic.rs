@@ -55,7 +55,10 @@ impl<'r> LoadedTopic<'r> {
     ) -> Result<Self, PerfError> {
         runner.bar.set_message("creating the topic");
         let machines = runner.agents.len().max(1) as u32;
-        let (mut client, new) = (subject.endpoint.client()?, new_topic(workload));
+        let (mut client, mut new) = (subject.endpoint.client()?, new_topic(workload));
+        // Kafka always acknowledges from its cache, and refuses the setting.
+        new.configs
+            .retain(|(name, _)| name != WRITE_CACHING || !subject.processes().runs("java"));
         for (name, outcome) in client.create_topics(std::slice::from_ref(&new), false)? {
             let what = format!("cannot create topic {name}");
             outcome.map_err(|refusal| ClientError::Refused { what, refusal })?;
