@@ -1,0 +1,102 @@
+"""Runs perf/scoreboard with a stand-in for the runner, on copies of the real pages."""
+
+import json
+import shutil
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+from xml.etree import ElementTree
+
+ROOT = Path(__file__).resolve().parents[2]
+PAGES = ("README.md", "perf/README.md", "perf/headlines.svg")
+ROWS = 24
+# It logs its arguments, and prints the report of its scenario, or else the usual one. An empty report is a failure.
+RUNNER = """#!/bin/sh
+home=${0%/*}
+echo "$*" >>"$home/calls"
+while [ "$1" != --scenario ]; do shift; done
+[ -e "$home/$2.json" ] || set -- - usual
+[ -s "$home/$2.json" ] && cat "$home/$2.json"
+"""
+
+
+def report(name="produce_mb_per_second", kafka=100, verdict="better", cpu="Some CPU", own=0.2):
+    figure = {"name": name, "first": {"median": 400}, "second": {"median": kafka}, "verdict": verdict,
+              "is_inconclusive": verdict == "not_warm",
+              "interval": {"mean": 400 / kafka, "low": 384 / kafka, "high": 416 / kafka}}
+    cost = {"name": "broker_cpu_us_per_record", "ratio": {"median": 0.3}}
+    run = {"conditions": {"machine_busy": False, "disk_settled": True}, "figures": {"own_stalls_percent": own}}
+    return json.dumps({"runner": "0.4.0", "machine": {"cpu": cpu, "cpus": 2, "memory_bytes": 1 << 33},
+                       "runs": [run] * 6, "comparisons": [{"headline": name, "figures": [figure, cost]}]})
+
+
+class Scoreboard(unittest.TestCase):
+    def setUp(self):
+        self.home = Path(tempfile.mkdtemp())
+        self.addCleanup(shutil.rmtree, self.home)
+        (self.home / "perf").mkdir()
+        for name in (*PAGES, "perf/scoreboard"):
+            shutil.copy(ROOT / name, self.home / name)
+        self.runner = self.home / "runner"
+        self.runner.write_text(RUNNER)
+        self.runner.chmod(0o755)
+        self.answer("usual", report())
+
+    def answer(self, scenario, text):
+        (self.home / f"{scenario}.json").write_text(text)
+
+    def pages(self):
+        return [" ".join((self.home / name).read_text(encoding="utf-8").split()) for name in PAGES]
+
+    def call(self, *words, code=0):
+        """Returns what it has printed, and its calls of the runner."""
+        (self.home / "calls").write_text("")
+        done = subprocess.run([self.home / "perf/scoreboard", self.runner, *words], capture_output=True, text=True,
+                              check=False)
+        self.assertEqual(done.returncode, code, done.stderr)
+        self.assertNotIn("Traceback", done.stderr)
+        return done.stdout + done.stderr, (self.home / "calls").read_text().splitlines()
+
+    def test_a_failed_row_publishes_nothing_and_is_measured_again_alone(self):
+        self.answer("zstd", "")
+        before = self.pages()
+        said, calls = self.call("--publish", code=1)
+        self.assertIn("no result: zstd;", said)
+        self.assertEqual((len(calls), self.pages()), (ROWS, before))
+        self.answer("zstd", report(cpu="Other CPU"))
+        said, calls = self.call()
+        self.assertEqual(len(calls), 1)
+        self.assertIn("compressed writes; MB/s | 400 | 100 | 4.00 (3.84-4.16) | better | 0.30 | 2 |", said)
+        self.assertIn("Machine 2 has 2 CPUs (Other CPU)", " ".join(said.split()))
+
+    def test_rows_of_another_binary_or_of_the_quick_form_do_not_count(self):
+        self.assertEqual(len(self.call("--quick")[1]), ROWS)
+        bulk = [call for call in self.call()[1] if "sustained" in call or "random-keys" in call]
+        self.assertEqual(["--duration" in call for call in bulk], [False] * 4)
+        self.assertEqual(len(self.call()[1]), 0)
+        self.assertEqual(len(self.call("--only", "reads,bulk")[1]), 2)
+        self.runner.write_text(RUNNER + "\n")
+        self.assertEqual(len(self.call()[1]), ROWS)
+
+    def test_the_pages_have_wins_losses_and_no_verdict_on_a_cold_peer(self):
+        self.answer("request-latency", report("produce_p50_ms", 200, "worse"))
+        self.answer("transactions", report("transactions_per_second", 50, "not_warm"))
+        self.answer("fan-out", report("end_to_end_p99_ms", 1_200, own=2.5))
+        self.call("--publish")
+        readme, results, picture = pages = self.pages()
+        self.assertIn("delivery to 64 readers (3.0 times). * **Worse than Kafka:** one request at a time (2.0", readme)
+        self.assertIn("* **No difference is proven:** transactions.", readme)
+        self.assertIn("| 400 | 50.0 | 8.00 (7.68-8.32) | none: a broker was not warm |", results)
+        self.assertIn("In fan-out, up to 2.5 % of a run were StreamBus's own stalls", results)
+        bars = ElementTree.fromstring(picture).findall("{*}rect")
+        self.assertEqual([(bar.get("x"), bar.get("width")) for bar in (bars[0], bars[8])],
+                         [("480.0", "120.0"), ("440.0", "40.0")])
+        self.call("--publish")
+        self.assertEqual(self.pages(), pages)
+
+    def test_wrong_arguments_measure_nothing(self):
+        for words, reason in ((["--only", "red"], "no row red"), (["--quick", "--publish"], "full length"),
+                              (["--dir", "a,b"], "no comma")):
+            said, calls = self.call(*words, code=2)
+            self.assertEqual((reason in said, calls), (True, []))
