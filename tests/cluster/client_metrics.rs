@@ -261,6 +261,6 @@ fn the_slowest_clients_of_all_nodes_come_first_and_a_tenant_sees_its_own() {
     eventually("the other nodes answer", || {
         delays(operator) == (json!([30.0, 20.0, 2.0]), Some(0))
     });
-    let notes = site.run(&format!("client list -b {operator}")).errors;
-    assert!(notes.contains("is out of service"), "{notes}");
+    let said = site.run(&format!("client list -b {operator}")).errors;
+    assert!(said.contains("is out of service"), "{said}");
 }
