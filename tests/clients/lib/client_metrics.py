@@ -34,7 +34,7 @@ def verdicts(user):
     found = {}
 
     def are_right():
-        status, _ = user.exchange("GET /clients")
+        status, _ = user.exchange("GET /api/v1/clients")
         items = user.call("GET /clients")["items"] if status == 200 else []
         found.update({one["client_id"]: one for one in items})
         return all(name in found and found[name]["slow_in"] in parts

@@ -282,5 +282,6 @@ def run(kafka_address, our_address):
         yield compare_sequence(title, steps, kafka, ours)
     yield judged("dead letters", *compare_letters.run(kafka, ours, differences))
     by_key = {api.key: name for name, api in apis.items()}
+    names += [step[1] for step in SEQUENCES["pushes"]("")]
     missing = sorted(by_key[key] for key in ours.served if by_key[key] not in names)
     yield Outcome("compare all APIs", "FAIL" if missing else "PASS", f"no case for {missing}" if missing else "")

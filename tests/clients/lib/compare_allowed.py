@@ -111,5 +111,9 @@ ALLOWED = [
             "an operator's marker is written only where a transaction is open"),
     Allowed("DescribeUserScramCredentials", ".*", r"(results\[a\]\.)?error_message",
             "a success has null, as in every other answer; Kafka sends ''"),
+    Allowed("GetTelemetrySubscriptions", ".*", "subscription_id|push_interval_ms|accepted_compression_types",
+            "the id is opaque; a client learns of a first subscription within 30 s; no push is decompressed"),
+    Allowed("GetTelemetrySubscriptions", ".*", "delta_temporality",
+            "only the last push is kept, so its sums must count from the client's start"),
     Allowed("AlterPartitionReassignments", "none", "error_message", "null as in every other answer; Kafka sends ''"),
 ]

@@ -123,4 +123,13 @@ def session(topic):
     yield followed("an epoch left out", topic, 8)
 
 
-SEQUENCES = {"idempotent": idempotent, "wrong": wrong, "deleted": deleted, "timed": timed, "session": session}
+def pushes(_topic):
+    """Kafka announces these APIs only with a plugin, and answers them anyway."""
+    own = {"client_instance_id": bytes([7] * 16)}
+    yield "no subscription", "GetTelemetrySubscriptions", own, 0
+    yield "unknown subscription", "PushTelemetry", {**own, "subscription_id": 1}, 0
+    yield "no instance", "PushTelemetry", {}, 0
+
+
+SEQUENCES = {"pushes": pushes,
+             "idempotent": idempotent, "wrong": wrong, "deleted": deleted, "timed": timed, "session": session}
