@@ -1,3 +1,4 @@
+import assert from "node:assert/strict";
 import { Cluster, until } from "../cluster.js";
 import { pushQueueTime } from "../wire.js";
 
@@ -14,6 +15,7 @@ export async function a_slow_client_is_shown_with_its_metrics(visitor, { binary 
       return (await open.api("GET /clients")).total === 1;
     });
     await visitor.row("Clients", "test", "Its queue").waitFor();
+    assert.equal(await visitor.page.getByText("This is not complete").count(), 0);
     await visitor.check("clients");
     await visitor.click("Details");
     await visitor.see("record.queue.time.avg");

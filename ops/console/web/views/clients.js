@@ -63,8 +63,7 @@ const delay = (ms) => (typeof ms === "number" ? duration(ms) : UNKNOWN);
 const user = (client) => (client.tenant ? `${client.tenant}/${client.user}` : client.user);
 
 /** @param {import("../api.js").ClientReports} all */
-const notices = ({ items, total, missing, fenced_nodes, full_nodes, nodes_without_metrics }) => [
-  missing.map(({ message }) => notice("warn", "Clients may be missing", message)),
+const notices = ({ items, total, fenced_nodes, full_nodes, nodes_without_metrics }) => [
   fenced_nodes.length > 0 &&
     notice("warn", `Node ${fenced_nodes.join(", ")} is out of service`, "Its clients are missing until they push again."),
   full_nodes.length > 0 &&
@@ -84,7 +83,7 @@ function Details({ client }) {
       one.problem && notice("warn", "Metrics are missing", one.problem),
       facts([
         ["Instance id", mono(one.instance_id)],
-        ["Library", one.software],
+        ["Library", one.software || UNKNOWN],
         ["Address", one.address],
         ["Last push", `${duration(one.age_ms)} ago, to node ${one.node}`],
       ]),

@@ -135,6 +135,7 @@ pub struct ClientReports {
     /// The nodes that are out of service. Their clients are missing until they push elsewhere.
     pub fenced_nodes: Vec<i32>,
     /// The brokers that have not answered.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<Missing>,
 }
 
