@@ -94,7 +94,9 @@ impl Racer {
         let (scene, first) = (Rc::clone(&self.scene), self.end());
         let (mut offset, mut last) = (first, self.log.last().cloned());
         for _ in 0..bursts {
-            for _ in 0..*scene.work.one_of(&[1, 1, 3, 7]) {
+            // Behind a refused claim, a later record may fit after the writer's own earlier ones.
+            let most = if offset == first { 1 } else { usize::MAX };
+            for _ in 0..most.min(*scene.work.one_of(&[1, 1, 3, 7])) {
                 self.sent += 1;
                 let text = link(&format!("{}{}", self.name, self.sent), last.as_deref());
                 let condition = [Condition::next, Condition::at][usize::from(offset == first)];
