@@ -14,7 +14,9 @@ const SEARCHES: [&str; 7] = [
     "replace(\"",
 ];
 /// The files that have nothing but a text to go by.
-const WITHOUT_A_TYPE: [&str; 5] = [
+const WITHOUT_A_TYPE: [&str; 6] = [
+    // glommio keeps only the text of its first check.
+    "shards/src/ring_memory.rs",
     // The messages of the library `regex`.
     "src/rules/groups/consumer/pattern.rs",
     "src/schemas/json_schema/pattern.rs",
