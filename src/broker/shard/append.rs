@@ -8,17 +8,18 @@
 //! full waits in the line of the lane. Further queues are in `verify.rs` and `scans.rs`.
 
 mod commit;
+mod races;
 
 use std::ops::{ControlFlow, Range};
 use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_planted as planted;
-use streambus_proto::conditions::ConditionMode;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset, ProducerId};
 use streambus_proto::records::{self, BatchView};
 use streambus_proto::validation::TopicValidation;
+use streambus_rules::lease::Certainty;
 use streambus_rules::partition::conditions::{BatchConditions, ConditionRefusal};
 use streambus_rules::partition::refusals::TopicRef;
 use streambus_rules::partition::{Admission, BatchFacts, Partition, Verification};
@@ -30,8 +31,7 @@ use streambus_telemetry::CoreMetrics;
 
 use super::asks::{Acks, AppendItem, AppendOrigin, AppendReceipt, AppendRefusal};
 use super::commit_times::CommitTimes;
-use super::conditions::{ConditionPass, conditions_at_once};
-use super::contents::unsound;
+use super::conditions::conditions_at_once;
 use super::hosted::{HostedPartition, Partitions};
 use super::image::CoreImage;
 use super::inspect::{InspectionOutcome, SoundBatch, coordinated, inspect, too_large};
@@ -272,42 +272,13 @@ impl Appender {
         })
     }
 
-    async fn read_conditions(
-        &self,
-        item: &AppendItem,
-        lane: &Lane,
-    ) -> Result<Box<BatchConditions>, AppendRefusal> {
-        let (batch, _) = BatchView::split_first(&item.records).map_err(|error| unsound(&error))?;
-        let pass = ConditionPass(batch);
-        Ok(self.scans.scan(item.connection, &pass, lane).await?.0)
-    }
-
-    /// The refusal of a batch that would be appended now, at an offset that it has not asked for.
-    fn unmet_condition(
-        &self,
-        led: &mut HostedPartition,
-        item: &AppendItem,
-        batch: &SoundBatch,
-    ) -> Option<AppendState> {
-        let (end, mut mode) = (led.partition.log_end(), led.conditions);
-        match item.origin {
-            AppendOrigin::ClientAt(offset) if offset != end => {
-                let message = format!("the log ends at offset {end}");
-                return Some(AppendState::refused(ErrorCode::OffsetOutOfRange, message));
-            }
-            _ if !mode.is_on() => return None,
-            // The request has named the offset.
-            AppendOrigin::ClientAt(_) => mode = ConditionMode::Optional,
-            _ => {}
+    /// Whether another leader may have taken over. Then a refusal that rests on this log must not
+    /// be final: its producer would give up a sound batch.
+    fn may_miss_records(&self, led: &HostedPartition) -> bool {
+        if planted::on("refuse-in-doubt") {
+            return false;
         }
-        let Some(conditions) = &batch.conditions else {
-            let message = "append.conditions was set while the batch waited; send it again";
-            let refusal = AppendRefusal::new(RETRY, message.to_owned());
-            return Some(self.put_off(led, item, &batch.facts, refusal));
-        };
-        let (asked, is_for_all) = ((&batch.facts, &**conditions), item.acks != Acks::Leader);
-        let unmet = led.partition.check_conditions(asked, mode, is_for_all);
-        Some(AppendState::Refused(unmet.err()?.into()))
+        self.lease.certainty_of(led) != Certainty::Sure
     }
 
     /// Refuses a batch that has not passed validation. If its producer will send it again, no later
@@ -502,7 +473,8 @@ impl Appender {
         // are in the log.
         let passing = { led.mirror.refusal() }
             .or_else(|| self.retriable_error(led, item))
-            .or_else(|| self.follows_refused(item, expected));
+            .or_else(|| self.follows_refused(item, expected))
+            .or_else(|| self.may_miss_records(led).then(|| self.not_led(item)));
         passing.unwrap_or_else(|| {
             let message = format!("the next sequence of this producer is {expected}");
             AppendRefusal::new(ErrorCode::OutOfOrderSequenceNumber, message)

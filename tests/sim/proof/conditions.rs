@@ -165,6 +165,24 @@ async fn a_passing_refusal_is_no_lost_race(rig: Rc<Rig>) {
     assert_eq!(rig.pipeline(batches).await, [Ok(0), Ok(1)]);
 }
 
+/// Another leader may have the records that it misses.
+async fn a_leader_in_doubt_refuses_nothing_for_good(rig: Rc<Rig>) {
+    let client = rig.new_client();
+    let send = async |batches: [Vec<u8>; 2]| {
+        let (client, to) = (Rc::clone(&client), TopicPartition::new(TOPIC, 0));
+        let sending = async move { client.pipeline(&to, &[&batches[0], &batches[1]]).await };
+        rig.on_client(sending).await
+    };
+    let claims = send([batch("at0", Some((1, 0))), batch("at1", Some((2, 0)))]).await;
+    assert!(matches!(claims[1], BatchResult::Stored(_)), "{claims:?}");
+    (1..3).for_each(|other| rig.cut(0, other));
+    // Its lease has ended, and it has not given up yet.
+    sleep(Duration::from_millis(1_600)).await;
+    let later = [batch("next5", Some((1, 1))), batch("next2", Some((2, 5)))];
+    let again = BatchResult::Refused(ErrorCode::NotLeaderOrFollower);
+    assert_eq!(send(later).await, [again; 2]);
+}
+
 async fn a_transaction_takes_no_offset(rig: Rc<Rig>) {
     assert!(rig.accepts((APPEND_CONDITIONS, "optional")).await);
     assert_eq!(rig.offer("at0", Some((9_000, 0))).await, Ok(0));
@@ -255,6 +273,7 @@ rules! {
     retries: "check-conditions-first" in conditional(a_retry_gets_its_offset);
     batches: "check-only-the-first-condition" in conditional(a_batch_passes_or_fails_whole);
     passing_refusals: "overtake-a-refused-batch" in conditional(a_passing_refusal_is_no_lost_race);
+    doubts: "refuse-in-doubt" in conditional(a_leader_in_doubt_refuses_nothing_for_good);
     transactions: "conditions-in-transactions" in conditional(a_transaction_takes_no_offset);
     producers: "next-without-a-producer" in conditional(next_needs_a_producer);
     settings: "conditions-with-reused-offsets" in conditional(no_setting_reuses_offsets);
