@@ -267,8 +267,11 @@ fn entries_cost_no_more_than_is_charged_for_them() {
                 }
                 entries = entries * 2 / 3;
                 let cost = costs.last();
-                // `CreateTopics` has three more in each, when they are nested.
-                assert!(entries > 5_000, "few entries are served: {cost:?}");
+                // `CreateTopics` has three more in each, when they are nested. A subtopology has
+                // eleven more, and a topology may have 1,024 of them.
+                let is_topology = request.path == ["topology", "subtopologies"];
+                let least = if is_topology { 2_048 } else { 5_000 };
+                assert!(entries > least, "few entries are served: {cost:?}");
             }
         }
     }

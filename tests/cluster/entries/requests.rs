@@ -320,6 +320,9 @@ impl<'t> Maker<'t> {
                     }
                     if field.is_array {
                         self.count(1);
+                    } else if holds(field.null, self.version) {
+                        // It is there.
+                        self.out.push(1);
                     }
                     let inner = structure(self.api, field).unwrap();
                     self.structure(inner, rest);
