@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import signal
 import subprocess
 import tempfile
 import unittest
@@ -53,7 +54,7 @@ class Scoreboard(unittest.TestCase):
         """Returns what it has printed, and its calls of the runner."""
         (self.home / "calls").write_text("")
         done = subprocess.run([self.home / "perf/scoreboard", self.runner, *words], capture_output=True, text=True,
-                              check=False)
+                              check=False, preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL))
         self.assertEqual(done.returncode, code, done.stderr)
         self.assertNotIn("Traceback", done.stderr)
         return done.stdout + done.stderr, (self.home / "calls").read_text().splitlines()
@@ -94,6 +95,11 @@ class Scoreboard(unittest.TestCase):
                          [("480.0", "120.0"), ("440.0", "40.0")])
         self.call("--publish")
         self.assertEqual(self.pages(), pages)
+
+    def test_an_interrupted_runner_may_clean_up(self):
+        self.runner.write_text('#!/bin/sh\nkill -INT $PPID\nsleep 1\necho cleaned >>"${0%/*}/calls"\n')
+        said, calls = self.call(code=1)
+        self.assertEqual(("interrupted" in said, calls), (True, ["cleaned"]))
 
     def test_wrong_arguments_measure_nothing(self):
         for words, reason in ((["--only", "red"], "no row red"), (["--quick", "--publish"], "full length"),
