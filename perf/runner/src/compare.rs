@@ -11,7 +11,7 @@ use crate::search::{self, find_max};
 use crate::statistics::{Interval, Spread, Verdict, still_falls};
 use crate::units::number;
 
-/// A broker that is not warmed by its CPU time gets one round before the pairs.
+/// A JVM, and a broker that is not warmed by its CPU time, get one round before the pairs.
 const FIRST_ROUND_MAX: Duration = Duration::from_secs(10);
 
 /// One scenario on two brokers.
@@ -68,7 +68,8 @@ pub(crate) fn compare(
         let mut turns = Vec::new();
         for side in order(pair as usize, subjects.len()) {
             let subject = &mut subjects[side];
-            if pair == 0 && plan.warms(subject) {
+            // A JVM compiles again after the warm-up's topic is deleted.
+            if pair == 0 && plan.warms(subject) && !subject.processes().runs("java") {
                 continue;
             }
             let prefix = format!("{name}, {round}, {}", subject.name);
