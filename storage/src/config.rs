@@ -60,6 +60,7 @@ impl AdoptionRules {
 ///   further while it waits to be frozen.
 /// * `memtables_kept_bytes`, and one more memtable while the oldest ones are freed.
 /// * `cache_bytes`, and 16 MiB for the run lists of adopted tables.
+/// * The indexes of its tables, of which `unmerged_index_bytes` save merges.
 /// * 256 KiB for each table of a merge, and 512 KiB for its output.
 /// * 48 MiB for keys and filters while a table with compacted partitions is written.
 /// * 128 MiB for a cleaning. Few keys take next to nothing, and 30 million take 35 MiB.
@@ -114,6 +115,8 @@ pub struct LaneConfig {
     /// Merges write at most this share of the flushed bytes, in percent. The last merge may exceed
     /// it.
     pub merge_budget_percent: u64,
+    /// Memory for the indexes of tables from bulk work that are due for a merge, and are spared.
+    pub unmerged_index_bytes: usize,
     /// The most keys that a cleaning has in memory, at about 35 bytes each. It writes the others to
     /// a file.
     pub clean_keys_max: usize,
@@ -169,6 +172,8 @@ impl Default for LaneConfig {
             // The WAL and the flush write each byte twice. With this the write amplification stays
             // below 3.5.
             merge_budget_percent: 140,
+            // With 500 partitions, these are the indexes of 16 GiB.
+            unmerged_index_bytes: 32 << 20,
             // This takes 25 MiB. One partition is cleaned at a time.
             clean_keys_max: 3 << 18,
             commit_bytes_max: 4 << 20,

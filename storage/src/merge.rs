@@ -10,6 +10,10 @@
 //! they are gathered into one large table, so each byte is written once more. This limits the
 //! number of tables. Partitions with less data than two large tables are not gathered, because
 //! retention may delete them soon.
+//!
+//! Most tables of bulk work read well as they are, so their merges only save memory. The oldest
+//! ones are spared, as far as a budget of memory allows. When retention deletes those, later ones
+//! take their place. So a budget for half of the history saves half of the merges.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,6 +26,8 @@ pub(crate) const MERGES_MAX: u32 = 4;
 
 /// The most merges of one tier that may wait while commits use the disk: 8 GiB by default.
 const BACKLOG_MAX: usize = 16;
+/// The memory for one partition of a table: its part, an entry of its index, and its range.
+pub(crate) const PART_MEMORY_BYTES: usize = 256;
 
 /// The facts about a table that decide its merges.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,6 +43,8 @@ pub(crate) struct TableFacts {
     pub(crate) merges: u32,
     /// The partition, if the table was written for only one.
     pub(crate) sole: Option<PartitionKey>,
+    /// Whether readers would gain little from its merge.
+    pub(crate) reads_well: bool,
 }
 
 /// The settings for merges.
@@ -52,6 +60,8 @@ pub(crate) struct MergeRules {
     pub(crate) table_bytes_max: u64,
     /// The tables of one partition are gathered into tables of this size.
     pub(crate) gathered_bytes: u64,
+    /// The oldest tables that read well are not merged while they have at most this many parts.
+    pub(crate) spared_parts: usize,
 }
 
 /// The tables to merge, oldest first.
@@ -69,6 +79,8 @@ pub(crate) struct Merge {
 enum Place {
     /// It is not merged.
     Settled,
+    /// It belongs to the lowest tier, unless it is spared.
+    Sparable,
     Tier(u32),
     /// It has only this partition, and may be gathered.
     Own(PartitionKey),
@@ -80,6 +92,10 @@ pub(crate) struct MergeQueue {
     rules: MergeRules,
     /// The needed bytes of tables, by tier, and then by age and id. No tier is empty.
     tiers: BTreeMap<u32, BTreeMap<(u64, u64), u64>>,
+    /// The needed bytes and parts of the tables that may be spared, by age and id.
+    sparable: BTreeMap<(u64, u64), (u64, usize)>,
+    /// The sum of those parts.
+    sparable_parts: usize,
     /// The bytes of the tables that may be gathered, by partition. None is 0.
     own: BTreeMap<PartitionKey, u64>,
     /// The partitions with enough data to be gathered.
@@ -92,6 +108,8 @@ impl MergeQueue {
         MergeQueue {
             rules,
             tiers: BTreeMap::new(),
+            sparable: BTreeMap::new(),
+            sparable_parts: 0,
             own: BTreeMap::new(),
             due: BTreeSet::new(),
         }
@@ -105,6 +123,12 @@ impl MergeQueue {
     pub(crate) fn insert(&mut self, table: &TableFacts) {
         match place(table, self.rules) {
             Place::Settled => {}
+            Place::Sparable => {
+                let needed = (table.live_bytes, table.live_parts);
+                let before = self.sparable.insert((table.sequence_end, table.id), needed);
+                assert!(before.is_none(), "table {} is queued twice", table.id);
+                self.sparable_parts += table.live_parts;
+            }
             Place::Tier(tier) => {
                 let members = self.tiers.entry(tier).or_default();
                 let before = members.insert((table.sequence_end, table.id), table.live_bytes);
@@ -124,6 +148,12 @@ impl MergeQueue {
     pub(crate) fn remove(&mut self, table: &TableFacts) {
         match place(table, self.rules) {
             Place::Settled => {}
+            Place::Sparable => {
+                let needed = self.sparable.remove(&(table.sequence_end, table.id));
+                let is_same = needed == Some((table.live_bytes, table.live_parts));
+                assert!(is_same, "another table is queued");
+                self.sparable_parts -= table.live_parts;
+            }
             Place::Tier(tier) => {
                 let members = self.tiers.get_mut(&tier).expect("a queued table's tier");
                 let bytes = members.remove(&(table.sequence_end, table.id));
@@ -152,21 +182,43 @@ impl MergeQueue {
     /// If the budget is too small for it, nothing is merged until the budget has grown.
     pub(crate) fn plan(&self, budget: u64) -> Option<Merge> {
         let fan_in = self.rules.fan_in;
-        let mut tiers = self.tiers.iter();
-        let (tier, due) = tiers.find(|(_, members)| members.len() >= fan_in)?;
-        let chosen = due.iter().take(fan_in);
-        let bytes = chosen.clone().map(|(_, bytes)| bytes).sum();
+        let oldest = |tier| {
+            let members = self.tiers.get(&tier).into_iter().flatten().take(fan_in);
+            let mut oldest: Vec<_> = members.map(|(age, bytes)| (*age, *bytes)).collect();
+            if tier == 0 {
+                oldest.extend(self.unspared());
+                oldest.sort_unstable();
+                oldest.truncate(fan_in);
+            }
+            (oldest.len() == fan_in).then_some((tier, oldest))
+        };
+        let higher = self.tiers.range(1..).map(|(tier, _)| *tier);
+        let (tier, chosen) = [0].into_iter().chain(higher).find_map(oldest)?;
+        let bytes = chosen.iter().map(|(_, bytes)| bytes).sum();
         (bytes <= budget).then(|| Merge {
-            tables: chosen.map(|((_, id), _)| *id).collect(),
+            tables: chosen.iter().map(|((_, id), _)| *id).collect(),
             bytes,
             merges: tier + 1,
+        })
+    }
+
+    /// The age, id and bytes of the tables that the budget does not spare, newest first.
+    fn unspared(&self) -> impl Iterator<Item = ((u64, u64), u64)> {
+        let mut left = self.sparable_parts;
+        let newest = self.sparable.iter().rev();
+        newest.map_while(move |(age, (bytes, parts))| {
+            let is_beyond = left > self.rules.spared_parts;
+            left -= parts;
+            is_beyond.then_some((*age, *bytes))
         })
     }
 
     /// Whether a tier has more merges due than may wait.
     pub(crate) fn is_behind(&self) -> bool {
         let tables_max = BACKLOG_MAX * self.rules.fan_in;
+        let lowest = self.tiers.get(&0).map_or(0, BTreeMap::len);
         self.tiers.values().any(|tier| tier.len() > tables_max)
+            || self.unspared().nth(tables_max - lowest).is_some()
     }
 
     /// A partition whose tables should be gathered.
@@ -203,7 +255,10 @@ fn place(table: &TableFacts, rules: MergeRules) -> Place {
     if table.live_bytes >= rules.table_bytes_max {
         return Place::Settled;
     }
-    Place::Tier(tier(table, rules))
+    match tier(table, rules) {
+        0 if table.reads_well => Place::Sparable,
+        tier => Place::Tier(tier),
+    }
 }
 
 /// Uses both the size and the number of merges. The number may be unknown after a restart, and a
@@ -229,6 +284,7 @@ pub(crate) mod tests {
         own_table_bytes: 80,
         table_bytes_max: 3_000,
         gathered_bytes: 1_000,
+        spared_parts: 30,
     };
 
     fn plan(tables: &[TableFacts], rules: MergeRules, budget: u64) -> Option<Merge> {
@@ -247,10 +303,19 @@ pub(crate) mod tests {
     ) -> Option<Merge> {
         let tier_of = |table: &TableFacts| match place(table, rules) {
             Place::Tier(tier) => Some(tier),
+            Place::Sparable => Some(0),
             Place::Settled | Place::Own(_) => None,
         };
-        let mut open: Vec<_> = tables.iter().filter(|one| tier_of(one).is_some()).collect();
+        let mut open: Vec<_> = tables.iter().collect();
         open.sort_unstable_by_key(|table| (tier_of(table), table.sequence_end, table.id));
+        let mut parts = 0;
+        open.retain(|table| match place(table, rules) {
+            Place::Sparable => {
+                parts += table.live_parts;
+                parts > rules.spared_parts
+            }
+            _ => tier_of(table).is_some(),
+        });
         let mut tiers = open.chunk_by(|one, other| tier_of(one) == tier_of(other));
         let due = tiers.find(|members| members.len() >= rules.fan_in)?;
         let chosen = due.get(..rules.fan_in)?;
@@ -270,7 +335,60 @@ pub(crate) mod tests {
             live_parts: 10,
             merges,
             sole: None,
+            reads_well: false,
         }
+    }
+
+    fn sparable(id: u64) -> TableFacts {
+        TableFacts {
+            reads_well: true,
+            ..table(id, 90, 0)
+        }
+    }
+
+    #[test]
+    fn the_oldest_sparable_tables_are_spared() {
+        // Three tables fit the budget. A backlog counts only the others.
+        let cases: [(u64, Option<&[u64]>, bool); 4] = [
+            (6, None, false),
+            (7, Some(&[4, 5, 6, 7]), false),
+            (67, Some(&[4, 5, 6, 7]), false),
+            (68, Some(&[4, 5, 6, 7]), true),
+        ];
+        for (count, expected, is_behind) in cases {
+            let mut queue = MergeQueue::new(RULES);
+            (1..=count).for_each(|id| queue.insert(&sparable(id)));
+            let planned = queue.plan(u64::MAX).map(|merge| merge.tables);
+            assert_eq!(planned.as_deref(), expected, "{count}");
+            assert_eq!(queue.is_behind(), is_behind, "{count}");
+        }
+        // The others are merged in their order with the rest of the tier, so that ranges join.
+        let mixed = (1..10).map(|id| TableFacts {
+            reads_well: id % 4 != 1,
+            ..sparable(id)
+        });
+        let planned = plan(&mixed.collect::<Vec<_>>(), RULES, u64::MAX);
+        assert_eq!(planned.unwrap().tables, [1, 5, 6, 7]);
+    }
+
+    #[test]
+    fn a_budget_for_half_of_the_history_saves_half_of_the_merges() {
+        let rules = MergeRules {
+            spared_parts: 1_000,
+            ..RULES
+        };
+        let (mut tables, mut merged) = (Vec::new(), 0);
+        for id in 0..2_000 {
+            tables.push(sparable(id));
+            tables.retain(|table| table.id + 200 > id);
+            let merge = plan(&tables, rules, u64::MAX);
+            assert_eq!(merge, plan_over_all(&tables, rules, u64::MAX));
+            let gone = merge.map_or(Vec::new(), |merge| merge.tables);
+            merged += gone.len();
+            tables.retain(|table| !gone.contains(&table.id));
+            assert!(tables.len() < 100 + rules.fan_in);
+        }
+        assert!((900..=1_000).contains(&merged), "{merged}");
     }
 
     #[test]

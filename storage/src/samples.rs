@@ -65,6 +65,7 @@ pub(crate) fn adopting(config: LaneConfig) -> LaneConfig {
             percent_min: 20,
         }),
         manifest_tables_max: 3,
+        unmerged_index_bytes: 512,
         read_stride_bytes: 9 << 10,
         ..config
     }

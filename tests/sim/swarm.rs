@@ -261,6 +261,7 @@ impl NodeMix {
         if self.adopts {
             config.storage.write_once_commit_bytes_min = 0;
             config.storage.write_once_run_bytes_min = 0;
+            config.storage.unmerged_index_bytes = Some(self.memtables_kept_bytes.min(1_024));
         }
         if self.erases {
             config.storage.erase_deadline_ms = 2_000;

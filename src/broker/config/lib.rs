@@ -98,6 +98,9 @@ pub fn lane_config(storage: &StorageConfig) -> LaneConfig {
         memtables_frozen_max: storage.memtables_frozen_max,
         memtables_kept_bytes: storage.memtables_kept_bytes.unwrap_or(0),
         table_files_max: storage.table_files_max.unwrap_or(defaults.table_files_max),
+        unmerged_index_bytes: storage
+            .unmerged_index_bytes
+            .unwrap_or(storage.memtable_bytes / 2),
         block_bytes: storage.block_bytes,
         cache_bytes: storage.cache_bytes,
         commit_bytes_max: storage.commit_bytes_max,

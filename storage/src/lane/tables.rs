@@ -15,12 +15,15 @@ use streambus_shards::Instant;
 use crate::config::LaneConfig;
 use crate::manifest::CatalogLink;
 use crate::manifest::{Manifest, TableEntry};
-use crate::merge::{Merge, MergeQueue, MergeRules, TableFacts};
+use crate::merge::{Merge, MergeQueue, MergeRules, PART_MEMORY_BYTES, TableFacts};
 use crate::partition::{Clip, PartBytes};
 use crate::table::reader::Table;
 
 /// A rewrite that frees fewer thousandths of a table is not worth it, even on a full disk.
 const WASTE_PERMILLE_MIN: u64 = 10;
+/// A flushed table reads well with this size, and this mean size of its parts.
+const BULK_TABLE_BYTES_MIN: u64 = 16 << 20;
+const BULK_PART_BYTES_MIN: u64 = 64 << 10;
 
 /// A table of the lane, and how much of it is still needed.
 #[derive(Debug)]
@@ -39,7 +42,9 @@ pub(crate) struct LiveTable {
     pub(crate) clips: BTreeMap<u32, Offset>,
     /// Whether background work could not read it. Then it is not merged, rewritten or cleaned.
     pub(crate) unreadable: bool,
-    /// When a log start first passed one of its parts, if it is adopted.
+    /// Whether it is from bulk work, so that readers would gain little from its merge.
+    reads_well: bool,
+    /// When a log start first passed one of its parts, if it reads well.
     pub(crate) expiring_since: Option<Instant>,
     /// Whether its index is damaged on disk, so that only this process can read it.
     pub(crate) has_lost_index: bool,
@@ -50,7 +55,13 @@ pub(crate) struct LiveTable {
 impl LiveTable {
     /// Creates an entry for a table that no partition uses yet.
     pub(crate) fn new(table: Rc<Table>, sequence_end: u64, merges: u32) -> LiveTable {
+        let (bytes, parts) = (table.footer.part_bytes(), &table.footer.parts);
+        // A look-up of a key asks each table, so it does gain.
+        let keyed = parts.iter().filter(|part| !part.filters.is_empty());
+        let is_bulk = bytes >= BULK_TABLE_BYTES_MIN.max(BULK_PART_BYTES_MIN * parts.len() as u64)
+            && keyed.map(|part| part.bytes).sum::<u64>() <= bytes / 8;
         LiveTable {
+            reads_well: table.is_adopted() || is_bulk && merges == 0,
             table,
             sequence_end,
             live_bytes: 0,
@@ -132,6 +143,7 @@ impl LiveTable {
             live_parts: self.live_parts,
             merges: self.merges,
             sole,
+            reads_well: self.reads_well,
         }
     }
 }
@@ -192,6 +204,7 @@ impl Tables {
                 own_table_bytes: config.hot_table_bytes,
                 table_bytes_max: config.merge_table_bytes_max,
                 gathered_bytes: config.gathered_table_bytes,
+                spared_parts: config.unmerged_index_bytes / PART_MEMORY_BYTES,
             }),
             next_id: manifest.next_table_id,
             generation: manifest.generation,
@@ -289,11 +302,7 @@ impl Tables {
 
     /// A log start has passed a part of the table.
     pub(crate) fn note_expiry(&mut self, id: u64, now: Instant) {
-        if let Some(live) = self
-            .live
-            .get_mut(&id)
-            .filter(|live| live.table.is_adopted())
-        {
+        if let Some(live) = self.live.get_mut(&id).filter(|live| live.reads_well) {
             live.expiring_since.get_or_insert(now);
         }
     }
@@ -541,7 +550,7 @@ mod tests {
 
     use super::*;
     use crate::merge::tests::plan_over_all;
-    use crate::table::footer::{Footer, IndexEntry, TablePart};
+    use crate::table::footer::{Footer, IndexEntry, KeyFilter, TablePart};
     use crate::table::notes::Notes;
 
     /// Lanes with more tables are not checked after each change, because that would take too long.
@@ -637,6 +646,31 @@ mod tests {
     pub(super) fn check(tables: &Tables) {
         if tables.len() <= CHECKED_TABLES_MAX {
             recount(tables);
+        }
+    }
+
+    #[test]
+    fn a_flushed_table_reads_well_if_it_has_large_parts_and_few_keys() {
+        for (case, count, bytes, keyed, merges, reads_well) in [
+            ("bulk work", 64, 1 << 20, 8, 0, true),
+            ("small parts", 1_025, 63 << 10, 0, 0, false),
+            ("a small table", 15, 1 << 20, 0, 0, false),
+            ("many keys", 64, 1 << 20, 9, 0, false),
+            ("merged", 64, 1 << 20, 0, 1, false),
+        ] {
+            let mut table = table(1, &(0..count).collect::<Vec<_>>());
+            for (at, part) in (0..).zip(&mut Rc::get_mut(&mut table).unwrap().footer.parts) {
+                (part.position, part.bytes) = (at * bytes, bytes);
+                part.filters.extend((at < keyed).then_some(KeyFilter {
+                    first_segment: 0,
+                    segments: 1,
+                    position: 0,
+                    bytes: 1,
+                    probes: 1,
+                }));
+            }
+            let live = LiveTable::new(table, 1, merges);
+            assert_eq!(live.facts().reads_well, reads_well, "{case}");
         }
     }
 

@@ -121,6 +121,7 @@ pub(super) fn small() -> LaneConfig {
         merge_table_bytes_max: 150 << 10,
         gathered_table_bytes: 100 << 10,
         merge_budget_percent: 300,
+        unmerged_index_bytes: 0,
         commit_bytes_max: 32 << 10,
         cache_bytes: 64 << 10,
         table_files_max: 2,

@@ -79,11 +79,16 @@ async fn manifest(dir: &Path) -> Manifest {
 }
 
 #[test]
-fn adopted_tables_are_merged_only_if_their_parts_are_small() {
-    for (hot_table_bytes, is_merged) in [(1 << 20, false), (16 << 20, true)] {
+fn adopted_tables_are_merged_only_if_their_parts_are_small_and_many() {
+    for (hot_table_bytes, unmerged_index_bytes, is_merged) in [
+        (1 << 20, 0, false),
+        (16 << 20, 2 << 10, true),
+        (16 << 20, 10 << 10, false),
+    ] {
         in_both_worlds(0..1, move |dir| async move {
             let config = LaneConfig {
                 hot_table_bytes,
+                unmerged_index_bytes,
                 merge_fan_in: 4,
                 merge_table_bytes_max: 64 << 20,
                 ..bulk()
