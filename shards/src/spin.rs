@@ -150,8 +150,9 @@ pub(crate) fn before_sleep(next_timer: Option<Instant>, look: impl Fn() -> bool)
         // Both each time, or a busy neighbour could keep the sockets waiting.
         let from_cores = spin.looks.borrow().iter().any(|look| look());
         let found = look() || from_cores;
-        if !found && FileThreads::are_working() {
-            // The thread whose job this core waits for may need this CPU.
+        if !found && (FileThreads::are_working() || Uring::unfinished() > 0) {
+            // The thread whose job this core waits for may need this CPU. So does the kernel's
+            // worker that ends a synced write, if the disk interrupts this CPU.
             std::thread::yield_now();
         }
         at = spun_since(at);

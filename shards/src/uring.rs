@@ -159,7 +159,6 @@ impl Uring {
     }
 
     /// The operations of this core that have not completed.
-    #[cfg(test)]
     pub(crate) fn unfinished() -> usize {
         Uring::existing().map_or(0, |uring| OPERATIONS_MAX - uring.inner.borrow().free.len())
     }
