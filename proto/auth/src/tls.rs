@@ -17,6 +17,7 @@ use rustls::{
 
 use crate::certificate::in_order;
 use crate::files::{self, FileError};
+use crate::sealing;
 pub use crate::tls_error::{CipherError, ClientTlsError, KeyError, PemError};
 pub use crate::verifier::Authorities;
 use crate::verifier::{ClientVerifier, ServerVerifier};
@@ -97,6 +98,9 @@ impl Default for Ciphers {
         let mut provider = aws_lc_rs::default_provider();
         let suites = &mut provider.cipher_suites;
         suites.sort_by_key(|suite| !suite_name(suite).contains("AES_128"));
+        for suite in suites {
+            *suite = sealing::direct(*suite);
+        }
         Ciphers {
             provider: Arc::new(provider),
             versions: vec![&version::TLS13, &version::TLS12],

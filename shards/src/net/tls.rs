@@ -11,9 +11,9 @@ use super::Stream;
 use crate::buffer::{Buf, BufMut};
 use crate::off_core::off_core;
 
-/// The most bytes that are encrypted at once: about 60 µs. With their records' headers they fit a
-/// pooled buffer.
-const WRITE_BYTES_MAX: usize = 15 * RECORD_BYTES;
+/// The most bytes that are encrypted at once: about 30 µs. Their records are still in the CPU's
+/// cache when the kernel copies them.
+const WRITE_BYTES_MAX: usize = 7 * RECORD_BYTES;
 /// The most text in a record.
 const RECORD_BYTES: usize = 16 << 10;
 /// More than a record's header, nonce and tag.
