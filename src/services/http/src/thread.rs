@@ -174,7 +174,20 @@ fn spawn(
     })
 }
 
+/// Waits a few seconds for the address, as the other listeners do. The kernel frees the memory of a
+/// killed process before it closes its sockets.
 fn bind(address: SocketAddr) -> io::Result<(SocketAddr, TcpListener)> {
+    let is_in_use = |error: &io::Error| error.kind() == io::ErrorKind::AddrInUse;
+    for _ in 0..150 {
+        match bind_once(address) {
+            Err(error) if is_in_use(&error) => std::thread::sleep(Duration::from_millis(20)),
+            outcome => return outcome,
+        }
+    }
+    bind_once(address)
+}
+
+fn bind_once(address: SocketAddr) -> io::Result<(SocketAddr, TcpListener)> {
     let socket = match address {
         SocketAddr::V4(_) => TcpSocket::new_v4()?,
         SocketAddr::V6(_) => TcpSocket::new_v6()?,

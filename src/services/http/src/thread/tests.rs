@@ -205,6 +205,17 @@ fn wrong_requests_get_json_errors() {
     assert_eq!(body["error"]["message"], "/metrics takes GET, not POST");
 }
 
+#[tokio::test]
+async fn a_port_that_a_dying_process_still_holds_is_awaited() {
+    let holder = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = holder.local_addr().unwrap();
+    std::thread::spawn(move || {
+        std::thread::sleep(Duration::from_millis(200));
+        drop(holder);
+    });
+    assert_eq!(bind(address).unwrap().0, address);
+}
+
 #[test]
 fn a_busy_port_is_one_line_with_a_remedy() {
     // Proves: a second node on the same admin port gets an error that says what to do, and nothing
