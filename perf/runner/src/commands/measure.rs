@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::{Format, profile};
 
 use super::Delivery;
 use super::flags::{ShapeFile, SharedFlags};
@@ -137,7 +137,8 @@ fn one_side(
             Target::Running(bootstrap)
         }
     };
-    Side::new(target, admins, None)
+    let flagged = profile::current_name().filter(|_| profile::is_flagged());
+    Side::new(target, admins, flagged.as_deref())
 }
 
 /// Each scenario once, in the order in which they were named.

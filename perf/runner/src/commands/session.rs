@@ -227,6 +227,13 @@ impl Session {
         runner.watched_dir = flags.watch_disk.then(dir);
         if let Some(dir) = &runner.watched_dir {
             BareWriter::create(dir).cannot(format_args!("watch the disk in {}", dir.display()))?;
+            if plans.iter().any(|it| it.workload.produce.rate.is_none()) {
+                runner.say("note: --watch-disk leaves out loads without a rate; see --rate");
+            }
+            let dir = dir.display();
+            runner.say(&format!(
+                "note: it watches the disk of {dir}, which must be the broker's; see --dir"
+            ));
         }
         Ok(Session {
             runner,

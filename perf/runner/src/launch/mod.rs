@@ -31,6 +31,8 @@ pub(crate) use target::{Product, Recipe, Target, is_address};
 
 /// Kafka takes this long on a small, busy machine.
 const READY_PATIENCE: Duration = Duration::from_mins(3);
+/// A broker that listens this long and admits no client wants another profile.
+const LOGIN_PATIENCE: Duration = Duration::from_secs(20);
 /// Ports below the system's range for outgoing connections, which could take one before its node.
 const PORTS: std::ops::Range<u16> = 29_000..32_700;
 /// A node's ports are those for clients, peers and metrics, and then one for each core.
@@ -270,7 +272,7 @@ impl LocalCluster {
         }
         let mut down = self.nodes.iter_mut().filter(|node| node.process.is_none());
         down.try_for_each(Node::start)?;
-        let began = Instant::now();
+        let (began, mut refused_since) = (Instant::now(), None);
         loop {
             if runner.is_stopped() {
                 return Err(PerfError::Interrupted);
@@ -279,7 +281,11 @@ impl LocalCluster {
             self.nodes
                 .iter_mut()
                 .try_for_each(|node| node.check(name))?;
-            match self.serves() {
+            match self.serves(&mut refused_since) {
+                Err(why) if refused_since.is_some_and(|at| at.elapsed() > LOGIN_PATIENCE) => {
+                    let why = format!("{why}; does the profile fit its TLS and logins?");
+                    return Err(why).cannot(format_args!("connect to {name}"));
+                }
                 Err(_) if began.elapsed() < READY_PATIENCE => {}
                 outcome => return outcome.cannot(format_args!("start {name}")),
             }
@@ -288,11 +294,17 @@ impl LocalCluster {
     }
 
     /// Succeeds if each node is listed, and a topic could have a replica on each.
-    fn serves(&self) -> Result<(), Box<dyn std::error::Error>> {
+    /// `refused_since` is when all nodes began to listen, until one admits a client.
+    fn serves(
+        &self,
+        refused_since: &mut Option<Instant>,
+    ) -> Result<(), Box<dyn std::error::Error>> {
         for node in &self.nodes {
             TcpStream::connect(node.place.clients())?;
         }
+        refused_since.get_or_insert_with(Instant::now);
         let mut client = self.endpoint().client()?;
+        *refused_since = None;
         for node in &self.nodes {
             let mut ports = client.router().brokers().map(|broker| broker.port);
             if !ports.any(|port| node.place.ports.contains(&port)) {
@@ -385,9 +397,19 @@ fn streambus_node(binary: &Path, places: &[NodePlace], id: usize, recipe: &Recip
     let mut command = Command::new(binary);
     command.current_dir(&own.home).arg("start");
     for setting in defaults.iter().chain(settings) {
-        command.args(["--set", setting]);
+        command.args(["--set", &with_absolute_file(setting)]);
     }
     command
+}
+
+/// A node runs in a folder of its own, where the user's relative path leads nowhere.
+fn with_absolute_file(setting: &str) -> String {
+    let absolute = setting.split_once('=').and_then(|(name, value)| {
+        let path = std::path::absolute(value).ok()?;
+        name.ends_with("_file")
+            .then(|| format!("{name}={}", path.display()))
+    });
+    absolute.unwrap_or_else(|| setting.to_owned())
 }
 
 /// The end of a program's output, on one line.

@@ -45,8 +45,8 @@ generator_cpu_cores | generator CPU | cores
 other_cpu_cores | CPU of other work | cores
 machine_paused_ms | pauses of the machine, in all | ms
 machine_pause_max_ms | pauses of the machine, longest | ms
-disk_stalled_ms | stalls of a bare synced write, in all | ms
-disk_stall_max_ms | stalls of a bare synced write, longest | ms
+disk_stalled_ms | delays of a bare synced write, in all | ms
+disk_stall_max_ms | delays of a bare synced write, longest | ms
 own_stalls_percent | time in the broker's own stalls | %";
 
 /// The same for the limits of a machine.
