@@ -68,8 +68,8 @@ class Scoreboard(unittest.TestCase):
         self.answer("zstd", report(cpu="Other CPU"))
         said, calls = self.call()
         self.assertEqual(len(calls), 1)
-        self.assertIn("compressed writes; MB/s | 400 | 100 | 4.00 (3.84-4.16) | better | 0.30 | 2 |", said)
-        self.assertIn("Machine 2 has 2 CPUs (Other CPU)", " ".join(said.split()))
+        self.assertIn("compressed writes; MB/s | 400 | 100 | 4.00 (3.84-4.16) | better | 0.30 | B |", said)
+        self.assertIn("Machine B has 2 CPUs (Other CPU)", " ".join(said.split()))
 
     def test_rows_of_another_binary_or_of_the_quick_form_do_not_count(self):
         self.assertEqual(len(self.call("--quick")[1]), ROWS)
@@ -88,7 +88,7 @@ class Scoreboard(unittest.TestCase):
         readme, results, picture = pages = self.pages()
         self.assertIn("delivery to 64 readers (3.0 times). * **Worse than Kafka:** one request at a time (2.0", readme)
         self.assertIn("* **No difference is proven:** transactions.", readme)
-        self.assertIn("| 400 | 50.0 | 8.00 (7.68-8.32) | none: a broker was not warm |", results)
+        self.assertIn("| 400 | 50.0 | 8.00 (7.68-8.32) | not judged: a broker was not warm |", results)
         self.assertIn("In fan-out, up to 2.5 % of a run were StreamBus's own stalls", results)
         bars = ElementTree.fromstring(picture).findall("{*}rect")
         self.assertEqual([(bar.get("x"), bar.get("width")) for bar in (bars[0], bars[8])],
@@ -97,9 +97,22 @@ class Scoreboard(unittest.TestCase):
         self.assertEqual(self.pages(), pages)
 
     def test_an_interrupted_runner_may_clean_up(self):
-        self.runner.write_text('#!/bin/sh\nkill -INT $PPID\nsleep 1\necho cleaned >>"${0%/*}/calls"\n')
-        said, calls = self.call(code=1)
-        self.assertEqual(("interrupted" in said, calls), (True, ["cleaned"]))
+        for name in ("INT", "TERM"):
+            self.runner.write_text(f"""#!/bin/sh
+trap 'sleep 1; echo cleaned >>"${{0%/*}}/calls"; exit 1' INT
+kill -{name} $PPID
+for i in $(seq 600); do sleep 0.1; done
+""")
+            said, calls = self.call(code=1)
+            self.assertEqual(("interrupted" in said, calls), (True, ["cleaned"]))
+
+    def test_what_is_no_report_is_measured_again_or_named(self):
+        self.call()
+        for name, text in (("bulk", "{}"), ("zstd", "[]"), ("reads", '{"ori')):
+            (self.home / f"target/scoreboard/full/{name}.json").write_text(text)
+        self.assertEqual(len(self.call()[1]), 3)
+        self.answer("usual", "hello")
+        self.assertIn("has printed no report", self.call("--only", "bulk", code=1)[0])
 
     def test_wrong_arguments_measure_nothing(self):
         for words, reason in ((["--only", "red"], "no row red"), (["--quick", "--publish"], "full length"),
