@@ -79,6 +79,12 @@ fn the_registry_rest_and_queries_outlast_each_step() {
         assert_eq!(schema_status(&stranger(node)), 401);
         for http in (0..3).map(admin) {
             await_health(&http);
+            // A write that meets the return of a leader may get 503, and is not safe to repeat.
+            eventually("the preferred replicas lead", || {
+                let page = http.get("/topics/t/partitions");
+                let mut partitions = page["items"].as_array().unwrap().iter();
+                partitions.all(|it| it["leader"] == it["replicas"][0]["broker"])
+            });
             assert_eq!(schema_status(&http), 200);
             http.expect(
                 200,
