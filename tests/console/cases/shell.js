@@ -163,6 +163,8 @@ export async function an_empty_read_only_node_says_what_to_do_and_changes_nothin
     const { page } = visitor;
     await page.goto(open.nodes[0].url);
     await visitor.see("No topics yet");
+    for (const figure of [/^Partitions\s*0/, /^Size of topics\s*0 B/, /^Disk space\s*[\d.]+ MiB/])
+      await page.locator(".stat", { hasText: figure }).waitFor();
     await visitor.check("empty-overview");
     for (const [name, advice] of [
       ["Groups", "No groups to show"],

@@ -14,18 +14,23 @@ import { problemTitle } from "../parts/nodes.js";
 const REFRESH_MS = 2000;
 const LISTS_MS = 10_000;
 const TOP = 5;
+/** Up to this many topics are summed up. Beside more, the internal ones hardly count. */
+const SUMMED = 200;
 
 export default function Overview() {
   const cluster = useApi("GET /cluster", {}, LISTS_MS).data;
   const health = clusterHealth.use();
   const load = useApi("GET /cluster/load", {}, REFRESH_MS);
   const top = /** @type {const} */ ({ load: true, services: false, order: "desc", limit: TOP });
-  const busiest = useApi("GET /topics", { ...top, sort: "rate" }, LISTS_MS);
+  const busiest = useApi("GET /topics", { ...top, sort: "rate", limit: SUMMED }, LISTS_MS);
   const slowest = useApi("GET /topics", { ...top, sort: "lag" }, LISTS_MS);
   const minutes = param("minutes") || "5";
   const [cores, silent] = [load.data?.cores, load.data?.silent_nodes ?? []];
   const down = health.data?.nodes_down.length ?? 0;
   const hottest = cores?.toSorted((a, b) => b.busy - a.busy)[0];
+  const own = busiest.data && !busiest.data.next_cursor ? busiest.data.items : undefined;
+  const allPartitions = health.data?.partitions;
+  const partitions = own ? sum(own.map((topic) => topic.partitions)) : busiest.data && allPartitions;
   return page(
     {
       title: "Overview",
@@ -56,9 +61,18 @@ export default function Overview() {
         tone: down ? "bad" : undefined,
       },
       { label: "Topics", value: count(busiest.data?.total) },
-      { label: "Partitions", value: count(health.data?.partitions) },
+      {
+        label: "Partitions",
+        value: count(partitions),
+        note: allPartitions && allPartitions !== partitions ? `${count(allPartitions)} with internal ones` : undefined,
+      },
+      ...(own ? [{ label: "Size of topics", value: bytes(sum(own.map((topic) => topic.size_bytes))) }] : []),
       { label: "Records/s", value: compact(load.data?.points.at(-1)?.records_in) },
-      { label: "On disk", value: bytes(cores?.reduce((sum, core) => sum + core.disk_bytes, 0)) },
+      {
+        label: "Disk space",
+        value: bytes(cores && sum(cores.map((core) => core.disk_bytes))),
+        note: "with replicas and reserves",
+      },
       { label: "Busiest core", value: percent(hottest?.busy) },
     ]),
     load.data
@@ -75,7 +89,7 @@ export default function Overview() {
         loaded(busiest, ({ items }) =>
           table({
             label: "Busiest topics",
-            rows: items,
+            rows: items.slice(0, TOP),
             empty: empty(
               "No topics yet",
               "Create one, or point a Kafka client at this cluster.",
@@ -106,6 +120,12 @@ export default function Overview() {
     ),
   );
 }
+
+/**
+ * Null if a figure is unknown.
+ * @param {(number | null | undefined)[]} figures
+ */
+const sum = (figures) => (figures.some((one) => one == null) ? null : figures.map(Number).reduce((a, b) => a + b, 0));
 
 /**
  * @param {import("../api.js").Routes["GET /cluster/load"]["answer"]["points"]} history
