@@ -34,9 +34,18 @@ fn services_share_groups_disks_and_backups_of_release_0_3_go_on() {
 
 #[test]
 fn services_tiers_majorities_and_encrypted_backups_of_release_0_4_go_on() {
+    go_on_with_tiers("0.4.0");
+}
+
+#[test]
+fn conditions_subscriptions_and_services_of_release_0_5_go_on() {
+    go_on_with_tiers("0.5.0");
+}
+
+fn go_on_with_tiers(release: &str) {
     let bed = "tiering.url=file://@tiers tiering.key_file=@files.key tiering.upload_age_ms=100";
     let source = format!("{DISKS} tiering.url=file://@plain-tiers");
-    let rows = ["0.4.0", "since-0.3.0", "0.4.0-finalized"];
+    let rows = [release, "since-0.4.0", "since-0.3.0", "0.4.0-finalized"];
     go_on(&rows, [bed, &source], |far| {
         check_disks(far);
         let read = good(far.core, &["topic", "consume", "history"], b"");
