@@ -1,6 +1,6 @@
 //! Runs brokers in turn, and compares the first with each other one, pair by pair.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
@@ -8,11 +8,13 @@ use crate::error::PerfError;
 use crate::report::{RunResult, figure, label};
 use crate::run::{Plan, Runner, Subject};
 use crate::search::{self, find_max};
-use crate::statistics::{Interval, Spread, Verdict, still_falls};
+use crate::statistics::{Interval, Spread, Verdict, has_levelled, still_falls};
 use crate::units::number;
 
-/// A JVM, and a broker that is not warmed by its CPU time, get one round before the pairs.
+/// A JVM, and a broker that is not warmed by its CPU time, get rounds before the pairs.
 const FIRST_ROUND_MAX: Duration = Duration::from_secs(10);
+/// A JVM warms by requests, not by seconds. Three of them that share two CPUs gain for this long.
+const REHEARSED_RECORDS_MIN: u64 = 200_000;
 
 /// One scenario on two brokers.
 #[derive(Debug, Clone, Serialize)]
@@ -79,7 +81,7 @@ pub(crate) fn compare(
                 rustix::fs::sync();
             }
             let mut run = match (pair, p99) {
-                (0, _) => runner.measure(subject, &first_round),
+                (0, _) => rehearse(runner, subject, &first_round),
                 (_, None) => runner.measure(subject, plan),
                 (_, Some(bound)) => find_max(runner, subject, plan, bound),
             }?;
@@ -106,6 +108,24 @@ pub(crate) fn compare(
         Comparison::of([&subjects[0], &subjects[other]], plan, headline, &pairs)
     };
     Ok((1..subjects.len()).map(against).collect())
+}
+
+/// Runs that do not count. A JVM gets them until its cost is level, because it can pass the warm-up
+/// before it has begun to optimize. Returns the last one.
+fn rehearse(runner: &Runner, subject: &mut Subject, plan: &Plan) -> Result<RunResult, PerfError> {
+    let (began, mut costs, mut records) = (Instant::now(), Vec::new(), 0);
+    loop {
+        let run = runner.measure(subject, plan)?;
+        let cost = run.figures.get("broker_cpu_us_per_record").copied();
+        costs.extend(cost);
+        records += run.verified_records.unwrap_or(REHEARSED_RECORDS_MIN);
+        let is_level = records >= REHEARSED_RECORDS_MIN && has_levelled(&costs);
+        let is_late = began.elapsed() >= plan.preparation.warm_up_max;
+        let may_gain = cost.is_some() && subject.processes().runs("java") && !is_level;
+        if is_late || !may_gain || run.void.is_some() {
+            return Ok(run);
+        }
+    }
 }
 
 /// Whether the runs of one broker show that it was not warm. A JVM can pass the warm-up, and still

@@ -66,6 +66,11 @@ pub(crate) fn still_falls(costs: &[f64]) -> bool {
     half > 0 && is_apart && sum(later) * EQUAL_RATIO_MAX < sum(earlier)
 }
 
+/// Whether the last cost is less than a tenth below the mean of the two before it.
+pub(crate) fn has_levelled(costs: &[f64]) -> bool {
+    matches!(costs, [.., first, second, last] if 2.0 * last * EQUAL_RATIO_MAX >= first + second)
+}
+
 /// How the first broker compares with the second.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -222,6 +227,19 @@ mod tests {
         ];
         for (costs, expected) in table {
             assert_eq!(still_falls(costs), expected, "{costs:?}");
+        }
+    }
+
+    #[test]
+    fn a_cost_is_level_after_three_rounds_without_a_gain() {
+        let table: [(&[f64], bool); 4] = [
+            (&[5.0, 5.0], false),
+            (&[6.5, 5.8, 5.9], true),
+            (&[4_700.0, 2_900.0, 2_100.0], false),
+            (&[2_100.0, 1_000.0, 1_010.0], false),
+        ];
+        for (costs, expected) in table {
+            assert_eq!(has_levelled(costs), expected, "{costs:?}");
         }
     }
 
