@@ -13,8 +13,8 @@ use super::merge::MergeJob;
 use super::state::State;
 use super::tables::LiveTable;
 
-/// The parts of an adopted table have the same age, and usually expire in one or two rounds of
-/// retention, which are five minutes apart. A rewrite in between would write them a second time.
+/// The parts of a table from bulk work have the same age, and usually expire in one or two rounds
+/// of retention, which are five minutes apart. A rewrite in between would write them a second time.
 const EXPIRY_GRACE: Duration = Duration::from_mins(6);
 /// A rewrite that does not wait for the next round still lets this one end.
 const ROUND_GRACE: Duration = Duration::from_secs(1);
