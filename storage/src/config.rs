@@ -61,7 +61,7 @@ impl AdoptionRules {
 /// * `memtables_kept_bytes`, and one more memtable while the oldest ones are freed.
 /// * `cache_bytes`, and 16 MiB for the run lists of adopted tables.
 /// * The indexes of its tables, of which `unmerged_index_bytes` save merges.
-/// * 256 KiB for each table of a merge, and 512 KiB for its output.
+/// * 256 KiB for each table of a merge, and up to 2 MiB for its output.
 /// * 48 MiB for keys and filters while a table with compacted partitions is written.
 /// * 128 MiB for a cleaning. Few keys take next to nothing, and 30 million take 35 MiB.
 /// * 16 MiB on each core that are ready for the next commits, and what readers still use.

@@ -202,6 +202,7 @@ impl Lane {
         let created = TableWriter::create(&self.dir, self.nonce, id, bytes, &config).await;
         let mut writer = created?;
         for part in parts {
+            writer.is_awaited = self.state.borrow().memtables.frozen().count() > 1;
             for batch in &part.batches {
                 writer.push(part.key, batch, part.keyed).await?;
                 self.pause_if_ahead(pace, batch.bytes.len()).await;

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::rc::Rc;
 
-use streambus_proto::records::BatchHeader;
+use streambus_proto::records::{BATCH_BYTES_MIN, BatchHeader};
 use streambus_shards::Buf;
 
 use super::reader::Table;
@@ -39,23 +39,31 @@ impl TableCursor {
 
     /// Returns bytes from `range.start` on, within `range`, with at least one whole batch.
     pub(crate) async fn batches_at(&mut self, range: &Range<u64>) -> Result<Buf, StorageError> {
-        let mut bytes = self.bytes_at(range.start, 1, range.end).await?;
-        let mut first = BatchHeader::read(&bytes);
-        if first.is_none() {
-            // The window may have ended within the header.
-            bytes = self.load(range.start, WINDOW_BYTES, range.end).await?;
-            first = BatchHeader::read(&bytes);
-        }
+        let start = self.bytes_at(range.start, 1, range.end).await?;
+        let bytes = self.extended(start, BATCH_BYTES_MIN, range).await?;
+        let first = BatchHeader::read(&bytes);
         let first = first.filter(|info| range.start + info.size_bytes as u64 <= range.end);
         let damaged = "there is no batch where one should begin";
         let first =
             first.ok_or_else(|| StorageError::corrupt(self.table.path(), range.start, damaged))?;
-        if first.size_bytes > bytes.len() {
-            bytes = self
-                .load(range.start, first.size_bytes as u64, range.end)
-                .await?;
+        self.extended(bytes, first.size_bytes, range).await
+    }
+
+    /// Extends the first bytes of `range` to `least`, as far as the range has them. Most windows
+    /// end within a batch, and a new window from its start would read their last block again.
+    async fn extended(
+        &mut self,
+        bytes: Buf,
+        least: usize,
+        range: &Range<u64>,
+    ) -> Result<Buf, StorageError> {
+        let position = range.start + bytes.len() as u64;
+        let end = range.end.min(range.start + least as u64);
+        if position >= end {
+            return Ok(bytes);
         }
-        Ok(bytes)
+        let rest = self.bytes_at(position, end - position, end).await?;
+        Ok(Buf::concat(&[bytes, rest]))
     }
 
     async fn bytes_at(&mut self, position: u64, least: u64, end: u64) -> Result<Buf, StorageError> {
@@ -65,7 +73,7 @@ impl TableCursor {
                 return Ok(slice_of(bytes, *start, position, end));
             }
         }
-        self.load(position, WINDOW_BYTES, end).await
+        self.load(position, least, end).await
     }
 
     /// Reads the next blocks, from the one with `position` on.

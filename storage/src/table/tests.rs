@@ -1,12 +1,17 @@
 //! Tests that the footer describes the file correctly, and that damaged bytes are never returned.
 
 use std::path::Path;
+use std::rc::Rc;
+use std::time::Duration;
 
 use streambus_proto::ids::{LeaderEpoch, Offset, ProducerId, TopicId};
 use streambus_proto::partition::PartitionKey;
-use streambus_proto::records::{AbortedTransaction, BatchBuilder, Codec, NewRecord};
-use streambus_shards::{Buf, run_alone};
+use streambus_proto::records::{AbortedTransaction, BatchBuilder, BatchHeader, Codec, NewRecord};
+use streambus_shards::disk::CommitMeter;
+use streambus_shards::{Buf, now, run_alone};
 
+use super::cursor::TableCursor;
+use super::files::TableFiles;
 use super::filter::{FilterKey, SEGMENT_ENTRIES};
 use super::footer::{Footer, KeyFilter, TABLE_VERSION, Trailer, TrailerRead, checksum};
 use super::layout::Layout;
@@ -86,6 +91,54 @@ async fn read(table: &Table, part: usize, wanted: BatchRange) -> Option<(Vec<u8>
     let bytes = table.read_exactly(start..part.position + part.bytes).await;
     let found = Table::pick(&[bytes.unwrap()], start, wanted).unwrap()?;
     Some((Buf::concat(&found.pieces).to_vec(), found.next_offset))
+}
+
+#[test]
+fn a_cursor_returns_each_batch_whole_and_reads_it_once() {
+    // Windows end between batches, in headers and in records. The last batches exceed a window.
+    for (bytes, count) in [(0, 20_000), (10_000, 200), (700_000, 4)] {
+        let dir = tempfile::tempdir().unwrap();
+        run_alone(async {
+            let config = LaneConfig::default();
+            let batch = |nth: i64| mem_batch(nth, 1, 0, bytes + (nth % 7) as usize);
+            let created = TableWriter::create(dir.path(), NONCE, 1, 1, &config).await;
+            let mut writer = created.unwrap();
+            for nth in 0..count {
+                writer.push(key(0), &batch(nth), false).await.unwrap();
+            }
+            let file_bytes = writer.finish().await.unwrap().file_bytes;
+            let files = Rc::new(TableFiles::new(1, Rc::default()));
+            let path = dir.path().join(names::table_new(1));
+            let opened = Table::open_in(&files, path, 1, NONCE, file_bytes).await;
+            let table = Rc::new(opened.unwrap());
+            let (mut cursor, mut rest) = (TableCursor::new(&table), 0..table.footer.data_bytes);
+            for nth in 0..count {
+                let found = cursor.batches_at(&rest).await.unwrap();
+                let size = BatchHeader::read(&found).unwrap().size_bytes;
+                assert!(found[..size] == batch(nth).bytes[..], "batch {nth}");
+                rest.start += size as u64;
+            }
+            assert_eq!(files.scanned_bytes.get(), rest.end, "batches of {bytes}");
+        })
+        .unwrap();
+    }
+}
+
+#[test]
+fn writes_are_small_beside_commits_unless_appends_wait_for_them() {
+    let dir = tempfile::tempdir().unwrap();
+    run_alone(async {
+        let config = config();
+        let created = TableWriter::create(dir.path(), NONCE, 1, 1, &config).await;
+        let mut writer = created.unwrap();
+        assert_eq!(writer.next_write_bytes(), 1 << 20);
+        // It ends so late that a busy machine can't outlast it.
+        CommitMeter::default().committed(&config.device, 1, now(), Duration::from_hours(1));
+        assert_eq!(writer.next_write_bytes(), 256 << 10);
+        writer.is_awaited = true;
+        assert_eq!(writer.next_write_bytes(), 1 << 20);
+    })
+    .unwrap();
 }
 
 #[test]

@@ -2,11 +2,13 @@
 
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use streambus_proto::partition::PartitionKey;
 use streambus_proto::records::AbortedTransaction;
+use streambus_shards::disk::DiskScheduler;
 use streambus_shards::{
-    Buf, BufMut, DiskError, File, OpenOptions, Queue, Task, disk, spawn_in, yield_if_needed,
+    Buf, BufMut, DiskError, File, OpenOptions, Queue, Task, disk, now, spawn_in, yield_if_needed,
 };
 
 use super::footer::{TABLE_VERSION, TRAILER_BYTES, TablePart, Trailer, checksum};
@@ -20,9 +22,11 @@ use crate::names;
 use crate::wal::record::{BLOCK_BYTES, Nonce};
 
 /// The size of a write. It is large enough to use nearly the full bandwidth of the disk, and small
-/// enough that a commit does not wait long for two of them. Writes of 1 MiB save 4 % of the time,
-/// but raise the p99 of commits by a third.
+/// enough that a commit does not wait long for two of them.
 pub(super) const WRITE_BYTES: usize = 256 << 10;
+/// Such writes get more of the disk, but raise the p99 of commits by a third. So they are for a
+/// disk without commits, and for a flush that appends wait for.
+const LARGE_WRITE_BYTES: usize = 1 << 20;
 
 /// A complete table that no manifest names yet.
 #[derive(Debug)]
@@ -44,6 +48,9 @@ pub(crate) struct TableWriter {
     /// The bytes that were passed to the disk so far.
     position: u64,
     in_flight: Option<Task<Result<(), DiskError>>>,
+    device: Arc<DiskScheduler>,
+    /// Whether appends wait for this table.
+    pub(crate) is_awaited: bool,
 }
 
 impl TableWriter {
@@ -76,6 +83,8 @@ impl TableWriter {
             chunk: BufMut::with_capacity(WRITE_BYTES),
             position: 0,
             in_flight: None,
+            device: Arc::clone(&config.device),
+            is_awaited: false,
             path,
         })
     }
@@ -189,8 +198,8 @@ impl TableWriter {
     async fn write(&mut self, mut bytes: &[u8]) -> Result<(), StorageError> {
         while !bytes.is_empty() {
             let take = bytes.len().min(self.chunk.remaining());
-            let (now, later) = bytes.split_at(take);
-            self.chunk.extend_from_slice(now);
+            let (first, later) = bytes.split_at(take);
+            self.chunk.extend_from_slice(first);
             if self.chunk.remaining() == 0 {
                 self.send_chunk().await?;
             }
@@ -219,7 +228,8 @@ impl TableWriter {
             "unaligned table write"
         );
         self.settle().await?;
-        let chunk = std::mem::replace(&mut self.chunk, BufMut::with_capacity(WRITE_BYTES));
+        let next = BufMut::with_capacity(self.next_write_bytes());
+        let chunk = std::mem::replace(&mut self.chunk, next);
         let bytes: Buf = chunk.freeze();
         let (file, position) = (Rc::clone(&self.file), self.position);
         self.position += bytes.len() as u64;
@@ -227,6 +237,14 @@ impl TableWriter {
         self.in_flight = Some(spawn_in(Queue::Background, write));
         yield_if_needed().await;
         Ok(())
+    }
+
+    pub(super) fn next_write_bytes(&self) -> usize {
+        if self.is_awaited || !self.device.has_commits(now()) {
+            LARGE_WRITE_BYTES
+        } else {
+            WRITE_BYTES
+        }
     }
 
     async fn settle(&mut self) -> Result<(), StorageError> {
