@@ -12,10 +12,14 @@ use crate::report::RunResult;
 use crate::scenarios::SUSTAINED;
 use crate::workload::MIB;
 
-/// A broker has finished when it writes less than a mebibyte in this time.
-const QUIET: Duration = Duration::from_millis(300);
 /// A broker that still writes then has other clients.
 const PATIENCE: Duration = Duration::from_mins(2);
+
+/// A broker has finished when it writes less than a mebibyte in this time. It writes nothing while
+/// it syncs a merged table, and only a long run has large ones.
+fn quiet_after(produced_bytes: f64) -> Duration {
+    Duration::from_secs_f64((produced_bytes / 2e9).clamp(0.3, 3.0))
+}
 
 /// What the machine has used since its start.
 #[derive(Debug, Clone, Copy)]
@@ -62,7 +66,7 @@ impl Runner {
         let (answered, status) = (Instant::now(), team.order(|| Order::Status)?);
         let (produced, mut end) = (status.produced.bytes as f64, answered);
         if let Some(before) = before {
-            end = wait_until_written(result, broker, team)?;
+            end = wait_until_written(result, broker, team, quiet_after(produced))?;
             result.set("last_sync_seconds", (end - answered).as_secs_f64());
             let after = Totals::now(&self.generator());
             if let Some((then, now)) = before.written_bytes.zip(after.written_bytes) {
@@ -94,6 +98,7 @@ fn wait_until_written(
     result: &mut RunResult,
     broker: &Processes,
     team: &mut Team<'_>,
+    quiet: Duration,
 ) -> Result<Instant, PerfError> {
     let written = || {
         broker
@@ -109,11 +114,20 @@ fn wait_until_written(
         if now >= bytes + MIB {
             (last, bytes) = (Instant::now(), now);
         }
-        Ok(last.elapsed() >= QUIET || began.elapsed() >= PATIENCE)
+        Ok(last.elapsed() >= quiet || began.elapsed() >= PATIENCE)
     })?;
-    if last.elapsed() < QUIET {
+    if last.elapsed() < quiet {
         let note = "the broker still wrote two minutes after the load; the rest is not counted";
         result.notes.push(note.to_owned());
     }
     Ok(last)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_sync_of_a_merged_table_does_not_end_the_wait_after_a_long_run() {
+        let quiet = [0.0, 1e8, 4e9, 2e10].map(|bytes| super::quiet_after(bytes).as_millis());
+        assert_eq!(quiet, [300, 300, 2_000, 3_000]);
+    }
 }
