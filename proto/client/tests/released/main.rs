@@ -23,6 +23,8 @@ use std::process::Command;
 mod v0_3_0;
 #[rustfmt::skip]
 mod v0_4_0;
+#[rustfmt::skip]
+mod v0_5_0;
 
 #[test]
 fn the_program_of_each_release_is_compiled_and_unchanged() {
