@@ -13,6 +13,12 @@ pub(crate) fn refuse(out: &mut String, api: &Api) {
         request, response, ..
     } = api;
     let whole = &response.structs[0];
+    let carries_error = |field: &Field| is_error_code(field) || field.of.is_some();
+    assert!(
+        whole.fields.iter().any(carries_error),
+        "{}: a refusal would carry no error; say with `of` what its entries answer",
+        response.name
+    );
     let throttle = whole
         .fields
         .iter()
