@@ -5,7 +5,7 @@ use streambus_planted as planted;
 use crate::checkers::Rule;
 use crate::run::{Outcome, run_seed};
 use crate::swarm::{
-    FIRST_CLUSTER_SEED, compacts, decays, forgets_quickly, has_commits, has_crowd, has_members,
+    FIRST_CLUSTER_SEED, compacts, decays, has_calm_detours, has_commits, has_crowd, has_members,
     has_race, has_share_group, has_streams_group, has_tiers, has_transactions, has_two_disks,
     is_lean, is_mixed, may_restore, repeats, rewinds,
 };
@@ -148,8 +148,8 @@ pub const BUGS: [Bug; 46] = [
         ..bug("tier-checks-by-the-clock", Rule::LostWrite, 50)
     },
     Bug {
-        seeds: forgets_quickly,
-        ..bug("continue-an-earlier-log", Rule::Resurrected, 300)
+        seeds: has_calm_detours,
+        ..bug("continue-an-earlier-log", Rule::Resurrected, 100)
     },
     Bug {
         seeds: has_race,

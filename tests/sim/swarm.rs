@@ -64,6 +64,11 @@ pub(crate) fn forgets_quickly(seed: u64) -> bool {
     has_snapshots(seed) && compacts(seed) && mixes(seed, "forgetting", 50)
 }
 
+/// Whether detours get the time to end, with few other faults. Otherwise most lose their quorum.
+pub(crate) fn has_calm_detours(seed: u64) -> bool {
+    seed >= FIRST_RACE_SEED && forgets_quickly(seed) && mixes(seed, "calm", 40)
+}
+
 /// Whether all disks go back in time at the end of a seed with tiers.
 pub(crate) fn rewinds(seed: u64) -> bool {
     has_tiers(seed) && mixes(seed, "rewinds", 30)

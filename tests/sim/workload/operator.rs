@@ -14,7 +14,7 @@ use super::{Scene, faults};
 use crate::client::{CallError, Client};
 use crate::cluster::{DATA_DIR, NODE_PORT, Node, SECOND_DIR};
 use crate::commands::{DRAWN, Operation};
-use crate::swarm::{FaultKind, forgets_quickly, has_share_group, has_tiers};
+use crate::swarm::{FaultKind, forgets_quickly, has_calm_detours, has_share_group, has_tiers};
 
 /// Kafka's number for the settings of brokers.
 const BROKER: i8 = 4;
@@ -32,6 +32,10 @@ pub(super) async fn run(scene: Rc<Scene>) {
     // Only then a node can miss a detour, and keep keys that were deleted meanwhile.
     if forgets_quickly(scene.world.seed()) {
         known.extend([Operation::Detour; 4]);
+    }
+    let is_calm = has_calm_detours(scene.world.seed());
+    if is_calm {
+        known.extend([Operation::Detour; 20]);
     }
     known.retain(|operation| is_possible(&scene, *operation));
     let (pause, mut client) = (scene.work.time(100, 1_000), scene.connections_to(NODE_PORT));
@@ -54,6 +58,7 @@ pub(super) async fn run(scene: Rc<Scene>) {
             *scene.work.one_of(&known)
         };
         let patience = match operation {
+            Operation::Detour if is_calm => Duration::from_secs(10),
             Operation::Detour => scene.work.time(1_000, 6_000),
             _ if scene.work.percent(15) => scene.work.time(0, 10),
             _ => Duration::from_secs(1),
