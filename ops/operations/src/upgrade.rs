@@ -48,6 +48,16 @@ impl ClusterVersions {
             .all(|(_, known)| known.map(|it| it.newest) > self.finalized())
     }
 
+    /// A sentence for each node that does not answer while the cluster may be finalized.
+    pub fn absences(&self) -> Vec<String> {
+        let is_open = self.known().any(|it| it.newest > it.finalized);
+        let silent = self.nodes.iter().filter(|(_, it)| is_open && it.is_none());
+        let sentence = |(node, _): &(i32, _)| {
+            format!("node {node} does not answer; `finalize` counts the release of its last start")
+        };
+        silent.map(sentence).collect()
+    }
+
     fn known(&self) -> impl Iterator<Item = Feature> {
         self.nodes.iter().filter_map(|(_, known)| *known)
     }
@@ -73,7 +83,11 @@ fn find_dormant(client: &mut Client, nodes: &[Node], found: &mut Vec<String>) ->
     found.extend(sentences(shared, "the cluster"));
     for node in nodes.iter().filter(|it| it.runs()) {
         let owner = SettingsOwner::Node(node.number);
-        let own = owner.list(client, false)?;
+        // A node that has just frozen must not hide the values of topics and groups.
+        let own = owner.list(client, false).unwrap_or_else(|error| {
+            found.push(format!("settings of {owner} may begin to count: {error}"));
+            Vec::new()
+        });
         let own = own
             .iter()
             .filter(|it| ["node", "file"].contains(&set_by(it)));
@@ -146,4 +160,24 @@ pub fn finalize(client: &mut Client, dry_run: bool) -> Result<i16> {
             .map_err(OperationError::of_state)?;
     }
     Ok(newest)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_silent_node_is_named_only_while_finalize_could_end_its_way_back() {
+        for (finalized, named) in [(4, 1), (5, 0)] {
+            let known = Feature {
+                finalized,
+                oldest: 1,
+                newest: 5,
+            };
+            let nodes = vec![(0, Some(known)), (1, None)];
+            let said = ClusterVersions { nodes }.absences();
+            assert_eq!(said.len(), named);
+            assert!(said.iter().all(|it| it.starts_with("node 1 ")));
+        }
+    }
 }

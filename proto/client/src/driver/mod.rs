@@ -433,7 +433,7 @@ impl AsyncClient {
             let Some(broker) = self.router.broker(id) else {
                 self.router.suspect();
                 return Err(ClientError::GaveUp(format!(
-                    "broker {id} is not in the cluster"
+                    "broker {id} is down, or not in the cluster"
                 )));
             };
             if let Some(mut idle) = self.pool.take(&broker.address(), &self.config) {
