@@ -42,7 +42,8 @@ pub(crate) struct Dev {
     /// how many nodes (default: 3)
     #[argh(option, short = 'n', default = "3")]
     nodes: u16,
-    /// the port of the first node; the others follow in steps of 100 (default: 9092)
+    /// the port of the first node, which also takes this plus 1, plus 552, and from plus 1000 on
+    /// one for each core; the others follow in steps of 100 (default: 9092)
     #[argh(option, default = "DEFAULT_PORT")]
     port: u16,
     /// a port of its own for the first node's schema registry, or 0 for none (default: 8081 if it
