@@ -211,7 +211,7 @@ fn bad_pushes_get_kafkas_errors() {
     assert_eq!(column(&all, "is_closed"), json!([true, false, false]));
     assert_eq!(
         column(&all, "problem"),
-        json!([null, null, "its push is not valid OTLP"])
+        json!([null, "its push is not valid OTLP", null])
     );
     let too_large = r#"streambus_client_pushes_total{outcome="too_large"}"#;
     assert!(scrape(broker.admin).contains(&format!("{too_large} 1")));

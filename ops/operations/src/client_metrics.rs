@@ -73,7 +73,10 @@ pub fn slowest(
     all.total -= listed - all.items.len();
     all.items.sort_by(|one, other| {
         let by_delay = other.figures.delay_ms().total_cmp(&one.figures.delay_ms());
-        by_delay.then_with(|| one.client_id.cmp(&other.client_id))
+        // Without the last key, equals would change places with each push.
+        by_delay.then_with(|| {
+            (&one.client_id, &one.instance_id).cmp(&(&other.client_id, &other.instance_id))
+        })
     });
     all.items.truncate(limit.into());
     all.missing = gaps.iter().map(Missing::of).collect();
