@@ -2,6 +2,7 @@
 
 use streambus_client::partition::TopicPartition;
 use streambus_client::produce::Acks;
+use streambus_harness::process::signal;
 use streambus_harness::site::Site;
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 
@@ -94,6 +95,19 @@ fn values_that_the_last_release_has_stored_are_named_and_count_after_finalize() 
     let expected =
         expected.map(|it| format!("note: {it} begins to count with cluster version 5\n"));
     assert_eq!(notes, expected.concat());
+
+    // A node that has just frozen still counts as running, and hides none of these.
+    let own = site.addresses(1).peers;
+    let joiner = format!("node.id=1 cluster.address={own} cluster.seeds={address}");
+    let joiner = site.start(1, &joiner);
+    signal(joiner.id(), "STOP");
+    let notes = command("cluster upgrade status").errors;
+    assert!(expected.iter().all(|it| notes.contains(it)), "{notes}");
+    assert!(notes.contains("node 1 does not answer"), "{notes}");
+    signal(joiner.id(), "CONT");
+    eventually("it answers again", || {
+        command("cluster upgrade status").errors == expected.concat()
+    });
     assert_eq!(command("cluster upgrade finalize").code, Some(0));
     assert!(!is_taken());
     assert_eq!(command("cluster upgrade status").errors, "");
