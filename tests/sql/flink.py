@@ -11,7 +11,7 @@ JOB = pathlib.Path(__file__).resolve().with_name("flink-job")
 
 
 def check(backend, *_):
-    (text,) = (text for kind, text in blocks("queries.md") if kind == "sql" and "'connector'" in text)
+    (text,) = (text for kind, text in blocks("flink.md") if kind == "sql" and "'connector'" in text)
     jars = backend.folder / "jars"
     maven = ["mvn", "-B", "-q", "-f", JOB / "pom.xml", "dependency:copy-dependencies"]
     subprocess.run([*maven, f"-DoutputDirectory={jars}"], check=True)
