@@ -23,14 +23,15 @@ RUNNING = [
 ]
 
 
-def until(path, pattern):
-    """Waits until the last report of an application matches."""
+def until(paths, pattern):
+    """Waits until the last reports of some applications match, joined by "; "."""
     deadline = time.monotonic() + STEP_TIMEOUT_S
     while True:
-        reports = re.findall(r"^\d+ (active.*)$", path.read_text(errors="replace"), re.M)
-        if reports and re.search(pattern, reports[-1]):
+        reports = (re.findall(r"^\d+ (active.*)$", path.read_text(errors="replace"), re.M) for path in paths)
+        last = "; ".join("".join(own[-1:]) for own in reports)
+        if re.search(pattern, last):
             return
-        assert time.monotonic() < deadline, f"{path} ends with {reports[-1:]}, not {pattern}"
+        assert time.monotonic() < deadline, f"{[it.name for it in paths]} end with {last!r}, not {pattern}"
         time.sleep(0.1)
 
 
@@ -43,14 +44,15 @@ def story(broker, logs):
     with contextlib.ExitStack() as stack:
         classic, *files, calls = (stack.enter_context(path.open("w", encoding="utf-8")) for path in paths)
         with Application(bootstrap, classic) as first:
-            until(paths[0], "active=[1-9]")
+            until(paths[:1], "active=[1-9]")
             first.stop()
         # Its member stays until its session ends. Until then, a thread is refused and replaced.
         both = [stack.enter_context(Application(bootstrap, file, "group.protocol=streams", "num.stream.threads=2",
                                                 f"application.server=here:{port}"))
                 for port, file in enumerate(files, 1)]
-        for path in paths[1:3]:
-            until(path, r"active=[1-9].* standby=[1-9].* ports=\[1, 2\]")
+        # Two of the four tasks have state. The order of joining decides whether one process runs both.
+        report = r"active=2 standby={} ports=\[1, 2\]"
+        until(paths[1:3], "|".join(f"{report.format(own)}; {report.format(2 - own)}" for own in range(3)))
         yield Outcome(f"{NAME} standbys and interactive queries", "PASS")
         for call in RUNNING:
             yield Outcome(f"{NAME} tools: {call.name}", *judge(call, names, Tools(calls)))
@@ -68,7 +70,7 @@ def story(broker, logs):
         for application in both:
             application.stop()
         with Application(bootstrap, classic, "application.server=here:3") as back:
-            until(paths[0], r"active=[1-9].* ports=\[3\]")
+            until(paths[:1], r"active=[1-9].* ports=\[3\]")
             good, last = step("check", bootstrap)
             back.stop()
         yield Outcome(f"{NAME} back to classic", "PASS" if good else "FAIL", last)
