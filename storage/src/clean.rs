@@ -470,8 +470,8 @@ impl Survey {
     }
 
     /// Returns what remains of a batch. A pass calls this for all batches in order, from the log
-    /// start on. A batch that `must_stay` keeps at least its header, because the last batch shows
-    /// where the log ends.
+    /// start on. A batch that `must_stay` keeps at least its header, which may show where the log
+    /// ends, or where a leader epoch begins.
     pub(crate) async fn remains(
         &self,
         bytes: &[u8],

@@ -80,6 +80,20 @@ pub fn compare(
     }
 }
 
+/// Lets the first epoch of a leader's `history` begin no later than what is certain: the log start,
+/// and the end of what a follower has `committed`.
+///
+/// A copy of a compacted log may start in a gap, and so miss where the epoch before ended.
+pub fn doubt_first_epoch(
+    history: &mut [(LeaderEpoch, Offset)],
+    log_start: Offset,
+    committed: Option<Offset>,
+) {
+    if let Some((_, start)) = history.first_mut() {
+        *start = log_start.max(committed.unwrap_or(log_start)).min(*start);
+    }
+}
+
 /// Whether a log with this `history` and these ends has all records of another one, and more.
 ///
 /// A later epoch alone does not show that. Its leader may have failed before it sent a record, and
@@ -234,6 +248,35 @@ mod tests {
         for (follower, leader, log_start, expected) in table {
             let continues = agree(follower, leader, log_start);
             assert_eq!(continues, expected, "{follower:?} {leader:?}");
+        }
+    }
+
+    #[test]
+    fn a_follower_keeps_only_committed_records_in_a_gap_before_the_first_epoch() {
+        // Each row: the epoch and the end of the follower's log, its committed end, and where it
+        // must cut. The leader's log starts at 10, and its first batch is at 20.
+        for (epoch, end, committed, cut) in [
+            (1, 10, None, None),
+            (1, 15, None, Some(10)),
+            (1, 15, Some(5), Some(10)),
+            (1, 20, Some(12), Some(12)),
+            (1, 15, Some(15), None),
+            (1, 30, Some(25), Some(20)),
+            (2, 30, Some(12), None),
+        ] {
+            let mut history = [(LeaderEpoch(2), Offset(20))];
+            doubt_first_epoch(&mut history, Offset(10), committed.map(Offset));
+            let (epoch, end) = (LeaderEpoch(epoch), Offset(end));
+            let tail = LogTail {
+                end,
+                epoch: Some(epoch),
+            };
+            let until = |end| Overlap::Until { epoch, end };
+            assert_eq!(
+                compare(tail, &history, (Offset(10), Offset(40))),
+                cut.map(Offset).map_or(Overlap::All, until),
+                "{tail:?} {committed:?}"
+            );
         }
     }
 

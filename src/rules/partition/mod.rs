@@ -37,7 +37,9 @@ use streambus_planted as planted;
 use streambus_proto::ids::{LeaderEpoch, Offset, ProducerId};
 use streambus_proto::records::{AbortedTransaction, BatchHeader, BatchView, EndTransactionMarker};
 
-pub use epochs::{LogTail, Overlap, compare, epoch_end, extends, first_foreign, first_missing};
+pub use epochs::{
+    LogTail, Overlap, compare, doubt_first_epoch, epoch_end, extends, first_foreign, first_missing,
+};
 pub use markers::{MarkerAdmission, MarkerRefusal};
 use producers::{ForgetOutcome, Producer, ProducerBatch, Producers, Verdict};
 use write_cache::WriteCache;

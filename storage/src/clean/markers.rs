@@ -10,6 +10,7 @@
 
 use std::collections::BTreeSet;
 
+use streambus_proto::ids::LeaderEpoch;
 use streambus_proto::mirror::RESET_PRODUCER;
 use streambus_proto::records::{
     BatchBuilder, BatchView, ControlKind, EndTransactionMarker, RecordsError,
@@ -31,9 +32,18 @@ pub(crate) struct PassState {
     pub(super) left_unread: bool,
     /// The records that it has read.
     pub(crate) records: i64,
+    /// The leader epoch of the batch that it saw last.
+    leader_epoch: i32,
 }
 
 impl PassState {
+    /// Whether the next batch is the first of its leader epoch, and an earlier epoch may exist. A
+    /// copy of the log learns only from that batch where the earlier epoch ended. Without it, the
+    /// copy would let a follower keep records that were never committed.
+    pub(crate) fn begins_epoch(&mut self, leader_epoch: LeaderEpoch) -> bool {
+        std::mem::replace(&mut self.leader_epoch, leader_epoch.0) < leader_epoch.0
+    }
+
     /// Remembers the producer of a batch with records.
     pub(super) fn see(&mut self, batch: &BatchView<'_>) {
         let producer = batch.producer_id();

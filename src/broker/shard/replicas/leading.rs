@@ -13,7 +13,7 @@ use streambus_proto::partition::PartitionKey;
 use streambus_rules::partition::log_check::LogCheck;
 use streambus_rules::partition::majority::Slack;
 use streambus_rules::partition::replicas::Replicas;
-use streambus_rules::partition::{Overlap, Partition, compare};
+use streambus_rules::partition::{Overlap, Partition, compare, doubt_first_epoch};
 use streambus_rules::throttle::Rates;
 use streambus_shards::{Instant, now, sleep};
 use streambus_storage::{Batches, StorageError};
@@ -265,7 +265,7 @@ impl LeaderSide {
             key,
             leader_epoch,
             tail,
-            ..
+            committed,
         } = *question;
         let answer = |content| {
             Some(ReplicateRequest {
@@ -288,7 +288,9 @@ impl LeaderSide {
             return answer(Content::NotLed);
         };
         let (log_start, log_end) = (hosted.partition.log_start(), hosted.partition.log_end());
-        let history = hosted.epochs(key);
+        let mut history = hosted.epochs(key);
+        let binding = committed.filter(|one| !self.image.may_be_dropped(key, one.tail.epoch));
+        doubt_first_epoch(&mut history, log_start, binding.map(|one| one.tail.end));
         // The follower keeps what the leader has freed, so its last record must be the same.
         let is_unproven = || tail.epoch.is_some() && tail != hosted.tail_at(key, log_start);
         let needs_store = hosted.has_freed()

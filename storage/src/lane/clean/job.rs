@@ -382,7 +382,8 @@ impl CleanJob {
                 continue;
             }
             let is_last = last_source && position + at as u64 > last_start;
-            let must_stay = is_last
+            let must_stay = self.passed.begins_epoch(info.leader_epoch)
+                || is_last
                 || info.producer_id.is_some()
                     && observer.is_some_and(|owner| owner.is_recent_of_producer(key, &info));
             let remains = self.survey.remains(

@@ -226,6 +226,45 @@ fn random_histories_keep_the_newest_of_each_key() {
 }
 
 #[test]
+fn a_copy_of_a_compacted_log_learns_where_each_leader_epoch_begins() {
+    let dir = tempfile::tempdir().unwrap();
+    run_alone(async {
+        let (lane, _, _) = started(dir.path(), small()).await;
+        let mut builder = BatchBuilder::new(Codec::None);
+        for nth in 0..400 {
+            builder.push(&NewRecord {
+                timestamp: 5,
+                key: Some(b"the only key"),
+                value: Some(&[7; 1_000]),
+                headers: &[],
+            });
+            let (bytes, epoch) = (builder.build(), LeaderEpoch(1 + nth / 7));
+            let batch = BatchView::whole(&bytes).unwrap();
+            while lane.append(key(0), epoch, &batch).is_err() {
+                lane.writable().await;
+            }
+        }
+        durable(&lane, key(0), Offset(400)).await;
+        let deadline = now() + PATIENCE;
+        while lane.cleaned_end(key(0)) < Some(Offset(100)) {
+            assert!(now() < deadline, "it is not cleaned");
+            lane.clean(key(0), POLICY, Offset(400), 100);
+            sleep(Duration::from_millis(1)).await;
+        }
+        let mut copied = Vec::new();
+        for (_, bytes) in read_all(&lane, key(0), Offset(0), 9_000).await {
+            let batch = BatchView::whole(&bytes).unwrap();
+            assert!(batch.base_offset() >= Offset(99) || batch.record_count() == 0);
+            copied.push((batch.partition_leader_epoch(), batch.base_offset()));
+        }
+        copied.dedup_by_key(|(epoch, _)| *epoch);
+        assert_eq!(copied, lane.leader_epochs(key(0)));
+        lane.close().await.unwrap();
+    })
+    .unwrap();
+}
+
+#[test]
 fn a_compacted_log_shrinks_to_its_keys() {
     // Proves that the size of a partition depends on its keys and not on its history, that the log
     // end stays if all records are removed, also after a restart, and that a second cleaning
