@@ -46,10 +46,12 @@ async fn offsets_of(lane: &Rc<Lane>, index: i32) -> Vec<i64> {
 }
 
 /// The files that no manifest names.
+/// Unfinished tables and files of keys. The lane prepares log files at any time.
 fn unfinished(dir: &Path) -> Vec<std::path::PathBuf> {
     let paths = std::fs::read_dir(dir).unwrap().map(|it| it.unwrap().path());
     paths
         .filter(|path| path.extension().is_some_and(|it| it == "new"))
+        .filter(|path| path.to_string_lossy().contains("/table-"))
         .collect()
 }
 
