@@ -370,8 +370,7 @@ impl CleanJob {
         } else {
             end - 1
         };
-        let observer = lane.observer();
-        let observer = observer.as_deref();
+        let owner = lane.observer();
         let last_source = self.at + 1 == group.end;
         let cursor = cursors.of(&source.range.table);
         let bytes = cursor.batches_at(&(position..end)).await?;
@@ -382,10 +381,9 @@ impl CleanJob {
                 continue;
             }
             let is_last = last_source && position + at as u64 > last_start;
-            let must_stay = self.passed.begins_epoch(info.leader_epoch)
-                || is_last
-                || info.producer_id.is_some()
-                    && observer.is_some_and(|owner| owner.is_recent_of_producer(key, &info));
+            let owner = owner.as_deref().filter(|_| info.producer_id.is_some());
+            let is_recent = owner.is_some_and(|owner| owner.is_recent_of_producer(key, &info));
+            let must_stay = self.passed.begins_epoch(info.leader_epoch) || is_last || is_recent;
             let remains = self.survey.remains(
                 &batch,
                 &policy,
