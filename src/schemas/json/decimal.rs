@@ -7,6 +7,8 @@ use super::Dialect;
 
 /// The digits that fit an `i128`. Later digits of a number are ignored.
 const DIGITS_MAX: u32 = 38;
+/// Larger exponents count as this one, so that sums of exponents fit an `i64`.
+const EXPONENT_MAX: i64 = 1 << 60;
 
 /// `digits` times ten to the power of `exponent`. `digits` does not end with a zero.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -125,11 +127,12 @@ fn split_exponent(text: &str) -> (&str, i64) {
     };
     let exponent = &text[at + 1..];
     let beyond = if exponent.starts_with('-') {
-        i32::MIN
+        -EXPONENT_MAX
     } else {
-        i32::MAX
+        EXPONENT_MAX
     };
-    (&text[..at], exponent.parse().unwrap_or(beyond).into())
+    let exponent = exponent.parse().unwrap_or(beyond);
+    (&text[..at], exponent.clamp(-EXPONENT_MAX, EXPONENT_MAX))
 }
 
 /// A number as Java prints it after parsing it.
@@ -142,6 +145,9 @@ pub(super) fn as_java_prints(text: &str, dialect: Dialect) -> String {
         return value.map_or_else(|| text.to_owned(), double);
     }
     let (mantissa, exponent) = split_exponent(text);
+    if exponent.abs() == EXPONENT_MAX {
+        return text.to_owned();
+    }
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
     let exponent = exponent - i64::try_from(fraction.len()).unwrap_or(0);
     let digits = format!("{whole}{fraction}");

@@ -27,6 +27,21 @@ fn the_text_keeps_order_and_digits() {
 }
 
 #[test]
+fn a_huge_exponent_keeps_its_value() {
+    for (number, printed) in [
+        ("99e2147483647", "9.9E+2147483648"),
+        ("0.01e-2147483648", "1E-2147483650"),
+        ("1e3000000000", "1E+3000000000"),
+        ("25e-9223372036854775808", "25e-9223372036854775808"),
+        ("25e99999999999999999999", "25e99999999999999999999"),
+    ] {
+        let schema = parsed(Json, &format!(r#"{{"minimum":{number}}}"#));
+        assert_eq!(schema.text(), format!(r#"{{"minimum":{printed}}}"#));
+        assert_stable(&schema);
+    }
+}
+
+#[test]
 fn a_ref_finds_only_the_schema_and_its_references() {
     let parts = [
         dependency(
