@@ -25,7 +25,7 @@ class Member(Load):
 
     def __init__(self, user: User, stream: Stream, protocol: str, group: GroupProgress, lifetime_s: int) -> None:
         super().__init__(f"{protocol} member for {lifetime_s} s", stream)
-        self._group, self._lifetime_s = group, lifetime_s
+        self._group, self._lifetime_s, self._must_leave = group, lifetime_s, False
         self._config = config(user, self.name, group_id=protocol, group_protocol=protocol, enable_auto_commit=False,
                               auto_offset_reset="earliest")
 
@@ -33,19 +33,29 @@ class Member(Load):
         for one in partitions:
             self._group.assign(self.name, one.partition)
 
+    def _poll(self, consumer: kafka.Consumer) -> Record:
+        record = consumer.poll(0)
+        if record is not None and (error := record.error()) and error.code() == kafka.KafkaError.NOT_COORDINATOR:
+            # librdkafka never asks for these offsets again: https://github.com/confluentinc/librdkafka/issues/5586
+            self._must_leave |= "Failed to fetch committed offsets" in error.str()
+        return record
+
     def step(self) -> None:
+        self._must_leave = False
         with contextlib.closing(kafka.Consumer(self._config)) as consumer:
             consumer.subscribe([self.stream.topic], on_assign=self._assigned)
             for _ in range(self._lifetime_s):
                 end = time.monotonic() + 1
                 # One record at a time: a batch could span two assignments.
-                for record in without_errors(self.name, iter(lambda: consumer.poll(0), None)):
+                for record in without_errors(self.name, iter(lambda: self._poll(consumer), None)):
                     with CHECKERS:
                         self._group.see(self.name, *verified(self.stream, record))
                     # A member that lags must commit too, or it looks like one that gets no records.
                     if time.monotonic() > end:
                         break
                 self._commit(consumer)
+                if self._must_leave:
+                    return
                 time.sleep(max(0, end - time.monotonic()))
 
     def _commit(self, consumer: kafka.Consumer) -> None:
