@@ -64,6 +64,7 @@ pub use tables::core_moves::{MoveStage, MoveStep};
 pub use tables::node_disks::DiskState;
 pub use takeover::take_over;
 pub use versions::{
-    FIFTH_VERSION, FIRST_VERSION, FOURTH_VERSION, SECOND_VERSION, THIRD_VERSION, Versions,
+    FIFTH_VERSION, FIRST_VERSION, FOURTH_VERSION, SECOND_VERSION, SIXTH_VERSION, THIRD_VERSION,
+    Versions,
 };
 pub use view::{Identity, NodeFile, NodeView, ShownSettings};

@@ -23,6 +23,8 @@ pub const THIRD_VERSION: u8 = 3;
 pub const FOURTH_VERSION: u8 = 4;
 /// The version with the formats of release 0.5.
 pub const FIFTH_VERSION: u8 = 5;
+/// The version with the formats of release 0.6.
+pub const SIXTH_VERSION: u8 = 6;
 
 /// The versions of a cluster that a release can take part in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +49,7 @@ impl Versions {
     /// Those of this release. A release with a new format raises `newest`.
     pub const OWN: Versions = Versions {
         oldest: FIRST_VERSION,
-        newest: FIFTH_VERSION,
+        newest: SIXTH_VERSION,
     };
 
     /// Whether `version` is one of them.

@@ -273,7 +273,7 @@ fn an_operator_chooses_the_voters() {
     let [one, _two, dead] = start_all(&site);
     let run = |line: &str| crate::cli::run(one.core, &line.split(' ').collect::<Vec<_>>(), b"");
     let says = |line: &str, part: &str| eventually(line, || run(line).errors.contains(part));
-    says("cluster upgrade finalize", "the cluster has version 5");
+    says("cluster upgrade finalize", "the cluster has version 6");
     says("cluster maintenance 1", "leads no partitions");
     eventually("another node is the controller", || {
         let roles = listed(&one, 1);

@@ -200,7 +200,16 @@ fn upgrade<U: Upgraded>(nodes: &mut U, released: &Path, known: Versions, load: &
 
 #[test]
 fn the_last_release_is_upgraded_under_load_with_its_services() {
-    prove("STREAMBUS_RELEASED_BINARY", 4, BedWithServices::found);
+    prove("STREAMBUS_RELEASED_BINARY", 5, BedWithServices::found);
+}
+
+#[test]
+fn the_fourth_release_is_upgraded_under_load_with_its_services() {
+    prove(
+        "STREAMBUS_FOURTH_RELEASED_BINARY",
+        4,
+        BedWithServices::found,
+    );
 }
 
 #[test]

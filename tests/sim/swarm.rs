@@ -5,7 +5,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use streambus_metadata::{FIRST_VERSION, FOURTH_VERSION};
+use streambus_metadata::{FIFTH_VERSION, FIRST_VERSION};
 use streambus_settings::Config;
 
 use crate::cluster::{DATA_DIR, SECOND_DIR};
@@ -527,7 +527,7 @@ fn upgrades(seed: u64) -> bool {
 /// node, which `write.caching` does not allow.
 pub(crate) fn upgrades_from(seed: u64) -> Option<u8> {
     let is_released = mixes(seed, "upgrade", 20) && !caches(seed);
-    (upgrades(seed).then_some(FIRST_VERSION)).or(is_released.then_some(FOURTH_VERSION))
+    (upgrades(seed).then_some(FIRST_VERSION)).or(is_released.then_some(FIFTH_VERSION))
 }
 
 /// One seed in this many has transactions. The seed's number decides, so that others stay the same.

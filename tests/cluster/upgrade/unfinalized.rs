@@ -43,9 +43,9 @@ fn a_later_setting_costs_a_cluster_of_the_third_release_no_restored_or_mirrored_
 }
 
 #[test]
-fn values_that_the_last_release_has_stored_are_named_and_count_after_finalize() {
-    let Some(released) = std::env::var_os("STREAMBUS_RELEASED_BINARY") else {
-        return skip("STREAMBUS_RELEASED_BINARY is not set");
+fn values_that_the_fourth_release_has_stored_are_named_and_count_after_finalize() {
+    let Some(released) = std::env::var_os("STREAMBUS_FOURTH_RELEASED_BINARY") else {
+        return skip("STREAMBUS_FOURTH_RELEASED_BINARY is not set");
     };
     let released = std::fs::canonicalize(released).unwrap();
     let site = Site::new(PROGRAM);

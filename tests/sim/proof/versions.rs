@@ -80,9 +80,9 @@ fn a_new_node_leaves_an_old_cluster_at_its_version() {
 fn a_node_that_is_alone_finalizes_by_itself() {
     rigged(0, async |rig: Rc<Rig>| {
         assert!(rig.is_past_version_1().await);
-        assert_eq!(rig.install(&rig.node, 1, 5).await, Ok(()));
+        assert_eq!(rig.install(&rig.node, 1, 6).await, Ok(()));
         let refusal = rig.finalize(3).await.unwrap();
-        assert!(refusal.contains("has finalized version 5"), "{refusal}");
+        assert!(refusal.contains("has finalized version 6"), "{refusal}");
     });
 }
 
