@@ -50,7 +50,7 @@ const CLEAN_POLICY: CleanPolicy = CleanPolicy {
     max_compaction_lag_ms: i64::MAX,
     min_cleanable_dirty_ppm: 500_000,
     delete_retention_ms: 86_400_000,
-    keeps_tombstones: false,
+    removable_tombstones_end: Offset(i64::MAX),
 };
 /// What cold readers read, how many they are, and how much each asks for at a time.
 const BACKLOG_BYTES: u64 = 2 << 30;

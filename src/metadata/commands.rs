@@ -30,12 +30,14 @@ use crate::tables::tenants::{self, deletion};
 use crate::tables::tests;
 use crate::tables::tier_folders;
 use crate::tables::tier_heads;
+use crate::tables::tombstone_limits;
 use crate::tables::users;
 
 crate::command::commands! {
     10 => core_moves::AdvanceCoreMove since 2;
     20 => auto_rebalance::NoteRebalance since 2;
     30 => longest_lease::LongestLease since 2;
+    150 => tombstone_limits::RaiseTombstoneLimits since 6;
     32 => suspect_node::SuspectNode since 2;
     40 => acls::CreateAcls since 2;
     41 => acls::DeleteAcls since 2;

@@ -30,6 +30,7 @@ pub mod tenants;
 pub mod tests;
 pub mod tier_folders;
 pub mod tier_heads;
+pub mod tombstone_limits;
 pub mod unclean_elections;
 pub mod users;
 pub mod wanted_replicas;
@@ -41,6 +42,7 @@ crate::table::tables! {
     112 => clean_stops::CleanStop since 2 as Nodes;
     120 => auto_rebalance::AutoRebalance since 2 as Nodes;
     130 => longest_lease::LongestLease since 2 as Nodes;
+    250 => tombstone_limits::TombstoneLimit since 6 as Nodes;
     132 => unclean_elections::UncleanElection since 2 as Nodes;
     140 => acls::AclExists since 2 as Acls;
     141 => users::User since 2 as Users;

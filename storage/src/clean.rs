@@ -132,8 +132,8 @@ pub struct CleanPolicy {
     pub min_cleanable_dirty_ppm: u32,
     /// How long a tombstone stays after its first cleaning (`delete.retention.ms`).
     pub delete_retention_ms: i64,
-    /// Whether tombstones and markers stay longer, because another replica may not have seen them.
-    pub keeps_tombstones: bool,
+    /// Tombstones and markers from this offset on stay longer: other replicas may need them.
+    pub removable_tombstones_end: Offset,
 }
 
 /// How much of a partition can be cleaned.
@@ -522,7 +522,7 @@ impl Survey {
             });
         let expired = !passed.left_unread
             && is_decided
-            && !policy.keeps_tombstones
+            && batch.next_offset() <= policy.removable_tombstones_end
             && horizon.is_some_and(|horizon| now_ms >= horizon);
         let first = passed.records;
         let stays = |nth: usize, record: &Record<'_>| {

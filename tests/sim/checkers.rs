@@ -1,6 +1,7 @@
 //! What must hold for any history. Each checker is a pure function of the history, runs in O(n log
 //! n), and knows nothing of the workload or the faults.
 
+pub mod accounts;
 pub mod chain;
 pub mod commits;
 mod compacted;

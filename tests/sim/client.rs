@@ -5,6 +5,7 @@
 //! A history records all that its [`Producer`](producer::ProducerTask) and
 //! [`Reader`](reader::Reader) do.
 
+mod accounts;
 mod admin;
 mod chain;
 mod configs;
@@ -37,6 +38,7 @@ use streambus_proto::messages::{FindCoordinatorRequest, InitProducerIdRequest};
 use streambus_proto::wire::{DecodeError, EncodeError};
 use streambus_shards::{now, timeout};
 
+pub use accounts::Accountant;
 pub use chain::ChainWriter;
 pub use group_member::{Change, GroupMember};
 pub use group_reader::GroupReader;

@@ -11,6 +11,7 @@ use std::time::Duration;
 use streambus::node::{PreparedNode, Start, Surroundings, prepare, run_core, take_listeners};
 use streambus::shard::LaneWatch;
 use streambus::shard::asks::{AnyAnswer, AnyAsk};
+use streambus::shard::replicas::held_ends;
 use streambus_metadata::{Image, Versions};
 use streambus_proto::partition::PartitionKey;
 use streambus_settings::node::{Advertise, ListenerConfig};
@@ -216,7 +217,8 @@ impl Node {
                 ledger.lock().expect("nobody panics with it"),
             );
             let logs = lane.partitions().into_iter().filter_map(|key| {
-                let (topic, partition, ends) = (key.topic, key.index, lane.ends(key)?);
+                let (topic, partition) = (key.topic, key.index);
+                let ends = held_ends(lane, key)?;
                 Some((Log { topic, partition }, ends.start..ends.durable_end))
             });
             if is_opened {
@@ -227,9 +229,15 @@ impl Node {
                 let head = image.tier_head(PartitionKey { topic, index });
                 ledger.stored(log, image.index().0, head.start..head.end);
             }
+            ledger.note_version(image.version());
             let at = World::current().map(|world| world.elapsed());
             ledger.committed(place, logs.collect(), at.unwrap_or_default());
         });
+        self.watch_lanes(watch);
+    }
+
+    /// Has it show its lanes to `watch`, from the next start on.
+    pub fn watch_lanes(&self, watch: LaneWatch) {
         self.lanes.replace(Some(watch));
     }
 

@@ -42,11 +42,12 @@ pub(crate) const DRAWN: [(&str, &[Operation]); 8] = {
 
 /// The commands that follow from other work of a seed, or from its faults.
 #[cfg(test)]
-const CAUSED: [(&str, &[&str]); 10] = [
+const CAUSED: [(&str, &[&str]); 11] = [
     (
         "topics that come and go",
         &["CreateTopic", "DeleteTopic", "ForgetTopics", "Barrier"],
     ),
+    ("compaction", &["RaiseTombstoneLimits"]),
     ("producers", &["AllocateProducerIds"]),
     ("upgrades", &["FinalizeVersion"]),
     (

@@ -5,9 +5,9 @@ use streambus_planted as planted;
 use crate::checkers::Rule;
 use crate::run::{Outcome, run_seed};
 use crate::swarm::{
-    FIRST_CLUSTER_SEED, compacts, decays, has_calm_detours, has_commits, has_crowd, has_members,
-    has_race, has_share_group, has_streams_group, has_tiers, has_transactions, has_two_disks,
-    is_lean, is_mixed, may_restore, repeats, rewinds,
+    FIRST_ACCOUNTS_SEED, FIRST_CLUSTER_SEED, compacts, decays, has_accounts, has_calm_detours,
+    has_commits, has_crowd, has_members, has_race, has_share_group, has_streams_group, has_tiers,
+    has_transactions, has_two_disks, is_lean, is_mixed, may_restore, repeats, rewinds,
 };
 
 /// A bug in the broker's code, behind [`planted::on`].
@@ -89,7 +89,7 @@ const fn bug_of_shares(name: &'static str, breaks: Rule, within: u64) -> Bug {
 }
 
 /// Every bug that seeds must find.
-pub const BUGS: [Bug; 46] = [
+pub const BUGS: [Bug; 48] = [
     bug("acknowledge-before-sync", Rule::LostWrite, 100),
     bug("skip-wal-crc", Rule::Garbage, 400),
     bug_of_decay("skip-table-crc", Rule::Garbage, 40),
@@ -150,6 +150,16 @@ pub const BUGS: [Bug; 46] = [
     Bug {
         seeds: has_calm_detours,
         ..bug("continue-an-earlier-log", Rule::Resurrected, 100)
+    },
+    Bug {
+        seeds: has_accounts,
+        ..bug("trust-each-leader-with-tombstones", Rule::Resurrected, 200)
+    },
+    Bug {
+        seeds: |seed| {
+            seed >= FIRST_ACCOUNTS_SEED && compacts(seed) && is_lean(seed) && decays(seed)
+        },
+        ..bug("empty-a-log-before-its-copy", Rule::LastCopy, 200)
     },
     Bug {
         seeds: has_race,

@@ -49,6 +49,29 @@ pub(crate) fn has_streams_group(seed: u64) -> bool {
     seed >= FIRST_RACE_SEED && mixes(seed, "streams", 40) && upgrades_from(seed).is_none()
 }
 
+/// From this seed on, replicas compact at different speeds. Kept seeds are below it.
+pub const FIRST_ACCOUNTS_SEED: u64 = 12_100_000;
+
+/// Whether a seed has a compacted topic with transactions. It needs the newest version.
+pub(crate) fn has_accounts(seed: u64) -> bool {
+    seed >= FIRST_ACCOUNTS_SEED
+        && has_transactions(seed)
+        && mixes(seed, "accounts", 70)
+        && upgrades_from(seed).is_none()
+}
+
+/// How often a node considers compaction, if the nodes of a seed differ in that.
+pub(crate) fn compaction_interval_ms(seed: u64, node: usize) -> Option<u64> {
+    let differs = has_accounts(seed) || (seed >= FIRST_ACCOUNTS_SEED && compacts(seed));
+    let is = |speed, percent| mixes(seed, &format!("node {node} is {speed}"), percent);
+    let interval_ms = match () {
+        () if is("lazy", 20) => 10_000,
+        () if is("slow", 20) => 1_500,
+        () => 200,
+    };
+    differs.then_some(interval_ms)
+}
+
 /// Whether a seed may lose a disk while its partitions have no third replica.
 pub(crate) fn is_lean(seed: u64) -> bool {
     mixes(seed, "lean", 30)

@@ -1,6 +1,7 @@
 //! One seed's work from start to end: it starts nodes and clients, runs work and faults, lets them
 //! settle, reads everything once more, and deletes everything.
 
+mod accounts;
 mod bounds;
 mod commits;
 mod crowd;
@@ -35,6 +36,7 @@ use streambus_proto::ids::TopicId;
 use streambus_shards::sim::{HostId, World};
 use streambus_shards::{Task, sleep, spawn, timeout};
 
+use crate::checkers::accounts::Balances;
 use crate::checkers::custody::Ledger;
 use crate::checkers::shares::Loans;
 use crate::checkers::{Breach, Rule, check, check_transactions};
@@ -44,8 +46,8 @@ use crate::dice::Dice;
 use crate::history::{FIRST_DRIFTING_PRODUCER, Recorder};
 use crate::store::SimStore;
 use crate::swarm::{
-    FaultKind, Mix, has_majority, has_race, has_share_group, has_streams_group, has_tiers,
-    is_mixed, rewinds, upgrades_from,
+    FaultKind, Mix, compaction_interval_ms, has_accounts, has_majority, has_race, has_share_group,
+    has_streams_group, has_tiers, is_mixed, rewinds, upgrades_from,
 };
 
 pub(crate) use faults::PANIC;
@@ -67,6 +69,8 @@ pub(crate) struct Scene {
     pub(crate) recorder: Recorder,
     /// What transactions did. Their logs have markers and aborted records, and rules of their own.
     pub(crate) copies: Recorder,
+    /// What the accounts may have, once their writer has ended.
+    balances: RefCell<Balances>,
     /// What the share group did.
     loans: RefCell<Loans>,
     /// What the writers with conditions have got acknowledged.
@@ -188,22 +192,9 @@ pub(crate) async fn run(world: World) -> Vec<Breach> {
     let (work, trouble) = (Dice::of_workload(&world), Dice::of_faults(&world));
     let mix = Mix::draw(world.seed(), &work, &trouble);
     world.note(format!("{mix:?}"));
-    let nodes = match mix.cluster {
-        Some(cluster) => Node::cluster(&world, small_config, cluster.nodes),
-        None => vec![Node::new(&world, small_config, 0)],
-    };
-    let ledger = Arc::default();
-    for (number, node) in nodes.iter().enumerate() {
-        world.panic_is_death(node.host());
-        node.configure(|config| mix.node.configure(config));
-        if let Some(cluster) = mix.cluster {
-            node.configure(|config| cluster.configure(number, config));
-            // With `write.caching`, the last copy may be in memory.
-            if !mix.caches {
-                node.account_to(Arc::clone(&ledger));
-            }
-        }
-    }
+    let in_sync_min = mix.cluster.map_or(1, |cluster| cluster.in_sync_min);
+    let ledger = Arc::new(Mutex::new(Ledger::new(in_sync_min)));
+    let nodes = make_nodes(&world, &mix, &ledger);
     let scene = Rc::new(Scene {
         world,
         mix,
@@ -213,6 +204,7 @@ pub(crate) async fn run(world: World) -> Vec<Breach> {
         luck: faults::Luck::default(),
         recorder: Recorder::new(),
         copies: Recorder::new(),
+        balances: RefCell::default(),
         loans: RefCell::default(),
         wins: RefCell::default(),
         tasks: RefCell::default(),
@@ -251,6 +243,28 @@ pub(crate) async fn run(world: World) -> Vec<Breach> {
         }
     }
     breaches
+}
+
+fn make_nodes(world: &World, mix: &Mix, ledger: &Arc<Mutex<Ledger>>) -> Vec<Node> {
+    let nodes = match mix.cluster {
+        Some(cluster) => Node::cluster(world, small_config, cluster.nodes),
+        None => vec![Node::new(world, small_config, 0)],
+    };
+    for (number, node) in nodes.iter().enumerate() {
+        world.panic_is_death(node.host());
+        node.configure(|config| mix.node.configure(config));
+        if let Some(cluster) = mix.cluster {
+            node.configure(|config| cluster.configure(number, config));
+            if let Some(interval_ms) = compaction_interval_ms(world.seed(), number) {
+                node.configure(|config| config.topics.retention_check_interval_ms = interval_ms);
+            }
+            // With `write.caching`, the last copy may be in memory.
+            if !mix.caches {
+                node.account_to(Arc::clone(ledger));
+            }
+        }
+    }
+    nodes
 }
 
 /// Ends the kinds of work that keep a history of their own, and checks that.
@@ -294,7 +308,11 @@ async fn act(scene: &Rc<Scene>) -> Result<(), Breach> {
     if has_race(scene.world.seed()) && !race::create(scene).await {
         return Err(Breach::liveness("a topic could not be made".to_owned()));
     }
+    if has_accounts(scene.world.seed()) && !accounts::create(scene).await {
+        return Err(Breach::liveness("a topic could not be made".to_owned()));
+    }
     let mut tasks = begin(scene);
+    tasks.extend(accounts::begin(scene));
     tasks.extend(race::begin(scene).chain(tasks::begin(scene)));
     for id in share_group::MEMBERS.into_iter().filter(|_| shares) {
         let (host, client) = scene.client();

@@ -144,6 +144,8 @@ fn start_upkeep(start: &Arc<Start>, shard: &Rc<Shard>) {
     let ages_every = Duration::from_millis(start.config.topics.retention_check_interval_ms);
     let retention = Rc::clone(&shard.upkeep.retention).run(ages_every);
     spawn_in(Queue::Background, retention).detach();
+    let tombstones = Rc::clone(&shard.upkeep.tombstones).run(shard.messenger.clone(), ages_every);
+    spawn_in(Queue::Background, tombstones).detach();
     spawn(stop_on_failure(Rc::clone(shard))).detach();
     spawn(report(Rc::clone(shard), Arc::clone(start))).detach();
 }

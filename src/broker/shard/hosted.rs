@@ -15,6 +15,7 @@ use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
 use streambus_proto::validation::TopicValidation;
 use streambus_rules::partition::Partition;
+use streambus_rules::partition::life::{ReplicaLife, ReplicaLog};
 use streambus_rules::partition::producers::Producers;
 use streambus_settings::topics::TopicSettings;
 use streambus_shards::sync::Line;
@@ -23,7 +24,7 @@ use streambus_telemetry::TopicMetrics;
 
 use super::asks::ReadFrom;
 use super::image::CoreImage;
-use super::replicas::{Caching, Holes, HostedMirror, ReplicaRole};
+use super::replicas::{Caching, HostedMirror, ReplicaRole};
 use super::roles::Role;
 use super::tiers::TieredLog;
 use super::waiters::{End, Waiters};
@@ -31,7 +32,6 @@ pub(super) use hosting::Hosting;
 use traffic::TrafficMarks;
 
 /// A partition on a lane of this core, with everything that belongs to it.
-#[expect(clippy::struct_excessive_bools, reason = "each fact is independent")]
 pub(super) struct HostedPartition {
     role: Role,
     /// The first epoch since which this core has led without a break, if it leads.
@@ -50,22 +50,13 @@ pub(super) struct HostedPartition {
     pub(super) mirror: HostedMirror,
     /// What is known of the replicas on other nodes.
     pub(super) replicas: ReplicaRole,
-    /// Whether records are being removed that the leader does not have. Nobody uses the partition
-    /// then.
-    is_being_cut: bool,
-    /// Whether the log is known to have lost nothing while the node was down. With other replicas,
-    /// the partition is not led before: see `replicas::checks`.
-    is_proven: bool,
+    /// Its state, and what its log may lack.
+    pub(super) life: ReplicaLife,
     /// What the store has, if the topic is tiered. The copy of a move does not know.
     pub(super) tier: Option<Rc<TieredLog>>,
     /// Whether it should lead, but its log must first begin anew after the uploaded records.
     pub(super) is_behind_tier: bool,
     caching: Caching,
-    /// The offset from which a repair may have dropped records.
-    hole: Option<Offset>,
-    /// Whether the log may be of an earlier assignment. The other replicas have not kept tombstones
-    /// for it, and it may have missed a failback.
-    is_outdated: bool,
     /// Requests that wait for the partition to reach an offset.
     waiters: Rc<Waiters>,
     /// The queue of batches whose records are scanned, markers that wait, and what follows them.
@@ -79,7 +70,7 @@ pub(super) struct HostedPartition {
 impl HostedPartition {
     pub(super) fn is_led(&self) -> bool {
         matches!(self.role, Role::Leader(_))
-            && !self.is_being_cut
+            && !self.is_being_cut()
             && !self.is_behind_tier
             && self.may_lead()
     }
@@ -88,8 +79,8 @@ impl HostedPartition {
     pub(super) fn may_lead(&self) -> bool {
         match &self.replicas {
             ReplicaRole::None => true,
-            ReplicaRole::Led(led) => self.is_proven && !led.awaits_members,
-            ReplicaRole::Followed(_) => self.is_proven,
+            ReplicaRole::Led(led) => self.is_proven() && !led.awaits_members,
+            ReplicaRole::Followed(_) => self.is_proven(),
         }
     }
 
@@ -160,11 +151,11 @@ impl HostedPartition {
     }
 
     pub(super) fn is_being_cut(&self) -> bool {
-        self.is_being_cut
+        self.life.is_truncating()
     }
 
     pub(super) fn is_proven(&self) -> bool {
-        self.is_proven
+        self.life.is_proven()
     }
 
     pub(super) fn caching(&self) -> Caching {
@@ -194,20 +185,10 @@ impl HostedPartition {
         appended.map_or(0, |bytes| self.traffic.bytes_per_second(bytes))
     }
 
-    /// Takes the partition out of service while records are removed.
-    pub(super) fn begin_cut(&mut self, key: PartitionKey) {
-        assert!(!self.is_being_cut, "{key} is cut twice");
-        self.is_being_cut = true;
-    }
-
-    pub(super) fn end_cut(&mut self, key: PartitionKey) {
-        assert!(self.is_being_cut, "{key} was in use while it was cut");
-        self.is_being_cut = false;
-    }
-
-    /// The log has lost nothing. That holds for as long as the partition is hosted.
-    pub(super) fn prove(&mut self) {
-        self.is_proven = true;
+    /// Begins a role with what is known of the other replicas then.
+    pub(super) fn set_replicas(&mut self, replicas: ReplicaRole) {
+        self.life.assign(replicas.assigned());
+        self.replicas = replicas;
     }
 
     /// Follows the topic's mark on disk. A mark alone never turns caching on.
@@ -219,48 +200,28 @@ impl HostedPartition {
         };
     }
 
-    /// A repair may have dropped records from this offset on.
-    pub(super) fn note_hole(&mut self, start: Offset) {
-        self.hole = Some(start);
-    }
-
-    /// Where a log must be cut before it may get into the ISR. Forgets a hole that is gone,
-    /// or that stays.
-    pub(super) fn first_hole(&mut self, image: &CoreImage, key: PartitionKey) -> Option<Offset> {
-        let (hole, log_start) = (self.hole?, self.partition.log_start());
-        let is_compacted = self.settings.cleanup_policy.compact;
-        let cut = if is_compacted { log_start } else { hole };
-        if image.is_complete(key) || cut.max(log_start) >= self.partition.log_end() {
-            self.hole = None;
+    /// The facts that the rules of a replica's life need.
+    pub(super) fn log(&self, image: &CoreImage, key: PartitionKey) -> ReplicaLog {
+        ReplicaLog {
+            start: self.partition.log_start(),
+            high_watermark: self.partition.high_watermark(),
+            end: self.partition.log_end(),
+            is_compacted: self.settings.cleanup_policy.compact,
+            is_complete: image.is_complete(key),
         }
-        self.hole.map(|_| cut)
-    }
-
-    /// Whether the log must begin anew before it may get into the ISR. One that has won an election
-    /// stays.
-    pub(super) fn must_begin_anew(&mut self, image: &CoreImage, key: PartitionKey) -> bool {
-        self.is_outdated = self.is_outdated && !image.is_complete(key);
-        self.is_outdated
-    }
-
-    /// The log is being emptied.
-    pub(super) fn begins_anew(&mut self) {
-        self.is_outdated = false;
     }
 
     /// The end of the records before the first hole.
     pub(super) fn intact_end(&mut self, image: &CoreImage, key: PartitionKey) -> Offset {
-        let (end, hole) = (
-            self.partition.log_end(),
-            self.first_hole(image, key).and(self.hole),
-        );
-        hole.map_or(end, |hole| hole.min(end))
+        let log = self.log(image, key);
+        self.life.forget_settled_defects(&log);
+        self.life.intact_end(log.end)
     }
 
     /// Whether the log lacks no record before its end.
     pub(super) fn is_whole(&mut self, image: &CoreImage, key: PartitionKey) -> bool {
-        !self.must_begin_anew(image, key)
-            && (self.first_hole(image, key).is_none() || self.hole == Some(Holes::AT_THE_END))
+        let log = self.log(image, key);
+        self.life.is_whole(&log)
     }
 }
 

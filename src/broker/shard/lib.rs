@@ -20,6 +20,7 @@
 //! | by which time data and tokens expire | `clock` | `CoreClock` |
 //! | which disks there are | `lanes`, `lane_owner`, `upkeep/space`, `disk_failures` | `Lanes`, `Space` |
 //! | how a partition gets to other nodes | [`replicas`] | `LeaderSide`, `FollowerSide`, `LogChecks`, `LogCuts`, `CacheMarks` |
+//! | how a replica is copied again beside its old log | `replicas/second_logs` | `SecondLogs` |
 //! | how a mirror is written, switched and cut | `asks/append_mirrored`, `asks/settle_mirror` | `MirrorWriter` |
 //! | how a replica gets to another core or disk | `core_moves` | `CoreMoves`, `Copies` |
 //! | how records get to an object store and back | `tiers` | `TierKeeper`, `Tiers`, `TieredLog` |
@@ -28,7 +29,7 @@
 //! | which ACLs there are | `rights` | `Rights` |
 //! | what tenants and clients may spend | `quotas` | `CoreQuotas` |
 //! | who waits for a commit or for records | `waiters` | |
-//! | what a core does in the background | `upkeep` | `Retention`, `InSyncKeeper`, `Checkpoints` |
+//! | what a core does in the background | `upkeep` | `Retention`, `TombstoneKeeper`, `InSyncKeeper`, `Checkpoints` |
 //! | how long work lets other clients through | `long_work` | |
 
 // The futures that answer other cores nest deeper than the default allows.
@@ -107,6 +108,7 @@ pub use long_work::LongWork;
 use parts::{BaseParts, ClusterParts, CoordinatorParts, ReplicaParts, UpkeepParts, WriterParts};
 use quotas::CoreQuotas;
 pub(crate) use refused::RefusedBatches;
+use replicas::SideLog;
 pub use rights::Rights;
 pub use roles::{AnswerFuture, LeadershipObserver};
 use tiers::TierKeeper;
@@ -186,6 +188,7 @@ impl Shard {
         let mut recovered = RecoveredPartitions::default();
         let mut lanes = Lanes::default();
         let (mut dead, mut handovers, mut moved) = (Vec::new(), Vec::new(), Vec::new());
+        let mut second_logs = Vec::new();
         for OpenedLane {
             number,
             lane,
@@ -203,6 +206,8 @@ impl Shard {
                     tracing::info!(partition = %key, "a lane has a partition that was deleted; it is dropped");
                     lanes.begin_dropping(key, number);
                     dead.push((key, number));
+                } else if let Some(owner) = SideLog::owner(key) {
+                    second_logs.push((owner, number));
                 } else if has_moved && !is_handover {
                     moved.push((number, found));
                 } else {
@@ -238,6 +243,9 @@ impl Shard {
         }
         for (key, lane) in dead {
             shard.hosting.drop_partition(key, lane);
+        }
+        for (key, lane) in second_logs {
+            shard.replicas.second_logs.discard(key, lane);
         }
         shard
     }
@@ -306,6 +314,7 @@ impl Shard {
     pub fn troubles(&self) -> Troubles {
         let of_partitions = [
             self.replicas.checks.trouble(),
+            self.replicas.second_logs.trouble(),
             self.tiers.trouble(),
             self.hosting.former().trouble(),
         ];

@@ -30,13 +30,14 @@ use super::quotas::CoreQuotas;
 use super::refused::RefusedBatches;
 use super::replicas::{
     CacheMarks, FollowerSide, LeaderSide, LogChecks, LogCuts, LogReporter, ReplicaSources,
+    SecondLogs,
 };
 use super::rights::Rights;
 use super::roles::Observers;
 use super::scans::Scans;
 use super::shares::CoreShares;
 use super::tiers::{TierKeeper, Tiers};
-use super::upkeep::{Checkpoints, InSyncKeeper, Retention, ShardMetrics, Space};
+use super::upkeep::{Checkpoints, InSyncKeeper, Retention, ShardMetrics, Space, TombstoneKeeper};
 use super::validation::SchemaChecks;
 use super::verify::Verifications;
 
@@ -75,6 +76,7 @@ pub struct ReplicaParts {
     pub(super) marks: Rc<CacheMarks>,
     pub(super) log_reports: Rc<LogReporter>,
     pub(super) cuts: Rc<LogCuts>,
+    pub(super) second_logs: Rc<SecondLogs>,
     pub leader: Rc<LeaderSide>,
     pub follower: Rc<FollowerSide>,
 }
@@ -96,6 +98,7 @@ pub struct CoordinatorParts {
 /// The parts that work in the background.
 pub struct UpkeepParts {
     pub retention: Rc<Retention>,
+    pub tombstones: Rc<TombstoneKeeper>,
     pub checkpoints: Rc<Checkpoints>,
     pub figures: ShardMetrics,
 }
@@ -137,11 +140,14 @@ impl ReplicaParts {
         let in_sync = Rc::new(InSyncKeeper::new(base));
         let checks = Rc::new(LogChecks::new(base, observers));
         let cuts = Rc::new(LogCuts::new(base, producers, observers, &sources));
+        let second_logs = Rc::new(SecondLogs::new(base));
+        let follower = FollowerSide::of_replicas(base, producers, &cuts, &second_logs);
         ReplicaParts {
             marks: Rc::new(CacheMarks::new(base)),
             log_reports: Rc::new(LogReporter::new(base, &checks)),
             leader: Rc::new(LeaderSide::new(base, &in_sync, &checks)),
-            follower: Rc::new(FollowerSide::new(base, producers, &cuts)),
+            follower: Rc::new(follower),
+            second_logs,
             sources,
             in_sync,
             checks,
@@ -182,6 +188,7 @@ pub(super) fn assemble(
         tiers: Rc::new(TierKeeper::new(&base, &replicas.cuts, shard)),
         upkeep: UpkeepParts {
             retention: Rc::new(Retention::new(&base, &producers)),
+            tombstones: Rc::new(TombstoneKeeper::new(&base)),
             checkpoints: Rc::new(Checkpoints::new(&base)),
             figures: ShardMetrics::new(&base, &producers, &observers),
         },

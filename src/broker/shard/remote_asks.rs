@@ -1,5 +1,6 @@
 //! Asks to cores of other nodes, with a derived encoding. CONTRIBUTING.md has the steps to add one.
 
+mod compacted_ends;
 mod log_starts;
 mod share_members;
 mod shares;
@@ -91,6 +92,7 @@ remote_asks! {
     213 => share_members::AboutMember since 4;
     214 => share_members::WatchShares since 4;
     220 => usage::WeighNode since 4;
+    230 => compacted_ends::FindCompactedEnds since 6;
     #[cfg(any(test, feature = "testing"))]
     65_535 => testing::CountPartitions since 2;
 }

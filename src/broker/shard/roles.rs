@@ -47,6 +47,14 @@ impl Role {
         }
     }
 
+    /// The other node that leads. `None` if this one does.
+    pub(crate) fn leader(self) -> Option<NodeId> {
+        match self {
+            Role::Leader(_) => None,
+            Role::Follower(_, leader) => Some(leader),
+        }
+    }
+
     pub(super) fn epoch(self) -> LeaderEpoch {
         match self {
             Role::Leader(epoch) | Role::Follower(epoch, _) => epoch,

@@ -18,6 +18,7 @@ mod aborted;
 pub mod conditions;
 pub mod custody;
 mod epochs;
+pub mod life;
 pub mod log_check;
 pub mod majority;
 mod markers;

@@ -136,6 +136,12 @@ fn described(
             "partitions whose elections can't compare enough logs",
             "bring back those nodes, disks or links, or run an unclean election",
         ),
+        PartitionProblem::NoRoomToRecopy => (
+            "no_room_to_recopy",
+            ComponentStatus::Degraded,
+            "replicas that stay out of sync, because a new copy does not fit beside their old log",
+            "make room, or bring another replica in sync; see ops/manual/last-copy.md",
+        ),
         PartitionProblem::TierConflict => (
             "tier_conflict",
             ComponentStatus::Degraded,

@@ -142,6 +142,8 @@ pub struct PartitionTrouble {
 pub enum PartitionProblem {
     /// An election can't compare enough logs.
     Election,
+    /// A replica must be copied again, and its disk has no room for the old and the new log.
+    NoRoomToRecopy,
     /// The store and the disks have different records at the same offsets.
     TierConflict,
     /// A lane keeps a log that is no longer a replica.

@@ -77,7 +77,9 @@ impl PassState {
             let horizon = now_ms.saturating_add(policy.delete_retention_ms);
             return with_horizon(batch, horizon).map(Remains::Part);
         }
-        let expired = now_ms >= batch.base_timestamp() && !must_stay && !policy.keeps_tombstones;
+        let expired = now_ms >= batch.base_timestamp()
+            && !must_stay
+            && batch.next_offset() <= policy.removable_tombstones_end;
         Ok(if expired {
             Remains::Nothing
         } else {
@@ -98,7 +100,7 @@ fn with_horizon(batch: &BatchView<'_>, horizon_ms: i64) -> Result<Vec<u8>, Recor
 
 #[cfg(test)]
 mod tests {
-    use streambus_proto::ids::{ProducerEpoch, ProducerId};
+    use streambus_proto::ids::{Offset, ProducerEpoch, ProducerId};
 
     use super::*;
 
@@ -109,7 +111,7 @@ mod tests {
             max_compaction_lag_ms: 0,
             min_cleanable_dirty_ppm: 0,
             delete_retention_ms: 0,
-            keeps_tombstones: false,
+            removable_tombstones_end: Offset(i64::MAX),
         };
         let marker = EndTransactionMarker {
             kind: ControlKind::Abort,

@@ -12,7 +12,7 @@ const POLICY: CleanPolicy = CleanPolicy {
     max_compaction_lag_ms: i64::MAX,
     min_cleanable_dirty_ppm: 500_000,
     delete_retention_ms: 1_000,
-    keeps_tombstones: false,
+    removable_tombstones_end: Offset(i64::MAX),
 };
 
 type KeyAndValue<'a> = (Option<&'a str>, Option<&'a str>);

@@ -383,7 +383,7 @@ fn fill_compacted(dir: &Path) {
             max_compaction_lag_ms: i64::MAX,
             min_cleanable_dirty_ppm: 0,
             delete_retention_ms: 0,
-            keeps_tombstones: false,
+            removable_tombstones_end: Offset(i64::MAX),
         };
         let end = lane.ends(key(0)).unwrap().durable_end;
         assert!(lane.clean(key(0), policy, end, 1_000_000));

@@ -19,7 +19,7 @@ pub(super) struct CompactedLog {
     deleted: BTreeMap<Key, Offset>,
     /// Keys with a tombstone of which nobody knows whether, or where, it was stored.
     perhaps_deleted: BTreeSet<Key>,
-    /// Records that may come back, as the manual's page on restores says: a node got them from a
+    /// Records that may come back before cluster version 6: a node got them from a
     /// copy of its last run that is older than `delete.retention.ms`.
     in_old_copy: BTreeSet<Value>,
 }

@@ -1,4 +1,5 @@
 //! No deletion takes the last copy of an acknowledged record. A disk counts while it is away.
+//! And no replica is emptied while only one other node has such a record.
 //!
 //! The nodes show each lane after each commit. So a deletion is seen when it happens, even if the
 //! record could not have been read at that time anyway.
@@ -7,6 +8,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
+use streambus_metadata::SIXTH_VERSION;
 use streambus_proto::ids::Offset;
 
 use super::{Breach, Rule};
@@ -25,15 +27,21 @@ pub struct Ledger {
     /// The offset before which a user has deleted the records of a tiered log.
     trimmed: BTreeMap<Log, Offset>,
     losses: Vec<Loss>,
+    /// Whether each acknowledged record should be on two nodes. That ends when one loses its disks.
+    expects_two_copies: bool,
+    /// Whether the cluster's version lets a replica keep its log while it copies it again.
+    has_second_logs: bool,
 }
 
-/// Offsets that no disk and no store has any more.
+/// Offsets that no disk and no store has any more, or only one node.
 #[derive(Debug)]
 struct Loss {
     at: Duration,
     place: LaneOfHost,
     log: Log,
     offsets: Range<Offset>,
+    /// Which copy has gone, in words.
+    copy: &'static str,
 }
 
 /// What is left of some ranges without the offsets of `other`.
@@ -46,6 +54,34 @@ fn without(ranges: Vec<Range<Offset>>, other: &Range<Offset>) -> Vec<Range<Offse
 }
 
 impl Ledger {
+    /// The ledger of a cluster whose topics have this `min.insync.replicas`.
+    pub fn new(in_sync_min: usize) -> Ledger {
+        Ledger {
+            expects_two_copies: in_sync_min > 1,
+            ..Ledger::default()
+        }
+    }
+
+    /// Notes the cluster's version, as the node of the next commit knows it.
+    pub fn note_version(&mut self, version: u8) {
+        self.has_second_logs = version >= SIXTH_VERSION;
+    }
+
+    /// The offsets of a log that two nodes have.
+    fn held_twice(&self, log: Log) -> Vec<Range<Offset>> {
+        let lanes = self.lanes.iter();
+        let copies = lanes.filter_map(|((node, _), logs)| Some((node, logs.get(&log)?)));
+        let mut both = Vec::new();
+        for (node, one) in copies.clone() {
+            let others = copies.clone().filter(|(other, _)| *other < node);
+            both.extend(
+                others.map(|(_, other)| one.start.max(other.start)..one.end.min(other.end)),
+            );
+        }
+        both.retain(|offsets| !offsets.is_empty());
+        both
+    }
+
     /// The logs that a lane had when it was last seen.
     pub fn logs(&self, place: LaneOfHost) -> Vec<Log> {
         let logs = self.lanes.get(&place).into_iter();
@@ -77,19 +113,30 @@ impl Ledger {
             let elsewhere =
                 Offset(0)..settled.max(self.trimmed.get(&log).copied().unwrap_or(settled));
             let copies = self.lanes.values().filter_map(|logs| logs.get(&log));
-            let lost = copies.fold(without(vec![had], &elsewhere), without);
-            self.losses.extend(lost.into_iter().map(|offsets| Loss {
-                at,
-                place,
-                log,
-                offsets,
-            }));
+            let unsettled = without(vec![had], &elsewhere);
+            let lost = copies.fold(unsettled.clone(), without);
+            let is_emptied = self.lanes[&place].get(&log).is_some_and(Range::is_empty);
+            let is_tiered = !elsewhere.is_empty();
+            let mut thinned = Vec::new();
+            if is_emptied && self.expects_two_copies && self.has_second_logs && !is_tiered {
+                thinned = self.held_twice(log).iter().fold(unsettled, without);
+            }
+            for (copy, ranges) in [("the last copy", lost), ("one of two copies", thinned)] {
+                self.losses.extend(ranges.into_iter().map(|offsets| Loss {
+                    at,
+                    place,
+                    log,
+                    offsets,
+                    copy,
+                }));
+            }
         }
     }
 
     /// A node has lost its disks.
     pub fn wiped(&mut self, node: u16) {
         self.lanes.retain(|(owner, _), _| *owner != node);
+        self.expects_two_copies = false;
     }
 
     /// Finds the first loss of a record that was acknowledged by then, and that no user gave up.
@@ -108,10 +155,10 @@ impl Ledger {
                 let offset = offset.filter(|it| loss.offsets.contains(it) && *it >= cut)?;
                 (at <= loss.at).then_some((send.value, offset))
             })?;
-            let Loss { at, log, .. } = loss;
+            let Loss { at, log, copy, .. } = loss;
             let (node, lane) = loss.place;
             let what = format!(
-                "at {at:?}, lane {lane} of host {node} deleted the last copy of {value}, at {offset} of {log}"
+                "at {at:?}, lane {lane} of host {node} deleted {copy} of {value}, at {offset} of {log}"
             );
             Some(Breach::new(Rule::LastCopy, what))
         })

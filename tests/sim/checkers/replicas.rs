@@ -1,4 +1,5 @@
-//! At rest, all replicas of a partition have the same committed batches.
+//! At rest, all replicas of a partition have the same committed batches, and show a reader with
+//! `read_committed` the same.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -19,6 +20,17 @@ pub struct StoredBatch {
     pub crc: u32,
     /// Whether compaction has certainly not changed it.
     pub is_whole: bool,
+    /// Whether a reader with `read_committed` skips it.
+    pub is_aborted: bool,
+}
+
+/// The newest committed record of a key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LatestValue {
+    /// Where it is.
+    pub offset: Offset,
+    /// The first bytes of its value.
+    pub head: [u8; 4],
 }
 
 /// One replica of a partition.
@@ -28,17 +40,20 @@ pub struct Replica {
     pub broker: BrokerId,
     /// From its log start to its high watermark.
     pub offsets: Range<Offset>,
+    /// Where a reader with `read_committed` stops.
+    pub last_stable_offset: Offset,
     /// Its batches, in order.
     pub batches: Vec<StoredBatch>,
-    /// The offset of the newest record of each key. `None` if that is a tombstone.
-    pub keys: BTreeMap<Vec<u8>, Option<Offset>>,
+    /// The newest committed record of each key. `None` if that is a tombstone.
+    pub keys: BTreeMap<Vec<u8>, Option<LatestValue>>,
 }
 
-/// Finds a key that has a value on one replica of a compacted log, and none on another.
+/// Finds a key that has a value on one replica of a compacted log, and not that value on another.
 pub fn check_keys(log: Log, replicas: &[Replica]) -> Option<Breach> {
     let start = replicas.iter().map(|replica| replica.offsets.start).max()?;
     replicas.iter().find_map(|one| {
-        let mut values = one.keys.iter().filter(|(_, at)| **at >= Some(start));
+        let is_kept = |at: &Option<LatestValue>| at.is_some_and(|value| value.offset >= start);
+        let mut values = one.keys.iter().filter(|(_, at)| is_kept(at));
         values.find_map(|(key, at)| {
             let other = replicas.iter().find(|it| it.keys.get(key) != Some(at))?;
             let (one, other) = (one.broker, other.broker);
@@ -64,6 +79,7 @@ pub fn check(log: Log, replicas: &[Replica], is_compacted: bool) -> Option<Breac
             Some(StoredBatch {
                 crc: if is_whole { batch.crc } else { 0 },
                 is_whole,
+                is_aborted: is_whole && batch.is_aborted,
                 ..*batch
             })
         };
@@ -73,11 +89,12 @@ pub fn check(log: Log, replicas: &[Replica], is_compacted: bool) -> Option<Breac
     others.iter().find_map(|other| {
         let (one, two) = (compared(first, other), compared(other, first));
         let same = one.iter().zip(&two).take_while(|(a, b)| a == b).count();
-        (one != two || first.offsets.end != other.offsets.end).then(|| {
+        let ends = |replica: &Replica| (replica.last_stable_offset, replica.offsets.end);
+        (one != two || ends(first) != ends(other)).then(|| {
             let show = |replica: &Replica, batch: Option<&StoredBatch>| {
                 format!(
-                    "broker {} has {:?} with {batch:?}",
-                    replica.broker, replica.offsets
+                    "broker {} has {:?}, stable up to {}, with {batch:?}",
+                    replica.broker, replica.offsets, replica.last_stable_offset
                 )
             };
             let (one, two) = (show(first, one.get(same)), show(other, two.get(same)));

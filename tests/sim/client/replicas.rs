@@ -1,6 +1,6 @@
 //! Reads each replica of a partition by itself, as consumers in the racks of the replicas do.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use streambus_client::router::Topic;
 use streambus_proto::ids::{BrokerId, Offset};
@@ -9,10 +9,12 @@ use streambus_proto::messages::alter_replica_log_dirs_request::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
 };
 use streambus_proto::messages::fetch_request::{FetchPartition, FetchTopic};
-use streambus_proto::records::{Batches, DecompressLimits};
+use streambus_proto::records::{
+    BatchView, Batches, ControlKind, DecompressLimits, EndTransactionMarker,
+};
 
 use super::{CallError, Client};
-use crate::checkers::replicas::{Replica, StoredBatch};
+use crate::checkers::replicas::{LatestValue, Replica, StoredBatch};
 use crate::history::Log;
 
 const FETCH_BYTES_MAX: i32 = 1 << 20;
@@ -80,7 +82,8 @@ impl Client {
         Ok(closer)
     }
 
-    /// The committed batches of the replica on a broker.
+    /// The committed batches of the replica on a broker, and what it shows a reader with
+    /// `read_committed`.
     ///
     /// # Errors
     /// [`CallError`].
@@ -91,10 +94,20 @@ impl Client {
             .broker(broker)
             .and_then(|one| one.rack.clone());
         let rack = rack.unwrap_or_default();
-        let (mut batches, mut next) = (Vec::new(), Offset(0));
-        let (mut keys, mut scratch, mut empty_answers) = (BTreeMap::new(), Vec::new(), 0);
+        let mut replica = Replica {
+            broker,
+            offsets: Offset(0)..Offset(0),
+            last_stable_offset: Offset(0),
+            batches: Vec::new(),
+            keys: BTreeMap::new(),
+        };
+        let (mut next, mut empty_answers, mut is_stable) = (Offset(0), 0, true);
         loop {
-            let reply = self.call(Some(broker), &request(&rack, log, next)).await?;
+            let request = FetchRequest {
+                isolation_level: is_stable.into(),
+                ..request(&rack, log, next)
+            };
+            let reply = self.call(Some(broker), &request).await?;
             let answer = reply.read()?;
             let topic = answer.responses.iter().next();
             let data = topic.and_then(|topic| topic.partitions.iter().next());
@@ -105,36 +118,69 @@ impl Client {
             }
             CallError::check(data.error_code)?;
             let from = next;
+            let aborted = data.aborted_transactions.iter().flat_map(|all| all.iter());
+            let aborted = aborted.map(|one| (one.producer_id, Offset(one.first_offset)));
+            let mut aborted: BTreeSet<_> = aborted.collect();
             let records = data.records.bytes().unwrap_or_default();
             for batch in Batches::new(records).map_while(Result::ok) {
                 next = batch.next_offset();
-                let read = batch.records(&mut scratch, DecompressLimits::default());
-                for record in read.into_iter().flatten().flatten() {
-                    if let Some(key) = record.key {
-                        keys.insert(key.to_vec(), record.value.map(|_| record.offset));
-                    }
+                let is_aborted = is_aborted(&mut aborted, &batch);
+                if is_stable && !is_aborted && !batch.attributes().is_control() {
+                    note_keys(&mut replica, &batch);
                 }
-                batches.push(StoredBatch {
+                replica.batches.push(StoredBatch {
                     end: next,
                     leader_epoch: batch.partition_leader_epoch(),
                     crc: batch.crc(),
                     is_whole: batch.record_count() == batch.last_offset_delta() + 1
                         && !batch.attributes().has_delete_horizon(),
+                    is_aborted,
                 });
+            }
+            if is_stable {
+                replica.last_stable_offset = Offset(data.last_stable_offset);
+                is_stable = next < replica.last_stable_offset;
             }
             // An answer is also empty while its records are being downloaded.
             empty_answers = if next == from { empty_answers + 1 } else { 0 };
             if next == from && (next.0 >= data.high_watermark || empty_answers >= EMPTY_ANSWERS_MAX)
             {
-                let offsets = Offset(data.log_start_offset)..Offset(data.high_watermark);
-                return Ok(Replica {
-                    broker,
-                    offsets,
-                    batches,
-                    keys,
-                });
+                replica.offsets = Offset(data.log_start_offset)..Offset(data.high_watermark);
+                return Ok(replica);
             }
         }
+    }
+}
+
+/// Whether a consumer skips a batch. `aborted` has the producer and the first offset of each
+/// aborted transaction of the response whose marker is still to come.
+fn is_aborted(aborted: &mut BTreeSet<(i64, Offset)>, batch: &BatchView<'_>) -> bool {
+    let producer = batch.producer_id();
+    let Some(producer) = producer.filter(|_| batch.attributes().is_transactional()) else {
+        return false;
+    };
+    let begun = (producer.0, Offset(0))..(producer.0, batch.next_offset());
+    let Some(transaction) = aborted.range(begun).next().copied() else {
+        return false;
+    };
+    let marker = EndTransactionMarker::of_batch(batch).ok().flatten();
+    if marker.is_some_and(|marker| marker.kind == ControlKind::Abort) {
+        aborted.remove(&transaction);
+    }
+    !batch.attributes().is_control()
+}
+
+fn note_keys(replica: &mut Replica, batch: &BatchView<'_>) {
+    let mut scratch = Vec::new();
+    let records = batch.records(&mut scratch, DecompressLimits::default());
+    for record in records.into_iter().flatten().flatten() {
+        let latest = record.value.map(|value| LatestValue {
+            offset: record.offset,
+            head: value.first_chunk().copied().unwrap_or_default(),
+        });
+        replica
+            .keys
+            .extend(record.key.map(|key| (key.to_vec(), latest)));
     }
 }
 

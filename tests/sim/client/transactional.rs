@@ -122,6 +122,34 @@ impl Transactional {
             let taken = self.batches.append(&record.to, &new, clock_ms());
             taken.expect("the buffer is larger than a transaction");
         }
+        self.flush().await
+    }
+
+    /// The same for records with these keys and values.
+    ///
+    /// # Errors
+    /// [`TransactionError`].
+    pub async fn write_keyed(
+        &mut self,
+        to: &TopicPartition,
+        records: impl Iterator<Item = (Vec<u8>, Option<Vec<u8>>)>,
+    ) -> Result<(), TransactionError> {
+        self.core.write_to(to)?;
+        self.coordinate().await?;
+        for (key, value) in records {
+            let new = NewRecord {
+                timestamp: wall_ms(),
+                key: Some(&key),
+                value: value.as_deref(),
+                ..NewRecord::default()
+            };
+            let taken = self.batches.append(to, &new, clock_ms());
+            taken.expect("the buffer is larger than a transaction");
+        }
+        self.flush().await
+    }
+
+    async fn flush(&mut self) -> Result<(), TransactionError> {
         while !self.batches.is_idle() {
             let mut ended = self.send_ready().await;
             ended.extend(self.batches.expire(clock_ms()));

@@ -140,6 +140,7 @@ fn copies_of_a_compacted_log_may_differ_only_by_what_compaction_removed() {
     let copy = |batches: &[(i64, i32, u32, bool)]| Replica {
         broker: BrokerId(0),
         offsets: Offset(0)..Offset(4),
+        last_stable_offset: Offset(4),
         keys: [].into(),
         batches: batches
             .iter()
@@ -148,6 +149,7 @@ fn copies_of_a_compacted_log_may_differ_only_by_what_compaction_removed() {
                 leader_epoch: LeaderEpoch(epoch),
                 crc,
                 is_whole,
+                is_aborted: false,
             })
             .collect(),
     };
@@ -165,5 +167,11 @@ fn copies_of_a_compacted_log_may_differ_only_by_what_compaction_removed() {
     ] {
         let breach = replicas::check(log, &[copy(&whole), copy(other)], true);
         assert_eq!(breach.is_none(), is_sound, "{other:?}");
+    }
+    let (mut aborted, mut undecided) = (copy(&whole), copy(&whole));
+    aborted.batches[1].is_aborted = true;
+    undecided.last_stable_offset = Offset(2);
+    for other in [aborted, undecided] {
+        assert!(replicas::check(log, &[copy(&whole), other], true).is_some());
     }
 }

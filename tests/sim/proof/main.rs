@@ -7,6 +7,7 @@ mod caching;
 mod checkers;
 mod client_model;
 mod cluster;
+mod compaction;
 mod conditions;
 mod custody;
 mod damage;

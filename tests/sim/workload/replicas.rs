@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use streambus_shards::{now, sleep};
 
-use super::Scene;
+use super::{Scene, accounts};
 use crate::checkers::{Breach, replicas};
 use crate::client::{CallError, Client};
 use crate::cluster::{CORE_PORT, DATA_DIR, NODE_PORT, SECOND_DIR};
@@ -140,11 +140,21 @@ async fn compare(scene: &Scene, client: &Client) -> Result<(), Breach> {
             for broker in &partition.replicas {
                 read.push(client.read_replica(*broker, log).await.map_err(failed)?);
             }
-            let is_compacted = scene.recorder.with(|history| history.is_compacted(log));
-            replicas::check(log, &read, is_compacted || topic.is_internal).map_or(Ok(()), Err)?;
-            // The manual's page on restores says that an old copy may bring keys back.
+            let has_accounts = &*topic.name == accounts::TOPIC;
+            let is_compacted = scene.recorder.with(|history| history.is_compacted(log))
+                || topic.is_internal
+                || has_accounts;
+            // Before cluster version 6, an old copy of a disk may bring keys back.
             if is_compacted && scene.recorder.with(|it| it.copy_of_last_run.is_none()) {
                 replicas::check_keys(log, &read).map_or(Ok(()), Err)?;
+            }
+            replicas::check(log, &read, is_compacted).map_or(Ok(()), Err)?;
+            if has_accounts {
+                scene
+                    .balances
+                    .borrow()
+                    .check(&read[0])
+                    .map_or(Ok(()), Err)?;
             }
         }
     }

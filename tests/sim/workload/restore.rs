@@ -12,6 +12,7 @@ use streambus_shards::sleep;
 
 use super::Scene;
 use crate::cluster::{DATA_DIR, Node};
+use crate::swarm::upgrades_from;
 
 /// How long it takes to put a copy back. The others have elected a controller by then.
 const RESTORE_TAKES: Duration = Duration::from_secs(2);
@@ -68,7 +69,8 @@ pub(super) async fn put_back(scene: &Rc<Scene>, backup: &Snapshot) {
     restored.kill(Kill::Power);
     sleep(RESTORE_TAKES).await;
     scene.world.disk(restored.host()).restore(&backup.files);
-    if restored.starts() == backup.starts {
+    // Without the limits of tombstones, nothing shows that a copy of the last run is too old.
+    if restored.starts() == backup.starts && upgrades_from(scene.world.seed()).is_some() {
         let times = backup.taken..scene.recorder.now();
         scene
             .recorder

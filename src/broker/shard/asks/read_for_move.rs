@@ -85,7 +85,8 @@ fn plan_move(
         return Err(MoveObstacle::NotReady);
     };
     // A comparison of the logs would not show that the copy has the holes.
-    if hosted.first_hole(&shard.image, key).is_some() || hosted.must_begin_anew(&shard.image, key) {
+    let facts = hosted.log(&shard.image, key);
+    if hosted.life.has_defect(&facts) {
         return Err(MoveObstacle::NotReady);
     }
     // The new core would lead without the check that a restored disk needs.

@@ -32,7 +32,7 @@ impl Copies {
         let sources = Rc::new(ReplicaSources::new(&base, Some(Rc::clone(&moves.outbox))));
         let cuts = Rc::new(LogCuts::new(&base, &producers, observers, &sources));
         Copies {
-            follower: Rc::new(FollowerSide::new(&base, &producers, &cuts)),
+            follower: Rc::new(FollowerSide::of_moves(&base, &producers, &cuts)),
             partitions: base.partitions,
             producers,
             sources,

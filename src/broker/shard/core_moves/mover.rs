@@ -149,7 +149,8 @@ impl Mover {
         let own = hosted.filter(|hosted| hosted.lane_number() == job.lane);
         shard.hosting.former().has((job.key, job.lane))
             || own.is_some_and(|mut it| {
-                it.is_being_cut() || it.must_begin_anew(&shard.image, job.key)
+                let log = it.log(&shard.image, job.key);
+                it.is_being_cut() || it.life.is_outdated(&log)
             })
     }
 

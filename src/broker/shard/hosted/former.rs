@@ -14,6 +14,7 @@ use streambus_proto::partition::PartitionKey;
 use streambus_rules::lease::Certainty;
 use streambus_rules::partition::Partition;
 use streambus_rules::partition::custody::Proof;
+use streambus_rules::partition::life::ReplicaLife;
 use streambus_telemetry::{PartitionProblem, PartitionTrouble};
 
 use super::HostedPartition;
@@ -21,7 +22,7 @@ use crate::image::CoreImage;
 use crate::lanes::Lanes;
 use crate::lease::NodeLease;
 use crate::parts::BaseParts;
-use crate::replicas::LogChecks;
+use crate::replicas::{LogChecks, held_ends};
 use crate::upkeep::Space;
 
 /// The most that health names.
@@ -37,26 +38,21 @@ pub(crate) type LogReach = (Option<i32>, i64);
 pub(super) struct FormerReplica {
     /// The lane still asks for its producers when it flushes.
     pub(super) partition: Partition,
-    pub(super) hole: Option<Offset>,
-    /// Whether it left during a cut, so that `partition` is outdated until the next start.
-    is_being_cut: bool,
+    pub(super) life: ReplicaLife,
 }
 
 impl FormerReplica {
     pub(super) fn of(hosted: HostedPartition) -> FormerReplica {
-        FormerReplica {
-            partition: hosted.partition,
-            hole: hosted.hole,
-            is_being_cut: hosted.is_being_cut,
-        }
+        FormerReplica::new(hosted.partition, hosted.life)
     }
 
     pub(super) fn recovered(partition: Partition) -> FormerReplica {
-        FormerReplica {
-            partition,
-            hole: None,
-            is_being_cut: false,
-        }
+        FormerReplica::new(partition, ReplicaLife::new(false))
+    }
+
+    fn new(partition: Partition, mut life: ReplicaLife) -> FormerReplica {
+        life.leave();
+        FormerReplica { partition, life }
     }
 }
 
@@ -111,7 +107,7 @@ impl FormerReplicas {
     /// A commit has ended that began while the log was a replica.
     pub(crate) fn durable(&self, log: LogInLane, end: Offset) {
         let mut kept = self.kept.borrow_mut();
-        if let Some(former) = kept.get_mut(&log).filter(|it| !it.is_being_cut) {
+        if let Some(former) = kept.get_mut(&log).filter(|it| !it.life.is_truncating()) {
             former.partition.durable(end);
         }
     }
@@ -120,19 +116,25 @@ impl FormerReplicas {
     pub(crate) fn note_hole(&self, key: PartitionKey, start: Offset) -> bool {
         let mut kept = self.kept.borrow_mut();
         let own = kept.range_mut((key, 0)..=(key, u16::MAX));
-        own.map(|(_, former)| former.hole = Some(start)).count() > 0
+        let mut has_log = false;
+        for (_, former) in own {
+            former.life.note_hole(start);
+            has_log = true;
+        }
+        has_log
     }
 
     /// Takes a log that becomes a replica again.
     pub(super) fn resume(&self, log: LogInLane) -> Option<FormerReplica> {
         let mut kept = self.kept.borrow_mut();
-        kept.get(&log).filter(|former| !former.is_being_cut)?;
+        kept.get(&log)
+            .filter(|former| !former.life.is_truncating())?;
         kept.remove(&log)
     }
 
     /// Forgets a log if it may go, or if its disk has failed. Returns whether it has.
     pub(super) fn release(&self, log: LogInLane) -> bool {
-        let ends = self.lanes.get(log.1).and_then(|lane| lane.ends(log.0));
+        let ends = self.lanes.get(log.1).and_then(|it| held_ends(it, log.0));
         let may_go = ends.is_none_or(|ends| self.proof(log).lets_go(ends.start..ends.end));
         may_go && self.kept.borrow_mut().remove(&log).is_some()
     }
@@ -180,11 +182,10 @@ impl FormerReplicas {
         let kept = self.kept.borrow();
         let own = kept.range((key, 0)..=(key, u16::MAX));
         let reach = |(&(_, lane), former): (&LogInLane, &FormerReplica)| {
-            let end = former.partition.log_end();
-            let end = former.hole.map_or(end, |hole| hole.min(end));
+            let end = former.life.intact_end(former.partition.log_end());
             let mut epochs = self.lanes.get(lane)?.leader_epochs(key).into_iter();
             let last = epochs.rfind(|(_, start)| *start < end);
-            (!former.is_being_cut).then(|| ((last.map(|(epoch, _)| epoch.0), end.0), lane))
+            (!former.life.is_truncating()).then(|| ((last.map(|(epoch, _)| epoch.0), end.0), lane))
         };
         own.filter_map(reach).collect()
     }

@@ -13,6 +13,7 @@ use streambus_proto::conditions::ConditionMode;
 use streambus_proto::ids::{Offset, TopicId};
 use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_rules::partition::Partition;
+use streambus_rules::partition::life::{ReplicaLife, ReplicaState};
 use streambus_rules::partition::producers::Producers;
 use streambus_settings::tiering::{DELETE_ON_DISABLE, is_on};
 use streambus_settings::topics::TopicSettings;
@@ -30,7 +31,10 @@ use crate::lifecycle::Lifecycle;
 use crate::parts::{BaseParts, ReplicaParts};
 use crate::producers::KnownProducers;
 use crate::refused::RefusedBatches;
-use crate::replicas::{CacheMarks, Caching, HostedMirror, LogChecks, ReplicaRole, ReplicaSources};
+use crate::replicas::{
+    CacheMarks, Caching, HostedMirror, LogChecks, LogCuts, ReplicaRole, ReplicaSources, SecondLogs,
+    SideLog, drop_side_logs, sealed,
+};
 use crate::roles::{Observers, Role, RoleEvent};
 use crate::tiers::Tiers;
 use crate::upkeep::InSyncKeeper;
@@ -66,6 +70,8 @@ pub(crate) struct Hosting {
     in_sync: Rc<InSyncKeeper>,
     checks: Rc<LogChecks>,
     marks: Rc<CacheMarks>,
+    cuts: Rc<LogCuts>,
+    second_logs: Rc<SecondLogs>,
     tiers: Rc<Tiers>,
 }
 
@@ -94,6 +100,8 @@ impl Hosting {
             in_sync: Rc::clone(&replicas.in_sync),
             checks: Rc::clone(&replicas.checks),
             marks: Rc::clone(&replicas.marks),
+            cuts: Rc::clone(&replicas.cuts),
+            second_logs: Rc::clone(&replicas.second_logs),
             tiers: Rc::clone(&base.tiers),
         }
     }
@@ -123,8 +131,9 @@ impl Hosting {
         if planted::on("continue-an-earlier-log") {
             return;
         }
+        hosted.life.note_other_leader();
         let lane = hosted.lane_number;
-        hosted.is_outdated |= self.image.with(|image| {
+        let is_outdated = self.image.with(|image| {
             let (node, moving) = (image.node(), image.reassignment(key.topic, key.index));
             let may_differ = |topic: &Rc<Topic>| {
                 image.topic_settings(topic).cleanup_policy.compact
@@ -135,6 +144,9 @@ impl Hosting {
                 || (moving.is_some_and(|it| !it.before.contains(&node))
                     && image.topic_by_id(key.topic).is_some_and(may_differ))
         });
+        if is_outdated {
+            hosted.life.note_outdated();
+        }
     }
 
     /// Follows a delta that the image has absorbed. `deleted` are the topics that it deleted.
@@ -277,9 +289,10 @@ impl Hosting {
                 .marks
                 .caching(topic.id, may_cache && hosted.mirror.refusal().is_none());
             assume_role(&mut hosted, (key, place), role, &self.sources);
+            self.settle_second_log(&mut hosted, key);
             self.follow_tier(&mut hosted, key);
             self.checks.check_if_needed(&mut hosted, key, place);
-            if !hosted.is_being_cut {
+            if !hosted.is_being_cut() {
                 hosted.look_at_replicas(key);
                 hosted.tell_replicas(key);
             }
@@ -298,6 +311,18 @@ impl Hosting {
             events.extend(RoleEvent::between(key, before, Some(role)).filter(is_ready));
         }
         events
+    }
+
+    /// Takes care of a second log that an earlier start or leader epoch has left.
+    fn settle_second_log(&self, hosted: &mut HostedPartition, key: PartitionKey) {
+        let state = hosted.life.state();
+        if !matches!(state, ReplicaState::Leader | ReplicaState::Follower(_)) {
+            return;
+        }
+        match sealed(&hosted.lane, key) {
+            Some(truncation) => self.cuts.repeat_replacement(hosted, key, truncation),
+            None => _ = self.second_logs.discard(key, hosted.lane_number),
+        }
     }
 
     fn follow_tier(&self, hosted: &mut HostedPartition, key: PartitionKey) {
@@ -333,12 +358,14 @@ impl Hosting {
             .copies
             .partitions
             .get(key)
-            .map(|it| (it.lane_number, it.is_being_cut));
+            .map(|it| (it.lane_number, it.is_being_cut()));
         match copied {
             Some((lane, _)) if Some(lane) == copy => {}
             Some((lane, false)) if Some(lane) == own => {
                 let mut hosted = self.take_copy(key).expect("it was there");
-                hosted.replicas = ReplicaRole::None;
+                hosted.set_replicas(ReplicaRole::None);
+                // Its records came from the old lane, which may have had them from any leader.
+                hosted.life.note_other_leader();
                 self.producers.all_entered(key, &hosted.partition);
                 self.partitions.0.borrow_mut().insert(key, hosted);
             }
@@ -368,11 +395,14 @@ impl Hosting {
             return None;
         }
         let new = || {
-            let (is_outdated, hole) = (resumed.is_some(), resumed.as_ref().and_then(|it| it.hole));
-            let mut partition = resumed.map_or_else(
-                || partition(role, place, recovered.remove(&(key, lane_number))),
-                |former| former.partition,
-            );
+            let is_proven = !self.checks.is_starting();
+            let (mut partition, life) = if let Some(mut former) = resumed {
+                former.life.rejoin(is_proven);
+                (former.partition, former.life)
+            } else {
+                let found = recovered.remove(&(key, lane_number));
+                (partition(role, place, found), ReplicaLife::new(is_proven))
+            };
             partition.begin_epoch(role.epoch());
             producers.all_entered(key, &partition);
             Box::new(HostedPartition {
@@ -380,10 +410,7 @@ impl Hosting {
                 led_since: role.epoch(),
                 partition,
                 replicas: ReplicaRole::None,
-                is_being_cut: false,
-                is_proven: !self.checks.is_starting(),
-                hole,
-                is_outdated,
+                life,
                 tier: None,
                 is_behind_tier: false,
                 caching: Caching::Off,
@@ -516,7 +543,13 @@ impl Hosting {
         self.lanes.begin_dropping(key, number);
         let hosting = Rc::clone(self);
         spawn(async move {
-            if let Err(failed) = lane.drop_partition(key).await {
+            let dropping = async {
+                if SideLog::owner(key).is_none() {
+                    drop_side_logs(&lane, key).await?;
+                }
+                lane.drop_partition(key).await
+            };
+            if let Err(failed) = dropping.await {
                 tracing::error!(partition = %key, error = %failed, "a partition was not dropped; the next start does it");
                 return;
             }
@@ -538,6 +571,12 @@ fn assume_role(
         hosted.led_since = role.epoch();
         hosted.traffic = TrafficMarks::new(hosted.lane.appended_bytes(key));
     }
+    if hosted.role.leader() != role.leader() {
+        hosted.life.note_other_leader();
+    }
+    if place.in_sync.contains(&sources.node()) {
+        hosted.life.note_in_sync();
+    }
     let mut is_same = std::mem::replace(&mut hosted.role, role) == role;
     if !is_same {
         hosted.partition.begin_epoch(role.epoch());
@@ -552,7 +591,7 @@ fn assume_role(
         }
         ReplicaRole::Followed(_) if is_same => {}
         // A partition may also have got its first replicas, or lost its last.
-        replicas => *replicas = sources.replica_role(key, role, place, &hosted.partition),
+        _ => hosted.set_replicas(sources.replica_role(key, role, place, &hosted.partition)),
     }
 }
 

@@ -145,7 +145,7 @@ impl LogChecks {
         // A replica that does not count proves itself by getting into the ISR.
         let counts = place.is_complete_on(self.image.with(NodeView::node));
         if !counts || !hosted.is_replicated() {
-            hosted.prove();
+            hosted.life.prove();
         }
         if matches!(hosted.replicas, ReplicaRole::Led(_)) {
             self.look_at(key);
@@ -347,7 +347,7 @@ impl LogChecks {
         led.awaits_members = false;
         // No follower was served so far, so none has lagged.
         led.replicas.begin_anew(now().since_start());
-        hosted.prove();
+        hosted.life.prove();
         if hosted.is_behind_tier {
             return;
         }

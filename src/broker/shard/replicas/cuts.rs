@@ -1,5 +1,6 @@
-//! Removes records from the end of a log: a follower's that differs, or that of a new mirror.
+//! Truncates a log: a follower's that differs or has a second log, or that of a new mirror.
 
+use std::cell::RefMut;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -7,11 +8,15 @@ use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::{LogEnds, PartitionKey};
+use streambus_proto::records::{BatchView, Batches, EndTransactionMarker};
 use streambus_rules::partition::Partition;
+use streambus_rules::partition::life::{ReplicaState, Truncation};
 use streambus_rules::partition::producers::Producers;
-use streambus_shards::{sleep, spawn};
-use streambus_storage::{Lane, StorageError};
+use streambus_shards::{sleep, spawn, yield_if_needed};
+use streambus_storage::{AppendError, Lane, StorageError};
+use streambus_telemetry::CoreMetrics;
 
+use super::second_logs::{SideLog, drop_side_logs, seal, sealed};
 use super::{ReplicaRole, ReplicaSources};
 use crate::hosted::{HostedPartition, Partitions};
 use crate::image::CoreImage;
@@ -19,17 +24,53 @@ use crate::parts::BaseParts;
 use crate::producers::KnownProducers;
 use crate::reader::PartitionReader;
 use crate::roles::{Observers, Role, RoleEvent};
+use crate::upkeep::Space;
+use crate::waiters::Waiters;
 
 /// How long to wait before a log is cut again, after the disk has refused it.
 const CUT_AGAIN_AFTER: Duration = Duration::from_secs(2);
 
-/// What to remove from a log.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Cut {
-    /// Everything from this offset on.
-    From(Offset),
-    /// Everything. The log begins anew at this offset.
-    All(Offset),
+/// The bytes of a second log that are read at a time.
+const REFILL_BYTES_MAX: usize = 256 << 10;
+
+/// A truncation that has begun.
+struct CutJob {
+    key: PartitionKey,
+    lane: Rc<Lane>,
+    /// Identifies the replica, because the partition may leave this node and come back meanwhile.
+    waiters: Rc<Waiters>,
+    high_watermark: Offset,
+    truncation: Truncation,
+    /// The state of the producers before the log start.
+    inherited: Vec<u8>,
+    /// Whether the log then gets the batches of its second log.
+    refills: bool,
+}
+
+impl CutJob {
+    fn new(hosted: &HostedPartition, key: PartitionKey, truncation: Truncation) -> CutJob {
+        assert_eq!(hosted.life.state(), ReplicaState::Truncating(truncation));
+        CutJob {
+            key,
+            lane: Rc::clone(hosted.lane()),
+            waiters: Rc::clone(hosted.waiters()),
+            high_watermark: hosted.partition.high_watermark(),
+            truncation,
+            inherited: freed_producers(hosted, truncation),
+            refills: false,
+        }
+    }
+}
+
+/// Why an attempt at a [`CutJob`] has ended early.
+#[derive(Debug, thiserror::Error)]
+enum CutFailure {
+    #[error("the partition has left its lane")]
+    Left,
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    #[error(transparent)]
+    Append(#[from] AppendError),
 }
 
 /// Cuts the logs of one core. A partition is out of service during its cut, and has one at a time.
@@ -39,6 +80,8 @@ pub(crate) struct LogCuts {
     producers: Rc<KnownProducers>,
     observers: Rc<Observers>,
     sources: Rc<ReplicaSources>,
+    space: Rc<Space>,
+    metrics: Rc<CoreMetrics>,
 }
 
 impl LogCuts {
@@ -54,6 +97,8 @@ impl LogCuts {
             producers: Rc::clone(producers),
             observers: Rc::clone(observers),
             sources: Rc::clone(sources),
+            space: Rc::clone(&base.space),
+            metrics: Rc::clone(&base.metrics),
         }
     }
 
@@ -62,14 +107,14 @@ impl LogCuts {
         self: &Rc<Self>,
         hosted: &mut HostedPartition,
         key: PartitionKey,
-        cut: Cut,
+        truncation: Truncation,
     ) {
         assert!(
             matches!(hosted.role(), Role::Follower(..)),
             "{key} is cut while it is led"
         );
-        let inherited = freed_producers(hosted, cut);
-        self.begin(hosted, key, (cut, inherited));
+        hosted.life.begin_truncation(truncation);
+        self.begin(CutJob::new(hosted, key, truncation));
     }
 
     /// Lets a log that is not led begin anew after uploaded records, with the producers there.
@@ -80,52 +125,174 @@ impl LogCuts {
         (start, producers): (Offset, Vec<u8>),
     ) {
         assert!(!hosted.is_led(), "{key} is emptied while it is led");
-        self.begin(hosted, key, (Cut::All(start), producers));
+        let truncation = Truncation::Fully(start);
+        hosted.life.begin_truncation(truncation);
+        self.begin(CutJob {
+            inherited: producers,
+            ..CutJob::new(hosted, key, truncation)
+        });
     }
 
-    fn begin(
+    /// Ends a recopy in the background.
+    pub(super) fn replace_with_second_log(
         self: &Rc<Self>,
         hosted: &mut HostedPartition,
         key: PartitionKey,
-        (cut, inherited): (Cut, Vec<u8>),
     ) {
-        hosted.begin_cut(key);
-        if matches!(cut, Cut::All(_)) {
-            hosted.begins_anew();
-        }
-        let (cuts, lane) = (Rc::clone(self), Rc::clone(hosted.lane()));
-        let high_watermark = hosted.partition.high_watermark();
-        // Identifies the partition, which may leave this node and come back meanwhile.
-        let waiters = Rc::clone(hosted.waiters());
-        let is_here = move |cuts: &LogCuts| {
-            let hosted = cuts.partitions.get(key);
-            hosted.is_some_and(|hosted| Rc::ptr_eq(hosted.waiters(), &waiters))
-        };
+        let truncation = hosted.life.finish_recopy();
+        self.begin(CutJob {
+            refills: true,
+            ..CutJob::new(hosted, key, truncation)
+        });
+    }
+
+    /// The same for a second log that an earlier start has sealed.
+    pub(crate) fn repeat_replacement(
+        self: &Rc<Self>,
+        hosted: &mut HostedPartition,
+        key: PartitionKey,
+        truncation: Truncation,
+    ) {
+        hosted.life.repeat_truncation(truncation);
+        self.begin(CutJob {
+            refills: true,
+            ..CutJob::new(hosted, key, truncation)
+        });
+    }
+
+    fn begin(self: &Rc<Self>, job: CutJob) {
+        let cuts = Rc::clone(self);
         spawn(async move {
-            while is_here(&cuts) {
-                match cut_log(&lane, key, cut, &inherited).await {
-                    _ if !is_here(&cuts) => return,
-                    Ok((ends, producers)) => {
-                        return cuts.end_cut(key, ends, high_watermark, producers);
-                    }
-                    Err(failed) => {
-                        tracing::error!(partition = %key, error = %failed, "a replica can't be made the same as the leader's, and is out of service; trying again");
-                        sleep(CUT_AGAIN_AFTER).await;
-                    }
-                }
+            if cuts.run(&job).await {
+                cuts.end_cut(job.key);
             }
         })
         .detach();
     }
 
-    /// Continues with a log that was cut.
-    fn end_cut(
+    /// Tries a job until it is done. Returns `false` if the partition has left its lane instead.
+    async fn run(&self, job: &CutJob) -> bool {
+        while self.hosted(job).is_ok() {
+            let result = self.attempt(job).await;
+            match result {
+                _ if self.hosted(job).is_err() => break,
+                Ok(()) => return true,
+                Err(failed) => {
+                    tracing::error!(partition = %job.key, error = %failed, "a replica can't be truncated, and is out of service; trying again");
+                    sleep(CUT_AGAIN_AFTER).await;
+                }
+            }
+        }
+        false
+    }
+
+    fn hosted(&self, job: &CutJob) -> Result<RefMut<'_, HostedPartition>, CutFailure> {
+        let hosted = self.partitions.get_mut(job.key);
+        let same = hosted.filter(|hosted| Rc::ptr_eq(hosted.waiters(), &job.waiters));
+        same.ok_or(CutFailure::Left)
+    }
+
+    async fn attempt(&self, job: &CutJob) -> Result<(), CutFailure> {
+        let CutJob { key, lane, .. } = job;
+        if job.refills && sealed(lane, *key).is_none() {
+            seal(lane, *key, job.truncation).await?;
+            self.hosted(job)?;
+        }
+        let ends = match job.truncation {
+            Truncation::To(offset) => lane.truncate_with(*key, offset, &job.inherited).await?,
+            Truncation::Fully(offset) => lane.reset_with(*key, offset, &job.inherited).await?,
+        };
+        let reader = PartitionReader::new(Rc::clone(lane), *key);
+        let producers = reader.producers().await?;
+        self.note_truncated(&mut *self.hosted(job)?, job, ends, producers);
+        if job.refills {
+            // Otherwise the logs do not meet, and the leader sends the records once more.
+            if ends.end == job.truncation.offset() {
+                self.refill(job).await?;
+            }
+            drop_side_logs(lane, *key).await?;
+            // The lane writes in order, so the batches are durable too.
+            let mut hosted = self.hosted(job)?;
+            let log_end = hosted.partition.log_end();
+            hosted.partition.durable(log_end);
+        }
+        Ok(())
+    }
+
+    /// Makes the state in memory that of the truncated log.
+    fn note_truncated(
         &self,
-        key: PartitionKey,
+        hosted: &mut HostedPartition,
+        job: &CutJob,
         ends: LogEnds,
-        high_watermark: Offset,
         producers: Producers,
     ) {
+        let before = &hosted.partition;
+        for (id, at_ms) in producers.last_appends() {
+            if !before.producers().knows(id) {
+                self.producers.entered(job.key, id, at_ms);
+            }
+        }
+        let epoch = before.leader_epoch();
+        let logged = (ends.start, ends.end);
+        hosted.partition = Partition::copy(epoch, logged, job.high_watermark, producers);
+        let stored = hosted.lane().snapshots_end(job.key);
+        if !planted::on("cut-repeats-aborted") {
+            hosted.partition.aborted_are_stored(stored);
+        }
+        hosted.life.note_truncated(ends.start..ends.end);
+    }
+
+    /// Appends the batches of the second log to the truncated one. After damage in the second log,
+    /// the leader sends the rest.
+    async fn refill(&self, job: &CutJob) -> Result<(), CutFailure> {
+        let second = SideLog::Second.of(job.key);
+        let reader = PartitionReader::new(Rc::clone(&job.lane), second);
+        let end = job.lane.ends(second).map_or(Offset(0), |ends| ends.end);
+        let mut next = Offset(0);
+        while next < end {
+            let read = match reader.batches(next, REFILL_BYTES_MAX, end).finish().await {
+                Err(StorageError::Corrupt { .. }) => return Ok(()),
+                read => read?,
+            };
+            for batch in read.bufs.iter().flat_map(|it| Batches::new(it)).flatten() {
+                self.append(job, &batch).await?;
+                yield_if_needed().await;
+            }
+            if read.next_offset <= next {
+                break;
+            }
+            next = read.next_offset;
+        }
+        Ok(())
+    }
+
+    async fn append(&self, job: &CutJob, batch: &BatchView<'_>) -> Result<(), CutFailure> {
+        loop {
+            self.hosted(job)?;
+            // The space of the truncated records comes free in the background.
+            if self.space.refusal(&job.lane, &self.metrics).is_some() {
+                sleep(CUT_AGAIN_AFTER).await;
+                continue;
+            }
+            match job.lane.append_replica(job.key, batch) {
+                Err(AppendError::Full) => job.lane.writable().await,
+                appended => break appended.map(drop)?,
+            }
+        }
+        let marker = EndTransactionMarker::of_batch(batch).ok().flatten();
+        let now_ms = self.producers.now_ms();
+        let header = batch.header();
+        let is_new = self.hosted(job)?.partition.copied(&header, marker, now_ms);
+        if let Some(producer) = batch.producer_id().filter(|_| is_new) {
+            self.producers.entered(job.key, producer, now_ms);
+            self.producers.bound();
+        }
+        Ok(())
+    }
+
+    /// Puts a replica back into service.
+    fn end_cut(&self, key: PartitionKey) {
         let topic = self
             .image
             .with(|image| image.topic_by_id(key.topic).cloned());
@@ -136,26 +303,14 @@ impl LogCuts {
         let Some(mut hosted) = self.partitions.get_mut(key) else {
             return;
         };
-        let before = &hosted.partition;
-        for (id, at_ms) in producers.last_appends() {
-            if !before.producers().knows(id) {
-                self.producers.entered(key, id, at_ms);
-            }
-        }
-        let epoch = before.leader_epoch();
-        let logged = (ends.start, ends.end);
-        hosted.partition = Partition::copy(epoch, logged, high_watermark, producers);
-        let stored = hosted.lane().snapshots_end(key);
-        if !planted::on("cut-repeats-aborted") {
-            hosted.partition.aborted_are_stored(stored);
-        }
-        hosted.end_cut(key);
-        self.image
-            .with(|image| hosted.compare_with_tier(key, image));
         let role = hosted.role();
         hosted.replicas = self
             .sources
             .replica_role(key, role, place, &hosted.partition);
+        let assigned = hosted.replicas.assigned();
+        hosted.life.end_truncation(assigned);
+        self.image
+            .with(|image| hosted.compare_with_tier(key, image));
         hosted.look_at_replicas(key);
         hosted.tell_replicas(key);
         let is_led = hosted.is_led();
@@ -184,11 +339,11 @@ impl LogCuts {
                 return Ok(());
             } else if is_compacted {
                 // A removed record may have replaced an earlier one of its key, on any replica.
-                Cut::All(Offset(0))
+                Truncation::Fully(Offset(0))
             } else if offset <= led.partition.log_start() {
-                Cut::All(offset)
+                Truncation::Fully(offset)
             } else {
-                Cut::From(offset)
+                Truncation::To(offset)
             }
         };
         tracing::info!(
@@ -205,85 +360,59 @@ impl LogCuts {
         key: PartitionKey,
         start: Offset,
     ) -> Result<(), ErrorCode> {
-        self.cut_as_leader(key, Cut::All(start), true).await
+        self.cut_as_leader(key, Truncation::Fully(start), true)
+            .await
     }
 
     /// With `keeps_followers`, those that copy already learn that the log starts elsewhere.
     async fn cut_as_leader(
         self: &Rc<Self>,
         key: PartitionKey,
-        cut: Cut,
+        truncation: Truncation,
         keeps_followers: bool,
     ) -> Result<(), ErrorCode> {
-        let (lane, waiters, high_watermark) = {
+        let job = {
             let led = self.partitions.led_mut(key);
             // With slack, the longest log wins an election, and would bring the records back.
             let led = led.filter(|led| led.held_by_all().is_none());
             let mut led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
-            led.begin_cut(key);
-            let high_watermark = led.partition.high_watermark();
-            let (lane, waiters) = (Rc::clone(led.lane()), Rc::clone(led.waiters()));
-            (lane, waiters, high_watermark)
+            led.life.begin_truncation(truncation);
+            CutJob {
+                inherited: Vec::new(),
+                ..CutJob::new(&led, key, truncation)
+            }
         };
         let cuts = Rc::clone(self);
         // This runs to its end even if the client disconnects, or the partition would stay unused.
         let cutting = spawn(async move {
-            // The partition may leave this node and come back meanwhile.
-            let is_here = || {
-                let hosted = cuts.partitions.get(key);
-                hosted.is_some_and(|hosted| Rc::ptr_eq(hosted.waiters(), &waiters))
-            };
-            while is_here() {
-                match cut_log(&lane, key, cut, &[]).await {
-                    _ if !is_here() => break,
-                    Ok((ends, producers)) => {
-                        let before = cuts.partitions.get_mut(key).map(|mut hosted| {
-                            std::mem::replace(&mut hosted.replicas, ReplicaRole::None)
-                        });
-                        cuts.end_cut(key, ends, high_watermark, producers);
-                        if let Some(ReplicaRole::Led(mut led)) = before.filter(|_| keeps_followers)
-                            && let Some(mut hosted) = cuts.partitions.get_mut(key)
-                        {
-                            led.restarted(key, ends.start);
-                            hosted.replicas = ReplicaRole::Led(led);
-                        }
-                        waiters.wake_all();
-                        return Ok(());
-                    }
-                    Err(failed) => {
-                        tracing::error!(partition = %key, error = %failed, "the log of a mirror can't be cut, and is out of service; trying again");
-                        sleep(CUT_AGAIN_AFTER).await;
-                    }
-                }
+            if !cuts.run(&job).await {
+                return Err(ErrorCode::NotLeaderOrFollower);
             }
-            Err(ErrorCode::NotLeaderOrFollower)
+            let before = cuts
+                .partitions
+                .get_mut(key)
+                .map(|mut hosted| std::mem::replace(&mut hosted.replicas, ReplicaRole::None));
+            cuts.end_cut(key);
+            if let Some(ReplicaRole::Led(mut led)) = before.filter(|_| keeps_followers)
+                && let Some(mut hosted) = cuts.partitions.get_mut(key)
+            {
+                led.restarted(key, hosted.partition.log_start());
+                hosted.set_replicas(ReplicaRole::Led(led));
+            }
+            job.waiters.wake_all();
+            Ok(())
         });
         cutting.lasting().await
     }
 }
 
 /// The producer state of the freed records. They may be recent, and be sent again.
-fn freed_producers(hosted: &HostedPartition, cut: Cut) -> Vec<u8> {
+fn freed_producers(hosted: &HostedPartition, truncation: Truncation) -> Vec<u8> {
     let log = &hosted.partition;
-    match cut {
-        Cut::From(offset) if hosted.has_freed() => {
+    match truncation {
+        Truncation::To(offset) if hosted.has_freed() => {
             log.producers().encode_before(offset.min(log.log_start()))
         }
-        Cut::From(_) | Cut::All(_) => Vec::new(),
+        Truncation::To(_) | Truncation::Fully(_) => Vec::new(),
     }
-}
-
-/// Cuts a log, and reads the state of its producers.
-async fn cut_log(
-    lane: &Rc<Lane>,
-    key: PartitionKey,
-    cut: Cut,
-    inherited: &[u8],
-) -> Result<(LogEnds, Producers), StorageError> {
-    let ends = match cut {
-        Cut::From(offset) => lane.truncate_with(key, offset, inherited).await?,
-        Cut::All(offset) => lane.reset_with(key, offset, inherited).await?,
-    };
-    let reader = PartitionReader::new(Rc::clone(lane), key);
-    Ok((ends, reader.producers().await?))
 }

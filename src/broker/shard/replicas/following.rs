@@ -1,8 +1,10 @@
-//! What a follower does with what its leader sends.
+//! What a follower does with what its leader sends. [`streambus_rules::partition::life`] decides.
 
 mod committed;
+mod recopy;
 mod tiered;
 
+use std::cell::RefMut;
 use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
@@ -11,16 +13,17 @@ use streambus_planted as planted;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
 use streambus_proto::records::{BatchView, Batches, EndTransactionMarker, RecordsError};
-use streambus_rules::partition::custody::Proof;
+use streambus_rules::partition::life::{
+    Divergence, FetchAction, FetchStep, ReplicaState, SentBatches, Truncation,
+};
 use streambus_rules::partition::{Overlap, first_foreign};
 use streambus_shards::{Buf, now, sleep, spawn, yield_if_needed};
 use streambus_storage::{AppendError, Lane};
 use streambus_telemetry::CoreMetrics;
 
-use super::cuts::Cut;
 use super::{
     Caching, Comparison, Content, LogCuts, OFFSET_MAX, Outbox, Positions, ReplicaRole,
-    ReplicateAck, ReplicateRequest, Source,
+    ReplicateAck, ReplicateRequest, SecondLogs, SideLog, Source,
 };
 use crate::hosted::{HostedPartition, Partitions};
 use crate::image::CoreImage;
@@ -33,23 +36,9 @@ const ASK_AGAIN_AFTER: Duration = Duration::from_millis(50);
 /// The same while its disk is full, because each answer brings batches, or while it refuses a cut.
 const LONG_PAUSE: Duration = Duration::from_secs(1);
 
-/// How far a follower is on its present connection.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Step {
-    /// It has to ask whether its log continues the leader's.
-    Compare,
-    /// It has asked.
-    Asked,
-    /// It copies.
-    Copy,
-    /// Something failed, and it will ask again soon.
-    Later,
-}
-
 /// A partition that this core copies from another node.
 pub struct FollowerReplica {
     source: Rc<Outbox>,
-    step: Step,
     /// Whether the partition is in the outbox.
     is_listed: bool,
     /// Where the leader's log stands.
@@ -64,7 +53,6 @@ impl FollowerReplica {
     pub(super) fn new(source: Rc<Outbox>) -> FollowerReplica {
         FollowerReplica {
             source,
-            step: Step::Compare,
             is_listed: false,
             leader: Positions::default(),
             is_moving_start: false,
@@ -73,21 +61,17 @@ impl FollowerReplica {
     }
 
     pub(super) fn tell(&mut self, key: PartitionKey) {
-        let has_request = matches!(self.step, Step::Compare | Step::Copy);
-        if has_request && !self.is_listed {
+        if !self.is_listed {
             self.is_listed = true;
             self.source.push(key);
         }
     }
+}
 
-    pub(super) fn is_replicating(&self) -> bool {
-        self.step == Step::Copy
-    }
-
-    fn compare_again(&mut self, key: PartitionKey) {
-        self.step = Step::Compare;
-        self.tell(key);
-    }
+/// Has a follower ask whether its log continues the leader's.
+fn compare_again(hosted: &mut HostedPartition, key: PartitionKey) {
+    hosted.life.go_to(FetchStep::MustCompare);
+    hosted.tell_replicas(key);
 }
 
 /// The partition, if it is copied from this source under this epoch.
@@ -146,6 +130,7 @@ enum ReplicateOutcome {
     Appended,
     /// The partition is no longer copied from there.
     NoMore,
+    Refused(AppendError),
     /// The lane is full.
     Full(Rc<Lane>),
 }
@@ -158,13 +143,17 @@ pub struct FollowerSide {
     metrics: Rc<CoreMetrics>,
     producers: Rc<KnownProducers>,
     cuts: Rc<LogCuts>,
+    second_logs: Rc<SecondLogs>,
+    /// Whether the partitions are the copies of moves between lanes.
+    is_for_moves: bool,
 }
 
 impl FollowerSide {
-    pub(crate) fn new(
+    pub(crate) fn of_replicas(
         base: &BaseParts,
         producers: &Rc<KnownProducers>,
         cuts: &Rc<LogCuts>,
+        second_logs: &Rc<SecondLogs>,
     ) -> FollowerSide {
         FollowerSide {
             image: Rc::clone(&base.image),
@@ -173,6 +162,20 @@ impl FollowerSide {
             metrics: Rc::clone(&base.metrics),
             producers: Rc::clone(producers),
             cuts: Rc::clone(cuts),
+            second_logs: Rc::clone(second_logs),
+            is_for_moves: false,
+        }
+    }
+
+    pub(crate) fn of_moves(
+        base: &BaseParts,
+        producers: &Rc<KnownProducers>,
+        cuts: &Rc<LogCuts>,
+    ) -> FollowerSide {
+        let unused = Rc::new(SecondLogs::new(base));
+        FollowerSide {
+            is_for_moves: true,
+            ..FollowerSide::of_replicas(base, producers, cuts, &unused)
         }
     }
 
@@ -188,7 +191,7 @@ impl FollowerSide {
             {
                 any = true;
                 followed.is_listed = false;
-                followed.compare_again(key);
+                compare_again(&mut hosted, key);
             }
             if planted::on("truncate-to-the-high-watermark") {
                 self.cut_to_high_watermark(source, key);
@@ -214,25 +217,29 @@ impl FollowerSide {
         let leader_epoch = hosted.partition.leader_epoch();
         let (end, accepted_end) = (hosted.partition.log_end(), hosted.partition.accepted_end());
         let start = hosted.partition.log_start();
-        let followed = followed(&mut hosted, &source.outbox, leader_epoch)?;
-        followed.is_listed = false;
-        match followed.step {
-            Step::Compare => {
-                followed.step = Step::Asked;
-                Some(ReplicateAck::Compare(Comparison {
-                    key,
-                    leader_epoch,
-                    tail: hosted.tail_at(key, end),
-                    committed: self.committed_log(&mut hosted, key),
-                }))
+        followed(&mut hosted, &source.outbox, leader_epoch)?.is_listed = false;
+        let (tail, committed) = match hosted.life.state() {
+            ReplicaState::Follower(FetchStep::Fetching) => {
+                let offsets = (start, accepted_end);
+                return Some(ReplicateAck::Durable(key, leader_epoch, offsets));
             }
-            Step::Asked | Step::Later => None,
-            Step::Copy => Some(ReplicateAck::Durable(
-                key,
-                leader_epoch,
-                (start, accepted_end),
-            )),
-        }
+            ReplicaState::Follower(FetchStep::MustCompare) => (
+                hosted.tail_at(key, end),
+                self.committed_log(&mut hosted, key),
+            ),
+            // The second log counts for nothing yet, so its progress is not reported.
+            ReplicaState::Recopying(FetchStep::MustCompare, truncation) => {
+                (recopy::second_tail(&hosted, key, truncation), None)
+            }
+            _ => return None,
+        };
+        hosted.life.go_to(FetchStep::Comparing);
+        Some(ReplicateAck::Compare(Comparison {
+            key,
+            leader_epoch,
+            tail,
+            committed,
+        }))
     }
 
     /// Does what a leader's requests ask for. Waits while the lane is full.
@@ -267,14 +274,20 @@ impl FollowerSide {
                 // A log may start within a batch.
                 let base =
                     { next.as_ref() }.map_or(from, |(first, _)| first.base_offset().min(from));
-                let offsets = (from, base, positions.log_start);
+                let sent = SentBatches {
+                    from,
+                    base,
+                    leader_start: positions.log_start,
+                };
                 let is_all =
                     || has_every_record(&batches, (leader_epoch, from..positions.high_watermark));
-                if !self.begin_replicating(source, (key, leader_epoch), offsets, is_all) {
+                let action = self.action_for_batches(source, key, leader_epoch, sent, is_all);
+                if !self.carry_out(source, key, leader_epoch, action) {
                     return Ok(());
                 }
                 // Before the batches: if the disk is full, only a new log start frees space.
                 if let Some(mut hosted) = self.partitions.get_mut(key)
+                    && hosted.is_replicating()
                     && let Some(followed) = followed(&mut hosted, &source.outbox, leader_epoch)
                 {
                     followed.leader = positions;
@@ -293,11 +306,8 @@ impl FollowerSide {
                     yield_if_needed().await;
                     next = next_batch(behind)?;
                 }
-                if is_current
-                    && let Some(mut hosted) = self.partitions.get_mut(key)
-                    && followed(&mut hosted, &source.outbox, leader_epoch).is_some()
-                {
-                    hosted.prove();
+                if is_current {
+                    self.note_caught_up(source, key, leader_epoch);
                 }
             }
             Content::Differs(common) => self.remove_foreign(source, key, leader_epoch, common),
@@ -307,73 +317,105 @@ impl FollowerSide {
         Ok(())
     }
 
-    /// Whether batches continue the log. The leader has read them at `from`, and they begin at
-    /// `base`. The first ones show that the leader has compared the logs. `is_all` says whether
-    /// they have each record that was committed since `from`.
-    fn begin_replicating(
+    /// Decides about batches. `is_all` says whether they have each record that was committed since
+    /// the offset at which the leader has read them.
+    fn action_for_batches(
+        &self,
+        source: &Source,
+        key: PartitionKey,
+        leader_epoch: LeaderEpoch,
+        sent: SentBatches,
+        is_all: impl FnOnce() -> bool,
+    ) -> FetchAction {
+        let Some(mut hosted) = self.followed_by(source, key, leader_epoch) else {
+            return FetchAction::Ignore;
+        };
+        match hosted.life.state() {
+            ReplicaState::Follower(FetchStep::Fetching) => {
+                let log_end = hosted.partition.log_end();
+                hosted.life.on_next_batches(log_end, sent)
+            }
+            ReplicaState::Follower(FetchStep::Comparing) => {
+                let log = hosted.log(&self.image, key);
+                let others = self.other_copies(&hosted, key);
+                hosted.life.on_first_batches(&log, others, sent, is_all)
+            }
+            ReplicaState::Recopying(..) => {
+                let second = hosted.lane().ends(SideLog::Second.of(key));
+                let second_end = second.map(|ends| ends.end);
+                hosted.life.on_recopied_batches(second_end, sent)
+            }
+            _ => FetchAction::Ignore,
+        }
+    }
+
+    /// Does what the rules have decided. Returns whether the leader's batches are to be appended.
+    fn carry_out(
         self: &Rc<Self>,
         source: &Source,
-        (key, leader_epoch): (PartitionKey, LeaderEpoch),
-        (from, base, leaders_start): (Offset, Offset, Offset),
-        is_all: impl FnOnce() -> bool,
+        key: PartitionKey,
+        leader_epoch: LeaderEpoch,
+        action: FetchAction,
     ) -> bool {
-        let Some(mut hosted) = self.partitions.get_mut(key) else {
-            return false;
-        };
-        let end = hosted.partition.log_end();
-        let continues = end == base;
-        // The leader has none of this replica's records any more.
-        let begins_anew = !continues && base.max(end) <= leaders_start;
-        let mut hole = hosted.first_hole(&self.image, key);
-        if planted::on("keep-the-holes") {
-            hole = None;
-        }
-        // A log that lacks only its end can't have missed a tombstone then, so it stays a copy.
-        hole.take_if(|_| from == end && hosted.is_whole(&self.image, key) && is_all());
-        let is_outdated = hosted.must_begin_anew(&self.image, key);
-        let Some(followed) = followed(&mut hosted, &source.outbox, leader_epoch) else {
-            return false;
-        };
-        // Batches prove that the leader has all records that the cuts below remove.
-        match followed.step {
-            Step::Asked if is_outdated => {
-                tracing::info!(partition = %key, "a replica may have the log of an earlier assignment; it begins anew");
-                self.cuts
-                    .cut_as_follower(&mut hosted, key, Cut::All(leaders_start));
-                false
-            }
-            Step::Asked if begins_anew => {
-                tracing::info!(partition = %key, from = base.0, log_end = end.0, "the leader has deleted all records of a replica; it begins anew");
-                self.cuts.cut_as_follower(&mut hosted, key, Cut::All(base));
-                false
-            }
-            // A repair has emptied this replica at its log start, or has replaced several batches
-            // of either log with one.
-            Step::Asked if from == end && !continues => {
-                tracing::info!(partition = %key, from = base.0, log_end = end.0, "a replica ends within a batch of the leader; copying that batch again");
-                self.cuts.cut_as_follower(&mut hosted, key, Cut::From(base));
-                false
-            }
-            Step::Asked if continues => {
-                if let Some(hole) = hole {
-                    tracing::info!(partition = %key, from = hole.0, "copying records again after a repair or a restore");
-                    self.cuts.cut_as_follower(&mut hosted, key, Cut::From(hole));
-                    return false;
-                }
-                followed.step = Step::Copy;
+        let hosted = || self.partitions.get_mut(key).expect("it has just decided");
+        match action {
+            FetchAction::Append => return true,
+            FetchAction::AppendFirst => {
                 // The leader needs to know what is durable here already.
-                followed.tell(key);
-                true
+                hosted().tell_replicas(key);
+                return true;
             }
-            Step::Copy if continues => true,
-            Step::Copy => {
-                drop(hosted);
+            FetchAction::Truncate(truncation, cause) => {
+                let mut hosted = hosted();
+                let log_end = hosted.partition.log_end().0;
+                tracing::info!(partition = %key, ?truncation, log_end, cause = cause.as_str(), "truncating a replica");
+                self.cuts.cut_as_follower(&mut hosted, key, truncation);
+            }
+            FetchAction::Recopy(truncation, cause) => {
+                let has_begun = self.begin_recopy(&mut hosted(), key, truncation);
+                if has_begun {
+                    tracing::info!(partition = %key, ?truncation, cause = cause.as_str(), "copying a replica again; its old log stays meanwhile");
+                    hosted().tell_replicas(key);
+                } else {
+                    self.ask_later(source, key, leader_epoch);
+                }
+            }
+            FetchAction::KeepCommitted | FetchAction::BackOff => {
                 self.ask_later(source, key, leader_epoch);
-                false
             }
-            // These were on their way when this core asked again.
-            Step::Asked | Step::Compare | Step::Later => false,
+            FetchAction::Ignore => {}
         }
+        false
+    }
+
+    /// The follower has each record that its leader had committed when it sent the last batches.
+    fn note_caught_up(self: &Rc<Self>, source: &Source, key: PartitionKey, epoch: LeaderEpoch) {
+        let Some(mut hosted) = self.followed_by(source, key, epoch) else {
+            return;
+        };
+        match hosted.life.state() {
+            ReplicaState::Follower(_) => hosted.life.prove(),
+            ReplicaState::Recopying(FetchStep::Fetching, truncation) => {
+                let is_finished = self.finish_recopy(&mut hosted, key, truncation);
+                drop(hosted);
+                if !is_finished {
+                    self.ask_later(source, key, epoch);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// The partition, if it is copied from this source under this epoch.
+    fn followed_by(
+        &self,
+        source: &Source,
+        key: PartitionKey,
+        leader_epoch: LeaderEpoch,
+    ) -> Option<RefMut<'_, HostedPartition>> {
+        let mut hosted = self.partitions.get_mut(key)?;
+        followed(&mut hosted, &source.outbox, leader_epoch)?;
+        Some(hosted)
     }
 
     /// Asks the leader again after a pause, and ignores what it sends until then.
@@ -386,8 +428,8 @@ impl FollowerSide {
         if let Some(mut hosted) = self.partitions.get_mut(key)
             && let Some(followed) = followed(&mut hosted, &outbox, leader_epoch)
         {
-            followed.step = Step::Later;
-            is_lasting |= followed.has_refused;
+            is_lasting |= followed.has_refused || self.second_logs.is_waiting(key);
+            hosted.life.go_to(FetchStep::BackingOff);
         }
         spawn(async move {
             sleep(if is_lasting {
@@ -398,10 +440,10 @@ impl FollowerSide {
             .await;
             // A new connection may have ended the pause.
             if let Some(mut hosted) = follower.partitions.get_mut(key)
-                && let Some(followed) = followed(&mut hosted, &outbox, leader_epoch)
-                && followed.step == Step::Later
+                && followed(&mut hosted, &outbox, leader_epoch).is_some()
+                && hosted.life.step() == Some(FetchStep::BackingOff)
             {
-                followed.compare_again(key);
+                compare_again(&mut hosted, key);
             }
         })
         .detach();
@@ -422,6 +464,15 @@ impl FollowerSide {
             match self.try_replicate(source, key, leader_epoch, (batch, marker)) {
                 ReplicateOutcome::Appended => return Ok(true),
                 ReplicateOutcome::NoMore => return Ok(false),
+                ReplicateOutcome::Refused(refused) => {
+                    // A full or failed disk is logged where it is found. A stop also closes the
+                    // lane.
+                    if !matches!(refused, AppendError::NoSpace | AppendError::Failed) {
+                        tracing::warn!(partition = %key, error = %refused, "a batch of the leader was not copied; comparing the logs again");
+                    }
+                    self.ask_later(source, key, leader_epoch);
+                    return Ok(false);
+                }
                 ReplicateOutcome::Full(lane) => {
                     // The connection also has the partitions of other disks.
                     if self.space.wait_for_room(&lane).await.is_err() {
@@ -440,11 +491,15 @@ impl FollowerSide {
         leader_epoch: LeaderEpoch,
         (batch, marker): (&BatchView<'_>, Option<EndTransactionMarker>),
     ) -> ReplicateOutcome {
-        let Some(mut hosted) = self.partitions.get_mut(key) else {
+        let Some(mut hosted) = self.followed_by(source, key, leader_epoch) else {
             return ReplicateOutcome::NoMore;
         };
-        if followed(&mut hosted, &source.outbox, leader_epoch).is_none() {
-            return ReplicateOutcome::NoMore;
+        match hosted.life.state() {
+            ReplicaState::Follower(FetchStep::Fetching) => {}
+            ReplicaState::Recopying(FetchStep::Fetching, _) => {
+                return self.append_to_second_log(&mut hosted, key, batch);
+            }
+            _ => return ReplicateOutcome::NoMore,
         }
         assert!(!hosted.is_led(), "{key} has two writers");
         if planted::on("followers-judge-writers")
@@ -465,19 +520,12 @@ impl FollowerSide {
             // After an unclean election. An empty log names no epoch in a comparison, but it
             // remembers that of its last record.
             Err(AppendError::EpochGoesBack { .. }) if start == end => {
-                self.cuts.cut_as_follower(&mut hosted, key, Cut::All(start));
+                self.cuts
+                    .cut_as_follower(&mut hosted, key, Truncation::Fully(start));
                 return ReplicateOutcome::NoMore;
             }
             Err(AppendError::Full) => return ReplicateOutcome::Full(Rc::clone(hosted.lane())),
-            Err(refused) => {
-                // A full or failed disk is logged where it is found. A stop also closes the lane.
-                if !matches!(refused, AppendError::NoSpace | AppendError::Failed) {
-                    tracing::warn!(partition = %key, error = %refused, "a batch of the leader was not copied; comparing the logs again");
-                }
-                drop(hosted);
-                self.ask_later(source, key, leader_epoch);
-                return ReplicateOutcome::NoMore;
-            }
+            Err(refused) => return ReplicateOutcome::Refused(refused),
         };
         let now_ms = self.producers.now_ms();
         let is_new = hosted.partition.copied(&batch.header(), marker, now_ms);
@@ -553,39 +601,60 @@ impl FollowerSide {
         leader_epoch: LeaderEpoch,
         common: Overlap,
     ) {
-        let Some(mut hosted) = self.partitions.get_mut(key) else {
+        let Some(mut hosted) = self.followed_by(source, key, leader_epoch) else {
             return;
         };
-        let (log_end, history) = (hosted.partition.log_end(), hosted.epochs(key));
-        let kept_until = self.kept_until(&mut hosted, key);
-        let is_compacted = hosted.settings().cleanup_policy.compact;
-        let Some(followed) = followed(&mut hosted, &source.outbox, leader_epoch) else {
-            return;
+        let action = if let ReplicaState::Recopying(step, _) = hosted.life.state() {
+            match step {
+                FetchStep::Comparing | FetchStep::Fetching => {
+                    self.recopy_differs(&mut hosted, key, common)
+                }
+                FetchStep::MustCompare | FetchStep::BackingOff => FetchAction::Ignore,
+            }
+        } else {
+            self.action_for_divergence(&mut hosted, key, common)
         };
-        let (cut, lacks_from) = match common {
-            Overlap::All => return followed.compare_again(key),
+        drop(hosted);
+        self.carry_out(source, key, leader_epoch, action);
+    }
+
+    fn action_for_divergence(
+        &self,
+        hosted: &mut HostedPartition,
+        key: PartitionKey,
+        common: Overlap,
+    ) -> FetchAction {
+        let log = hosted.log(&self.image, key);
+        let (truncation, lacks_from) = match common {
+            Overlap::All => return FetchAction::BackOff,
             // Retention has removed what is before the leader's start.
-            Overlap::Nothing(start) => (Cut::All(start), start),
+            Overlap::Nothing(start) => (Truncation::Fully(start), start),
             Overlap::Until { epoch, end } => {
-                let first = first_foreign((epoch, end), &history, log_end);
-                if first >= log_end {
-                    drop(hosted);
+                let first = first_foreign((epoch, end), &hosted.epochs(key), log.end);
+                if first >= log.end {
                     tracing::warn!(partition = %key, "the leader finds records that it does not have, but there are none");
-                    return self.ask_later(source, key, leader_epoch);
+                    return FetchAction::BackOff;
                 }
                 // A compacted log may have lost all records of an epoch. They are copied again.
-                (Cut::From(first), if is_compacted { end } else { first })
+                let lacks_from = if log.is_compacted { end } else { first };
+                (Truncation::To(first), lacks_from)
             }
         };
-        if !Proof::Leader(lacks_from).lets_go(Offset(0)..kept_until) {
-            if !std::mem::replace(&mut followed.has_refused, true) {
-                self.log_refused_cut(key, lacks_from, kept_until);
-            }
-            drop(hosted);
-            return self.ask_later(source, key, leader_epoch);
+        let divergence = Divergence {
+            truncation,
+            lacks_from,
+            kept_until: self.kept_until(hosted, key),
+            compacted_until: self.compacted_until(hosted, key),
+        };
+        let others = self.other_copies(hosted, key);
+        let action = hosted.life.on_divergence(&log, others, divergence);
+        if action == FetchAction::KeepCommitted
+            && let ReplicaRole::Followed(followed) = &mut hosted.replicas
+            && !std::mem::replace(&mut followed.has_refused, true)
+        {
+            self.log_refused_cut(key, lacks_from, divergence.kept_until);
         }
-        tracing::info!(partition = %key, ?cut, log_end = log_end.0, "removing records that the leader does not have");
-        self.cuts.cut_as_follower(&mut hosted, key, cut);
+        action
     }
 
     /// Has a replica that does not count cut at this offset, once its leader answers.
@@ -593,12 +662,11 @@ impl FollowerSide {
         let Some(mut hosted) = self.partitions.get_mut(key) else {
             return;
         };
-        if !hosted.is_being_cut()
-            && let ReplicaRole::Followed(followed) = &mut hosted.replicas
-        {
-            followed.compare_again(key);
+        // The caller asks again after a recopy, if the damage is still there.
+        if let ReplicaState::Follower(_) = hosted.life.state() {
             let intact_end = hosted.intact_end(&self.image, key);
-            hosted.note_hole(from.min(intact_end));
+            hosted.life.note_hole(from.min(intact_end));
+            compare_again(&mut hosted, key);
         }
     }
 

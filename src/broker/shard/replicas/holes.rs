@@ -1,16 +1,10 @@
 //! Holes that a repair has left in replicas.
 //!
 //! A repair replaces lost records with empty batches. Comparing leader epochs does not show that,
-//! so such a replica could get into the ISR, and lead without acknowledged records. Therefore
-//! the repair notes its holes, and the follower cuts its log at the first once a leader answers.
-//!
-//! A compacted log is copied again from its start, also if it lost only its end. The leader may
-//! have cleaned away the tombstones and markers that belong to the records before the hole. The
-//! same holds for a disk that may be an older copy: its replicas have [`Holes::AT_THE_END`]. Those
-//! stay if the leader's first batches have every record that they lack.
-//!
-//! A replica that counts as complete keeps its holes: it is the only one, or won an unclean
-//! election.
+//! so such a replica could get into the ISR, and lead without acknowledged records. Therefore the
+//! repair notes its holes in a file, which lasts until the records are copied again:
+//! [`streambus_rules::partition::life`] decides how. The replicas on a disk that may be an older
+//! copy have [`Holes::AT_THE_END`].
 //!
 //! ```text
 //! count u32, each: topic id, index i32, offset i64; CRC-32 of all this
@@ -25,9 +19,11 @@ use streambus_broker_config::StartRefusal;
 use streambus_metadata::codec::{Bytes, put_key, put_length};
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
+use streambus_rules::partition::life::HOLE_AT_THE_END;
 use streambus_shards::{Queue, disk, sleep, spawn_in};
 use streambus_storage::offline::note_hole;
 
+use super::SideLog;
 use crate::Shard;
 
 /// How often a core looks whether a lane still has holes.
@@ -41,7 +37,7 @@ pub struct Holes {
 
 impl Holes {
     /// The hole of a replica that has lost only its end. It still vouches for its records.
-    pub const AT_THE_END: Offset = Offset(i64::MAX);
+    pub const AT_THE_END: Offset = HOLE_AT_THE_END;
 
     /// Reads the holes of the lane in this directory. Their file is next to the directory.
     ///
@@ -82,7 +78,11 @@ impl Holes {
 pub fn cut_out(shard: &Rc<Shard>, Holes { path, mut first }: Holes) {
     for (key, start) in &first {
         if let Some(mut hosted) = shard.partitions.get_mut(*key) {
-            hosted.note_hole(*start);
+            hosted.life.note_hole(*start);
+        }
+        // A sealed second log passes its holes on to the replica.
+        if let Some(mut hosted) = SideLog::owner(*key).and_then(|it| shard.partitions.get_mut(it)) {
+            hosted.life.note_outdated();
         }
         shard.hosting.former().note_hole(*key, *start);
     }
@@ -93,9 +93,11 @@ pub fn cut_out(shard: &Rc<Shard>, Holes { path, mut first }: Holes) {
         while written > 0 {
             sleep(LOOK_EVERY).await;
             first.retain(|key, start| {
-                let hosted = shard.partitions.get_mut(*key);
-                hosted.is_some_and(|mut hosted| hosted.first_hole(&shard.image, *key).is_some())
-                    || shard.hosting.former().note_hole(*key, *start)
+                let has_hole = shard.partitions.get_mut(*key).is_some_and(|mut hosted| {
+                    let log = hosted.log(&shard.image, *key);
+                    hosted.life.has_hole(&log)
+                });
+                has_hole || shard.hosting.former().note_hole(*key, *start)
             });
             // If the old file stays, records may be copied once more after a restart.
             let shortened = match first.len() {
@@ -143,11 +145,9 @@ fn decode(file: &[u8]) -> Option<BTreeMap<PartitionKey, Offset>> {
 
 #[cfg(test)]
 mod tests {
-    use streambus_metadata::Change;
-    use streambus_proto::ids::{LeaderEpoch, TopicId};
+    use streambus_proto::ids::TopicId;
 
     use super::*;
-    use crate::tests::{absorb, batch, log, move_to, on_a_core};
     use streambus_broker_peers::testing::on_a_host;
 
     #[test]
@@ -173,30 +173,6 @@ mod tests {
             disk::replace_file(&path, damaged).await.unwrap();
             let error = Holes::of(lane).await.err().unwrap().0;
             assert!(error.contains("/HOLES-OF-LANE-3 is damaged"), "{error}");
-        });
-    }
-
-    #[test]
-    fn a_compacted_replica_is_cut_at_its_start() {
-        on_a_core(|shard| async move {
-            let log = log(&shard);
-            for value in ["a", "b"] {
-                log.append(batch(&[value])).await.unwrap();
-            }
-            let (key, id) = (log.key(), log.key().topic);
-            move_to(&shard, id, 0, &[1, 0], LeaderEpoch(4));
-            for (policy, hole, cut) in [
-                ("delete", 1, Some(1)),
-                ("delete", 2, None),
-                ("compact", 1, Some(0)),
-                ("compact", 2, Some(0)),
-            ] {
-                let configs = [("cleanup.policy".into(), policy.into())].into();
-                absorb(&shard, Change::TopicConfigsSet { id, configs });
-                let mut hosted = shard.partitions.get_mut(key).unwrap();
-                hosted.note_hole(Offset(hole));
-                assert_eq!(hosted.first_hole(&shard.image, key), cut.map(Offset));
-            }
         });
     }
 }

@@ -18,6 +18,7 @@ mod following;
 mod holes;
 mod leading;
 mod mirrors;
+mod second_logs;
 mod sources;
 
 use std::cell::RefCell;
@@ -26,6 +27,7 @@ use std::collections::BTreeMap;
 use streambus_planted as planted;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
+use streambus_rules::partition::life::{AssignedRole, FetchStep, ReplicaState};
 use streambus_rules::partition::{LogTail, Overlap};
 use streambus_shards::Buf;
 use streambus_shards::sync::{Notified, Notify};
@@ -47,6 +49,8 @@ pub use leading::catch_up;
 pub use leading::{FollowingNode, NextRequest};
 pub(super) use leading::{LeaderReplicas, LeaderSide};
 pub(super) use mirrors::HostedMirror;
+pub use second_logs::held_ends;
+pub(super) use second_logs::{SecondLogs, SideLog, drop_side_logs, sealed};
 pub(super) use sources::ReplicaSources;
 pub use sources::Source;
 
@@ -62,6 +66,15 @@ pub(super) enum ReplicaRole {
     Led(Box<LeaderReplicas>),
     /// Another node leads it.
     Followed(FollowerReplica),
+}
+
+impl ReplicaRole {
+    pub(super) fn assigned(&self) -> AssignedRole {
+        match self {
+            ReplicaRole::None | ReplicaRole::Led(_) => AssignedRole::Leader,
+            ReplicaRole::Followed(_) => AssignedRole::Follower,
+        }
+    }
 }
 
 /// Partitions about which there is something to tell the other end of a connection.
@@ -279,8 +292,7 @@ impl HostedPartition {
 
     /// Whether this is a follower whose log continues its leader's.
     pub(super) fn is_replicating(&self) -> bool {
-        matches!(&self.replicas, ReplicaRole::Followed(followed) if followed.is_replicating())
-            && !self.is_being_cut()
+        self.life.state() == ReplicaState::Follower(FetchStep::Fetching)
     }
 
     /// Whether other nodes have replicas.

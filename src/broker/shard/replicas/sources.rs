@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use streambus_metadata::{MoveStage, NodeId, PartitionPlace};
+use streambus_metadata::{MoveStage, NodeId, NodeView, PartitionPlace};
 use streambus_proto::partition::PartitionKey;
 use streambus_rules::partition::Partition;
 use streambus_shards::now;
@@ -73,6 +73,11 @@ impl ReplicaSources {
             }
             came.await;
         }
+    }
+
+    /// This node.
+    pub(crate) fn node(&self) -> NodeId {
+        self.image.with(NodeView::node)
     }
 
     pub(crate) fn replica_counts(&self, key: PartitionKey) -> ReplicaCounts {

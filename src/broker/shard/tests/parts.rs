@@ -1,7 +1,10 @@
 //! The rules of a hosted partition and of its reader.
 
+use std::cell::RefMut;
+
 use super::*;
 use crate::replicas::{Caching, Holes};
+use streambus_rules::partition::life::{AssignedRole, Truncation};
 
 /// A partition that this core leads.
 fn led_partition(shard: &Rc<Shard>) -> PartitionKey {
@@ -26,10 +29,11 @@ async fn written_partition(shard: &Rc<Shard>) -> PartitionKey {
 fn a_partition_is_not_served_during_its_cut() {
     on_a_core(|shard| async move {
         let key = led_partition(&shard);
-        shard.partitions.get_mut(key).unwrap().begin_cut(key);
+        let life = || RefMut::map(shard.partitions.get_mut(key).unwrap(), |it| &mut it.life);
+        life().begin_truncation(Truncation::To(Offset(0)));
         assert!(shard.partitions.led(key).is_none());
         assert!(shard.partitions.readable(key, ReadFrom::Here).is_none());
-        shard.partitions.get_mut(key).unwrap().end_cut(key);
+        life().end_truncation(AssignedRole::Leader);
         assert!(shard.partitions.led(key).is_some());
     });
 }
@@ -40,8 +44,8 @@ fn a_partition_has_one_cut_at_a_time() {
     on_a_core(|shard| async move {
         let key = led_partition(&shard);
         let mut hosted = shard.partitions.get_mut(key).unwrap();
-        hosted.begin_cut(key);
-        hosted.begin_cut(key);
+        hosted.life.begin_truncation(Truncation::To(Offset(0)));
+        hosted.life.begin_truncation(Truncation::To(Offset(0)));
     });
 }
 
@@ -63,14 +67,14 @@ fn a_hole_counts_only_in_a_replica_that_is_not_complete() {
         let key = written_partition(&shard).await;
         let with_hole = |start| {
             let mut hosted = shard.partitions.get_mut(key).unwrap();
-            hosted.note_hole(start);
-            let first = hosted.first_hole(&shard.image, key);
-            (first, hosted.is_whole(&shard.image, key))
+            hosted.life.note_hole(start);
+            let intact_end = hosted.intact_end(&shard.image, key);
+            (intact_end, hosted.is_whole(&shard.image, key))
         };
-        assert_eq!(with_hole(Offset(1)), (None, true));
+        assert_eq!(with_hole(Offset(1)), (Offset(3), true));
         move_to(&shard, key.topic, 0, &[1, 0], LeaderEpoch(4));
-        assert_eq!(with_hole(Offset(1)), (Some(Offset(1)), false));
-        assert_eq!(with_hole(Holes::AT_THE_END), (None, true));
+        assert_eq!(with_hole(Offset(1)), (Offset(1), false));
+        assert_eq!(with_hole(Holes::AT_THE_END), (Offset(3), true));
     });
 }
 

@@ -8,6 +8,7 @@ mod metrics;
 mod retention;
 mod shortfalls;
 mod space;
+mod tombstones;
 
 pub(super) use checkpoints::Checkpoints;
 pub use deleted_topics::{keep_forgetting, keep_reporting_dropped};
@@ -18,3 +19,4 @@ pub(super) use retention::Retention;
 pub use shortfalls::keep_logging_shortfalls;
 pub use space::{DiskSpace, Space};
 pub use space::{HANGS_AFTER, tend_lanes};
+pub(super) use tombstones::TombstoneKeeper;

@@ -18,7 +18,7 @@ use crate::refused::RefusedBatches;
 
 /// How often retention by size and by key is applied. A fast producer can fill a disk within
 /// minutes, and looking at a partition costs about a microsecond.
-const EVERY: Duration = Duration::from_secs(10);
+pub(super) const EVERY: Duration = Duration::from_secs(10);
 
 /// A smaller difference between the two times of the clock is only the length of a pass.
 const JUMP_MS_MIN: i64 = 60_000;
@@ -79,7 +79,7 @@ impl Retention {
             return;
         }
         let times = (now_ms, self.clock.late_ms());
-        clean(&hosted, key, times, self.image.is_moving(key));
+        clean(&hosted, key, times, &self.image);
         if hosted.is_led() {
             remove_old(&mut hosted, key, now_ms, by_age);
             hosted.tell_positions(key);
@@ -123,12 +123,12 @@ fn age_limit_ms(hosted: &HostedPartition) -> Option<u64> {
 }
 
 /// Removes records whose key has a newer one, if the topic wants that. Each replica does this by
-/// itself. A replica that `is_moving` keeps its tombstones, because its copy may lack them.
+/// itself.
 fn clean(
     hosted: &HostedPartition,
     key: PartitionKey,
     (now_ms, late_ms): (i64, i64),
-    is_moving: bool,
+    image: &CoreImage,
 ) {
     let settings = hosted.settings();
     if !settings.cleanup_policy.compact {
@@ -136,17 +136,31 @@ fn clean(
     }
     let jump_ms = Some(late_ms.saturating_sub(now_ms)).filter(|ms| *ms >= JUMP_MS_MIN);
     let jump_ms = jump_ms.unwrap_or(0);
+    // The copy of a move, or a replica that is out of sync, may lack any of them.
+    let keeps_tombstones = image.is_moving(key) || !hosted.all_replicas_are_in_sync();
+    let mut limit = image.with(|image| image.removable_tombstones_end(key));
+    if planted::on("trust-each-leader-with-tombstones") {
+        limit = None;
+    }
+    if planted::on("clean-ahead-of-the-slowest") {
+        limit = None;
+    }
+    let removable_end = if keeps_tombstones {
+        Offset(0)
+    } else {
+        limit.unwrap_or(Offset(i64::MAX))
+    };
     let policy = CleanPolicy {
         min_compaction_lag_ms: settings.min_compaction_lag_ms,
         max_compaction_lag_ms: settings.max_compaction_lag_ms,
         min_cleanable_dirty_ppm: settings.min_cleanable_dirty_ratio.0,
         // A tombstone's time must not be over when a clock that was set back returns.
         delete_retention_ms: settings.delete_retention_ms.saturating_add(jump_ms),
-        keeps_tombstones: is_moving || !hosted.all_replicas_are_in_sync(),
+        removable_tombstones_end: removable_end,
     };
     let mut decided = hosted.partition.last_stable_offset();
     // A follower that lags within the ISR must still get each tombstone and marker.
-    if !planted::on("clean-ahead-of-the-slowest") && !policy.keeps_tombstones {
+    if !planted::on("clean-ahead-of-the-slowest") && !keeps_tombstones {
         decided = decided.min(hosted.held_by_all().unwrap_or(decided));
     }
     hosted.lane().clean(key, policy, decided, now_ms);

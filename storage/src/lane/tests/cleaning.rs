@@ -29,7 +29,7 @@ pub(super) const POLICY: CleanPolicy = CleanPolicy {
     max_compaction_lag_ms: i64::MAX,
     min_cleanable_dirty_ppm: 100_000,
     delete_retention_ms: 0,
-    keeps_tombstones: false,
+    removable_tombstones_end: Offset(i64::MAX),
 };
 
 fn cleaning(seed: u64) -> LaneConfig {

@@ -371,7 +371,7 @@ impl Life {
             max_compaction_lag_ms: [i64::MAX, i64::MAX, 1_000][self.below(3) as usize],
             min_cleanable_dirty_ppm: [0, 100_000, 300_000][self.below(3) as usize],
             delete_retention_ms: [0, 500, i64::MAX / 2][self.below(3) as usize],
-            keeps_tombstones: false,
+            removable_tombstones_end: Offset(i64::MAX),
         };
         let decided = Offset(known.last_stable());
         self.lane.clean(key, policy, decided, self.now_ms);

@@ -11,7 +11,7 @@ const POLICY: CleanPolicy = CleanPolicy {
     max_compaction_lag_ms: i64::MAX,
     min_cleanable_dirty_ppm: 1_000_000,
     delete_retention_ms: 1_000_000,
-    keeps_tombstones: false,
+    removable_tombstones_end: Offset(i64::MAX),
 };
 
 fn record(name: &str, value: Option<&str>) -> Vec<u8> {

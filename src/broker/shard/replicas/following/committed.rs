@@ -7,11 +7,13 @@
 //!
 //! This needs cluster version 2. Before it, the metadata do not say that an election was unclean.
 
-use streambus_metadata::SECOND_VERSION;
+use streambus_metadata::{SECOND_VERSION, SIXTH_VERSION};
 use streambus_planted as planted;
 use streambus_proto::ids::Offset;
 use streambus_proto::mirror::MirrorState;
 use streambus_proto::partition::PartitionKey;
+use streambus_rules::partition::custody::Proof;
+use streambus_rules::partition::life::OtherCopies;
 
 use crate::hosted::HostedPartition;
 use crate::replicas::checks::would_hide_a_planted_bug;
@@ -49,6 +51,49 @@ impl FollowerSide {
         let kept = committed
             .filter(|one| !prefers_leader && !self.image.may_be_dropped(key, one.tail.epoch));
         kept.map_or(Offset(0), |one| one.tail.end)
+    }
+
+    /// What the metadata say about the other replicas of a partition.
+    pub(super) fn other_copies(&self, hosted: &HostedPartition, key: PartitionKey) -> OtherCopies {
+        if self.is_for_moves {
+            // The replica in the old lane has all that its copy has, and keeps its tombstones.
+            return OtherCopies {
+                proof: Proof::Successor,
+                tombstones_kept_from: Some(Offset(0)),
+            };
+        }
+        self.image.with(|image| {
+            let is_given_up = hosted.settings().unclean_leader_election_enable
+                || hosted.mirror.state == MirrorState::Cutting;
+            // Earlier versions have no second log, and neither has a log that the store continues.
+            let has_no_choice = image.version() < SIXTH_VERSION || hosted.has_freed();
+            let proof = match image.place(key) {
+                _ if is_given_up => Proof::GivenUp,
+                _ if has_no_choice => Proof::Leader(hosted.partition.log_end()),
+                // A complete replica may be elected at any moment.
+                Some(place) if !place.is_complete_on(image.node()) => Proof::Replicas {
+                    holders: image.holders(key, place),
+                    assigned: image.settled_replicas(key.topic, key.index),
+                },
+                _ => Proof::None,
+            };
+            OtherCopies {
+                proof,
+                tombstones_kept_from: image.tombstones_kept_from(key),
+            }
+        })
+    }
+
+    /// The offset before which a record of this log may have replaced an older one of its key.
+    pub(super) fn compacted_until(&self, hosted: &HostedPartition, key: PartitionKey) -> Offset {
+        let log = &hosted.partition;
+        // The log may be the copy of a compacted one, and a crash may have lowered its watermark.
+        let last_epoch = hosted.tail_at(key, log.log_end()).epoch;
+        if self.image.may_be_dropped(key, last_epoch) {
+            return log.log_end();
+        }
+        let cleaned_end = hosted.lane().cleaned_end(key).unwrap_or_default();
+        cleaned_end.max(log.high_watermark())
     }
 
     pub(super) fn log_refused_cut(&self, key: PartitionKey, from: Offset, kept_until: Offset) {

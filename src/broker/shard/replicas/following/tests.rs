@@ -160,7 +160,7 @@ fn a_compacted_replica_that_may_be_old_stays_only_if_it_gets_every_later_record(
             absorb(shard, Change::TopicConfigsSet { id, configs });
             follower.receive(read_at(0, (0, 2), 0)).await;
             sleep(Duration::from_secs(1)).await;
-            shard.partitions.get_mut(key).unwrap().note_hole(hole);
+            shard.partitions.get_mut(key).unwrap().life.note_hole(hole);
             assert_eq!(follower.reconnect().await, Some(2));
             let batches = sent.iter().map(|(span, epoch)| batch_at(*span, *epoch));
             let content = Content::Batches {

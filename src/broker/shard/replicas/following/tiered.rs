@@ -6,9 +6,10 @@ use streambus_planted as planted;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
 use streambus_rules::partition::custody::Proof;
+use streambus_rules::partition::life::FetchStep;
 use streambus_shards::{sleep, spawn};
 
-use super::{FollowerSide, LONG_PAUSE, Step, followed};
+use super::{FollowerSide, LONG_PAUSE, followed};
 use crate::replicas::Source;
 
 impl FollowerSide {
@@ -27,10 +28,11 @@ impl FollowerSide {
             .tier
             .clone()
             .filter(|tier| tier.head().end >= leaders_start);
-        let Some(replica) = followed(&mut hosted, &source.outbox, epoch) else {
+        if followed(&mut hosted, &source.outbox, epoch).is_none() {
             return;
-        };
-        replica.step = Step::Later;
+        }
+        self.abandon_recopy(&mut hosted, key);
+        hosted.life.go_to(FetchStep::BackingOff);
         let (follower, source) = (Rc::clone(self), source.clone());
         spawn(async move {
             // Without a head that reaches so far, the metadata of this node are behind.
@@ -42,8 +44,8 @@ impl FollowerSide {
                 sleep(LONG_PAUSE).await;
             }
             let waits = follower.partitions.get_mut(key).is_some_and(|mut hosted| {
-                followed(&mut hosted, &source.outbox, epoch)
-                    .is_some_and(|it| it.step == Step::Later)
+                followed(&mut hosted, &source.outbox, epoch).is_some()
+                    && hosted.life.step() == Some(FetchStep::BackingOff)
             });
             if waits {
                 follower.ask_later(&source, key, epoch);

@@ -1,0 +1,117 @@
+//! Lets a follower copy records again while it keeps its own: see [`super::super::second_logs`].
+
+use std::rc::Rc;
+
+use streambus_proto::partition::PartitionKey;
+use streambus_proto::records::BatchView;
+use streambus_rules::partition::life::{FetchAction, Truncation};
+use streambus_rules::partition::{LogTail, Overlap};
+use streambus_storage::AppendError;
+
+use super::{FollowerSide, ReplicateOutcome};
+use crate::hosted::HostedPartition;
+use crate::replicas::second_logs::{SideLog, removed_bytes};
+
+/// What a replica that recopies asks its leader to continue.
+pub(super) fn second_tail(
+    hosted: &HostedPartition,
+    key: PartitionKey,
+    truncation: Truncation,
+) -> LogTail {
+    let second = SideLog::Second.of(key);
+    let start = truncation.offset();
+    let epochs = hosted.lane().leader_epochs(second);
+    LogTail {
+        end: hosted.lane().ends(second).map_or(start, |ends| ends.end),
+        epoch: epochs.last().map(|(leader_epoch, _)| *leader_epoch),
+    }
+}
+
+impl FollowerSide {
+    /// Returns whether the recopy can begin now. If not, the replica is a follower again.
+    pub(super) fn begin_recopy(
+        &self,
+        hosted: &mut HostedPartition,
+        key: PartitionKey,
+        truncation: Truncation,
+    ) -> bool {
+        let bytes = removed_bytes(hosted.lane(), key, truncation);
+        let can_begin = self.second_logs.discard(key, hosted.lane_number())
+            && self.second_logs.has_room(hosted, key, bytes);
+        if !can_begin {
+            hosted.life.abandon_recopy();
+        }
+        can_begin
+    }
+
+    /// Gives up a recopy, and frees its space.
+    pub(super) fn abandon_recopy(&self, hosted: &mut HostedPartition, key: PartitionKey) {
+        hosted.life.abandon_recopy();
+        self.second_logs.discard(key, hosted.lane_number());
+    }
+
+    /// The leader can't continue the second log.
+    pub(super) fn recopy_differs(
+        &self,
+        hosted: &mut HostedPartition,
+        key: PartitionKey,
+        overlap: Overlap,
+    ) -> FetchAction {
+        match overlap {
+            Overlap::Nothing(start) if self.second_logs.discard(key, hosted.lane_number()) => {
+                hosted.life.restart_recopy(start);
+            }
+            _ => self.abandon_recopy(hosted, key),
+        }
+        FetchAction::BackOff
+    }
+
+    pub(super) fn append_to_second_log(
+        &self,
+        hosted: &mut HostedPartition,
+        key: PartitionKey,
+        batch: &BatchView<'_>,
+    ) -> ReplicateOutcome {
+        let lane = Rc::clone(hosted.lane());
+        let second = SideLog::Second.of(key);
+        // The replicas that serve get the last free space.
+        let appended = if self.space.is_nearly_full(&lane, &self.metrics) {
+            Err(AppendError::NoSpace)
+        } else {
+            lane.append_replica(second, batch)
+        };
+        match appended {
+            Ok(_) => ReplicateOutcome::Appended,
+            Err(AppendError::Full) => ReplicateOutcome::Full(lane),
+            Err(refused) => {
+                if refused == AppendError::NoSpace {
+                    // The rest is of unknown size. Doubling bounds the number of attempts.
+                    let bytes = lane.size_bytes(second).unwrap_or(0);
+                    self.second_logs.await_room(key, 2 * bytes);
+                }
+                self.abandon_recopy(hosted, key);
+                ReplicateOutcome::Refused(refused)
+            }
+        }
+    }
+
+    /// Replaces the first log with the second, which has each committed record. Returns `false` if
+    /// the disk has no room for that.
+    pub(super) fn finish_recopy(
+        &self,
+        hosted: &mut HostedPartition,
+        key: PartitionKey,
+        truncation: Truncation,
+    ) -> bool {
+        let lane = hosted.lane();
+        let copied = lane.size_bytes(SideLog::Second.of(key)).unwrap_or(0);
+        let growth = copied.saturating_sub(removed_bytes(lane, key, truncation));
+        if !self.second_logs.has_room(hosted, key, growth) {
+            self.second_logs.await_room(key, copied + growth);
+            self.abandon_recopy(hosted, key);
+            return false;
+        }
+        self.cuts.replace_with_second_log(hosted, key);
+        true
+    }
+}
