@@ -9,10 +9,11 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
+use aws_lc_rs::signature::{ECDSA_P521_SHA512_FIXED, UnparsedPublicKey};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use jsonwebtoken::DecodingKey;
 use jsonwebtoken::jwk::{AlgorithmParameters, Jwk, PublicKeyUse};
+use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey};
 use serde_json::Value;
 use streambus_auth::files;
 use streambus_auth::tls;
@@ -31,13 +32,40 @@ const SET_BYTES_MAX: u64 = 1 << 20;
 /// The least time between two fetches, so that tokens with invented keys cannot flood the issuer.
 const FETCH_PAUSE: Duration = Duration::from_secs(if cfg!(test) { 0 } else { 10 });
 const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// The algorithm that `jsonwebtoken` lacks.
+const ES512: &str = "ES512";
 
 /// One key of the set.
 pub(crate) struct SigningKey {
     pub(crate) id: Option<String>,
     /// The algorithm that the set allows for it, if it names one.
-    pub(crate) algorithm: Option<String>,
-    pub(crate) key: DecodingKey,
+    algorithm: Option<String>,
+    key: DecodingKey,
+}
+
+impl SigningKey {
+    /// The key decides the algorithm. A token only chooses within the key's family.
+    pub(crate) fn allows(&self, algorithm: &str) -> bool {
+        let family = match algorithm {
+            ES512 => Some(AlgorithmFamily::Ec),
+            other => other.parse().ok().map(Algorithm::family),
+        };
+        family == Some(self.key.family())
+            && self.algorithm.as_ref().is_none_or(|own| own == algorithm)
+    }
+
+    /// Whether a signature in base64 is this key's, for an algorithm that it allows.
+    pub(crate) fn has_signed(&self, algorithm: &str, message: &[u8], signature: &str) -> bool {
+        if algorithm == ES512 {
+            let point = self.key.try_get_as_bytes().unwrap_or_default();
+            let key = UnparsedPublicKey::new(&ECDSA_P521_SHA512_FIXED, point);
+            let signature = URL_SAFE_NO_PAD.decode(signature);
+            return signature.is_ok_and(|signature| key.verify(message, &signature).is_ok());
+        }
+        algorithm.parse().is_ok_and(|algorithm| {
+            jsonwebtoken::crypto::verify(signature, message, &self.key, algorithm).unwrap_or(false)
+        })
+    }
 }
 
 /// The public keys for signatures in a set. Others are left out: with a symmetric one, whoever can
@@ -46,7 +74,10 @@ fn parse(bytes: &[u8]) -> Result<Vec<SigningKey>, String> {
     let set: Value =
         serde_json::from_slice(bytes).map_err(|error| format!("is not JSON: {error}"))?;
     let key = |entry: &Value| {
-        let mut jwk: Jwk = serde_json::from_value(entry.clone()).ok()?;
+        // The library may not know the key's algorithm.
+        let mut fields = entry.as_object()?.clone();
+        fields.remove("alg");
+        let mut jwk: Jwk = serde_json::from_value(fields.into()).ok()?;
         if let AlgorithmParameters::RSA(rsa) = &mut jwk.algorithm {
             (rsa.n, rsa.e) = (shortest(&rsa.n)?, shortest(&rsa.e)?);
         }
@@ -128,7 +159,7 @@ impl SigningKeys {
         }
     }
 
-    /// Has the keys fetched soon, because a token names one that is unknown.
+    /// Has the keys fetched soon, because none of them has signed a token.
     pub(crate) fn miss_one(&self) {
         if let SigningKeys::Address(remote) = self {
             remote.is_stale.store(true, Ordering::Relaxed);

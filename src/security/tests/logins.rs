@@ -301,3 +301,79 @@ fn a_modulus_may_begin_with_a_zero() {
     let token = signed(Algorithm::RS256, "k", &claims, &issuer);
     assert_eq!(bearer(&node, "", &token).unwrap(), "eve");
 }
+
+fn node_with_keys(folder: &Folder, keys: &[Value]) -> NodeSecurity {
+    folder.write("keys", &json!({ "keys": keys }).to_string());
+    let settings = format!("{OAUTH} security.oauth_jwks_file=@keys");
+    folder.load(&settings).unwrap()
+}
+
+#[test]
+fn each_key_with_the_same_id_verifies_its_tokens() {
+    let issuers = [Issuer::new("k"), Issuer::new("k")];
+    let rsa = tls::private_key(issuing::traditional_rsa_key().as_bytes()).unwrap();
+    let rsa = EncodingKey::from_rsa_der(rsa.secret_der());
+    let signers = [
+        (&rsa, Algorithm::RS256),
+        (&rsa, Algorithm::PS256),
+        (&issuers[0].key, Algorithm::ES256),
+        (&issuers[1].key, Algorithm::ES256),
+    ];
+    let keys = signers.map(|(key, algorithm)| {
+        let mut jwk = json!(Jwk::from_encoding_key(key, algorithm).unwrap());
+        jwk["kid"] = "k".into();
+        jwk
+    });
+    let node = node_with_keys(&Folder::new(), &keys);
+    let claims = json!({"iss": "i", "aud": "a", "name": "eve", "exp": 1_000_100});
+    let outcome = |key, algorithm| bearer(&node, "", &signed(algorithm, "k", &claims, key));
+    for (key, algorithm) in signers {
+        assert_eq!(outcome(key, algorithm).unwrap(), "eve", "{algorithm:?}");
+    }
+    let unlisted = outcome(&rsa, Algorithm::RS512).unwrap_err();
+    assert!(unlisted.contains("another algorithm"), "{unlisted}");
+    let foreign = bearer(&node, "", &Issuer::new("k").token(&json!({}))).unwrap_err();
+    assert!(foreign.contains("wrong signature"), "{foreign}");
+}
+
+#[test]
+fn a_token_may_be_signed_with_es512() {
+    use aws_lc_rs::signature::{ECDSA_P521_SHA512_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
+    let new_key = || EcdsaKeyPair::generate(&ECDSA_P521_SHA512_FIXED_SIGNING).unwrap();
+    let key = new_key();
+    let (x, y) = key.public_key().as_ref()[1..].split_at(66);
+    let [x, y] = [x, y].map(|number| URL_SAFE_NO_PAD.encode(number));
+    let jwk = json!({"kty": "EC", "crv": "P-521", "alg": "ES512", "x": x, "y": y});
+    let node = node_with_keys(&Folder::new(), &[jwk]);
+    let token = |key: &EcdsaKeyPair, header: Value| {
+        let claims = json!({"iss": "i", "aud": "a", "name": "eve", "exp": 1_000_100});
+        let parts = [header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string()));
+        let message = parts.join(".");
+        let signature = key.sign(&aws_lc_rs::rand::SystemRandom::new(), message.as_bytes());
+        format!("{message}.{}", URL_SAFE_NO_PAD.encode(signature.unwrap()))
+    };
+    for (signer, header, expected) in [
+        (&key, json!({"alg": "ES512"}), "eve"),
+        (&new_key(), json!({"alg": "ES512"}), "wrong signature"),
+        (&key, json!({"alg": "ES256"}), "another algorithm"),
+        (&key, json!({"alg": "none"}), "another algorithm"),
+        (&key, json!({"alg": "ES512", "kid": "x"}), "unknown key"),
+        (&key, json!({"alg": "ES512", "crit": ["b64"]}), "critical"),
+        (&key, json!(["ES512"]), "malformed"),
+    ] {
+        let found = bearer(&node, "", &token(signer, header)).unwrap_or_else(|reason| reason);
+        assert!(found.contains(expected), "{expected}: {found}");
+    }
+    // Each shorter token, and each token with one other letter, is refused without a panic.
+    let good = token(&key, json!({"alg": "ES512"}));
+    let tokens = node.tokens.as_ref().unwrap();
+    for at in 0..good.len() {
+        let other = if good[at..].starts_with('.') {
+            "A"
+        } else {
+            "."
+        };
+        let changed = [&good[..at], other, &good[at + 1..]].concat();
+        assert!(tokens.verify(&good[..at], 0).is_err() && tokens.verify(&changed, 0).is_err());
+    }
+}
