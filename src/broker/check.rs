@@ -13,7 +13,8 @@ use streambus_shards::{
     BLOCK_BYTES, Backend, BufMut, File, OpenOptions, choose_backend, disk, now, probe, run_alone,
 };
 
-use streambus_security::{NodeSecurity, advice};
+use streambus_security::NodeSecurity;
+use streambus_security::advice::{self, Risk, Severity};
 use streambus_settings::Config;
 use streambus_settings::node::{Advertise, ListenerConfig};
 
@@ -178,10 +179,14 @@ pub fn security(config: &Config) -> Vec<Finding> {
             )];
         }
     };
-    let risks = loaded.risks(config).into_iter();
-    let mut findings: Vec<_> = risks
-        .map(|risk| finding(risk.found, Some((Verdict::Warn, risk.remedy))).vital_if(true))
-        .collect();
+    let judge = |risk: &Risk| {
+        let verdict = match risk.severity {
+            Severity::Refused => Verdict::Fail,
+            Severity::RefusedInNewNode | Severity::Warning => Verdict::Warn,
+        };
+        finding(risk.found.clone(), Some((verdict, risk.remedy))).vital_if(true)
+    };
+    let mut findings: Vec<_> = loaded.risks().iter().map(judge).collect();
     let now = std::time::SystemTime::UNIX_EPOCH
         .elapsed()
         .unwrap_or_default();

@@ -25,6 +25,7 @@ use streambus_telemetry::audit::{AuditLines, audit_queue};
 use streambus_telemetry::{Doorbell, Health, Registry};
 use streambus_tiers::ObjectStore;
 
+mod admission;
 mod control_link;
 mod control_thread;
 mod core;
@@ -52,6 +53,7 @@ pub use self::prepare::{LANE_PREFIX, METADATA_DIR, PreparedNode, Start, Surround
 pub use self::rejoin::{prepare_rejoin, undo_rejoin};
 pub use self::repair::{RepairError, mark_repaired, repair_lane};
 use streambus_broker_config::{CONTROL_CPU_FILE, CorePlan, Topology, choose_io, executor_count};
+use streambus_broker_control::log::MetadataLog;
 use streambus_broker_kafka::Guard;
 use streambus_metadata::{Image, Versions};
 use streambus_settings::Config;
@@ -298,7 +300,12 @@ async fn note_reserved_cpu(directory: &Path) -> Result<(), NodeError> {
 fn secure(config: &Config, registry: &Registry) -> Result<(Guard, Option<AuditLines>), NodeError> {
     let security = NodeSecurity::start(config, registry)
         .map_err(|error| NodeError::Machine(error.to_string()))?;
-    for risk in security.risks(config) {
+    let metadata = Path::new(&config.data.dir).join(METADATA_DIR);
+    // A member's settings are checked once its metadata are open, which also reports their damage.
+    if config.cluster.address.is_none() || matches!(MetadataLog::is_in(&metadata), Ok(false)) {
+        admission::check_settings(&security, None)?;
+    }
+    for risk in security.risks() {
         tracing::warn!("{}; {}", risk.found, risk.remedy);
     }
     let refuses = config.audit.when_full == WhenFull::Refuse;

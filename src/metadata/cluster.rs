@@ -264,6 +264,7 @@ pub(super) fn register(
         ));
     }
     check_advertised(image, node, addresses(registration))?;
+    super::admission::check_registration(image, node, registration)?;
     let registration = Registration {
         broker_epoch: image.index().next().0,
         ..registration.clone()

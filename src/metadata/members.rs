@@ -54,6 +54,7 @@ pub(super) fn join(image: &Image, joining: &JoinRequest) -> Result<Vec<Change>, 
         member.address.clone_from(address);
         return Ok(lists(voters, observers));
     }
+    super::admission::check_join(image)?;
     let node = number(image, *node, address)?;
     let others = image.members().filter(|member| member.node != node);
     if others.count() >= MEMBERS_MAX {

@@ -148,6 +148,10 @@ pub(super) fn finalize(image: &Image, version: u8) -> Result<Vec<Change>, Refusa
             voter.node.0
         ));
     }
+    let obstacle = super::admission::obstacle_to_finalize(image);
+    if let Some(obstacle) = obstacle.filter(|_| version > present) {
+        return refused(obstacle);
+    }
     Ok(Vec::from_iter(
         (version > present).then_some(Change::VersionFinalized { version }),
     ))

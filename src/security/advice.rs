@@ -2,11 +2,13 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 use std::time::Duration;
 
 use streambus_auth::Mechanism;
 use streambus_settings::Config;
 use streambus_settings::node::ListenerConfig;
+use streambus_settings::protection::Protection;
 use streambus_settings::security::{AuditOutput, ClientAuth};
 
 use crate::certificates::TlsFiles;
@@ -147,6 +149,49 @@ pub struct Risk {
     pub found: String,
     /// What to do.
     pub remedy: &'static str,
+    /// Whether the node starts with it.
+    pub severity: Severity,
+}
+
+/// What a [`Risk`] does to the start of a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Severity {
+    /// The user has asked for exactly this, or it opens nothing.
+    Warning,
+    /// It is a step in securing a running cluster, so only a member of one starts with it.
+    RefusedInNewNode,
+    /// The node does not start, except during an upgrade that is not finalized.
+    Refused,
+}
+
+/// The risks that were found so far.
+#[derive(Default)]
+struct Risks(Vec<Risk>);
+
+impl Risks {
+    fn add(&mut self, severity: Severity, found: String, remedy: &'static str) {
+        self.0.push(Risk {
+            found,
+            remedy,
+            severity,
+        });
+    }
+
+    fn warn(&mut self, is_there: bool, found: impl Into<String>, remedy: &'static str) {
+        if is_there {
+            self.add(Severity::Warning, found.into(), remedy);
+        }
+    }
+
+    /// Adds a risk that is only a warning if a setting allows it.
+    fn refuse_unless(&mut self, is_allowed: bool, found: String, remedy: &'static str) {
+        let severity = if is_allowed {
+            Severity::Warning
+        } else {
+            Severity::Refused
+        };
+        self.add(severity, found, remedy);
+    }
 }
 
 fn is_local(host: &str) -> bool {
@@ -158,137 +203,191 @@ fn identifies(listener: &ListenerConfig) -> bool {
     !listener.sasl.0.is_empty() || listener.tls_client_auth == ClientAuth::Required
 }
 
-/// All unsafe combinations in the settings.
-pub fn risks(config: &Config) -> Vec<Risk> {
-    let mut risks = Vec::new();
-    let mut risk = |is_there: bool, found: String, remedy| {
-        risks.extend(is_there.then_some(Risk { found, remedy }));
-    };
+fn is_anonymous_super(config: &Config) -> bool {
+    let mut names = config.security.super_user_names();
+    names.any(|name| name == "ANONYMOUS")
+}
+
+/// Whether other machines can reach the port for nodes, directly or through a proxy.
+fn has_public_node_port(config: &Config) -> bool {
+    let cluster = &config.cluster;
+    let addresses = cluster.address.iter().chain(&cluster.listen_address);
+    let mut hosts = addresses.filter_map(|address| Some(address.rsplit_once(':')?.0));
+    cluster.address.is_some() && hosts.any(|host| !is_local(host))
+}
+
+/// Whether other nodes must prove who they are.
+fn needs_proof(config: &Config) -> bool {
+    let is_secured = config.security.authorize || config.listeners.values().any(identifies);
+    is_secured && has_public_node_port(config) && !config.cluster.trust_network
+}
+
+fn has_proof(config: &Config) -> bool {
+    config.cluster.tls_cert_file.is_some() || config.cluster.secret_file.is_some()
+}
+
+/// What the settings protect. `risks` are their [`risks`].
+pub(crate) fn protection(config: &Config, risks: &[Risk]) -> Protection {
     let security = &config.security;
-    let anonymous_is_super = security.super_user_names().any(|name| name == "ANONYMOUS");
+    let limits_anonymous = config.listeners.values().all(identifies)
+        || (security.authorize && !is_anonymous_super(config));
+    let denies_by_default = security.authorize && !security.allow_everyone_if_no_acl_found;
+    let demands_proof = has_proof(config) && config.cluster.tls_required;
+    let is_unsafe = risks.iter().any(|risk| risk.severity == Severity::Refused);
+    Protection::default()
+        .with(Protection::ACLS, security.authorize)
+        .with(Protection::LIMITS_ANONYMOUS, limits_anonymous)
+        .with(Protection::DENIES_BY_DEFAULT, denies_by_default)
+        .with(Protection::MAY_BE_WEAKER, security.allow_weaker_node)
+        .with(Protection::NEEDS_PROOF, needs_proof(config))
+        .with(Protection::DEMANDS_PROOF, demands_proof)
+        .with(Protection::SECRET, config.cluster.secret_file.is_some())
+        .with(Protection::UNSAFE, is_unsafe)
+}
+
+/// All unsafe combinations in the settings.
+pub(crate) fn risks(config: &Config) -> Vec<Risk> {
+    let mut risks = Risks::default();
+    let security = &config.security;
     for (name, listener) in &config.listeners {
-        listener_risks(
-            name,
-            listener,
-            security.authorize && !anonymous_is_super && !security.allow_everyone_if_no_acl_found,
-            &mut risk,
-        );
+        add_listener_risks(name, listener, config, &mut risks);
     }
-    let any_identifies = config.listeners.values().any(identifies);
-    risk(
-        any_identifies && !security.authorize,
-        "clients log in, but every user may do everything".to_owned(),
+    risks.warn(
+        config.listeners.values().any(identifies) && !security.authorize,
+        "clients log in, but every user may do everything",
         "set security.authorize = true, and create ACLs",
     );
-    risk(
+    risks.warn(
         security.authorize && security.super_user_names().next().is_none(),
-        "ACLs are in force, and no user is a super user".to_owned(),
+        "ACLs are in force, and no user is a super user",
         "set security.admin_user and security.admin_password_file, or security.super_users",
     );
-    risk(
-        security.authorize && anonymous_is_super,
-        "User:ANONYMOUS is a super user, so clients that do not log in may do everything"
-            .to_owned(),
+    risks.warn(
+        security.authorize && is_anonymous_super(config),
+        "User:ANONYMOUS is a super user, so clients that do not log in may do everything",
         "remove it from security.super_users once all clients log in",
     );
-    risk(
+    risks.warn(
         security.authorize && security.allow_everyone_if_no_acl_found,
-        "what has no ACL is open: while the cluster has none, every user can grant any right"
-            .to_owned(),
+        "what has no ACL is open: while the cluster has none, every user can grant any right",
         "give the cluster an ACL; unset security.allow_everyone_if_no_acl_found once all users have theirs",
     );
-    let cluster = &config.cluster;
-    let host = cluster
-        .address
-        .as_deref()
-        .and_then(|address| address.rsplit_once(':'));
-    let has_tls = cluster.tls_cert_file.is_some();
-    risk(
-        host.is_some_and(|(host, _)| !is_local(host) || security.authorize)
-            && !(has_tls && cluster.tls_required),
-        "cluster.address takes connections without TLS: whoever reaches it can act as a node"
-            .to_owned(),
-        "set cluster.tls_cert_file, tls_key_file and tls_ca_file, and leave cluster.tls_required on",
+    risks.warn(
+        security.allow_weaker_node,
+        "this node may lack ACLs or logins that the other nodes have",
+        "unset security.allow_weaker_node once all nodes have the same settings",
     );
-    delegation_risks(config, &mut risk);
-    http_risks(config, &mut risk);
-    for path in secret_files(config) {
-        let is_open =
-            std::fs::metadata(path).is_ok_and(|file| file.permissions().mode() & 0o004 != 0);
-        risk(
-            is_open,
-            format!("every user of this machine can read {path}"),
-            "chmod o-r it",
-        );
-    }
-    risks
-}
-
-fn delegation_risks(config: &Config, risk: &mut impl FnMut(bool, String, &'static str)) {
+    add_node_port_risk(config, &mut risks);
     let mut offered = config.listeners.values().flat_map(|one| &one.sasl.0);
-    risk(
-        config.security.delegation_token_key_file.is_some()
+    risks.warn(
+        security.delegation_token_key_file.is_some()
             && !offered.any(|name| name.starts_with("SCRAM")),
-        "delegation tokens log in with SCRAM, which no listener offers".to_owned(),
+        "delegation tokens log in with SCRAM, which no listener offers",
         "add SCRAM-SHA-512 to the sasl of a listener",
     );
+    add_http_risks(config, &mut risks);
+    for path in secret_files(config) {
+        if is_readable_by_all(Path::new(path)) {
+            risks.refuse_unless(
+                security.allow_readable_secrets,
+                format!("every user of this machine can read {path}"),
+                "chmod o-r it; security.allow_readable_secrets = true accepts the risk",
+            );
+        }
+    }
+    risks.0
 }
 
-fn http_risks(config: &Config, risk: &mut impl FnMut(bool, String, &'static str)) {
-    let (admin, security) = (&config.admin, &config.security);
+fn add_node_port_risk(config: &Config, risks: &mut Risks) {
+    let cluster = &config.cluster;
+    let Some(address) = &cluster.address else {
+        return;
+    };
+    let matters = has_public_node_port(config) || config.security.authorize;
+    if !matters || (has_proof(config) && cluster.tls_required) {
+        return;
+    }
+    let found = format!("whoever reaches cluster.address {address} can act as a node");
+    if !has_proof(config) {
+        let remedy = "give all nodes the same cluster.secret_file, or certificates in cluster.tls_cert_file; cluster.trust_network = true says that only nodes can reach it";
+        return risks.refuse_unless(!needs_proof(config), found, remedy);
+    }
+    let severity = if needs_proof(config) {
+        Severity::RefusedInNewNode
+    } else {
+        Severity::Warning
+    };
+    let remedy =
+        "remove cluster.tls_required = false, which is only for the restarts of a running cluster";
+    risks.add(severity, found, remedy);
+}
+
+fn add_http_risks(config: &Config, risks: &mut Risks) {
+    let admin = &config.admin;
+    let has_passwords = config.security.admin_user.is_some()
+        || config.listeners.values().any(|one| !one.sasl.0.is_empty());
+    if !has_passwords || admin.tls_cert_file.is_some() {
+        return;
+    }
     let is_public = |address: &&String| {
         address
             .parse::<SocketAddr>()
             .is_ok_and(|it| !it.ip().to_canonical().is_loopback())
     };
     let of_admin = Some(&admin.address).filter(|it| admin.enabled && is_public(it));
-    risk(
-        of_admin.is_some() && security.authorize && admin.tls_client_auth != ClientAuth::Required,
-        format!(
-            "the metrics at {} show names of topics and groups to everybody",
-            admin.address
-        ),
-        "let a firewall or a NetworkPolicy guard the port; admin.tls_client_auth = \"required\" also does, but fails probes that have no certificate, as on Kubernetes",
-    );
-    let has_passwords = security.admin_user.is_some()
-        || config.listeners.values().any(|one| !one.sasl.0.is_empty());
     let of_registry = config.registry.address.as_ref().filter(is_public);
     for (server, address) in [("admin server", of_admin), ("schema registry", of_registry)] {
         let Some(address) = address else { continue };
-        risk(
-            has_passwords && admin.tls_cert_file.is_none(),
+        risks.refuse_unless(
+            config.security.allow_clear_text_http,
             format!("the {server} at {address} takes passwords or tokens in clear text"),
-            "set admin.tls_cert_file and admin.tls_key_file",
+            "set admin.tls_cert_file and admin.tls_key_file; security.allow_clear_text_http = true accepts the risk",
         );
     }
 }
 
-fn listener_risks(
-    name: &str,
-    listener: &ListenerConfig,
-    limits_strangers: bool,
-    risk: &mut impl FnMut(bool, String, &'static str),
-) {
-    let (is_public, has_tls) = (!is_local(&listener.host), listener.tls_cert_file.is_some());
+fn add_listener_risks(name: &str, listener: &ListenerConfig, config: &Config, risks: &mut Risks) {
+    let security = &config.security;
+    let limits_strangers = security.authorize
+        && !is_anonymous_super(config)
+        && !security.allow_everyone_if_no_acl_found;
+    let is_public = !is_local(&listener.host);
     let at = format!("listener {name} at {}", listener.host);
-    risk(
+    risks.warn(
         is_public && !identifies(listener) && !limits_strangers,
         format!("{at} is open: whoever reaches it may do everything"),
         "set its sasl and security.authorize; `streambus security init` writes such settings",
     );
+    if listener.tls_cert_file.is_some() {
+        return;
+    }
     let is_clear = ["PLAIN", "OAUTHBEARER"]
         .iter()
         .any(|one| listener.sasl.contains(one));
-    risk(
-        is_clear && !has_tls,
-        format!("{at} takes passwords or tokens in clear text: PLAIN or OAUTHBEARER without TLS"),
-        "set its tls_cert_file and tls_key_file",
-    );
-    risk(
-        is_public && !is_clear && identifies(listener) && !has_tls,
+    if is_clear {
+        risks.refuse_unless(
+            !is_public || security.allow_clear_text_sasl,
+            format!(
+                "{at} takes passwords or tokens in clear text: PLAIN or OAUTHBEARER without TLS"
+            ),
+            "set its tls_cert_file and tls_key_file; security.allow_clear_text_sasl = true accepts the risk",
+        );
+    }
+    risks.warn(
+        is_public && !is_clear && identifies(listener),
         format!("{at} has no TLS: others on the network can read and take over connections"),
         "set its tls_cert_file and tls_key_file",
     );
+}
+
+/// Whether all users may read a file, and may enter each directory above it.
+fn is_readable_by_all(path: &Path) -> bool {
+    let allows = |path: &Path, bit: u32| {
+        std::fs::metadata(path).is_ok_and(|it| it.permissions().mode() & bit != 0)
+    };
+    path.canonicalize().is_ok_and(|path| {
+        allows(&path, 0o004) && path.ancestors().skip(1).all(|above| allows(above, 0o001))
+    })
 }
 
 fn secret_files(config: &Config) -> std::collections::BTreeSet<&String> {
@@ -298,6 +397,7 @@ fn secret_files(config: &Config) -> std::collections::BTreeSet<&String> {
         .flat_map(|one| [&one.tls_key_file, &one.tls_key_password_file]);
     let others = [
         &config.cluster.tls_key_file,
+        &config.cluster.secret_file,
         &config.admin.tls_key_file,
         &config.security.admin_password_file,
         &config.security.kerberos_keytab_file,

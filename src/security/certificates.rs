@@ -305,20 +305,18 @@ impl NodeTrial {
     }
 }
 
-/// Mutual TLS between nodes.
+/// Mutual TLS between nodes, by their certificates.
 #[derive(Debug)]
 pub struct NodeTls {
     pub(crate) loaded: Watched<LoadedTls>,
     subjects: Option<Regex>,
-    /// Whether nodes without TLS are refused.
-    pub is_required: bool,
 }
 
 impl NodeTls {
     pub(crate) fn load(
         config: &ClusterConfig,
         ciphers: &Ciphers,
-    ) -> Result<Option<Arc<NodeTls>>, SecurityError> {
+    ) -> Result<Option<NodeTls>, SecurityError> {
         let subjects = config.tls_node_subjects.as_deref().map(|pattern| {
             crate::java_regex::whole(pattern)
                 .map_err(|reason| SecurityError::of("cluster.tls_node_subjects", reason))
@@ -337,11 +335,7 @@ impl NodeTls {
             return Ok(None);
         };
         trial.run(&loaded.get())?;
-        Ok(Some(Arc::new(NodeTls {
-            loaded,
-            subjects,
-            is_required: config.tls_required,
-        })))
+        Ok(Some(NodeTls { loaded, subjects }))
     }
 
     /// Refuses settings with which any client of `server` could pose as a node.

@@ -12,7 +12,7 @@ use streambus_gssapi::{Acceptance, Acceptor, Cause, GssError, Keytab, default_re
 use streambus_settings::Config;
 use streambus_settings::node::ListenerConfig;
 
-use crate::advice::Risk;
+use crate::advice::{Risk, Severity};
 use crate::error::SecurityError;
 use crate::login::{Exchange, Source, Stage, Step, Success, failure};
 use crate::watched::{Content, NamedFile, Watched};
@@ -94,6 +94,7 @@ impl Kerberos {
                 risks.push(Risk {
                     found: format!("clients of listener {name} ask for a ticket for the host {host}, but the keytab has only {keytab:?}"),
                     remedy: "set the listener's advertised_host to a host in the keytab",
+                    severity: Severity::Warning,
                 });
             }
         }
@@ -104,6 +105,7 @@ impl Kerberos {
                     self.realm
                 ),
                 remedy: "set default_realm in krb5.conf, or security.kerberos_principal_rules",
+                severity: Severity::Warning,
             });
         }
         risks

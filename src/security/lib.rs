@@ -11,6 +11,7 @@
 //! | which tokens are accepted | `tokens`, and `signing_keys` for where their keys come from |
 //! | what the secret of a delegation token is | [`delegation`] |
 //! | how certificates are loaded and replaced | `certificates`, `watched` |
+//! | how nodes prove who they are | `node_proof`, `node_secret` |
 //! | which settings are refused, and which are unsafe | [`advice`] |
 //! | how a new cluster gets its certificates | [`authority`] |
 
@@ -26,6 +27,8 @@ pub mod http;
 mod java_regex;
 mod kerberos;
 pub mod login;
+mod node_proof;
+mod node_secret;
 mod principal_rules;
 mod signing_keys;
 mod subject;
@@ -43,6 +46,7 @@ use streambus_auth::SaslMechanism;
 use streambus_auth::tls::Ciphers;
 use streambus_settings::Config;
 use streambus_settings::node::ListenerConfig;
+use streambus_settings::protection::Protection;
 use streambus_telemetry::Registry;
 
 use admin::FirstAdmin;
@@ -51,6 +55,8 @@ pub use certificates::{NodeTls, ServerTls};
 use delegation::DelegationKey;
 pub use error::{SecurityError, SubjectError};
 use kerberos::Kerberos;
+pub use node_proof::NodeProof;
+pub use node_secret::{NodeSecret, SecretId, SecretKey};
 use principal_rules::PrincipalRules;
 use tokens::Tokens;
 use watched::Watched;
@@ -62,8 +68,8 @@ const WARN_EVERY: Duration = Duration::from_hours(24);
 #[derive(Debug, Default)]
 pub struct NodeSecurity {
     listeners: BTreeMap<String, Arc<ListenerSecurity>>,
-    /// TLS between nodes.
-    pub cluster: Option<Arc<NodeTls>>,
+    /// How nodes prove who they are.
+    pub cluster: Option<Arc<NodeProof>>,
     /// TLS of the admin port.
     pub http: Option<Arc<ServerTls>>,
     admin: Option<FirstAdmin>,
@@ -72,6 +78,8 @@ pub struct NodeSecurity {
     kerberos: Option<Arc<Kerberos>>,
     principal_rules: PrincipalRules,
     super_users: BTreeSet<String>,
+    risks: Vec<advice::Risk>,
+    protection: Protection,
 }
 
 /// What a listener asks of its clients.
@@ -119,9 +127,10 @@ impl NodeSecurity {
             }
         }
         let http = TlsFiles::of_admin(&config.admin);
-        let loaded = NodeSecurity {
+        let risks = advice::risks(config);
+        let mut loaded = NodeSecurity {
             listeners,
-            cluster: NodeTls::load(&config.cluster, &ciphers)?,
+            cluster: NodeProof::load(config, &ciphers)?,
             http: ServerTls::load(&http, config.admin.tls_client_auth, &ciphers)?,
             admin: FirstAdmin::load(security)?,
             tokens: Tokens::load(security)?,
@@ -130,8 +139,13 @@ impl NodeSecurity {
             principal_rules: PrincipalRules::parse(&security.tls_principal_rules)
                 .map_err(|reason| SecurityError::of("security.tls_principal_rules", reason))?,
             super_users: security.super_user_names().map(str::to_owned).collect(),
+            protection: advice::protection(config, &risks),
+            risks,
         };
-        if let Some(cluster) = &loaded.cluster {
+        if let Some(kerberos) = &loaded.kerberos {
+            loaded.risks.extend(kerberos.risks(config));
+        }
+        if let Some(cluster) = loaded.node_certificates() {
             loaded
                 .servers()
                 .try_for_each(|server| cluster.check_apart_from(server))?;
@@ -168,9 +182,17 @@ impl NodeSecurity {
     }
 
     /// The [`advice::risks`] of the settings, and those that only their files show.
-    pub fn risks(&self, config: &Config) -> Vec<advice::Risk> {
-        let of_files = self.kerberos.iter().flat_map(|it| it.risks(config));
-        advice::risks(config).into_iter().chain(of_files).collect()
+    pub fn risks(&self) -> &[advice::Risk] {
+        &self.risks
+    }
+
+    /// What the settings protect, for other nodes to compare.
+    pub fn protection(&self) -> Protection {
+        self.protection
+    }
+
+    fn node_certificates(&self) -> Option<&NodeTls> {
+        self.cluster.as_ref()?.certificates.as_ref()
     }
 
     /// What a listener asks of its clients. `None` if it is open.
@@ -218,7 +240,9 @@ impl NodeSecurity {
     /// Reads all files again. Returns how many have changed and cannot be used.
     pub fn reload(&self) -> u64 {
         let mut all: Vec<bool> = self.servers().map(|one| one.loaded.reload()).collect();
-        all.extend(self.cluster.iter().map(|one| one.loaded.reload()));
+        all.extend(self.node_certificates().map(|one| one.loaded.reload()));
+        let secret = self.cluster.as_ref().and_then(|it| it.secret.as_ref());
+        all.extend(secret.map(|one| one.reload(Instant::now())));
         all.extend(self.admin.iter().map(|one| one.password.reload()));
         all.extend(self.tokens.iter().map(|one| one.keys.reload()));
         all.extend(self.kerberos.iter().map(|one| one.keytab.reload()));
@@ -269,7 +293,7 @@ impl NodeSecurity {
     /// The settings that name certificates, and when these expire, in seconds since 1970.
     pub fn expiries(&self) -> Vec<(String, u64)> {
         let servers = self.servers().map(|one| one.loaded.get());
-        let all = servers.chain(self.cluster.iter().map(|one| one.loaded.get()));
+        let all = servers.chain(self.node_certificates().map(|one| one.loaded.get()));
         all.flat_map(|loaded| loaded.expiries.clone()).collect()
     }
 }

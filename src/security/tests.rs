@@ -3,10 +3,11 @@
 mod issuing;
 mod java;
 mod logins;
+mod node_secret;
 mod shapes;
 
 use std::fs;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{PermissionsExt, symlink};
 
 use rustls::Connection;
 use streambus_auth::{Mechanism, tls};
@@ -14,6 +15,7 @@ use streambus_settings::{Section, table};
 use tempfile::TempDir;
 
 use super::*;
+use crate::advice::Severity;
 use crate::authority::{Authority, NODE_SUBJECTS, PemPair};
 
 /// A folder with an authority, a node's certificate and the admin's password.
@@ -214,7 +216,7 @@ fn unsafe_combinations_are_named() {
         ),
         (format!("{guarded};User:ANONYMOUS"), &["ANONYMOUS"]),
         ("cluster.address=10.0.0.1:9".to_owned(), &["act as a node"]),
-        (format!("admin.address=0.0.0.0:1 {guarded}"), &["metrics"]),
+        (format!("admin.address=0.0.0.0:1 {guarded}"), &[]),
         (
             format!("registry.address=0.0.0.0:1 main.sasl=SCRAM-SHA-256 {guarded}"),
             &["registry at 0.0.0.0:1 takes passwords"],
@@ -227,7 +229,7 @@ fn unsafe_combinations_are_named() {
         ),
         (
             format!("admin.address=0.0.0.0:1 main.sasl=SCRAM-SHA-256 {guarded}"),
-            &["metrics", "takes passwords"],
+            &["takes passwords"],
         ),
     ] {
         let risks = advice::risks(&folder.config(&settings));
@@ -237,6 +239,114 @@ fn unsafe_combinations_are_named() {
             are_named && risks.len() == expected.len(),
             "{settings}: {risks:?}"
         );
+    }
+}
+
+#[test]
+fn unsafe_settings_are_refused_unless_allowed() {
+    let folder = Folder::new();
+    let severities = |settings: &str| {
+        let risks = advice::risks(&folder.config(settings));
+        let all = risks.iter().map(|risk| risk.severity);
+        all.filter(|it| *it != Severity::Warning)
+            .collect::<Vec<_>>()
+    };
+    let set_mode = |name: &str, mode| {
+        let permissions = fs::Permissions::from_mode(mode);
+        fs::set_permissions(folder.dir.path().join(name), permissions).unwrap();
+    };
+    set_mode("", 0o700);
+    let public = "cluster.address=10.0.0.1:9";
+    let proxied = "cluster.address=localhost:9 cluster.listen_address=0.0.0.0:9";
+    let (acls, logins) = ("security.authorize=true", "main.sasl=SCRAM-SHA-256");
+    let for_nodes = [
+        "cluster.trust_network=true",
+        "cluster.secret_file=s",
+        "cluster.tls_cert_file=c",
+    ];
+    let for_sasl = ["security.allow_clear_text_sasl=true", "main.host=::1", TLS];
+    let for_http = [
+        "security.allow_clear_text_http=true",
+        "admin.tls_cert_file=c",
+    ];
+    for (settings, remedies) in [
+        (format!("{public} {acls}"), &for_nodes[..]),
+        (format!("{public} {logins}"), &for_nodes),
+        (
+            format!("{public} main.tls_client_auth=required"),
+            &for_nodes,
+        ),
+        (format!("{proxied} {acls}"), &for_nodes),
+        (format!("cluster.address=a.example:9 {acls}"), &for_nodes),
+        ("main.host=:: main.sasl=PLAIN".to_owned(), &for_sasl),
+        ("main.host=:: main.sasl=OAUTHBEARER".to_owned(), &for_sasl),
+        (format!("admin.address=0.0.0.0:1 {ADMIN}"), &for_http),
+        (format!("registry.address=[::]:1 {logins}"), &for_http),
+    ] {
+        assert_eq!(severities(&settings), [Severity::Refused], "{settings}");
+        for remedy in remedies {
+            assert_eq!(severities(&format!("{settings} {remedy}")), [], "{remedy}");
+        }
+    }
+    assert_eq!(severities(public), []);
+    assert_eq!(severities(&format!("cluster.address=[::1]:9 {acls}")), []);
+    let halfway = format!("{public} {acls} {NODES} cluster.tls_required=false");
+    assert_eq!(severities(&halfway), [Severity::RefusedInNewNode]);
+
+    // Nobody else gets into a private directory for temporary files.
+    let mode_of = |path: &std::path::Path| fs::metadata(path).unwrap().permissions().mode();
+    let mut above = folder.dir.path().ancestors().skip(1);
+    let is_reachable = above.all(|path| mode_of(path) & 1 == 1);
+    let allowed = "security.allow_readable_secrets=true";
+    for (directory, file, more, is_refused) in [
+        (0o755, 0o644, "", is_reachable),
+        (0o755, 0o644, allowed, false),
+        (0o755, 0o640, "", false),
+        (0o750, 0o644, "", false),
+    ] {
+        set_mode("", directory);
+        set_mode("password", file);
+        let expected = Vec::from_iter(is_refused.then_some(Severity::Refused));
+        for setting in [ADMIN, "cluster.secret_file=@password"] {
+            assert_eq!(severities(&format!("{setting} {more}")), expected);
+        }
+    }
+}
+
+#[test]
+fn the_protection_follows_from_the_settings() {
+    use Protection as P;
+    let folder = Folder::new();
+    let acls = "security.authorize=true";
+    let public = "main.sasl=SCRAM-SHA-256 cluster.address=10.0.0.1:9";
+    let secret = format!("{public} cluster.secret_file=s");
+    let limits = P::LIMITS_ANONYMOUS;
+    for (settings, facts) in [
+        (String::new(), &[][..]),
+        (acls.to_owned(), &[P::ACLS, limits, P::DENIES_BY_DEFAULT]),
+        (
+            format!("{acls} security.super_users=User:ANONYMOUS"),
+            &[P::ACLS, P::DENIES_BY_DEFAULT],
+        ),
+        (
+            format!("{acls} security.allow_everyone_if_no_acl_found=true"),
+            &[P::ACLS, limits],
+        ),
+        (public.to_owned(), &[limits, P::NEEDS_PROOF, P::UNSAFE]),
+        (format!("{public} cluster.trust_network=true"), &[limits]),
+        (
+            format!("{secret} cluster.tls_required=false"),
+            &[limits, P::NEEDS_PROOF, P::SECRET],
+        ),
+        (
+            secret,
+            &[limits, P::NEEDS_PROOF, P::SECRET, P::DEMANDS_PROOF],
+        ),
+    ] {
+        let config = folder.config(&settings);
+        let expected = P(facts.iter().map(|fact| fact.0).sum());
+        let found = advice::protection(&config, &advice::risks(&config));
+        assert_eq!(found, expected, "{settings}");
     }
 }
 
@@ -272,7 +382,8 @@ fn a_client_of_the_same_authority_is_no_node() {
     let folder = Folder::new();
     let mut config = folder.config(NODES);
     config.cluster.tls_node_subjects = Some(NODE_SUBJECTS.to_owned());
-    let nodes = NodeSecurity::load(&config).unwrap().cluster.unwrap();
+    let security = NodeSecurity::load(&config).unwrap();
+    let nodes = security.node_certificates().unwrap();
     let disguised = folder.authority.client("n,OU=StreamBus nodes", 1).unwrap();
     for (own, is_node) in [(folder.node(1), true), (disguised, false)] {
         let client = folder.client(&Ciphers::default(), Some(&own));

@@ -150,8 +150,15 @@ section! {
         /// certificate of `tls_ca_file` is a node, so those authorities must sign no client's.
         tls_node_subjects: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
             Tested("only_a_node_reaches_the_port_of_nodes");
+        /// The file with a secret that all nodes share, instead of certificates. Nodes derive the
+        /// keys of mutual TLS from it. A new secret applies without a restart.
+        secret_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
+            Tested("a_secured_cluster_takes_only_nodes_with_its_secret");
+        /// Whether only nodes can reach `address`. Otherwise, with logins or ACLs, an address
+        /// beyond loopback needs `tls_cert_file` or `secret_file`.
+        trust_network: bool = false, Any, File, Tested("unsafe_settings_are_refused_unless_allowed");
         /// Whether nodes without TLS are refused. Set it to false only while a running cluster
-        /// turns TLS on.
+        /// turns certificates on, or the secret off.
         tls_required: bool = true, Any, File, Tested("a_running_cluster_is_secured_node_by_node");
         /// A voter that hears nothing from the controller stands for election after one to two
         /// times this long. Raise it for slow links. Use the same value on all nodes.

@@ -35,6 +35,7 @@ mod kafka;
 pub mod layers;
 pub mod limits;
 pub mod node;
+pub mod protection;
 pub mod queries;
 pub mod quorum;
 pub mod recovery;

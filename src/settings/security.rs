@@ -49,6 +49,18 @@ section! {
         /// Tenants and protected topics stay closed. Set it alike on all nodes.
         allow_everyone_if_no_acl_found: bool = false, Any, Node(&[ALLOW_EVERYONE]),
             Tested("a_resource_without_acls_is_open_only_if_that_is_set");
+        /// Whether this node may run although it lacks ACLs or logins that the other nodes have.
+        /// Its clients then reach all data of the cluster.
+        allow_weaker_node: bool = false, Any, File, Tested("a_weaker_node_does_not_get_in");
+        /// Whether a listener beyond loopback may take PLAIN or OAUTHBEARER without TLS.
+        allow_clear_text_sasl: bool = false, Any, File,
+            Tested("unsafe_settings_are_refused_unless_allowed");
+        /// Whether the admin port and the registry may take logins beyond loopback without TLS.
+        allow_clear_text_http: bool = false, Any, File,
+            Tested("unsafe_settings_are_refused_unless_allowed");
+        /// Whether every user of the machine may be able to read the node's keys and passwords.
+        allow_readable_secrets: bool = false, Any, File,
+            Tested("unsafe_settings_are_refused_unless_allowed");
         /// Users that need no ACL, as in `User:alice;User:CN=ops,O=Acme`.
         super_users: Option<String> = None, TextBytes(TEXT_BYTES_MAX), Node(&[SUPER_USERS]),
             Tested("a_running_cluster_is_secured_node_by_node");

@@ -3,6 +3,7 @@
 //! The listener `core` has SASL over TLS. `node` has SASL alone, so that a test can send any bytes.
 
 mod acls;
+mod admission;
 mod api;
 mod audit;
 mod backup;

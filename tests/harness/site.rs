@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
 use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Mutex;
@@ -86,8 +87,11 @@ impl Site {
     }
 
     fn running(program: Option<OsString>) -> Site {
+        // A node refuses passwords and keys that other users can read.
+        let home = tempfile::tempdir().unwrap();
+        fs::set_permissions(home.path(), fs::Permissions::from_mode(0o700)).unwrap();
         Site {
-            home: tempfile::tempdir().unwrap(),
+            home,
             program,
             cores_max: CORES_MAX,
             first_ports: Mutex::default(),

@@ -52,7 +52,7 @@ def secured(lab, days=825):
         "listeners.main.advertised_host": "node-0", "listeners.main.sasl": ["SCRAM-SHA-256", "SCRAM-SHA-512"],
         "listeners.main.tls_cert_file": "node-node-0.pem", "listeners.main.tls_key_file": "node-node-0.key",
         "security.authorize": True, "security.admin_user": "admin", "security.admin_password_file": "admin.password",
-        "security.reload_interval_ms": 500, "audit.output": "file",
+        "security.reload_interval_ms": 500, "security.allow_clear_text_http": True, "audit.output": "file",
     })
     lab.environment["STREAMBUS_PROFILE"] = str(node.home / "secure/admin.profile")
     return serving(lab)[0]

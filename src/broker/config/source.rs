@@ -11,6 +11,10 @@ use toml::{
 
 use super::{ConfigError, variables};
 
+/// The variable with defaults from the chart or the operator, as words `SECTION.KEY=VALUE`. These
+/// may run the image of an earlier release, which would refuse a new setting from any other source.
+const POD_DEFAULTS: &str = "POD_DEFAULTS";
+
 /// Everything that settings are read from. The caller does the reading: this module does no I/O.
 #[derive(Clone, Debug, Default)]
 pub struct Sources {
@@ -193,7 +197,7 @@ pub(super) struct Assignment {
 
 /// All assignments in rising precedence.
 pub(super) fn assignments(sources: &Sources) -> Result<Vec<Assignment>, ConfigError> {
-    let mut all = Vec::new();
+    let mut all: Vec<_> = read_pod_defaults(&sources.variables).collect();
     if let Some(file) = &sources.file {
         read_file(file, &mut all)?;
     }
@@ -204,6 +208,22 @@ pub(super) fn assignments(sources: &Sources) -> Result<Vec<Assignment>, ConfigEr
         origin: Origin::Flag(given.flag.clone()),
     }));
     Ok(all)
+}
+
+/// The settings in [`POD_DEFAULTS`] that this release knows.
+fn read_pod_defaults(variables: &[(String, String)]) -> impl Iterator<Item = Assignment> {
+    let values = variables.iter().filter(|(name, _)| name == POD_DEFAULTS);
+    let words = values.flat_map(|(_, value)| value.split_whitespace());
+    words.filter_map(|word| {
+        let (path, value) = word.split_once('=')?;
+        let (section, key) = path.split_once('.')?;
+        streambus_settings::table::in_file(section, key)?;
+        Some(Assignment {
+            path: path.to_owned(),
+            raw: Raw::Text(value.to_owned()),
+            origin: Origin::Variable(POD_DEFAULTS.to_owned()),
+        })
+    })
 }
 
 fn read_file(file: &SettingsFile, all: &mut Vec<Assignment>) -> Result<(), ConfigError> {

@@ -46,6 +46,18 @@ fn an_empty_variable_for_the_rack_counts_as_unset() {
 }
 
 #[test]
+fn the_defaults_of_a_pod_yield_to_the_file_and_may_be_of_a_later_release() {
+    let mut sources = file("[node]\nrack = \"a\"\n");
+    let defaults = "node.rack=b cluster.secret_file=/s cluster.of_later_release=1";
+    sources.variables = vec![variable("POD_DEFAULTS", defaults)];
+    let config = load(&sources).unwrap().config;
+    assert_eq!(config.node.rack.as_deref(), Some("a"));
+    assert_eq!(config.cluster.secret_file.as_deref(), Some("/s"));
+    sources.variables = vec![variable("POD_DEFAULTS", "cluster.voters=x")];
+    assert!(error_of(&sources).contains("POD_DEFAULTS"));
+}
+
+#[test]
 fn rules_of_names_may_be_lines_or_an_array() {
     for value in [
         "['RULE:a/b/', 'DEFAULT']",

@@ -22,13 +22,14 @@ use std::time::Duration;
 use streambus_broker_config::StartRefusal;
 use streambus_broker_peers::{Frame, FrameReader, Network, PeerStream, send_frame};
 use streambus_metadata::codec::{Bytes, put_members, put_text};
-use streambus_metadata::{JoinRequest, Member, MetadataIndex, NodeId};
+use streambus_metadata::{Member, MetadataIndex, NodeId};
 use streambus_proto::inserted::Inserted;
 use streambus_shards::{
     Buf, DiskError, File, Listener, OpenOptions, disk, now, rng_u64, sleep, spawn,
 };
 
 use super::hello::MemberHello;
+use super::joining::Candidate;
 use super::quorum::OwnNode;
 
 /// The kind of the only frame that a node without a cluster sends, and of the answer.
@@ -73,7 +74,7 @@ impl KnownCluster {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum SeedAnswer {
     /// The node has no metadata yet.
-    Empty(JoinRequest),
+    Empty(Candidate),
     /// The node belongs to a cluster.
     Member(KnownCluster),
 }
@@ -93,6 +94,11 @@ enum Conclusion {
     SameAdvertised(String, u16),
     /// The node at this seed has another address in its settings.
     OtherAddress { seed: String, address: String },
+    /// The node at this seed lacks a protection that another seed has.
+    Weaker {
+        seed: String,
+        weakness: &'static str,
+    },
 }
 
 /// Judges the answers of all seeds, in the order of their addresses. `own` is this node's number in
@@ -112,6 +118,15 @@ fn judge(own: u64, answers: &[(String, Option<SeedAnswer>)]) -> Conclusion {
     let Some(empty) = empty.collect::<Option<Vec<_>>>() else {
         return Conclusion::Wait;
     };
+    let any_has = |fact| empty.iter().any(|(_, other)| other.protection.has(fact));
+    for (seed, candidate) in &empty {
+        if let Some(weakness) = candidate.protection.weakness(any_has) {
+            let seed = (*seed).clone();
+            return Conclusion::Weaker { seed, weakness };
+        }
+    }
+    let requests = empty.iter().map(|(seed, one)| (*seed, &one.request));
+    let empty: Vec<_> = requests.collect();
     // Later starts compare the address in the settings with the one that the cluster knows.
     let mut all = empty.iter();
     if let Some((seed, other)) = all.find(|(seed, candidate)| candidate.address != **seed) {
@@ -158,12 +173,12 @@ fn judge(own: u64, answers: &[(String, Option<SeedAnswer>)]) -> Conclusion {
 /// Why this node can't be part of a cluster, also if seeds are still missing after `patience`.
 pub async fn find(
     network: &Rc<Network>,
-    own: JoinRequest,
+    own: Candidate,
     (seeds, patience): (&[String], Duration),
     listener: Listener,
     new_cluster_id: impl Fn() -> String,
 ) -> Result<KnownCluster, StartRefusal> {
-    let raft_id = own.raft_id;
+    let raft_id = own.request.raft_id;
     let telling = SeedAnswer::Empty(own);
     let caller = Rc::new(RefCell::new(None));
     let shared = Rc::clone(&caller);
@@ -204,17 +219,14 @@ pub async fn find(
                     "two of cluster.seeds advertise {host}:{port} to clients; set the host of each listener to 0.0.0.0 or to the node's own address, or correct its port, advertised_host or advertised_port"
                 )));
             }
+            Conclusion::Weaker { seed, weakness } => return Err(weaker_seed(&seed, weakness)),
             Conclusion::OtherAddress { seed, address } => {
                 return Err(StartRefusal(format!(
                     "cluster.seeds has {seed}, but that node has cluster.address={address}; write the address in the same way in both"
                 )));
             }
         }
-        let missing = answers.iter().filter(|(_, answer)| answer.is_none());
-        let missing = missing
-            .map(|(seed, _)| &**seed)
-            .collect::<Vec<_>>()
-            .join(", ");
+        let missing = silent_seeds(&answers);
         if !missing.is_empty() && began.elapsed() >= patience {
             return Err(StartRefusal(format!(
                 "{missing} of cluster.seeds did not answer within cluster.seeds_timeout_ms={}; start all seeds, or correct the list",
@@ -230,6 +242,19 @@ pub async fn find(
         sleep(ASK_EVERY).await;
     }
     unreachable!("the rounds never end")
+}
+
+fn weaker_seed(seed: &str, weakness: &str) -> StartRefusal {
+    StartRefusal(format!(
+        "{seed} of cluster.seeds would open the cluster: unlike on other seeds, {weakness}; give it their release and their security settings, or set security.allow_weaker_node = true there"
+    ))
+}
+
+/// The seeds that have not answered, with commas.
+fn silent_seeds(answers: &[(String, Option<SeedAnswer>)]) -> String {
+    let silent = answers.iter().filter(|(_, answer)| answer.is_none());
+    let seeds: Vec<&str> = silent.map(|(seed, _)| &**seed).collect();
+    seeds.join(", ")
 }
 
 /// Serves a connection to a node without metadata. `caller` gets the address of a calling member.
@@ -361,7 +386,7 @@ impl SeedAnswer {
     fn take(bytes: &[u8]) -> Option<SeedAnswer> {
         let mut bytes = Bytes(bytes);
         if !bytes.bool()? {
-            return JoinRequest::take(&mut bytes).map(SeedAnswer::Empty);
+            return Candidate::take(&mut bytes).map(SeedAnswer::Empty);
         }
         Some(SeedAnswer::Member(KnownCluster {
             cluster_id: bytes.text()?,
@@ -407,12 +432,28 @@ pub async fn raft_id(directory: &Path) -> Result<u64, DiskError> {
 
 #[cfg(test)]
 mod tests {
+    use streambus_metadata::JoinRequest;
+    use streambus_settings::protection::Protection;
+
     use super::*;
 
     const SEEDS: [&str; 3] = ["a:1", "b:1", "c:1"];
 
+    fn unprotected(request: JoinRequest) -> SeedAnswer {
+        SeedAnswer::Empty(Candidate::new(request, Protection::default()))
+    }
+
+    fn protected(node: u16, protection: Protection) -> SeedAnswer {
+        let SeedAnswer::Empty(mut candidate) = empty(node) else {
+            unreachable!("see below")
+        };
+        candidate.request.address = SEEDS[usize::from(node)].to_owned();
+        candidate.protection = protection;
+        SeedAnswer::Empty(candidate)
+    }
+
     fn empty(node: u16) -> SeedAnswer {
-        SeedAnswer::Empty(JoinRequest {
+        unprotected(JoinRequest {
             node: Some(NodeId(node)),
             raft_id: u64::from(node) + 100,
             advertised: vec![("host".to_owned(), node)],
@@ -435,7 +476,7 @@ mod tests {
         let verdict = |own, answers: [Option<SeedAnswer>; 3]| {
             let answers = SEEDS.into_iter().zip(answers).map(|(seed, mut answer)| {
                 if let Some(SeedAnswer::Empty(candidate)) = &mut answer {
-                    candidate.address = seed.to_owned();
+                    candidate.request.address = seed.to_owned();
                 }
                 (seed.to_owned(), answer)
             });
@@ -463,11 +504,11 @@ mod tests {
         let SeedAnswer::Empty(mut twin) = empty(1) else {
             unreachable!("see above")
         };
-        twin.node = None;
+        twin.request.node = None;
         let twins = verdict(100, [empty(0), empty(1), SeedAnswer::Empty(twin)].map(Some));
         assert_eq!(twins, Conclusion::SameAdvertised("host".to_owned(), 1));
         let unnumbered = |raft_id| {
-            Some(SeedAnswer::Empty(JoinRequest {
+            Some(unprotected(JoinRequest {
                 advertised: Vec::new(),
                 node: None,
                 raft_id,
@@ -508,12 +549,37 @@ mod tests {
     }
 
     #[test]
+    fn no_cluster_begins_with_a_weaker_seed() {
+        let verdict = |first| {
+            let answers = [protected(0, first), protected(1, Protection::ACLS)];
+            let answers = SEEDS.map(str::to_owned).into_iter().zip(answers.map(Some));
+            judge(100, &answers.collect::<Vec<_>>())
+        };
+        let weaker = Conclusion::Weaker {
+            seed: "a:1".to_owned(),
+            weakness: "security.authorize is off",
+        };
+        assert_eq!(verdict(Protection::default()), weaker);
+        for allowed in [Protection::ACLS, Protection::MAY_BE_WEAKER] {
+            assert!(matches!(verdict(allowed), Conclusion::Found(_)));
+        }
+    }
+
+    #[test]
+    fn golden_protection_follows_the_request() {
+        let answer = protected(0, Protection(0x0102));
+        let golden = [protected(0, Protection(0)).encode(), vec![2, 1]].concat();
+        assert_eq!(answer.encode(), golden);
+        assert_eq!(SeedAnswer::take(&golden), Some(answer));
+    }
+
+    #[test]
     fn a_seed_has_one_address() {
         // Proves that no cluster begins whose nodes would be refused at their next start.
         let SeedAnswer::Empty(mut candidate) = empty(0) else {
             unreachable!("see above")
         };
-        candidate.address = "10.0.0.1:1".to_owned();
+        candidate.request.address = "10.0.0.1:1".to_owned();
         let answers = [("a:1".to_owned(), Some(SeedAnswer::Empty(candidate)))];
         let expected = Conclusion::OtherAddress {
             seed: "a:1".to_owned(),

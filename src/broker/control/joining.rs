@@ -13,6 +13,7 @@ use streambus_metadata::codec::{Bytes, put_bytes};
 use streambus_metadata::{Change, Delta, JoinRequest, NodeId, Refusal};
 use streambus_proto::error_code::ErrorCode;
 use streambus_settings::cluster::ClusterConfig;
+use streambus_settings::protection::Protection;
 use streambus_shards::{Buf, now, sleep, timeout};
 use streambus_storage::journal::EntryId;
 
@@ -22,6 +23,41 @@ use super::founding::KnownCluster;
 pub(super) const JOIN: u8 = 254;
 /// How long to wait before the voters are asked again.
 const ASK_EVERY: Duration = Duration::from_millis(200);
+
+/// A node without a cluster, as it describes itself to seeds and voters.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Candidate {
+    /// Its number and its addresses.
+    pub request: JoinRequest,
+    /// What its settings protect.
+    pub protection: Protection,
+}
+
+impl Candidate {
+    /// A node with this request and this protection.
+    pub fn new(request: JoinRequest, protection: Protection) -> Candidate {
+        Candidate {
+            request,
+            protection,
+        }
+    }
+
+    /// Appends its bytes to `out`. They must end the frame: release 0.5 ignores the protection at
+    /// their end, and sends none.
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        self.request.encode(out);
+        if self.protection != Protection::default() {
+            out.extend_from_slice(&self.protection.0.to_le_bytes());
+        }
+    }
+
+    pub(super) fn take(bytes: &mut Bytes<'_>) -> Option<Candidate> {
+        Some(Candidate {
+            request: JoinRequest::take(bytes)?,
+            protection: Protection(bytes.u16().unwrap_or_default()),
+        })
+    }
+}
 
 /// A node's place in its cluster, and the metadata as of an entry of Raft's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,7 +78,7 @@ pub struct JoinSnapshot {
 pub async fn join(
     network: &Rc<Network>,
     known: &KnownCluster,
-    joining: &JoinRequest,
+    joining: &Candidate,
     config: &ClusterConfig,
 ) -> Result<JoinSnapshot, StartRefusal> {
     let began = now();
@@ -55,7 +91,7 @@ pub async fn join(
         let earlier = in_use_since.take();
         // If this node has lost its directory, it may be among the voters.
         let others = known.voters.iter();
-        for voter in others.filter(|voter| voter.address != joining.address) {
+        for voter in others.filter(|voter| voter.address != joining.request.address) {
             // The voter itself may wait for a controller.
             let within = network.timeouts().command + network.timeouts().request;
             let answer = timeout(within, ask(network, &voter.address, joining)).await;
@@ -91,7 +127,7 @@ pub async fn join(
 async fn ask(
     network: &Rc<Network>,
     voter: &str,
-    joining: &JoinRequest,
+    joining: &Candidate,
 ) -> Option<Result<JoinSnapshot, Refusal>> {
     let stream = network.connect(voter).await.ok()?;
     let mut body = Vec::new();
@@ -169,12 +205,13 @@ mod tests {
                 voters: vec![voter],
                 observers: Vec::new(),
             };
-            let joining = JoinRequest {
+            let request = JoinRequest {
                 node: None,
                 raft_id: 2,
                 address: "10.0.0.1:7001".to_owned(),
                 advertised: Vec::new(),
             };
+            let joining = Candidate::new(request, Protection::default());
             let (network, config) = (network(), ClusterConfig::default());
             let joined = timeout(
                 Duration::from_hours(1),

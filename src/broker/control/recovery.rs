@@ -65,6 +65,9 @@ pub async fn survey(
     let tls = streambus_security::NodeSecurity::load(config)
         .map_err(RecoveryRefusal::Security)?
         .cluster;
+    if let Some(proof) = &tls {
+        proof.await_secret(image.awaits_secret(own.node));
+    }
     let network = Network::new(Versions::OWN, &config.cluster, tls, metrics);
     let others = image.members().filter(|member| member.node != own.node);
     let asking = others.map(|member| {

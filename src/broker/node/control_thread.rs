@@ -28,6 +28,7 @@ use streambus_shards::{
     timeout,
 };
 
+use super::admission::demand_secret_when_due;
 use super::control_link::{ControlAsk, ControlLink, CoresLink, LinkSeed, link_seeds};
 use super::prepare::{Membership, Start, marks, open_metadata};
 use super::starts::Starts;
@@ -109,6 +110,13 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
     let handle = QuorumHandle::new(member.own.clone(), file, rules, Rc::clone(&network), image);
     // Before Raft brings the metadata up to date.
     let starts = Starts::read(Path::new(&config.data.dir), handle.registered_start().1).await;
+    if let Some(proof) = &start.around.guard.security.cluster {
+        spawn(demand_secret_when_due(
+            Arc::clone(proof),
+            Rc::clone(&handle),
+        ))
+        .detach();
+    }
     let listener = member.taken.shared.listen();
     let listener = listener.map_err(|error| format!("{}: {error}", member.taken.address))?;
     let serving = Rc::clone(&handle);

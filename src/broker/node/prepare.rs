@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use streambus_broker_control::founding;
-use streambus_broker_control::joining;
+use streambus_broker_control::joining::{self, Candidate};
 use streambus_broker_control::log::{LogError, MetadataLog, OpenedLog};
 use streambus_broker_control::new_address;
 use streambus_broker_control::quorum::OwnNode;
@@ -29,6 +29,7 @@ use streambus_storage::Lane;
 use streambus_telemetry::{BreakerMetrics, Health, Registry, State};
 use streambus_tiers::ObjectStore;
 
+use super::admission;
 use super::disks::Disks;
 use super::lane_count;
 use super::late_writes::await_late_writes;
@@ -201,6 +202,7 @@ async fn lock_and_check(
     }
     let mut opened = identify(&directory, &config).await?;
     let identity = opened.identity.clone();
+    admission::apply(&around.guard.security, &opened)?;
     locks.extend(lock_new_disks(&config, &mut disks, &opened)?);
     let registration = registration(
         &opened,
@@ -215,7 +217,7 @@ async fn lock_and_check(
     let cluster = if let Some(taken) = cluster {
         let begun = begin_cluster(&directory, &mut opened, &taken).await;
         begun.map_err(failed)?;
-        let mut member = membership(&opened, taken, registration).map_err(failed)?;
+        let mut member = membership(&opened, taken, registration, &around).map_err(failed)?;
         let moved =
             new_address::check(&around.network(&config, 0), &member.own, &opened.image).await;
         moved.map_err(|refusal| failed(refusal.0))?;
@@ -349,18 +351,19 @@ async fn join(
     let raft_id = founding::raft_id(&metadata).await;
     let raft_id = raft_id.map_err(|error| text_of(&error))?;
     let listener = cluster.shared.listen().map_err(|error| text_of(&error))?;
-    let new_id = || cluster_id(config);
     let advertised = endpoints.iter().map(|one| (one.host.clone(), one.port));
-    let candidate = JoinRequest {
+    let request = JoinRequest {
         node,
         raft_id,
         address: cluster.address.clone(),
         advertised: advertised.collect(),
     };
+    let candidate = Candidate::new(request, around.guard.security.protection());
     let network = around.network(config, 0);
     let patience = Duration::from_millis(config.cluster.seeds_timeout_ms);
     let seeds = (&*cluster.seeds, patience);
     around.health.set(State::AwaitingSeeds);
+    let new_id = || cluster_id(config);
     let known = founding::find(&network, candidate.clone(), seeds, listener, new_id).await?;
     let fits = around.versions.check(known.version);
     fits.map_err(|refusal| refusal.message)?;
@@ -438,6 +441,7 @@ fn membership(
     opened: &OpenedLog,
     taken: TakenCluster,
     registration: Registration,
+    around: &Surroundings,
 ) -> Result<Membership, String> {
     let node = opened.identity.node;
     let mut members = opened.image.members();
@@ -451,6 +455,7 @@ fn membership(
     registration
         .listeners
         .push(taken.endpoint(opened.image.version()));
+    registration.announce(around.guard.security.protection());
     Ok(Membership {
         own: OwnNode {
             cluster_id: opened.identity.cluster_id.clone(),

@@ -251,6 +251,9 @@ impl FrameReader {
                 wanted += length + CHECKSUM_BYTES;
 
                 if buf.len() >= wanted {
+                    if self.stream.lacks_proof() {
+                        return Err(io::ErrorKind::PermissionDenied.into());
+                    }
                     let frame = buf.split_to(wanted);
                     // An empty rest would keep the whole buffer allocated.
                     self.buf = Some(buf).filter(|rest| !rest.is_empty());

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use streambus_metadata::Versions;
 use streambus_rules::breaker::{Breaker, BreakerSettings};
-use streambus_security::NodeTls;
+use streambus_security::NodeProof;
 use streambus_settings::cluster::ClusterConfig;
 use streambus_shards::{
     Buf, DetachedStream, Instant, Listener, Stream, now, sleep, spawn, timeout,
@@ -78,7 +78,7 @@ pub struct Network {
     /// The newest version that the node at each address knew when it was last called, and when.
     greetings: RefCell<BTreeMap<String, (u8, Instant)>>,
     outages: RefCell<Outages>,
-    tls: Option<Arc<NodeTls>>,
+    tls: Option<Arc<NodeProof>>,
     to_cores: OnceCell<WayToCores>,
     to_services: OnceCell<WayToServices>,
     /// Each connection from [`Network::adopt`] has a reference.
@@ -145,6 +145,12 @@ impl PeerStream {
         self.network.timeouts()
     }
 
+    /// Whether the connection has no TLS, and this node has begun to demand TLS since it was made.
+    pub(super) fn lacks_proof(&self) -> bool {
+        let is_required = |proof: &Arc<NodeProof>| proof.is_required();
+        !self.is_encrypted() && self.network.tls.as_ref().is_some_and(is_required)
+    }
+
     /// Passes on a connection whose first frame is of the kind [`SERVICE`], with that frame's body.
     pub fn pass_to_services(self, hello: Buf) {
         if let Some(way) = Rc::clone(&self.network).to_services.get() {
@@ -166,7 +172,7 @@ impl Network {
     pub fn new(
         versions: Versions,
         config: &ClusterConfig,
-        tls: Option<Arc<NodeTls>>,
+        tls: Option<Arc<NodeProof>>,
         metrics: BreakerMetrics,
     ) -> Rc<Network> {
         Rc::new(Network {
@@ -280,7 +286,7 @@ impl Network {
                 address,
                 %error,
                 seconds = length.as_secs(),
-                "can't reach another node; check that it runs, that no firewall blocks this port, and that both have the same settings for TLS"
+                "can't reach another node; check that it runs, that no firewall blocks this port, and that both have the same settings for TLS and the same cluster.secret_file"
             );
         }
     }

@@ -3,10 +3,13 @@
 use std::cell::Cell;
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use streambus_metadata::Versions;
 use streambus_metadata::derived::{Golden, assert_golden};
+use streambus_security::{NodeProof, NodeSecurity};
+use streambus_settings::Config;
 use streambus_settings::cluster::ClusterConfig;
 use streambus_shards::sim::{Kill, Simulation, run};
 use streambus_shards::{BufMut, Listener, Stream, now, run_alone, sleep, spawn};
@@ -267,4 +270,64 @@ fn a_link_recovers_and_sends_nothing_old() {
     if let Err(failure) = report.result {
         panic!("{failure}\n{:#?}", report.notes);
     }
+}
+
+fn proof_by_secret() -> Arc<NodeProof> {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::io::Write::write_all(&mut &file, b"0123456789abcdef").unwrap();
+    let mut config = Config::default();
+    config.cluster.secret_file = Some(file.path().display().to_string());
+    NodeSecurity::load(&config).unwrap().cluster.unwrap()
+}
+
+fn network_with(proof: Arc<NodeProof>) -> Rc<Network> {
+    let metrics = BreakerMetrics::new(&Registry::new(), 0);
+    let config = ClusterConfig::default();
+    Network::new(Versions::OWN, &config, Some(proof), metrics)
+}
+
+#[test]
+fn an_open_connection_without_proof_ends_once_the_secret_is_demanded() {
+    let proof = proof_by_secret();
+    on_a_host(async move {
+        proof.await_secret(true);
+        let echo = async |stream: PeerStream| {
+            let mut reader = FrameReader::new(stream.clone());
+            while let Ok(frame) = reader.next().await {
+                send_frame(&stream, frame.kind, &[]).await.unwrap();
+            }
+        };
+        let _serving = spawn(network_with(Arc::clone(&proof)).accept(listen(), echo));
+        let is_served = async |stream: &PeerStream| {
+            send_frame(stream, 1, &[]).await.unwrap();
+            FrameReader::new(stream.clone()).next().await.is_ok()
+        };
+        let stranger = network().connect(ADDRESS).await.unwrap();
+        let member = network_with(Arc::clone(&proof));
+        let member = member.connect(ADDRESS).await.unwrap();
+        assert!(is_served(&stranger).await && is_served(&member).await);
+        proof.await_secret(false);
+        assert!(!is_served(&stranger).await && is_served(&member).await);
+    });
+}
+
+#[test]
+fn golden_offer_of_a_secret() {
+    let proof = proof_by_secret();
+    on_a_host(async move {
+        let id = proof.secret.as_ref().unwrap().keys()[0].id;
+        let listener = listen();
+        let calling = spawn(async move { network_with(proof).connect(ADDRESS).await });
+        let stream = listener.accept().await.unwrap();
+        let mut offer = BufMut::with_capacity(99);
+        while offer.len() < 36 {
+            let count;
+            (count, offer) = stream.read(offer).await;
+            assert!(count.unwrap() > 0);
+        }
+        assert_eq!(offer.as_slice(), [&b"SBS\x01"[..], &id, &id].concat());
+        stream.write_all(&[vec![255].into()]).await.unwrap();
+        let error = calling.await.unwrap_err();
+        assert!(error.to_string().contains("different secrets"), "{error}");
+    });
 }

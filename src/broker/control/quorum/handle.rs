@@ -155,6 +155,11 @@ impl QuorumHandle {
         (image.version(), registered.map(|one| one.incarnation))
     }
 
+    /// See [`Image::awaits_secret`].
+    pub fn awaits_secret(&self) -> bool {
+        self.image.borrow().awaits_secret(self.own.node)
+    }
+
     /// Gathers the usage of the nodes each time that a plan needs it.
     pub async fn keep_weighing(self: Rc<Self>, gather: impl AsyncFn() -> ClusterUsage) {
         loop {

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use streambus_broker_peers::{FrameReader, PeerStream, send_frame, show_life};
 use streambus_metadata::codec::Bytes;
-use streambus_metadata::{Command, JoinRequest, Member, NodeFile, snapshot};
+use streambus_metadata::{Command, Member, NodeFile, snapshot};
 use streambus_shards::sync::either;
 use streambus_shards::{Buf, spawn};
 use streambus_storage::journal::EntryId;
@@ -16,7 +16,7 @@ use super::pings::Ping;
 use super::reach::CALL_BACK;
 use crate::founding::{KnownCluster, answer_if_asked, ask_member};
 use crate::hello::MemberHello;
-use crate::joining::{JOIN, JoinSnapshot, encode_answer, number_in};
+use crate::joining::{Candidate, JOIN, JoinSnapshot, encode_answer, number_in};
 use crate::repair_check::{self, SPARE};
 use crate::second_cluster;
 
@@ -153,12 +153,23 @@ impl QuorumHandle {
 
     /// Answers a node that wants to join.
     async fn admit(&self, stream: &PeerStream, body: &Buf) {
-        let Some(joining) = JoinRequest::take(&mut Bytes(body)) else {
+        let Some(candidate) = Candidate::take(&mut Bytes(body)) else {
             return;
         };
-        let raft_id = joining.raft_id;
-        let command = Command::Join(joining);
-        let decision = self.submit(command).await;
+        let raft_id = candidate.request.raft_id;
+        let checked = self.image.borrow().check_new_node(
+            self.own.node,
+            candidate.protection,
+            stream.is_encrypted(),
+        );
+        let decision = match checked {
+            Ok(()) => self.submit(Command::Join(candidate.request)).await,
+            Err(refusal) => {
+                let peer = stream.peer_addr().ok();
+                tracing::warn!(?peer, %refusal, "refused a new node");
+                Err(refusal)
+            }
+        };
         let answer = decision.and_then(|delta| {
             let image = self.image.borrow();
             Ok(JoinSnapshot {
