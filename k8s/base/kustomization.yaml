@@ -6,6 +6,7 @@ resources:
   - services.yaml
   - statefulset.yaml
   - disruption-budget.yaml
+  - network-policy.yaml
 # The ConfigMap's name ends in a hash of the file, so a changed setting restarts the nodes.
 configMapGenerator:
   - name: streambus

@@ -27,6 +27,7 @@ PLACES = {
     "Service": "base/services.yaml",
     "ServiceAccount": "base/serviceaccount.yaml",
     "PodDisruptionBudget": "base/disruption-budget.yaml",
+    "NetworkPolicy": "base/network-policy.yaml",
     "ServiceMonitor": "components/service-monitor/service-monitor.yaml",
     "PodMonitor": "components/pod-monitor/pod-monitor.yaml",
     "PrometheusRule": "components/alerts/alerts.yaml",

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from control_plane import CHART, K8S, ControlPlane, Refused, condition, objects_in, path_of, resource, run, wait_for
 
+LOGINS = {"enabled": True, "adminSecret": "admin"}
 SECURED = {
     "tls": {"enabled": True, "secretName": "tls"},
     "auth": {"enabled": True, "adminSecret": "admin", "mechanisms": ["OAUTHBEARER", "PLAIN"]},
@@ -21,6 +22,9 @@ SECURED = {
 # Values that the chart and the operator both take. Together they reach each branch of the templates.
 SHARED = {
     "plain": {},
+    "passwords": {"auth": LOGINS},
+    "trusting": {"auth": LOGINS, "settings": {"cluster": {"trust_network": True}},
+                 "networkPolicy": {"closeNodePort": False}},
     "balanced": SECURED | {
         "replicas": 5,
         "auth": SECURED["auth"] | {"kerberosSecret": "keys", "delegationTokenSecret": "seed"},
@@ -97,7 +101,6 @@ OVERLAY = {
     "monitoring": {"serviceMonitor": True, "alerts": True},
     "affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [PREFERRED]}},
     "tracing": {"exporter": "otlp-grpc", "endpoint": "http://otel-collector.observability.svc:4317"},
-    "profiling": {"enabled": True},
 }
 # The API server here is older than zones as racks need.
 ANY_VERSION = "--set=zones.checkVersion=false"
@@ -241,6 +244,32 @@ class Chart(unittest.TestCase):
         pod = next(one for one in objects if one["kind"] == "StatefulSet")["spec"]["template"]["spec"]
         self.assertIn({"name": "STREAMBUS_BOOTSTRAP", "value": "127.0.0.1:19092"}, pod["containers"][0]["env"])
 
+    def test_by_default_only_the_port_of_nodes_is_closed(self):
+        def policies(values):
+            return [one["spec"] for one in chart("default", values) if one["kind"] == "NetworkPolicy"]
+
+        # `--reuse-values` has no closeNodePort.
+        for values in ({}, {"networkPolicy": {"closeNodePort": None}}):
+            [policy] = policies(values)
+            of_nodes, of_all = policy["ingress"]
+            self.assertEqual(of_nodes, {"from": [{"podSelector": policy["podSelector"]}]})
+            self.assertNotIn("from", of_all)
+            ranges = [range(one["port"], one["endPort"] + 1) for one in of_all["ports"] if one["protocol"] == "TCP"]
+            self.assertEqual(set(range(1, 65536)).difference(*ranges), {9093})
+        self.assertEqual(policies({"networkPolicy": {"closeNodePort": False}}), [])
+        [strict] = policies({"networkPolicy": {"enabled": True}})
+        self.assertTrue(all("from" in rule for rule in strict["ingress"]))
+
+    def test_logins_without_tls_give_the_nodes_a_secret(self):
+        def defaults(values):
+            pod = essence(chart("default", values, "--no-hooks"))["StatefulSet", "streambus"]["template"]["spec"]
+            return [one["value"].split() for one in pod["containers"][0]["env"] if one["name"] == "POD_DEFAULTS"]
+
+        http = "security.allow_clear_text_http=true"
+        self.assertEqual(defaults(SHARED["passwords"]), [[http, "cluster.secret_file=/run/streambus/admin/password"]])
+        self.assertEqual(defaults(SHARED["trusting"]), [[http]])
+        self.assertEqual(defaults(SECURED) + defaults({}), [])
+
     def test_an_empty_list_of_peers_admits_nobody(self):
         values = {"networkPolicy": {"enabled": True, "clients": [], "admins": []}}
         policy = next(one for one in chart("default", values) if one["kind"] == "NetworkPolicy")
@@ -301,7 +330,7 @@ class Operator(unittest.TestCase):
             wait_for(
                 "Pods", lambda namespace=namespace, values=values: len(pods(namespace)) == values.get("replicas", 3)
             )
-            kinds = ("statefulset,service,serviceaccount,pdb", "--selector=app.kubernetes.io/name=streambus")
+            kinds = ("statefulset,service,serviceaccount,pdb,netpol", "--selector=app.kubernetes.io/name=streambus")
             made = essence(
                 json.loads(plane.kubectl("get", *kinds, f"--namespace={namespace}", "--output=json"))["items"]
             )
@@ -311,6 +340,18 @@ class Operator(unittest.TestCase):
                 expected["files"]["streambus.toml"]["admin"]["anonymous"] = "change"
                 expected["files"]["streambus.toml"].get("registry", {}).pop("anonymous", None)
             self.assertEqual(made, expected)
+
+    def test_it_removes_the_policy_on_request_and_keeps_the_service_of_that_name(self):
+        namespace = plane.namespace("policies")
+
+        def names(kind):
+            return plane.kubectl("get", kind, f"--namespace={namespace}", "--output=name")
+
+        plane.apply(resource("Cluster", namespace, "streambus", {}))
+        wait_for("the policy", lambda: "streambus-nodes" in names("netpol"))
+        plane.apply(resource("Cluster", namespace, "streambus", {"networkPolicy": {"closeNodePort": False}}))
+        wait_for("the end of the policy", lambda: not names("netpol"))
+        self.assertIn("streambus-nodes", names("service"))
 
     def test_wrong_resources_are_refused_with_the_reason(self):
         unnamed = {"resourceType": "topic", "operations": ["read"]}

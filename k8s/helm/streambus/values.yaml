@@ -186,7 +186,9 @@ runAsUser: 65532
 seccompProfile: ""
 
 networkPolicy:
-  # Whether only the peers below may connect.
+  # Whether a NetworkPolicy admits only the nodes to port 9093, and everybody to the other ports.
+  closeNodePort: true
+  # Whether a stricter policy replaces it: only the peers below connect.
   enabled: false
   # Who may use the client ports.
   clients: [{"podSelector": {}}]

@@ -444,6 +444,14 @@ spec:
                 type: string
                 description: The machines' profile for io_uring. Empty takes the runtime's.
                 default: ''
+              networkPolicy:
+                type: object
+                properties:
+                  closeNodePort:
+                    type: boolean
+                    description: Whether a NetworkPolicy admits only the nodes to port 9093, and everybody to the other ports.
+                    default: true
+                default: {}
               paused:
                 type: boolean
                 description: Whether the operator leaves the cluster as it is.

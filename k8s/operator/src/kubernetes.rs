@@ -40,6 +40,7 @@ impl Kind {
     pub(crate) const ACCOUNT: Kind = Kind::new("v1", "ServiceAccount");
     pub(crate) const SET: Kind = Kind::new("apps/v1", "StatefulSet");
     pub(crate) const BUDGET: Kind = Kind::new("policy/v1", "PodDisruptionBudget");
+    pub(crate) const POLICY: Kind = Kind::new("networking.k8s.io/v1", "NetworkPolicy");
     pub(crate) const LEASE: Kind = Kind::new("coordination.k8s.io/v1", "Lease");
 
     const fn new(api_version: &'static str, name: &'static str) -> Kind {
@@ -51,7 +52,7 @@ impl Kind {
         Kind::new("streambus.io/v1alpha1", name)
     }
 
-    /// The path of all objects. The plural of each of these kinds ends in a plain `s`.
+    /// The path of all objects.
     fn path(self, namespace: Option<&str>) -> String {
         let root = if self.api_version == "v1" {
             "api"
@@ -60,8 +61,8 @@ impl Kind {
         };
         let scope =
             namespace.map_or_else(String::new, |name| format!("/namespaces/{}", escaped(name)));
-        let singular = self.name.to_lowercase();
-        format!("/{root}/{}{scope}/{singular}s", self.api_version)
+        let stem = self.name.to_lowercase().replace("policy", "policie");
+        format!("/{root}/{}{scope}/{stem}s", self.api_version)
     }
 
     fn path_of(self, object: &Value) -> String {

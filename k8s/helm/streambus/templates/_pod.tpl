@@ -144,6 +144,12 @@ streambus.io/profile: {{ include "streambus.profile" . | toJson }}
 - name: STREAMBUS_BOOTSTRAP
   value: 127.0.0.1:{{ int $v.listeners.client.port }}
 {{- end }}
+{{- if and $v.auth.enabled (not $v.tls.enabled) }}
+{{- /* The image of an earlier release ignores this variable, and would refuse these settings in the file. */}}
+- name: POD_DEFAULTS
+  value: security.allow_clear_text_http=true
+  {{- if ne (toString (get $given "cluster.trust_network")) "true" }} cluster.secret_file=/run/streambus/admin/password{{ end }}
+{{- end }}
 {{- if $v.auth.kerberosSecret }}
 - name: KRB5_CONFIG
   value: /run/streambus/kerberos/krb5.conf

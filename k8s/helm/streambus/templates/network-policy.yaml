@@ -1,5 +1,5 @@
-{{- if .Values.networkPolicy.enabled }}
 {{- $own := dict "podSelector" (dict "matchLabels" (include "streambus.selector" . | fromYaml)) }}
+{{- if .Values.networkPolicy.enabled }}
 {{- $test := dict "podSelector" (dict "matchLabels" (dict "streambus.io/test-of" (include "streambus.name" .))) }}
 {{- $port := int .Values.listeners.client.port }}
 apiVersion: networking.k8s.io/v1
@@ -30,4 +30,20 @@ spec:
     {{- if .Values.external.enabled }}
     - ports: [{port: {{ int .Values.external.port }}}]
     {{- end }}
+{{- /* `helm upgrade --reuse-values` lacks the value, if an earlier chart did not have it. */}}
+{{- else if ne (toString .Values.networkPolicy.closeNodePort) "false" }}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  {{- include "streambus.metadata" (dict "root" . "suffix" "-nodes") | nindent 2 }}
+spec:
+  podSelector: {{ toJson $own.podSelector }}
+  policyTypes: [Ingress]
+  ingress:
+    - from: [{{ toJson $own }}]
+    # A policy can only allow. So this rule has everything but 9093, also for listeners in `settings`.
+    - ports:
+        - {protocol: TCP, port: 1, endPort: 9092}
+        - {protocol: TCP, port: 9094, endPort: 65535}
+        - {protocol: UDP}
 {{- end }}

@@ -23,7 +23,7 @@ pub(super) struct Actor<'a> {
 }
 
 impl Actor<'_> {
-    /// Writes the objects beside the `StatefulSet` that differ, and deletes Services that are left.
+    /// Writes the objects beside the `StatefulSet` that differ, and deletes those that are left.
     pub(super) async fn keep_companions(&self) -> Result<(), Error> {
         let (kubernetes, cluster) = (self.kubernetes, self.cluster);
         let running = self.live.pods.keys().map(|node| node + 1);
@@ -35,15 +35,17 @@ impl Actor<'_> {
             }
         }
         let namespace = Some(cluster.namespace());
-        for live in kubernetes
-            .list(Kind::SERVICE, namespace, &cluster.selector())
-            .await?
-        {
-            let is_wanted = wanted
-                .iter()
-                .any(|(_, object)| object.name() == live.name());
-            if !is_wanted && cluster.owns(&live) && !live.is_deleting() {
-                kubernetes.delete(Kind::SERVICE, &live).await?;
+        for kind in [Kind::SERVICE, Kind::POLICY] {
+            for live in kubernetes
+                .list(kind, namespace, &cluster.selector())
+                .await?
+            {
+                let is_wanted = wanted
+                    .iter()
+                    .any(|(of, object)| *of == kind && object.name() == live.name());
+                if !is_wanted && cluster.owns(&live) && !live.is_deleting() {
+                    kubernetes.delete(kind, &live).await?;
+                }
             }
         }
         Ok(())

@@ -57,6 +57,10 @@ pub(super) fn companions(cluster: &Cluster, nodes: u32) -> Vec<(Kind, Value)> {
     let mut budget = object(cluster, Kind::BUDGET, "");
     budget["spec"] = json!({"maxUnavailable": 1, "selector": {"matchLabels": cluster.labels()}});
     let mut all = vec![(Kind::ACCOUNT, account), (Kind::BUDGET, budget)];
+    // The definitions of release 0.5 lack the field.
+    if cluster.spec.others["networkPolicy"]["closeNodePort"] != false {
+        all.push((Kind::POLICY, node_port_policy(cluster)));
+    }
 
     let admin = port("admin", ADMIN_PORT);
     let mut ports = vec![
@@ -89,6 +93,23 @@ pub(super) fn companions(cluster: &Cluster, nodes: u32) -> Vec<(Kind, Value)> {
         seal(object);
     }
     all
+}
+
+/// Admits only the nodes to their port. A policy can only allow, so it lists all other ports.
+fn node_port_policy(cluster: &Cluster) -> Value {
+    let nodes = json!({"matchLabels": cluster.labels()});
+    let other_ports = json!([
+        {"protocol": "TCP", "port": 1, "endPort": CLUSTER_PORT - 1},
+        {"protocol": "TCP", "port": CLUSTER_PORT + 1, "endPort": u16::MAX},
+        {"protocol": "UDP"},
+    ]);
+    let mut policy = object(cluster, Kind::POLICY, "-nodes");
+    policy["spec"] = json!({
+        "podSelector": nodes,
+        "policyTypes": ["Ingress"],
+        "ingress": [{"from": [{"podSelector": nodes}]}, {"ports": other_ports}],
+    });
+    policy
 }
 
 fn port(name: &str, port: u16) -> Value {

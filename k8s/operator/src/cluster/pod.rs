@@ -50,6 +50,9 @@ pub(super) fn template(cluster: &Cluster) -> Result<Value, Error> {
         let address = format!("127.0.0.1:{}", spec.listeners.client.port);
         variables.push(named("STREAMBUS_BOOTSTRAP", literal(&address)));
     }
+    if spec.auth.enabled && !spec.tls.enabled {
+        variables.push(named("POD_DEFAULTS", literal(&defaults_without_tls(spec)?)));
+    }
     if !spec.auth.kerberos_secret.is_empty() {
         let file = format!("{KERBEROS_FOLDER}/krb5.conf");
         variables.push(named("KRB5_CONFIG", literal(&file)));
@@ -86,6 +89,18 @@ pub(super) fn template(cluster: &Cluster) -> Result<Value, Error> {
     add_volumes(cluster, &files, &mut pod);
     add_placement(cluster, &mut pod);
     Ok(json!({"metadata": {"labels": labels, "annotations": annotations}, "spec": pod}))
+}
+
+/// What logins without TLS need. The image of an earlier release would refuse these settings in
+/// the file.
+fn defaults_without_tls(spec: &Spec) -> Result<String, Error> {
+    let http = "security.allow_clear_text_http=true";
+    if settings::given(spec)?.get("cluster.trust_network") == Some(&json!(true)) {
+        return Ok(http.to_owned());
+    }
+    Ok(format!(
+        "{http} cluster.secret_file={ADMIN_FOLDER}/password"
+    ))
 }
 
 fn named(name: &str, mut source: Value) -> Value {
