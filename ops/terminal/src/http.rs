@@ -1,5 +1,6 @@
 //! HTTP for the registry and the admin port, over the TLS of a profile.
 
+mod loopback;
 mod tls;
 
 use std::io;
@@ -15,6 +16,7 @@ use ureq::Agent;
 use ureq::http::{Request, StatusCode, header};
 use ureq::unversioned::resolver::DefaultResolver;
 
+use loopback::LoopbackOnly;
 use tls::ProfileTls;
 
 const CONNECT_PATIENCE: Duration = Duration::from_secs(10);
@@ -29,6 +31,8 @@ const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 #[derive(Debug, PartialEq, Eq)]
 pub struct Url {
     has_tls: bool,
+    /// False if it was written as `HOST:PORT`.
+    has_scheme: bool,
     host: String,
     port: u16,
     /// Empty, or with a slash in front.
@@ -68,6 +72,7 @@ impl Url {
         }
         Ok(Url {
             has_tls,
+            has_scheme: text.contains("://"),
             host: host.to_owned(),
             port,
             base: base.trim_end_matches('/').to_owned(),
@@ -89,7 +94,8 @@ pub struct HttpClient {
 
 impl HttpClient {
     /// Without `tls`, it trusts the system's authorities. `is_guessed` says that nobody has named
-    /// the URL. Then a port of this machine may lack TLS.
+    /// the URL. Then a port of this machine may lack TLS, and no other gets `authorization` in
+    /// clear text. With `tls`, only a URL with `http://` in front asks for clear text.
     pub fn new(
         url: Url,
         tls: Option<Arc<ClientConfig>>,
@@ -102,12 +108,15 @@ impl HttpClient {
             .max_redirects(0)
             .max_idle_age(REUSED_WITHIN)
             .build();
+        let allows_clear_text = !is_guessed && (url.has_scheme || tls.is_none());
         let agent = if url.has_tls {
             Agent::with_parts(
                 config,
                 ProfileTls { tls, is_guessed },
                 DefaultResolver::default(),
             )
+        } else if authorization.is_some() && !allows_clear_text {
+            Agent::with_parts(config, LoopbackOnly, DefaultResolver::default())
         } else {
             config.into()
         };
@@ -139,6 +148,32 @@ impl HttpClient {
             None,
             false,
         ))
+    }
+
+    /// As [`HttpClient::of_admin`], with the profile's login. The profile may be that of another
+    /// cluster, so only a URL with `http://` in front gets the login in clear text.
+    ///
+    /// # Errors
+    /// If the address or the profile is wrong.
+    pub fn of_admin_with_login(address: &str) -> io::Result<HttpClient> {
+        let url = Url::parse(address).map_err(io::Error::other)?;
+        let security = crate::profile::current()
+            .map_err(io::Error::other)?
+            .security;
+        let own = crate::profile::current_http().map_err(io::Error::other)?;
+        let is_guessed = !url.has_scheme;
+        let http = HttpClient::new(url, security.tls, own.authorization, is_guessed);
+        Ok(http.with_tickets_at_once(security.login))
+    }
+
+    /// For a route that refuses nobody, and shows more after a login.
+    fn with_tickets_at_once(self, login: Option<Login>) -> HttpClient {
+        let shows_tickets = AtomicBool::new(login.is_some() && self.authorization.is_none());
+        HttpClient {
+            login,
+            shows_tickets,
+            ..self
+        }
     }
 
     /// If this login is one of Kerberos, a call that is refused is repeated with a ticket. The
@@ -300,6 +335,38 @@ mod tests {
         let answer = "200 OK\r\nContent-Length: 1\r\n\r\na";
         assert_eq!(page("https", true, answer).unwrap(), "a");
         assert!(page("https", false, answer).is_err());
+    }
+
+    #[test]
+    fn a_login_leaves_this_machine_in_clear_text_only_for_a_url_that_asks_for_it() {
+        // Linux leads 0.0.0.0 to this machine, but it is no loopback address.
+        for (start, is_guessed, has_tls, is_sent) in [
+            ("http://0.0.0.0", true, false, false),
+            ("http://0.0.0.0", false, true, true),
+            ("0.0.0.0", false, false, true),
+            ("0.0.0.0", false, true, false),
+            ("http://127.0.0.1", true, false, true),
+            ("localhost", false, true, true),
+        ] {
+            let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+            let port = listener.local_addr().unwrap().port();
+            let url = Url::parse(&format!("{start}:{port}")).unwrap();
+            let roots = streambus_auth::rustls::RootCertStore::empty();
+            let tls = ClientConfig::builder_with_provider(
+                streambus_auth::tls::Ciphers::default().provider(),
+            );
+            let tls = tls
+                .with_safe_default_protocol_versions()
+                .unwrap()
+                .with_root_certificates(roots);
+            let tls = has_tls.then(|| Arc::new(tls.with_no_client_auth()));
+            let client = HttpClient::new(url, tls, Some("Basic YTpi".to_owned()), is_guessed);
+            let client = client.with_limits(Duration::from_millis(500), 8);
+            let error = client.page("/").unwrap_err().to_string();
+            listener.set_nonblocking(true).unwrap();
+            assert_eq!(listener.accept().is_ok(), is_sent, "{start}: {error}");
+            assert_eq!(error.contains("clear text"), !is_sent, "{start}: {error}");
+        }
     }
 
     #[test]

@@ -8,9 +8,10 @@ use streambus_auth::rustls::{self, ClientConfig, ClientConnection};
 use streambus_auth::tls::{client_from_files, connection_to};
 use ureq::Error;
 use ureq::unversioned::transport::{
-    Buffers, ConnectionDetails, Connector, LazyBuffers, NextTimeout, TcpConnector, Transport,
-    TransportAdapter,
+    Buffers, ConnectionDetails, Connector, LazyBuffers, NextTimeout, Transport, TransportAdapter,
 };
+
+use super::loopback::{is_loopback, tcp};
 
 const BUFFER_BYTES: usize = 128 << 10;
 
@@ -50,20 +51,11 @@ impl Connector for ProfileTls {
         drop(socket);
         let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
         let is_plain = matches!(cause, Some(rustls::Error::InvalidMessage(_)));
-        let is_local = details
-            .addrs
-            .iter()
-            .all(|address| address.ip().is_loopback());
-        if self.is_guessed && is_local && is_plain {
+        if self.is_guessed && is_loopback(details) && is_plain {
             return tcp(details).map(Some);
         }
         Err(error.into())
     }
-}
-
-fn tcp(details: &ConnectionDetails<'_>) -> Result<Box<dyn Transport>, Error> {
-    let socket = TcpConnector::default().connect(details, None::<()>)?;
-    Ok(Box::new(socket.ok_or(Error::ConnectionFailed)?))
 }
 
 struct TlsSocket {
