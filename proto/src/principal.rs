@@ -57,6 +57,14 @@ impl Principal {
     pub fn name(&self) -> &str {
         &self.name
     }
+
+    /// The name that is unique in the cluster: `ID/NAME` for the user of a tenant.
+    pub fn whole_name(&self) -> String {
+        match &self.tenant {
+            Some(tenant) => crate::tenant::joined(tenant, &self.name),
+            None => self.name.to_string(),
+        }
+    }
 }
 
 /// Kafka's form, `User:alice`. The name is escaped, because clients choose it.

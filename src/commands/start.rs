@@ -192,6 +192,7 @@ fn start_services(
         tls: node
             .admin_tls
             .map(|tls| Box::new(move || tls.config()) as CurrentTls),
+        name_access: gate.name_access(settings).map_err(|it| it.to_string())?,
     };
     let ops = streambus_http::start(&config, handles).map_err(|error| error.to_string())?;
     let client_metrics = streambus_debug::keep_client_metrics(settings, &node.registry);

@@ -402,6 +402,7 @@ fn secret_files(config: &Config) -> std::collections::BTreeSet<&String> {
         &config.security.admin_password_file,
         &config.security.kerberos_keytab_file,
         &config.security.delegation_token_key_file,
+        &config.metrics.token_file,
     ];
     keys.chain(others).flatten().collect()
 }

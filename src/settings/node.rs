@@ -261,7 +261,8 @@ section! {
             Tested("a_busy_port_is_one_line_with_a_remedy");
         /// What a caller of the REST API may do without a login: "refuse", "read" or "change". ACLs
         /// apply too. "auto" refuses if the node has logins or ACLs; otherwise it allows changes
-        /// only on a loopback address. Health and metrics never need a login.
+        /// only on a loopback address, and shows records, users, logs and settings only where a
+        /// listener shows them too. Health never needs a login.
         anonymous: AnonymousAccess = AnonymousAccess::Auto, OneOf(AnonymousAccess::NAMES), File,
             Tested("who_needs_a_login_follows_from_the_settings");
         /// The web console at the server's address: `on`, `read_only` or `off`. `read_only` refuses
@@ -300,6 +301,10 @@ section! {
         /// How many partitions of groups have a series of their lag: those with the largest lag.
         lag_partitions_max: usize = 1_000, Between(0, 1_000_000), File,
             Tested("a_scrape_stays_small_with_ten_thousand_partitions");
+        /// A file with a bearer token of at least 16 bytes. With ACLs on, a scrape that sends it
+        /// gets the series that name topics, groups, tenants and links. It gives no other right.
+        token_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
+            Tested("with_acls_only_a_login_or_the_token_gets_series_with_names");
     }
 }
 

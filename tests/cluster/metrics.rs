@@ -60,7 +60,8 @@ const ELSEWHERE: [&str; 14] = [
 ];
 
 /// Series that nothing here can move, and why.
-const STILL: [(&str, &str); 14] = [
+const STILL: [(&str, &str); 15] = [
+    ("streambus_scrape_names_hidden", SECURED),
     ("streambus_logins_total{result=\"success\"}", SECURED),
     ("streambus_logins_total{result=\"failure\"}", SECURED),
     (

@@ -15,6 +15,7 @@ mod mirror;
 mod nodes;
 mod perf;
 mod queries;
+mod strangers;
 mod subjects;
 mod tenants;
 

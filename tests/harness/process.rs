@@ -91,6 +91,7 @@ fn start_services(
         log_lines_dropped,
         routes: crate::service::routes(node.in_process),
         tls: None,
+        name_access: None,
     };
     let ops = streambus_http::start(&config, handles).map_err(|error| error.to_string())?;
     Ok(Services {

@@ -150,6 +150,9 @@ fn remedy(error: &OperationError) -> &'static str {
 
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
-        streambus_http::error_response(self.status, self.code, &self.message)
+        let mut response = streambus_http::error_response(self.status, self.code, &self.message);
+        // The gate puts the message of a denial into the audit log.
+        response.extensions_mut().insert(self);
+        response
     }
 }

@@ -6,6 +6,8 @@ mod denials;
 mod login;
 mod meter;
 mod rules;
+mod scrapes;
+pub(crate) mod status;
 pub(crate) mod tenants;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -130,6 +132,17 @@ impl Gate {
     /// # Errors
     /// If ACLs are in force and the node does not serve.
     pub async fn is_admin(&self, caller: &Caller) -> Result<bool, ApiError> {
+        self.has_cluster_right(caller, AclOperation::Alter, false)
+            .await
+    }
+
+    /// A tenant's users have no right on the cluster as a whole.
+    async fn has_cluster_right(
+        &self,
+        caller: &Caller,
+        operation: AclOperation,
+        is_quiet: bool,
+    ) -> Result<bool, ApiError> {
         if caller.principal.tenant().is_some() {
             return Ok(false);
         }
@@ -138,15 +151,16 @@ impl Gate {
             return Ok(true);
         }
         let query = RightQuery {
-            operation: AclOperation::Alter,
+            operation,
             resource_type: ResourceType::Cluster,
             name: CLUSTER_NAME,
-            is_quiet: false,
+            is_quiet,
             change: None,
         };
         let mut client = self.clients.take(caller).await?;
         let checked = unless_forbidden(Box::pin(client.check_right(query)).await);
-        Ok(self.clients.give_back(caller, client, checked)?.is_some())
+        let decision = self.clients.give_back(caller, client, checked)?;
+        Ok(decision.is_some_and(|it| it.is_allowed))
     }
 
     /// Whether the token of a login is still valid, or its user still has that password.
@@ -177,16 +191,6 @@ impl Gate {
         self.rules.is_read_only(headers)
     }
 
-    /// Fails if the settings do not let the caller read records.
-    pub(crate) fn check_records(&self, caller: &Caller) -> Result<(), ApiError> {
-        if caller.principal == Principal::anonymous() && self.rules.hides_records() {
-            return Err(ApiError::forbidden(
-                "the listeners serve only this machine, so records need a login at this address; or set admin.anonymous = \"read\" on the node",
-            ));
-        }
-        Ok(())
-    }
-
     /// The caller of a request before its login.
     fn stranger(&self, request: &Parts) -> Caller {
         let peer = request
@@ -210,6 +214,7 @@ impl Gate {
         policy: Policy,
     ) -> Result<(), ApiError> {
         let peer = request.extensions.get::<ConnectInfo<Peer>>();
+        let server_address = peer.and_then(|peer| peer.server_address);
         let of_cookie = self.cookies.find(&request.headers, Instant::now());
         let certificate = peer.and_then(|peer| peer.certificate());
         let proof = Proof::of(&request.headers, of_cookie, certificate);
@@ -233,6 +238,8 @@ impl Gate {
             })?;
             caller.principal = login.principal();
             request.extensions.insert(login);
+        } else if self.rules.shows_only_status(server_address) {
+            status::admit(request)?;
         }
         Ok(())
     }
@@ -289,8 +296,8 @@ impl Gate {
             return Ok(());
         }
         Err(ApiError::forbidden(format!(
-            "{} may not alter the cluster, and this is only for admins",
-            caller.principal
+            "the user {:?} may not alter the cluster, and this is only for admins",
+            caller.principal.whole_name()
         )))
     }
 }
@@ -327,14 +334,19 @@ async fn pass(
         Ok(payment) => gate.serve((&caller, payment), (parts, body), next).await,
         Err(refusal) => Err(refusal),
     };
-    let mut response =
-        served.unwrap_or_else(|error| (policy.error)(error.status, error.code, &error.message));
+    let mut response = served.unwrap_or_else(|error| {
+        let mut response = (policy.error)(error.status, error.code, &error.message);
+        response.extensions_mut().insert(error);
+        response
+    });
     let is_unauthenticated = response.status() == StatusCode::UNAUTHORIZED;
     if let Some(denials) = &gate.denials
         && (is_unauthenticated || response.status() == StatusCode::FORBIDDEN)
     {
+        let reason = response.extensions_mut().remove::<ApiError>();
+        let reason = reason.map(|error| error.message);
         denials
-            .log(&caller, method, uri.path(), response.status())
+            .log(&caller, method, uri.path(), response.status(), reason)
             .await;
     }
     let headers = response.headers_mut();
@@ -344,4 +356,60 @@ async fn pass(
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     response
+}
+
+#[cfg(test)]
+mod tests {
+    use streambus_proto::in_process::Channel;
+
+    use super::*;
+
+    #[derive(Debug)]
+    struct NoNode;
+
+    impl Entry for NoNode {
+        fn open(&self, _: &Caller, _: &str, _: u16) -> Option<std::io::Result<Box<dyn Channel>>> {
+            None
+        }
+    }
+
+    #[test]
+    fn a_session_that_is_idle_or_old_lets_nobody_in() {
+        let mut settings = Config::default();
+        settings.security.authorize = true;
+        let gate = Gate::new(&settings, Arc::new(NoNode));
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .build()
+            .unwrap();
+        let ago = |minutes| {
+            Instant::now()
+                .checked_sub(Duration::from_mins(minutes))
+                .unwrap()
+        };
+        // Each row: the minutes since the login, and since the last call.
+        for (age, idle, expected) in [
+            (50, 50, Ok("ann")),
+            (70, 70, Err(401)),
+            (700, 10, Ok("ann")),
+            (300, 70, Err(401)),
+            (730, 20, Err(401)),
+        ] {
+            let token = gate.cookies.begin(Login::of_user("ann"), ago(age));
+            let request =
+                Request::builder().header("cookie", format!("streambus_session_0={token}"));
+            let (mut request, ()) = request.body(()).unwrap().into_parts();
+            for minutes in (idle..age).rev() {
+                assert!(gate.cookies.find(&request.headers, ago(minutes)).is_some());
+            }
+            let mut caller = gate.stranger(&request);
+            let admitted =
+                runtime.block_on(gate.log_in(&mut caller, &mut request, Policy::default()));
+            let found = admitted.map(|()| caller.principal.name());
+            assert_eq!(
+                found.map_err(|it| it.status.as_u16()),
+                expected,
+                "{age} {idle}"
+            );
+        }
+    }
 }

@@ -19,6 +19,7 @@ use streambus_telemetry::State;
 
 use crate::backend::Backend;
 use crate::gate::Login;
+use crate::gate::status::OnlyStatus;
 use crate::gate::tenants::covers_all_tenants;
 use crate::shares::{self, busy, owner_of};
 use crate::{Api, ApiError};
@@ -37,6 +38,8 @@ pub(crate) struct Session {
     pub(crate) caller: Caller,
     /// `None` for an anonymous caller.
     pub(crate) login: Option<Login>,
+    /// Whether the gate lets the caller see only the status of the cluster.
+    pub(crate) sees_only_status: bool,
     pub(crate) dry_run: bool,
     pub(crate) int64_as_string: bool,
 }
@@ -86,6 +89,7 @@ impl FromRequestParts<Arc<Api>> for Session {
             backend: Arc::clone(backend),
             caller: caller.ok_or_else(|| ApiError::internal("the route has no gate"))?,
             login: parts.extensions.get().cloned(),
+            sees_only_status: parts.extensions.get::<OnlyStatus>().is_some(),
             dry_run: shared.dry_run.unwrap_or(false),
             int64_as_string: shared.int64 == Some(Int64Form::String),
         })

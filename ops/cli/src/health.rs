@@ -14,7 +14,7 @@ use crate::CliError;
 /// The default admin address of a node.
 pub(crate) const ADMIN: &str = "127.0.0.1:9644";
 /// How long to wait for the node.
-const PATIENCE: Duration = Duration::from_secs(10);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
 /// The longest response that is accepted. A report has about a kilobyte.
 const ANSWER_BYTES_MAX: u64 = 64 << 10;
 

@@ -9,11 +9,12 @@ use std::time::{Duration, Instant};
 
 use argh::{ArgsInfo, FromArgValue, FromArgs};
 use console::Term;
+use streambus_terminal::http::HttpClient;
 use streambus_terminal::output::draw;
 use streambus_terminal::{Format, interrupt};
 
 use crate::CliError;
-use crate::health::{ADMIN, get};
+use crate::health::{ADMIN, PATIENCE, get};
 use crate::time::Age;
 use sample::Sample;
 use view::Overview;
@@ -77,6 +78,12 @@ impl TopCommand {
                 "{why}; is a node running whose admin.address this is? --admin names another"
             )));
         }
+        for sample in first.iter().flatten().filter(|it| it.lacks_names()) {
+            eprintln!(
+                "{} shows topics and groups only to a user who may describe the cluster; give that user's --profile, and beyond this machine put https:// or http:// in front of --admin",
+                sample.admin
+            );
+        }
         let is_live = std::io::stdout().is_terminal() && self.format == Format::Text && !self.once;
         let stop = interrupt::stop_flag().map_err(CliError::Signals)?;
         if !is_live {
@@ -126,15 +133,11 @@ impl TopCommand {
         if admins.is_empty() {
             admins.push(ADMIN);
         }
-        let ask = |admin: &str| match get(admin, "/metrics", METRICS_BYTES_MAX) {
-            Ok(text) => Ok(Sample::parse(admin, &text, Instant::now())),
-            Err(why) => Err(format!("cannot ask {admin}: {why}")),
-        };
         std::thread::scope(|scope| {
             let asked = admins.iter().enumerate().map(|(at, admin)| {
                 scope.spawn(move || match earlier.get(at) {
                     Some(Err(why)) => Err(why.clone()),
-                    _ => ask(admin),
+                    _ => take_sample(admin),
                 })
             });
             let asked: Vec<_> = asked.collect();
@@ -144,4 +147,21 @@ impl TopCommand {
                 .collect()
         })
     }
+}
+
+/// Reads the metrics of a node. The profile's login goes only to a node that hides names.
+fn take_sample(admin: &str) -> Result<Sample, String> {
+    let text = get(admin, "/metrics", METRICS_BYTES_MAX);
+    let text = text.map_err(|why| format!("cannot ask {admin}: {why}"))?;
+    let anonymous = Sample::parse(admin, &text, Instant::now());
+    if !anonymous.lacks_names() {
+        return Ok(anonymous);
+    }
+    let whole = HttpClient::of_admin_with_login(admin).and_then(|http| {
+        http.with_limits(PATIENCE, METRICS_BYTES_MAX)
+            .page("/metrics")
+    });
+    Ok(whole.map_or(anonymous, |text| {
+        Sample::parse(admin, &text, Instant::now())
+    }))
 }

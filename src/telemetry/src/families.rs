@@ -32,6 +32,16 @@ macro_rules! families {
     };
 }
 
+/// The metrics that name a link. Those that name topics, groups and tenants have registries of
+/// their own.
+pub(crate) const OF_LINKS: [Family; 5] = [
+    MIRROR_LAG_RECORDS,
+    MIRROR_LAG_SECONDS,
+    MIRROR_BYTES,
+    MIRROR_STOPPED,
+    MIRROR_FAILURES,
+];
+
 const LATENCY: Kind = Kind::Histogram(Scale::Nanoseconds);
 const SIZE: Kind = Kind::Histogram(Scale::Bytes);
 
@@ -348,6 +358,8 @@ families! {
         "Memory of the machine, or the limit of the control group, at the start.";
     READY = "streambus_ready", Kind::Gauge,
         "1 while the node serves clients, else 0.";
+    NAMES_HIDDEN = "streambus_scrape_names_hidden", Kind::Gauge,
+        "1 if this scrape lacks the series that name topics, groups, tenants and links, because it has no login that may see them, else 0.";
     BUILD = "streambus_build_info", Kind::Gauge,
         "Always 1; its label is the version.";
 }
@@ -368,6 +380,10 @@ mod tests {
         let rows: Vec<&str> = rows.collect();
         let names: Vec<&str> = ALL.iter().map(|family| family.name).collect();
         assert_eq!(rows, names);
+        // A new metric of links must not show its names to a scrape without a login.
+        let of_links = table.lines().filter(|line| line.contains("| link"));
+        let of_links: Vec<&str> = of_links.filter_map(|line| line.split('`').nth(1)).collect();
+        assert_eq!(of_links, OF_LINKS.map(|family| family.name));
     }
 
     #[test]

@@ -184,6 +184,27 @@ impl Registry {
     /// All metrics in Prometheus's text format.
     pub fn render(&self) -> String {
         let mut out = self.shared.handle.render();
+        self.render_times(&mut out);
+        self.shared.topics.render(&mut out);
+        self.shared.groups.render(&mut out);
+        self.shared.tenants.render(&mut out);
+        render_names_hidden(&mut out, false);
+        out
+    }
+
+    /// As [`Registry::render`], without the series that name topics, groups, tenants and links.
+    pub fn render_without_names(&self) -> String {
+        let is_of_links = |line: &str| families::OF_LINKS.iter().any(|it| line.contains(it.name));
+        let all = self.shared.handle.render();
+        let lines = all.split_inclusive('\n');
+        let mut out: String = lines.filter(|line| !is_of_links(line)).collect();
+        self.render_times(&mut out);
+        render_names_hidden(&mut out, true);
+        out
+    }
+
+    /// Adds the histograms and the counters of seconds.
+    fn render_times(&self, out: &mut String) {
         // A core may wait for these locks, so formatting happens outside them.
         let histograms = locked(&self.shared.histograms).clone();
         let seconds = locked(&self.shared.seconds).clone();
@@ -194,7 +215,7 @@ impl Registry {
                 out.push_str(&head("histogram"));
                 for one in series {
                     let total = one.histogram.plus(&one.parts);
-                    total.render(name, &one.labels, &mut out);
+                    total.render(name, &one.labels, out);
                 }
                 out.push('\n');
             } else if let Some(series) = seconds.get(name) {
@@ -209,10 +230,6 @@ impl Registry {
                 out.push('\n');
             }
         }
-        self.shared.topics.render(&mut out);
-        self.shared.groups.render(&mut out);
-        self.shared.tenants.render(&mut out);
-        out
     }
 
     pub(crate) fn tenants(&self) -> &TenantRegistry {
@@ -246,6 +263,16 @@ impl Registry {
     pub fn core_stalls(&self, core: usize) -> Counter {
         self.counter(families::CORE_STALLS, &[("core", &core.to_string())])
     }
+}
+
+/// This gauge describes one scrape, so the recorder cannot hold it.
+fn render_names_hidden(out: &mut String, is_hidden: bool) {
+    let Family { name, help, .. } = families::NAMES_HIDDEN;
+    let value = u8::from(is_hidden);
+    let _ = writeln!(
+        out,
+        "# HELP {name} {help}\n# TYPE {name} gauge\n{name} {value}"
+    );
 }
 
 fn locked<T>(series: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -303,6 +330,18 @@ mod tests {
                 .count(),
             1
         );
+    }
+
+    #[test]
+    fn a_scrape_without_names_has_no_link_and_says_so() {
+        let registry = Registry::new();
+        let lag = registry.gauge(families::MIRROR_LAG_RECORDS, &[("link", "payroll")]);
+        lag.set(1);
+        let whole = registry.render();
+        assert!(whole.contains("payroll") && whole.contains("names_hidden 0\n"));
+        let rest = registry.render_without_names();
+        assert!(!rest.contains("payroll") && !rest.contains("streambus_mirror_"));
+        assert!(rest.contains("streambus_build_info{") && rest.contains("names_hidden 1\n"));
     }
 
     #[test]

@@ -27,6 +27,9 @@ const LOG_WITHIN: Duration = Duration::from_secs(2);
 /// The most events that are under way.
 const PENDING_MAX: usize = 256;
 
+/// The most bytes of a path or a reason in an event.
+const TEXT_BYTES_MAX: usize = 1_024;
+
 type DeniedCall = (Principal, IpAddr, Method, String);
 
 pub(super) struct Denials {
@@ -60,14 +63,16 @@ impl Denials {
         method: Method,
         path: &str,
         status: StatusCode,
+        reason: Option<String>,
     ) {
         let path = path
             .rfind("/keys/")
             .map_or(path, |at| &path[..at + "/keys".len()]);
-        let path = &path[..path.floor_char_boundary(1_024)];
+        let path = &path[..path.floor_char_boundary(TEXT_BYTES_MAX)];
         let fields = json!({
             "api": "HTTP", "operation": format!("{:.16}", method.as_str()), "status": status.as_u16(),
             "resource_type": "route", "resource": path,
+            "reason": reason.as_deref().map(|it| &it[..it.floor_char_boundary(TEXT_BYTES_MAX)]),
         });
         if !self.is_new((
             caller.principal.clone(),
@@ -81,7 +86,7 @@ impl Denials {
         let sending = tokio::spawn(async move {
             let place = denials.pending.try_acquire();
             if place.is_err() || denials.send(&caller, fields.to_string()).await.is_err() {
-                tracing::warn!(user = %caller.principal, %fields, "a denial is not in the audit log");
+                tracing::warn!(user = caller.principal.whole_name(), %fields, "a denial is not in the audit log");
             }
         });
         let _ = timeout(LOG_WITHIN, sending).await;

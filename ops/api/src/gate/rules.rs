@@ -16,7 +16,6 @@ use crate::ApiError;
 
 /// What the settings say about one server.
 #[derive(Debug, Clone)]
-#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(super) struct Rules {
     pub(super) has_acls: bool,
     anonymous: AnonymousAccess,
@@ -28,8 +27,8 @@ pub(super) struct Rules {
     address: Option<IpAddr>,
     /// The hosts of the listeners whose anonymous clients may use the registry too.
     open_hosts: Vec<String>,
-    /// Whether Kafka's clients may come from other machines.
-    has_public_listener: bool,
+    /// The hosts of the listeners that serve the default tenant.
+    default_hosts: Vec<String>,
     /// `admin.hosts`.
     hosts: Vec<String>,
     /// The names that the node gives to clients and other nodes.
@@ -76,6 +75,14 @@ fn is_local(host: &str) -> bool {
     host == "localhost" || address.is_ok_and(|address| address.to_canonical().is_loopback())
 }
 
+/// Whether a listener at this host takes connections to this address.
+fn listens_at(host: &str, address: IpAddr) -> bool {
+    let host = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    host.is_ok_and(|host| {
+        host == address || host.is_unspecified() && (host.is_ipv6() || address.is_ipv4())
+    })
+}
+
 fn open_hosts(settings: &Config, anonymous_is_super: bool) -> Vec<String> {
     let is_on = match settings.registry.anonymous {
         // Such a client can write the registry's topic anyway.
@@ -99,7 +106,7 @@ impl Rules {
         let listeners = settings.listeners.values();
         let has_logins = { listeners.clone() }
             .any(|one| !one.sasl.0.is_empty() || one.tls_client_auth != ClientAuth::None);
-        let has_public_listener = listeners.clone().any(|one| !is_local(&one.host));
+        let of_default_tenant = listeners.clone().filter(|one| one.tenant.is_none());
         let anonymous_is_super = security.super_user_names().any(|name| name == "ANONYMOUS");
         let advertised = listeners.flat_map(|one| one.advertised_host.iter().chain([&one.host]));
         let of_cluster = settings.cluster.address.as_deref().map(without_port);
@@ -115,7 +122,7 @@ impl Rules {
             is_loopback: is_local(without_port(&admin.address)),
             address: without_port(&admin.address).parse().ok(),
             open_hosts: open_hosts(settings, anonymous_is_super),
-            has_public_listener,
+            default_hosts: of_default_tenant.map(|one| one.host.clone()).collect(),
             hosts: admin
                 .hosts
                 .0
@@ -138,15 +145,7 @@ impl Rules {
     /// server also reaches a listener that does.
     pub(super) fn of_registry(&self) -> Rules {
         let is_as_reachable = |host: &String| {
-            let both = host
-                .trim_matches(['[', ']'])
-                .parse::<IpAddr>()
-                .ok()
-                .zip(self.address);
-            self.is_loopback
-                || both.is_some_and(|(open, own)| {
-                    open == own || open.is_unspecified() && (open.is_ipv6() || own.is_ipv4())
-                })
+            self.is_loopback || self.address.is_some_and(|own| listens_at(host, own))
         };
         let mut rules = self.clone();
         if self.open_hosts.iter().any(is_as_reachable) {
@@ -165,10 +164,19 @@ impl Rules {
         }
     }
 
-    /// Whether the server would show records to machines that no listener shows them to. A node
-    /// that opens its admin port for metrics must not open its topics with it.
-    pub(super) fn hides_records(&self) -> bool {
-        self.anonymous == AnonymousAccess::Auto && !self.is_loopback && !self.has_public_listener
+    /// Whether a caller without a login who connects to this address gets only the cluster's
+    /// status, because no listener of the default tenant serves that address. A node that opens its
+    /// admin port for probes and metrics must not open its records, users and logs with it.
+    pub(super) fn shows_only_status(&self, called: Option<IpAddr>) -> bool {
+        let serves = |host: &String| match called {
+            // A proxy on this machine makes calls from anywhere look local.
+            Some(address) if address.is_loopback() => !is_local(host),
+            Some(address) => listens_at(host, address),
+            None => false,
+        };
+        self.anonymous == AnonymousAccess::Auto
+            && !self.is_loopback
+            && !self.default_hosts.iter().any(serves)
     }
 
     pub(super) fn is_read_only(&self, headers: &HeaderMap) -> bool {
@@ -286,6 +294,38 @@ mod tests {
                     "{choice:?} {listener} {server}"
                 );
             }
+        }
+    }
+
+    #[test]
+    fn a_stranger_gets_more_than_the_status_only_where_a_listener_serves_the_default_tenant() {
+        // Each row: the server, the address called, the listener, its tenant, and the verdict.
+        for (server, called, listener, tenant, only_status) in [
+            ("127.0.0.1:1", "127.0.0.1", "localhost", None, false),
+            ("127.0.0.1:1", "127.0.0.1", "0.0.0.0", Some("shop"), false),
+            ("0.0.0.0:1", "10.0.0.1", "127.0.0.1", None, true),
+            ("0.0.0.0:1", "127.0.0.1", "127.0.0.1", None, true),
+            ("0.0.0.0:1", "10.0.0.1", "0.0.0.0", None, false),
+            ("0.0.0.0:1", "127.0.0.1", "10.0.0.1", None, false),
+            ("0.0.0.0:1", "10.0.0.1", "10.0.0.1", None, false),
+            ("0.0.0.0:1", "192.0.2.1", "10.0.0.1", None, true),
+            ("0.0.0.0:1", "10.0.0.1", "0.0.0.0", Some("shop"), true),
+            ("0.0.0.0:1", "127.0.0.1", "0.0.0.0", Some("shop"), true),
+            ("[::]:1", "2001:db8::1", "0.0.0.0", None, true),
+            ("[::]:1", "10.0.0.1", "::", None, false),
+        ] {
+            let mut settings = Config::default();
+            settings.admin.address = server.to_owned();
+            let main = settings.listeners.get_mut("main").unwrap();
+            main.host = listener.to_owned();
+            main.tenant = tenant.map(str::to_owned);
+            let found = Rules::of(&settings).shows_only_status(called.parse().ok());
+            assert_eq!(
+                found, only_status,
+                "{server} {called} {listener} {tenant:?}"
+            );
+            settings.admin.anonymous = AnonymousAccess::Read;
+            assert!(!Rules::of(&settings).shows_only_status(called.parse().ok()));
         }
     }
 

@@ -111,7 +111,6 @@ async fn get_key(
     Names((name, text)): Names<(String, String)>,
     Params(query): Params<KeyQuery>,
 ) -> Result<Response, ApiError> {
-    session.api.gate.check_records(&session.caller)?;
     let key = query
         .key_encoding
         .unwrap_or_default()

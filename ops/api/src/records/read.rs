@@ -86,7 +86,6 @@ async fn read_records(
     Params(query): Params<ScanQuery>,
     Params(bound): Params<ScanBound>,
 ) -> Result<Response, ApiError> {
-    session.api.gate.check_records(&session.caller)?;
     let limit = paging.limit()?;
     let scan_bytes = bound.scan_bytes.unwrap_or(SCAN_BYTES_DEFAULT);
     if !(1..=SCAN_BYTES_MAX).contains(&scan_bytes) {

@@ -96,7 +96,6 @@ impl Selection {
         delivery: Delivery,
         duration: Duration,
     ) -> Result<Selection, ApiError> {
-        session.api.gate.check_records(&session.caller)?;
         let turn = session.stream_turn()?;
         let rows = session
             .api

@@ -139,7 +139,6 @@ async fn tail_records(
     Params(own): Params<TailQuery>,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
-    session.api.gate.check_records(&session.caller)?;
     let duration_ms = own.duration_ms.unwrap_or(DURATION_MS_MAX);
     if duration_ms > DURATION_MS_MAX {
         return Err(ApiError::bad_request(format!(

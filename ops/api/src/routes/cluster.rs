@@ -66,7 +66,9 @@ async fn whoami(session: Session, headers: HeaderMap) -> Response {
             user: session.caller.principal.name().to_owned(),
             anonymous: session.caller.principal == Principal::anonymous(),
             tenant: session.caller.principal.tenant().map(str::to_owned),
-            admin: session.caller.principal.tenant().is_none() && Right::ADMIN.is_held(client)?,
+            admin: session.caller.principal.tenant().is_none()
+                && !session.sees_only_status
+                && Right::ADMIN.is_held(client)?,
             may_change: !read_only && gate.lets_change(&session.caller),
             read_only,
             has_session: gate.cookies().find(&headers, Instant::now()).is_some(),

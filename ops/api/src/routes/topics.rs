@@ -251,7 +251,9 @@ async fn get_topic(
             .iter()
             .map(|one| ranges.get(one).map(|it| it.end.0 - it.start.0));
         let (mut settings, mut wanted) = (None, None);
-        if Right::on_topic(AclOperation::DescribeConfigs, &name).is_held(client)? {
+        if !session.sees_only_status
+            && Right::on_topic(AclOperation::DescribeConfigs, &name).is_held(client)?
+        {
             wanted = client.wanted_replicas(&[&name])?.remove(&name);
             let all = client.describe_configs(&ConfigResource::Topic(name), false);
             settings = unless_forbidden(all)?.map(|all| {

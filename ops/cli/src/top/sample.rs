@@ -27,6 +27,11 @@ impl Sample {
         Sample { admin, at, metrics }
     }
 
+    /// Whether the node has left out the series of topics and groups.
+    pub(super) fn lacks_names(&self) -> bool {
+        self.value("streambus_scrape_names_hidden", "") == Some(1.0)
+    }
+
     /// The labels that a metric has.
     pub(super) fn labels(&self, metric: &str) -> impl Iterator<Item = &String> {
         self.metrics

@@ -1,12 +1,13 @@
 //! The admin HTTP server. All responses except `/metrics` are JSON, including errors.
 
+use std::pin::Pin;
 use std::sync::{Arc, Mutex, Weak};
 
 use axum::{
     Json, Router,
     body::Bytes,
     extract::State as Shared,
-    http::{Method, StatusCode, Uri, header},
+    http::{Method, StatusCode, Uri, header, request::Parts},
     response::{IntoResponse, Response},
     routing::get,
 };
@@ -20,12 +21,19 @@ use crate::health_report::report;
 /// The content type of Prometheus's text format, which [`Registry::render`] returns.
 const METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
+/// Decides whether a scrape gets the series that name topics, groups, tenants and links. It must
+/// answer soon, also while the node does not serve.
+pub type NameAccess =
+    Box<dyn Fn(Parts) -> Pin<Box<dyn Future<Output = bool> + Send>> + Send + Sync>;
+
 /// What the handlers read.
 pub(crate) struct Admin {
     pub(crate) registry: Registry,
     pub(crate) health: Arc<Health>,
     pub(crate) log_lines_dropped: Option<DropCount>,
-    pub(crate) scrapes: Scrapes,
+    pub(crate) name_access: Option<NameAccess>,
+    /// Those without names, and those with them.
+    pub(crate) scrapes: [Scrapes; 2],
 }
 
 /// The metrics of many partitions take long to render. So a worker renders them, once for all
@@ -63,14 +71,19 @@ pub(crate) fn router(admin: Arc<Admin>, mounted: Router) -> Router {
         .fallback(no_such_address)
 }
 
-async fn metrics(Shared(admin): Shared<Arc<Admin>>) -> Response {
-    let shared = admin.scrapes.join_next();
+async fn metrics(Shared(admin): Shared<Arc<Admin>>, request: Parts) -> Response {
+    let has_names = match &admin.name_access {
+        Some(decide) => decide(request).await,
+        None => true,
+    };
+    let shared = admin.scrapes[usize::from(has_names)].join_next();
     let rendering = shared.get_or_try_init(|| async move {
-        let turn = Arc::clone(&admin.scrapes.rendering).lock_owned().await;
-        *lock(&admin.scrapes.next) = Weak::new();
+        let scrapes = &admin.scrapes[usize::from(has_names)];
+        let turn = Arc::clone(&scrapes.rendering).lock_owned().await;
+        *lock(&scrapes.next) = Weak::new();
         let work = move || {
             let _turn = turn;
-            render(&admin)
+            render(&admin, has_names)
         };
         tokio::task::spawn_blocking(work).await
     });
@@ -84,13 +97,17 @@ async fn metrics(Shared(admin): Shared<Arc<Admin>>) -> Response {
     }
 }
 
-fn render(admin: &Admin) -> Bytes {
+fn render(admin: &Admin, has_names: bool) -> Bytes {
     admin.registry.set_ready(admin.health.is_ready());
     admin.registry.observe_process();
     if let Some(dropped) = &admin.log_lines_dropped {
         admin.registry.set_log_lines_dropped(dropped.get());
     }
-    admin.registry.render().into()
+    if has_names {
+        admin.registry.render().into()
+    } else {
+        admin.registry.render_without_names().into()
+    }
 }
 
 /// The health report. The status is 200 in every state.

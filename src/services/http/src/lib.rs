@@ -13,7 +13,7 @@ mod thread;
 /// Crates that mount routes build them with this version of axum.
 pub use axum;
 pub use error::OpsError;
-pub use http::error as error_response;
+pub use http::{NameAccess, error as error_response};
 pub use peer::Peer;
 pub use server::{CurrentTls, holding};
 pub use thread::{Handles, OpsConfig, OpsThread, serve_apart, start};

@@ -1,6 +1,6 @@
 //! What the server knows about the other end of a connection.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use streambus_runtime::{Busy, Turn, Turns};
@@ -10,6 +10,8 @@ use streambus_runtime::{Busy, Turn, Turns};
 pub struct Peer {
     /// Its address.
     pub address: SocketAddr,
+    /// The address of this machine that it has connected to.
+    pub server_address: Option<IpAddr>,
     /// Whether it speaks HTTPS.
     pub has_tls: bool,
     pub(crate) certificate: Option<Arc<[u8]>>,

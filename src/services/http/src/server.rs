@@ -74,9 +74,11 @@ impl Server {
     }
 
     async fn serve(self: Arc<Self>, stream: TcpStream, address: SocketAddr, place: Arc<Place>) {
+        let server_address = stream.local_addr().ok().map(|it| it.ip().to_canonical());
         let stream = TimedStream::new(stream, Arc::clone(&place));
         let mut peer = Peer {
             address,
+            server_address,
             has_tls: self.tls.is_some(),
             certificate: None,
             shares: self.admission.shares.clone(),

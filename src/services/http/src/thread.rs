@@ -19,7 +19,7 @@ use tokio::net::{TcpListener, TcpSocket};
 use crate::{
     OpsError,
     admission::{Admission, within_open_files},
-    http::{self, Admin, Scrapes},
+    http::{self, Admin, NameAccess},
     server::{CurrentTls, Server},
 };
 
@@ -54,6 +54,8 @@ pub struct Handles {
     pub routes: Router,
     /// With it, the server speaks only HTTPS.
     pub tls: Option<CurrentTls>,
+    /// Without it, each scrape gets all series.
+    pub name_access: Option<NameAccess>,
 }
 
 /// The running thread.
@@ -100,7 +102,8 @@ pub fn start(config: &OpsConfig, handles: Handles) -> Result<OpsThread, OpsError
         registry: handles.registry,
         health: handles.health,
         log_lines_dropped: handles.log_lines_dropped,
-        scrapes: Scrapes::default(),
+        name_access: handles.name_access,
+        scrapes: Default::default(),
     });
     let router = http::router(Arc::clone(&admin), handles.routes);
     let port = config

@@ -14,6 +14,7 @@ fn started(health: &Arc<Health>) -> OpsThread {
         admin_address: Some(([127, 0, 0, 1], 0).into()),
     };
     let handles = Handles {
+        name_access: None,
         tls: None,
         registry: Registry::new(),
         health: health.clone(),
@@ -154,6 +155,7 @@ fn every_family_has_a_series_from_the_start() {
         admin_address: Some(([127, 0, 0, 1], 0).into()),
     };
     let handles = Handles {
+        name_access: None,
         tls: None,
         registry,
         health: Arc::new(Health::new(1)),
@@ -225,6 +227,7 @@ fn a_busy_port_is_one_line_with_a_remedy() {
         admin_address: ops.admin_address(),
     };
     let handles = Handles {
+        name_access: None,
         tls: None,
         registry: Registry::new(),
         health: Arc::new(Health::new(1)),
@@ -260,6 +263,7 @@ fn a_stop_does_not_wait_for_idle_connections() {
 fn without_an_address_nothing_listens() {
     // Proves: admin.enabled = false leaves a thread that still stops.
     let handles = Handles {
+        name_access: None,
         tls: None,
         registry: Registry::new(),
         health: Arc::new(Health::new(1)),
