@@ -198,6 +198,31 @@ class Chart(unittest.TestCase):
         paths += [one["value"] for one in pod["containers"][0]["env"] if one["name"] == "KRB5_CONFIG"]
         self.assertEqual([mounts[Path(path).parent] for path in paths], ["keys", "seed", "keys"])
 
+    def test_under_acls_a_monitor_sends_the_token_that_the_nodes_read(self):
+        secured = {"auth": {"enabled": True, "adminSecret": "admin"}, "tls": {"enabled": True, "secretName": "tls"}}
+        for monitoring, secret in (({"serviceMonitor": True}, "streambus-scrape"),
+                                   ({"podMonitor": True, "tokenSecret": "own"}, "own")):
+            objects = chart("default", secured | {"monitoring": monitoring}, "--no-hooks")
+            monitor = next(one["spec"] for one in objects if one["kind"].endswith("Monitor"))
+            [endpoint] = monitor.get("endpoints") or monitor["podMetricsEndpoints"]
+            self.assertEqual(endpoint["authorization"]["credentials"], {"name": secret, "key": "token"})
+            has_token = [one["metadata"]["name"] for one in objects if "token" in one.get("data", {})]
+            self.assertEqual(has_token, [] if secret == "own" else [secret])
+            found = essence(objects)
+            pod = found["StatefulSet", "streambus"]["template"]["spec"]
+            secrets = {one["name"]: one["secret"]["secretName"] for one in pod["volumes"] if "secret" in one}
+            mounts = pod["containers"][0]["volumeMounts"]
+            files = {f"{one['mountPath']}/token": secrets.get(one["name"]) for one in mounts}
+            [defaults] = [one["value"] for one in pod["containers"][0]["env"] if one["name"] == "POD_DEFAULTS"]
+            self.assertEqual(files[defaults.removeprefix("metrics.token_file=")], secret)
+        namespace = plane.namespace("scrapes")
+        tokens = set()
+        for _ in range(2):
+            plane.helm("upgrade", "--install", "streambus", CHART, f"--namespace={namespace}", "--no-hooks",
+                       values=secured | {"monitoring": {"podMonitor": True}})
+            tokens.add(plane.call("GET", f"/api/v1/namespaces/{namespace}/secrets/streambus-scrape")["data"]["token"])
+        self.assertEqual(len(tokens), 1)
+
     def test_a_parent_chart_may_enable_it_and_hooks_have_the_labels_of_pods(self):
         objects = chart("default", {"enabled": True, "podLabels": {"team": "a"}})
         self.assertEqual([one["metadata"]["labels"]["team"] for one in objects if one["kind"] == "Pod"], ["a"] * 3)

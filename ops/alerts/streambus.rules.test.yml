@@ -605,3 +605,28 @@ tests:
             exp_annotations:
               summary: "The uploads of 3 partitions on a are overdue."
               runbook_url: ops/manual/runbooks/tiered-storage.md
+
+  # Only a node that serves can check a login.
+  - interval: 1m
+    input_series:
+      - series: 'streambus_scrape_names_hidden{job="streambus", instance="a"}'
+        values: 1x12
+      - series: 'streambus_ready{job="streambus", instance="a"}'
+        values: 1x12
+      - series: 'streambus_scrape_names_hidden{job="streambus", instance="b"}'
+        values: 1x12
+      - series: 'streambus_ready{job="streambus", instance="b"}'
+        values: 0x12
+      - series: 'streambus_scrape_names_hidden{job="streambus", instance="c"}'
+        values: 0x12
+      - series: 'streambus_ready{job="streambus", instance="c"}'
+        values: 1x12
+    alert_rule_test:
+      - {alertname: StreamBusMetricsHidden, eval_time: 9m, exp_alerts: []}
+      - alertname: StreamBusMetricsHidden
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: streambus, instance: a}
+            exp_annotations:
+              summary: "a hides topics, groups, tenants and links: Prometheus has no token or login for them."
+              runbook_url: ops/manual/runbooks/consumer-lag.md

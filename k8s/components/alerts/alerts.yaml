@@ -282,6 +282,14 @@ spec:
       for: 5m
       labels:
         severity: warning
+    - alert: StreamBusMetricsHidden
+      annotations:
+        runbook_url: ops/manual/runbooks/consumer-lag.md
+        summary: '{{ $labels.instance }} hides topics, groups, tenants and links: Prometheus has no token or login for them.'
+      expr: streambus_scrape_names_hidden == 1 and streambus_ready == 1
+      for: 10m
+      labels:
+        severity: warning
     - alert: StreamBusCertificateExpiring
       annotations:
         runbook_url: ops/manual/runbooks/certificate.md

@@ -200,6 +200,8 @@ monitoring:
   serviceMonitor: false
   # Whether a PodMonitor scrapes them instead.
   podMonitor: false
+  # A Secret with the `token` that shows a scrape all series under ACLs. Without it, the chart makes one.
+  tokenSecret: ""
   # Whether a PrometheusRule holds the alerts.
   alerts: false
   # The time between two scrapes.

@@ -293,6 +293,15 @@ groups:
         annotations:
           summary: "{{ $value | humanize }} operations a second are denied on {{ $labels.instance }}."
           runbook_url: ops/manual/runbooks/breach.md
+      # Without these series, the alerts on lag, tenants and mirrors cannot fire. A node that starts checks no login.
+      - alert: StreamBusMetricsHidden
+        expr: streambus_scrape_names_hidden == 1 and streambus_ready == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} hides topics, groups, tenants and links: Prometheus has no token or login for them."
+          runbook_url: ops/manual/runbooks/consumer-lag.md
       - alert: StreamBusCertificateExpiring
         expr: streambus_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels:

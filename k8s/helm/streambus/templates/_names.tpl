@@ -42,3 +42,11 @@ labels:
 {{- define "streambus.replicasMax" -}}
 {{ ternary .Values.autoscaling.maxReplicas .Values.replicas .Values.autoscaling.enabled | int }}
 {{- end }}
+
+{{/* The Secret with the token of Prometheus. Empty if nothing scrapes the nodes, or if they hide nothing. */}}
+{{- define "streambus.scrapeSecret" -}}
+{{- $monitoring := .Values.monitoring -}}
+{{- if and .Values.auth.enabled .Values.auth.authorize (or $monitoring.serviceMonitor $monitoring.podMonitor $monitoring.tokenSecret) -}}
+{{ $monitoring.tokenSecret | default (print (include "streambus.name" .) "-scrape") }}
+{{- end -}}
+{{- end }}

@@ -144,11 +144,20 @@ streambus.io/profile: {{ include "streambus.profile" . | toJson }}
 - name: STREAMBUS_BOOTSTRAP
   value: 127.0.0.1:{{ int $v.listeners.client.port }}
 {{- end }}
+{{- $defaults := list }}
 {{- if and $v.auth.enabled (not $v.tls.enabled) }}
+  {{- $defaults = append $defaults "security.allow_clear_text_http=true" }}
+  {{- if ne (toString (get $given "cluster.trust_network")) "true" }}
+    {{- $defaults = append $defaults "cluster.secret_file=/run/streambus/admin/password" }}
+  {{- end }}
+{{- end }}
+{{- if include "streambus.scrapeSecret" . }}
+  {{- $defaults = append $defaults "metrics.token_file=/run/streambus/scrape/token" }}
+{{- end }}
+{{- with $defaults }}
 {{- /* The image of an earlier release ignores this variable, and would refuse these settings in the file. */}}
 - name: POD_DEFAULTS
-  value: security.allow_clear_text_http=true
-  {{- if ne (toString (get $given "cluster.trust_network")) "true" }} cluster.secret_file=/run/streambus/admin/password{{ end }}
+  value: {{ join " " . }}
 {{- end }}
 {{- if $v.auth.kerberosSecret }}
 - name: KRB5_CONFIG

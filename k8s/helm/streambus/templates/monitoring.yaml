@@ -6,10 +6,25 @@
   {{- $_ := set $endpoint "scheme" "https" }}
   {{- $_ := set $endpoint "tlsConfig" (dict "ca" $authority "serverName" (include "streambus.host" .)) }}
 {{- end }}
+{{- $scrapeSecret := include "streambus.scrapeSecret" . }}
+{{- if $scrapeSecret }}
+  {{- $_ := set $endpoint "authorization" (dict "type" "Bearer" "credentials" (dict "name" $scrapeSecret "key" "token")) }}
+{{- end }}
 {{- /* A Pod's address changes at each restart, and its name does not. */}}
 {{- $instance := dict "sourceLabels" (list "__meta_kubernetes_pod_name") "targetLabel" "instance" }}
 {{- $cluster := dict "replacement" (include "streambus.name" .) "targetLabel" "cluster" }}
 {{- $_ := set $endpoint "relabelings" (list $instance $cluster) }}
+{{- if and $scrapeSecret (not $monitoring.tokenSecret) }}
+{{- $kept := (lookup "v1" "Secret" .Release.Namespace $scrapeSecret).data | default dict }}
+---
+# With this token Prometheus gets the series that name topics and groups, and needs no user.
+apiVersion: v1
+kind: Secret
+metadata:
+  {{- include "streambus.metadata" (dict "root" . "suffix" "-scrape") | nindent 2 }}
+data:
+  token: {{ $kept.token | default (randAlphaNum 32 | b64enc) | quote }}
+{{- end }}
 {{- if $monitoring.serviceMonitor }}
 ---
 apiVersion: monitoring.coreos.com/v1

@@ -56,9 +56,16 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/streambus}
             {{- include "streambus.mounts" . | nindent 12 }}
+            {{- if include "streambus.scrapeSecret" . }}
+            - {name: scrape, mountPath: /run/streambus/scrape, readOnly: true}
+            {{- end }}
             - {name: hold, mountPath: /run/streambus/hold, readOnly: true}
       volumes:
         {{- include "streambus.volumes" . | nindent 8 }}
+        {{- with include "streambus.scrapeSecret" . }}
+        - name: scrape
+          secret: {secretName: {{ quote . }}, defaultMode: 288}
+        {{- end }}
         - {name: hold, configMap: {name: {{ $name }}-hold, optional: true}}
   volumeClaimTemplates:
     - apiVersion: v1
