@@ -14,6 +14,7 @@ pub(crate) mod logins;
 mod mirror;
 mod nodes;
 mod perf;
+mod principals;
 mod queries;
 mod strangers;
 mod subjects;

@@ -5,11 +5,12 @@ mod selection;
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
-use streambus_operations::acls;
+use streambus_client::blocking::Client;
+use streambus_operations::acls::{self, Directory, ScopedAcl};
 use streambus_proto::acl::{Acl, AclOperation};
-use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{count, plain, print, table};
+use streambus_terminal::{Format, profile};
 
 use crate::CliError;
 use crate::confirm::confirm_deletion;
@@ -41,7 +42,7 @@ macro_rules! verb {
         #[argh(subcommand, name = $name)]
         #[allow(clippy::struct_excessive_bools, reason = "they are flags")]
         struct $type {
-            /// a user's name, or * for all users; may be repeated
+            /// a user's name, or * for all users; TENANT/NAME for a tenant's; may be repeated
             #[argh(option)]
             user: Vec<String>,
             /// a topic's name, or * for all; may be repeated
@@ -150,21 +151,28 @@ impl AclCommand {
             AclVerb::Explain(explain) => return explain.run(),
             AclVerb::Create(create) => {
                 let acls = create.selection().acls().map_err(CliError::Refused)?;
-                if !create.dry_run {
-                    acls::create(&mut connect(&create.bootstrap)?, &acls, false)?;
-                }
-                show(&acls, create.format)?;
+                let mut client = connect(&create.bootstrap)?;
+                let directory = &mut open_directory(&mut client)?;
+                let created = acls::create(directory, &acls, create.dry_run)?;
+                show(directory, &created, create.format)?;
             }
-            AclVerb::List(list) => show(&find(&list.selection(), &list.bootstrap)?, list.format)?,
+            AclVerb::List(list) => {
+                let filters = list.selection().filters().map_err(CliError::Refused)?;
+                let mut client = connect(&list.bootstrap)?;
+                let directory = &mut open_directory(&mut client)?;
+                let found = acls::list(directory, &filters)?;
+                show(directory, &found, list.format)?;
+            }
             AclVerb::Delete(delete) => delete.run()?,
         }
         Ok(true)
     }
 }
 
-fn find(selection: &Selection<'_>, bootstrap: &str) -> Result<Vec<Acl>, CliError> {
-    let filters = selection.filters().map_err(CliError::Refused)?;
-    Ok(acls::list(&mut connect(bootstrap)?, &filters)?)
+/// The users and tenants that the current profile can name.
+fn open_directory(client: &mut Client) -> Result<Directory<'_>, CliError> {
+    let login = profile::current_http()?.user;
+    Ok(Directory::of_login(client, login.as_deref()))
 }
 
 impl DeleteAcls {
@@ -174,15 +182,17 @@ impl DeleteAcls {
             let reason = "name a --user or a resource, so that not all ACLs are deleted by mistake";
             return Err(CliError::Refused(reason.to_owned()));
         }
-        let mut found = find(&selection, &self.bootstrap)?;
+        let filters = selection.filters().map_err(CliError::Refused)?;
+        let mut client = connect(&self.bootstrap)?;
+        let directory = &mut open_directory(&mut client)?;
+        let mut found = acls::list(directory, &filters)?;
         if !self.dry_run && !found.is_empty() {
             if !self.yes {
                 confirm_deletion(&count(found.len() as u64, "ACL"))?;
             }
-            let filters = selection.filters().map_err(CliError::Refused)?;
-            found = acls::delete(&mut connect(&self.bootstrap)?, &filters, false)?;
+            found = acls::delete(directory, &filters, false)?;
         }
-        show(&found, self.format)?;
+        show(directory, &found, self.format)?;
         let verb = if self.dry_run {
             "would delete"
         } else {
@@ -220,27 +230,42 @@ fn to_json(acl: &Acl) -> Value {
     FIELDS.into_iter().zip(cells(acl)).collect()
 }
 
-fn show(acls: &[Acl], format: Format) -> Result<(), CliError> {
+/// Prints ACLs. Those that match no request get the reason in a further column or field.
+fn show(directory: &mut Directory<'_>, acls: &[ScopedAcl], format: Format) -> Result<(), CliError> {
+    let mut marked = Vec::new();
+    for scoped in acls {
+        marked.push((scoped.to_acl(), acls::find_flaw(directory, scoped)?));
+    }
     let text = match format {
         Format::Text => {
-            let rows: Vec<_> = acls
-                .iter()
-                .map(|acl| cells(acl).map(plain).to_vec())
-                .collect();
-            table(
-                &[
-                    "PERMISSION",
-                    "PRINCIPAL",
-                    "HOST",
-                    "OPERATION",
-                    "TYPE",
-                    "PATTERN",
-                    "NAME",
-                ],
-                &rows,
-            )
+            let mut titles = vec![
+                "PERMISSION",
+                "PRINCIPAL",
+                "HOST",
+                "OPERATION",
+                "TYPE",
+                "PATTERN",
+                "NAME",
+            ];
+            let has_flaws = marked.iter().any(|(_, flaw)| flaw.is_some());
+            titles.extend(has_flaws.then_some("NEVER MATCHES"));
+            let rows = marked.iter().map(|(acl, flaw)| {
+                let mut row = cells(acl).map(plain).to_vec();
+                row.extend(has_flaws.then(|| plain(flaw.as_deref().unwrap_or_default())));
+                row
+            });
+            table(&titles, &rows.collect::<Vec<_>>())
         }
-        Format::Json => format!("{}\n", json!(acls.iter().map(to_json).collect::<Vec<_>>())),
+        Format::Json => {
+            let objects = marked.iter().map(|(acl, flaw)| {
+                let mut object = to_json(acl);
+                if let Some(flaw) = flaw {
+                    object["never_matches"] = json!(flaw);
+                }
+                object
+            });
+            format!("{}\n", objects.collect::<Value>())
+        }
     };
     print(&text).map(drop).map_err(CliError::Output)
 }

@@ -1,7 +1,13 @@
 //! ACLs, and which of them decides.
+//!
+//! Each tenant has ACLs of its own. An operator names a tenant's user as that user logs in, such as
+//! `User:shop/till`, and so reaches the ACLs of that tenant.
 
-use std::collections::BTreeSet;
-use std::net::IpAddr;
+mod directory;
+mod flaws;
+mod rights;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use streambus_client::blocking::{Client, ConfigEntry, ConfigResource, RightQuery};
 use streambus_client::error::ClientError;
@@ -12,14 +18,83 @@ use streambus_proto::acl::{
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::CheckRightsRequest;
-use streambus_proto::protection::{Grantors, Protection};
-use streambus_rules::access::{Requester, applying};
-use streambus_settings::security::{ADMIN_USER, ALLOW_EVERYONE, SUPER_USERS, super_user_names};
+use streambus_proto::principal::Principal;
+use streambus_settings::security::ALLOW_EVERYONE;
 
 use crate::{ErrorKind, Hint, Result};
+pub use directory::Directory;
+pub use flaws::find_flaw;
+pub use rights::{Ruling, UserRights, protection_of};
 
-/// The ACLs that any of the filters selects.
-pub fn list(client: &mut Client, filters: &[AclFilter]) -> Result<Vec<Acl>> {
+/// An ACL, and the tenant that has it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ScopedAcl {
+    /// `None` for the caller's own tenant.
+    tenant: Option<String>,
+    /// With the principal as that tenant knows it.
+    stored: Acl,
+}
+
+impl ScopedAcl {
+    /// The ACL with its principal as the caller names it.
+    pub fn to_acl(&self) -> Acl {
+        let mut acl = self.stored.clone();
+        if let Some(user) = self.user() {
+            acl.principal = format!("{USER_PREFIX}{}", user.whole_name());
+        }
+        acl
+    }
+
+    /// The tenant that has it, unless that is the caller's own.
+    pub fn tenant(&self) -> Option<&str> {
+        self.tenant.as_deref()
+    }
+
+    fn user(&self) -> Option<Principal> {
+        let name = self.stored.principal.strip_prefix(USER_PREFIX)?;
+        Some(Principal::user(name).within(self.tenant()))
+    }
+}
+
+/// Filters, by the tenant whose ACLs they select. `None` is the caller's own.
+type FiltersByTenant = BTreeMap<Option<String>, Vec<AclFilter>>;
+
+/// A filter for a tenant's user also selects what Kafka's API has stored for that spelling in the
+/// caller's own tenant. Such an ACL has no effect, and must be found to be deleted.
+fn group_filters(directory: &mut Directory<'_>, filters: &[AclFilter]) -> Result<FiltersByTenant> {
+    let mut grouped = FiltersByTenant::from([(None, filters.to_vec())]);
+    for filter in filters {
+        let Some(principal) = &filter.principal else {
+            continue;
+        };
+        if let (tenant @ Some(_), principal) = directory.split_principal(principal)? {
+            grouped.entry(tenant).or_default().push(AclFilter {
+                principal: Some(principal),
+                ..filter.clone()
+            });
+        }
+    }
+    Ok(grouped)
+}
+
+/// Calls `select` within each tenant, and collects the ACLs that it returns.
+fn collect_acls(
+    directory: &mut Directory<'_>,
+    grouped: FiltersByTenant,
+    select: fn(&mut Client, &[AclFilter]) -> Result<Vec<Acl>>,
+) -> Result<Vec<ScopedAcl>> {
+    let mut all = Vec::new();
+    for (tenant, filters) in grouped {
+        let found = directory.run_within(tenant.as_deref(), |client| select(client, &filters))?;
+        all.extend(found.into_iter().map(|stored| ScopedAcl {
+            tenant: tenant.clone(),
+            stored,
+        }));
+    }
+    Ok(all)
+}
+
+fn describe(client: &mut Client, filters: &[AclFilter]) -> Result<Vec<Acl>> {
     if let [only] = filters {
         return Ok(client.describe_acls(only)?);
     }
@@ -28,30 +103,81 @@ pub fn list(client: &mut Client, filters: &[AclFilter]) -> Result<Vec<Acl>> {
     Ok(found)
 }
 
-/// Creates ACLs, unless one is wrong. One that exists is no error.
-pub fn create(client: &mut Client, acls: &[Acl], dry_run: bool) -> Result<()> {
-    acls.iter()
-        .try_for_each(Acl::check)
-        .map_err(|why| ErrorKind::Invalid.because(why))?;
-    if !dry_run {
-        client.create_acls(acls)?;
-    } else if let Some(first) = acls.first() {
-        // It fails if ACLs are off.
-        client.describe_acls(&first.clone().into())?;
+/// The ACLs that any of the filters selects.
+pub fn list(directory: &mut Directory<'_>, filters: &[AclFilter]) -> Result<Vec<ScopedAcl>> {
+    let grouped = group_filters(directory, filters)?;
+    collect_acls(directory, grouped, describe)
+}
+
+/// The ACLs that the filter selects among those for a user and for all users of that user's tenant.
+pub fn list_for_user(
+    directory: &mut Directory<'_>,
+    user: &str,
+    filter: &AclFilter,
+) -> Result<Vec<ScopedAcl>> {
+    let user = directory.resolve_user(user)?;
+    let filters = [user.name(), WILDCARD].map(|name| AclFilter {
+        principal: Some(format!("{USER_PREFIX}{name}")),
+        ..filter.clone()
+    });
+    let grouped = FiltersByTenant::from([(user.tenant().map(str::to_owned), filters.into())]);
+    collect_acls(directory, grouped, describe)
+}
+
+/// Creates ACLs, unless one is wrong or would match no request. One that exists is no error.
+pub fn create(
+    directory: &mut Directory<'_>,
+    acls: &[Acl],
+    dry_run: bool,
+) -> Result<Vec<ScopedAcl>> {
+    let mut all = Vec::new();
+    let mut grouped: BTreeMap<Option<String>, Vec<Acl>> = BTreeMap::new();
+    for acl in acls {
+        acl.check().map_err(|why| ErrorKind::Invalid.because(why))?;
+        let (tenant, principal) = directory.split_principal(&acl.principal)?;
+        let stored = Acl {
+            principal,
+            ..acl.clone()
+        };
+        let scoped = ScopedAcl { tenant, stored };
+        if let Some(flaw) = find_flaw(directory, &scoped)? {
+            return Err(ErrorKind::Invalid.because(flaw));
+        }
+        let of_tenant = grouped.entry(scoped.tenant.clone()).or_default();
+        of_tenant.push(scoped.stored.clone());
+        all.push(scoped);
     }
-    Ok(())
+    for (tenant, acls) in grouped {
+        directory.run_within(tenant.as_deref(), |client| {
+            if dry_run {
+                // It fails if ACLs are off.
+                client.describe_acls(&acls[0].clone().into())?;
+            } else {
+                client.create_acls(&acls)?;
+            }
+            Ok(())
+        })?;
+    }
+    Ok(all)
 }
 
 /// Deletes the ACLs that any of the filters selects, and returns them.
-pub fn delete(client: &mut Client, filters: &[AclFilter], dry_run: bool) -> Result<Vec<Acl>> {
+pub fn delete(
+    directory: &mut Directory<'_>,
+    filters: &[AclFilter],
+    dry_run: bool,
+) -> Result<Vec<ScopedAcl>> {
     if filters.contains(&AclFilter::default()) {
         let message = "this would delete all ACLs; give a filter, such as a principal";
         return Err(ErrorKind::Invalid.because(message));
     }
     if dry_run {
-        return list(client, filters);
+        return list(directory, filters);
     }
-    Ok(client.delete_acls(filters)?)
+    let grouped = group_filters(directory, filters)?;
+    collect_acls(directory, grouped, |client, filters| {
+        Ok(client.delete_acls(filters)?)
+    })
 }
 
 /// Whether the client may describe everything of a kind. Lists leave out the rest without a word.
@@ -147,146 +273,6 @@ pub(crate) fn require_sight(client: &mut Client, kind: ResourceType) -> Result<(
         .hinting(Hint::ExplainAcls))
 }
 
-/// All that decides about one user.
-pub struct UserRights<'a> {
-    who: Requester<'a>,
-    acls: Vec<Acl>,
-    is_super: Option<bool>,
-    /// Whether a resource without ACLs is open to everybody.
-    is_open: bool,
-}
-
-/// What decides about one request.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ruling<'a> {
-    /// The user needs no ACL.
-    SuperUser,
-    /// This ACL allows or denies it.
-    Acl(&'a Acl),
-    /// No ACL covers the resource, and the cluster leaves such ones open.
-    Open,
-    /// No ACL allows it.
-    NoAcl,
-    /// An ACL would allow it, but the topic is protected.
-    Protected,
-}
-
-impl<'a> UserRights<'a> {
-    /// Asks about a user, named with or without `User:`, who connects from `host`.
-    pub fn of(client: &mut Client, user: &'a str, host: IpAddr) -> Result<UserRights<'a>> {
-        let user = user.strip_prefix(USER_PREFIX).unwrap_or(user);
-        client.metadata(Some(&[]))?;
-        let settings = broker_settings(client)?;
-        Ok(UserRights {
-            who: Requester {
-                user,
-                address: host.into(),
-            },
-            acls: client.describe_acls(&AclFilter::default())?,
-            is_super: settings.as_deref().map(|all| is_super(all, user)),
-            is_open: settings.as_deref().is_some_and(opens_the_uncovered),
-        })
-    }
-
-    /// False if the client may not read the super users. Then only ACLs are explained.
-    pub fn knows_super_users(&self) -> bool {
-        self.is_super.is_some()
-    }
-
-    /// What decides about an operation other than `All`.
-    pub fn explain(
-        &self,
-        client: &mut Client,
-        operation: AclOperation,
-        resource: (ResourceType, &str),
-    ) -> Result<Ruling<'_>> {
-        if self.is_super == Some(true) {
-            return Ok(Ruling::SuperUser);
-        }
-        let by_acls = |operation, resource| {
-            deciding(&self.acls, self.who, operation, resource).map_or(Ruling::NoAcl, Ruling::Acl)
-        };
-        let (mut usual, (kind, name)) = (by_acls(operation, resource), resource);
-        let is_open = |(kind, name)| {
-            self.is_open
-                && kind != ResourceType::Subject
-                && !self
-                    .acls
-                    .iter()
-                    .any(|acl| acl.resource_type == kind && acl.covers(name))
-        };
-        let cluster = (ResourceType::Cluster, CLUSTER_NAME);
-        if !usual.allows() && (is_open(resource) || is_shared(operation, kind) && is_open(cluster))
-        {
-            usual = Ruling::Open;
-        }
-        if kind != ResourceType::Topic || !usual.allows() {
-            return Ok(usual);
-        }
-        let protection = protection_of(client, name)?;
-        if usual == Ruling::Open && protection.is_some() {
-            return Ok(Ruling::Protected);
-        }
-        let is_operator = || by_acls(AclOperation::Alter, cluster).allows();
-        Ok(
-            match protection.map_or(Grantors::Any, |it| it.grantors(operation)) {
-                Grantors::Any => usual,
-                Grantors::NamingUnlessOperator if is_operator() => usual,
-                Grantors::Naming | Grantors::NamingUnlessOperator => {
-                    let mut all = applying(&self.acls, self.who, operation, resource).into_iter();
-                    all.find(|acl| acl.name == name)
-                        .map_or(Ruling::Protected, Ruling::Acl)
-                }
-                Grantors::Nobody => Ruling::Protected,
-            },
-        )
-    }
-}
-
-/// What is protected of a topic. Kafka protects none.
-pub fn protection_of(client: &mut Client, name: &str) -> Result<Option<Protection>> {
-    let query = RightQuery {
-        operation: AclOperation::Describe,
-        resource_type: ResourceType::Topic,
-        name,
-        is_quiet: true,
-        change: None,
-    };
-    match client.check_right(query) {
-        Err(ClientError::Unsupported(_)) => Ok(None),
-        decided => Ok(decided?.protection),
-    }
-}
-
-impl<'a> Ruling<'a> {
-    /// Whether the request is allowed.
-    pub fn allows(self) -> bool {
-        matches!(self, Ruling::SuperUser | Ruling::Open)
-            || self
-                .acl()
-                .is_some_and(|acl| acl.permission == Permission::Allow)
-    }
-
-    /// The ACL that decides.
-    pub fn acl(self) -> Option<&'a Acl> {
-        match self {
-            Ruling::Acl(acl) => Some(acl),
-            _ => None,
-        }
-    }
-
-    /// Its name in all faces.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Ruling::SuperUser => "super_user",
-            Ruling::Acl(_) => "acl",
-            Ruling::Open => "open",
-            Ruling::NoAcl => "no_acl",
-            Ruling::Protected => "protected",
-        }
-    }
-}
-
 /// The settings of some broker. `None` if they cannot be read.
 fn broker_settings(client: &mut Client) -> Result<Option<Vec<ConfigEntry>>> {
     let broker = client
@@ -303,33 +289,4 @@ fn opens_the_uncovered(settings: &[ConfigEntry]) -> bool {
         .iter()
         .filter(|setting| setting.name == ALLOW_EVERYONE);
     named.any(|setting| setting.value.as_deref() == Some("true"))
-}
-
-fn is_super(settings: &[ConfigEntry], user: &str) -> bool {
-    settings
-        .iter()
-        .any(|setting| match (&*setting.name, setting.value.as_deref()) {
-            (SUPER_USERS, Some(list)) => super_user_names(list).any(|name| name == user),
-            (ADMIN_USER, Some(admin)) => admin == user,
-            _ => false,
-        })
-}
-
-/// To create or delete a topic, the same right on the cluster is enough.
-fn is_shared(operation: AclOperation, kind: ResourceType) -> bool {
-    kind == ResourceType::Topic && [AclOperation::Create, AclOperation::Delete].contains(&operation)
-}
-
-/// The ACL that decides.
-fn deciding<'a>(
-    acls: &'a [Acl],
-    who: Requester<'_>,
-    operation: AclOperation,
-    resource: (ResourceType, &str),
-) -> Option<&'a Acl> {
-    let first = |resource| applying(acls, who, operation, resource).first().copied();
-    let is_shared = is_shared(operation, resource.0);
-    let of_cluster = first((ResourceType::Cluster, CLUSTER_NAME));
-    let of_cluster = of_cluster.filter(|acl| is_shared && acl.permission == Permission::Allow);
-    of_cluster.or_else(|| first(resource))
 }

@@ -6,7 +6,7 @@ use axum::response::Response;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use streambus_client::blocking::Client;
 use streambus_operations::acls;
-use streambus_operations::acls::UserRights;
+use streambus_operations::acls::{Directory, ScopedAcl, UserRights};
 use streambus_proto::acl;
 use streambus_proto::acl::{Acl, AclFilter, CLUSTER_NAME, WILDCARD};
 use utoipa::openapi::RefOr;
@@ -67,7 +67,7 @@ named!(ResourceType PatternType AclOperation Permission);
 #[derive(Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct AclRule {
-    /// Such as `User:alice` or `User:*`.
+    /// Such as `User:alice` or `User:*`. An operator names a tenant's user as `User:shop/till`.
     #[schema(example = "User:alice")]
     principal: String,
     /// An address or a range. The default is `*`.
@@ -80,6 +80,9 @@ struct AclRule {
     operation: AclOperation,
     /// The default is `allow`.
     permission: Option<Permission>,
+    /// Why the rule matches no request. Only such rules have this field; Kafka's API accepts them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    never_matches: Option<String>,
 }
 
 /// The name of a resource. Only that of the cluster may be left out.
@@ -99,7 +102,18 @@ impl AclRule {
             pattern_type: Some(PatternType(acl.pattern)),
             operation: AclOperation(acl.operation),
             permission: Some(Permission(acl.permission)),
+            never_matches: None,
         }
+    }
+
+    fn marked(directory: &mut Directory<'_>, acls: &[ScopedAcl]) -> Result<Vec<AclRule>, ApiError> {
+        let rules = acls.iter().map(|scoped| {
+            Ok(AclRule {
+                never_matches: acls::find_flaw(directory, scoped)?,
+                ..AclRule::of(&scoped.to_acl())
+            })
+        });
+        rules.collect()
     }
 
     fn completed(self) -> Result<Acl, ApiError> {
@@ -120,7 +134,7 @@ impl AclRule {
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 struct AclQuery {
-    /// As the ACL spells it, such as `User:alice`.
+    /// As the ACL spells it, such as `User:alice`. `User:shop/till` selects in the tenant `shop`.
     principal: Option<String>,
     host: Option<String>,
     #[param(inline)]
@@ -149,18 +163,41 @@ impl AclQuery {
     }
 }
 
-/// The ACLs that all given filters select.
-#[utoipa::path(get, path = "/acls", tag = "security", params(Paging, AclQuery), responses((status = 200, body = Page<AclRule>)))]
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct UserQuery {
+    /// Only the ACLs that apply to this user: the user's own, and those for `User:*`.
+    user: Option<String>,
+}
+
+/// The ACLs that all given filters select. Those of a tenant need a `principal` or `user` of it.
+#[utoipa::path(get, path = "/acls", tag = "security", params(Paging, AclQuery, UserQuery), responses((status = 200, body = Page<AclRule>)))]
 async fn list_acls(
     session: Session,
     Params(paging): Params<Paging>,
     Params(query): Params<AclQuery>,
+    Params(UserQuery { user }): Params<UserQuery>,
 ) -> Response {
-    let work = move |client: &mut Client, _: &Session| {
-        let key = |acl: &Acl| format!("{} {acl}", acl.principal);
-        Ok(paging
-            .of(acls::list(client, &[query.filter()])?, key)?
-            .map(AclRule::of))
+    let work = move |client: &mut Client, session: &Session| {
+        let directory = &mut Directory::of_caller(client, &session.caller.principal);
+        let found = match user {
+            Some(_) if query.principal.is_some() => {
+                return Err(ApiError::bad_request("give user or principal, not both"));
+            }
+            Some(user) => acls::list_for_user(directory, &user, &query.filter())?,
+            None => acls::list(directory, &[query.filter()])?,
+        };
+        let key = |scoped: &ScopedAcl| {
+            let acl = scoped.to_acl();
+            format!(
+                "{} {acl}{}",
+                acl.principal,
+                scoped.tenant().unwrap_or_default()
+            )
+        };
+        let page = paging.of(found, key)?;
+        let rules = AclRule::marked(directory, &page.items)?;
+        Ok(page.with(rules))
     };
     session.run(work).await
 }
@@ -177,7 +214,7 @@ struct ChangedAcls {
     acls: Vec<AclRule>,
 }
 
-/// Create ACLs. One that exists is no error.
+/// Create ACLs. One that exists is no error. If one would match no request, none is created.
 #[utoipa::path(post, path = "/acls", tag = "security", request_body = NewAcls, responses((status = 200, body = ChangedAcls)))]
 async fn create_acls(session: Session, Body(new): Body<NewAcls>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
@@ -187,7 +224,8 @@ async fn create_acls(session: Session, Body(new): Body<NewAcls>) -> Response {
             .into_iter()
             .map(AclRule::completed)
             .collect::<Result<_, _>>()?;
-        acls::create(client, &acls, session.dry_run)?;
+        let directory = &mut Directory::of_caller(client, &session.caller.principal);
+        acls::create(directory, &acls, session.dry_run)?;
         Ok(ChangedAcls {
             dry_run: session.dry_run,
             acls: acls.iter().map(AclRule::of).collect(),
@@ -201,10 +239,11 @@ async fn create_acls(session: Session, Body(new): Body<NewAcls>) -> Response {
 async fn delete_acls(session: Session, Params(query): Params<AclQuery>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         Right::ADMIN.require(client)?;
-        let acls = acls::delete(client, &[query.filter()], session.dry_run)?;
+        let directory = &mut Directory::of_caller(client, &session.caller.principal);
+        let acls = acls::delete(directory, &[query.filter()], session.dry_run)?;
         Ok(ChangedAcls {
             dry_run: session.dry_run,
-            acls: acls.iter().map(AclRule::of).collect(),
+            acls: AclRule::marked(directory, &acls)?,
         })
     };
     session.run(work).await
@@ -213,7 +252,7 @@ async fn delete_acls(session: Session, Params(query): Params<AclQuery>) -> Respo
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 struct ExplainQuery {
-    /// The user, with or without `User:`.
+    /// The user, with or without `User:`. An operator names a tenant's user as `shop/till`.
     principal: String,
     #[param(inline)]
     operation: AclOperation,
@@ -229,7 +268,8 @@ struct ExplainQuery {
 #[derive(Serialize, ToSchema)]
 struct Explanation {
     allowed: bool,
-    /// `acl`, `super_user`, `no_acl`, `open` without any ACL, or `protected` for a service's topic.
+    /// `acl`, `super_user`, `tenant_admin`, `no_acl`, `open` without any ACL, `protected` for a
+    /// service's topic, or `not_for_tenants`.
     reason: &'static str,
     /// The ACL that decides.
     acl: Option<AclRule>,
@@ -240,18 +280,19 @@ struct Explanation {
 /// Whether a user may do something, and which rule decides.
 #[utoipa::path(get, path = "/acls/explain", tag = "security", params(ExplainQuery), responses((status = 200, body = Explanation)))]
 async fn explain_acl(session: Session, Params(query): Params<ExplainQuery>) -> Response {
-    let work = move |client: &mut Client, _: &Session| {
+    let work = move |client: &mut Client, session: &Session| {
         if query.operation.0 == acl::AclOperation::All {
             return Err(ApiError::bad_request("name an operation other than all"));
         }
         let name = resource_name(query.resource_type, query.resource_name)?;
         let host = query.host.unwrap_or(Ipv4Addr::LOCALHOST.into());
-        let rights = UserRights::of(client, &query.principal, host)?;
+        let directory = &mut Directory::of_caller(client, &session.caller.principal);
+        let rights = UserRights::of(directory, &query.principal, host)?;
         let ruling = rights.explain(client, query.operation.0, (query.resource_type.0, &name))?;
         Ok(Explanation {
             allowed: ruling.allows(),
             reason: ruling.as_str(),
-            acl: ruling.acl().map(AclRule::of),
+            acl: rights.deciding_acl(ruling).as_ref().map(AclRule::of),
             knows_super_users: rights.knows_super_users(),
         })
     };

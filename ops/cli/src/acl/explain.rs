@@ -12,7 +12,7 @@ use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::print;
 
 use super::selection::{Resource, Roles, Selection, bare, operations, principal, resources};
-use super::to_json;
+use super::{open_directory, to_json};
 use crate::CliError;
 use crate::connect::connect;
 
@@ -20,7 +20,7 @@ use crate::connect::connect;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "explain")]
 pub(super) struct Explain {
-    /// the user's name
+    /// the user's name; TENANT/NAME for a tenant's
     #[argh(option)]
     user: String,
     /// a topic's name; may be repeated
@@ -104,16 +104,21 @@ impl Explain {
             bare(&self.user),
         );
         let client = &mut connect(&self.bootstrap)?;
-        let rights = UserRights::of(client, &self.user, self.host)?;
+        let rights = UserRights::of(&mut open_directory(client)?, &self.user, self.host)?;
         if !rights.knows_super_users() {
             eprintln!("the super users can't be read, so only ACLs are explained");
         }
         let (mut text, mut objects, mut allows_all) = (String::new(), Vec::new(), true);
         for (operation, (kind, name)) in questions {
             let ruling = rights.explain(client, operation, (kind, name))?;
-            let (is_allowed, reason, acl) = (ruling.allows(), ruling.as_str(), ruling.acl());
+            let is_allowed = ruling.allows();
+            let acl = rights.deciding_acl(ruling);
             let words = match ruling {
-                Ruling::Acl(acl) => format!("by the ACL: {acl}"),
+                Ruling::Acl(stored) => format!("by the ACL: {}", acl.as_ref().unwrap_or(stored)),
+                Ruling::TenantAdmin => "as an admin of the tenant".to_owned(),
+                Ruling::NotForTenants => {
+                    "it belongs to the cluster, and not to a tenant".to_owned()
+                }
                 Ruling::SuperUser => "as a super user".to_owned(),
                 Ruling::Protected => {
                     "a service keeps this topic, so no ACL for * or a prefix allows it".to_owned()
@@ -135,7 +140,7 @@ impl Explain {
             );
             objects.push(json!({
                 "operation": operation, "resource_type": kind, "name": name,
-                "allowed": is_allowed, "reason": reason, "acl": acl.map(to_json),
+                "allowed": is_allowed, "reason": ruling.as_str(), "acl": acl.as_ref().map(to_json),
             }));
             allows_all &= is_allowed;
         }

@@ -1,8 +1,8 @@
 //! From flags to the ACLs that they mean.
 
 use streambus_proto::acl::{
-    Acl, AclFilter, AclOperation, CLUSTER_NAME, Hosts, PatternType, Permission, ResourceType,
-    USER_PREFIX, WILDCARD,
+    Acl, AclFilter, AclOperation, CLUSTER_NAME, PatternType, Permission, ResourceType, USER_PREFIX,
+    WILDCARD,
 };
 
 pub(super) type Resource<'a> = (ResourceType, &'a str);
@@ -94,56 +94,6 @@ pub(super) fn bare(user: &str) -> &str {
     user.strip_prefix(USER_PREFIX).unwrap_or(user)
 }
 
-/// The operations that requests need on a kind of resource.
-fn operations_of(kind: ResourceType) -> Vec<AclOperation> {
-    use AclOperation::{
-        All, AlterConfigs, ClusterAction, Delete, Describe, DescribeConfigs, IdempotentWrite, Read,
-        Write,
-    };
-    use AclOperation::{Alter, Create};
-    match kind {
-        ResourceType::Topic => vec![
-            All,
-            Read,
-            Write,
-            Create,
-            Delete,
-            Alter,
-            Describe,
-            DescribeConfigs,
-            AlterConfigs,
-        ],
-        ResourceType::Group => vec![All, Read, Delete, Describe, DescribeConfigs, AlterConfigs],
-        ResourceType::TransactionalId => vec![All, Write, Describe],
-        ResourceType::DelegationToken => vec![All, Describe],
-        ResourceType::User => vec![
-            All,
-            AclOperation::CreateTokens,
-            AclOperation::DescribeTokens,
-        ],
-        ResourceType::Subject => vec![
-            All,
-            Read,
-            Write,
-            Delete,
-            Describe,
-            DescribeConfigs,
-            AlterConfigs,
-        ],
-        _ => vec![
-            All,
-            Create,
-            Delete,
-            Alter,
-            Describe,
-            ClusterAction,
-            DescribeConfigs,
-            AlterConfigs,
-            IdempotentWrite,
-        ],
-    }
-}
-
 /// Each value, or `None` alone if there is none.
 fn or_any<T: Clone>(values: &[T]) -> Vec<Option<T>> {
     let some = values.iter().cloned().map(Some);
@@ -201,41 +151,6 @@ impl Selection<'_> {
 
     /// The ACLs to create.
     pub(super) fn acls(&self) -> Result<Vec<Acl>, String> {
-        if let Some(host) = self.hosts.iter().find(|host| Hosts::parse(host).is_none()) {
-            return Err(format!(
-                "--host {host:?} would match no client: give an IP address, a range such as 10.1.0.0/16, or *"
-            ));
-        }
-        for user in self.users.iter().map(|user| bare(user)) {
-            if user.is_empty() || user.to_lowercase().starts_with("user:") {
-                return Err(format!(
-                    "--user {user:?} would match nobody: give a user's name, or *"
-                ));
-            }
-        }
-        for (kind, name) in &self.resources {
-            let is_usable = |it: char| it.is_ascii_alphanumeric() || "._-*".contains(it);
-            if *kind == ResourceType::Topic && !name.chars().all(is_usable) {
-                return Err(format!(
-                    "--topic {name:?} would match no topic: use letters, digits, dots, _ and -, and repeat the flag for each topic"
-                ));
-            }
-            let known = operations_of(*kind);
-            if let Some(wrong) = self.operations.iter().find(|one| !known.contains(one)) {
-                let known: Vec<_> = known.iter().map(|one| one.as_str()).collect();
-                return Err(format!(
-                    "no request needs {} on a {}; use some of {}",
-                    wrong.as_str(),
-                    kind.as_str(),
-                    known.join(", ")
-                ));
-            }
-            if name.ends_with('*') && (self.is_prefix || *name != WILDCARD) {
-                return Err(format!(
-                    "{name:?} would match only names with a *: for a prefix, leave out the * and add --prefix; for all names, give * alone"
-                ));
-            }
-        }
         let acl = |filter: AclFilter| {
             let acl = Acl {
                 principal: filter.principal.ok_or("name a --user")?,
@@ -298,33 +213,9 @@ mod tests {
                 "deny User:a from * to all topic \"*\"; deny User:a from * to all group \"*\"; deny User:a from * to all cluster \"kafka-cluster\"; deny User:a from * to all transactional-id \"*\"; deny User:a from * to all delegation-token \"*\"; deny User:a from * to all user \"*\"; deny User:a from * to all subject \"*\"",
             ),
             ("--producer --topic t", "name a --user"),
-            (
-                "--user  --producer --topic t",
-                "--user \"\" would match nobody",
-            ),
-            (
-                "--user user:a --producer --topic t",
-                "--user \"user:a\" would",
-            ),
-            (
-                "--user a --producer --topic t,u",
-                "--topic \"t,u\" would match no",
-            ),
-            (
-                "--user a --operation write --group g",
-                "no request needs write on a group",
-            ),
             ("--user a --operation read", "name a --topic"),
             ("--user a --topic t", "name an --operation"),
             ("--user a --producer --group g", "--producer goes with"),
-            (
-                "--user a --producer --topic t-*",
-                "\"t-*\" would match only",
-            ),
-            (
-                "--user a --producer --topic t --host web1",
-                "--host \"web1\" would match no client",
-            ),
         ] {
             let create = CreateAcls::from_args(&[], &flags.split(' ').collect::<Vec<_>>()).unwrap();
             match create.selection().acls() {
