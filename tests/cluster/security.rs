@@ -6,6 +6,7 @@ mod acls;
 mod admission;
 mod api;
 mod audit;
+mod audit_pages;
 mod backup;
 mod commands;
 mod delegation;

@@ -28,7 +28,7 @@ use crate::session::Session;
 use history::History;
 use sample::Sample;
 
-pub(crate) use audit_file::AuditFilter;
+pub(crate) use audit_file::{AuditFilter, AuditPosition, FoundEvents};
 
 /// The time between samples while nobody asks. Each costs as much as a scrape of `/metrics`.
 const SAMPLE_EVERY: Duration = Duration::from_secs(10);
@@ -55,8 +55,13 @@ pub(crate) enum Question {
     LagGaps { group: Option<String> },
     /// Its latest slow requests.
     SlowRequests { limit: usize },
-    /// The latest events of its audit file.
+    /// The latest events of its audit file. Only nodes of 0.5 ask this, during an upgrade.
     AuditEvents(AuditFilter),
+    /// The events of its audit files from a position on, as [`FoundEvents`].
+    AuditPage {
+        filter: AuditFilter,
+        from: Option<AuditPosition>,
+    },
 }
 
 /// Where a node finds its answers.
@@ -133,13 +138,31 @@ fn keep_answering(sources: &ReportSources, asked: &Receiver<Asked>) {
             Question::LagGaps { group } => json!(history.lag_gaps(now_ms(), group.as_deref())),
             Question::SlowRequests { limit } => json!((sources.slow_requests)(limit)),
             Question::AuditEvents(filter) => {
-                let path = sources.audit_file.as_deref();
-                json!(path.map_or_else(Vec::new, |path| audit_file::latest(path, &filter)))
+                let found = search_audit_files(sources, &filter, None);
+                let events = found.map(|it| it.events.into_iter().map(|(_, event)| event));
+                json!(events.map(Iterator::collect::<Vec<_>>))
+            }
+            Question::AuditPage { filter, from } => {
+                json!(search_audit_files(sources, &filter, from))
             }
         };
         // The asker may have given up.
         let _ = reply.send(answer.to_string().into_bytes());
     }
+}
+
+/// `None` if a file cannot be read. The asker then names this node as silent.
+fn search_audit_files(
+    sources: &ReportSources,
+    filter: &AuditFilter,
+    from: Option<AuditPosition>,
+) -> Option<FoundEvents> {
+    let Some(path) = &sources.audit_file else {
+        return Some(FoundEvents::default());
+    };
+    audit_file::search_files(path, filter, from)
+        .inspect_err(|error| tracing::warn!(%error, "the audit log can't be read"))
+        .ok()
 }
 
 /// The answers of all nodes.
@@ -165,12 +188,20 @@ pub(crate) fn ask_all_but<T: DeserializeOwned + Send>(
     question: &Question,
     skipped: &[i32],
 ) -> Result<Answers<T>, ApiError> {
+    ask_each(session, skipped, &|_| question.clone())
+}
+
+/// As [`ask_all_but`], with a question for each node's number.
+pub(crate) fn ask_each<T: DeserializeOwned + Send>(
+    session: &Session,
+    skipped: &[i32],
+    question_for: &(dyn Fn(i32) -> Question + Sync),
+) -> Result<Answers<T>, ApiError> {
     let mut nodes = match session.caller.principal.tenant() {
         None => Node::all(&mut session.seeing_all()?)?,
         Some(_) => Vec::new(),
     };
     nodes.retain(|node| !skipped.contains(&node.number));
-    let question = json!(question).to_string();
     let service = Service::current().expect("calls run on the threads of a service");
     let ask = |node: &Node| -> Option<T> {
         service.adopt_thread();
@@ -180,6 +211,7 @@ pub(crate) fn ask_all_but<T: DeserializeOwned + Send>(
             .connect_within(session.as_service(), PATIENCE)
             .ok()?;
         client.metadata(Some(&[])).ok()?;
+        let question = json!(question_for(node.number)).to_string();
         let request = AskServiceRequest {
             question: question.as_bytes().into(),
         };
@@ -215,6 +247,16 @@ mod tests {
             before: None,
         };
         let group = "g".to_owned();
+        let position = AuditPosition {
+            file: "7-1".to_owned(),
+            end: 9,
+        };
+        let found = FoundEvents {
+            events: vec![(position.clone(), json!({}))],
+            rest: None,
+        };
+        let golden = r#"{"events":[[{"file":"7-1","end":9},{}]],"rest":null}"#;
+        assert_eq!(serde_json::to_string(&found).unwrap(), golden);
         for (question, golden) in [
             (Question::Load { last_ms: 1 }, r#"{"load":{"last_ms":1}}"#),
             (
@@ -230,6 +272,13 @@ mod tests {
             (
                 Question::SlowRequests { limit: 2 },
                 r#"{"slow_requests":{"limit":2}}"#,
+            ),
+            (
+                Question::AuditPage {
+                    filter: filter.clone(),
+                    from: Some(position.clone()),
+                },
+                r#"{"audit_page":{"filter":{"limit":3,"event":"login","search":null,"before":null},"from":{"file":"7-1","end":9}}}"#,
             ),
             (
                 Question::AuditEvents(filter),

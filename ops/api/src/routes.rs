@@ -1,6 +1,7 @@
 //! The routes that describe and change the cluster, one file for each noun.
 
 mod acls;
+mod audit;
 mod client_metrics;
 mod cluster;
 mod decommission;
@@ -30,6 +31,7 @@ use crate::Routes;
 pub(crate) fn all() -> Routes {
     let all = vec![
         acls::routes(),
+        audit::routes(),
         client_metrics::routes(),
         cluster::routes(),
         decommission::routes(),

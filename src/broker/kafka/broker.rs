@@ -205,6 +205,7 @@ impl Broker {
             address: conn.peer.ip().into(),
             has_acls: false,
         }));
+        visitor.is_visitor = true;
         visitor.set_client_id(Some(&conn.client_id()));
         visitor.set_software(&conn.software(), "");
         Ok(Rc::new(visitor))

@@ -37,6 +37,8 @@ pub struct Conn {
     pub principal: Principal,
     /// The principal's tenant, unless that is the default one.
     pub tenant: Option<Rc<TenantScope>>,
+    /// Whether its user is an operator who acts within that tenant, and does not belong to it.
+    pub(crate) is_visitor: bool,
     /// What the principal may do. `None` allows everything.
     pub(crate) access: Option<Box<dyn Access>>,
     /// Whether its operations are decided or logged. If not, they cost nothing.
@@ -92,6 +94,7 @@ impl Conn {
             peer,
             principal,
             tenant: None,
+            is_visitor: false,
             access: None,
             is_watched: false,
             is_in_process: false,

@@ -81,7 +81,7 @@ fn the_audit_log_has_logins_denials_and_changes() {
             "login User:alice SCRAM-SHA-256 success",
             "login User:eve\"\n PLAIN failure",
             "denial User:alice create u\n",
-            "change User:admin alter_user alice success",
+            "change User:admin create_user alice success",
             "change User:admin create_topic t success",
             "change User:admin create_acls kafka-cluster success",
             "change User:admin alter_settings t success",
@@ -148,7 +148,7 @@ fn a_log_that_cannot_be_written_drops_events_or_stops_changes() {
         let logged = || {
             fs::read_to_string(site.path("own/log"))
                 .unwrap_or_default()
-                .matches("alter_user")
+                .matches("create_user")
                 .count()
         };
         eventually("the waiting events are written", || {

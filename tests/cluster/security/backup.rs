@@ -127,7 +127,7 @@ fn only_a_super_user_copies_credentials_and_the_audit_log_says_so() {
         .unwrap();
     for event in [
         "denial User:alice alter kafka-cluster",
-        "change User:admin alter_user carol success",
+        "change User:admin create_user carol success",
         "change User:admin export_credentials kafka-cluster success",
     ] {
         eventually(event, || {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use rustc_hash::FxBuildHasher;
 use serde_json::{Value, json};
 use streambus_metadata::commands::{AlterTenant, AlterUser, DerivedCommand};
+use streambus_metadata::tables::User;
 use streambus_metadata::tables::address_quotas::ADDRESS_QUOTA_KEY;
 use streambus_metadata::{Alteration, Command, ConfigScope, Refusal};
 use streambus_proto::acl::Acl;
@@ -109,6 +110,14 @@ impl<H: Host> Call<H> {
         if let Some(tenant) = &self.conn.tenant {
             fields["tenant"] = tenant.id().into();
         }
+        // With `tenant` and `principal` alone, an operator would look like a user of the tenant.
+        fields["user"] = match user {
+            _ if self.conn.principal.is_service() => Value::Null,
+            Some(_) if kind != "login" && !self.conn.is_visitor => {
+                self.conn.principal.whole_name().into()
+            }
+            name => name.into(),
+        };
         let event = AuditEvent {
             time_ms: self.broker.now_ms(),
             kind,
@@ -252,6 +261,11 @@ impl<H: Host> Call<H> {
                 let details = json!({"partition": index, "election": format!("{election:?}")});
                 of_topic("elect_leader", id, details)
             }
+            Command::Derived(DerivedCommand::AlterUser(it)) => {
+                let name = self.stored_name(&it.name);
+                self.broker
+                    .image(|image| user_altered(it, image.table::<User>().get(&*name)))
+            }
             Command::Derived(derived) => of_derived(derived).unwrap_or_else(|| printed(command)),
             other => printed(other),
         }
@@ -263,7 +277,6 @@ fn of_derived(command: &DerivedCommand) -> Option<Value> {
     Some(match command {
         DerivedCommand::CreateAcls(it) => of_cluster("create_acls", sentences(&it.acls)),
         DerivedCommand::DeleteAcls(it) => of_cluster("delete_acls", sentences(&it.acls)),
-        DerivedCommand::AlterUser(it) => user_altered(it),
         DerivedCommand::AlterTenant(it) => tenant_altered(it),
         DerivedCommand::DeleteTenant(it) => {
             of_tenant("delete_tenant", &it.id, &json!({"force": it.force}))
@@ -298,7 +311,15 @@ fn event(action: &str, resource: ResourceName<'_>, details: Value) -> Value {
     fields
 }
 
-fn user_altered(it: &AlterUser) -> Value {
+fn user_altered(it: &AlterUser, before: Option<&User>) -> Value {
+    let mut had = before.iter().flat_map(|user| &user.credentials);
+    let action = match before {
+        _ if it.set.is_empty() && had.all(|one| it.deleted.contains(&one.mechanism)) => {
+            "delete_user"
+        }
+        None => "create_user",
+        Some(_) => "alter_user",
+    };
     let name = |code: i8| {
         if code == 1 {
             "SCRAM-SHA-256"
@@ -309,7 +330,7 @@ fn user_altered(it: &AlterUser) -> Value {
     let set: Vec<_> = it.set.iter().map(|one| name(one.mechanism)).collect();
     let deleted: Vec<_> = it.deleted.iter().copied().map(name).collect();
     let details = json!({"set": set, "deleted": deleted});
-    json!({"action": "alter_user", "resource_type": "user", "resource": it.name, "details": details})
+    json!({"action": action, "resource_type": "user", "resource": it.name, "details": details})
 }
 
 fn of_tenant(action: &str, id: &str, details: &Value) -> Value {
