@@ -4,7 +4,7 @@ import { input, submitted, valuesOf } from "./form.js";
 import { icon } from "./icons.js";
 import { refresh } from "./query.js";
 import { address } from "./router.js";
-import { session } from "./session.js";
+import { currentLogin, session } from "./session.js";
 import { sentence } from "./states.js";
 import { button, notice } from "./ui.js";
 
@@ -28,7 +28,7 @@ export function closeDialog() {
   current.set(null);
 }
 
-session.listen(() => session.value && session.value.user !== origin.user && closeDialog());
+session.listen(() => session.value && currentLogin() !== origin.user && closeDialog());
 address.listen(() => !session.value && address.value.pathname !== origin.path && closeDialog());
 
 /**
@@ -49,7 +49,7 @@ export function toast(text) {
 export function openDialog(frame, body) {
   opened += 1;
   draft = {};
-  origin = { user: session.value?.user ?? "", path: address.value.pathname };
+  origin = { user: currentLogin(), path: address.value.pathname };
   current.set(h(Dialog, { ...frame, body, key: opened }));
 }
 

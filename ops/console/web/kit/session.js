@@ -7,6 +7,9 @@ import { BASE, Store } from "./dom.js";
 /** Undefined until the server has answered, and null if it wants a login. */
 export const session = new Store(/** @type {Identity | null | undefined} */ (undefined));
 
+/** The user's name with the tenant in front, because two tenants may have users of the same name. */
+export const currentLogin = () => [session.value?.tenant, session.value?.user].filter(Boolean).join("/");
+
 /** The last user who was logged in on this page. Without a session, that user's has ended. */
 export let lastUser = /** @type {string | undefined} */ (undefined);
 session.listen(() => (lastUser = session.value?.has_session ? session.value.user : lastUser));

@@ -3,7 +3,7 @@ import { ApiError, messageOf } from "./api.js";
 import { html } from "./dom.js";
 import { icon } from "./icons.js";
 import { isTransient, refresh } from "./query.js";
-import { session } from "./session.js";
+import { currentLogin } from "./session.js";
 import { button, notice } from "./ui.js";
 
 /** @typedef {import("./dom.js").Child} Child */
@@ -44,7 +44,7 @@ export function sentence(error) {
 export function failed(error) {
   const status = error instanceof ApiError ? error.status : undefined;
   if (status === 403 || status === 401) {
-    const advice = `Ask an admin to add an ACL for ${session.value?.user}, or log in as another user.`;
+    const advice = `Ask an admin to add an ACL for ${currentLogin()}, or log in as another user.`;
     return empty("You may not see this", `${sentence(error)} ${advice}`, undefined, "lock");
   }
   if (status === 404) {

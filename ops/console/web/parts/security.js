@@ -56,11 +56,12 @@ export const ACL_COLUMNS = [
   {
     title: "Resource",
     wide: true,
-    cell: ({ resource_type, resource_name, pattern_type }) =>
+    cell: ({ resource_type, resource_name, pattern_type, never_matches }) =>
       row(
         muted(words(resource_type)),
         resource_type !== "cluster" && mono(resource_name),
         pattern_type === "prefixed" && badge("Prefix"),
+        never_matches && [badge("Never matches", "warn"), muted(never_matches)],
       ),
   },
 ];

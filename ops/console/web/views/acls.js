@@ -5,17 +5,26 @@ import { html } from "../kit/dom.js";
 import { checkbox, fields, input, isSought, searchBox, select } from "../kit/form.js";
 import { plural, words } from "../kit/format.js";
 import { useQuery } from "../kit/query.js";
+import { param, setParams } from "../kit/router.js";
 import { empty, loaded } from "../kit/states.js";
 import { table } from "../kit/table.js";
-import { card, changeButton, toolbar } from "../kit/ui.js";
+import { button, card, changeButton, notice, toolbar } from "../kit/ui.js";
 import { ACL_COLUMNS, OPERATIONS, named, principalOf, securityPage } from "../parts/security.js";
 
 /** @typedef {import("../api.js").AclRule} AclRule */
 
 export default function Acls() {
-  const acls = useQuery(() => all("GET /acls"), [], 10_000);
+  const user = param("user");
+  const acls = useQuery(() => all("GET /acls", { user }), [user], 10_000);
   return securityPage(
     changeButton("Create ACLs", create, { kind: "primary", icon: "plus" }),
+    user &&
+      notice(
+        "info",
+        `The ACLs that apply to ${user}`,
+        "They include those for all users.",
+        button("Show all", () => setParams({ user: "" }), { small: true }),
+      ),
     card(
       {},
       toolbar(searchBox("Search by principal or resource")),
@@ -53,7 +62,7 @@ function create() {
     about: "A producer needs Write on its topic. A consumer needs Read on its topic and on its group.",
     fields: ({ resource_type = "topic" }) => [
       fields(
-        input("user", "User", { required: true, placeholder: "A name, or * for all" }),
+        input("user", "User", { required: true, placeholder: "NAME, TENANT/NAME, or * for all" }),
         select("permission", "Permission", named(["allow", "deny"])),
       ),
       fields(
@@ -70,7 +79,7 @@ function create() {
         <legend>Operations</legend>
         ${operationsOf(resource_type).map((name) => checkbox(name, words(name)))}
       </fieldset>`,
-      input("host", "From host", { placeholder: "Any" }),
+      input("host", "From host", { placeholder: "Any", hint: "An IP address, or a range such as 10.1.0.0/16." }),
     ],
     action: "Create",
     submit: async (values) => {
@@ -88,6 +97,8 @@ function create() {
         .map((operation) => /** @type {AclRule} */ ({ ...rule, operation }));
       if (acls.length === 0) throw new Error("Choose at least one operation.");
       await api("POST /acls", {}, { acls });
+      // The list of all ACLs has none of a tenant, and that of one user none of another.
+      if (user.includes("/") || param("user")) setParams({ user: rule.principal });
       return `Created ${plural(acls.length, "ACL")}.`;
     },
   });
@@ -95,7 +106,10 @@ function create() {
 
 /** @param {AclRule} acl */
 function remove(acl) {
-  const filter = /** @type {import("../api.js").Routes["DELETE /acls"]["params"]} */ (acl);
+  const filter = /** @type {import("../api.js").Routes["DELETE /acls"]["params"]} */ ({
+    ...acl,
+    never_matches: undefined,
+  });
   openForm({
     title: "Delete this ACL?",
     size: "wide",

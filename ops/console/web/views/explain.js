@@ -36,7 +36,7 @@ export default function Explain() {
       { title: "Why is this denied?", about: "The cluster answers as it would for a client." },
       html`<form onSubmit=${submitted(ask)}>
         ${fields(
-          input("principal", "User", { value: question.principal, required: true }),
+          input("principal", "User", { value: question.principal, required: true, placeholder: "NAME or TENANT/NAME" }),
           select("operation", "Operation", named(OPERATIONS[type]), { value: question.operation }),
           select("resource_type", "Resource", named(Object.keys(OPERATIONS)), { value: type, onChange: chooseType }),
           type !== "cluster" && input("resource_name", "Name", { value: question.resource_name, required: true }),
@@ -91,6 +91,8 @@ function verdict({ question, allowed, reason, acl, knows_super_users }) {
     });
   const why = {
     super_user: "The user is a super user, so no ACL applies.",
+    tenant_admin: "The user is an admin of the tenant, and needs no ACL in it.",
+    not_for_tenants: "This belongs to the cluster, so no ACL allows it to the user of a tenant.",
     acl: allowed
       ? "This ACL allows it."
       : "This ACL denies it, and a denial wins over every ACL that allows. Delete it to allow this.",
@@ -99,7 +101,7 @@ function verdict({ question, allowed, reason, acl, knows_super_users }) {
     protected: "A service keeps this topic, so no ACL for * or a prefix allows it.",
   }[reason];
   const doubt = knows_super_users ? "" : " You may not see who is a super user, so this covers only ACLs.";
-  const action = !allowed && !acl && changeButton("Allow it", allow, { small: true });
+  const action = !allowed && !acl && reason !== "not_for_tenants" && changeButton("Allow it", allow, { small: true });
   return [
     notice(
       allowed ? "good" : "bad",

@@ -29,7 +29,7 @@ export default function Users() {
               wide: true,
               cell: ({ credentials }) => row(credentials.map(({ mechanism }) => badge(mechanism))),
             },
-            { title: "Rights", cell: ({ name }) => link("See ACLs", href`security/acls?search=${`User:${name}`}`) },
+            { title: "Rights", cell: ({ name }) => link("See ACLs", href`security/acls?user=${`User:${name}`}`) },
             {
               title: "",
               cell: (user) =>
