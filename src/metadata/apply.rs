@@ -19,8 +19,8 @@ use super::delta::{Change, Delta};
 use super::image::{ConfigScope, Image, PartitionPlace, Replica, Topic};
 use super::placement::{self, Placement};
 use super::tables::{
-    GroupConfigs, UncleanElection, clean_stops, core_moves, damaged_replicas, node_disks,
-    tier_folders, wanted_replicas,
+    GroupConfigs, UncleanElection, clean_stops, core_moves, damaged_replicas, former_replicas,
+    node_disks, tier_folders, wanted_replicas,
 };
 use super::view::NodeFile;
 use super::{
@@ -70,6 +70,7 @@ pub fn apply_within(
     damaged_replicas::end_with_replicas(image, &mut changes);
     changes.extend(image.tables().orphans(&changes));
     let changes = UncleanElection::noted(image, command, changes);
+    let changes = former_replicas::follow_changes(image, changes);
     Ok(Delta {
         after: image.index(),
         index: image.index().next(),
@@ -147,7 +148,7 @@ fn decide(
         Command::Promote { raft_id } => members::promote(image, *raft_id)?,
         Command::SetVote { node, votes } => members::set_vote(image, *node, *votes)?,
         Command::FinalizeVersion { version } => versions::finalize(image, *version)?,
-        Command::RemoveNode { node } => members::remove(image, *node)?,
+        Command::RemoveNode { node } => members::release(image, *node, file)?,
         Command::Derived(command) => command.decide(image, file)?,
     })
 }

@@ -147,7 +147,7 @@ pub enum Command {
         /// The new version.
         version: u8,
     },
-    /// Remove a node that has stopped and holds no replicas.
+    /// Remove a node that has stopped, and holds neither a replica nor a possible last copy.
     RemoveNode {
         /// The node.
         node: NodeId,

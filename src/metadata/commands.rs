@@ -8,6 +8,7 @@ mod move_to_disk;
 mod suspect_node;
 
 use crate::majority;
+use crate::members;
 use crate::tables::acls;
 use crate::tables::address_quotas;
 use crate::tables::auto_rebalance;
@@ -16,6 +17,7 @@ use crate::tables::client_quotas;
 use crate::tables::core_moves;
 use crate::tables::damaged_replicas;
 use crate::tables::delegation_tokens;
+use crate::tables::former_replicas;
 use crate::tables::log_polls;
 use crate::tables::longest_lease;
 use crate::tables::metric_subscriptions;
@@ -58,6 +60,9 @@ crate::command::commands! {
     91 => awaited_logs::ReportLogs since 3;
     92 => log_polls::AnswerPolls since 4;
     93 => log_polls::ClosePolls since 4;
+    94 => former_replicas::ReportFormerReplicas since 6;
+    95 => former_replicas::TrimFormerReplicas since 6;
+    96 => members::AbandonNode since 6;
     100 => node_disks::ReportDisks since 4;
     101 => move_to_disk::MoveToDisk since 4;
     102 => damaged_replicas::ReportDamage since 4;

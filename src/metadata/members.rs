@@ -4,15 +4,21 @@
 //! removes at most one voter. So any majority of the old voters shares a node with any majority of
 //! the new ones, and two controllers can't be elected at once (Raft dissertation, section 4.1).
 
+use std::rc::Rc;
+
+use rkyv::{Archive, Deserialize, Serialize};
+use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_settings::cluster::NO_VOTE;
+use streambus_settings::topics::TopicSettings;
 
 use super::cluster::check_advertised;
-use super::command::Refusal;
+use super::command::{Decide, Refusal};
 use super::delta::Change;
 use super::image::{ConfigScope, Image, PartitionPlace};
 use super::node::{Member, NodeId};
 use super::places;
+use super::view::NodeFile;
 
 /// The highest number of a node. Kafka's broker ids are derived from it.
 const NODE_ID_MAX: u16 = 999;
@@ -230,8 +236,53 @@ fn check_majority(image: &Image, voters: &[Member], node: NodeId) -> Result<(), 
     Err(Refusal::new(ErrorCode::PolicyViolation, message))
 }
 
+/// Removes a node whose disks the cluster can spare.
+pub(super) fn release(
+    image: &Image,
+    node: NodeId,
+    file: &NodeFile,
+) -> Result<Vec<Change>, Refusal> {
+    let changes = remove(image, node)?;
+    if planted::on("remove-a-node-with-a-last-copy") {
+        return Ok(changes);
+    }
+    let layers = file.layers(image);
+    let needed = image.last_copies_on(node, |topic| {
+        Rc::new(TopicSettings::resolve(&layers, &topic.configs))
+    });
+    let first = needed.first();
+    let Some((key, topic)) = first.and_then(|key| Some(key).zip(image.topic_by_id(key.topic)))
+    else {
+        return Ok(changes);
+    };
+    let message = format!(
+        "node {0} keeps former replicas that may be last copies: {1}, such as {2}-{3}; bring the other replicas of these partitions back in sync; if the node is gone for good, `streambus cluster remove {0} --force` gives its records up",
+        node.0,
+        needed.len(),
+        topic.name,
+        key.index
+    );
+    Err(Refusal::new(ErrorCode::PolicyViolation, message))
+}
+
+/// Removes a node that is gone for good, and gives up its former replicas.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct AbandonNode {
+    /// The node. It must have stopped, and hold no replicas.
+    pub node: NodeId,
+}
+
+impl Decide for AbandonNode {
+    const MAY_REPEAT: bool = false;
+    const CHANGES_MEMBERS: bool = true;
+
+    fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
+        remove(image, self.node)
+    }
+}
+
 /// Removes a node that has stopped and holds no replicas.
-pub(super) fn remove(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal> {
+fn remove(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal> {
     let number = node.0;
     let refused = |code, message: String| Err(Refusal::new(code, message));
     let is_member = image.members().any(|member| member.node == node);

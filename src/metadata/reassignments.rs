@@ -406,8 +406,8 @@ pub(super) fn spread(
 pub enum Election {
     /// The first replica, if it is anywhere in the ISR, as in Kafka.
     Preferred,
-    /// Any replica on a node in service, if the partition has no leader. Committed records are lost
-    /// if the replica lacks them.
+    /// Any replica or former replica on a node in service, if the partition has no leader.
+    /// Committed records are lost if the winner lacks them.
     Unclean,
 }
 
@@ -453,6 +453,50 @@ pub(super) fn elect(
         };
     };
     Ok(changes)
+}
+
+/// Makes a former replica the leader, alone in its ISR.
+///
+/// On a node with a replica, it takes the place of that one. Any other is added, with a
+/// reassignment that removes it again once the assigned replicas have its records.
+pub(super) fn elect_former(
+    image: &Image,
+    key: PartitionKey,
+    place: &PartitionPlace,
+    former: Replica,
+) -> Vec<Change> {
+    let (id, index) = (key.topic, key.index);
+    // No replica counts as complete any more, not even the one on the winner's node.
+    let mut elected = place.offline(former.node);
+    elected.in_sync.push(former.node);
+    let ended_move = core_moves::give_up(image, key, former.node, &mut elected);
+    let mut replicas = elected.replicas.iter_mut();
+    let removal = if let Some(own) = replicas.find(|replica| replica.node == former.node) {
+        *own = former;
+        None
+    } else {
+        let assigned: Vec<NodeId> = place.replicas.iter().map(|it| it.node).collect();
+        let running = image.reassignment(id, index).cloned();
+        let mut reassignment = running.unwrap_or_else(|| Reassignment {
+            target: assigned.clone(),
+            before: assigned,
+        });
+        reassignment.before.retain(|node| *node != former.node);
+        reassignment.before.push(former.node);
+        elected.replicas.push(former);
+        Some(Change::ReassignmentSet {
+            id,
+            index,
+            reassignment: Some(reassignment),
+        })
+    };
+    let mut changes = vec![Change::PartitionChanged {
+        id,
+        index,
+        place: elected,
+    }];
+    changes.extend(removal.into_iter().chain(ended_move));
+    changes
 }
 
 /// A replica in service, preferably one with all committed records. Only a poll shows which of

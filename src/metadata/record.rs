@@ -648,6 +648,7 @@ pub(super) mod tests {
             Change::VersionFinalized { version: 3 },
             Change::VersionFinalized { version: 4 },
             Change::VersionFinalized { version: 5 },
+            Change::VersionFinalized { version: 6 },
         ];
         changes.extend(AnyEdit::samples().into_iter().map(Change::Record));
         changes.push(Change::remove::<GroupConfigs>("readers".to_owned()));

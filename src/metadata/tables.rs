@@ -15,6 +15,7 @@ pub mod client_quotas;
 pub mod core_moves;
 pub mod damaged_replicas;
 pub mod delegation_tokens;
+pub mod former_replicas;
 pub mod group_configs;
 pub mod log_polls;
 pub mod longest_lease;
@@ -59,6 +60,7 @@ crate::table::tables! {
     180 => registry_topics::RegistryTopic since 3 as Nodes;
     190 => awaited_logs::AwaitedLogs since 3 as Nodes;
     191 => log_polls::LogPoll since 4 as Nodes;
+    192 => former_replicas::FormerReplica since 6 as Nodes;
     200 => node_disks::NodeDisks since 4 as Nodes;
     201 => damaged_replicas::DamagedReplica since 4 as Nodes;
     210 => node_links::NodeLinks since 4 as Nodes;

@@ -12,7 +12,8 @@ use streambus::node::{PreparedNode, Start, Surroundings, prepare, run_core, take
 use streambus::shard::LaneWatch;
 use streambus::shard::asks::{AnyAnswer, AnyAsk};
 use streambus::shard::replicas::held_ends;
-use streambus_metadata::{Image, Versions};
+use streambus_client::partition::TopicPartition;
+use streambus_metadata::{Image, PartitionPlace, Versions};
 use streambus_proto::partition::PartitionKey;
 use streambus_settings::node::{Advertise, ListenerConfig};
 use streambus_settings::{Config, TextList};
@@ -63,6 +64,8 @@ struct SeenImages {
     all: BTreeSet<(u64, u32)>,
     /// The addresses of the members in the last one.
     addresses: Vec<String>,
+    /// The index of the newest one, and its partitions without a leader.
+    leaderless: (u64, Vec<(TopicPartition, PartitionPlace)>),
 }
 
 struct Life {
@@ -348,6 +351,15 @@ impl Node {
         images.addresses.clone()
     }
 
+    /// The index of the newest metadata that it has had, and their partitions without a leader.
+    ///
+    /// # Panics
+    /// If a core has panicked while it noted an image.
+    pub fn leaderless(&self) -> (u64, Vec<(TopicPartition, PartitionPlace)>) {
+        let images = self.images.lock().expect("nobody panics with it");
+        images.leaderless.clone()
+    }
+
     /// The metrics of its latest start, as Prometheus reads them.
     pub fn metrics(&self) -> String {
         self.life
@@ -436,6 +448,9 @@ async fn begin(
             let mut images = images.lock().expect("nobody panics with it");
             images.all.insert((image.index().0, image.hash()));
             images.addresses = image.members().map(|one| one.address.clone()).collect();
+            if image.index().0 > images.leaderless.0 {
+                images.leaderless = (image.index().0, find_leaderless(image));
+            }
         }),
     };
     let prepared = match take_listeners(&config, cores) {
@@ -450,6 +465,18 @@ async fn begin(
         }
         Err(failed) => halt(&failed.to_string()).await,
     }
+}
+
+fn find_leaderless(image: &Image) -> Vec<(TopicPartition, PartitionPlace)> {
+    let mut found = Vec::new();
+    for topic in image.topics() {
+        for (index, place) in (0..).zip(topic.partitions.iter()) {
+            if !image.is_led(place) {
+                found.push((TopicPartition::new(&*topic.name, index), place.clone()));
+            }
+        }
+    }
+    found
 }
 
 async fn await_start(beginning: &NodeStart) -> Arc<Start> {

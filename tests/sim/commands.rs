@@ -17,13 +17,14 @@ pub(crate) enum Operation {
     Tier,
     AddPartition,
     ConfigureGroup,
+    Remove,
 }
 
 /// The commands of the operator. An operation that stands twice is drawn twice as often.
-pub(crate) const DRAWN: [(&str, &[Operation]); 8] = {
+pub(crate) const DRAWN: [(&str, &[Operation]); 9] = {
     use Operation::{
         AddPartition, Cancel, ConfigureGroup, Detour, Drain, ElectPreferred, Heal, Maintenance,
-        Reassign, Rebalance, Throttle, Tier, Uncordon, Vote,
+        Reassign, Rebalance, Remove, Throttle, Tier, Uncordon, Vote,
     };
     [
         ("ReassignPartition", &[Reassign, Cancel, Detour, Detour]),
@@ -37,12 +38,13 @@ pub(crate) const DRAWN: [(&str, &[Operation]); 8] = {
             &[Uncordon, Maintenance, Heal, Rebalance],
         ),
         ("AlterGroupConfig", &[ConfigureGroup]),
+        ("RemoveNode", &[Remove]),
     ]
 };
 
 /// The commands that follow from other work of a seed, or from its faults.
 #[cfg(test)]
-const CAUSED: [(&str, &[&str]); 11] = [
+const CAUSED: [(&str, &[&str]); 12] = [
     (
         "topics that come and go",
         &["CreateTopic", "DeleteTopic", "ForgetTopics", "Barrier"],
@@ -72,6 +74,10 @@ const CAUSED: [(&str, &[&str]); 11] = [
     (
         "unclean elections after a lost disk",
         &["AnswerPolls", "ClosePolls"],
+    ),
+    (
+        "replicas that leave, and deletions of their records",
+        &["ReportFormerReplicas", "TrimFormerReplicas"],
     ),
     ("caching", &["LoseCache", "ReportLogs"]),
     ("majorities and broken links", &["SetSlack", "ReportLinks"]),
@@ -111,8 +117,8 @@ const EXCUSED: [(&str, &[&str]); 5] = [
         ],
     ),
     (
-        "the node must have no replica; proof/failover removes nodes while others fail",
-        &["RemoveNode"],
+        "it is RemoveNode without the check that keeps the last copies",
+        &["AbandonNode"],
     ),
 ];
 

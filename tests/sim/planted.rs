@@ -7,7 +7,8 @@ use crate::run::{Outcome, run_seed};
 use crate::swarm::{
     FIRST_ACCOUNTS_SEED, FIRST_CLUSTER_SEED, compacts, decays, has_accounts, has_calm_detours,
     has_commits, has_crowd, has_members, has_race, has_share_group, has_streams_group, has_tiers,
-    has_transactions, has_two_disks, is_lean, is_mixed, may_restore, repeats, rewinds,
+    has_transactions, has_two_disks, is_lean, is_mixed, is_sparse, may_restore, repeats, rewinds,
+    strands,
 };
 
 /// A bug in the broker's code, behind [`planted::on`].
@@ -89,7 +90,7 @@ const fn bug_of_shares(name: &'static str, breaks: Rule, within: u64) -> Bug {
 }
 
 /// Every bug that seeds must find.
-pub const BUGS: [Bug; 48] = [
+pub const BUGS: [Bug; 50] = [
     bug("acknowledge-before-sync", Rule::LostWrite, 100),
     bug("skip-wal-crc", Rule::Garbage, 400),
     bug_of_decay("skip-table-crc", Rule::Garbage, 40),
@@ -138,6 +139,14 @@ pub const BUGS: [Bug; 48] = [
     Bug {
         seeds: |seed| is_lean(seed) && has_two_disks(seed),
         ..bug("drop-a-replica-without-proof", Rule::LastCopy, 300)
+    },
+    Bug {
+        seeds: strands,
+        ..bug("elect-without-former-replicas", Rule::LostWrite, 50)
+    },
+    Bug {
+        seeds: is_sparse,
+        ..bug("remove-a-node-with-a-last-copy", Rule::LastCopy, 200)
     },
     Bug {
         seeds: |seed| is_mixed(seed) && has_tiers(seed),

@@ -77,6 +77,35 @@ pub(crate) fn is_lean(seed: u64) -> bool {
     mixes(seed, "lean", 30)
 }
 
+/// From this seed on, nodes may be removed, and former replicas may have the last copy.
+pub const FIRST_REMOVAL_SEED: u64 = 12_020_000;
+
+/// Whether the operator removes a node. No other disk is lost or restored then, because the voters
+/// that remain must keep a majority.
+pub(crate) fn removes_a_node(seed: u64) -> bool {
+    is_late_and_durable(seed) && !is_lean(seed) && mixes(seed, "removal", 35)
+}
+
+/// Whether such a seed has few replicas on many nodes. A node can then give up all its replicas
+/// while another one is down, so that its former replicas are needed.
+pub(crate) fn is_sparse(seed: u64) -> bool {
+    removes_a_node(seed) && !has_majority(seed) && mixes(seed, "sparse", 50)
+}
+
+/// Whether a partition loses its only replica in sync, right after that has moved to another node.
+/// No other fault loses records then.
+pub(crate) fn strands(seed: u64) -> bool {
+    is_late_and_durable(seed)
+        && is_lean(seed)
+        && !(decays(seed) || refuses(seed) || has_majority(seed))
+        && mixes(seed, "stranding", 60)
+}
+
+/// Whether the metadata record former replicas from the start, and any node may crash.
+fn is_late_and_durable(seed: u64) -> bool {
+    seed >= FIRST_REMOVAL_SEED && upgrades_from(seed).is_none() && !caches(seed)
+}
+
 /// Whether the log of the metadata is so short that a node which was away gets a snapshot.
 fn has_snapshots(seed: u64) -> bool {
     mixes(seed, "snapshots", 50)
@@ -196,8 +225,13 @@ impl ClusterMix {
     }
 
     /// The same for a mixed seed.
-    fn mixed(self, seed: u64) -> ClusterMix {
-        let nodes = self.nodes.max(3 + u8::from(mixes(seed, "spare", 30)));
+    fn mixed(mut self, seed: u64) -> ClusterMix {
+        let mut nodes = self.nodes.max(3 + u8::from(mixes(seed, "spare", 30)));
+        if is_sparse(seed) {
+            nodes = 5;
+            self.replicas = 2;
+            self.in_sync_min = 1;
+        }
         ClusterMix {
             nodes,
             voters: if nodes == 5 && mixes(seed, "voters", 50) {
@@ -691,6 +725,10 @@ impl Mix {
             // Only one disk may lose records, and only if another one has each committed record.
             let is_wiped = mix.faults.kinds.contains(&FaultKind::Wipe);
             mix.restores = may_restore(seed) && cluster.in_sync_min > 1 && !is_wiped;
+            if removes_a_node(seed) || strands(seed) {
+                mix.faults.kinds.retain(|kind| *kind != FaultKind::Wipe);
+                mix.restores = false;
+            }
             if mix.caches {
                 mix.make_caching(cluster);
             }

@@ -14,11 +14,13 @@ mod members;
 mod operator;
 mod produce;
 mod race;
+mod removal;
 mod replicas;
 mod restore;
 mod rewind;
 mod share_group;
 mod sharers;
+mod stranding;
 mod tasks;
 mod tiers;
 mod topics;
@@ -47,7 +49,7 @@ use crate::history::{FIRST_DRIFTING_PRODUCER, Recorder};
 use crate::store::SimStore;
 use crate::swarm::{
     FaultKind, Mix, compaction_interval_ms, has_accounts, has_majority, has_race, has_share_group,
-    has_streams_group, has_tiers, is_mixed, rewinds, upgrades_from,
+    has_streams_group, has_tiers, is_mixed, rewinds, strands, upgrades_from,
 };
 
 pub(crate) use faults::PANIC;
@@ -308,11 +310,16 @@ async fn act(scene: &Rc<Scene>) -> Result<(), Breach> {
     if has_race(scene.world.seed()) && !race::create(scene).await {
         return Err(Breach::liveness("a topic could not be made".to_owned()));
     }
+    let strands = strands(scene.world.seed());
+    if strands && !stranding::create(scene).await {
+        return Err(Breach::liveness("a topic could not be made".to_owned()));
+    }
     if has_accounts(scene.world.seed()) && !accounts::create(scene).await {
         return Err(Breach::liveness("a topic could not be made".to_owned()));
     }
     let mut tasks = begin(scene);
     tasks.extend(accounts::begin(scene));
+    tasks.extend(strands.then(|| stranding::begin(scene)));
     tasks.extend(race::begin(scene).chain(tasks::begin(scene)));
     for id in share_group::MEMBERS.into_iter().filter(|_| shares) {
         let (host, client) = scene.client();

@@ -99,6 +99,9 @@ fn hint(hint: &Hint) -> String {
         Hint::Health => "see GET /api/v1/cluster/health".to_owned(),
         Hint::ListNodes => "GET /api/v1/nodes lists the nodes".to_owned(),
         Hint::DescribeNode(node) => format!("see GET /api/v1/nodes/{node}"),
+        Hint::ForceRemoval(node) => format!(
+            "if the node is gone for good, DELETE /api/v1/nodes/{node}?force=true gives its records up"
+        ),
         Hint::BrokersOfNodes => "GET /api/v1/nodes lists the brokers of each node".to_owned(),
         Hint::CreateTopic(_) => "GET /api/v1/topics lists those that do".to_owned(),
         Hint::LowerReplicas(name) => format!(

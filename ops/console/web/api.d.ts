@@ -25,7 +25,7 @@ export type CorePartitions = { items: Array<CorePartition>; total: number; whole
 export type CoreView = { broker: number; core: number; host: string; leaders?: number | null; port: number; replicas?: number | null };
 export type Credential = { iterations: number; mechanism: Mechanism };
 export type DecodedPart = { error?: string | null; format?: string | null; json?: string | null; message?: string | null; schema_id?: number | null };
-export type Decommission = { dry_run?: boolean | null; error?: string | null; moves?: Array<PlannedMove> | null; node: number; replicas_left: number; running: boolean; state: DecommissionState };
+export type Decommission = { dry_run?: boolean | null; error?: string | null; keeps_last_copies: boolean; moves?: Array<PlannedMove> | null; node: number; replicas_left: number; running: boolean; state: DecommissionState };
 export type DecommissionState = "none" | "moving" | "done";
 export type Deleted = { dry_run: boolean; name: string };
 export type DeletedTenant = { dry_run: boolean; id: string };
@@ -214,7 +214,7 @@ export interface Routes {
   "POST /mirrors/{link}/resume": { params: { link: string; dry_run?: boolean }; body: undefined; answer: MirrorChanged };
   "POST /mirrors/{link}/verify": { params: { link: string; topics?: string; dry_run?: boolean }; body: undefined; answer: MirrorJob };
   "GET /nodes": { params: { limit?: number; cursor?: string }; body: undefined; answer: Page_NodeView };
-  "DELETE /nodes/{node}": { params: { node: number; dry_run?: boolean }; body: undefined; answer: RemovedNode };
+  "DELETE /nodes/{node}": { params: { node: number; force?: boolean; dry_run?: boolean }; body: undefined; answer: RemovedNode };
   "GET /nodes/{node}": { params: { node: number }; body: undefined; answer: NodeView };
   "GET /nodes/{node}/cores/{core}/partitions": { params: { node: number; core: number }; body: undefined; answer: CorePartitions };
   "DELETE /nodes/{node}/decommission": { params: { node: number; dry_run?: boolean }; body: undefined; answer: Decommission };

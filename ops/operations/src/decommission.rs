@@ -1,21 +1,24 @@
 //! Moves all replicas away from a node, which may be down.
 
 use std::thread::sleep;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use streambus_client::blocking::Client;
 use streambus_client::category::Category;
 use streambus_client::retry::Retry;
 use streambus_settings::units::count;
 
-use crate::membership::set_maintenance;
-use crate::mover::carry_out;
+use crate::membership::{find_last_copies, set_maintenance};
+use crate::mover::{LOOK_EVERY, carry_out};
 use crate::nodes::Node;
 use crate::survey::{Plan, Survey};
 use crate::{ErrorKind, Hint, PlannedReassignment, Result, Watcher};
 
 /// How long to wait for a silent node to answer, or to count as down.
 const FENCED_WITHIN: Duration = Duration::from_secs(10);
+/// How long to wait until no former replica of the node is needed. A follower that has just
+/// returned needs some seconds to get into its ISRs.
+const SPARED_WITHIN: Duration = Duration::from_secs(10);
 
 /// A decommission in which every replica has found a place.
 #[derive(Debug)]
@@ -53,9 +56,34 @@ impl DecommissionPlan {
         Ok(())
     }
 
-    /// Moves the replicas after [`DecommissionPlan::begin`], and waits for that.
+    /// Moves the replicas after [`DecommissionPlan::begin`], and waits for that. Fails if the node
+    /// is left with a former replica that may be a last copy.
     pub fn finish(&self, client: &mut Client, watcher: &mut Watcher<'_>) -> Result<()> {
-        carry_out(client, watcher, |survey| left(survey, &self.node))
+        let mut waits_since = None;
+        loop {
+            let mut goes_on = true;
+            let mut watching = |line: &str| {
+                waits_since = None;
+                goes_on = watcher(line);
+                goes_on
+            };
+            // An unclean election may make a former replica a replica again.
+            carry_out(client, &mut watching, |survey| left(survey, &self.node))?;
+            if !goes_on {
+                return Ok(());
+            }
+            let node = Node::find(client, self.node.number)?;
+            let Some(obstacle) = find_last_copies(client, &node)? else {
+                return Ok(());
+            };
+            if waits_since.get_or_insert_with(Instant::now).elapsed() >= SPARED_WITHIN {
+                return Err(obstacle);
+            }
+            if !watcher("waiting until other nodes have the records of former replicas") {
+                return Ok(());
+            }
+            sleep(LOOK_EVERY);
+        }
     }
 }
 
@@ -64,7 +92,9 @@ impl DecommissionPlan {
 pub struct DecommissionProgress {
     /// The replicas on the node.
     pub replicas_left: usize,
-    /// Whether it has none, and gets none: it is in maintenance or down.
+    /// Whether it has no replica, but a former replica that may be a last copy.
+    pub keeps_last_copies: bool,
+    /// Whether it has neither, and gets none: it is in maintenance or down.
     pub is_done: bool,
     /// Whether it gets none, and some are on their way from it.
     pub is_moving: bool,
@@ -76,9 +106,11 @@ impl DecommissionProgress {
         let takes_nothing = !node.runs() || node.is_in_maintenance(client)?;
         let moving = client.moving_partitions()?;
         let replicas_left = node.holdings(&client.list_topics()?).replicas;
+        let keeps_last_copies = replicas_left == 0 && find_last_copies(client, node)?.is_some();
         Ok(DecommissionProgress {
             replicas_left,
-            is_done: takes_nothing && replicas_left == 0,
+            keeps_last_copies,
+            is_done: takes_nothing && replicas_left == 0 && !keeps_last_copies,
             is_moving: takes_nothing && moving.iter().any(|one| node.is_among(&one.removing)),
         })
     }

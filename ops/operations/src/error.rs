@@ -65,6 +65,8 @@ pub enum Hint {
     ListNodes,
     /// Look at this node.
     DescribeNode(i32),
+    /// Remove this node by force, if it is gone for good.
+    ForceRemoval(i32),
     /// Find out which brokers a node has.
     BrokersOfNodes,
     /// List the topics, or create this one.

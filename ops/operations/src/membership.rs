@@ -5,11 +5,13 @@ use std::time::{Duration, Instant};
 
 use streambus_client::blocking::{Client, ConfigChange, ConfigOperation, ConfigResource};
 use streambus_client::category::Category;
+use streambus_client::error::ClientError;
 use streambus_client::retry::Retry;
 use streambus_client::router::Topic;
 use streambus_proto::error_code::ErrorCode;
 use streambus_settings::units::count;
 
+use crate::checkup::Checkup;
 use crate::nodes::{MAINTENANCE, Node};
 use crate::{ErrorKind, Hint, OperationError, Result};
 
@@ -82,21 +84,78 @@ pub fn set_vote(client: &mut Client, number: i32, votes: bool, dry_run: bool) ->
     Ok(true)
 }
 
-/// The dry run of [`remove`]. `topics` must be all that the cluster has.
-pub fn check_removable(node: &Node, topics: &[Topic]) -> Result<()> {
-    let (number, replicas) = (node.number, node.holdings(topics).replicas);
-    if replicas == 0 && !node.runs() {
-        return Ok(());
+/// What a removal does with former replicas that may be last copies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LastCopies {
+    /// They keep their node from being removed.
+    Keep,
+    /// Their node is gone for good.
+    GiveUp,
+}
+
+impl LastCopies {
+    /// The choice of a user who has forced the removal, or not.
+    pub fn of_force(is_forced: bool) -> LastCopies {
+        if is_forced {
+            LastCopies::GiveUp
+        } else {
+            LastCopies::Keep
+        }
     }
-    Err(ErrorKind::Conflict.because(format!(
-        "node {number} runs or has replicas ({replicas}); decommission it, then stop it"
-    )))
+}
+
+/// Why the disks of a node without replicas are still needed. `None` if they are not.
+pub(crate) fn find_last_copies(client: &mut Client, node: &Node) -> Result<Option<OperationError>> {
+    let recorded = match client.count_last_copies(node.ids.start) {
+        // An earlier release has answered.
+        Err(ClientError::Unsupported(_)) => 0,
+        counted => counted?,
+    };
+    // A running node names them, and also knows those that the metadata lack.
+    let checkup = Checkup::of(client, node);
+    let kept = match checkup.former_replicas() {
+        Some(named) => named.to_owned(),
+        None if recorded == 0 => return Ok(None),
+        None => format!("former replicas that may be last copies: {recorded}"),
+    };
+    let number = node.number;
+    let error = ErrorKind::Conflict.because(format!(
+        "keep node {number} and its disks, because it has {kept}; bring the other replicas of these partitions back in sync, and try again"
+    ));
+    Ok(Some(error.hinting(if node.runs() {
+        Hint::Health
+    } else {
+        Hint::ForceRemoval(number)
+    })))
+}
+
+/// The dry run of [`remove`]. `topics` must be all that the cluster has.
+pub fn check_removable(
+    client: &mut Client,
+    node: &Node,
+    topics: &[Topic],
+    last_copies: LastCopies,
+) -> Result<()> {
+    let (number, replicas) = (node.number, node.holdings(topics).replicas);
+    if replicas > 0 || node.runs() {
+        return Err(ErrorKind::Conflict.because(format!(
+            "node {number} runs or has replicas ({replicas}); decommission it, then stop it"
+        )));
+    }
+    match last_copies {
+        LastCopies::Keep => find_last_copies(client, node)?.map_or(Ok(()), Err),
+        LastCopies::GiveUp => Ok(()),
+    }
 }
 
 /// Removes a node that has stopped and holds no replica.
-pub fn remove(client: &mut Client, node: &Node) -> Result<()> {
+pub fn remove(client: &mut Client, node: &Node, last_copies: LastCopies) -> Result<()> {
     let (retry, mut may_be_gone) = (Retry::within(STOPS_WITHIN), false);
-    while let Err(error) = client.unregister_broker(node.ids.start) {
+    let unregister = match last_copies {
+        LastCopies::Keep => Client::unregister_broker,
+        LastCopies::GiveUp => Client::abandon_broker,
+    };
+    while let Err(error) = unregister(client, node.ids.start) {
         match error.code() {
             // An earlier request was carried out, and its answer was lost.
             Some(ErrorCode::BrokerIdNotRegistered) if may_be_gone => break,

@@ -27,6 +27,9 @@ fn hint(hint: &Hint) -> String {
         Hint::Health => "see `streambus cluster health`".to_owned(),
         Hint::ListNodes => "`streambus node list` shows the nodes".to_owned(),
         Hint::DescribeNode(node) => format!("see `streambus node describe {node}`"),
+        Hint::ForceRemoval(node) => format!(
+            "if the node is gone for good, `streambus cluster remove {node} --force` gives its records up"
+        ),
         Hint::BrokersOfNodes => {
             "--to takes broker ids, --to-node and --to-nodes take node numbers".to_owned()
         }

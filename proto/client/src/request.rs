@@ -124,6 +124,8 @@ requests! {
     CatchUp: CatchUpRequest => CatchUpResponse;
     DescribeTiers: DescribeTiersRequest<'_> => DescribeTiersResponse<'f>;
     DescribeClients: DescribeClientsRequest<'_> => DescribeClientsResponse<'f>;
+    DescribeFormerReplicas: DescribeFormerReplicasRequest => DescribeFormerReplicasResponse<'f>;
+    AbandonBroker: AbandonBrokerRequest => AbandonBrokerResponse<'f>;
     DescribeDisks: DescribeDisksRequest => DescribeDisksResponse<'f>;
     DescribeHealth: DescribeHealthRequest => DescribeHealthResponse<'f>;
     AuthorizeSubjects: AuthorizeSubjectsRequest<'_> => AuthorizeSubjectsResponse<'f>;

@@ -1,11 +1,13 @@
 //! `DescribeCluster` and `UnregisterBroker`: the brokers that a listener advertises.
+//! `DescribeFormerReplicas` and `AbandonBroker` are APIs of our own for the removal of one.
 
 use streambus_broker_kafka::access::ResourceName;
 use streambus_broker_kafka::call::Call;
 use streambus_broker_kafka::close_reason::CloseReason;
 use streambus_broker_kafka::host::Host;
 use streambus_broker_kafka::routing::{BrokerPlace, Routing};
-use streambus_metadata::{Command, NodeId, Refusal};
+use streambus_metadata::commands::AbandonNode;
+use streambus_metadata::{Command, NodeId, Refusal, SIXTH_VERSION};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::BrokerId;
 use streambus_proto::messages::describe_cluster_request::DescribeClusterRequest;
@@ -14,6 +16,10 @@ use streambus_proto::messages::describe_cluster_response::{
 };
 use streambus_proto::messages::unregister_broker_request::UnregisterBrokerRequest;
 use streambus_proto::messages::unregister_broker_response::UnregisterBrokerResponse;
+use streambus_proto::messages::{
+    AbandonBrokerRequest, AbandonBrokerResponse, DescribeFormerReplicasRequest,
+    DescribeFormerReplicasResponse,
+};
 
 use super::topics::code_and_message;
 
@@ -123,6 +129,51 @@ pub(crate) async fn unregister_broker(
         error_message: error_message.map(Into::into),
         ..UnregisterBrokerResponse::default()
     })
+}
+
+/// `AbandonBroker`: as `UnregisterBroker`, and gives up the former replicas of the node.
+pub(crate) async fn abandon_broker(
+    call: &Call<impl Host>,
+    request: &AbandonBrokerRequest,
+) -> Result<AbandonBrokerResponse<'static>, CloseReason> {
+    let abandon = async {
+        let node = node_of(call, BrokerId(request.broker_id))?;
+        // An earlier version records no former replicas, so none keeps a node from its removal.
+        let command = if call.cluster(|cluster| cluster.version() < SIXTH_VERSION) {
+            Command::RemoveNode { node }
+        } else {
+            AbandonNode { node }.into()
+        };
+        call.submit(command).await.map(drop)
+    };
+    let (error_code, error_message) = code_and_message(abandon.await);
+    Ok(AbandonBrokerResponse {
+        error_code,
+        error_message: error_message.map(Into::into),
+        ..AbandonBrokerResponse::default()
+    })
+}
+
+/// `DescribeFormerReplicas`: how many of a node may be last copies. Any broker answers, because the
+/// node may be down.
+pub(crate) async fn describe_former_replicas(
+    call: &Call<impl Host>,
+    request: &DescribeFormerReplicasRequest,
+) -> Result<DescribeFormerReplicasResponse<'static>, CloseReason> {
+    let mut response = DescribeFormerReplicasResponse::default();
+    let count = async {
+        // The client may discard a disk after this answer, so it must not be outdated.
+        let current = call.catch_up().await;
+        current.map_err(|code| Refusal::new(code, "no controller answers; try again"))?;
+        let node = node_of(call, BrokerId(request.broker_id))?;
+        let count = call.cluster(|cluster| cluster.last_copies_on(node));
+        response.last_copies = i32::try_from(count).unwrap_or(i32::MAX);
+        Ok(())
+    };
+    let (error_code, error_message) = code_and_message(count.await);
+    response.error_code = error_code;
+    response.error_message = error_message.map(Into::into);
+    Ok(response)
 }
 
 #[cfg(test)]

@@ -167,6 +167,8 @@ pub(crate) const TABLE: &[Row] = table! {
     LogEvent                     0-0   STRUCTS  Free    [Login]                       InTurn services::log_event;
     DescribeHealth               0-0   STRUCTS  Request [Cluster(Describe)]           InTurn services::describe_health;
     DescribeDisks                0-0   STRUCTS  Request [Cluster(Describe)]           InTurn disks::describe_disks;
+    DescribeFormerReplicas       0-0   STRUCTS  Request [Cluster(Describe)]           InTurn cluster::describe_former_replicas;
+    AbandonBroker                0-0   STRUCTS  Request [Cluster(Alter)]              InTurn cluster::abandon_broker;
     DescribeTiers                0-0   STRUCTS  Request [Resources]                   InTurn offsets::tiers::describe_tiers;
     DescribeClients              0-0   STRUCTS  Request [Cluster(Describe)]           InTurn client_metrics::describe_clients;
     AppendAt                     0-0   STRUCTS  Writes  [Resources]                   InTurn registry::append_at;

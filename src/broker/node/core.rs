@@ -15,7 +15,9 @@ use streambus_broker_shard::asks::{AnyAnswer, AnyAsk};
 use streambus_broker_shard::remote::OtherNodes;
 use streambus_broker_shard::remote_asks::cluster_usage;
 use streambus_broker_shard::replicas::Holes;
-use streambus_broker_shard::{Shard, Space, core_moves, gauge, quotas, replicas, upkeep};
+use streambus_broker_shard::{
+    Shard, Space, core_moves, gauge, keep_former_replicas, quotas, replicas, upkeep,
+};
 use streambus_metadata::{FIRST_VERSION, Image, NodeFile, NodeView};
 use streambus_proto::queries::CATALOGUE_TOPIC;
 use streambus_shards::sync::either;
@@ -105,6 +107,7 @@ async fn open_and_serve(
     let other_nodes = meet_other_nodes(&start, &shard, &broker).await;
     shard.tiers.begin().await;
     spawn(core_moves::keep_moving(Rc::clone(&shard))).detach();
+    spawn(keep_former_replicas(Rc::clone(&shard))).detach();
     serve_until_stop(&start, &shard, &broker).await;
     start.around.health.set(State::Draining);
     drain(&start, &shard, &broker).await;

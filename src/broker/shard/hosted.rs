@@ -28,6 +28,7 @@ use super::replicas::{Caching, HostedMirror, ReplicaRole};
 use super::roles::Role;
 use super::tiers::TieredLog;
 use super::waiters::{End, Waiters};
+pub use former::keep_former_replicas;
 pub(super) use hosting::Hosting;
 use traffic::TrafficMarks;
 

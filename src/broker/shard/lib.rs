@@ -95,8 +95,8 @@ use asks::{AnyAnswer, AnyAsk, Fetcher};
 pub use clock::CoreClock;
 pub use commit_times::CommitStages;
 use core_moves::{Copies, CoreMoves};
-pub use hosted::saved_producers;
 use hosted::{Hosting, Partitions, RecoveredPartitions};
+pub use hosted::{keep_former_replicas, saved_producers};
 pub use image::CoreImage;
 use lane_owner::LaneOwner;
 use lanes::Lanes;
@@ -296,6 +296,7 @@ impl Shard {
         self.moves.learn(delta);
         self.quotas.absorb(delta);
         self.hosting.absorbed(delta, &deleted);
+        self.hosting.former().absorbed(delta);
         self.tiers.absorbed(delta);
         self.replicas.log_reports.absorbed(delta, &self.messenger);
         self.coordinators.observers.absorbed(delta, &deleted);

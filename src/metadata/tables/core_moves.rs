@@ -56,12 +56,16 @@ impl Record for CoreMove {
     type Key = OtherLane;
 
     fn of_topic(topic: TopicId) -> Option<RangeInclusive<OtherLane>> {
-        let [first, last] = [0, i32::MAX].map(|index| of_partition(PartitionKey { topic, index }));
-        Some(*first.start()..=*last.end())
+        Some(of_topic(topic))
     }
 }
 
-fn of_partition(key: PartitionKey) -> RangeInclusive<OtherLane> {
+pub(super) fn of_topic(topic: TopicId) -> RangeInclusive<OtherLane> {
+    let [first, last] = [0, i32::MAX].map(|index| of_partition(PartitionKey { topic, index }));
+    *first.start()..=*last.end()
+}
+
+pub(super) fn of_partition(key: PartitionKey) -> RangeInclusive<OtherLane> {
     (key, NodeId(0), 0)..=(key, NodeId(u16::MAX), u16::MAX)
 }
 

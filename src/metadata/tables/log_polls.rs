@@ -1,7 +1,8 @@
-//! An unclean election first asks the replicas what they have.
+//! An unclean election first asks the replicas and the former replicas what they have.
 //!
-//! The controller closes the poll once all replicas in service have answered, or after a short
-//! wait. The record stays, and says what the election has given up.
+//! The controller closes the poll once all that are in service have answered, or after a short
+//! wait. The record stays, and says what the election has given up. Former replicas answer in
+//! [their own records](super::former_replicas).
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -15,9 +16,10 @@ use streambus_proto::partition::PartitionKey;
 use streambus_settings::cluster::MAINTENANCE;
 
 use crate::derived::AsPlain;
-use crate::reassignments::any_leader;
+use crate::reassignments::{any_leader, elect_former};
 use crate::{
     Change, Decide, FOURTH_VERSION, Image, NodeFile, NodeId, PartitionPlace, Record, Refusal,
+    Replica,
 };
 
 /// The last poll of a partition.
@@ -47,6 +49,12 @@ pub struct PolledLog {
 }
 
 impl PolledLog {
+    /// Whether its node has not restarted since.
+    pub(super) fn is_current(&self, image: &Image) -> bool {
+        let registration = image.registration(self.node);
+        registration.is_some_and(|known| known.broker_epoch == self.broker_epoch)
+    }
+
     fn reach(&self) -> (Option<i32>, i64) {
         (self.last_epoch, self.end)
     }
@@ -89,22 +97,23 @@ impl LogPoll {
 
     /// What a node has answered since its latest start.
     pub fn log_of(&self, image: &Image, node: NodeId) -> Option<&PolledLog> {
-        let start = (node, image.registration(node)?.broker_epoch);
         let mut logs = self.logs.iter();
-        logs.find(|log| (log.node, log.broker_epoch) == start)
+        logs.find(|log| log.node == node && log.is_current(image))
     }
 
-    /// Whether a replica in service has yet to answer.
+    /// Whether a replica or a former replica in service has yet to answer.
     pub fn waits(image: &Image, key: PartitionKey) -> bool {
         Self::of(image, key).is_some_and(|(poll, place)| {
             let mut nodes = place.replicas.iter().map(|replica| replica.node);
+            let mut former = image.electable_former_replicas(key);
             nodes
                 .any(|node| image.replica_serves(place, node) && poll.log_of(image, node).is_none())
+                || former.any(|(_, record)| record.current_answer(image).is_none())
         })
     }
 
     /// A damaged replica comes last, unless it has more intact records than each sound one.
-    fn best(&self, image: &Image, place: &PartitionPlace) -> Option<NodeId> {
+    fn best(&self, image: &Image, place: &PartitionPlace) -> Option<PolledLog> {
         let nodes = place.replicas.iter().map(|replica| replica.node);
         let serving = nodes.filter(|node| image.replica_serves(place, *node));
         let logs: Vec<_> = serving.filter_map(|it| self.log_of(image, it)).collect();
@@ -117,13 +126,15 @@ impl LogPoll {
                 Reverse(log.reach()),
             )
         });
-        best.map(|log| log.node)
+        best.map(|log| **log)
     }
 
-    /// What the election has kept and given up. `None` while the poll is open.
-    pub fn account(&self, place: &PartitionPlace) -> Option<String> {
-        let log_of = |node| self.logs.iter().find(|log| log.node == node);
-        let won = log_of(self.winner?)?;
+    /// What the last election of a partition has kept and given up. `None` while its poll is open.
+    pub fn account(image: &Image, key: PartitionKey) -> Option<String> {
+        let poll = image.table::<Self>().get(&key)?;
+        let place = image.place(key)?;
+        let log_of = |node| poll.logs.iter().find(|log| log.node == node);
+        let won = log_of(poll.winner?)?;
         let mut text = format!("node {} leads, intact up to offset {}", won.node.0, won.end);
         let others = place.replicas.iter().filter(|it| it.node != won.node);
         for node in others.map(|replica| replica.node) {
@@ -141,17 +152,49 @@ impl LogPoll {
                 Some(log) => write!(text, "; node {} ends at offset {}", node.0, log.end),
             };
         }
+        let silent = image
+            .former_replicas(key)
+            .filter(|((_, node, _), record)| record.answer.is_none() && log_of(*node).is_none());
+        for ((_, NodeId(node), _), _) in silent {
+            let _ = write!(
+                text,
+                "; the former replica on node {node} did not answer, and may have more"
+            );
+        }
         Some(text)
     }
 }
 
-/// What gives a partition without a leader one. `None` if no replica is in service.
+/// The former replica with the most intact records, if it has more than the `best` replica.
+///
+/// Maintenance does not count here: it is how a decommissioned node came to have former replicas.
+fn better_former(
+    image: &Image,
+    key: PartitionKey,
+    best: Option<PolledLog>,
+) -> Option<(Replica, PolledLog)> {
+    let answers = image
+        .electable_former_replicas(key)
+        .filter_map(|((_, node, lane), record)| {
+            Some((Replica { node, lane }, record.current_answer(image)?))
+        });
+    let to_beat = best.map(|log| log.reach());
+    answers
+        .filter(|(_, log)| log.last_epoch.is_some() && Some(log.reach()) > to_beat)
+        .max_by_key(|(_, log)| (log.reach(), !log.has_hole))
+}
+
+/// What gives a partition without a leader one. `None` if neither a replica nor a former replica is
+/// in service.
 pub(crate) fn elect(
     image: &Image,
     key: PartitionKey,
     place: &PartitionPlace,
 ) -> Option<Vec<Change>> {
-    let leader = any_leader(image, place)?;
+    let Some(leader) = any_leader(image, place) else {
+        image.electable_former_replicas(key).next()?;
+        return Some(open_poll(image, key, place));
+    };
     if image.lacks_members(place) {
         // No member in service is known to have all committed records.
         let (id, index, place) = (key.topic, key.index, place.offline(leader));
@@ -164,9 +207,12 @@ pub(crate) fn elect(
     {
         return Some(vec![led_by(key, place, leader)]);
     }
+    Some(open_poll(image, key, place))
+}
+
+fn open_poll(image: &Image, key: PartitionKey, place: &PartitionPlace) -> Vec<Change> {
     let is_new = LogPoll::of(image, key).is_none();
-    let poll = is_new.then(|| Change::put(key, LogPoll::new(place)));
-    Some(Vec::from_iter(poll))
+    Vec::from_iter(is_new.then(|| Change::put(key, LogPoll::new(place))))
 }
 
 fn led_by(key: PartitionKey, place: &PartitionPlace, leader: NodeId) -> Change {
@@ -206,7 +252,7 @@ impl Decide for AnswerPolls {
                       }| {
             let (poll, place) = LogPoll::of(image, key)?;
             let is_news = poll.leader_epoch == leader_epoch
-                && image.registration(log.node)?.broker_epoch == log.broker_epoch
+                && log.is_current(image)
                 && place.lane_on(log.node).is_some()
                 && poll.log_of(image, log.node).is_none();
             let mut poll = is_news.then(|| poll.clone())?;
@@ -233,14 +279,23 @@ impl Decide for ClosePolls {
         let close = |key: PartitionKey| {
             let (poll, place) = LogPoll::of(image, key)?;
             let complete = any_leader(image, place).filter(|node| place.is_complete_on(*node));
-            let (record, leader) = if let Some(leader) = complete {
-                (Change::remove::<LogPoll>(key), leader)
+            if let Some(leader) = complete {
+                let ended = Change::remove::<LogPoll>(key);
+                return Some(vec![led_by(key, place, leader), ended]);
+            }
+            let best = poll.best(image, place);
+            let mut poll = poll.clone();
+            let mut changes = if let Some((former, log)) = better_former(image, key, best) {
+                poll.logs.retain(|other| other.node != log.node);
+                poll.logs.push(log);
+                poll.winner = Some(log.node);
+                elect_former(image, key, place, former)
             } else {
-                let (leader, mut poll) = (poll.best(image, place)?, poll.clone());
-                poll.winner = Some(leader);
-                (Change::put(key, poll), leader)
+                poll.winner = Some(best?.node);
+                vec![led_by(key, place, best?.node)]
             };
-            Some(vec![led_by(key, place, leader), record])
+            changes.push(Change::put(key, poll));
+            Some(changes)
         };
         let keys: BTreeSet<PartitionKey> = self.keys.iter().copied().collect();
         let closed = |key| close(key).unwrap_or_else(|| vec![Change::remove::<LogPoll>(key)]);

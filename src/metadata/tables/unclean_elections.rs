@@ -9,6 +9,7 @@ use rkyv::{Archive, Deserialize, Serialize};
 use streambus_proto::ids::{LeaderEpoch, TopicId};
 use streambus_proto::partition::PartitionKey;
 
+use crate::commands::DerivedCommand;
 use crate::derived::AsPlain;
 use crate::tables::AwaitedLogs;
 use crate::{Change, Command, Image, Record, SECOND_VERSION};
@@ -47,7 +48,11 @@ impl UncleanElection {
                 return None;
             };
             let before = image.topic_by_id(*id)?.partition(*index)?;
-            let is_unclean = !place.in_sync.is_empty() && !before.is_complete_on(place.leader);
+            // A former replica may win on the node whose complete replica has failed.
+            let is_former = matches!(command, Command::Derived(DerivedCommand::ClosePolls(_)))
+                && before.lane_on(place.leader) != place.lane_on(place.leader);
+            let is_unclean =
+                !place.in_sync.is_empty() && (is_former || !before.is_complete_on(place.leader));
             let leader_epoch = place.leader_epoch;
             is_unclean.then(|| {
                 let key = (*id, *index);

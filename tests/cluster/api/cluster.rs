@@ -168,3 +168,52 @@ fn a_cluster_is_rebalanced_and_loses_a_node() {
     assert_eq!(replicas(), json!([6, 6]));
     http.until("/topics/t", "/records", &json!(6));
 }
+
+#[test]
+fn a_node_with_a_possible_last_copy_is_released_only_by_force() {
+    // Proves it for the commands and the routes, while the node runs and after it has stopped.
+    let site = Site::new(PROGRAM);
+    let start = |node| site.member(node, "node.cores=1 cluster.auto_rebalance=false");
+    let [stays, _voter, behind] = together(start);
+    let leaves = start(3);
+    let http = Http::to("http", &stays);
+    let run = |line: &str| site.run(&format!("{line} -b {}", stays.core));
+    let good = |line: &str| site.good(&format!("{line} -b {}", stays.core));
+    http.until("/nodes/3", "/state", &json!("running"));
+    good("topic create t -p 1 -r 2 --config min.insync.replicas=1");
+    good("partition move t 0 --to-nodes=3,2");
+    let records = json!({"records": [{"value": "v"}]});
+    until_status(&http, 200, "POST /topics/t/records", &records);
+    http.until("/reassignments", "/total", &json!(0));
+    good("cluster health --watch --exit-when-healthy");
+    behind.stop();
+    http.until("/nodes/2", "/state", &json!("down"));
+
+    let refusal = |line: &str| {
+        let ended = run(line);
+        assert_eq!(ended.code, Some(1), "{ended:?}");
+        ended.errors
+    };
+    let kept = refusal("cluster decommission 3");
+    assert!(
+        kept.contains("keep node 3") && kept.contains("t-0"),
+        "{kept}"
+    );
+    leaves.stop();
+    http.until("/nodes/3", "/state", &json!("down"));
+    let progress = http.get("/nodes/3/decommission");
+    assert_eq!(progress["replicas_left"], 0);
+    assert_eq!(progress["keeps_last_copies"], true);
+    assert_eq!(progress["state"], "none");
+    for route in ["DELETE /nodes/3?dry_run=true", "DELETE /nodes/3"] {
+        let refused = http.bare(409, route).to_string();
+        assert!(refused.contains("force=true"), "{refused}");
+    }
+    let kept = refusal("cluster remove 3");
+    assert!(kept.contains("--force") && kept.contains("t-0"), "{kept}");
+
+    http.bare(200, "DELETE /nodes/3?force=true&dry_run=true");
+    http.bare(409, "DELETE /nodes/2?force=true");
+    good("cluster remove 3 --force");
+    http.bare(404, "DELETE /nodes/3?force=true");
+}

@@ -109,9 +109,7 @@ impl Ledger {
         at: Duration,
     ) {
         for (log, had) in self.lanes.insert(place, logs).unwrap_or_default() {
-            let settled = self.settled.get(&log).map_or(Offset(0), |(_, end)| *end);
-            let elsewhere =
-                Offset(0)..settled.max(self.trimmed.get(&log).copied().unwrap_or(settled));
+            let elsewhere = self.stored_or_deleted(log);
             let copies = self.lanes.values().filter_map(|logs| logs.get(&log));
             let unsettled = without(vec![had], &elsewhere);
             let lost = copies.fold(unsettled.clone(), without);
@@ -128,6 +126,40 @@ impl Ledger {
                     log,
                     offsets,
                     copy,
+                }));
+            }
+        }
+    }
+
+    /// The offsets of a tiered log that need no disk.
+    fn stored_or_deleted(&self, log: Log) -> Range<Offset> {
+        let settled = self.settled.get(&log).map_or(Offset(0), |(_, end)| *end);
+        Offset(0)..settled.max(self.trimmed.get(&log).copied().unwrap_or(settled))
+    }
+
+    /// Whether a node other than `ignored` has an offset.
+    pub fn has_copy(&self, log: Log, offset: Offset, ignored: u16) -> bool {
+        let mut lanes = self.lanes.iter();
+        lanes.any(|((node, _), logs)| {
+            *node != ignored && logs.get(&log).is_some_and(|it| it.contains(&offset))
+        })
+    }
+
+    /// The cluster has released a node, whose disks are discarded. Two other nodes must have its
+    /// records, or the removal and one fault would add up to a loss.
+    pub fn released(&mut self, node: u16, at: Duration) {
+        let own = self.lanes.extract_if(.., |(owner, _), _| *owner == node);
+        let own: Vec<_> = own.collect();
+        for (place, logs) in own {
+            for (log, had) in logs {
+                let unsettled = without(vec![had], &self.stored_or_deleted(log));
+                let thinned = self.held_twice(log).iter().fold(unsettled, without);
+                self.losses.extend(thinned.into_iter().map(|offsets| Loss {
+                    at,
+                    place,
+                    log,
+                    offsets,
+                    copy: "by its removal one of two copies",
                 }));
             }
         }

@@ -18,9 +18,12 @@ use streambus_proto::messages::delete_records_request::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
 use streambus_proto::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
+use streambus_proto::messages::elect_leaders_request::TopicPartitions;
 use streambus_proto::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
 use streambus_proto::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
-use streambus_proto::messages::{AddRaftVoterRequest, ElectLeadersRequest, RemoveRaftVoterRequest};
+use streambus_proto::messages::{
+    AddRaftVoterRequest, ElectLeadersRequest, RemoveRaftVoterRequest, UnregisterBrokerRequest,
+};
 use streambus_shards::sleep;
 
 use super::{CallError, Client};
@@ -188,9 +191,23 @@ impl Client {
         partitions: i32,
         to: Option<&[i32]>,
     ) -> Result<(), CallError> {
-        let partitions = (0..partitions).map(|partition_index| ReassignablePartition {
+        let moves = (0..partitions).map(|index| (index, to.map(<[i32]>::to_vec)));
+        self.try_reassign_each(name, moves.collect()).await
+    }
+
+    /// The same with a target for each of some partitions.
+    ///
+    /// # Errors
+    /// [`CallError`]: the request may have had its effect or not.
+    pub async fn try_reassign_each(
+        &self,
+        name: &str,
+        moves: Vec<(i32, Option<Vec<i32>>)>,
+    ) -> Result<(), CallError> {
+        let partitions = moves.into_iter();
+        let partitions = partitions.map(|(partition_index, to)| ReassignablePartition {
             partition_index,
-            replicas: to.map(|to| to.to_vec().into()),
+            replicas: to.map(Into::into),
         });
         let request = AlterPartitionReassignmentsRequest {
             topics: vec![ReassignableTopic {
@@ -242,6 +259,32 @@ impl Client {
             timeout_ms: 1_000,
         };
         self.call(None, &request).await.map(drop)
+    }
+
+    /// Asks for an unclean election of one partition.
+    ///
+    /// # Errors
+    /// [`CallError`]: the request may have had its effect or not.
+    pub async fn elect_uncleanly(&self, partition: &TopicPartition) -> Result<(), CallError> {
+        let named = TopicPartitions {
+            topic: (*partition.topic).into(),
+            partitions: vec![partition.index].into(),
+        };
+        let request = ElectLeadersRequest {
+            election_type: 1,
+            topic_partitions: Some(vec![named].into()),
+            timeout_ms: 1_000,
+        };
+        self.call(None, &request).await.map(drop)
+    }
+
+    /// Removes the node of a broker from the cluster.
+    ///
+    /// # Errors
+    /// [`CallError`]: the request may have had its effect or not.
+    pub async fn unregister(&self, broker_id: i32) -> Result<(), CallError> {
+        let request = UnregisterBrokerRequest { broker_id };
+        CallError::check(self.call(None, &request).await?.read()?.error_code)
     }
 
     /// Gives the node of a broker a vote, or takes it away.

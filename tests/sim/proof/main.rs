@@ -14,6 +14,7 @@ mod damage;
 mod disks;
 mod failover;
 mod faults;
+mod former_replicas;
 mod gathering;
 mod healing;
 mod isolation;

@@ -10,7 +10,7 @@ use streambus_shards::sim::{DiskFaults, HostId, Kill, OTHER_THREADS};
 use streambus_shards::sync::{Notify, either};
 use streambus_shards::{Task, now, sleep, spawn, timeout};
 
-use super::{Scene, decay, restore};
+use super::{Scene, decay, removal, restore};
 use crate::cluster::{DATA_DIR, Node, SECOND_DIR};
 use crate::swarm::{FaultKind, MIN_FREE_BYTES, has_calm_detours, is_mixed};
 
@@ -31,6 +31,12 @@ pub(super) struct Luck {
     aimed: Notify,
     /// The node that is not started for a while.
     pub(super) held_down: Cell<Option<HostId>>,
+    /// The node that the operator has stopped in order to remove it.
+    pub(super) retired: Cell<Option<HostId>>,
+    /// Whether a removal may have been carried out.
+    pub(super) has_removed: Cell<bool>,
+    /// The one node that may lose synced records, by a repair or with its disk.
+    pub(super) harmed: Cell<Option<HostId>>,
     pub(super) has_wiped: Cell<bool>,
     /// Whether a node repairs its lanes by itself.
     pub(super) has_repairs: Cell<bool>,
@@ -132,7 +138,8 @@ async fn keep_restarting(scene: Rc<Scene>, number: usize) {
         if node.has_failed_disk() && scene.trouble.percent(1) {
             node.kill(Kill::Process);
         }
-        if !node.is_alive() && scene.luck.held_down.get() != Some(node.host()) {
+        let held = [scene.luck.held_down.get(), scene.luck.retired.get()];
+        if !node.is_alive() && !held.contains(&Some(node.host())) {
             restart(&scene, node).await;
         }
     }
@@ -152,7 +159,7 @@ async fn restart(scene: &Rc<Scene>, node: &Node) {
         scene.mix.node.cores
     };
     node.configure(|config| config.node.cores = cores);
-    node.start();
+    removal::start(scene, node);
     if scene.mix.cluster.is_none() && scene.trouble.percent(80) {
         // It may end again for a fault that still holds.
         let _ = scene.serves().await;
@@ -277,6 +284,7 @@ fn damage(scene: &Rc<Scene>, node: &Node, kind: FaultKind, passing: &TransientFa
         // This node loses records by its repairs, so no node loses its disk.
         node.configure(|config| config.cluster.repair_at_start = true);
         scene.luck.has_repairs.set(true);
+        scene.luck.harmed.set(Some(host));
     }
     decay::happen(scene, node, kind);
     passing.undo_after(scene, move |scene| {
@@ -286,13 +294,23 @@ fn damage(scene: &Rc<Scene>, node: &Node, kind: FaultKind, passing: &TransientFa
 
 fn wipe(scene: &Scene, node: &Node, passing: &TransientFaults) {
     if !passing.has_lost_a_disk.replace(true) {
-        node.kill(Kill::Power);
-        let disk = scene.world.disk(node.host());
-        disk.mend();
-        disk.lose_files(DATA_DIR);
-        scene.ledger().wiped(node.host().0);
-        scene.luck.has_wiped.set(true);
+        lose_disks(scene, node);
     }
+}
+
+/// The one loss of a node's disks that a seed may have.
+pub(super) fn lose_disks(scene: &Scene, node: &Node) {
+    empty_disks(scene, node);
+    scene.luck.has_wiped.set(true);
+    scene.luck.harmed.set(Some(node.host()));
+}
+
+pub(super) fn empty_disks(scene: &Scene, node: &Node) {
+    node.kill(Kill::Power);
+    let disk = scene.world.disk(node.host());
+    disk.mend();
+    disk.lose_files(DATA_DIR);
+    scene.ledger().wiped(node.host().0);
 }
 
 fn outage(scene: &Rc<Scene>, node: &Node, passing: &TransientFaults) {

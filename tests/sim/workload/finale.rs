@@ -6,16 +6,17 @@ use std::time::Duration;
 
 use streambus_client::consumer::{Isolation, Start};
 use streambus_client::partition::TopicPartition;
+use streambus_metadata::{NodeId, PartitionPlace};
 use streambus_proto::ids::Offset;
 use streambus_shards::sim::Kill;
 use streambus_shards::{Task, now, sleep, timeout};
 
-use super::{Scene, commits, crowd, faults, members, replicas, restore, transactions};
+use super::{Scene, commits, crowd, faults, members, removal, replicas, restore, transactions};
 use crate::checkers::{Breach, disk};
 use crate::client::{Client, Reader};
 use crate::cluster::Node;
 use crate::history::{History, Log, Pass, Recorder};
-use crate::swarm::{has_share_group, has_streams_group, is_mixed};
+use crate::swarm::{has_share_group, has_streams_group, is_mixed, strands};
 
 /// How long clients work on after healing.
 const WORK_ON_MS: (u64, u64) = (200, 1_500);
@@ -53,8 +54,9 @@ pub(super) async fn read_everything(
     );
     if (luck.has_wiped.get() && (scene.mix.node.has_two_disks || loses_caches))
         || (luck.has_repairs.get() && loses_caches)
+        || (luck.has_wiped.get() && strands(scene.world.seed()))
     {
-        elect_where_needed(scene).await;
+        elect_where_needed(scene).await?;
     }
     revive(scene).await?;
     sleep(SETTLE).await;
@@ -131,8 +133,10 @@ pub(super) async fn delete_everything(scene: &Rc<Scene>) -> Vec<Breach> {
 
 /// A disk that has failed is suspect, so it stands in for a lost one only if an operator says so.
 /// It has all that was acknowledged, so that must lose nothing. A replica that has lost its cache
-/// is suspect too.
-async fn elect_where_needed(scene: &Rc<Scene>) {
+/// is suspect too, and so is a former one.
+///
+/// Any other partition must find a leader by itself. An unclean election would hide that it can't.
+async fn elect_where_needed(scene: &Rc<Scene>) -> Result<(), Breach> {
     let (host, client) = scene.client();
     let mut is_well = false;
     for second in 0..ELECTIONS_END {
@@ -143,18 +147,20 @@ async fn elect_where_needed(scene: &Rc<Scene>) {
             }
             if !node.is_alive() {
                 is_well = false;
-                node.start();
+                removal::start(scene, node);
             }
         }
         let (client, world) = (Rc::clone(&client), scene.world.clone());
+        let mut excused = find_leaderless(scene);
+        excused.retain(|(_, place)| second >= CLEAN_ELECTIONS_END && needs_operator(scene, place));
         let looking = async move {
             let topics = client.all_topics().await.unwrap_or_default();
             let mut partitions = topics.iter().flat_map(|topic| topic.partitions.values());
             let are_led = !topics.is_empty() && partitions.all(|one| one.leader.is_some());
-            if !are_led && second >= CLEAN_ELECTIONS_END {
-                world.note("an unclean election");
+            for (partition, _) in excused {
+                world.note(format!("an unclean election of {partition}"));
                 // The next look shows what it has done.
-                let _ = client.elect(true).await;
+                let _ = client.elect_uncleanly(&partition).await;
             }
             are_led
         };
@@ -162,10 +168,33 @@ async fn elect_where_needed(scene: &Rc<Scene>) {
         // Until the wiped node is fenced, it still seems to lead.
         let is_ready = |node: &Node| node.health().is_some_and(|it| it.is_ready());
         if are_led && scene.nodes.iter().all(is_ready) && std::mem::replace(&mut is_well, true) {
-            return;
+            return Ok(());
         }
         sleep(Duration::from_secs(1)).await;
     }
+    match find_leaderless(scene).first() {
+        Some((partition, place)) => Err(Breach::liveness(format!(
+            "the election of {partition} is stuck: {place:?}"
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// The partitions without a leader, in the newest metadata of any node.
+fn find_leaderless(scene: &Scene) -> Vec<(TopicPartition, PartitionPlace)> {
+    let known = scene.nodes.iter().map(Node::leaderless);
+    known.max_by_key(|(index, _)| *index).unwrap_or_default().1
+}
+
+/// Whether the node that has lost records explains that a partition has no leader: it has a
+/// replica, and too few others are known to be complete.
+fn needs_operator(scene: &Scene, place: &PartitionPlace) -> bool {
+    let mut nodes = (0..).zip(&scene.nodes);
+    let harmed = nodes.find(|(_, node)| Some(node.host()) == scene.luck.harmed.get());
+    harmed.is_some_and(|(number, _)| {
+        let others = place.members().filter(|member| *member != NodeId(number));
+        place.lane_on(NodeId(number)).is_some() && others.count() <= place.slack()
+    })
 }
 
 /// Makes sure that all nodes serve.
@@ -176,11 +205,11 @@ async fn revive(scene: &Rc<Scene>) -> Result<(), Breach> {
         }
     }
     let dead = || scene.nodes.iter().filter(|node| !node.is_alive());
-    dead().for_each(Node::start);
+    dead().for_each(|node| removal::start(scene, node));
     let served = scene.serves().await;
     if served.is_err() && dead().count() > 0 && !scene.settled.get() {
         // It was about to end for what went wrong before: the next start has no such reason.
-        dead().for_each(Node::start);
+        dead().for_each(|node| removal::start(scene, node));
         return scene.serves().await;
     }
     served

@@ -10,16 +10,19 @@ use streambus_proto::ids::BrokerId;
 use streambus_shards::sim::Kill;
 use streambus_shards::{sleep, timeout};
 
-use super::{Scene, faults};
+use super::{Scene, faults, removal};
 use crate::client::{CallError, Client};
 use crate::cluster::{DATA_DIR, NODE_PORT, Node, SECOND_DIR};
 use crate::commands::{DRAWN, Operation};
-use crate::swarm::{FaultKind, forgets_quickly, has_calm_detours, has_share_group, has_tiers};
+use crate::swarm::{
+    FaultKind, forgets_quickly, has_calm_detours, has_share_group, has_tiers, removes_a_node,
+    strands,
+};
 
 /// Kafka's number for the settings of brokers.
-const BROKER: i8 = 4;
+pub(super) const BROKER: i8 = 4;
 const CORDONED: &str = "cordoned.log.dirs";
-const MAINTENANCE: &str = "node.maintenance";
+pub(super) const MAINTENANCE: &str = "node.maintenance";
 const RATE: &str = "follower.replication.throttled.rate";
 /// The most partitions of a topic.
 const PARTITIONS_MAX: usize = 6;
@@ -27,6 +30,8 @@ const PARTITIONS_MAX: usize = 6;
 /// Gives commands until the faults end. Each seed leaves some kinds out.
 pub(super) async fn run(scene: Rc<Scene>) {
     let drawn = DRAWN.iter().flat_map(|(_, operations)| *operations);
+    // A removal needs a cluster without some faults, so the seed's number decides that one.
+    let drawn = drawn.filter(|operation| **operation != Operation::Remove);
     let mut known: Vec<Operation> = drawn.filter(|_| scene.work.percent(50)).copied().collect();
     known.extend([Operation::Reassign, Operation::Drain, Operation::Tier]);
     // Only then a node can miss a detour, and keep keys that were deleted meanwhile.
@@ -36,6 +41,9 @@ pub(super) async fn run(scene: Rc<Scene>) {
     let is_calm = has_calm_detours(scene.world.seed());
     if is_calm {
         known.extend([Operation::Detour; 20]);
+    }
+    if removes_a_node(scene.world.seed()) {
+        known.extend(vec![Operation::Remove; known.len()]);
     }
     known.retain(|operation| is_possible(&scene, *operation));
     let (pause, mut client) = (scene.work.time(100, 1_000), scene.connections_to(NODE_PORT));
@@ -59,6 +67,7 @@ pub(super) async fn run(scene: Rc<Scene>) {
         };
         let patience = match operation {
             Operation::Detour if is_calm => Duration::from_secs(10),
+            Operation::Remove => Duration::from_secs(10),
             Operation::Detour => scene.work.time(1_000, 6_000),
             _ if scene.work.percent(15) => scene.work.time(0, 10),
             _ => Duration::from_secs(1),
@@ -67,8 +76,9 @@ pub(super) async fn run(scene: Rc<Scene>) {
         scene
             .world
             .note(format!("{operation:?} ends with {done:?}"));
-        if operation == Operation::Detour {
+        if matches!(operation, Operation::Detour | Operation::Remove) {
             scene.luck.held_down.set(None);
+            scene.luck.retired.set(None);
         }
         is_abandoned = done.is_err();
         if is_abandoned {
@@ -97,7 +107,9 @@ fn is_possible(scene: &Scene, operation: Operation) -> bool {
         Operation::Detour => !scene.mix.caches,
         // A wiped or restored voter must leave a majority.
         Operation::Vote => {
-            !scene.mix.restores && !scene.mix.faults.kinds.contains(&FaultKind::Wipe)
+            !scene.mix.restores
+                && !scene.mix.faults.kinds.contains(&FaultKind::Wipe)
+                && !strands(scene.world.seed())
         }
         _ => true,
     }
@@ -175,6 +187,7 @@ async fn operate(
         Operation::Tier => tier(scene, client, topic).await?,
         Operation::AddPartition => add_partition(scene, client, topic).await?,
         Operation::ConfigureGroup => client.configure_group(name, flag == "true").await?,
+        Operation::Remove => return removal::remove_node(scene, client, node).await,
         Operation::Detour => return detour(scene, client, topic).await,
     }
     if scene.trouble.percent(30) {

@@ -32,7 +32,7 @@ enum DecommissionState {
     /// No replica is on its way from the node.
     None,
     Moving,
-    /// The node holds no replica, and gets none: it is in maintenance or down.
+    /// The node holds no replica and no last copy, and gets none: it is in maintenance or down.
     Done,
 }
 
@@ -44,6 +44,8 @@ struct Decommission {
     node: i32,
     state: DecommissionState,
     replicas_left: usize,
+    /// Whether the node has no replica, but a former replica that may be a last copy.
+    keeps_last_copies: bool,
     /// Whether the node that answers drives the moves.
     running: bool,
     /// Why that has failed.
@@ -57,6 +59,7 @@ fn progress(session: &Session, node: &Node) -> Result<Decommission, ApiError> {
     let job = session.api.jobs.state(&JobName::Decommission(node.number));
     let DecommissionProgress {
         replicas_left,
+        keeps_last_copies,
         is_done,
         is_moving,
     } = DecommissionProgress::of(&mut session.seeing_all()?, node)?;
@@ -72,6 +75,7 @@ fn progress(session: &Session, node: &Node) -> Result<Decommission, ApiError> {
         node: node.number,
         state,
         replicas_left,
+        keeps_last_copies,
         running: job.running,
         error: job.error,
         moves: None,

@@ -1,7 +1,7 @@
 //! Nodes and their cores; maintenance, votes and removal.
 
 use axum::response::Response;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use streambus_client::blocking::Client;
 use streambus_client::router::Topic;
 use streambus_operations::checkup::Checkup;
@@ -10,7 +10,7 @@ use streambus_operations::nodes::{Holdings, Node, known_topics};
 use streambus_operations::results::{DiskView, NodeProblem};
 use streambus_operations::{membership, nodes};
 use streambus_proto::acl::AclOperation;
-use utoipa::ToSchema;
+use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
 use crate::page::{Page, Paging, padded};
@@ -132,16 +132,28 @@ struct RemovedNode {
     node: i32,
 }
 
-/// Remove a node that has stopped and holds no replica.
-#[utoipa::path(delete, path = "/nodes/{node}", tag = "nodes", responses((status = 200, body = RemovedNode)))]
-async fn remove_node(session: Session, Names(number): Names<i32>) -> Response {
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct NodeRemoval {
+    /// Whether the node is gone for good. Gives up its former replicas, which may be last copies.
+    force: Option<bool>,
+}
+
+/// Remove a node that has stopped, and holds no replica and no last copy.
+#[utoipa::path(delete, path = "/nodes/{node}", tag = "nodes", params(NodeRemoval), responses((status = 200, body = RemovedNode)))]
+async fn remove_node(
+    session: Session,
+    Names(number): Names<i32>,
+    Params(removal): Params<NodeRemoval>,
+) -> Response {
+    let last_copies = membership::LastCopies::of_force(removal.force == Some(true));
     let work = move |client: &mut Client, session: &Session| {
         Right::ADMIN.require(client)?;
         let (nodes, _, topics) = survey(client, session)?;
         let topics = topics.ok_or_else(nodes::no_controller)?;
         let node = Node::among(&nodes, number)?;
-        membership::check_removable(node, &topics)?;
-        session.change(|| membership::remove(client, node))?;
+        membership::check_removable(client, node, &topics, last_copies)?;
+        session.change(|| membership::remove(client, node, last_copies))?;
         Ok(RemovedNode {
             dry_run: session.dry_run,
             node: number,

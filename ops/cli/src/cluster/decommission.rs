@@ -2,6 +2,7 @@
 
 use argh::{ArgsInfo, FromArgs};
 use streambus_operations::decommission::DecommissionPlan;
+use streambus_operations::membership::LastCopies;
 use streambus_operations::nodes::Node;
 use streambus_operations::{acls, membership};
 use streambus_proto::acl::ResourceType;
@@ -23,13 +24,16 @@ pub(super) struct Decommission {
     bootstrap: String,
 }
 
-/// Remove a node that has stopped and holds no partitions.
+/// Remove a node that has stopped and holds no partitions and no last copy of one.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "remove")]
 pub(super) struct Remove {
     /// the node's number
     #[argh(positional)]
     node: i32,
+    /// the node is gone for good: give up its former replicas, although they may be last copies
+    #[argh(switch)]
+    force: bool,
     /// the address of a broker that stays, as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "local_broker()")]
     bootstrap: String,
@@ -39,7 +43,7 @@ impl Remove {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let mut client = connect_to_all(&self.bootstrap)?;
         let node = Node::find(&mut client, self.node)?;
-        membership::remove(&mut client, &node)?;
+        membership::remove(&mut client, &node, LastCopies::of_force(self.force))?;
         eprintln!("node {} was removed from the cluster", self.node);
         Ok(())
     }

@@ -158,9 +158,12 @@ function Decommission({ own: { node, state: nodeIs } }) {
   ];
   return card(
     { title: "Decommissioning", about: "Move all replicas away, to remove the node.", actions },
-    loaded(status, ({ replicas_left, error }) => [
+    loaded(status, ({ replicas_left, keeps_last_copies, error }) => [
       error && notice("bad", "The job has stopped", error),
+      keeps_last_copies &&
+        notice("bad", "It may have last copies", "Keep the node until the other replicas are back in sync."),
       state === "none" &&
+        !keeps_last_copies &&
         notice("plain", `It holds ${plural(replicas_left, "replica")}`, "You see the plan before anything moves."),
       state === "moving" && job(`${plural(replicas_left, "replica")} left to move.`, progress),
       isDone &&

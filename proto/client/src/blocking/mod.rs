@@ -266,6 +266,8 @@ impl Client {
             partitions: Vec<TopicPartition>, election: Election
         ) -> Result<Vec<Outcome>, ClientError>;
         wait fn unregister_broker(broker: BrokerId) -> Result<(), ClientError>;
+        wait fn abandon_broker(broker: BrokerId) -> Result<(), ClientError>;
+        wait fn count_last_copies(broker: BrokerId) -> Result<usize, ClientError>;
         wait fn list_transactions(
             filter: &TransactionFilter
         ) -> Result<Vec<ListedTransaction>, ClientError>;

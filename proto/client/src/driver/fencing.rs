@@ -35,6 +35,7 @@ pub(super) fn may_be_abandoned(key: ApiKey) -> bool {
             | ApiKey::DescribeLogDirs
             | ApiKey::DescribeClients
             | ApiKey::DescribeDisks
+            | ApiKey::DescribeFormerReplicas
             | ApiKey::DescribeProducers
             | ApiKey::DescribeTiers
             | ApiKey::ListTransactions

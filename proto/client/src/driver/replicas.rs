@@ -9,6 +9,7 @@ use streambus_proto::messages::alter_partition_reassignments_request::{
 use streambus_proto::messages::elect_leaders_request::{ElectLeadersRequest, TopicPartitions};
 use streambus_proto::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
 use streambus_proto::messages::unregister_broker_request::UnregisterBrokerRequest;
+use streambus_proto::messages::{AbandonBrokerRequest, DescribeFormerReplicasRequest};
 
 use super::{AsyncClient, Outcome};
 use crate::error::{ClientError, Refusal, refusal};
@@ -165,5 +166,36 @@ impl AsyncClient {
         let answer = reply.read()?;
         let message = answer.error_message.as_deref();
         ClientError::check(format!("broker {broker}"), answer.error_code, message)
+    }
+
+    /// As [`AsyncClient::unregister_broker`], for a node that is gone for good. Gives up its former
+    /// replicas, although they may be last copies.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] with the reason; [`ClientError::Unsupported`] from Kafka.
+    pub async fn abandon_broker(&mut self, broker: BrokerId) -> Result<(), ClientError> {
+        let request = AbandonBrokerRequest {
+            broker_id: broker.0,
+        };
+        let reply = self.call_repeatable(None, &request).await?;
+        let answer = reply.read()?;
+        let message = answer.error_message.as_deref();
+        ClientError::check(format!("broker {broker}"), answer.error_code, message)
+    }
+
+    /// The number of partitions of which the node of a broker keeps a former replica that may be a
+    /// last copy. The node may be down.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] with the reason; [`ClientError::Unsupported`] from Kafka.
+    pub async fn count_last_copies(&mut self, broker: BrokerId) -> Result<usize, ClientError> {
+        let request = DescribeFormerReplicasRequest {
+            broker_id: broker.0,
+        };
+        let reply = self.call_repeatable(None, &request).await?;
+        let answer = reply.read()?;
+        let message = answer.error_message.as_deref();
+        ClientError::check(format!("broker {broker}"), answer.error_code, message)?;
+        Ok(usize::try_from(answer.last_copies).unwrap_or_default())
     }
 }

@@ -39,6 +39,7 @@ const _: fn() = || {
         delete_group(_) committed_offsets(_) set_committed_offsets(_ _) metadata(_)
         list_offsets(_ _) produce_batch(_ _ _) init_producer_id() describe_quorum()
         move_partitions(_) moving_partitions() elect_leaders(_ _) unregister_broker(_)
+        abandon_broker(_) count_last_copies(_)
         list_transactions(_) describe_transaction(_) open_transactions(_) abort_in_partition(_)
         transactional_producer(_ _ _) wanted_replicas(_) create_acls(_) describe_acls(_)
         delete_acls(_) describe_users() set_password(_ _ _ _) delete_credentials(_ _)

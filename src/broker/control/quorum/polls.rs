@@ -38,7 +38,7 @@ impl OpenPolls {
                 continue;
             }
             self.since.remove(&key);
-            if let Some(account) = poll.and_then(|poll| poll.account(image.place(key)?))
+            if let Some(account) = LogPoll::account(image, key)
                 && let Some(topic) = image.topic_by_id(key.topic)
             {
                 tracing::error!(topic = %topic.name, index = key.index, "unclean election: {account}");

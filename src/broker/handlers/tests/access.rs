@@ -122,6 +122,8 @@ fn no_request_reaches_a_denied_group_or_transactional_id() {
         }
         denied! { 31:
             UnregisterBrokerRequest 0 { broker_id: 0 }
+            AbandonBrokerRequest 0 { broker_id: 0 }
+            DescribeFormerReplicasRequest 0 { broker_id: 0 }
             LogSubjectChangeRequest 0 { user: name() }
             DescribeMirrorsRequest 0 { with_forks: true }
             AlterMirrorLinkRequest 0 { name: name() }

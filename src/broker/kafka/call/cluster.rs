@@ -66,11 +66,16 @@ impl<'a> ClusterFacts<'a> {
     pub fn election_account(self, topic: &Topic, index: i32) -> Option<String> {
         let (topic, image) = (topic.id, self.image);
         let key = PartitionKey { topic, index };
-        let polled = image.table::<LogPoll>().get(&key).zip(image.place(key));
-        let account = polled.and_then(|(poll, place)| poll.account(place));
+        let account = LogPoll::account(image, key);
         LogPoll::of(image, key)
             .is_none()
             .then(|| account.unwrap_or_default())
+    }
+
+    /// The number of partitions of which a node keeps a former replica that may be a last copy.
+    pub fn last_copies_on(self, node: NodeId) -> usize {
+        let settings = |topic: &Topic| self.image.topic_settings(topic);
+        self.image.last_copies_on(node, settings).len()
     }
 
     /// Whether a partition has a leader now.

@@ -3,6 +3,8 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_broker_control::Submit;
+use streambus_metadata::commands::TrimFormerReplicas;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_shards::{Instant, now, sleep, spawn, timeout};
@@ -36,7 +38,8 @@ impl AboutPartition for DeleteRecords {
 
 impl Question for DeleteRecords {
     /// The new log start. It is durable on all replicas in sync before the client is answered, so
-    /// it holds after a power failure and under the next leader.
+    /// it holds after a power failure and under the next leader. For former replicas, it is
+    /// durable in the metadata.
     type Answer = Offset;
 
     fn may_wait_for_tier(&self) -> bool {
@@ -53,13 +56,31 @@ impl Question for DeleteRecords {
             },
             None => Some(Err(ErrorCode::NotLeaderOrFollower)),
         };
-        let everywhere = shard.lifecycle.watch_cluster(is_everywhere);
+        let everywhere = async {
+            shard.lifecycle.watch_cluster(is_everywhere).await?;
+            self.delete_from_former_replicas(shard, start).await?;
+            Ok(start)
+        };
         let deleted = timeout(self.deadline.since(now()), everywhere).await;
         deleted.unwrap_or(Err(ErrorCode::RequestTimedOut))
     }
 }
 
 impl DeleteRecords {
+    async fn delete_from_former_replicas(
+        self,
+        shard: &Shard,
+        start: Offset,
+    ) -> Result<(), ErrorCode> {
+        let due = shard.image(|image| TrimFormerReplicas::due(image, self.key, start));
+        let Some(trim) = due else { return Ok(()) };
+        match shard.messenger.submit(trim.into()).await {
+            Ok(_) => Ok(()),
+            Err(refusal) if refusal.code == ErrorCode::NotLeaderOrFollower => Err(refusal.code),
+            Err(_) => Err(ErrorCode::RequestTimedOut),
+        }
+    }
+
     /// Moves the log start of the leader, and returns it.
     async fn delete_here(self, shard: &Rc<Shard>) -> Result<Offset, ErrorCode> {
         let DeleteRecords { key, before, .. } = self;

@@ -1,4 +1,4 @@
-//! Finds the former replicas that an unclean election could use.
+//! Finds the former replicas that an unclean election could use before the sixth version.
 
 use std::rc::Rc;
 

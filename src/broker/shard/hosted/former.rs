@@ -1,13 +1,19 @@
 //! Logs that are no longer replicas: their partition has left the node, or has another lane of it.
 //!
-//! Such a log stays until [`Proof::lets_go`] says that it may go. Until then it may become a
-//! replica again. It can then win an unclean election, and otherwise it is copied anew.
+//! Such a log stays until [`Proof::lets_go`] says that it may go. Until then it follows the log
+//! start of its partition, and may win an unclean election. If it becomes a replica again in any
+//! other way, it is copied anew. [`streambus_metadata::tables::former_replicas`] has what the
+//! cluster knows of it.
+
+mod reports;
 
 use std::cell::{RefCell, RefMut};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use streambus_metadata::{NodeView, Topic};
+use streambus_metadata::tables::core_moves::OtherLane;
+use streambus_metadata::tables::{self, LogPoll};
+use streambus_metadata::{Delta, NodeView};
 use streambus_planted as planted;
 use streambus_proto::ids::{Offset, TopicId};
 use streambus_proto::partition::PartitionKey;
@@ -15,6 +21,7 @@ use streambus_rules::lease::Certainty;
 use streambus_rules::partition::Partition;
 use streambus_rules::partition::custody::Proof;
 use streambus_rules::partition::life::ReplicaLife;
+use streambus_shards::sync::Notify;
 use streambus_telemetry::{PartitionProblem, PartitionTrouble};
 
 use super::HostedPartition;
@@ -22,8 +29,9 @@ use crate::image::CoreImage;
 use crate::lanes::Lanes;
 use crate::lease::NodeLease;
 use crate::parts::BaseParts;
-use crate::replicas::{LogChecks, held_ends};
+use crate::replicas::{LogChecks, SideLog, held_ends, sealed};
 use crate::upkeep::Space;
+pub use reports::keep_former_replicas;
 
 /// The most that health names.
 const NAMED_MAX: usize = 10;
@@ -59,6 +67,10 @@ impl FormerReplica {
 /// The former replicas in the lanes of one core.
 pub(crate) struct FormerReplicas {
     kept: RefCell<BTreeMap<LogInLane, FormerReplica>>,
+    /// The logs in these lanes that have a record in the metadata.
+    recorded: RefCell<BTreeSet<LogInLane>>,
+    /// Notified when either has got a log.
+    came: Notify,
     image: Rc<CoreImage>,
     lanes: Rc<Lanes>,
     lease: Rc<NodeLease>,
@@ -68,19 +80,55 @@ pub(crate) struct FormerReplicas {
 
 impl FormerReplicas {
     pub(super) fn new(base: &BaseParts, checks: &Rc<LogChecks>) -> FormerReplicas {
-        FormerReplicas {
+        let former = FormerReplicas {
             kept: RefCell::default(),
+            recorded: RefCell::default(),
+            came: Notify::default(),
             image: Rc::clone(&base.image),
             lanes: Rc::clone(&base.lanes),
             lease: Rc::clone(&base.lease),
             space: Rc::clone(&base.space),
             checks: Rc::clone(checks),
+        };
+        base.image.with(|image| {
+            for lane in image.table::<tables::FormerReplica>().keys() {
+                former.note_record(*lane);
+            }
+        });
+        former
+    }
+
+    /// Follows a delta that the image has absorbed.
+    pub(crate) fn absorbed(&self, delta: &Delta) {
+        for edit in delta.edits::<tables::FormerReplica>() {
+            self.note_record(edit.key);
         }
+    }
+
+    fn note_record(&self, former: OtherLane) {
+        let (key, node, lane) = former;
+        if node != self.image.with(NodeView::node) {
+            return;
+        }
+        if self.lanes.get(lane).is_some() && self.record((key, lane)).is_some() {
+            self.recorded.borrow_mut().insert((key, lane));
+            self.came.notify_all();
+        } else {
+            self.recorded.borrow_mut().remove(&(key, lane));
+        }
+    }
+
+    fn record(&self, (key, lane): LogInLane) -> Option<tables::FormerReplica> {
+        self.image.with(|image| {
+            let records = image.table::<tables::FormerReplica>();
+            records.get(&(key, image.node(), lane)).copied()
+        })
     }
 
     pub(super) fn keep(&self, log: LogInLane, former: FormerReplica) {
         let other = self.kept.borrow_mut().insert(log, former);
         assert!(other.is_none(), "{log:?} has left its lane twice");
+        self.came.notify_all();
     }
 
     pub(crate) fn has(&self, log: LogInLane) -> bool {
@@ -150,44 +198,65 @@ impl FormerReplicas {
             return Proof::GivenUp;
         }
         self.image.with(|image| {
-            let Some((topic, place)) = image.topic_by_id(key.topic).zip(image.place(key)) else {
-                return Proof::GivenUp;
-            };
-            let (node, is_led) = (image.node(), image.is_led(place));
-            let own = place.lane_on(node);
-            let has_successor = place.is_complete_on(node)
-                && place.slack() == 0
-                && image.replica_serves(place, node)
-                && image.damage(key, node).is_none();
-            match () {
-                () if !self.is_current(image) => Proof::None,
-                () if has_successor => Proof::Successor,
-                () if !is_led => Proof::None,
-                () if prefers_leader(image, topic) => Proof::GivenUp,
-                () => Proof::Replicas {
-                    holders: image.holders(key, place),
-                    // No second copy can begin while this log has its lane.
-                    assigned: if own == Some(lane) {
-                        1
-                    } else {
-                        image.settled_replicas(key.topic, key.index)
-                    },
-                },
+            // The controller may be about to elect a log that has answered its poll.
+            let poll = image.table::<LogPoll>().get(&key);
+            let is_polled = poll.is_some_and(|poll| poll.winner.is_none());
+            if image.place(key).is_some() && (is_polled || !self.is_current(image)) {
+                return Proof::None;
             }
+            image.former_replica_proof((key, image.node(), lane), |topic| {
+                image.topic_settings(topic)
+            })
         })
+    }
+
+    /// Deletes the records of a log before `start`, because its partition has deleted them. An
+    /// empty log needs no proof, and goes.
+    fn trim(&self, (key, number): LogInLane, start: Offset) -> Option<()> {
+        if planted::on("trim-no-former-replica") {
+            return None;
+        }
+        let mut kept = self.kept.borrow_mut();
+        let former = kept.get_mut(&(key, number))?;
+        let lane = self.lanes.get(number)?;
+        if sealed(lane, key).is_some() {
+            // The replacement of this log may be repeated, and needs its start as it is.
+            return None;
+        }
+        if former.life.is_truncating() {
+            let start = start.min(lane.ends(key)?.durable_end);
+            return lane.retain_from(key, start).map(drop);
+        }
+        let start = lane.retain_from(key, start.min(former.partition.durable_end()))?;
+        // Only committed offsets are deleted. The log may have left before it learned of that.
+        former.partition.advance_high_watermark(start);
+        let moved = former.partition.advance_log_start(start);
+        assert!(moved.is_ok(), "{key} is committed up to {start}");
+        Some(())
+    }
+
+    /// How far a log reaches. `None` if it can't become a replica.
+    fn reach(&self, (key, number): LogInLane) -> Option<LogReach> {
+        let kept = self.kept.borrow();
+        let former = kept.get(&(key, number));
+        let former = former.filter(|it| !it.life.is_truncating())?;
+        let lane = self.lanes.get(number)?;
+        // A sealed second log replaces the end of the first one, once that is a replica again.
+        let (newest, end) = match sealed(lane, key) {
+            Some(_) => (SideLog::Second.of(key), held_ends(lane, key)?.end),
+            None => (key, former.life.intact_end(former.partition.log_end())),
+        };
+        let mut epochs = lane.leader_epochs(newest).into_iter();
+        let last = epochs.rfind(|(_, start)| *start < end);
+        Some((last.map(|(epoch, _)| epoch.0), end.0))
     }
 
     /// How far the logs of a partition reach that could become its replica.
     pub(crate) fn reaches(&self, key: PartitionKey) -> Vec<(LogReach, u16)> {
         let kept = self.kept.borrow();
         let own = kept.range((key, 0)..=(key, u16::MAX));
-        let reach = |(&(_, lane), former): (&LogInLane, &FormerReplica)| {
-            let end = former.life.intact_end(former.partition.log_end());
-            let mut epochs = self.lanes.get(lane)?.leader_epochs(key).into_iter();
-            let last = epochs.rfind(|(_, start)| *start < end);
-            (!former.life.is_truncating()).then(|| ((last.map(|(epoch, _)| epoch.0), end.0), lane))
-        };
-        own.filter_map(reach).collect()
+        own.filter_map(|(log, _)| Some((self.reach(*log)?, log.1)))
+            .collect()
     }
 
     /// What health says of them.
@@ -211,9 +280,4 @@ impl FormerReplicas {
             directory.unwrap_or_default()
         )
     }
-}
-
-/// Whether the user has chosen the leader's records over those of any other replica.
-fn prefers_leader(image: &NodeView, topic: &Topic) -> bool {
-    image.topic_settings(topic).unclean_leader_election_enable
 }

@@ -7,11 +7,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_broker_control::Submit;
-use streambus_metadata::Delta;
 use streambus_metadata::commands::{AdvanceCoreMove, AnswerPolls, ReportLogs};
 use streambus_metadata::tables::awaited_logs::{LogReport, ReportedLog};
 use streambus_metadata::tables::log_polls::{PollAnswer, PolledLog};
 use streambus_metadata::tables::{AwaitedLogs, LogPoll, UncleanElection};
+use streambus_metadata::{Delta, SIXTH_VERSION};
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
 use streambus_rules::partition::{LogTail, extends};
@@ -193,9 +193,9 @@ impl LogReporter {
 }
 
 /// Has replicas go back to former ones of this node that reach further. Those answer for themselves
-/// then. Returns the other answers.
+/// then. Returns the other answers. From the sixth version on, former replicas answer the poll.
 async fn resume_longer_logs(messenger: &Messenger, answers: Vec<PollAnswer>) -> Vec<PollAnswer> {
-    if answers.is_empty() {
+    if answers.is_empty() || messenger.image.with(|image| image.version()) >= SIXTH_VERSION {
         return answers;
     }
     let found = messenger.ask_all(&FindFormerReplicas).await;

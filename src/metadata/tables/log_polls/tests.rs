@@ -113,8 +113,7 @@ fn the_replica_with_the_latest_intact_records_leads() {
         close(&mut cluster);
         assert_eq!(cluster.place().in_sync, [NodeId(winner)], "row {row}");
         assert!(UncleanElection::of(&cluster.0, KEY).is_some());
-        let account = cluster.0.table::<LogPoll>()[&KEY].account(cluster.place());
-        let account = account.unwrap();
+        let account = LogPoll::account(&cluster.0, KEY).unwrap();
         assert!(account.contains("node 3 did not answer"), "{account}");
         let gives_up = account.contains("node 0 gives up at least offsets 300 to ");
         assert_eq!(gives_up, [1, 4].contains(&row), "{account}");
