@@ -58,7 +58,7 @@ fn stranded<F: Future<Output = ()> + 'static>(
 }
 
 impl Rig {
-    async fn lose_the_leader(&self) {
+    async fn wipe_the_leader(&self) {
         self.cut_power(&[LEADER]);
         let disk = self.world.disk(self.nth(LEADER).host());
         disk.lose_files(DATA_DIR);
@@ -107,7 +107,7 @@ impl Rig {
 }
 
 async fn an_operator_elects(rig: Rc<Rig>, _: SharedLedger) {
-    rig.lose_the_leader().await;
+    rig.wipe_the_leader().await;
     rig.start_and_await(BEHIND).await;
     sleep(SETTLED).await;
     assert_eq!(rig.leaders_of(TOPIC).await, [-1; 3], "a clean election");
@@ -131,7 +131,7 @@ fn an_election_without_former_replicas_is_found() {
 fn the_topics_setting_elects_a_restarted_former_replica_while_no_replica_runs() {
     stranded(|rig, _| async move {
         rig.cut_power(&[FORMER]);
-        rig.lose_the_leader().await;
+        rig.wipe_the_leader().await;
         rig.set((OF_TOPIC, TOPIC), "unclean.leader.election.enable", "true")
             .await;
         rig.start_and_await(FORMER).await;
@@ -171,7 +171,7 @@ fn a_removal_with_a_last_copy_is_found() {
 async fn a_trim_is_missed(rig: Rc<Rig>, ledger: SharedLedger) {
     rig.cut_power(&[FORMER]);
     rig.trim_first_partition(15).await;
-    rig.lose_the_leader().await;
+    rig.wipe_the_leader().await;
     rig.start_and_await(FORMER).await;
     sleep(Duration::from_secs(1)).await;
     let kept = rig.offsets_beside_the_leader(&ledger);
