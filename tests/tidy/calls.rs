@@ -125,6 +125,7 @@ fn unsafe_code_stays_in_shards() {
         "src/broker/handlers",
         "src/broker/kafka",
         "src/broker/peers",
+        "src/broker/remote",
         "src/broker/replication",
         "src/broker/shard",
         "src/rules",

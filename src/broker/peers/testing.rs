@@ -8,11 +8,11 @@ use streambus_metadata::{
     Change, Delta, Identity, Image, Limits, NodeFile, NodeId, NodeView, Registration, Versions,
 };
 use streambus_settings::cluster::ClusterConfig;
-use streambus_shards::Stream;
 use streambus_shards::sim::{Simulation, run};
+use streambus_shards::{Listener, Stream, run_alone, spawn};
 use streambus_telemetry::{BreakerMetrics, Registry};
 
-use crate::{Network, PeerStream};
+use crate::{Frame, FrameReader, Frames, Network, PeerStream};
 
 /// A network with the default settings.
 pub fn network() -> Rc<Network> {
@@ -24,6 +24,29 @@ pub fn network() -> Rc<Network> {
 pub fn peer(stream: Stream) -> PeerStream {
     let network = network();
     network.peer(stream, network.permit(0).expect("a new network has room"))
+}
+
+/// The frames as they arrive over a socket.
+pub fn arrived(frames: Frames, count: usize) -> Vec<Frame> {
+    let (sender, came) = std::sync::mpsc::channel();
+    let sent = async move {
+        let listener = Listener::bind(([127, 0, 0, 1], 0).into(), false);
+        let listener = listener.expect("loopback works");
+        let address = listener.local_addr().expect("loopback works");
+        let sending = spawn(async move {
+            let stream = Stream::connect(address).await.expect("loopback works");
+            frames.send(&peer(stream)).await.expect("loopback works");
+        });
+        let mut reader = FrameReader::new(peer(listener.accept().await.expect("loopback works")));
+        for _ in 0..count {
+            sender
+                .send(reader.next().await.expect("loopback works"))
+                .expect("loopback works");
+        }
+        sending.await;
+    };
+    run_alone(sent).expect("loopback works");
+    came.iter().collect()
 }
 
 /// Runs `body` on a simulated host.

@@ -1,21 +1,19 @@
 //! The follower's end of a connection.
 
 use std::io;
-use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use streambus_broker_peers::{ALIVE_EVERY, CalledCore, FrameReader, Frames, Network, PeerStream};
+use streambus_broker_peers::{ALIVE_EVERY, FrameReader, Frames, Network};
+use streambus_broker_remote::{connect, own_broker_epoch};
 use streambus_broker_shard::CoreImage;
 use streambus_broker_shard::Shard;
-use streambus_broker_shard::remote::RemoteCore;
 use streambus_broker_shard::replicas::FollowerSide;
 use streambus_broker_shard::replicas::Source;
-use streambus_metadata::{CLUSTER_ENDPOINT, NodeView, SECOND_VERSION};
 use streambus_shards::sync::either;
 use streambus_shards::{sleep, timeout, yield_if_needed};
 
-use super::wire::{Hello, put_ack, take_replicate};
+use super::wire::{put_ack, take_replicate};
 
 /// How long to wait after a connection has ended.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
@@ -35,54 +33,6 @@ pub(super) async fn replicate_from(shard: Rc<Shard>, network: Rc<Network>, sourc
         }
         sleep(RETRY_AFTER).await;
     }
-}
-
-fn own_broker_epoch(image: &NodeView) -> u64 {
-    let own = image.registration(image.node());
-    own.map_or(0, |own| own.broker_epoch)
-}
-
-/// Where a core of another node is called.
-enum CoreRoute {
-    /// At the `cluster.address` of its node.
-    NodeAddress(String),
-    /// At a port of its own, in cluster version 1.
-    OwnPort(SocketAddr),
-}
-
-fn route(image: &NodeView, CalledCore { node, core }: CalledCore) -> Option<CoreRoute> {
-    if image.version() >= SECOND_VERSION {
-        let member = image.members().find(|member| member.node == node)?;
-        return Some(CoreRoute::NodeAddress(member.address.clone()));
-    }
-    let mut endpoints = image.registration(node)?.listeners.iter();
-    let endpoint = endpoints.find(|endpoint| endpoint.name == CLUSTER_ENDPOINT)?;
-    let port = endpoint.core_ports.get(usize::from(core))?;
-    let address = SocketAddr::new(endpoint.host.parse().ok()?, *port);
-    Some(CoreRoute::OwnPort(address))
-}
-
-/// Connects to a core of another node.
-pub(super) async fn connect(
-    image: &CoreImage,
-    network: &Rc<Network>,
-    (node, core): RemoteCore,
-) -> io::Result<PeerStream> {
-    let hello = image.with(|image| Hello {
-        cluster_id: image.cluster_id().to_owned(),
-        node: image.node(),
-        broker_epoch: own_broker_epoch(image),
-    });
-    let called = CalledCore { node, core };
-    let route = image.with(|image| route(image, called));
-    let stream = match route.ok_or(io::ErrorKind::AddrNotAvailable)? {
-        CoreRoute::NodeAddress(address) => network.connect_core(&address, called).await?,
-        CoreRoute::OwnPort(address) => network.connect(&address.to_string()).await?,
-    };
-    let mut frames = Frames::default();
-    hello.put(&mut frames);
-    frames.send(&stream).await?;
-    Ok(stream)
 }
 
 /// Copies over one connection until it ends.

@@ -5,19 +5,17 @@ use std::io;
 use std::rc::Rc;
 
 use streambus_broker_peers::{ALIVE_EVERY, Frame, FrameReader, Frames, PeerStream};
+use streambus_broker_remote::{RemoteRequest, greet};
 use streambus_broker_shard::replicas::{
     Comparison, FollowingNode, NextRequest, Outbox, ReplicateAck, ReplicateRequest,
 };
-use streambus_broker_shard::{Shard, remote, replicas};
+use streambus_broker_shard::{Shard, replicas};
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
 use streambus_shards::sync::{Notify, either};
 use streambus_shards::{spawn, timeout, yield_if_needed};
 
-use super::wire::{
-    Hello, put_answer, put_derived_answer, put_replicate, put_stored, take_ack, take_derived_ask,
-    take_read, take_request,
-};
+use super::wire::{put_replicate, put_stored, take_ack, take_read};
 
 /// The batches of one partition before it is another one's turn. So one that is far behind does not
 /// delay the others.
@@ -34,20 +32,7 @@ const BACKLOG_BYTES_MAX: usize = 16 << 20;
 /// Sends partitions to a core of another node, until the connection ends.
 pub(super) async fn serve(shard: Rc<Shard>, stream: PeerStream) {
     let mut reader = FrameReader::new(stream.clone());
-    let hello = match reader.first().await {
-        Ok(frame) if frame.kind == streambus_broker_peers::SERVICE => {
-            return stream.pass_to_services(frame.body);
-        }
-        Ok(frame) => Hello::take(&frame),
-        Err(_) => return,
-    };
-    let own = shard.image(|image| image.cluster_id().to_owned());
-    let Some(hello) = hello.filter(|hello| hello.cluster_id == own) else {
-        let peer = stream.peer_addr().ok();
-        tracing::warn!(
-            ?peer,
-            "refused a connection that is not of this cluster's nodes"
-        );
+    let Some(hello) = greet(&shard.image, &stream, &mut reader).await else {
         return;
     };
     let follower = Rc::new(FollowerLink {
@@ -105,22 +90,8 @@ impl FollowerLink {
     /// Handles a frame. Returns `false` if the connection must be closed.
     fn take(self: &Rc<Self>, frame: &Frame) -> bool {
         let node = self.node.node.0;
-        if let Some((number, request)) = take_request(frame) {
-            return self.begin_answer(async move |own| {
-                let results = remote::answer_remote(
-                    &own.shard.coordinators.transactions,
-                    &own.shard.messenger,
-                    request,
-                )
-                .await;
-                put_answer(&mut own.frames.borrow_mut(), number, &results);
-            });
-        }
-        if let Some(asked) = take_derived_ask(frame).map(Box::new) {
-            return self.begin_answer(async move |own| {
-                let answer = asked.1.answer(Rc::clone(&own.shard)).await;
-                put_derived_answer(&mut own.frames.borrow_mut(), asked.0, &answer);
-            });
+        if let Some(request) = RemoteRequest::take(frame) {
+            return self.begin_answer(request);
         }
         match take_ack(frame).filter(ReplicateAck::is_ordered) {
             Some(ReplicateAck::Compare(question)) => {
@@ -147,7 +118,7 @@ impl FollowerLink {
     }
 
     /// Answers a request in a task of its own. Returns `false` if too many are open.
-    fn begin_answer(self: &Rc<Self>, answer: impl AsyncFnOnce(&FollowerLink) + 'static) -> bool {
+    fn begin_answer(self: &Rc<Self>, request: RemoteRequest) -> bool {
         if Rc::strong_count(self) > REQUESTS_MAX {
             tracing::warn!(
                 node = self.node.node.0,
@@ -157,7 +128,7 @@ impl FollowerLink {
         }
         let own = Rc::clone(self);
         spawn(async move {
-            answer(&own).await;
+            request.answer(&own.shard, &own.frames).await;
             own.outbox.wake();
         })
         .detach();

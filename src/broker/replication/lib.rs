@@ -1,19 +1,13 @@
 //! Copies partitions from the nodes that lead them.
 //!
 //! A core that follows partitions connects to each core that leads some of them. One connection
-//! serves all partitions of this pair of cores. `shard::replicas` decides what is said; this module
-//! has the connections and the bytes.
-//!
-//! A connection arrives at the node's `cluster.address`, and the control thread passes it to its
-//! core. In cluster version 1, each core listens at a port of its own instead.
-//!
-//! Coordinators of transactions ask cores of other nodes in the same way: see `shard::remote`.
+//! serves all partitions of this pair of cores. This crate moves the batches: it has the two ends
+//! of such a connection, and their bytes. It changes no log: `shard::replicas` does.
 
 // The futures that answer other cores nest deeper than the default allows.
 #![recursion_limit = "256"]
 #![forbid(unsafe_code)]
 
-mod asks;
 mod follower;
 mod leader;
 mod restore;
@@ -27,6 +21,7 @@ use streambus_shards::sync::either;
 use streambus_shards::{Listener, Queue, sleep, spawn, spawn_in};
 
 use streambus_broker_peers::Network;
+use streambus_broker_remote::{Asks, ServeConnection};
 use streambus_broker_shard::Shard;
 use streambus_broker_shard::remote::OtherNodes;
 
@@ -57,7 +52,8 @@ pub fn start(shard: &Rc<Shard>, network: Rc<Network>, session: Duration) -> Rc<d
         let restoring = restore::keep_restoring(Rc::clone(shard), Rc::clone(&network), lane);
         spawn_in(Queue::Background, restoring).detach();
     }
-    let nodes: Rc<dyn OtherNodes> = asks::Asks::new(Rc::clone(shard), network);
+    let serve: ServeConnection = |shard, stream| Box::pin(leader::serve(shard, stream));
+    let nodes: Rc<dyn OtherNodes> = Asks::new(Rc::clone(shard), network, serve);
     shard.messenger.nodes.connect(&nodes);
     nodes
 }

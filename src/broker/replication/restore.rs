@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_broker_peers::{FrameReader, Frames, Network};
+use streambus_broker_remote::connect;
 use streambus_broker_shard::CoreImage;
 use streambus_broker_shard::Shard;
 use streambus_broker_shard::remote::RemoteCore;
@@ -15,7 +16,6 @@ use streambus_proto::records::Batches;
 use streambus_shards::{Buf, sleep, timeout};
 use streambus_storage::{DamagedBlock, Lane};
 
-use super::follower::connect;
 use super::wire::{put_read, take_stored};
 
 /// How often a core looks for damage.

@@ -9,7 +9,9 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
-use streambus_broker_peers::{ALIVE_EVERY, CoreConnection, Frame, FrameReader, Frames, Network};
+use streambus_broker_peers::{
+    ALIVE_EVERY, CoreConnection, Frame, FrameReader, Frames, Network, PeerStream,
+};
 use streambus_broker_shard::CoreImage;
 use streambus_broker_shard::Shard;
 use streambus_broker_shard::remote::{OtherNodes, PartitionResults, RemoteCore, Request};
@@ -17,14 +19,18 @@ use streambus_broker_shard::remote_asks::AnyRemoteAsk;
 use streambus_shards::sync::{Notify, Slot, either};
 use streambus_shards::{Buf, sleep, spawn, timeout};
 
-use super::follower::connect;
+use super::connect;
 use super::wire::{put_derived_ask, put_request, take_answer, take_derived_answer};
 
 /// How long to wait after a connection has ended.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
+/// Serves a connection that another node has opened, until it ends.
+pub type ServeConnection = fn(Rc<Shard>, PeerStream) -> Pin<Box<dyn Future<Output = ()>>>;
+
 /// The requests of one core to all others.
-pub(super) struct Asks {
+pub struct Asks {
+    serve: ServeConnection,
     shard: Rc<Shard>,
     network: Rc<Network>,
     lines: RefCell<BTreeMap<RemoteCore, Rc<Line>>>,
@@ -57,8 +63,10 @@ fn take_reply(frame: &Frame) -> Option<(u64, RemoteReply)> {
 }
 
 impl Asks {
-    pub(super) fn new(shard: Rc<Shard>, network: Rc<Network>) -> Rc<Asks> {
+    /// It opens a connection with the first request to a core.
+    pub fn new(shard: Rc<Shard>, network: Rc<Network>, serve: ServeConnection) -> Rc<Asks> {
         Rc::new(Asks {
+            serve,
             shard,
             network,
             lines: RefCell::default(),
@@ -107,8 +115,9 @@ impl Asks {
 impl OtherNodes for Asks {
     fn serve(&self, connection: CoreConnection) {
         let shard = Rc::clone(&self.shard);
-        let serve = move |stream| super::leader::serve(shard, stream);
-        self.network.adopt(connection, serve);
+        let serve = self.serve;
+        self.network
+            .adopt(connection, move |stream| serve(shard, stream));
     }
 
     fn ask(
@@ -208,10 +217,24 @@ mod tests {
     use streambus_shards::{Listener, now};
 
     use super::*;
+    use crate::{RemoteRequest, greet};
     use streambus_broker_peers::show_life;
     use streambus_broker_peers::testing::network;
     use streambus_broker_shard::remote_asks::CountPartitions;
     use streambus_broker_shard::testing::{absorb, on_a_core};
+
+    fn answer_all(shard: Rc<Shard>, stream: PeerStream) -> Pin<Box<dyn Future<Output = ()>>> {
+        Box::pin(async move {
+            let mut reader = FrameReader::new(stream.clone());
+            greet(&shard.image, &stream, &mut reader).await.unwrap();
+            while let Ok(frame) = reader.next_of_living().await {
+                let frames = RefCell::default();
+                let request = RemoteRequest::take(&frame).unwrap();
+                request.answer(&shard, &frames).await;
+                frames.into_inner().send(&stream).await.unwrap();
+            }
+        })
+    }
 
     /// Registers a node with one core, and listens in its place.
     fn other_node(shard: &Rc<Shard>) -> (NodeId, Listener) {
@@ -236,13 +259,13 @@ mod tests {
     fn a_derived_ask_is_sent_only_once_its_version_is_finalized() {
         on_a_core(|shard| async move {
             let ((node, listener), own) = (other_node(&shard), Rc::clone(&shard));
-            let (control, other) = (network(), Asks::new(own, network()));
+            let (control, other) = (network(), Asks::new(own, network(), answer_all));
             control.pass_to_cores(move |connection| {
                 other.serve(connection);
                 std::future::ready(())
             });
             let _serving = spawn(control.accept(listener, async |_| {}));
-            let nodes: Rc<dyn OtherNodes> = Asks::new(Rc::clone(&shard), network());
+            let nodes: Rc<dyn OtherNodes> = Asks::new(Rc::clone(&shard), network(), answer_all);
             shard.messenger.nodes.connect(&nodes);
             let ask = || {
                 shard
@@ -265,7 +288,7 @@ mod tests {
     async fn stuck(shard: Rc<Shard>) {
         let (node, listener) = other_node(&shard);
         let _stuck = spawn(network().accept(listener, async |stream| show_life(&stream).await));
-        let asks = Asks::new(shard, network());
+        let asks = Asks::new(shard, network(), answer_all);
         for (request_timeout_ms, seconds) in [(8_000, 8), (1_000, 1)] {
             asks.network.configure(&ClusterConfig {
                 request_timeout_ms,
