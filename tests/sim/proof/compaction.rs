@@ -135,7 +135,7 @@ impl Rig {
         old_balances
     }
 
-    async fn lose_the_leader(&self) {
+    async fn wipe_the_leader_and_elect(&self) {
         self.nth(1).kill(Kill::Power);
         self.world.disk(self.nth(1).host()).lose_files("/");
         sleep(SETTLED).await;
@@ -206,7 +206,7 @@ async fn the_leader_is_lost_during_a_recopy(rig: Rc<Rig>, mut office: Office) {
     rig.throttle_copies("50000").await;
     rig.all_serve().await;
     sleep(Duration::from_secs(3)).await;
-    rig.lose_the_leader().await;
+    rig.wipe_the_leader_and_elect().await;
     rig.expect_balances(&[2], &old_balances).await;
 }
 
@@ -244,7 +244,7 @@ fn a_sealed_second_log_outlives_a_crash_at_any_step_and_the_leader() {
             rig.nth(2).kill(Kill::Power);
             rig.nth(1).kill(Kill::Power);
             rig.nth(2).start();
-            rig.lose_the_leader().await;
+            rig.wipe_the_leader_and_elect().await;
             rig.expect_balances(&[2], &office.balances()).await;
         });
     }
