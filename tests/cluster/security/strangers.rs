@@ -160,6 +160,8 @@ fn with_acls_only_a_login_or_the_token_gets_series_with_names() {
     create_names(&admin);
     let describe = |user| json!({"acls": [{"principal": user, "operation": "describe", "resource_type": "cluster"}]});
     admin.expect(200, "POST /acls", &describe("User:watcher"));
+    // A tenant has series once it is in use.
+    stranger.login("shop/boss", PASSWORD).get("/topics");
     eventually("all kinds of names have series", || {
         let (_, text) = admin.outside_the_api().text("GET /metrics", &Value::Null);
         ["topic=\"payroll", "group=\"auditors", "tenant=\"shop"]

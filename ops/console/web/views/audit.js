@@ -164,6 +164,8 @@ function eventTable(rows, hasOlder) {
   return table({
     label: "Audit events",
     rows,
+    // A row that is reused for another event could lead a click to the wrong user's "Why?".
+    key: (event) => JSON.stringify(event),
     empty: hasOlder
       ? empty("No events fit so far", "The search goes on with the older events.", undefined, "search")
       : empty("No events fit", "Try a shorter search, or all kinds.", undefined, "search"),
