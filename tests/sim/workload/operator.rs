@@ -80,6 +80,9 @@ pub(super) async fn run(scene: Rc<Scene>) {
             scene.luck.held_down.set(None);
             scene.luck.retired.set(None);
         }
+        if scene.luck.has_removed.get() {
+            known.retain(|operation| *operation != Operation::Remove);
+        }
         is_abandoned = done.is_err();
         if is_abandoned {
             client = scene.connections_to(NODE_PORT);
@@ -187,7 +190,7 @@ async fn operate(
         Operation::Tier => tier(scene, client, topic).await?,
         Operation::AddPartition => add_partition(scene, client, topic).await?,
         Operation::ConfigureGroup => client.configure_group(name, flag == "true").await?,
-        Operation::Remove => return removal::remove_node(scene, client, node).await,
+        Operation::Remove => return removal::remove_node(scene, client, node, &of_users).await,
         Operation::Detour => return detour(scene, client, topic).await,
     }
     if scene.trouble.percent(30) {

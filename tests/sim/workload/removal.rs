@@ -15,22 +15,26 @@ use crate::cluster::Node;
 
 /// How long the operator waits for the replicas to move.
 const MOVED_WITHIN: Duration = Duration::from_secs(4);
+/// A silent node is fenced after a second. Then records are committed without it.
+const FALLS_BEHIND_WITHIN: Duration = Duration::from_millis(1_500);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// At most one removal of a seed succeeds. Two founders with empty disks could found a new cluster.
+/// Call this only until a removal may have succeeded. Two founders with empty disks could found a
+/// new cluster.
 pub(super) async fn remove_node(
     scene: &Scene,
     client: &Client,
     number: i32,
+    topics: &[Topic],
 ) -> Result<(), CallError> {
-    if scene.luck.has_removed.get() {
-        return Ok(());
-    }
-    let node = &scene.nodes[usize::try_from(number).expect("the number of a node")];
-    let other = scene.any_node();
-    if scene.trouble.percent(70) && scene.luck.held_down.get().is_none() && !scene.healed.get() {
-        other.kill(Kill::Power);
-        scene.luck.held_down.set(Some(other.host()));
+    let node = numbered(scene, number);
+    let partners = find_partners(topics, number);
+    let may_stop_one = scene.luck.held_down.get().is_none() && !partners.is_empty();
+    if may_stop_one && scene.trouble.percent(75) {
+        let partner = numbered(scene, *scene.trouble.one_of(&partners));
+        partner.kill(Kill::Power);
+        scene.luck.held_down.set(Some(partner.host()));
+        sleep(FALLS_BEHIND_WITHIN).await;
     }
     let broker = number.to_string();
     // It may be refused, or get lost.
@@ -58,6 +62,18 @@ pub(super) async fn remove_node(
         sleep(LOOK_EVERY).await;
     }
     Ok(())
+}
+
+fn numbered(scene: &Scene, number: i32) -> &Node {
+    &scene.nodes[usize::try_from(number).expect("the number of a node")]
+}
+
+/// The nodes that share partitions with a node, once for each partition.
+fn find_partners(topics: &[Topic], number: i32) -> Vec<i32> {
+    let partitions = topics.iter().flat_map(|topic| topic.partitions.values());
+    let shared = partitions.filter(|it| it.replicas.iter().any(|id| id.0 == number));
+    let replicas = shared.flat_map(|it| it.replicas.iter().map(|id| id.0));
+    replicas.filter(|other| *other != number).collect()
 }
 
 fn discard_disks(scene: &Scene, node: &Node) {
