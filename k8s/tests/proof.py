@@ -133,7 +133,7 @@ def contents(site):
         "Topic", "kept", {"partitions": 1, "settings": {"retention.ms": "1d", "cleanup.policy": "compact"}}
     )
     assert site.declare("Topic", "kept", {"partitions": 2, "settings": {"retention.ms": "2d"}})["partitions"] == 2
-    assert site.ask("/api/v1/topics/kept")["settings"] == {"retention.ms": "172800000", "min.insync.replicas": "2"}
+    assert site.ask("/api/v1/topics/kept")["settings"] == {"retention.ms": "172800000"}
     site.declare("Topic", "kept", {"partitions": 1}, "Refused")
     site.declare("Topic", "twin", {"name": "kept", "deletionPolicy": "Delete"}, "Duplicate")
     site.declare("Topic", "gone", {"replicationFactor": 2})

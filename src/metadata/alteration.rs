@@ -36,6 +36,34 @@ impl Alteration {
         }
     }
 
+    /// Whether a setting has no value afterwards, whatever it had before.
+    pub fn removes(&self, name: &str) -> bool {
+        match self {
+            Alteration::Replace(pairs) => pairs.iter().all(|pair| pair.0 != name),
+            Alteration::Edit(edits) => {
+                let mut edits = edits.iter();
+                edits.any(|edit| edit.name == name && edit.op == ConfigOp::Delete)
+            }
+        }
+    }
+
+    /// Makes it give this value to a setting.
+    pub fn set(&mut self, name: &str, value: &str) {
+        let name = name.to_owned();
+        let value = Some(value.to_owned());
+        match self {
+            Alteration::Replace(pairs) => {
+                pairs.retain(|pair| pair.0 != name);
+                pairs.push((name, value));
+            }
+            Alteration::Edit(edits) => {
+                edits.retain(|edit| edit.name != name);
+                let op = ConfigOp::Set;
+                edits.push(ConfigEdit { name, op, value });
+            }
+        }
+    }
+
     /// The names of all settings that get a value.
     pub(super) fn names_with_values(&self) -> Box<dyn Iterator<Item = &str> + '_> {
         match self {

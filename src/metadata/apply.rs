@@ -20,7 +20,7 @@ use super::image::{ConfigScope, Image, PartitionPlace, Replica, Topic};
 use super::placement::{self, Placement};
 use super::tables::{
     GroupConfigs, UncleanElection, clean_stops, core_moves, damaged_replicas, former_replicas,
-    node_disks, tier_folders, wanted_replicas,
+    node_disks, safe_defaults, tier_folders, wanted_replicas,
 };
 use super::view::NodeFile;
 use super::{
@@ -64,7 +64,8 @@ pub fn apply_within(
 ) -> Result<Delta, Refusal> {
     image.require_version(command.version())?;
     let mut changes = decide(image, command, file, range)?;
-    super::tenant_limits::enforce(image, &mut changes, file)?;
+    super::tenant_limits::enforce(image, &changes, file)?;
+    safe_defaults::follow_topics(image, &mut changes, file);
     tier_folders::follow_topics(image, &mut changes, file)?;
     core_moves::end_with_replicas(image, &mut changes);
     damaged_replicas::end_with_replicas(image, &mut changes);
@@ -193,7 +194,7 @@ pub(crate) fn create_topic(
     }
     let layers = file.layers(image);
     let current = |name: &str| topic_value(&layers, None, name);
-    let mut configs = alteration::replaced(configs, &topic_rules(&current))?;
+    let configs = alteration::replaced(configs, &topic_rules(&current))?;
     topics::check_together(&configs)?;
     check_validation(image, name, &configs)?;
     let (partitions, factor) = match layout {
@@ -232,9 +233,8 @@ pub(crate) fn create_topic(
         ));
     }
     let replicas = partitions.first().map_or(0, |place| place.replicas.len());
-    replication::default_in_sync_min(image, file, replicas, &mut configs);
-    replication::prepare_caching(image, file, &mut configs)?;
-    conditions::prepare(image, name, &mut configs)?;
+    replication::check_caching(image, &configs)?;
+    conditions::check(image, name, &configs)?;
     majority::check_topic(image, &configs, replicas)?;
     dead_letters::check_version(image, &configs)?;
     let created = Change::TopicCreated {
@@ -547,9 +547,9 @@ fn alter_topic_config(
     let topic = existing(image, name)?;
     let layers = file.layers(image);
     let current = |name: &str| topic_value(&layers, Some(&topic.configs), name);
-    let mut configs = alteration::altered(&topic.configs, alteration, &topic_rules(&current))?;
-    replication::prepare_caching(image, file, &mut configs)?;
-    conditions::prepare(image, name, &mut configs)?;
+    let configs = alteration::altered(&topic.configs, alteration, &topic_rules(&current))?;
+    replication::check_caching(image, &configs)?;
+    conditions::check(image, name, &configs)?;
     let planned = |index| reassignments::planned_replicas(image, topic.id, index);
     let replicas = (0..topic.partition_count()).map(planned).min();
     // A cancelled reassignment may have left too few. Other settings can still be changed.

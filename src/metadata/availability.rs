@@ -3,7 +3,6 @@
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::partition::PartitionKey;
 use streambus_settings::cluster::{MAINTENANCE, SLOW_DISK};
-use streambus_settings::topics::TopicSettings;
 
 use super::command::Refusal;
 use super::delta::Change;
@@ -140,7 +139,7 @@ pub(super) fn balance(
 ) -> Result<Vec<Change>, Refusal> {
     let mut changes = Vec::new();
     for (topic, index, place) in places::within(image, range) {
-        let settings = || TopicSettings::resolve(&file.layers(image), &topic.configs);
+        let settings = || image.resolve_topic(&file.layers(image), topic);
         let (id, key) = (
             topic.id,
             PartitionKey {

@@ -8,14 +8,13 @@ use streambus_proto::recovery::{InternalTopic, is_query_state};
 use streambus_settings::caching::{self, WRITE_CACHING};
 use streambus_settings::conditions::mode;
 use streambus_settings::layers::ConfigMap;
+use streambus_settings::topics::UNCLEAN_ELECTION;
 
 use crate::{FIFTH_VERSION, Image, Refusal};
 
-const UNCLEAN: &str = "unclean.leader.election.enable";
-
-/// Checks the settings of a topic. One with conditions forbids unclean elections by a value of its
-/// own, so that no default of a node or of the cluster applies.
-pub(super) fn prepare(image: &Image, name: &str, configs: &mut ConfigMap) -> Result<(), Refusal> {
+/// Checks the settings of a topic. One with conditions inherits no unclean elections: see
+/// [`crate::tables::SafeDefaults::resolve`].
+pub(super) fn check(image: &Image, name: &str, configs: &ConfigMap) -> Result<(), Refusal> {
     if planted::on("conditions-at-any-version") {
         return Ok(());
     }
@@ -31,12 +30,11 @@ pub(super) fn prepare(image: &Image, name: &str, configs: &mut ConfigMap) -> Res
     let is_on = |name: &&str| configs.get(*name).is_some_and(|it| caching::is_on(it));
     let why = if InternalTopic::named(name).is_some() || is_query_state(name) {
         "is refused for an internal topic, whose writers name no offsets".to_owned()
-    } else if let Some(other) = [WRITE_CACHING, UNCLEAN].into_iter().find(is_on) {
+    } else if let Some(other) = [WRITE_CACHING, UNCLEAN_ELECTION].into_iter().find(is_on) {
         format!(
             "can't be combined with {other}=true, which may give an offset to a second record; choose one of them"
         )
     } else {
-        configs.insert(UNCLEAN.to_owned(), false.to_string());
         return Ok(());
     };
     let message = format!("{APPEND_CONDITIONS} {why}");

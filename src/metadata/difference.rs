@@ -141,7 +141,8 @@ impl Image {
                 });
                 continue;
             };
-            if before.configs != topic.configs {
+            if before.configs != topic.configs || self.safe_defaults(id) != newer.safe_defaults(id)
+            {
                 let configs = topic.configs.clone();
                 changes.push(Change::TopicConfigsSet { id, configs });
             }

@@ -4,9 +4,9 @@
 //! replica that leaves the set at that time has all committed records. It may lead if no replica in
 //! the set is in service.
 //!
-//! Only values in the metadata count here: the topic's own, or the one for the whole cluster. Nodes
-//! may have different ones in their files. A leader may ask for more replicas, but never for fewer:
-//! see [`crate::NodeView::topic_settings`].
+//! Only values in the metadata count here: the topic's own, the one for the whole cluster, or the
+//! topic's safe default. Nodes may have different ones in their files. A leader may ask for more
+//! replicas, but never for fewer: see [`crate::NodeView::topic_settings`].
 
 use std::collections::BTreeSet;
 
@@ -26,6 +26,18 @@ use super::versions::SECOND_VERSION;
 pub(super) fn bounded(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
     let mut touched = BTreeSet::new();
     let mut other_minimum = Vec::new();
+    for change in &changes {
+        if let Change::TopicConfigsSet { id, configs } = change
+            && let Some(topic) = image.topic_by_id(*id)
+        {
+            let defaults = image.safe_defaults_after(*id, &changes);
+            let is_other_minimum =
+                defaults.in_sync_min(configs, shared_minimum(image)) != minimum(image, topic);
+            if is_other_minimum || configs.get(COMMIT_QUORUM) != topic.configs.get(COMMIT_QUORUM) {
+                other_minimum.push(topic);
+            }
+        }
+    }
     for change in &mut changes {
         match change {
             Change::PartitionChanged { id, index, place } => {
@@ -34,25 +46,21 @@ pub(super) fn bounded(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
                 }
                 touched.insert((*id, *index));
             }
-            Change::TopicConfigsSet { id, configs } => {
-                let topic = image.topic_by_id(*id);
-                let before = |name| topic.and_then(|topic| topic.configs.get(name));
-                let names = [IN_SYNC_MIN, COMMIT_QUORUM];
-                if names.iter().any(|name| configs.get(*name) != before(*name)) {
-                    other_minimum.extend(topic);
-                }
-            }
             Change::BrokerConfigsSet {
                 scope: ConfigScope::Cluster,
                 configs,
             } => {
                 let before = image.broker_configs(ConfigScope::Cluster);
-                let is_other_minimum = value_in(configs) != cluster_minimum(image);
+                let values = [cluster_minimum(image), value_in(configs)];
+                let is_other_minimum = |topic: &Topic| {
+                    let defaults = image.safe_defaults(topic.id);
+                    let [old, new] = values.map(|it| defaults.in_sync_min(&topic.configs, it));
+                    old != new
+                };
                 let is_other_quorum =
                     is_asked_for_internal(configs) != before.is_some_and(is_asked_for_internal);
                 other_minimum.extend(image.topics().filter(|topic| {
-                    (is_other_minimum && value_in(&topic.configs).is_none())
-                        || (is_other_quorum && topic.is_internal())
+                    is_other_minimum(topic) || (is_other_quorum && topic.is_internal())
                 }));
             }
             _ => {}
@@ -94,10 +102,15 @@ pub(super) fn waits(image: &Image, (id, index): (TopicId, i32), place: &Partitio
 
 /// The `min.insync.replicas` that every leader of the topic asks for, at least.
 pub(super) fn minimum(image: &Image, topic: &Topic) -> usize {
+    let defaults = image.safe_defaults(topic.id);
+    defaults.in_sync_min(&topic.configs, shared_minimum(image))
+}
+
+/// The cluster's `min.insync.replicas`, if every node follows it.
+fn shared_minimum(image: &Image) -> Option<usize> {
     // A controller of the first version keeps replicas eligible when the cluster's value changes,
     // and a leader of that version may have a lower value of its own.
-    let shared = || cluster_minimum(image).filter(|_| image.version() >= SECOND_VERSION);
-    value_in(&topic.configs).or_else(shared).unwrap_or(1)
+    cluster_minimum(image).filter(|_| image.version() >= SECOND_VERSION)
 }
 
 /// The `min.insync.replicas` that was set for the whole cluster.

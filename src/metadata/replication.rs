@@ -3,20 +3,18 @@
 use streambus_planted as planted;
 use streambus_settings::caching;
 use streambus_settings::layers::ConfigMap;
-use streambus_settings::topics::{
-    DEFAULT_REPLICATION_FACTOR, IN_SYNC_MIN, TopicSettings, TopicsConfig,
-};
+use streambus_settings::topics::{DEFAULT_REPLICATION_FACTOR, TopicSettings, TopicsConfig};
 
 use super::command::Refusal;
 use super::eligible;
-use super::image::{Image, Topic};
-use super::versions::THIRD_VERSION;
+use super::image::{ConfigScope, Image, Topic};
+use super::versions::{SIXTH_VERSION, THIRD_VERSION};
 use super::view::NodeFile;
 
 /// With this many replicas and two of them in sync, a topic takes records while any one node is
 /// down, and no record depends on one disk.
 const SAFE_REPLICAS: usize = 3;
-const SAFE_IN_SYNC: &str = "2";
+const SAFE_IN_SYNC: u32 = 2;
 
 impl Image {
     /// Whether the replicas of a partition may count batches before their sync. Only the minimum in
@@ -42,24 +40,21 @@ impl Image {
     }
 }
 
-/// Checks a topic that sets `write.caching`. A `min.insync.replicas` that only a node knows becomes
-/// the topic's own: see [`Image::may_cache`].
-pub(super) fn prepare_caching(
-    image: &Image,
-    file: &NodeFile,
-    configs: &mut ConfigMap,
-) -> Result<(), Refusal> {
-    if !configs.contains_key(caching::WRITE_CACHING) {
-        return Ok(());
-    }
-    image.require_version(THIRD_VERSION)?;
-    let least = TopicSettings::resolve(&file.layers(image), configs).min_insync_replicas;
-    if caching::is_asked(configs) && least > eligible::cluster_minimum(image).unwrap_or(1) {
-        configs
-            .entry(IN_SYNC_MIN.to_owned())
-            .or_insert_with(|| least.to_string());
+/// Checks a topic that sets `write.caching`.
+pub(super) fn check_caching(image: &Image, configs: &ConfigMap) -> Result<(), Refusal> {
+    if configs.contains_key(caching::WRITE_CACHING) {
+        image.require_version(THIRD_VERSION)?;
     }
     Ok(())
+}
+
+/// A `min.insync.replicas` that only a node knows. A topic with `write.caching` needs it in the
+/// metadata: see [`Image::may_cache`].
+pub(super) fn caching_in_sync_min(image: &Image, file: &NodeFile) -> Option<u32> {
+    let inherited = TopicSettings::resolve(&file.layers(image), &ConfigMap::new());
+    let least = inherited.min_insync_replicas;
+    let is_of_node = least > eligible::cluster_minimum(image).unwrap_or(1);
+    is_of_node.then(|| u32::try_from(least).unwrap_or(u32::MAX))
 }
 
 /// The replication factor of a new topic whose creator names none.
@@ -71,28 +66,27 @@ pub(super) fn default_factor(image: &Image, file: &NodeFile) -> usize {
     usize::try_from(topics.default_replication_factor).expect("bounded by the settings")
 }
 
-/// Gives a topic with this many replicas `min.insync.replicas=2`, if the setting has no value
-/// anywhere. It is the topic's own value, so that older topics stay as they are.
-pub(super) fn default_in_sync_min(
-    image: &Image,
-    file: &NodeFile,
-    replicas: usize,
-    configs: &mut ConfigMap,
-) {
-    let of_brokers = image.broker_config_scopes().map(|(_, configs)| configs);
-    let is_set = of_brokers
-        .chain([&*file.settings, &*configs])
-        .any(|source| source.contains_key(IN_SYNC_MIN));
-    if replicas >= SAFE_REPLICAS && !is_set {
-        configs.insert(IN_SYNC_MIN.to_owned(), SAFE_IN_SYNC.to_owned());
-    }
+/// The default `min.insync.replicas` of a topic with this many replicas. There is none if an
+/// operator has chosen less for a node.
+pub(super) fn safe_in_sync_min(image: &Image, file: &NodeFile, replicas: usize) -> Option<u32> {
+    let of_file = (ConfigScope::Node(file.node), &*file.settings);
+    let mut sources = image.broker_config_scopes().chain([of_file]);
+    let is_ruled_out = sources.any(|(scope, configs)| match eligible::value_in(configs) {
+        None => false,
+        // As the topic's own value, the default would hide the operator's.
+        Some(_) if image.version() < SIXTH_VERSION => true,
+        Some(chosen) => scope != ConfigScope::Cluster && chosen < SAFE_IN_SYNC as usize,
+    });
+    (replicas >= SAFE_REPLICAS && !is_ruled_out).then_some(SAFE_IN_SYNC)
 }
 
 #[cfg(test)]
 mod tests {
+    use streambus_settings::topics::IN_SYNC_MIN;
+
     use super::*;
+    use crate::NodeId;
     use crate::test_cluster::{TestCluster, auto};
-    use crate::{ConfigScope, NodeId};
 
     #[test]
     fn a_topic_without_settings_survives_the_loss_of_a_node() {

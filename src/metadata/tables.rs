@@ -26,6 +26,7 @@ pub mod mirror_topics;
 pub mod node_disks;
 pub mod node_links;
 pub mod registry_topics;
+pub mod safe_defaults;
 pub mod tenants;
 #[cfg(test)]
 pub mod tests;
@@ -41,6 +42,7 @@ crate::table::tables! {
     110 => core_moves::CoreMove since 2 as Nodes;
     111 => wanted_replicas::WantedReplicas since 2 as Topics;
     112 => clean_stops::CleanStop since 2 as Nodes;
+    113 => safe_defaults::SafeDefaults since 6 as Topics;
     120 => auto_rebalance::AutoRebalance since 2 as Nodes;
     130 => longest_lease::LongestLease since 2 as Nodes;
     250 => tombstone_limits::TombstoneLimit since 6 as Nodes;

@@ -3,22 +3,16 @@
 
 use streambus_proto::tenant::{self, Quota};
 use streambus_settings::layers::ConfigMap;
-use streambus_settings::topics::TopicSettings;
+use streambus_settings::topics::{RETENTION_MS, TopicSettings};
 
-use crate::{Change, Image, NodeFile, NodeView, Refusal};
+use crate::{Change, Image, NodeFile, NodeView, Refusal, Topic};
 
-const RETENTION: &str = "retention.ms";
 /// The retention of a topic that keeps its records forever.
 const FOREVER_MS: u64 = i64::MAX.unsigned_abs();
 
-/// Checks the changes of topics against the quotas of their tenants. A topic without a retention of
-/// its own gets the tenant's longest, if the default is longer. What exists stays as it is, also
-/// above a quota that was lowered.
-pub(crate) fn enforce(
-    image: &Image,
-    changes: &mut [Change],
-    file: &NodeFile,
-) -> Result<(), Refusal> {
+/// Checks the changes of topics against the quotas of their tenants. What exists stays as it is,
+/// also above a quota that was lowered.
+pub(crate) fn enforce(image: &Image, changes: &[Change], file: &NodeFile) -> Result<(), Refusal> {
     for change in changes {
         match change {
             Change::TopicCreated {
@@ -29,7 +23,7 @@ pub(crate) fn enforce(
             } => {
                 if let Some((id, _)) = tenant::split(name) {
                     check_growth(image, id, 1, partitions.len())?;
-                    limit_retention(image, id, file, None, configs)?;
+                    check_retention(image, id, file, None, configs)?;
                 }
             }
             Change::PartitionsAdded { id, partitions, .. } => {
@@ -41,7 +35,7 @@ pub(crate) fn enforce(
                 if let Some(topic) = image.topic_by_id(*id)
                     && let Some(id) = topic.tenant()
                 {
-                    limit_retention(image, id, file, Some(&topic.configs), configs)?;
+                    check_retention(image, id, file, Some(topic), configs)?;
                 }
             }
             _ => {}
@@ -82,30 +76,46 @@ fn retention_ms(settings: &TopicSettings) -> Option<u64> {
     settings.cleanup_policy.delete.then_some(ms)
 }
 
-fn limit_retention(
+/// How long the records of an existing topic stay.
+fn present_retention_ms(image: &Image, file: &NodeFile, topic: &Topic) -> Option<u64> {
+    retention_ms(&image.resolve_topic(&file.layers(image), topic))
+}
+
+fn check_retention(
     image: &Image,
     id: &str,
     file: &NodeFile,
-    before: Option<&ConfigMap>,
-    configs: &mut ConfigMap,
+    before: Option<&Topic>,
+    own: &ConfigMap,
 ) -> Result<(), Refusal> {
-    let Some(limit) = limit(image, id, Quota::RetentionMs) else {
+    let limit = limit(image, id, Quota::RetentionMs);
+    let Some((limit, asked)) = limit.zip(own.get(RETENTION_MS)) else {
         return Ok(());
     };
-    let layers = file.layers(image);
-    let of = |configs: &ConfigMap| retention_ms(&TopicSettings::resolve(&layers, configs));
-    let wanted = of(configs);
-    if wanted.is_none_or(|ms| ms <= limit) || wanted == before.and_then(of) {
+    let wanted = retention_ms(&TopicSettings::resolve(&file.layers(image), own));
+    let present = before.and_then(|topic| present_retention_ms(image, file, topic));
+    if wanted.is_none_or(|ms| ms <= limit) || wanted == present {
         return Ok(());
     }
-    if let Some(asked) = configs.get(RETENTION) {
-        let message = format!(
-            "the quota retention_ms of tenant {id} has a limit of {limit}, and the topic would use {RETENTION}={asked}; set at most {limit}, or ask an operator to raise the quota"
-        );
-        return Err(Refusal::of_tenant(message));
-    }
-    configs.insert(RETENTION.to_owned(), limit.to_string());
-    Ok(())
+    let message = format!(
+        "the quota retention_ms of tenant {id} has a limit of {limit}, and the topic would use {RETENTION_MS}={asked}; set at most {limit}, or ask an operator to raise the quota"
+    );
+    Err(Refusal::of_tenant(message))
+}
+
+/// The retention of a tenant's topic that sets none, if the inherited one is too long. A quota that
+/// was lowered does not shorten the retention that the topic has.
+pub(crate) fn default_retention_ms(
+    image: &Image,
+    file: &NodeFile,
+    name: &str,
+    before: Option<&Topic>,
+    own: &ConfigMap,
+) -> Option<u64> {
+    let limit = limit(image, tenant::split(name)?.0, Quota::RetentionMs)?;
+    let inherited = retention_ms(&TopicSettings::resolve(&file.layers(image), own))?;
+    let present = before.and_then(|topic| present_retention_ms(image, file, topic));
+    Some(limit.max(present.unwrap_or(0))).filter(|longest| *longest < inherited)
 }
 
 impl Image {

@@ -19,6 +19,7 @@ use super::delta::{Change, Delta};
 use super::eligible::{self, IN_SYNC_MIN};
 use super::image::{ConfigScope, Image, Topic};
 use super::node::NodeId;
+use super::tables::SafeDefaults;
 
 /// The cluster and the node that a data directory belongs to. It never changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -132,7 +133,7 @@ impl NodeView {
     }
 
     /// The settings of a topic, with defaults. The node's own `min.insync.replicas` counts only if
-    /// it is not below the cluster's, because the controller relies on that one.
+    /// it is not below the cluster's or the safe default, because the controller relies on those.
     pub fn topic_settings(&self, topic: &Topic) -> Rc<TopicSettings> {
         let mut known = self.topics.borrow_mut();
         if let Some(settings) = known.get(&topic.id) {
@@ -140,10 +141,12 @@ impl NodeView {
         }
         // `topic` may be older than the image.
         let configs = self.image.topic_by_id(topic.id).map(|topic| &topic.configs);
-        let Some(configs) = configs.filter(|configs| !configs.is_empty()) else {
+        let defaults = self.image.safe_defaults(topic.id);
+        let is_plain = |own: &ConfigMap| own.is_empty() && defaults == SafeDefaults::default();
+        let Some(configs) = configs.filter(|own| !is_plain(own)) else {
             return Rc::clone(&self.topic_defaults);
         };
-        let settings = Rc::new(self.resolve_topic(configs));
+        let settings = Rc::new(self.settings_with(defaults, configs));
         known.insert(topic.id, Rc::clone(&settings));
         settings
     }
@@ -198,14 +201,13 @@ impl NodeView {
 
     fn resolve(&mut self) {
         self.settings = Rc::new(NodeSettings::resolve(&self.layers()));
-        self.topic_defaults = Rc::new(self.resolve_topic(&ConfigMap::new()));
+        self.topic_defaults =
+            Rc::new(self.settings_with(SafeDefaults::default(), &ConfigMap::new()));
         self.topics.get_mut().clear();
     }
 
-    fn resolve_topic(&self, own: &ConfigMap) -> TopicSettings {
-        let mut settings = TopicSettings::resolve(&self.layers(), own);
-        let least = eligible::value_in(own).or_else(|| eligible::cluster_minimum(&self.image));
-        settings.min_insync_replicas = settings.min_insync_replicas.max(least.unwrap_or(1));
+    fn settings_with(&self, defaults: SafeDefaults, own: &ConfigMap) -> TopicSettings {
+        let mut settings = defaults.resolve(&self.layers(), own);
         // A later default must not compact what is uploaded.
         settings.cleanup_policy.compact &= !tiering::is_on(own, tiering::ENABLE);
         // Leaders of both releases must take the same records.

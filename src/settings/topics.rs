@@ -15,6 +15,10 @@ use crate::{Scope::Cluster, Scope::Node, Scope::Topic};
 pub const DEFAULT_REPLICATION_FACTOR: &str = "default.replication.factor";
 /// The setting that says how many replicas must be in sync.
 pub const IN_SYNC_MIN: &str = "min.insync.replicas";
+/// The setting that says how long records are kept.
+pub const RETENTION_MS: &str = "retention.ms";
+/// The setting that lets a replica lead that may lack records.
+pub const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 /// The replication factor of a topic that waits for nodes. A client can only read or delete it.
 pub const WANTED_REPLICAS: &str = "streambus.replication.factor";
 
@@ -154,8 +158,8 @@ section! {
         segment_ms: i64 = 604_800_000, AtLeast(1), Topic("segment.ms", &["log.roll.ms", "log.roll.hours"]),
             Absent(SEGMENTS);
         /// How many in-sync replicas must hold a batch before acks=all is answered. A topic with
-        /// fewer replicas needs all of them. When set nowhere, it is 1, and a new topic with three
-        /// replicas or more gets 2 as its own value.
+        /// fewer replicas needs all of them. When set nowhere, it is 2 for a topic that is
+        /// created with three replicas or more, and otherwise 1.
         min_insync_replicas: usize = 1, AtLeast(1), Topic("min.insync.replicas", &["min.insync.replicas"]),
             Tested("too_few_replicas_refuse_records");
         /// What happens to old records: "delete" deletes them by retention.ms and retention.bytes,

@@ -3,6 +3,7 @@
 mod changes;
 mod cuts;
 mod damage;
+mod defaults;
 mod encryption;
 mod origins;
 mod prune;

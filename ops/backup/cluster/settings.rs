@@ -6,6 +6,7 @@ use streambus_client::blocking::{Client, ConfigChange, ConfigOperation, ConfigOw
 use streambus_client::error::{ClientError, Refusal};
 use streambus_proto::inserted::Inserted;
 use streambus_settings::recovery::{EFFECTIVE, EFFECTIVE_IF_CHOSEN};
+use streambus_settings::topics::IN_SYNC_MIN;
 use streambus_settings::{caching, tiering};
 
 use super::is_final;
@@ -30,15 +31,18 @@ pub(crate) fn own(set: &ConfigSet) -> Settings {
         .inserted()
 }
 
-/// The defaults that decide which records a topic takes and keeps.
+/// The defaults that decide which records a topic takes and keeps, and its safe
+/// `min.insync.replicas`.
 pub(crate) fn inherited(set: &ConfigSet) -> Settings {
     let is_tiered = set.value(tiering::ENABLE).is_some_and(caching::is_on);
     let local = LOCAL_RETENTION
         .into_iter()
         .filter(|name| is_tiered && !is_built_in(set, name));
+    let has_safe_minimum = is_built_in(set, IN_SYNC_MIN) && set.value(IN_SYNC_MIN) != Some("1");
     let names = EFFECTIVE
         .into_iter()
         .chain(local)
+        .chain(has_safe_minimum.then_some(IN_SYNC_MIN))
         .chain(Some(EFFECTIVE_IF_CHOSEN).filter(|name| !is_built_in(set, name)))
         .filter(|name| set.own().all(|one| one.name != *name));
     names

@@ -11,7 +11,8 @@ use streambus_broker_kafka::host::Host;
 use streambus_broker_kafka::request_memory::Steps;
 use streambus_broker_kafka::routing::{BrokerAddress, Routing};
 use streambus_metadata::{
-    Alteration, Command, ConfigEdit, ConfigOp, ConfigScope, Refusal, topic_name,
+    Alteration, Change, Command, ConfigEdit, ConfigOp, ConfigScope, Refusal, SIXTH_VERSION,
+    topic_name,
 };
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::BrokerId;
@@ -40,7 +41,7 @@ use streambus_proto::messages::list_config_resources_response::{
 };
 use streambus_proto::wire::ArrayBuilder;
 use streambus_settings::layers::{Candidate, ConfigMap, ConfigSource, Layers};
-use streambus_settings::topics::{DEFAULT_REPLICATION_FACTOR, WANTED_REPLICAS};
+use streambus_settings::topics::{DEFAULT_REPLICATION_FACTOR, IN_SYNC_MIN, WANTED_REPLICAS};
 use streambus_settings::value::Kind;
 use streambus_settings::{Setting, table};
 
@@ -150,6 +151,12 @@ fn describe(
                 })?;
             let settings = table::of_topic(&topic.configs);
             let mut entries = own_entries(cluster, settings, &topic.configs, asked, with);
+            let safe_defaults = cluster.safe_defaults(&topic);
+            for entry in &mut entries {
+                if let Some(value) = safe_defaults.get(&*entry.name) {
+                    show_safe_default(entry, value, with);
+                }
+            }
             let keys = resource.configuration_keys.as_ref();
             // Only a request that names it gets it, because tools copy all settings of a topic.
             if keys.is_some_and(|keys| !keys.is_empty()) && asked(WANTED_REPLICAS) {
@@ -351,6 +358,28 @@ fn with_usual_factor(
         (entry.value, entry.synonyms) = (usual(), synonyms.collect());
     }
     entry
+}
+
+/// Puts a topic's safe default in the place of the values that it would inherit.
+fn show_safe_default(
+    entry: &mut DescribeConfigsResourceResult<'static>,
+    value: &str,
+    with: Details,
+) {
+    let own_source = ConfigSource::Topic.code();
+    let default = DescribeConfigsSynonym {
+        name: entry.name.clone(),
+        value: Some(value.to_owned().into()),
+        source: ConfigSource::Default.code(),
+    };
+    if entry.config_source != own_source {
+        entry.value.clone_from(&default.value);
+        entry.config_source = default.source;
+    }
+    if with.synonyms {
+        let own = entry.synonyms.iter().filter(|one| one.source == own_source);
+        entry.synonyms = own.chain([default]).collect();
+    }
 }
 
 /// The requested settings of a topic or a group. `own` holds the values that were set for it.
@@ -587,10 +616,7 @@ fn alteration_of(
 ) -> Result<Command, Refusal> {
     let invalid = |message: &str| Err(Refusal::new(ErrorCode::InvalidRequest, message));
     match *resource_type {
-        TOPIC => Ok(Command::AlterTopicConfig {
-            topic: name.clone(),
-            alteration,
-        }),
+        TOPIC => Ok(topic_alteration(call, name, alteration)),
         BROKER => {
             let scope = call.routing(|routing| scope(routing, name))?;
             Ok(Command::AlterBrokerConfig { scope, alteration })
@@ -603,6 +629,24 @@ fn alteration_of(
         }),
         other => Err(unexpected_type(other)),
     }
+}
+
+/// The command that alters a topic. A controller of release 0.5 would drop a safe
+/// `min.insync.replicas`, so the command names that value until the upgrade is finalized.
+fn topic_alteration(call: &Call<impl Host>, name: &str, mut alteration: Alteration) -> Command {
+    let command = |alteration| Command::AlterTopicConfig {
+        topic: name.to_owned(),
+        alteration,
+    };
+    if call.cluster(|cluster| cluster.version() < SIXTH_VERSION)
+        && alteration.removes(IN_SYNC_MIN)
+        && let Ok(delta) = call.judge(&command(alteration.clone()))
+        && let Some(Change::TopicConfigsSet { configs, .. }) = delta.changes.first()
+        && let Some(safe) = configs.get(IN_SYNC_MIN)
+    {
+        alteration.set(IN_SYNC_MIN, safe);
+    }
+    command(alteration)
 }
 
 /// `ListConfigResources`. Version 0 lists only the subscriptions to client metrics.

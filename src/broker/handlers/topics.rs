@@ -27,7 +27,7 @@ use streambus_proto::messages::delete_topics_response::{
     DeletableTopicResult, DeleteTopicsResponse,
 };
 use streambus_proto::wire::ArrayBuilder;
-use streambus_settings::layers::ConfigMap;
+use streambus_settings::layers::{ConfigMap, ConfigSource};
 use streambus_settings::{Setting, table};
 
 use super::admin::{
@@ -265,7 +265,10 @@ fn created(
         };
     }
     let configs = if with_configs {
-        call.cluster(|cluster| topic_configs(cluster, configs))
+        call.cluster(|cluster| {
+            let safe_defaults = cluster.new_safe_defaults(delta, *id, configs);
+            topic_configs(cluster, configs, &safe_defaults)
+        })
     } else {
         Vec::new()
     };
@@ -282,13 +285,18 @@ fn created(
 fn topic_configs(
     cluster: ClusterFacts<'_>,
     configs: &ConfigMap,
+    safe_defaults: &ConfigMap,
 ) -> Vec<CreatableTopicConfigs<'static>> {
     let shown = cluster.shown_settings(cluster.node());
     let layers = shown.over(&cluster.file().settings);
     let entry = |setting: &'static Setting| {
-        let (value, source) = layers.effective(setting, Some(configs));
+        let name = setting.own_name().unwrap_or_default();
+        let (value, source) = match safe_defaults.get(name) {
+            Some(safe) if !configs.contains_key(name) => (safe.clone(), ConfigSource::Default),
+            _ => layers.effective(setting, Some(configs)),
+        };
         CreatableTopicConfigs {
-            name: setting.own_name().unwrap_or_default().into(),
+            name: name.into(),
             value: Some(value.into()),
             config_source: source.code(),
             ..CreatableTopicConfigs::default()

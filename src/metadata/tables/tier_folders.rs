@@ -16,7 +16,7 @@ use streambus_settings::tiering::{
 };
 use streambus_settings::topics::TopicSettings;
 
-use super::{TierHead, core_moves};
+use super::{SafeDefaults, TierHead, core_moves};
 use crate::derived::AsPlain;
 use crate::{
     Change, ConfigScope, Decide, FIFTH_VERSION, FOURTH_VERSION, Image, NodeFile, Record, Refusal,
@@ -89,6 +89,10 @@ pub(crate) fn follow_topics(
     file: &NodeFile,
 ) -> Result<(), Refusal> {
     let mut added = Vec::new();
+    let check_topic = |id: TopicId, name: &str, own: &ConfigMap| {
+        let defaults = image.safe_defaults_after(id, changes);
+        check(image, (id, name), own, defaults, file)
+    };
     for change in changes.iter() {
         let (id, is_tiered) = match change {
             Change::TopicDeleted { id } => {
@@ -98,10 +102,10 @@ pub(crate) fn follow_topics(
             }
             Change::TopicCreated {
                 id, name, configs, ..
-            } => (*id, check(image, (*id, name), configs, file)?),
+            } => (*id, check_topic(*id, name, configs)?),
             Change::TopicConfigsSet { id, configs } => {
                 let name = image.topic_by_id(*id).map_or("", |topic| &topic.name);
-                (*id, check(image, (*id, name), configs, file)?)
+                (*id, check_topic(*id, name, configs)?)
             }
             Change::BrokerConfigsSet { scope, configs } => {
                 check_defaults(image, (*scope, configs), file)?;
@@ -152,6 +156,7 @@ fn check(
     image: &Image,
     (id, name): (TopicId, &str),
     own: &ConfigMap,
+    defaults: SafeDefaults,
     file: &NodeFile,
 ) -> Result<bool, Refusal> {
     let refused = |message: &str| Err(Refusal::new(ErrorCode::InvalidConfig, message));
@@ -159,7 +164,7 @@ fn check(
     if own.contains_key(CONFLICT_WINNER) {
         image.require_version(FIFTH_VERSION)?;
     }
-    let settings = || TopicSettings::resolve(&file.layers(image), own);
+    let settings = || defaults.resolve(&file.layers(image), own);
     if !is_on(own, ENABLE) {
         if was_tiered && image.may_need_store(id) && settings().cleanup_policy.compact {
             return refused(
@@ -198,7 +203,7 @@ fn check(
     tiering::check_retention(&settings, is_on(own, COPY_DISABLE))?;
     // A lag that an earlier version has stored blocks no other change.
     let stored = image.topic_by_id(id).filter(|_| was_tiered);
-    let stored = stored.map(|it| TopicSettings::resolve(&file.layers(image), &it.configs));
+    let stored = stored.map(|it| image.resolve_topic(&file.layers(image), it));
     if image.version() >= FIFTH_VERSION
         && stored.is_none_or(|it| tiering::check_copy_lag(&it).is_ok())
     {
@@ -235,7 +240,7 @@ fn check_defaults(
     let tiered = folders.filter(|(_, folder)| !folder.is_retired);
     for topic in tiered.filter_map(|((id, _), _)| image.topic_by_id(*id)) {
         let conflicts = |layers| {
-            let settings = TopicSettings::resolve(layers, &topic.configs);
+            let settings = image.resolve_topic(layers, topic);
             let compacts = "uploaded records are never compacted; set cleanup.policy=delete for it";
             let is_paused = is_on(&topic.configs, COPY_DISABLE);
             let lag = tiering::check_copy_lag(&settings).err();

@@ -11,8 +11,9 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
 use streambus_settings::topics::WANTED_REPLICAS;
 
+use super::safe_defaults;
 use crate::alteration::{Alteration, ConfigOp};
-use crate::{Change, Image, NodeFile, Record, Refusal, SECOND_VERSION, replication};
+use crate::{Change, Image, NodeFile, Record, Refusal, SECOND_VERSION};
 
 /// The replication factor of a topic, until each of its partitions has reached it.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
@@ -90,10 +91,8 @@ pub(crate) fn follow_growth(image: &Image, file: &NodeFile, changes: &mut Vec<Ch
         };
         let has_all = |index| image.settled_replicas(id, index) >= usize::from(wanted.factor);
         if let Some(replicas) = grown.get(&id) {
-            let mut configs = topic.configs.clone();
-            replication::default_in_sync_min(image, file, *replicas, &mut configs);
-            if configs != topic.configs && !topic.is_internal() {
-                changes.push(Change::TopicConfigsSet { id, configs });
+            if !topic.is_internal() {
+                changes.extend(safe_defaults::follow_growth(image, file, topic, *replicas));
             }
         } else if (0..topic.partition_count()).all(has_all) {
             changes.push(Change::remove::<WantedReplicas>(id));

@@ -12,7 +12,8 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::BrokerId;
 use streambus_settings::caching::{self, WRITE_CACHING};
 use streambus_settings::tiering;
-use streambus_settings::topics::IN_SYNC_MIN;
+use streambus_settings::topics::{IN_SYNC_MIN, RETENTION_MS};
+use streambus_settings::{Setting, table};
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{bytes, count, print, table};
@@ -251,6 +252,13 @@ fn mark_default(config: &mut ConfigEntry) {
     }
 }
 
+/// Whether a setting may have a default for this topic alone, and has another value than usual.
+fn is_safe_default(config: &ConfigEntry) -> bool {
+    let usual = table::topic(&config.name).and_then(Setting::default_text);
+    [IN_SYNC_MIN, RETENTION_MS].contains(&&*config.name)
+        && usual.as_deref() != config.value.as_deref()
+}
+
 /// Says why a topic that sets `write.caching` does not cache.
 fn caching_note(topic: &Topic, configs: &[ConfigEntry]) -> Option<String> {
     let value = |name: &str| {
@@ -344,7 +352,7 @@ fn to_text(
     let rows: Vec<_> = partitions.iter().map(to_row).collect();
     let set: Vec<_> = configs
         .iter()
-        .filter(|config| config.source != SOURCE_DEFAULT)
+        .filter(|config| config.source != SOURCE_DEFAULT || is_safe_default(config))
         .map(|config| {
             vec![
                 config.name.clone(),

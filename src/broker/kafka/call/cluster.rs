@@ -2,12 +2,12 @@
 
 use std::rc::Rc;
 
-use streambus_metadata::tables::{LogPoll, MetricSubscription};
+use streambus_metadata::tables::{LogPoll, MetricSubscription, SafeDefaults};
 use streambus_metadata::{
-    DiskState, Member, MetadataIndex, NodeFile, NodeId, NodeView, PartitionPlace, Registration,
-    Replica, ShownSettings, Topic,
+    Delta, DiskState, Member, MetadataIndex, NodeFile, NodeId, NodeView, PartitionPlace,
+    Registration, Replica, ShownSettings, Topic,
 };
-use streambus_proto::ids::BrokerId;
+use streambus_proto::ids::{BrokerId, TopicId};
 use streambus_proto::partition::PartitionKey;
 use streambus_settings::NodeSettings;
 use streambus_settings::layers::ConfigMap;
@@ -135,6 +135,18 @@ impl<'a> ClusterFacts<'a> {
     /// The replication factor of a topic that waits for more nodes.
     pub fn wanted_replicas(self, topic: &Topic) -> Option<usize> {
         self.image.wanted_replicas(topic.id)
+    }
+
+    /// The safe defaults of a topic that replace inherited values, or would without its own.
+    pub fn safe_defaults(self, topic: &Topic) -> ConfigMap {
+        let defaults = SafeDefaults::fallback(self.image, self.image.file(), topic);
+        defaults.overrides(&self.image.layers(), &topic.configs)
+    }
+
+    /// The same for the topic that a delta creates with these settings of its own.
+    pub fn new_safe_defaults(self, delta: &Delta, id: TopicId, own: &ConfigMap) -> ConfigMap {
+        let defaults = self.image.safe_defaults_after(id, &delta.changes);
+        defaults.overrides(&self.image.layers(), own)
     }
 
     /// The subscriptions to the metrics of clients, with their settings.

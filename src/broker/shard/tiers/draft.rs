@@ -10,6 +10,7 @@ use streambus_planted as planted;
 use streambus_proto::ids::LeaderEpoch;
 use streambus_rules::tiers::SweepTimer;
 use streambus_settings::layers::ConfigSource;
+use streambus_settings::topics::RETENTION_MS;
 use streambus_settings::{recovery, table};
 use streambus_shards::{Task, rng_u64, sleep, spawn};
 use streambus_tiers::{Entry, FileId, Manifest, ObjectWriter, TopicFacts};
@@ -80,6 +81,9 @@ impl TierLeader {
                     settings.insert(name.to_owned(), value);
                 }
             }
+            // A tenant's quota may shorten the inherited retention.
+            let retention_ms = image.topic_settings(topic).retention_ms;
+            settings.insert(RETENTION_MS.to_owned(), retention_ms.to_string());
             let limit = table::topic(recovery::EFFECTIVE_IF_CHOSEN)?;
             let (value, source) = image.layers().effective(limit, Some(&topic.configs));
             if source != ConfigSource::Default {

@@ -18,7 +18,7 @@ use streambus_proto::messages::DescribeMirrorsRequest;
 use streambus_proto::tenant::Quota;
 use streambus_rules::mirror_pull::PullStop;
 use streambus_settings::recovery::{EFFECTIVE, EFFECTIVE_IF_CHOSEN, is_placement};
-use streambus_settings::{caching, shares, table, tiering};
+use streambus_settings::{Setting, caching, shares, table, tiering};
 
 use super::quotas::above_quotas;
 use super::schemas::{clash, is_copied, is_unused, other_registries};
@@ -131,6 +131,13 @@ fn carried(source: &ConfigSet) -> impl Iterator<Item = (&ConfigEntry, &String)> 
             && !is_placement(&one.name)
     });
     entries.filter_map(|one| Some((one, one.value.as_ref()?)))
+}
+
+/// Whether a setting has the value that each topic has by default. The default of a tenant's topic
+/// may be another one.
+fn is_built_in(entry: &ConfigEntry) -> bool {
+    let built_in = table::topic(&entry.name).and_then(Setting::default_text);
+    entry.source == DEFAULT && built_in.as_deref() == entry.value.as_deref()
 }
 
 /// The changes that make the settings of a mirror those of its source. A topic lists the settings
@@ -410,7 +417,7 @@ pub(crate) fn create(
         },
         _ => {
             let needed = carried(configs).filter(|(one, value)| {
-                one.source != DEFAULT && streambus_settings::topics::check(&one.name, value).is_ok()
+                !is_built_in(one) && streambus_settings::topics::check(&one.name, value).is_ok()
             });
             // A cluster that is not finalized would refuse the whole topic for one of these.
             let needed = needed.filter(|(one, _)| {
@@ -437,6 +444,21 @@ pub(crate) fn create(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_retention_from_a_quota_is_no_built_in_default() {
+        for (value, expected) in [("604800000", true), ("60000", false)] {
+            let entry = ConfigEntry {
+                name: "retention.ms".to_owned(),
+                value: Some(value.to_owned()),
+                source: DEFAULT,
+                read_only: false,
+                is_sensitive: false,
+                documentation: None,
+            };
+            assert_eq!(is_built_in(&entry), expected, "{value}");
+        }
+    }
 
     #[test]
     fn settings_follow_except_those_of_placement() {
