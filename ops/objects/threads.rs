@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use streambus_runtime::{Executor, Service, ThreadRefused};
 use streambus_telemetry::Registry;
-use streambus_tiers::{Listing, ObjectStore, StoreCall};
+use streambus_tiers::{CLAIMS, Listing, ObjectStore, StoreCall};
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
@@ -81,17 +81,18 @@ impl StoreThreads {
 
     fn run<T: Send + 'static, F: Future<Output = io::Result<T>> + Send>(
         &self,
-        is_write: bool,
+        kind: CallKind,
         call: impl FnOnce(Arc<FileStore>) -> F + Send + 'static,
     ) -> StoreCall<T> {
         let turn = self.turn.fetch_add(2, Ordering::Relaxed) % self.executors.len()
-            + usize::from(is_write);
+            + usize::from(kind == CallKind::Write);
         let current = self.store.clone();
         let task = self.executors[turn].handle().spawn(async move {
             let store = Arc::clone(&current.borrow());
             let progress = Arc::clone(&store.progress);
             let answer = call(store).await;
-            progress.fetch_add(answer.is_ok().into(), Ordering::Relaxed);
+            let is_progress = answer.is_ok() && kind != CallKind::Poll;
+            progress.fetch_add(is_progress.into(), Ordering::Relaxed);
             answer
         });
         let guard = AbortOnDrop(task.abort_handle());
@@ -100,6 +101,15 @@ impl StoreThreads {
             task.await?
         })
     }
+}
+
+/// Decides on which thread a call runs, and whether it counts as progress.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum CallKind {
+    Write,
+    /// An idle node repeats it, so it must not keep a request that hangs from failing.
+    Poll,
+    Other,
 }
 
 async fn follow_keys(current: watch::Sender<Arc<FileStore>>, newest: Arc<AtomicU64>, path: String) {
@@ -120,15 +130,24 @@ async fn follow_keys(current: watch::Sender<Arc<FileStore>>, newest: Arc<AtomicU
 
 impl ObjectStore for StoreThreads {
     fn put(&self, name: String, bytes: Vec<u8>) -> StoreCall<()> {
-        self.run(true, |store| async move { store.put(&name, bytes).await })
+        self.run(CallKind::Write, |store| async move {
+            store.put(&name, bytes).await
+        })
     }
 
     fn get(&self, name: String, range: Range<u64>) -> StoreCall<Vec<u8>> {
-        self.run(false, |store| async move { store.get(&name, range).await })
+        self.run(CallKind::Other, |store| async move {
+            store.get(&name, range).await
+        })
     }
 
     fn list(&self, folder: String, next: Option<String>) -> StoreCall<Listing> {
-        self.run(false, |store| async move {
+        let kind = if folder == CLAIMS {
+            CallKind::Poll
+        } else {
+            CallKind::Other
+        };
+        self.run(kind, |store| async move {
             let page = store.list(&folder, next).await?;
             let names = page.files.into_iter().map(|(name, _)| name).collect();
             Ok(Listing {
@@ -139,14 +158,16 @@ impl ObjectStore for StoreThreads {
     }
 
     fn remove(&self, names: Vec<String>) -> StoreCall<()> {
-        self.run(false, |store| async move { store.remove(names).await })
+        self.run(
+            CallKind::Other,
+            |store| async move { store.remove(names).await },
+        )
     }
 
     fn remove_folder(&self, folder: String) -> StoreCall<()> {
-        self.run(
-            false,
-            |store| async move { store.remove_folder(folder).await },
-        )
+        self.run(CallKind::Other, |store| async move {
+            store.remove_folder(folder).await
+        })
     }
 
     fn progress(&self) -> u64 {
@@ -158,7 +179,7 @@ impl ObjectStore for StoreThreads {
     }
 
     fn key_of(&self, name: String) -> StoreCall<Option<u64>> {
-        self.run(false, |store| async move {
+        self.run(CallKind::Other, |store| async move {
             Ok(store.key_of(&name).await?.map(KeyId::number))
         })
     }

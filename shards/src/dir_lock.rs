@@ -3,7 +3,7 @@
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use crate::sim::{disk as simulated, world};
@@ -12,18 +12,21 @@ use crate::sim::{disk as simulated, world};
 const EXIT_LOOKS_MAX: u32 = 500;
 const EXIT_LOOK_EVERY: std::time::Duration = std::time::Duration::from_millis(10);
 
+/// A random UUID that the kernel draws at each boot.
+const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
+
 /// A locked directory. The lock ends when this is dropped or the process ends, for whatever reason.
 /// A direct write may last longer: see `disk::has_writer`.
 #[derive(Debug)]
 pub struct DirLock {
-    _held: LockHandle,
+    held: LockHandle,
 }
 
 /// The lock, real or simulated.
 #[derive(Debug)]
 enum LockHandle {
-    Real { _file: File },
-    Sim { _lock: simulated::SimLock },
+    Real { file: File },
+    Sim { lock: simulated::SimLock },
 }
 
 /// Why a directory could not be locked.
@@ -64,7 +67,7 @@ impl DirLock {
             let locked = simulated::lock(&world, directory, DirLock::FILE_NAME).map_err(failed)?;
             return match locked {
                 Ok(lock) => Ok(DirLock {
-                    _held: LockHandle::Sim { _lock: lock },
+                    held: LockHandle::Sim { lock },
                 }),
                 Err(life) => Err(LockError::Held {
                     path: directory.to_path_buf(),
@@ -90,8 +93,24 @@ impl DirLock {
             _ => {}
         }
         Ok(DirLock {
-            _held: LockHandle::Real { _file: file },
+            held: LockHandle::Real { file },
         })
+    }
+
+    /// Identifies the lock file and this boot of the machine. So each earlier process that held a
+    /// lock with the same identity has ended, and a copy of the directory has another identity.
+    /// `None` if the system does not name its boot.
+    pub fn identity(&self) -> Option<u128> {
+        let (place, file) = match &self.held {
+            LockHandle::Sim { lock } => lock.identity(),
+            LockHandle::Real { file } => {
+                let boot = std::fs::read_to_string(BOOT_ID).ok()?.replace('-', "");
+                let half = |digits| u64::from_str_radix(boot.get(digits)?, 16).ok();
+                let facts = file.metadata().ok()?;
+                (half(0..16)? ^ half(16..32)? ^ facts.dev(), facts.ino())
+            }
+        };
+        Some((u128::from(place) << 64) | u128::from(file))
     }
 
     /// Locks an existing directory for reading. If the lock file is read-only, the lock works but
@@ -134,7 +153,7 @@ fn lock_as_reader(directory: &Path, refused: io::Error) -> Result<Option<DirLock
     };
     flock(&mut file, libc::LOCK_SH, directory)?;
     Ok(Some(DirLock {
-        _held: LockHandle::Real { _file: file },
+        held: LockHandle::Real { file },
     }))
 }
 
@@ -183,6 +202,15 @@ fn is_exiting(status: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_same_lock_file_has_the_same_identity() {
+        let [first, copy] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let identity = |path: &Path| DirLock::acquire(path).unwrap().identity().unwrap();
+        let before = identity(first.path());
+        assert_eq!(identity(first.path()), before);
+        assert_ne!(identity(copy.path()), before);
+    }
 
     #[test]
     fn second_holder_is_refused_by_name_and_admitted_after() {

@@ -5,10 +5,12 @@
 //! | when records are uploaded, and how many | [`UploadTimer`], [`CopyLag`] |
 //! | which uploaded records a replica frees | [`LocalRetention`] |
 //! | when needless bytes leave the store | [`FirstObject`], [`SweepTimer`], [`DeleteBatch`] |
+//! | which of two clusters with one id may change the store | [`ClaimWatch`] |
 //! | which work of a partition may begin | [`TierJobs`] |
 //! | what is downloaded, read ahead and evicted | [`DownloadLedger`] |
 //! | how transfers share the link | [`LinkWindow`], [`ReplayRate`], [`is_overdue`] |
 
+mod claims;
 mod cleanup;
 mod downloads;
 mod jobs;
@@ -17,6 +19,7 @@ mod link;
 mod tests;
 mod uploads;
 
+pub use claims::{Claim, ClaimState, ClaimStep, ClaimWatch, ListedClaims, StartId};
 pub use cleanup::{DeleteBatch, FirstObject, LocalRetention, RetentionLimits, SweepTimer};
 pub use downloads::{DownloadLedger, DownloadNeed, DownloadRequest, ReaderId};
 pub use jobs::{TierJob, TierJobs};

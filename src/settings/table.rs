@@ -107,6 +107,7 @@ const UNLISTED: &[&str] = &[
     security::ADMIN_USER,
     security::ALLOW_EVERYONE,
     security::SUPER_USERS,
+    crate::tiering::READ_ONLY,
     "cluster.auto.rebalance.enable",
     "cluster.breaker.failures",
     "cluster.breaker.open.ms",

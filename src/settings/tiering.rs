@@ -19,6 +19,8 @@ pub const COPY_DISABLE: &str = "remote.log.copy.disable";
 pub const DELETE_ON_DISABLE: &str = "remote.log.delete.on.disable";
 /// The topic setting that ends a conflict between the store and the disks.
 pub const CONFLICT_WINNER: &str = "remote.log.conflict.winner";
+/// The broker setting that leaves the store to another cluster.
+pub const READ_ONLY: &str = "tiering.read.only";
 /// The local retention that equals the total one.
 const AS_THE_TOTAL: i64 = -2;
 
@@ -52,6 +54,14 @@ section! {
         /// container, if the environment has none.
         instance_credentials: bool = false, Any, File,
             Tested("a_store_that_cannot_be_used_ends_the_start");
+        /// How long another cluster with this id must be silent before this one deletes files of
+        /// the store, as after a restore from a copy of the disks.
+        takeover_ms: u64 = 600_000, Between(20_000, 604_800_000), File,
+            Tested("a_restore_takes_the_store_over");
+        /// Whether the cluster uploads and deletes nothing. A copy of a cluster sets this when it
+        /// finds that the original still uses the store.
+        read_only: bool = false, Any, Cluster(&[READ_ONLY]),
+            Tested("an_operator_hands_the_store_to_a_clone");
         /// How fast each core uploads at most.
         upload_bytes_per_second: i64 = i64::MAX, AtLeast(1),
             Cluster(&["remote.log.manager.copy.max.bytes.per.second"]),

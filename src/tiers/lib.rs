@@ -1,7 +1,8 @@
 //! The files of tiered storage. Nothing here reads or writes one: see [`ObjectStore`].
 //!
 //! ```text
-//! clusters/CLUSTER                                            claims the prefix
+//! clusters/CLUSTER                                            says whose the prefix is
+//! claims/NODE-INCARNATION-LOCK-BEAT-STATE                     says that a node runs
 //! CLUSTER/manifests/TOPIC.ERA/PARTITION/GENERATION-RANDOM     a manifest
 //! CLUSTER/data/TOPIC.ERA/PARTITION/END-GENERATION-RANDOM      an object or a page
 //! ```
@@ -15,6 +16,7 @@
 
 #![forbid(unsafe_code)]
 
+mod claims;
 mod entry;
 mod manifest;
 mod names;
@@ -24,6 +26,7 @@ mod store;
 mod tests;
 mod transactions;
 
+pub use claims::{CLAIMS, claim_name, parse_claim};
 pub use entry::{Entry, Extent};
 pub use manifest::{Manifest, TopicFacts};
 pub use names::{CLUSTERS, FileId, ListedFile, PartitionFolder, TopicFolder, marker_of};

@@ -36,7 +36,8 @@ pub trait ObjectStore: Send + Sync {
     /// Removes what a file system keeps of a folder without files.
     fn remove_folder(&self, folder: String) -> StoreCall<()>;
 
-    /// A number that changes while bytes arrive or files are removed, for any caller.
+    /// A number that changes while bytes arrive or files are removed, for any caller. A
+    /// listing of [`crate::CLAIMS`] does not count.
     fn progress(&self) -> u64;
 
     /// The id of the key that encrypts new files, if one does.

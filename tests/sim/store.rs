@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use streambus_proto::ids::Offset;
 use streambus_shards::{now, rng_u64, sleep};
-use streambus_tiers::{CLUSTERS, ListedFile, Listing, ObjectStore, StoreCall};
+use streambus_tiers::{CLAIMS, CLUSTERS, ListedFile, Listing, ObjectStore, StoreCall};
 
 /// Few, so that listings have several parts.
 const LISTED_MAX: usize = 20;
@@ -78,7 +78,9 @@ impl SimStore {
 
     /// The files of topics whose names contain `part`.
     pub fn names(&self, part: &str) -> Vec<String> {
-        let is_asked = |name: &&String| name.contains(part) && !name.starts_with(CLUSTERS);
+        let is_asked = |name: &&String| {
+            name.contains(part) && !name.starts_with(CLUSTERS) && !name.starts_with(CLAIMS)
+        };
         self.state()
             .files
             .keys()
@@ -111,6 +113,7 @@ impl SimStore {
         let faults = faults
             .filter(|it| name.contains(it.part) && (is_write || !it.only_writes))
             .unwrap_or_default();
+        let is_progress = name != CLAIMS;
         let half = move || sleep(faults.delay / 2 + Duration::from_micros(rng_u64() % 5_000));
         Box::pin(async move {
             half().await;
@@ -120,7 +123,7 @@ impl SimStore {
             if fails {
                 Err(io::Error::other("503 Slow Down"))
             } else {
-                store.state().progress += 1;
+                store.state().progress += u64::from(is_progress);
                 answer
             }
         })

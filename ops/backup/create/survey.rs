@@ -192,6 +192,10 @@ impl Survey {
             notes.omit(Omission::Secret(hidden.name.clone()));
         }
         self.contents.settings = settings::own(&described[""]);
+        // It is about this cluster's store, and a restored cluster has another one.
+        self.contents
+            .settings
+            .remove(streambus_settings::tiering::READ_ONLY);
         Ok(())
     }
 

@@ -114,6 +114,12 @@ pub(crate) mod disk {
     #[derive(Debug)]
     pub(crate) enum SimLock {}
 
+    impl SimLock {
+        pub(crate) fn identity(&self) -> (u64, u64) {
+            match *self {}
+        }
+    }
+
     impl SimFile {
         pub(crate) async fn open(
             world: WorldState,

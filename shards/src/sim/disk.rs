@@ -427,6 +427,14 @@ pub(crate) fn space(world: &WorldState, path: &Path) -> io::Result<(u64, u64)> {
 pub(crate) struct SimLock {
     place: Location,
     directory: names::NodeId,
+    file: names::NodeId,
+}
+
+impl SimLock {
+    /// The host and the lock file.
+    pub(crate) fn identity(&self) -> (u64, u64) {
+        (self.place.host.0.into(), self.file)
+    }
 }
 
 /// Locks a directory through its file `name`, which is created if necessary. If another life of the
@@ -444,12 +452,17 @@ pub(crate) fn lock(
         };
         let descriptor = disk.files.open(&directory.join(name), options)?;
         disk.files.close(descriptor);
+        let file = disk.files.find(&directory.join(name))?;
         let directory = disk.files.find(directory)?;
         if let Some(life) = disk.locks.get(&directory) {
             return Ok(Err(*life));
         }
         disk.locks.insert(directory, place.life);
-        Ok(Ok(SimLock { place, directory }))
+        Ok(Ok(SimLock {
+            place,
+            directory,
+            file,
+        }))
     })
 }
 

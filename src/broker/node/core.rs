@@ -140,9 +140,11 @@ fn offer_services(start: &Start, broker: &Broker) {
 /// Starts the tasks that a core runs before it has clients.
 fn start_upkeep(start: &Arc<Start>, shard: &Rc<Shard>) {
     shard.space.look(shard.metrics());
-    shard
-        .tiers
-        .configure(&start.config, start.around.store.as_ref());
+    shard.tiers.configure(
+        &start.config,
+        start.around.store.as_ref(),
+        start.lock_identity,
+    );
     spawn(Rc::clone(shard).serve_mesh()).detach();
     let ages_every = Duration::from_millis(start.config.topics.retention_check_interval_ms);
     let retention = Rc::clone(&shard.upkeep.retention).run(ages_every);

@@ -113,6 +113,8 @@ pub struct Start {
     pub(super) cluster: Option<Membership>,
     pub(super) cores: usize,
     pub(super) around: Surroundings,
+    /// See [`DirLock::identity`].
+    pub(super) lock_identity: Option<u128>,
 }
 
 /// What a node needs to take part in its cluster.
@@ -245,6 +247,7 @@ async fn lock_and_check(
         cluster,
         cores,
         around,
+        lock_identity: locks.first().and_then(DirLock::identity),
     };
     Ok(PreparedNode {
         start: Arc::new(start),

@@ -317,6 +317,7 @@ impl Shard {
             self.replicas.checks.trouble(),
             self.replicas.second_logs.trouble(),
             self.tiers.trouble(),
+            self.tiers.claim_trouble(),
             self.hosting.former().trouble(),
         ];
         Troubles {

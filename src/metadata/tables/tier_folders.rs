@@ -12,7 +12,7 @@ use streambus_proto::partition::PartitionKey;
 use streambus_proto::recovery::{InternalTopic, is_query_state};
 use streambus_settings::layers::{ConfigMap, Layers};
 use streambus_settings::tiering::{
-    self, CONFLICT_WINNER, COPY_DISABLE, DELETE_ON_DISABLE, ENABLE, SYSTEM_ENABLE, is_on,
+    self, CONFLICT_WINNER, COPY_DISABLE, DELETE_ON_DISABLE, ENABLE, READ_ONLY, SYSTEM_ENABLE, is_on,
 };
 use streambus_settings::topics::TopicSettings;
 
@@ -20,7 +20,7 @@ use super::{SafeDefaults, TierHead, core_moves};
 use crate::derived::AsPlain;
 use crate::{
     Change, ConfigScope, Decide, FIFTH_VERSION, FOURTH_VERSION, Image, NodeFile, Record, Refusal,
-    places,
+    SIXTH_VERSION, places,
 };
 
 /// The most folders that wait for their removal: 3 MB of a snapshot.
@@ -108,6 +108,9 @@ pub(crate) fn follow_topics(
                 (*id, check_topic(*id, name, configs)?)
             }
             Change::BrokerConfigsSet { scope, configs } => {
+                if configs.contains_key(READ_ONLY) {
+                    image.require_version(SIXTH_VERSION)?;
+                }
                 check_defaults(image, (*scope, configs), file)?;
                 continue;
             }

@@ -148,6 +148,18 @@ fn described(
             "partitions that upload nothing, because the store has other records at their offsets",
             "both histories stay until remote.log.conflict.winner of the topic is store or disks",
         ),
+        PartitionProblem::TierShared => (
+            "tier_shared",
+            ComponentStatus::Degraded,
+            "nodes of another running cluster with this id that use this tiering.url",
+            "no file is deleted, and at most one cluster uploads; stop the copy, or give it a copy of the store",
+        ),
+        PartitionProblem::TierReadOnly => (
+            "tier_read_only",
+            ComponentStatus::Degraded,
+            "topics that upload and delete nothing, because tiering.read_only is set",
+            "once no other cluster uses the store, run `streambus cluster config unset tiering.read_only`",
+        ),
         PartitionProblem::FormerReplica => (
             "former_replica",
             ComponentStatus::Degraded,

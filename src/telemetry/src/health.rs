@@ -146,6 +146,10 @@ pub enum PartitionProblem {
     NoRoomToRecopy,
     /// The store and the disks have different records at the same offsets.
     TierConflict,
+    /// Another running cluster has the same id and the same store. The count is that of its nodes.
+    TierShared,
+    /// The cluster leaves its store to another one. The count is that of the tiered topics.
+    TierReadOnly,
     /// A lane keeps a log that is no longer a replica.
     FormerReplica,
 }

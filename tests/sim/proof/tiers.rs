@@ -1,5 +1,6 @@
 //! Tiered storage: beside an untiered twin, with its settings, and with each safety rule broken.
 
+mod clones;
 mod limits;
 mod rules;
 mod scale;

@@ -24,6 +24,7 @@ pub(super) fn prepare(scene: &Scene) {
         node.tier_to(&scene.store);
         node.configure(|config| {
             (config.tiering.upload_age_ms, config.tiering.object_bytes) = (age_ms, object_bytes);
+            config.tiering.takeover_ms = 20_000;
             let interval = &mut config.topics.retention_check_interval_ms;
             *interval = retention_check_ms.min(*interval);
         });

@@ -10,8 +10,9 @@ use streambus_metadata::NodeView;
 use streambus_rules::tiers::{DeleteBatch, LinkWindow, is_overdue};
 use streambus_shards::{Instant, now, timeout};
 use streambus_telemetry::CoreMetrics;
-use streambus_tiers::{FileId, Listing, Manifest, ObjectStore, PartitionFolder, StoreCall};
+use streambus_tiers::{CLAIMS, FileId, Listing, Manifest, ObjectStore, PartitionFolder, StoreCall};
 
+use super::claims::UploadRight;
 use super::failure::{FailureCause, TierFailure};
 use super::marker::MarkerCheck;
 use super::permits::{Permits, TransferPace};
@@ -87,6 +88,7 @@ pub(super) struct Bucket {
     pub(super) image: Rc<CoreImage>,
     pub(super) metrics: Rc<CoreMetrics>,
     pub(super) marker: MarkerCheck,
+    pub(super) upload_right: UploadRight,
     up: LinkDirection,
     down: LinkDirection,
     downloads: Permits,
@@ -108,6 +110,7 @@ impl Bucket {
             image: Rc::clone(image),
             metrics: Rc::clone(metrics),
             marker: MarkerCheck::default(),
+            upload_right: UploadRight::default(),
             up,
             down,
             downloads: Permits::default(),
@@ -325,12 +328,34 @@ impl Bucket {
         }
     }
 
+    /// Writes a claim. It does not wait for uploads, because another cluster may wait for it.
+    pub(super) async fn put_claim(&self, name: &str) -> Result<(), TierFailure> {
+        let begin = |store: &dyn ObjectStore| store.put(name.to_owned(), Vec::new());
+        let written = self.call((StoreVerb::Write, name, 0), begin).await;
+        written.map_err(|it| self.report(it))
+    }
+
+    /// Deletes claims, which need no [`Bucket::check_deletion`].
+    pub(super) async fn remove_claims(&self, names: Vec<String>) -> Result<(), TierFailure> {
+        let call = self.call((StoreVerb::Delete, CLAIMS, 0), |store| store.remove(names));
+        call.await.map_err(|it| self.report(it))
+    }
+
+    /// Deletes files, unless another cluster may need them.
     pub(super) async fn remove(&self, names: Vec<String>) -> Result<(), TierFailure> {
         let Some(first) = names.first().cloned() else {
             return Ok(());
         };
-        let call = self.call((StoreVerb::Delete, &first, 0), |store| store.remove(names));
-        let (removed, mut batch) = (call.await.map_err(|it| self.report(it)), self.deletes.get());
+        let removed = match self.check_deletion().await {
+            Ok(()) => {
+                let call = self.call((StoreVerb::Delete, &first, 0), |store| store.remove(names));
+                call.await.map_err(|it| self.report(it))
+            }
+            // The store works, and health names another cluster if one answers.
+            Err(refusal) if refusal.cause == FailureCause::Conflict => return Err(refusal),
+            failed => failed,
+        };
+        let mut batch = self.deletes.get();
         batch.ended(removed.is_ok());
         self.deletes.set(batch);
         let failure = removed.clone().err();

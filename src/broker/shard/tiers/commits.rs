@@ -46,11 +46,11 @@ impl HeadQueue {
         }
     }
 
-    /// Sends a command once. The metadata then show whether it was carried out.
-    pub(super) async fn submit(&self, command: Command) {
-        if let Some(shard) = self.shard.upgrade() {
-            // The callers ask again.
-            let _ = shard.messenger.submit(command).await;
+    /// Sends a command once. Returns whether it is known to be carried out.
+    pub(super) async fn submit(&self, command: Command) -> bool {
+        match self.shard.upgrade() {
+            Some(shard) => shard.messenger.submit(command).await.is_ok(),
+            None => false,
         }
     }
 

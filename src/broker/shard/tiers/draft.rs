@@ -101,8 +101,9 @@ impl TierLeader {
     /// Begins the next manifest as a copy of the current one.
     pub(super) async fn draft(&self) -> Result<ManifestDraft<'_>, TierFailure> {
         let log = &self.log;
-        self.reconcile().await?;
         log.tiers.bucket.check_place().await?;
+        log.tiers.bucket.check_upload().await?;
+        self.reconcile().await?;
         let head = log.head();
         if head.generation > 0 && log.current().is_none() {
             match log.verify().await {

@@ -22,7 +22,7 @@ pub(super) enum FailureCause {
     Late,
     /// The leader, the head or the log start has changed.
     Outdated,
-    /// The store has another history than the disks.
+    /// The store has another history than the disks, or another cluster may hold it.
     Conflict,
 }
 

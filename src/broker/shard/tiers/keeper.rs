@@ -21,6 +21,7 @@ use streambus_shards::{
 use streambus_telemetry::{PartitionProblem, PartitionTrouble};
 use streambus_tiers::ObjectStore;
 
+use super::claims::NodeClaim;
 use super::commits::HeadQueue;
 use super::draft::TierLeader;
 use super::log::TieredLog;
@@ -69,6 +70,7 @@ pub struct TierKeeper {
     pub(super) lease: Rc<NodeLease>,
     pub(super) heads: HeadQueue,
     pub(super) permits: LeaderPermits,
+    pub(super) claim: NodeClaim,
     core: CoreId,
     lanes: Rc<Lanes>,
     lifecycle: Rc<Lifecycle>,
@@ -91,6 +93,7 @@ impl TierKeeper {
             lease: Rc::clone(&base.lease),
             heads: HeadQueue::new(shard),
             permits: LeaderPermits::default(),
+            claim: NodeClaim::default(),
             core: base.core,
             lanes: Rc::clone(&base.lanes),
             lifecycle: Rc::clone(&base.lifecycle),
@@ -101,8 +104,14 @@ impl TierKeeper {
         }
     }
 
-    /// Takes the settings and the store of the node. Without a store, each request fails.
-    pub fn configure(&self, config: &Config, store: Option<&Arc<dyn ObjectStore>>) {
+    /// Takes the settings and the store of the node. Without a store, each request fails. `lock` is
+    /// the identity of the lock on its data directory.
+    pub fn configure(
+        &self,
+        config: &Config,
+        store: Option<&Arc<dyn ObjectStore>>,
+        lock: Option<u128>,
+    ) {
         let (tiers, settings) = (&self.tiers, &config.tiering);
         tiers.limits.set(UploadLimits {
             age: Duration::from_millis(settings.upload_age_ms),
@@ -112,6 +121,10 @@ impl TierKeeper {
         tiers.clean_up_after.set(CLEAN_UP_AFTER.min(erase_within));
         tiers.cache.limit_to(settings.cache_bytes);
         self.throttles_replays.set(settings.throttle_replays);
+        self.claim.lock.set(lock.unwrap_or(0));
+        self.claim
+            .takeover
+            .set(Duration::from_millis(settings.takeover_ms));
         if let Some(store) = store {
             tiers.bucket.connect(store);
         }
@@ -167,8 +180,10 @@ impl TierKeeper {
 
     async fn run(self: Rc<Self>) {
         let tiers = Rc::clone(&self.tiers);
+        let _resuming = spawn(Rc::clone(&self).follow_upload_right());
         let _deleting = spawn(async move { tiers.garbage.delete_when_due(&tiers.bucket).await });
         let _emptying = (self.core == CoreId(0)).then(|| spawn(Rc::clone(&self).empty_retired()));
+        let _claiming = (self.core == CoreId(0)).then(|| spawn(Rc::clone(&self).keep_claim()));
         let contention = CpuContention::of_this_thread().filter(|_| self.throttles_replays.get());
         let _pacing = contention.map(|it| spawn(Rc::clone(&self).pace_replays(it)));
         while !self.lifecycle.is_stopping() {

@@ -49,8 +49,9 @@ pub(super) struct LeaderState {
     pub(super) ripe_end: Cell<Option<Offset>>,
     pub(super) first_object: RefCell<FirstObject>,
     pub(super) sweep: Cell<SweepTimer>,
-    /// The leader epoch in which the head was compared with the store.
-    pub(super) reconciled_in: Cell<Option<LeaderEpoch>>,
+    /// The leader epoch and the term of the right to upload in which the head was compared with
+    /// the store.
+    pub(super) reconciled_in: Cell<Option<(LeaderEpoch, u64)>>,
     /// Since when producers wait for that.
     pub(super) awaited_since: Cell<Option<Instant>>,
     /// Whether the topic is known to be as the manifest describes it.

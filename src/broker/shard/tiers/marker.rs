@@ -30,7 +30,18 @@ impl Bucket {
         self.marker.key.get() != self.newest_key()
     }
 
-    /// Makes sure that the store is this cluster's, and claims a new one. Call it before a change.
+    /// Whether the store is this cluster's. Unlike [`Bucket::check_place`] it marks no new one, or
+    /// a follower with a wrong URL would make that store look right. It reports no failure.
+    pub(super) async fn has_marker(&self) -> Result<bool, TierFailure> {
+        let own = self.image.with(|image| marker_of(image.cluster_id()));
+        match self.get(&own, 0..own.len() as u64, 0).await {
+            Err(failure) if failure.cause == FailureCause::Missing => Ok(false),
+            Err(failure) if failure.cause != FailureCause::Key => Err(failure),
+            _ => Ok(true),
+        }
+    }
+
+    /// Makes sure that the store is this cluster's, and marks a new one. Call it before a change.
     pub(super) async fn check_place(&self) -> Result<(), TierFailure> {
         let _permit = self.marker.turn.take(1, || 1).await;
         let last = self.marker.last.borrow().clone();
@@ -39,7 +50,7 @@ impl Bucket {
             Some((until, result)) if now() < until => return result,
             last => last.is_some_and(|(_, result)| result.is_ok()),
         };
-        let result = self.claim(was_good).await;
+        let result = self.mark(was_good).await;
         let lasts = if result.is_ok() {
             TRUSTED_FOR
         } else {
@@ -50,7 +61,7 @@ impl Bucket {
         result
     }
 
-    async fn claim(&self, was_good: bool) -> Result<(), TierFailure> {
+    async fn mark(&self, was_good: bool) -> Result<(), TierFailure> {
         let (own, has_uploads) = self.image.with(|image| {
             let mut heads = image.table::<TierHead>().values();
             (
@@ -59,13 +70,16 @@ impl Bucket {
             )
         });
         let wrong = |why: String| Err(self.report(FailureCause::Place.because(why)));
+        // Another cluster with this id may lack the newest key.
+        let may_replace = self.upload_right.is_granted();
         match self.get(&own, 0..own.len() as u64, 0).await {
-            Ok(_) if was_good => return Ok(()),
+            Ok(_) if was_good || !may_replace => return Ok(()),
             // It is written again after a start or a new key, so that it needs no retired key.
             Ok(_) => {}
             // No record needs the key that is gone.
             Err(failure)
                 if failure.cause == FailureCause::Key
+                    && may_replace
                     && !has_uploads
                     && self.newest_key().is_some() => {}
             Err(failure) if failure.cause == FailureCause::Missing => {

@@ -8,6 +8,7 @@
 //! |---|---|
 //! | how the store is called | `bucket`, `failure`, `permits` |
 //! | whether it is the right one | `marker` |
+//! | whether a copy of this cluster uses it | `claims` |
 //! | what a replica knows of the store | `log`, `replica` |
 //! | how records are downloaded | `reading`, `cache` |
 //! | how work begins, and what a replica frees | `keeper`, `retention` |
@@ -18,6 +19,7 @@
 
 mod bucket;
 mod cache;
+mod claims;
 mod commits;
 mod draft;
 mod failure;

@@ -38,16 +38,18 @@ pub(super) enum HeadCheck {
 
 impl TierLeader {
     pub(super) fn is_reconciled(&self) -> bool {
-        self.log.leading.reconciled_in.get() == Some(self.epoch)
+        let term = self.log.tiers.bucket.upload_right.term();
+        self.log.leading.reconciled_in.get() == Some((self.epoch, term))
     }
 
-    /// Does the comparison, once in each leader epoch.
+    /// Does the comparison, once in each leader epoch, and after a long wait for the store.
     pub(super) async fn reconcile(&self) -> Result<(), TierFailure> {
         let log = &self.log;
         if self.is_reconciled() {
             return Ok(());
         }
         let _permit = self.keeper.permits.checks.take(1, || CHECKS_MAX).await;
+        let term = log.tiers.bucket.upload_right.term();
         log.tiers.bucket.check_place().await?;
         if let Some((found, is_needed)) = self.later_manifest().await? {
             let log_end = self.led()?.partition.log_end();
@@ -64,7 +66,7 @@ impl TierLeader {
             }
         }
         log.set_check(HeadCheck::Done);
-        log.leading.reconciled_in.set(Some(self.epoch));
+        log.leading.reconciled_in.set(Some((self.epoch, term)));
         log.sweep_later();
         Ok(())
     }
@@ -181,6 +183,7 @@ impl TierLeader {
                 None => self.adopt(found.head()).await,
             },
             Some("disks") => {
+                log.tiers.bucket.check_upload().await?;
                 let mut draft = self.draft_after(found)?;
                 let cut = draft.end_at_the_fork(fork).await;
                 cut.inspect_err(|_| draft.give_up())?;

@@ -15,7 +15,7 @@ use streambus_shards::{now, sleep, yield_if_needed};
 use streambus_tiers::{Entry, FileId, ListedFile, TopicFolder};
 
 use super::draft::TierLeader;
-use super::failure::TierFailure;
+use super::failure::{FailureCause, TierFailure};
 use super::keeper::TierKeeper;
 use super::log::{Polled, TieredLog};
 
@@ -108,7 +108,8 @@ impl TierKeeper {
         loop {
             sleep(POLL_EVERY).await;
             if self.tiers.bucket.has_outdated_marker() {
-                // Its failure is logged, and the next pass tries again.
+                // A failure is logged, and the next pass tries again.
+                let _ = self.tiers.bucket.check_upload().await;
                 let _ = self.tiers.bucket.check_place().await;
             }
             let retired: Vec<_> = self.image.with(|image| {
@@ -125,7 +126,14 @@ impl TierKeeper {
                 let (seen, due) = *passes.entry(key).or_insert((now(), Duration::ZERO));
                 let age = seen.elapsed();
                 if age >= due {
-                    let is_empty = self.empty(key).await.is_ok();
+                    let is_empty = match self.empty(key).await {
+                        // Another cluster may need the files. The folder waits without ageing.
+                        Err(refusal) if refusal.cause == FailureCause::Conflict => {
+                            passes.remove(&key);
+                            break;
+                        }
+                        emptied => emptied.is_ok(),
+                    };
                     passes.insert(key, (seen, age + age.clamp(POLL_EVERY, LATE_UPLOADS_END)));
                     if is_empty && age >= LATE_UPLOADS_END {
                         // Otherwise the next pass asks again.

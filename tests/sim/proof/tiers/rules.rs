@@ -7,7 +7,7 @@ use streambus_tests::cluster::DATA_DIR;
 use super::*;
 use crate::mirror::{finds, passes};
 
-fn proves<F: Future<Output = ()> + 'static>(
+pub(super) fn proves<F: Future<Output = ()> + 'static>(
     scenario: fn(World) -> F,
     bugs: &[(&'static str, &str)],
 ) {
@@ -19,14 +19,14 @@ fn proves<F: Future<Output = ()> + 'static>(
 
 impl TieredSite {
     /// Returns the whole log, once the disks have none of it.
-    async fn upload(&self, count: usize) -> Vec<u8> {
+    pub(super) async fn upload(&self, count: usize) -> Vec<u8> {
         self.fill(0, count, 1).await;
         self.freed().await;
         self.all().await
     }
 
     /// Reads without what the nodes have cached.
-    async fn assert_stored(&self, expected: &[u8]) {
+    pub(super) async fn assert_stored(&self, expected: &[u8]) {
         self.black_out();
         assert!(self.all().await == expected, "the log differs");
     }

@@ -187,6 +187,9 @@ fn a_key_is_needed_only_for_its_records() {
     for is_seen in [1, 2] {
         passes(is_seen, |world: World| async move {
             let site = TieredSite::start(&world, |_| {}).await;
+            // Nobody reads the file of a claim, so it needs no key.
+            let is_free = |(name, key): (&String, &u64)| *key == 2 || name.starts_with("claims/");
+            let needs_only_the_new_key = || site.store.state().keys_of.iter().all(is_free);
             site.store.state().keys = vec![1];
             site.topic(1, &[TIERED, NOTHING_LOCAL]).await;
             site.fill(0, 5, 1).await;
@@ -197,14 +200,14 @@ fn a_key_is_needed_only_for_its_records() {
             if world.seed() == 1 {
                 site.store.state().keys = vec![2, 1];
                 pass(20).await;
-                assert!(site.store.state().keys_of.values().all(|key| *key == 2));
+                assert!(needs_only_the_new_key());
             }
             site.store.state().keys = vec![2];
             site.black_out();
             site.fill(0, 1, 1).await;
             site.freed().await;
             pass(30).await;
-            assert!(site.store.state().keys_of.values().all(|key| *key == 2));
+            assert!(needs_only_the_new_key());
         });
     }
 }
