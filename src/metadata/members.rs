@@ -10,7 +10,6 @@ use rkyv::{Archive, Deserialize, Serialize};
 use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_settings::cluster::NO_VOTE;
-use streambus_settings::topics::TopicSettings;
 
 use super::cluster::check_advertised;
 use super::command::{Decide, Refusal};
@@ -247,9 +246,7 @@ pub(super) fn release(
         return Ok(changes);
     }
     let layers = file.layers(image);
-    let needed = image.last_copies_on(node, |topic| {
-        Rc::new(TopicSettings::resolve(&layers, &topic.configs))
-    });
+    let needed = image.last_copies_on(node, |topic| Rc::new(image.resolve_topic(&layers, topic)));
     let first = needed.first();
     let Some((key, topic)) = first.and_then(|key| Some(key).zip(image.topic_by_id(key.topic)))
     else {
