@@ -90,7 +90,7 @@ const fn bug_of_shares(name: &'static str, breaks: Rule, within: u64) -> Bug {
 }
 
 /// Every bug that seeds must find.
-pub const BUGS: [Bug; 50] = [
+pub const BUGS: [Bug; 51] = [
     bug("acknowledge-before-sync", Rule::LostWrite, 100),
     bug("skip-wal-crc", Rule::Garbage, 400),
     bug_of_decay("skip-table-crc", Rule::Garbage, 40),
@@ -120,6 +120,10 @@ pub const BUGS: [Bug; 50] = [
     bug_of_transactions("stable-past-open-transactions", Rule::Undecided, 20),
     bug_of_transactions("show-pending-offsets", Rule::PendingOffset, 20),
     bug_of_transactions("merge-forgets-aborted", Rule::AbortedRead, 100),
+    Bug {
+        seeds: |seed| has_transactions(seed) && compacts(seed),
+        ..bug("retention-ignores-transactions", Rule::OneOutcome, 20)
+    },
     bug_of_members("accept-a-stale-generation", Rule::StaleCommit, 100),
     bug_of_clusters("elect-outside-the-set", Rule::LostWrite, 300),
     bug_of_clusters("commit-without-the-slowest", Rule::TwoValues, 300),

@@ -7,6 +7,7 @@ mod commits;
 mod crowd;
 mod decay;
 mod delete_records;
+mod expiring;
 mod faults;
 mod fetch;
 mod finale;
@@ -79,6 +80,8 @@ pub(crate) struct Scene {
     wins: race::Wins,
     /// What the threads of the streams group have.
     tasks: RefCell<tasks::TaskLedger>,
+    /// The broken promises that clients have noticed by themselves.
+    breaches: RefCell<Vec<Breach>>,
     /// What clients do.
     pub(crate) work: Dice,
     /// What goes wrong.
@@ -210,6 +213,7 @@ pub(crate) async fn run(world: World) -> Vec<Breach> {
         loans: RefCell::default(),
         wins: RefCell::default(),
         tasks: RefCell::default(),
+        breaches: RefCell::default(),
         work,
         trouble,
         partitions: RefCell::default(),
@@ -227,6 +231,7 @@ pub(crate) async fn run(world: World) -> Vec<Breach> {
         Ok(()) => finish_own_work(&scene).await,
         Err(breach) => vec![breach],
     };
+    breaches.extend(scene.breaches.take());
     let images = scene.nodes.iter().flat_map(Node::images).collect();
     scene.recorder.with(|history| history.images = images);
     breaches.extend(scene.recorder.with(|history| check(history)));
@@ -317,7 +322,9 @@ async fn act(scene: &Rc<Scene>) -> Result<(), Breach> {
     if has_accounts(scene.world.seed()) && !accounts::create(scene).await {
         return Err(Breach::liveness("a topic could not be made".to_owned()));
     }
+    let expiring = expiring::begin(scene).await?;
     let mut tasks = begin(scene);
+    tasks.extend(expiring);
     tasks.extend(accounts::begin(scene));
     tasks.extend(strands.then(|| stranding::begin(scene)));
     tasks.extend(race::begin(scene).chain(tasks::begin(scene)));

@@ -26,6 +26,7 @@ pub mod producer_ages;
 pub mod producers;
 pub mod refusals;
 pub mod replicas;
+mod retention_hold;
 mod unstable;
 mod write_cache;
 
@@ -43,6 +44,7 @@ pub use epochs::{
 };
 pub use markers::{MarkerAdmission, MarkerRefusal};
 use producers::{ForgetOutcome, Producer, ProducerBatch, Producers, Verdict};
+use retention_hold::RetentionHold;
 use write_cache::WriteCache;
 
 /// The facts about a produced batch that the rules need.
@@ -156,6 +158,7 @@ pub struct Partition {
     cache: Option<Box<WriteCache>>,
     log_end: Offset,
     producers: Producers,
+    retention_hold: RetentionHold,
 }
 
 impl Partition {
@@ -193,6 +196,7 @@ impl Partition {
             cache: None,
             log_end,
             producers,
+            retention_hold: RetentionHold::default(),
         }
     }
 

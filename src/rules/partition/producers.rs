@@ -478,6 +478,11 @@ impl Producers {
         self.unstable.first()
     }
 
+    /// The same among the transactions that began at `from` or later.
+    pub(super) fn first_unstable_from(&self, from: Offset) -> Option<Offset> {
+        self.unstable.first_from(from)
+    }
+
     /// Everything before `high_watermark` is now committed.
     pub(super) fn committed(&mut self, high_watermark: Offset) {
         self.unstable.committed(high_watermark);

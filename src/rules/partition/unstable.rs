@@ -53,4 +53,9 @@ impl UnstableTransactions {
     pub(super) fn first(&self) -> Option<Offset> {
         self.starts.first().copied()
     }
+
+    /// The first start at `from` or later.
+    pub(super) fn first_from(&self, from: Offset) -> Option<Offset> {
+        self.starts.range(from..).next().copied()
+    }
 }

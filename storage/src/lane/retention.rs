@@ -16,8 +16,8 @@ use crate::wal::record::RecordKind;
 
 impl Lane {
     /// Applies the limits on age and size, `None` for no limit. Returns the new log start if it
-    /// moved. Pass the high watermark as `upto`: later records are kept, because replicas may still
-    /// need them.
+    /// moved. Records from `upto` on are kept. It must not exceed the high watermark, because
+    /// replicas may still need those.
     ///
     /// The new start is valid at once, and durable with the next commit. Tables are deleted in the
     /// background. A log start that another call moved is not returned, because it may not be

@@ -102,11 +102,11 @@ impl Transactional {
         Ok(())
     }
 
-    /// Writes records and waits until all are stored.
+    /// Writes records and waits until all are stored. Returns the lowest offset that a broker named.
     ///
     /// # Errors
     /// [`TransactionError`].
-    pub async fn write(&mut self, records: &[ToWrite]) -> Result<(), TransactionError> {
+    pub async fn write(&mut self, records: &[ToWrite]) -> Result<Option<Offset>, TransactionError> {
         let partitions: BTreeSet<&TopicPartition> = records.iter().map(|it| &it.to).collect();
         for partition in partitions {
             self.core.write_to(partition)?;
@@ -146,13 +146,16 @@ impl Transactional {
             let taken = self.batches.append(to, &new, clock_ms());
             taken.expect("the buffer is larger than a transaction");
         }
-        self.flush().await
+        self.flush().await.map(drop)
     }
 
-    async fn flush(&mut self) -> Result<(), TransactionError> {
+    async fn flush(&mut self) -> Result<Option<Offset>, TransactionError> {
+        let mut lowest = None;
         while !self.batches.is_idle() {
             let mut ended = self.send_ready().await;
             ended.extend(self.batches.expire(clock_ms()));
+            let offsets = ended.iter().filter_map(|delivery| delivery.result.ok()?);
+            lowest = offsets.chain(lowest).min();
             let error = ended.into_iter().find_map(|delivery| delivery.result.err());
             if let Some(error) = error {
                 let code = match error {
@@ -163,7 +166,7 @@ impl Transactional {
                 return Err(TransactionError::Abortable(code));
             }
         }
-        Ok(())
+        Ok(lowest)
     }
 
     /// Sends what is due without waiting for responses in between, then reads them. Returns the

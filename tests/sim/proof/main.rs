@@ -30,6 +30,7 @@ mod quiet_partitions;
 mod quotas;
 mod reassignments;
 mod restore;
+mod retention;
 mod rig;
 mod scale;
 mod seeds;

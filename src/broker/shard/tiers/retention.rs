@@ -48,11 +48,14 @@ impl TieredLog {
         if !head.is_empty() && head.end < led.partition.log_start() {
             return;
         }
-        let committed = led.partition.high_watermark();
-        if let Some(end) = led
-            .lane()
-            .expired_end(self.key(), &uploaded, limits, committed, now_ms)
-        {
+        let expired_end = |limits, upto| {
+            led.lane()
+                .expired_end(self.key(), &uploaded, limits, upto, now_ms)
+        };
+        // Only the limit on the size deletes records of an open transaction.
+        let end_by_size = expired_end((None, limits.1), led.partition.high_watermark());
+        let end_by_age = expired_end((limits.0, None), led.partition.expirable_end());
+        if let Some(end) = end_by_size.max(end_by_age) {
             self.delete_before(led, end);
         }
         // While the disk has the first records, the lane searches them.
@@ -95,6 +98,7 @@ impl TierLeader {
             && u64::try_from(settings.retention_ms) == Ok(limit_ms)
             && self.log.head().first_generation == history
         {
+            let start = start.min(led.partition.expirable_end());
             self.log.delete_before(&led, start);
             if let Some(oldest_ms) = oldest_ms {
                 let mut first = self.log.leading.first_object.borrow_mut();

@@ -81,12 +81,23 @@ impl Retention {
         let times = (now_ms, self.clock.late_ms());
         clean(&hosted, key, times, &self.image);
         if hosted.is_led() {
+            self.watch_transactions(&mut hosted);
             remove_old(&mut hosted, key, now_ms, by_age);
             hosted.tell_positions(key);
             hosted.note_traffic(key);
         }
         let figures = hosted.figures();
         figures.sized(hosted.lane().size_bytes(key).unwrap_or(0));
+    }
+
+    /// Lets retention by age pass transactions that are open beyond the longest allowed timeout.
+    fn watch_transactions(&self, led: &mut HostedPartition) {
+        let timeout_max_ms = self
+            .image
+            .with(|image| image.settings().transactions.max_timeout_ms);
+        let timeout_max = Duration::from_millis(timeout_max_ms.unsigned_abs().into());
+        led.partition
+            .watch_transactions(timeout_max, now().since_start());
     }
 
     /// Removes expired records that share their range with young ones. `None` if there are none.
@@ -101,7 +112,7 @@ impl Retention {
         if age_limit_ms(&led) != Some(limit_ms) || !Rc::ptr_eq(led.lane(), &lane) {
             return None;
         }
-        let end = end.min(led.partition.high_watermark());
+        let end = end.min(led.partition.expirable_end());
         if let Some(tier) = &led.tier {
             // Earlier records in the store may be younger.
             return (!led.has_freed()).then(|| tier.delete_before(&led, end));
@@ -166,7 +177,8 @@ fn clean(
     hosted.lane().clean(key, policy, decided, now_ms);
 }
 
-/// Moves the log start behind records that are too old or too much.
+/// Moves the log start behind records that are too old or too much. Only the limit on the size
+/// deletes records of an open transaction, because it protects the disk.
 fn remove_old(led: &mut HostedPartition, key: PartitionKey, now_ms: i64, by_age: bool) {
     // Without the delete policy, only compaction limits the log.
     if !led.settings().cleanup_policy.delete {
@@ -177,14 +189,14 @@ fn remove_old(led: &mut HostedPartition, key: PartitionKey, now_ms: i64, by_age:
     if let Some(tier) = &led.tier {
         return tier.expire(led, (limit_ms, limit_bytes), now_ms);
     }
-    if limit_ms.or(limit_bytes).is_none() {
-        return;
-    }
+    let lane = led.lane();
     let committed = led.partition.high_watermark();
-    let start = led
-        .lane()
-        .enforce_retention(key, limit_ms, limit_bytes, committed, now_ms);
-    if let Some(start) = start {
+    let expirable = led.partition.expirable_end();
+    let start_by_size =
+        limit_bytes.and_then(|_| lane.enforce_retention(key, None, limit_bytes, committed, now_ms));
+    let start_by_age =
+        limit_ms.and_then(|_| lane.enforce_retention(key, limit_ms, None, expirable, now_ms));
+    if let Some(start) = start_by_size.max(start_by_age) {
         advance_log_start(led, key, start);
     }
 }
