@@ -183,6 +183,22 @@ impl Journal {
             return Ok(());
         }
         let staged = std::mem::take(&mut self.staged);
+        self.write_commit(staged).await?;
+        self.reserve.retry(self.reserve_bytes()).await;
+        Ok(())
+    }
+
+    /// Ends the log with a commit without records, so that the next start does not take damage of
+    /// the last records for an interrupted write. A full file grows by one block for it. Records
+    /// that wait for a commit are dropped.
+    ///
+    /// # Errors
+    /// If the disk fails. The next start is as after a crash then.
+    pub async fn close(&mut self) -> Result<(), StorageError> {
+        self.write_commit(StagedRecords::default()).await
+    }
+
+    async fn write_commit(&mut self, staged: StagedRecords) -> Result<(), StorageError> {
         let header = CommitHeader {
             file_epoch: self.place.epoch,
             commit_id: self.place.commit_id,
@@ -201,7 +217,6 @@ impl Journal {
         let path = self.files().path(self.place.epoch);
         written.map_err(|source| StorageError::disk(&path, source))?;
         self.place = after(&header);
-        self.reserve.retry(self.reserve_bytes()).await;
         Ok(())
     }
 

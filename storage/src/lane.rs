@@ -357,11 +357,11 @@ impl Lane {
         }
     }
 
-    /// Writes all appended batches, then ends the lane's tasks. Memtables are not flushed. The next
-    /// start reads them from the WAL.
+    /// Writes all appended batches, ends the lane's tasks, and closes the WAL. Memtables are not
+    /// flushed. The next start reads them from the WAL.
     ///
     /// # Errors
-    /// If the lane has already stopped.
+    /// If the lane has already stopped, or the disk fails. The next start is as after a crash then.
     pub async fn close(&self) -> Result<(), StorageError> {
         {
             let mut state = self.state.borrow_mut();
@@ -374,14 +374,11 @@ impl Lane {
         for task in tasks {
             task.await;
         }
-        let mut state = self.state.borrow_mut();
-        if let Status::Stopped(reason) = &state.status {
-            return Err(StorageError::Stopped {
-                reason: reason.clone(),
-            });
+        if self.has_stopped() {
+            return Err(self.stopped_error());
         }
-        state.status = Status::Stopped("closed".to_owned());
-        Ok(())
+        self.state.borrow_mut().status = Status::Stopped("closed".to_owned());
+        Box::pin(self.close_wal()).await
     }
 
     /// Appends a control record and applies it. Waits until there is room. Before each attempt,

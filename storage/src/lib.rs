@@ -62,7 +62,8 @@
 //!
 //! `sealed` is the time of the commit in ms since 1970, or 0 if unknown. CRCs are CRC-32 (IEEE) and
 //! start from the lane's nonce. A commit is written once, and stays unchanged until its file is
-//! reused with a new epoch. At most one commit is being written.
+//! reused with a new epoch. At most one commit is being written. A clean stop ends the log with a
+//! commit without records.
 //!
 //! # Table, version 3: `table-<id>.tbl`
 //!

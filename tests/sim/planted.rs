@@ -90,7 +90,7 @@ const fn bug_of_shares(name: &'static str, breaks: Rule, within: u64) -> Bug {
 }
 
 /// Every bug that seeds must find.
-pub const BUGS: [Bug; 51] = [
+pub const BUGS: [Bug; 52] = [
     bug("acknowledge-before-sync", Rule::LostWrite, 100),
     bug("skip-wal-crc", Rule::Garbage, 400),
     bug_of_decay("skip-table-crc", Rule::Garbage, 40),
@@ -101,6 +101,7 @@ pub const BUGS: [Bug; 51] = [
     bug("no-directory-sync", Rule::LostWrite, 400),
     bug("recycle-too-early", Rule::Liveness, 40),
     bug_of_decay("cut-corrupt-middle", Rule::TwoValues, 300),
+    bug_of_decay("stop-leaves-the-log-open", Rule::TwoValues, 100),
     bug("show-before-durable", Rule::HighWatermark, 400),
     bug("retry-at-zero", Rule::RealTimeOrder, 100),
     bug("overtake-the-line", Rule::ProducerOrder, 600),

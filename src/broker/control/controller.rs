@@ -4,7 +4,7 @@
 //! Only then it responds. So when a client learns that a topic exists, every core knows the topic.
 //! Commands that arrive meanwhile wait for the next round.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::future::Future;
 use std::rc::Rc;
@@ -62,6 +62,7 @@ pub struct Controller {
     came: Notify,
     /// Set when the controller has stopped: the refusal of every command from then on.
     stopped: RefCell<Option<Refusal>>,
+    is_closed: Cell<bool>,
 }
 
 impl Controller {
@@ -151,7 +152,18 @@ impl Controller {
         }
     }
 
-    /// Decides commands until the log fails. `image` is the content of the log.
+    /// Lets the task that decides commands complete its write, close the log, and end.
+    pub fn close(&self) {
+        self.is_closed.set(true);
+        self.wake();
+    }
+
+    /// Whether the task that decides commands must end.
+    pub(super) fn is_closed(&self) -> bool {
+        self.is_closed.get()
+    }
+
+    /// Decides commands until [`Controller::close`]. `image` is the content of the log.
     ///
     /// # Errors
     /// When the log fails. The node must stop, because the state on disk is unknown. All commands
@@ -163,7 +175,7 @@ impl Controller {
         (mut scrub, health): (MetadataScrub, &Health),
         publisher: &impl Publish,
     ) -> Result<(), LogError> {
-        loop {
+        while !self.is_closed() {
             let came = self.came.notified();
             let done = match scrub.left() {
                 Some(Duration::ZERO) => log.scrub(&mut scrub, &image).await,
@@ -183,6 +195,8 @@ impl Controller {
                 return Err(failure);
             }
         }
+        log.close().await;
+        Ok(())
     }
 
     /// Decides as many commands as fit into one write of the log.

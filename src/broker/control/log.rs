@@ -322,6 +322,11 @@ impl MetadataLog {
         Ok(self.journal.commit().await?)
     }
 
+    /// See [`close_journal`].
+    pub(super) async fn close(&mut self) {
+        close_journal(&mut self.journal).await;
+    }
+
     /// Writes a snapshot and starts a new log file. `image` is the content of the log.
     ///
     /// # Errors
@@ -331,6 +336,13 @@ impl MetadataLog {
         let at = entry_id(image.index());
         assert_eq!(at, self.journal.last(), "a snapshot of another image");
         Ok(self.journal.install(at, || snapshot::pieces(image)).await?)
+    }
+}
+
+/// Closes the log at a clean stop. A failure loses nothing, so it is only logged.
+pub(crate) async fn close_journal(journal: &mut Journal) {
+    if let Err(error) = journal.close().await {
+        tracing::error!(%error, "the metadata log did not close cleanly");
     }
 }
 

@@ -139,23 +139,28 @@ impl Quorum {
         quorum
     }
 
-    /// Takes part until the disk fails, a core is stuck for good, or another version wrote
-    /// something that this one cannot read. Returns the reason. The process must end then.
-    pub async fn run(mut self, mut scrub: super::MetadataScrub, health: Arc<Health>) -> String {
+    /// Takes part until [`QuorumHandle::close`], and returns `None` then. Otherwise returns why the
+    /// process must end: the disk fails, a core is stuck for good, or another version wrote
+    /// something that this one cannot read.
+    pub async fn run(
+        mut self,
+        mut scrub: super::MetadataScrub,
+        health: Arc<Health>,
+    ) -> Option<String> {
         if let [only] = self.image.borrow().voters()
             && only.raft_id == self.id()
         {
             // There is nobody to wait for. An error means that entries must be applied first.
             let _ = self.raft.campaign();
         }
-        loop {
+        while !self.handle.is_closed() {
             let handle = Rc::clone(&self.handle);
             let came = handle.came();
             self.tick();
             // A tick may have counted all partitions.
             yield_if_needed().await;
             if let Err(failed) = self.take_messages().and_then(|()| handle.check_cores()) {
-                return failed;
+                return Some(failed);
             }
             self.look_after_nodes();
             self.serve_commands().await;
@@ -163,7 +168,7 @@ impl Quorum {
             if self.raft.has_ready() {
                 health.note_metadata_write();
                 if let Err(failed) = self.carry_out().await {
-                    return failed;
+                    return Some(failed);
                 }
                 health.note_metadata_write();
                 continue;
@@ -173,7 +178,7 @@ impl Quorum {
                 continue;
             }
             if let Err(error) = self.raft.mut_store().scrub(&mut scrub).await {
-                return failed(error);
+                return Some(failed(error));
             }
             let left = self.next_tick.since(now());
             either(came, sleep(left)).await;
@@ -186,6 +191,8 @@ impl Quorum {
                 leading.stood_still(late);
             }
         }
+        self.raft.mut_store().close().await;
+        None
     }
 
     fn id(&self) -> u64 {

@@ -21,7 +21,7 @@ pub(super) enum ControlAsk {
     HasDropped(MetadataIndex),
     /// Let other nodes take over.
     HandOver,
-    /// Write nothing more.
+    /// Close the metadata log, and write nothing more.
     End,
 }
 
@@ -43,7 +43,7 @@ struct CoresAnswer {
 }
 
 /// How long a stop waits for the control thread. Longer than all steps of a hand-over.
-const STOP_WITHIN: Duration = Duration::from_secs(5);
+pub(super) const STOP_WITHIN: Duration = Duration::from_secs(5);
 
 /// The two ends of each mesh here.
 const CORE: CoreId = CoreId(0);

@@ -135,7 +135,9 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
     );
     let (scrub, health) = (MetadataScrub::of(config), Arc::clone(&start.around.health));
     let quorum = Cell::new(Some(spawn(async move {
-        halt::<()>(&Box::pin(quorum.run(scrub, health)).await).await;
+        if let Some(reason) = Box::pin(quorum.run(scrub, health)).await {
+            halt::<()>(&reason).await;
+        }
     })));
     let thread = Rc::new(ControlThread {
         start,
@@ -166,7 +168,10 @@ impl ControlThread {
             ControlAsk::Submit(command) => return Some(self.handle.submit(*command).await),
             ControlAsk::HasDropped(index) => self.handle.record_dropped(index),
             ControlAsk::HandOver => self.hand_over(&cores).await,
-            ControlAsk::End => self.quorum.take()?.cancel().await?,
+            ControlAsk::End => {
+                self.handle.close();
+                self.quorum.take()?.await;
+            }
         }
         None
     }

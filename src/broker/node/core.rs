@@ -22,12 +22,12 @@ use streambus_metadata::{FIRST_VERSION, Image, NodeFile, NodeView};
 use streambus_proto::queries::CATALOGUE_TOPIC;
 use streambus_shards::sync::either;
 use streambus_shards::{
-    CoreContext, Queue, halt, now, spawn, spawn_in, stop_requested, timeout, upkeep_pause,
+    CoreContext, Queue, Task, halt, now, spawn, spawn_in, stop_requested, timeout, upkeep_pause,
 };
 use streambus_telemetry::{CoreMetrics, State, core_stats};
 
 use super::NodeError;
-use super::control_link::{ControlAsk, ControlLink};
+use super::control_link::{ControlAsk, ControlLink, STOP_WITHIN};
 use super::listeners::listen;
 use super::metrics::{metadata_metrics, report_metadata};
 use super::open_lanes::{disks_of, lanes_of, open_lanes};
@@ -85,8 +85,8 @@ async fn open_and_serve(
         // The other cores also read the files of the metadata, so nothing may be written there
         // until they have started.
         shard.all_started().await;
-        control = or_halt(begin_control(&start, &shard, controller, log)).await;
-        if control.is_some() {
+        control = Some(or_halt(begin_control(&start, &shard, controller, log)).await);
+        if start.cluster.is_some() {
             start.around.health.set(State::AwaitingController);
         }
     }
@@ -100,7 +100,8 @@ async fn open_and_serve(
     offer_services(&start, &broker);
     start_counting(&start, &shard, &broker);
     if is_first_core {
-        spawn(stop_when_asked(Rc::clone(&shard), control.clone())).detach();
+        let link = control.as_ref().and_then(Control::link);
+        spawn(stop_when_asked(Rc::clone(&shard), link)).detach();
         let shortfalls = upkeep::keep_logging_shortfalls(Rc::clone(&shard));
         spawn_in(Queue::Background, shortfalls).detach();
     }
@@ -114,10 +115,40 @@ async fn open_and_serve(
     shard.close().await;
     drop(other_nodes);
     if let Some(control) = control {
-        control.ask_to_stop(ControlAsk::End).await;
+        control.close().await;
     }
     start.around.health.end(core);
     Ok(())
+}
+
+/// What writes the metadata log.
+enum Control {
+    /// The controller of a node that is alone, and its task.
+    Standalone(Rc<Controller>, Task<()>),
+    /// The control thread of a node in a cluster.
+    Cluster(ControlLink),
+}
+
+impl Control {
+    fn link(&self) -> Option<ControlLink> {
+        match self {
+            Control::Standalone(..) => None,
+            Control::Cluster(link) => Some(link.clone()),
+        }
+    }
+
+    /// Closes the metadata log. A disk that hangs must not keep the node running.
+    async fn close(self) {
+        match self {
+            Control::Standalone(controller, task) => {
+                controller.close();
+                if timeout(STOP_WITHIN, task).await.is_err() {
+                    tracing::warn!("the metadata log does not close; stopping without it");
+                }
+            }
+            Control::Cluster(link) => link.ask_to_stop(ControlAsk::End).await,
+        }
+    }
 }
 
 /// Lets the handlers of this core reach the services that have APIs of their own.
@@ -189,7 +220,7 @@ fn begin_control(
     shard: &Rc<Shard>,
     controller: Rc<Controller>,
     log: Option<(Image, MetadataLog)>,
-) -> Result<Option<ControlLink>, String> {
+) -> Result<Control, String> {
     if start.disks.is_several() {
         spawn(disk_watch::keep_watching(
             Arc::clone(start),
@@ -198,7 +229,7 @@ fn begin_control(
         .detach();
     }
     let Some((image, log)) = log else {
-        return control_thread::begin(start, &shard.messenger, controller).map(Some);
+        return control_thread::begin(start, &shard.messenger, controller).map(Control::Cluster);
     };
     spawn_in(
         Queue::Background,
@@ -208,17 +239,13 @@ fn begin_control(
     spawn_in(Queue::Background, keep_rebalancing(Rc::clone(shard))).detach();
     let (publisher, scrub) = (shard.messenger.clone(), MetadataScrub::of(&start.config));
     let health = Arc::clone(&start.around.health);
-    spawn(async move {
-        let Err(failed) = controller
-            .run(image, log, (scrub, &health), &publisher)
-            .await
-        else {
-            return;
-        };
-        halt::<()>(&failed.to_string()).await;
-    })
-    .detach();
-    Ok(None)
+    let running = Rc::clone(&controller);
+    let task = spawn(async move {
+        if let Err(failed) = running.run(image, log, (scrub, &health), &publisher).await {
+            halt::<()>(&failed.to_string()).await;
+        }
+    });
+    Ok(Control::Standalone(controller, task))
 }
 
 fn is_rebalancing(image: &NodeView) -> bool {

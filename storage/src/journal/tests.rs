@@ -106,6 +106,44 @@ fn entries_hard_state_and_snapshot_are_there_after_a_restart() {
     .expect("an executor");
 }
 
+#[test]
+fn a_closed_journal_goes_on_and_reports_a_damaged_last_commit() {
+    // The file has room for 15 commits, so the closing one makes it grow in the second case.
+    for commits in [3, 15] {
+        let home = tempfile::tempdir().unwrap();
+        let dir = home.path().join("journal");
+        run_alone(async move {
+            let mut journal = created(&dir).await;
+            for index in 1..=commits {
+                assert_eq!(journal.append(entry(1, index, 100)), Room::Fits);
+                journal.commit().await.unwrap();
+            }
+            journal.close().await.unwrap();
+            let path = dir.join(crate::names::wal(1));
+            let sound = std::fs::read(&path).unwrap();
+            let mut damaged = sound.clone();
+            damaged[commits as usize * 4_096 + 120] ^= 1;
+            std::fs::write(&path, damaged).unwrap();
+            let refused = Journal::read(&dir).await;
+            assert!(matches!(refused, Err(StorageError::Corrupt { .. })));
+
+            std::fs::write(&path, sound).unwrap();
+            let (mut journal, found) = Journal::open(&dir, CONFIG).await.unwrap();
+            assert_eq!(found.entries.len() as u64, commits);
+            let next = entry(1, commits + 1, 100);
+            if journal.append(next.clone()) == Room::Full {
+                let at = journal.last();
+                journal.install(at, || state_at(at)).await.unwrap();
+                assert_eq!(journal.append(next.clone()), Room::Fits);
+            }
+            journal.commit().await.unwrap();
+            let found = Journal::read(&dir).await.unwrap();
+            assert_eq!(found.entries.last(), Some(&next));
+        })
+        .expect("an executor");
+    }
+}
+
 /// What a journal must hold after a restart.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Model {

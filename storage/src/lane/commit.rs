@@ -4,14 +4,18 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_planted as planted;
 use streambus_shards::disk::{ActivityUnderWay, DiskActivity};
-use streambus_shards::{DiskError, File, Instant, log_memory_is_short, now, yield_if_needed};
+use streambus_shards::{
+    Buf, DiskError, File, Instant, log_memory_is_short, now, wall_ms, yield_if_needed,
+};
 
 use super::Lane;
 use super::wal::QueuedCommit;
 use crate::config::SyncMode;
 use crate::error::StorageError;
 use crate::observer::{CommitMeasurement, LaneObserver, SlowCommit};
+use crate::wal::record::closing_commit;
 
 /// How long background work may use a core while a commit is being written.
 const STRETCH: Duration = Duration::from_micros(200);
@@ -84,7 +88,7 @@ impl Lane {
         let before = self.last_commit.get().map(|(_, took)| took);
         self.last_commit
             .set(Some((begun, before.unwrap_or_default())));
-        let outcome = write_and_sync(&file, &commit, sync).await;
+        let outcome = write_and_sync(&file, commit.place.position, &commit.pieces, sync).await;
         self.commit_under_way.set(false);
         outcome.map_err(|source| StorageError::disk(&self.wal_files.path(epoch), source))?;
         if self.has_stopped() {
@@ -102,6 +106,30 @@ impl Lane {
         self.state.borrow_mut().measured(begun, epoch, measured);
         self.acknowledge(commit, measured);
         Ok(())
+    }
+
+    /// Ends the WAL with a commit without records, so that the next start does not take damage of
+    /// the last records for an interrupted write. Call this after the lane's tasks have ended.
+    pub(super) async fn close_wal(&self) -> Result<(), StorageError> {
+        if planted::on("stop-leaves-the-log-open") {
+            return Ok(());
+        }
+        let (place, ready, sync) = {
+            let state = self.state.borrow();
+            let Some(place) = state.wal.closing_place() else {
+                return Ok(());
+            };
+            let ready = state.wal.ring.get(place.epoch).cloned();
+            (place, ready, state.config.sync)
+        };
+        let file = match ready {
+            Some(ready) => ready.file,
+            // The next start deletes a file that is not completed.
+            None => self.wal_files.create(place.epoch).await?,
+        };
+        let commit = closing_commit(self.nonce, place, wall_ms());
+        let written = write_and_sync(&file, place.position, &[commit], sync).await;
+        written.map_err(|source| StorageError::disk(&self.wal_files.path(place.epoch), source))
     }
 
     /// Makes slow commits on this device name the activity, until the result is dropped.
@@ -178,11 +206,11 @@ impl Lane {
 
 async fn write_and_sync(
     file: &File,
-    commit: &QueuedCommit,
+    position: u64,
+    pieces: &[Buf],
     sync: SyncMode,
 ) -> Result<(), DiskError> {
-    let position = commit.place.position;
-    match (sync, commit.pieces.as_slice()) {
+    match (sync, pieces) {
         (SyncMode::Dsync, [bytes]) => file.write_at(position, bytes).await,
         (SyncMode::WriteThenSync, [bytes]) => file.write_synced(position, bytes).await,
         (SyncMode::Dsync, pieces) => file.write_all_at(position, pieces).await,

@@ -45,7 +45,7 @@ pub struct Recovery {
     pub partitions: Vec<RecoveredPartition>,
     /// The number of tables.
     pub tables: usize,
-    /// The number of commits that were read from the WAL.
+    /// The number of commits with records that were read from the WAL.
     pub replayed_commits: u64,
     /// Their size.
     pub replayed_bytes: u64,
@@ -55,7 +55,7 @@ pub struct Recovery {
     /// How long this took.
     pub replayed_in: Duration,
     /// The size of an incomplete commit at the end of the WAL, which was removed. Usually a crash
-    /// interrupted it before it was acknowledged. Damage of the last commit looks the same.
+    /// interrupted it before it was acknowledged. After a crash, damage there looks the same.
     pub cut_bytes: u64,
     /// Files that do not belong to the lane, and were moved to `quarantine/`.
     pub quarantined: Vec<String>,

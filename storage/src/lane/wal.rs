@@ -15,7 +15,7 @@ use crate::config::LaneConfig;
 use crate::wal::WalPlace;
 use crate::wal::buffer::FramedBatch;
 use crate::wal::buffer::{BufferRoom, SealedCommit, WalBuffer};
-use crate::wal::record::{Nonce, RecordKind};
+use crate::wal::record::{FIRST_COMMIT_POSITION, Nonce, RecordKind};
 use crate::wal::ring::{RingFile, WalRing};
 
 /// The bytes at the end of the last WAL file that only control records may use. This is room for
@@ -54,6 +54,8 @@ pub(super) struct Wal {
     durable: WalPlace,
     /// Everything before this place is in tables.
     floor: WalPlace,
+    /// Whether the last durable commit has no records, because a clean stop wrote it.
+    is_closed: bool,
     /// The files. Those before the floor are no longer needed.
     pub(super) ring: WalRing,
     /// Whether the last flush kept its file as a table.
@@ -77,6 +79,7 @@ impl Wal {
             buffer,
             queue: VecDeque::new(),
             floor,
+            is_closed: false,
             ring: WalRing::default(),
             adopts: false,
             files_max: config.wal_files_max,
@@ -100,6 +103,26 @@ impl Wal {
             file.is_written &= !self.ring.load.is_bulk();
             self.ring.add(epoch, file);
         }
+    }
+
+    /// Called for each commit that a start reads.
+    pub(super) fn note_replayed(&mut self, has_records: bool) {
+        self.is_closed = !has_records;
+    }
+
+    /// The place for the commit that closes the log. `None` if the next start replays no commit
+    /// that needs one, or if some records are not written.
+    pub(super) fn closing_place(&self) -> Option<WalPlace> {
+        let is_flushed = self.floor.commit_id == self.durable.commit_id;
+        if self.is_closed || is_flushed || !self.is_written() {
+            return None;
+        }
+        let mut place = self.place();
+        if place.position == self.buffer.file_bytes() {
+            place.epoch += 1;
+            place.position = FIRST_COMMIT_POSITION;
+        }
+        Some(place)
     }
 
     /// See [`WalBuffer::tune`].
@@ -246,6 +269,7 @@ impl Wal {
             "commits synced out of order"
         );
         self.durable = next;
+        self.is_closed = false;
     }
 
     /// Called when everything before `floor` is in tables, and a manifest says so.

@@ -11,7 +11,9 @@ use streambus_planted as planted;
 use streambus_proto::ids::TopicId;
 use streambus_proto::partition::PartitionKey;
 use streambus_proto::records::{BATCH_BYTES_MIN, BatchView};
+use streambus_shards::{Buf, BufMut};
 
+use super::WalPlace;
 use crate::codec::{Decoder, Encoder, MalformedBytes};
 
 // Direct I/O needs positions, lengths and memory in multiples of this, so commits are padded to it.
@@ -194,6 +196,26 @@ impl CommitHeader {
             sealed_ms: decoder.u64()?,
         })
     }
+}
+
+/// Encodes a commit without records, which closes the log at `place`. It proves to a replay that
+/// the commit before it was synced.
+pub(crate) fn closing_commit(nonce: Nonce, place: WalPlace, now_ms: i64) -> Buf {
+    let header = CommitHeader {
+        file_epoch: place.epoch,
+        commit_id: place.commit_id,
+        position: place.position,
+        length: u32::try_from(BLOCK_BYTES).expect("a block is small"),
+        record_count: 0,
+        first_sequence: place.sequence,
+        // It ties records to their header, and there are none.
+        run: 0,
+        sealed_ms: u64::try_from(now_ms).unwrap_or(0),
+    };
+    let mut block = BufMut::with_capacity(BLOCK_BYTES);
+    block.extend_from_slice(&header.encode(nonce));
+    block.put_zeros(BLOCK_BYTES - COMMIT_HEADER_BYTES);
+    block.freeze()
 }
 
 /// The header of a record.

@@ -5,10 +5,12 @@
 //! with a wrong checksum:
 //!
 //! * If there is no later commit, a crash interrupted its write. It was not acknowledged, so it is
-//!   removed, and its size is reported. Damage of the last commit looks the same, and can't be
-//!   distinguished with one copy.
+//!   removed, and its size is reported.
 //! * If there is a header of a later commit anywhere after it, it was synced before. So synced
 //!   bytes are damaged, and the lane must not open.
+//!
+//! A clean stop closes the log with a commit without records. So the second rule then covers every
+//! commit with records. After a crash, damage of the last commit looks like an interrupted write.
 //!
 //! The caller reads the bytes that [`Replay::need`] names, and passes them to [`Replay::feed`]. So
 //! these rules can be tested without files.

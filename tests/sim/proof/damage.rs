@@ -242,6 +242,59 @@ fn a_leader_whose_last_commit_is_damaged_gets_it_from_a_follower() {
     }
 }
 
+/// Writes records, stops the first node, and flips a bit of its last record.
+async fn damage_last_record_after_a_stop(rig: &Rig) {
+    assert_eq!(rig.produce(60, 30_000).await, 60);
+    assert!(rig.node.stop().await);
+    let (path, at) = rig.place_of_record(59, "log");
+    assert!(rig.world.disk(rig.node.host()).rot(&path, at));
+}
+
+#[test]
+fn a_last_commit_that_is_damaged_after_a_clean_stop_is_no_crash() {
+    for seed in 0..SEEDS {
+        rigged(seed, |rig| async move {
+            damage_last_record_after_a_stop(&rig).await;
+            let refusal = rig.restart().await.unwrap_err();
+            assert!(refusal.contains("a synced commit"), "{refusal}");
+            rig.world.disk(rig.node.host()).mend();
+            assert_eq!(rig.restart().await, Ok(()));
+            rig.verify().await;
+        });
+        clustered(seed, 3, |rig| async move {
+            damage_last_record_after_a_stop(&rig).await;
+            assert_eq!(rig.restart().await, Ok(()));
+            assert!(rig.has_file("quarantine/wal-"));
+            rig.verify_alone().await;
+        });
+    }
+}
+
+async fn damaged_last_change_of_metadata(rig: Rc<Rig>) {
+    assert!(rig.node.stop().await);
+    let disk = rig.world.disk(rig.node.host());
+    let is_journal = |path: &PathBuf| path.to_string_lossy().contains("/metadata/wal-");
+    let mut files = disk.files().into_iter().map(|(path, _)| path);
+    let path = files.find(is_journal).expect("the metadata has a log");
+    let bytes = disk.read(&path).unwrap();
+    // Bytes 36 to 39 of a commit count its records. The first record begins at byte 72.
+    let has_records = |block: &[u8]| block.starts_with(b"SBWC") && block[36..40] != [0; 4];
+    let last_commit = bytes.chunks(4_096).rposition(has_records).unwrap();
+    assert!(disk.rot(&path, last_commit as u64 * 4_096 + 80));
+    let refusal = rig.restart().await.unwrap_err();
+    assert!(refusal.contains("a synced commit"), "{refusal}");
+    disk.mend();
+    assert_eq!(rig.restart().await, Ok(()));
+}
+
+#[test]
+fn a_clean_stop_closes_the_metadata_log() {
+    for seed in 0..SEEDS {
+        rigged(seed, damaged_last_change_of_metadata);
+        clustered(seed, 3, damaged_last_change_of_metadata);
+    }
+}
+
 #[test]
 fn a_repair_survives_power_failures() {
     for seed in 0..SEEDS {

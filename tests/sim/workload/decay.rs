@@ -2,26 +2,34 @@
 //! what it damages; until that comes back, the broker may refuse, and must not serve or build upon
 //! wrong bytes.
 //!
-//! Only where the broker can tell: a lane's last commit that does not verify looks like one that a
-//! power failure tore, on a node that is alone. So a log decays only before a commit that is on the
-//! disk.
+//! Only where the broker can tell: after a crash, a lane's last commit that does not verify looks
+//! like one that the crash tore. So the last commit decays only after a clean stop.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use streambus_shards::sim::Kill;
 
-use super::Scene;
-use crate::cluster::Node;
+use super::{Scene, faults};
+use crate::cluster::{DATA_DIR, Node};
 use crate::swarm::FaultKind;
 
 const SECTOR_BYTES: u64 = 512;
 /// Bytes of a log file's header: it decays without consequence.
 const WAL_HEADER_BYTES: u64 = 4_096;
+/// Each commit has whole blocks of this size.
+const BLOCK_BYTES: u64 = 4_096;
+/// How often the node is stopped first, so that the last commit of a lane can decay.
+const STOP_PERCENT: u64 = 30;
 
 /// Damages something, if there is anything yet.
-pub(super) fn happen(scene: &Scene, node: &Node, kind: FaultKind) {
-    let places = places(scene, node);
+pub(super) async fn happen(scene: &Scene, node: &Node, kind: FaultKind) {
+    let is_stopped = scene.trouble.percent(STOP_PERCENT) && stop_cleanly(scene, node).await;
+    let places = if is_stopped {
+        last_commits(scene, node)
+    } else {
+        places(scene, node)
+    };
     if places.is_empty() {
         return;
     }
@@ -42,7 +50,37 @@ pub(super) fn happen(scene: &Scene, node: &Node, kind: FaultKind) {
     }
 }
 
-/// What may decay: tables, manifests, and logs except their ends.
+/// Returns whether the node has closed its logs.
+async fn stop_cleanly(scene: &Scene, node: &Node) -> bool {
+    if !node.is_alive() {
+        return false;
+    }
+    // A disk that refuses the closing commit makes the stop a crash.
+    let disk = scene.world.disk(node.host());
+    disk.heal();
+    disk.set_capacity("/", None);
+    faults::stop(node).await && !node.is_alive()
+}
+
+/// The first sector of the last block with records, in each lane of a stopped node. It leaves out
+/// the second disk, because a node stops in good order without that.
+fn last_commits(scene: &Scene, node: &Node) -> Vec<(PathBuf, Range<u64>)> {
+    let disk = scene.world.disk(node.host());
+    let last_commit = |lane: PathBuf| {
+        let files = disk.files().into_iter().map(|(path, _)| path);
+        let logs = files.filter(|path| path.parent() == Some(&lane) && is_log(path));
+        let written = logs.map(|path| (path.clone(), disk.latest_durable_write(&path)));
+        let (path, last_write) = written.filter(|(_, at)| *at > WAL_HEADER_BYTES).max()?;
+        // The last write is the closing commit.
+        let start = last_write - BLOCK_BYTES;
+        Some((path, start..start + SECTOR_BYTES))
+    };
+    let lanes = (0..scene.mix.node.lanes).map(|lane| node.lane_dir(lane));
+    let lanes = lanes.filter(|lane| lane.starts_with(DATA_DIR));
+    lanes.filter_map(last_commit).collect()
+}
+
+/// What may decay at any time: tables, manifests, and logs except their ends.
 fn places(scene: &Scene, node: &Node) -> Vec<(PathBuf, Range<u64>)> {
     let disk = scene.world.disk(node.host());
     let lanes: Vec<PathBuf> = (0..scene.mix.node.lanes)
@@ -55,7 +93,7 @@ fn places(scene: &Scene, node: &Node) -> Vec<(PathBuf, Range<u64>)> {
         }
         let range = if is_table(&path) || path.ends_with("MANIFEST") {
             0..bytes
-        } else if path.extension().is_some_and(|extension| extension == "log") {
+        } else if is_log(&path) {
             // A commit may have been written in pieces, of which the latest is not its beginning.
             let last = disk.latest_durable_write(&path);
             let commit = scene.mix.node.commit_bytes_max as u64;
@@ -68,6 +106,10 @@ fn places(scene: &Scene, node: &Node) -> Vec<(PathBuf, Range<u64>)> {
         }
     }
     places
+}
+
+fn is_log(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "log")
 }
 
 fn is_table(path: &Path) -> bool {

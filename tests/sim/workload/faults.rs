@@ -198,7 +198,7 @@ async fn happen(scene: &Rc<Scene>, (kind, node): (FaultKind, &Node), passing: &T
     match kind {
         FaultKind::KillProcess => kill_process(scene, node, &disk).await,
         FaultKind::KillPower => node.kill(Kill::Power),
-        FaultKind::Stop => stop(node).await,
+        FaultKind::Stop => drop(stop(node).await),
         FaultKind::Panic => {
             if node.is_alive() {
                 let panic = world.spawn_on(host, async { panic!("{PANIC}") });
@@ -234,7 +234,7 @@ async fn happen(scene: &Rc<Scene>, (kind, node): (FaultKind, &Node), passing: &T
         FaultKind::Clock => world.skew_wall_clock(host, clock_jump_ms(scene)),
         FaultKind::SyncNoSpace => disk.refuse_syncs(&under, 1),
         FaultKind::Rot | FaultKind::Misplace | FaultKind::Unreadable => {
-            damage(scene, node, kind, passing);
+            damage(scene, node, kind, passing).await;
         }
         FaultKind::Reset
         | FaultKind::HalfOpen
@@ -249,11 +249,13 @@ async fn happen(scene: &Rc<Scene>, (kind, node): (FaultKind, &Node), passing: &T
     }
 }
 
-/// One that can't stop for another fault is killed.
-pub(super) async fn stop(node: &Node) {
-    if timeout(STOP_LIMIT, node.stop()).await.is_err() {
+/// Returns whether the node has stopped in good order. One that can't stop is killed.
+pub(super) async fn stop(node: &Node) -> bool {
+    let stopped = timeout(STOP_LIMIT, node.stop()).await;
+    if stopped.is_err() {
         node.kill(Kill::Process);
     }
+    stopped.unwrap_or(false)
 }
 
 async fn kill_process(scene: &Scene, node: &Node, disk: &DiskFaults) {
@@ -274,7 +276,7 @@ async fn blackout(scene: &Scene, lagging: &DiskFaults) {
     lagging.slow(DATA_DIR, 1);
 }
 
-fn damage(scene: &Rc<Scene>, node: &Node, kind: FaultKind, passing: &TransientFaults) {
+async fn damage(scene: &Rc<Scene>, node: &Node, kind: FaultKind, passing: &TransientFaults) {
     let host = node.host();
     let may_lose_records = scene
         .mix
@@ -286,7 +288,7 @@ fn damage(scene: &Rc<Scene>, node: &Node, kind: FaultKind, passing: &TransientFa
         scene.luck.has_repairs.set(true);
         scene.luck.harmed.set(Some(host));
     }
-    decay::happen(scene, node, kind);
+    decay::happen(scene, node, kind).await;
     passing.undo_after(scene, move |scene| {
         scene.world.disk(host).mend();
     });

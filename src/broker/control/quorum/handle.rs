@@ -141,6 +141,15 @@ impl QuorumHandle {
         self.controller.submit(command, self.file.clone()).await
     }
 
+    /// Lets [`Quorum::run`](super::Quorum::run) close the metadata log and return.
+    pub fn close(&self) {
+        self.controller.close();
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.controller.is_closed()
+    }
+
     /// The broker epoch that the cluster gave this start of the node, if it is the latest one.
     pub fn broker_epoch(&self, incarnation: u64) -> Option<u64> {
         let image = self.image.borrow();

@@ -91,6 +91,11 @@ impl Store {
         self.journal.commit().await
     }
 
+    /// See [`close_journal`](crate::log::close_journal).
+    pub(super) async fn close(&mut self) {
+        crate::log::close_journal(&mut self.journal).await;
+    }
+
     /// Replaces the files if the scrub is due and finds damage.
     pub(super) async fn scrub(&mut self, scrub: &mut MetadataScrub) -> Result<(), StorageError> {
         if !scrub.finds_damage(&self.journal).await {

@@ -209,7 +209,7 @@ fn a_node_ends_if_a_core_absorbs_no_metadata() {
         assert!(
             Box::pin(quorum.run(crate::MetadataScrub::default(), Arc::new(Health::new(1))))
                 .await
-                .contains("a core is stuck")
+                .is_some_and(|reason| reason.contains("a core is stuck"))
         );
     });
 }

@@ -30,7 +30,13 @@ impl LaneOpener {
             self.recovery.scanned_bytes += fresh as u64;
             match replay.feed(&bytes) {
                 ReplayStep::Nothing => {}
+                ReplayStep::Commit { records, .. } if records.is_empty() => {
+                    // The time of a stop says nothing about the age of records.
+                    self.state.wal.note_replayed(false);
+                    last = Some(LastCommit { need, bytes });
+                }
                 ReplayStep::Commit { records, sealed_ms } => {
+                    self.state.wal.note_replayed(true);
                     self.note_time(sealed_ms);
                     self.recovery.replayed_commits += 1;
                     let rules = self.state.bulk_rules();
