@@ -51,7 +51,7 @@ pub use self::listeners::{TakenAddresses, take_listeners};
 use self::locks::refuse_in_use;
 pub use self::prepare::{LANE_PREFIX, METADATA_DIR, PreparedNode, Start, Surroundings, prepare};
 pub use self::rejoin::{prepare_rejoin, undo_rejoin};
-pub use self::repair::{RepairError, mark_repaired, repair_lane};
+pub use self::repair::{RepairError, examine_lane, mark_repaired, repair_lane};
 use streambus_broker_config::{CONTROL_CPU_FILE, CorePlan, Topology, choose_io, executor_count};
 use streambus_broker_control::log::MetadataLog;
 use streambus_broker_kafka::Guard;

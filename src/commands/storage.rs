@@ -5,6 +5,7 @@ mod rejoin;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -12,9 +13,11 @@ use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
 use streambus::config::choose_io;
 use streambus::control::log::{LogError, MetadataLog};
-use streambus::node::{Disks, METADATA_DIR, await_late_writes, mark_repaired, repair_lane};
+use streambus::node::{
+    Disks, METADATA_DIR, await_late_writes, examine_lane, mark_repaired, repair_lane,
+};
 use streambus_metadata::{Identity, Image};
-use streambus_proto::ids::TopicId;
+use streambus_proto::ids::{Offset, TopicId};
 use streambus_proto::inserted::Inserted;
 use streambus_shards::{DirLock, LockError, disk, run_alone};
 use streambus_storage::offline::{Depth, Examination, Finding, LanePart, Remedy};
@@ -151,7 +154,7 @@ fn inspect(verb: &Inspect) -> Result<u8, CommandFailure> {
     let mut report = directory.report();
     for lane in &directory.lanes {
         lines.lane(lane);
-        let examined = look(lane, Depth::Listing, &mut |seen| lines.seen(seen))?;
+        let examined = directory.look(lane, Depth::Listing, &mut |seen| lines.seen(seen))?;
         report.lanes.push(examined);
     }
     lines.flush();
@@ -338,6 +341,21 @@ impl Directory {
         }
     }
 
+    fn look(
+        &self,
+        lane: &Path,
+        depth: Depth,
+        see: &mut dyn FnMut(LanePart),
+    ) -> Result<Examination, CommandFailure> {
+        let image = self
+            .metadata
+            .iter()
+            .flatten()
+            .next()
+            .map(|(_, image)| image);
+        run_alone(examine_lane(lane, depth, image, see)).map_err(|error| machine(&error))
+    }
+
     /// Reads and checks everything. Shows a progress bar on a terminal.
     fn examine(&self, what: &str) -> Result<DirectoryReport, CommandFailure> {
         let mut report = self.report();
@@ -345,7 +363,7 @@ impl Directory {
             let total = run_alone(offline::bytes_to_read(lane, Depth::Everything))
                 .map_err(|error| machine(&error))?;
             let progress = Progress::bytes(format!("{what} {}", lane.display()), total);
-            let examined = look(lane, Depth::Everything, &mut |seen| {
+            let examined = self.look(lane, Depth::Everything, &mut |seen| {
                 if let LanePart::Read { bytes } = seen {
                     progress.advance(bytes);
                 }
@@ -408,14 +426,6 @@ fn missing_lanes(disks: &mut Disks, partitions: &[usize]) -> Vec<(PathBuf, usize
         .into_iter()
         .map(|(lane, count)| (disks.place(lane), count));
     placed.filter(|(lane, _)| offline::is_empty(lane)).collect()
-}
-
-fn look(
-    lane: &Path,
-    depth: Depth,
-    see: &mut dyn FnMut(LanePart),
-) -> Result<Examination, CommandFailure> {
-    run_alone(offline::examine(lane, depth, see)).map_err(|error| machine(&error))
 }
 
 fn machine(error: &dyn std::error::Error) -> CommandFailure {
@@ -533,8 +543,27 @@ impl DirectoryReport {
                     .iter()
                     .map(|finding| self.finding_text(finding)),
             );
+            lines.extend(lane.hidden.iter().map(|hidden| {
+                format!(
+                    "  {}: the outcome of producer {}'s transaction at offsets {} to {} is lost\n    repair: hide its records from read_committed consumers",
+                    named(&self.topics, hidden.key),
+                    hidden.producer_id.0,
+                    hidden.start.0,
+                    hidden.end.0 - 1
+                )
+            }));
         }
         lines.join("\n") + "\n"
+    }
+
+    fn range_json(&self, key: PartitionKey, offsets: Range<Offset>) -> Value {
+        json!({
+            "topic": self.topics.get(&key.topic),
+            "topic_id": key.topic.to_string(),
+            "partition": key.index,
+            "start_offset": offsets.start.0,
+            "end_offset": offsets.end.0,
+        })
     }
 
     fn finding_text(&self, finding: &Finding) -> String {
@@ -556,15 +585,10 @@ impl DirectoryReport {
     fn to_json(&self, note: Option<&str>) -> Value {
         let lanes = self.lanes.iter().map(|lane| {
             let findings = lane.findings.iter().map(|finding| {
-                let lost = finding.lost.iter().map(|lost| {
-                    json!({
-                        "topic": self.topics.get(&lost.key.topic),
-                        "topic_id": lost.key.topic.to_string(),
-                        "partition": lost.key.index,
-                        "start_offset": lost.start.0,
-                        "end_offset": lost.end.0,
-                    })
-                });
+                let lost = finding
+                    .lost
+                    .iter()
+                    .map(|lost| self.range_json(lost.key, lost.start..lost.end));
                 json!({
                     "file": finding.file.display().to_string(),
                     "position": finding.position,
@@ -572,6 +596,11 @@ impl DirectoryReport {
                     "repair": remedy_words(finding.remedy),
                     "lost": lost.collect::<Vec<_>>(),
                 })
+            });
+            let hidden = lane.hidden.iter().map(|hidden| {
+                let mut range = self.range_json(hidden.key, hidden.start..hidden.end);
+                range["producer_id"] = json!(hidden.producer_id.0);
+                range
             });
             let unknown = lane.unknown.iter().map(|path| path.display().to_string());
             json!({
@@ -584,6 +613,7 @@ impl DirectoryReport {
                 "unread": lane.is_unread(),
                 "unknown_files": unknown.collect::<Vec<_>>(),
                 "findings": findings.collect::<Vec<_>>(),
+                "hidden_transactions": hidden.collect::<Vec<_>>(),
             })
         });
         let missing = self

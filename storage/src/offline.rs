@@ -3,22 +3,24 @@
 //! [`examine`] only reads. [`repair`] applies the remedies of the findings. It moves replaced files
 //! to `quarantine/` and deletes nothing. Of a WAL file it keeps a copy there, with zeros for
 //! unreadable blocks. It fills lost offsets with empty batches, so that offsets have no gaps.
-//! Records that were deleted or truncated do not come back.
+//! Records that were deleted or truncated do not come back. Neither do aborted ones: see
+//! `offline/outcomes.rs`.
 //!
-//! Both need little memory: 1 MiB of data, the footer of one table, 48 bytes for each part of each
-//! table, and the findings.
+//! Both need little memory: 1 MiB of data, the footers of a few tables, 72 bytes for each part of
+//! each table, the headers of the WAL's transactional batches, and the findings.
 //!
 //! The caller must hold the lock of the data directory. The WAL of a running lane changes, and
 //! would look damaged.
 
-mod aborted;
 mod behind;
 mod files;
 mod holes;
 mod logs;
+mod outcomes;
 mod reading;
 mod repair;
 mod tables;
+mod transactions;
 mod wal;
 
 #[cfg(test)]
@@ -27,13 +29,14 @@ mod tests;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use streambus_proto::ids::{LeaderEpoch, Offset};
+use streambus_proto::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use streambus_proto::partition::PartitionKey;
 
 use self::behind::LaterCommits;
 use self::files::read_manifest;
 pub use self::files::{is_empty, remove_beginning};
 use self::logs::Logs;
+use self::outcomes::TransactionRepairs;
 pub use self::repair::{begin, repair};
 use self::tables::DamagedRange;
 use crate::manifest::Manifest;
@@ -81,9 +84,9 @@ pub enum LanePart {
         /// Bytes of its batches.
         bytes: u64,
     },
-    /// A valid commit of the WAL.
+    /// A valid commit of the WAL. Those without records, which a clean stop writes, are left out.
     Commit {
-        /// Its id. No id is skipped.
+        /// Its id.
         id: u64,
         /// The epoch of its file.
         epoch: u64,
@@ -164,6 +167,41 @@ pub struct LostRange {
     pub end: Offset,
 }
 
+/// Batches of a transaction whose outcome may be lost. After a repair, `read_committed` consumers
+/// do not get them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct HiddenTransaction {
+    /// The partition.
+    pub key: PartitionKey,
+    /// The producer. Batches of other producers at these offsets are not affected.
+    pub producer_id: ProducerId,
+    /// The first offset.
+    pub start: Offset,
+    /// The producer's batches from this offset on are not affected.
+    pub end: Offset,
+}
+
+/// A transaction that has records in a partition, and no marker yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct OpenTransaction {
+    /// Its producer.
+    pub producer_id: ProducerId,
+    /// The epoch of its batches.
+    pub producer_epoch: ProducerEpoch,
+    /// The offset of its first record.
+    pub first_offset: Offset,
+}
+
+/// What only the owner of a lane knows about its logs.
+pub trait LogOwner {
+    /// The open transactions in a [`Snapshot::producers`](crate::Snapshot::producers). `None` if
+    /// the bytes can't be decoded.
+    fn open_transactions(&self, producers: &[u8]) -> Option<Vec<OpenTransaction>>;
+
+    /// Whether other nodes have replicas of the partition. A repair appends nothing to such a log.
+    fn is_replicated(&self, key: PartitionKey) -> bool;
+}
+
 /// Damage, or a file that can't be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
@@ -171,7 +209,7 @@ pub struct Finding {
     pub file: PathBuf,
     /// The position in the file.
     pub position: u64,
-    /// What is wrong, and which aborted transactions a repair forgets.
+    /// What is wrong.
     pub what: String,
     /// How a repair handles it.
     pub remedy: Remedy,
@@ -186,7 +224,7 @@ pub struct Totals {
     pub tables: u64,
     /// Their valid bytes.
     pub table_bytes: u64,
-    /// Valid commits of the WAL.
+    /// Valid commits of the WAL that have records.
     pub commits: u64,
     /// Their records.
     pub records: u64,
@@ -214,6 +252,9 @@ pub struct Examination {
     /// The partitions that may lose records in a repair, each with the offset before which it loses
     /// nothing. If the WAL is cut, these are all.
     pub holes: BTreeMap<PartitionKey, Offset>,
+    /// The transactions that a repair hides, by partition and offset.
+    pub hidden: Vec<HiddenTransaction>,
+    transactions: BTreeMap<PartitionKey, TransactionRepairs>,
     manifest: Option<Manifest>,
     /// The leader epochs in the manifest and the tables, by partition and first offset.
     epochs: LeaderEpochs,
@@ -264,7 +305,12 @@ pub async fn bytes_to_read(dir: &Path, depth: Depth) -> u64 {
 
 /// Examines the lane in `dir` and changes nothing. Calls `see` for each finding. Unreadable bytes
 /// are a finding, like damaged ones, and do not end the examination.
-pub async fn examine(dir: &Path, depth: Depth, see: &mut dyn FnMut(LanePart)) -> Examination {
+pub async fn examine(
+    dir: &Path,
+    depth: Depth,
+    owner: &dyn LogOwner,
+    see: &mut dyn FnMut(LanePart),
+) -> Examination {
     let mut examined = Examination {
         dir: dir.to_owned(),
         depth,
@@ -272,6 +318,8 @@ pub async fn examine(dir: &Path, depth: Depth, see: &mut dyn FnMut(LanePart)) ->
         findings: Vec::new(),
         unknown: Vec::new(),
         holes: BTreeMap::new(),
+        hidden: Vec::new(),
+        transactions: BTreeMap::new(),
         manifest: None,
         epochs: LeaderEpochs::new(),
         bad: BTreeMap::new(),
@@ -316,14 +364,20 @@ pub async fn examine(dir: &Path, depth: Depth, see: &mut dyn FnMut(LanePart)) ->
                 note_hole(&mut examined.holes, lost.key, lost.start);
             }
         }
-        if let Remedy::DropTable { .. } = finding.remedy {
-            aborted::report_dropped(finding, &examined.logs);
-        }
     }
     if examined.cut.is_some() {
         for (key, end) in examined.logs.ends() {
             note_hole(&mut examined.holes, key, end);
         }
+    }
+    if !examined.is_unread() {
+        Box::pin(transactions::examine(
+            &mut examined,
+            &manifest,
+            &spans,
+            owner,
+        ))
+        .await;
     }
     examined.manifest = Some(manifest);
     examined

@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use streambus::node::examine_lane;
 use streambus_client::blocking::{Client, ClientConfig};
 use streambus_client::consumer::{ConsumerConfig, Start};
 use streambus_client::partition::TopicPartition;
 use streambus_client::producer::ProducerConfig;
 use streambus_shards::run_alone;
 use streambus_storage::PartitionKey;
-use streambus_storage::offline::{self, Depth, LanePart};
+use streambus_storage::offline::{Depth, LanePart};
 
 use crate::process::{Broker, refused};
 
@@ -67,7 +68,7 @@ fn placed(data: &Path, lanes: u16) -> BTreeMap<PartitionKey, u16> {
             LanePart::Part { key, .. } | LanePart::Record { key, .. } => keys.push(key),
             _ => {}
         };
-        let examined = run_alone(offline::examine(&dir, Depth::Everything, see)).unwrap();
+        let examined = run_alone(examine_lane(&dir, Depth::Everything, None, see)).unwrap();
         assert_eq!(examined.findings, vec![]);
         for key in keys {
             let before = placed.insert(key, lane);

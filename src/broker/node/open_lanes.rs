@@ -11,12 +11,12 @@ use streambus_broker_shard::{DiskSpace, OpenedLane, gauge, saved_producers};
 use streambus_metadata::tables::CoreMove;
 use streambus_metadata::{DiskState, FOURTH_VERSION, Image};
 use streambus_shards::{disk, now};
-use streambus_storage::offline::{self, Depth};
+use streambus_storage::offline::Depth;
 use streambus_storage::{Lane, LaneConfig, RecoveredPartition, Recovery, StorageError};
 use streambus_telemetry::WalMetrics;
 
 use super::prepare::Start;
-use super::repair::repair_at_start;
+use super::repair::{examine_lane, repair_at_start};
 
 /// Why a lane is not opened.
 enum Unopened {
@@ -155,7 +155,7 @@ async fn open_lane(
             break;
         };
         tracing::warn!(lane = number, %error, "a lane is damaged; it is repaired if other nodes lead all partitions of this one");
-        let examined = Box::pin(offline::examine(&directory, depth, &mut |_| {})).await;
+        let examined = examine_lane(&directory, depth, Some(image), &mut |_| {}).await;
         let Some(id) = examined.id() else { break };
         check_identity(start, number, id).await.map_err(refused)?;
         let network = start

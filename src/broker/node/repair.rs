@@ -4,9 +4,13 @@ use std::path::Path;
 
 use streambus_broker_config::StartRefusal;
 use streambus_broker_shard::replicas::Holes;
+use streambus_metadata::Image;
+use streambus_rules::partition::producers::Producers;
 use streambus_shards::{File, OpenOptions, disk};
-use streambus_storage::StorageError;
-use streambus_storage::offline::{self, Examination, Finding, Remedy};
+use streambus_storage::offline::{
+    self, Depth, Examination, Finding, LanePart, LogOwner, OpenTransaction, Remedy,
+};
+use streambus_storage::{PartitionKey, StorageError};
 
 use super::prepare::{REPAIRED, REPAIRED_AT_START};
 
@@ -19,6 +23,39 @@ pub enum RepairError {
     /// The lane may be repaired in part.
     #[error(transparent)]
     Lane(StorageError),
+}
+
+/// Examines a lane of a node: see [`offline::examine`]. `image` is the node's metadata, if it can
+/// be read.
+pub async fn examine_lane(
+    directory: &Path,
+    depth: Depth,
+    image: Option<&Image>,
+    see: &mut dyn FnMut(LanePart),
+) -> Examination {
+    Box::pin(offline::examine(directory, depth, &NodeLogs(image), see)).await
+}
+
+/// What a node knows about its logs.
+struct NodeLogs<'a>(Option<&'a Image>);
+
+impl LogOwner for NodeLogs<'_> {
+    fn open_transactions(&self, producers: &[u8]) -> Option<Vec<OpenTransaction>> {
+        let views = Producers::decode(producers)?.views().into_iter();
+        let open = views.filter_map(|view| {
+            Some(OpenTransaction {
+                producer_id: view.producer_id,
+                producer_epoch: view.producer_epoch,
+                first_offset: view.transaction_start?,
+            })
+        });
+        Some(open.collect())
+    }
+
+    fn is_replicated(&self, key: PartitionKey) -> bool {
+        let place = self.0.and_then(|image| image.place(key));
+        place.is_some_and(|place| place.replicas.len() > 1)
+    }
 }
 
 /// Notes in a data directory that a repair may drop records. Call this before any repair.

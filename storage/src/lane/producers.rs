@@ -28,7 +28,7 @@ pub struct ProducedBatch {
 
 impl ProducedBatch {
     /// `None` if the batch is not from an idempotent producer.
-    pub(super) fn of(header: BatchHeader, bytes: &[u8]) -> Option<ProducedBatch> {
+    pub(crate) fn of(header: BatchHeader, bytes: &[u8]) -> Option<ProducedBatch> {
         header.producer_id?;
         let is_control = header.attributes.is_control();
         let view = BatchView::split_first(bytes).ok().filter(|_| is_control);

@@ -2,22 +2,33 @@
 //!
 //! A repair ends the WAL before the damage, so their batches are lost. But it writes what they
 //! removed to the WAL again: truncations, resets, new log starts and deletions. Otherwise these
-//! records would come back.
+//! records would come back. The same commits abort the transactions whose markers may be lost.
 
 use std::collections::BTreeMap;
 
-use streambus_proto::ids::Offset;
+use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
-use streambus_shards::rng_u64;
+use streambus_proto::records::BatchView;
+use streambus_shards::{Buf, rng_u64};
 
 use super::LostRange;
 use super::logs::Logs;
 use crate::wal::WalPlace;
 use crate::wal::buffer::{BufferRoom, WalBounds, WalBuffer};
-use crate::wal::record::{BLOCK_BYTES, CommitHeader, FIRST_COMMIT_POSITION, Nonce, RecordKind};
+use crate::wal::record::{
+    BLOCK_BYTES, CommitHeader, FIRST_COMMIT_POSITION, Nonce, RecordKind, closing_commit,
+};
 
 /// The size of the commits that a repair writes: about 16,000 records each.
 const COMMIT_BYTES: usize = 1 << 20;
+
+/// A batch that a repair appends to a log.
+pub(super) struct AppendedBatch {
+    pub(super) key: PartitionKey,
+    pub(super) offset: Offset,
+    pub(super) leader_epoch: LeaderEpoch,
+    pub(super) bytes: Vec<u8>,
+}
 
 /// What these commits did to a partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -126,8 +137,14 @@ impl LaterCommits {
         })
     }
 
-    /// Writes the removals as commits that continue the WAL at `place`. Returns their bytes.
-    pub(super) fn commits(&self, nonce: Nonce, place: WalPlace) -> Vec<u8> {
+    /// Writes the removals and the `appended` batches as commits that continue the WAL at `place`,
+    /// and close it. Returns their bytes.
+    pub(super) fn commits(
+        &self,
+        nonce: Nonce,
+        place: WalPlace,
+        appended: &[AppendedBatch],
+    ) -> Vec<u8> {
         let bounds = WalBounds {
             // The file becomes as large as necessary.
             file_bytes: u64::MAX / 2 / BLOCK_BYTES as u64 * BLOCK_BYTES as u64,
@@ -141,31 +158,38 @@ impl LaterCommits {
             bytes.extend(
                 sealed
                     .into_iter()
-                    .flat_map(|commit| streambus_shards::Buf::concat(&commit.pieces).to_vec()),
+                    .flat_map(|commit| Buf::concat(&commit.pieces).to_vec()),
             );
         };
-        let mut last = None;
         for (key, kind, offset) in self.removals() {
             if wal.room_for(size_of::<i64>()) != BufferRoom::Fits {
                 seal(&mut wal);
             }
             wal.append_control(kind, key, offset);
-            last = Some((key, kind, offset));
+        }
+        for batch in appended {
+            if wal.room_for(batch.bytes.len()) != BufferRoom::Fits {
+                seal(&mut wal);
+            }
+            let view = BatchView::whole(&batch.bytes).expect("the repair has built it");
+            let place = (batch.offset, batch.leader_epoch);
+            wal.append_batch(RecordKind::ReplicaBatch, batch.key, 0, place, &view);
         }
         seal(&mut wal);
         // A later file may begin with a commit that seems to follow. If the repair is interrupted
-        // before it removes this file, a start would apply that commit. Another record, which
-        // changes nothing, prevents this.
-        while let Some((key, kind, offset)) = last
-            && self.first_of_files.contains(&next_commit(&wal))
-        {
-            wal.append_control(kind, key, offset);
-            seal(&mut wal);
+        // before it removes this file, a start would apply that commit. Another closing commit
+        // prevents this.
+        let mut next = wal.place();
+        loop {
+            bytes.extend_from_slice(&closing_commit(nonce, next, 0));
+            next.position += BLOCK_BYTES as u64;
+            next.commit_id += 1;
+            if !self
+                .first_of_files
+                .contains(&(next.commit_id, next.sequence))
+            {
+                return bytes;
+            }
         }
-        bytes
     }
-}
-
-fn next_commit(wal: &WalBuffer) -> (u64, u64) {
-    (wal.place().commit_id, wal.place().sequence)
 }

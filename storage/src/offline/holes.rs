@@ -2,15 +2,16 @@
 //!
 //! A hole is filled with batches without records, like those that Kafka's cleaner leaves. So
 //! offsets have no gaps, the log end does not move back, no offset is assigned twice, and clients
-//! skip the hole.
+//! skip the hole. Some of its offsets may get markers instead.
 
 use std::collections::BTreeMap;
 
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
-use streambus_proto::records::{BatchBuilder, Codec};
+use streambus_proto::records::{BatchBuilder, Codec, set_base_offset, set_partition_leader_epoch};
 use streambus_shards::Buf;
 
+use super::outcomes::NewMarker;
 use super::tables::Span;
 use super::{Examination, LeaderEpochs, LostRange, Remedy};
 use crate::manifest::{Manifest, PartitionEntry};
@@ -129,9 +130,35 @@ fn gaps(
     gaps
 }
 
-/// Creates batches without records for lost offsets.
-pub(super) fn fill(lost: LostRange, epochs: &LeaderEpochs) -> Vec<MemBatch> {
+/// Creates the batches for lost offsets: the `markers` among them, and empty ones for the rest.
+pub(super) fn fill_around(
+    lost: LostRange,
+    epochs: &LeaderEpochs,
+    markers: &BTreeMap<Offset, NewMarker>,
+) -> Vec<MemBatch> {
     let leader_epoch = epoch_at(epochs, lost);
+    let mut batches = Vec::new();
+    let mut rest = lost;
+    for (offset, marker) in markers.range(lost.start..lost.end) {
+        let end = *offset;
+        batches.extend(fill(LostRange { end, ..rest }, leader_epoch));
+        let mut bytes = marker.to_batch();
+        set_base_offset(&mut bytes, *offset);
+        set_partition_leader_epoch(&mut bytes, leader_epoch);
+        batches.push(MemBatch {
+            base_offset: *offset,
+            last_offset: *offset,
+            max_timestamp: -1,
+            bytes: Buf::from(bytes),
+        });
+        rest.start = offset.next();
+    }
+    batches.extend(fill(rest, leader_epoch));
+    batches
+}
+
+/// Creates batches without records for lost offsets.
+fn fill(lost: LostRange, leader_epoch: LeaderEpoch) -> Vec<MemBatch> {
     let mut batches = Vec::new();
     let mut start = lost.start;
     while start < lost.end {
@@ -244,7 +271,7 @@ mod tests {
                 end: Offset(7 + width),
             };
             let mut next = lost.start;
-            for batch in fill(lost, &LeaderEpochs::new()) {
+            for batch in fill(lost, LeaderEpoch(0)) {
                 let info = BatchHeader::read(&batch.bytes).unwrap();
                 assert_eq!((info.base_offset, info.record_count), (next, 0));
                 assert_eq!(

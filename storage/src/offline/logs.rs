@@ -3,10 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use streambus_proto::ids::Offset;
+use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
+use streambus_proto::records::BatchHeader;
 
 use super::LostRange;
+use super::transactions::transactional;
+use crate::lane::ProducedBatch;
 use crate::manifest::{Cut, Manifest, PartitionEntry, TableEntry};
 use crate::table::footer::TablePart;
 use crate::table::reader::Table;
@@ -25,6 +28,10 @@ struct Log {
     /// Whether the manifest has the log end. If not, an earlier build wrote it. Then only the
     /// tables show where the log continues in the WAL, so it needs all of them.
     knows_end: bool,
+    /// Its batches of transactions and its markers in the WAL.
+    transactional_tail: Vec<ProducedBatch>,
+    /// The leader epoch of its last batch in the WAL.
+    leader_epoch: Option<LeaderEpoch>,
 }
 
 impl Log {
@@ -36,6 +43,8 @@ impl Log {
             end: Offset(0),
             cuts: Vec::new(),
             knows_end: true,
+            transactional_tail: Vec::new(),
+            leader_epoch: None,
         }
     }
 
@@ -56,10 +65,14 @@ impl Log {
             RecordKind::Truncate => {
                 self.end = first;
                 self.need_only(Offset(0), first);
+                self.transactional_tail
+                    .retain(|batch| batch.header.base_offset < first);
             }
             RecordKind::Reset | RecordKind::DropPartition => {
                 self.end = first;
                 self.cuts.clear();
+                self.transactional_tail.clear();
+                self.leader_epoch = None;
                 self.need_only(Offset(0), Offset(0));
             }
         }
@@ -82,6 +95,8 @@ impl From<&PartitionEntry> for Log {
             end: entry.log_end.unwrap_or_default().min(cut),
             cuts: entry.cuts.clone(),
             knows_end: entry.log_end.is_some(),
+            transactional_tail: Vec::new(),
+            leader_epoch: None,
         }
     }
 }
@@ -106,6 +121,32 @@ impl Logs {
     ) {
         let log = self.0.entry(key).or_insert_with(|| Log::new(sequence));
         log.note(sequence, kind, offsets);
+    }
+
+    /// Adds the content of the batch that was just passed to [`Logs::note`].
+    pub(super) fn note_batch(&mut self, key: PartitionKey, batch: &[u8]) {
+        // A batch that did not move the log end is truncated later.
+        if let (Some(log), Some(header)) = (self.0.get_mut(&key), BatchHeader::read(batch))
+            && log.end == header.next_offset()
+        {
+            log.leader_epoch = Some(header.leader_epoch);
+            log.transactional_tail.extend(transactional(header, batch));
+        }
+    }
+
+    /// The partition's batches of transactions and its markers in the WAL.
+    pub(super) fn transactional_tail(&self, key: PartitionKey) -> &[ProducedBatch] {
+        self.0.get(&key).map_or(&[], |log| &log.transactional_tail)
+    }
+
+    /// The leader epoch of the partition's last batch in the WAL.
+    pub(super) fn last_leader_epoch(&self, key: PartitionKey) -> Option<LeaderEpoch> {
+        self.0.get(&key)?.leader_epoch
+    }
+
+    /// Whether [`Logs::end`] is exact.
+    pub(super) fn knows_end(&self, key: PartitionKey) -> bool {
+        self.0.get(&key).is_some_and(|log| log.knows_end)
     }
 
     /// All partitions with their log ends.

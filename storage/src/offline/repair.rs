@@ -8,10 +8,13 @@ use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
 use streambus_shards::{Buf, DiskError, File, OpenOptions, disk, rng_u64};
 
-use super::holes::{epoch_at, fill};
+use super::behind::AppendedBatch;
+use super::holes::{epoch_at, fill_around};
 use super::logs::Logs;
-use super::tables::{self, DamagedRange, Step, Walk, hits};
-use super::{Examination, Finding, LeaderEpochs, LostRange, Remedy, aborted, files};
+use super::outcomes::TransactionRepairs;
+use super::tables::{self, DamagedRange, Step, Walk};
+use super::transactions::{read_aborted, read_producers};
+use super::{Examination, Finding, LeaderEpochs, LostRange, Remedy, files};
 use crate::config::LaneConfig;
 use crate::error::StorageError;
 use crate::lane::name_adopted;
@@ -47,6 +50,7 @@ pub async fn repair(examined: Examination) -> Result<Vec<Finding>, StorageError>
         bad,
         logs,
         cut,
+        transactions,
         ..
     } = examined;
     let Some(manifest) = manifest else {
@@ -59,14 +63,20 @@ pub async fn repair(examined: Examination) -> Result<Vec<Finding>, StorageError>
         return Ok(Vec::new());
     };
     let floor = manifest.floor;
-    let removals = cut.map(|(place, behind)| behind.commits(Nonce(manifest.nonce), place));
-    let removals = Buf::from(removals.unwrap_or_default());
-    let holes = Holes { epochs, logs };
+    let holes = Holes {
+        epochs,
+        logs,
+        transactions,
+        unchanged: TransactionRepairs::default(),
+    };
+    let nonce = Nonce(manifest.nonce);
+    let wal_end = cut.map(|(place, behind)| behind.commits(nonce, place, &holes.appended()));
+    let wal_end = Buf::from(wal_end.unwrap_or_default());
     mend_tables(&dir, manifest, &findings, &bad, &holes).await?;
     for finding in &findings {
         match finding.remedy {
             Remedy::CutWal { epoch, position } => {
-                cut_wal(&dir, epoch, position, floor, &removals).await?;
+                cut_wal(&dir, epoch, position, floor, &wal_end).await?;
             }
             Remedy::BlankWal { epoch, position } => {
                 blank_wal(&dir, epoch, position, floor, &Buf::from(Vec::new())).await?;
@@ -84,14 +94,48 @@ pub async fn repair(examined: Examination) -> Result<Vec<Finding>, StorageError>
 struct Holes {
     epochs: LeaderEpochs,
     logs: Logs,
+    transactions: BTreeMap<PartitionKey, TransactionRepairs>,
+    /// For partitions without damage.
+    unchanged: TransactionRepairs,
 }
 
 impl Holes {
+    fn transactions(&self, key: PartitionKey) -> &TransactionRepairs {
+        self.transactions.get(&key).unwrap_or(&self.unchanged)
+    }
+
+    /// The markers that follow the logs of a WAL that is cut.
+    fn appended(&self) -> Vec<AppendedBatch> {
+        let mut batches = Vec::new();
+        for (&key, repairs) in &self.transactions {
+            let start = self.logs.end(key);
+            let in_tables = epoch_at(
+                &self.epochs,
+                LostRange {
+                    key,
+                    start,
+                    end: start,
+                },
+            );
+            let leader_epoch = self.logs.last_leader_epoch(key).unwrap_or(in_tables);
+            for (offset, marker) in (start.0..).zip(&repairs.appended) {
+                batches.push(AppendedBatch {
+                    key,
+                    offset: Offset(offset),
+                    leader_epoch,
+                    bytes: marker.to_batch(),
+                });
+            }
+        }
+        batches
+    }
+
     /// Creates batches for those lost offsets that the log still needs. None may reach past an
     /// offset where the WAL truncates the log.
     fn fill(&self, lost: LostRange) -> Vec<MemBatch> {
+        let markers = &self.transactions(lost.key).markers;
         let lost = self.logs.needed_of(lost);
-        lost.map_or_else(Vec::new, |lost| fill(lost, &self.epochs))
+        lost.map_or_else(Vec::new, |lost| fill_around(lost, &self.epochs, markers))
     }
 }
 
@@ -135,7 +179,7 @@ async fn mend_tables(
         tables.extend(kept.map(|entry| (entry.id, entry)));
     }
     for lost in disjoint(findings) {
-        let entry = fill_table(dir, &mut manifest, &lost, &holes.epochs).await?;
+        let entry = fill_table(dir, &mut manifest, &lost, holes).await?;
         tables.insert(entry.id, entry);
     }
     let new: Vec<u64> = tables
@@ -190,23 +234,26 @@ fn written_ms(manifest: &Manifest) -> Option<i64> {
     times.max().flatten()
 }
 
-/// Writes a table of batches without records.
+/// Writes a table that fills the offsets of dropped ones.
 async fn fill_table(
     dir: &Path,
     manifest: &mut Manifest,
     lost: &[LostRange],
-    epochs: &LeaderEpochs,
+    holes: &Holes,
 ) -> Result<TableEntry, StorageError> {
     let id = manifest.next_table_id;
     manifest.next_table_id += 1;
     let (nonce, config) = (Nonce(manifest.nonce), LaneConfig::default());
     let mut writer = TableWriter::create(dir, nonce, id, 1, &config).await?;
     for one in lost {
-        for batch in fill(*one, epochs) {
+        for batch in holes.fill(*one) {
             writer.push(one.key, &batch, false).await?;
         }
-        let begun = vec![(epoch_at(epochs, *one), one.start)];
+        let begun = vec![(epoch_at(&holes.epochs, *one), one.start)];
         writer.end_part(one.key, begun, None).await?;
+        let repairs = holes.transactions(one.key);
+        let aborted = repairs.aborted_list(&(one.start..one.end), Vec::new());
+        writer.add_aborted(&aborted).await?;
     }
     Ok(TableEntry {
         id,
@@ -240,6 +287,7 @@ async fn rewrite(
     let mut writer = None;
     for (part, end) in holes.logs.parts(&table, &entry) {
         let keyed = !part.filters.is_empty();
+        let repairs = holes.transactions(part.key);
         let mut walk = Walk::new(&table, part, end, bad);
         if writer.is_none() && part.bytes == 0 {
             writer = Some(TableWriter::create(dir, nonce, id, bytes, &config).await?);
@@ -249,6 +297,11 @@ async fn rewrite(
                 writer = Some(TableWriter::create(dir, nonce, id, bytes, &config).await?);
             }
             let batches = match step {
+                Step::Kept { info, .. } if repairs.erases(&info) => holes.fill(LostRange {
+                    key: part.key,
+                    start: info.base_offset,
+                    end: info.next_offset(),
+                }),
                 Step::Kept { info, at } => vec![MemBatch {
                     base_offset: info.base_offset,
                     last_offset: info.last_offset(),
@@ -266,7 +319,7 @@ async fn rewrite(
             }
         }
         if let Some(writer) = &mut writer {
-            keep_notes(&table, (part, end), bad, writer).await?;
+            keep_notes(&table, part, end, bad, repairs, writer).await?;
         }
     }
     let Some(writer) = writer else {
@@ -291,33 +344,29 @@ async fn rewrite(
     }))
 }
 
-/// Copies the valid notes of a partition. If the state of the producers is lost, opening the lane
-/// restores it from the batches. Nothing restores lost aborted transactions.
+/// Copies the valid notes of a part up to the offset `end`, and completes its aborted list. If the
+/// state of the producers is lost, opening the lane restores it from the batches.
 async fn keep_notes(
     table: &Table,
-    (part, end): (&TablePart, Offset),
+    part: &TablePart,
+    end: Offset,
     bad: &[DamagedRange],
+    repairs: &TransactionRepairs,
     writer: &mut TableWriter,
 ) -> Result<(), StorageError> {
-    let batches_end = part.position + part.bytes;
-    let state = batches_end..batches_end + u64::from(part.notes.producers_bytes);
-    let producers = if hits(bad, &state) {
-        None
-    } else {
-        table.producers(part).await?
-    };
-    let producers = producers.filter(|state| state.offset <= end);
+    let producers = read_producers(table, part, end, bad).await?;
     let mut epochs = part.epochs.clone();
     epochs.retain(|(_, start)| *start < end);
     if writer.end_part(part.key, epochs, producers).await? {
-        let mut aborted = aborted::read_valid(table, part, bad).await?;
-        aborted.retain(|one| one.last_offset < end);
+        let mut kept = read_aborted(table, part, bad).await?.entries;
+        kept.retain(|one| one.last_offset < end);
+        let aborted = repairs.aborted_list(&(part.start..end), kept);
         writer.add_aborted(&aborted).await?;
     }
     Ok(())
 }
 
-/// Ends the WAL before `position` in the file of `epoch`, and adds the commits in `removals` there.
+/// Ends the WAL before `position` in the file of `epoch`, and adds these `commits` there.
 /// Replaces this file first, and then moves the later ones to `quarantine/`. In the other order, a
 /// crash between the steps would make the damaged commit look like an incomplete last one.
 async fn cut_wal(
@@ -325,9 +374,9 @@ async fn cut_wal(
     epoch: u64,
     position: u64,
     floor: WalPlace,
-    removals: &Buf,
+    commits: &Buf,
 ) -> Result<(), StorageError> {
-    blank_wal(dir, epoch, position, floor, removals).await?;
+    blank_wal(dir, epoch, position, floor, commits).await?;
     for later in files::list(dir)?.iter().rev() {
         if matches!(later.kind, files::FileRole::Wal { epoch: other } if other > epoch) {
             quarantine(dir, &later.path).await?;

@@ -9,8 +9,8 @@ use streambus_proto::records::{BATCH_BYTES_MIN, BatchHeader};
 use streambus_shards::{Buf, disk, yield_if_needed};
 
 use super::logs::Logs;
+use super::reading;
 use super::{Depth, Examination, Finding, LanePart, LostRange, Remedy, note_epochs, note_hole};
-use super::{aborted, reading};
 use crate::error::StorageError;
 use crate::manifest::{Manifest, TableEntry};
 use crate::names;
@@ -28,8 +28,12 @@ pub(super) struct Span {
     pub(super) key: PartitionKey,
     pub(super) start: Offset,
     pub(super) end: Offset,
-    table: u64,
-    position: u64,
+    pub(super) table: u64,
+    /// The size of the table's file.
+    pub(super) file_bytes: u64,
+    /// The number of the part in the table, and its position.
+    pub(super) part: usize,
+    pub(super) position: u64,
 }
 
 /// A damaged range of a table's data.
@@ -87,6 +91,8 @@ pub(super) async fn examine(
                     start,
                     end,
                     table: entry.id,
+                    file_bytes: entry.file_bytes,
+                    part: table.footer.parts.partition_point(|other| other.key < key),
                     position: part.position,
                 });
             }
@@ -130,7 +136,7 @@ async fn examine_data(
         return Ok(());
     }
     for (part, end) in examined.logs.parts(table, entry) {
-        // Without its notes, a part would show the records of aborted transactions.
+        // Notes that a repair rebuilds may know less than those of another replica.
         let notes = part.position + part.bytes..part.position + part.stored_bytes();
         let (key, start) = (part.key, part.start);
         if hits(&bad, &notes)
@@ -148,15 +154,13 @@ async fn examine_data(
         let run = run_list
             .as_ref()
             .and_then(|list| list.within(&bad.at).first());
-        let mut finding = Finding {
+        examined.findings.push(Finding {
             file: table.path().to_owned(),
             position: run.map_or(bad.at.start, |run| run.in_file.start),
             what: bad.what(),
             remedy: Remedy::RewriteTable { id: entry.id },
             lost,
-        };
-        aborted::report_damaged(&mut finding, bad, (table, entry), &examined.logs);
-        examined.findings.push(finding);
+        });
     }
     examined.bad.insert(entry.id, bad);
     Ok(())
@@ -386,7 +390,7 @@ impl<'a> Walk<'a> {
     }
 
     /// Returns valid bytes, from memory or from the disk.
-    async fn bytes(&mut self, range: Range<u64>) -> Result<Buf, StorageError> {
+    pub(super) async fn bytes(&mut self, range: Range<u64>) -> Result<Buf, StorageError> {
         let inside = |start: u64, window: &Buf| {
             range.start >= start && range.end <= start + window.len() as u64
         };

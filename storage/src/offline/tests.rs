@@ -2,6 +2,7 @@
 //! else.
 
 mod aborted;
+mod closing;
 mod histories;
 mod unreadable;
 
@@ -14,6 +15,7 @@ use std::rc::Rc;
 use streambus_proto::ids::{LeaderEpoch, TopicId};
 use streambus_proto::partition::LogEnds;
 use streambus_proto::records::{BatchBuilder, BatchHeader, BatchView, Codec, NewRecord};
+use streambus_shards::sim::{self, Simulation};
 use streambus_shards::sync::Notify;
 use streambus_shards::{run_alone, yield_now};
 
@@ -23,7 +25,7 @@ use crate::config::LaneConfig;
 use crate::error::{AppendError, StorageError};
 use crate::lane::{Lane, ReadPlan};
 use crate::observer::{LaneObserver, Snapshot};
-use crate::samples::{batch, place};
+use crate::samples::{SoleOwner, batch, place};
 
 const PARTITIONS: i32 = 3;
 /// A memtable holds 16 commits. The last one must not be full, or a flush could empty the WAL.
@@ -177,10 +179,33 @@ async fn batches_of(lane: &Rc<Lane>, key: PartitionKey) -> Vec<Vec<u8>> {
     }
 }
 
+/// Runs `body` on a simulated machine, whose disk has the directory `/data`.
+fn simulated<T: 'static>(seed: u64, body: impl Future<Output = T> + 'static) -> T {
+    let report = sim::run(Simulation::new(seed), move |world| {
+        let host = world.add_host([10, 0, 0, 1].into());
+        world.disk(host).create_dir_all("/data");
+        world.boot(host);
+        world.spawn_on(host, body)
+    });
+    let notes = report.notes;
+    report
+        .result
+        .unwrap_or_else(|failure| panic!("seed {seed}: {failure}\n{notes:#?}"))
+}
+
+/// Flips a bit of a file on the simulated disk.
+async fn flip(path: &Path, position: usize) {
+    let mut bytes = streambus_shards::disk::read_file(path).await.unwrap();
+    bytes[position] ^= 1;
+    streambus_shards::disk::replace_file(path, bytes)
+        .await
+        .unwrap();
+}
+
 fn look(dir: &Path, depth: Depth) -> (Examination, Vec<LanePart>) {
     run_alone(async {
         let mut seen = Vec::new();
-        let examined = examine(dir, depth, &mut |one| seen.push(one)).await;
+        let examined = examine(dir, depth, &SoleOwner, &mut |one| seen.push(one)).await;
         (examined, seen)
     })
     .unwrap()
@@ -784,7 +809,13 @@ fn damage_of_any_byte_is_no_panic() {
             }
         });
         let what = format!("round {round}: {}", path.display());
-        let examined = run_alone(examine(copy.path(), Depth::Everything, &mut |_| {})).unwrap();
+        let examined = run_alone(examine(
+            copy.path(),
+            Depth::Everything,
+            &SoleOwner,
+            &mut |_| {},
+        ))
+        .unwrap();
         if examined.is_unread() {
             // Bytes that say that a later version wrote them: nothing is repaired then.
             continue;

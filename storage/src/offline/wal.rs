@@ -91,6 +91,32 @@ fn tell(need: Need, bytes: &Buf, records: &[RecordAt], see: &mut dyn FnMut(LaneP
     }
 }
 
+fn note_commit(
+    examined: &mut Examination,
+    firsts: &mut WalFirsts,
+    bytes: &[u8],
+    records: &[RecordAt],
+) {
+    examined.totals.commits += 1;
+    examined.totals.records += records.len() as u64;
+
+    for record in records {
+        let offsets = offsets(bytes, record);
+        let RecordHeader {
+            key,
+            kind,
+            sequence,
+            ..
+        } = record.header;
+        holes::note(firsts, key, kind, offsets.map(|(start, _)| start));
+        examined.logs.note(sequence, key, kind, offsets);
+        if kind.is_batch() {
+            let batch = bytes.get(record.payload.clone()).unwrap_or_default();
+            examined.logs.note_batch(key, batch);
+        }
+    }
+}
+
 fn offsets(bytes: &[u8], record: &RecordAt) -> Option<(Offset, Offset)> {
     let payload = bytes.get(record.payload.clone())?;
     match record.header.kind {
@@ -174,19 +200,9 @@ impl WalLog {
                     ends.last_epoch = need.epoch;
                     let end = need.position + bytes.len() as u64;
                     ends.by_epoch.insert(need.epoch, end);
-                    examined.totals.commits += 1;
-                    examined.totals.records += records.len() as u64;
-                    tell(need, &bytes, &records, see);
-                    for record in &records {
-                        let offsets = offsets(&bytes, record);
-                        let RecordHeader {
-                            key,
-                            kind,
-                            sequence,
-                            ..
-                        } = record.header;
-                        holes::note(firsts, key, kind, offsets.map(|(start, _)| start));
-                        examined.logs.note(sequence, key, kind, offsets);
+                    if !records.is_empty() {
+                        tell(need, &bytes, &records, see);
+                        note_commit(examined, firsts, &bytes, &records);
                     }
                 }
                 ReplayStep::Corrupt { epoch, position } => {

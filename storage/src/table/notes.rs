@@ -76,7 +76,7 @@ pub(crate) fn decode_aborted(bytes: &[u8]) -> impl Iterator<Item = AbortedTransa
 
 impl TablePart {
     /// The position of the state of the producers.
-    fn producers_range(&self) -> Range<u64> {
+    pub(crate) fn producers_range(&self) -> Range<u64> {
         let start = self.position + self.bytes;
         start..start + u64::from(self.notes.producers_bytes)
     }

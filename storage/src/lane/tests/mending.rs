@@ -8,6 +8,7 @@ use super::adopting::{bulk, load, until, verify, writing_once};
 use super::scrubbing::flip;
 use super::*;
 use crate::offline::{self, Depth};
+use crate::samples::SoleOwner;
 use crate::table::reader::Table;
 
 fn scrubbed() -> LaneConfig {
@@ -24,7 +25,7 @@ fn first_table(lane: &Lane) -> Rc<Table> {
 }
 
 async fn assert_sound(dir: &Path) {
-    let examined = offline::examine(dir, Depth::Everything, &mut |_| {}).await;
+    let examined = offline::examine(dir, Depth::Everything, &SoleOwner, &mut |_| {}).await;
     assert_eq!(examined.findings, []);
 }
 
@@ -75,7 +76,7 @@ fn a_repair_rebuilds_a_run_list_and_revives_no_cut_record() {
         lane.close().await.unwrap();
         for position in [0, 40, u64::from(list.bytes) - 1] {
             flip(&path, list.position + position).await;
-            let examined = offline::examine(&dir, Depth::Listing, &mut |_| {}).await;
+            let examined = offline::examine(&dir, Depth::Listing, &SoleOwner, &mut |_| {}).await;
             assert!(
                 examined.is_damaged() && examined.holes.is_empty(),
                 "{examined:?}"
@@ -83,7 +84,7 @@ fn a_repair_rebuilds_a_run_list_and_revives_no_cut_record() {
             flip(&path, list.position + position).await;
         }
         flip(&path, list.position + 40).await;
-        let examined = offline::examine(&dir, Depth::Everything, &mut |_| {}).await;
+        let examined = offline::examine(&dir, Depth::Everything, &SoleOwner, &mut |_| {}).await;
         assert_eq!(offline::repair(examined).await.unwrap(), []);
         assert_sound(&dir).await;
         let lane = writing_once(&dir, scrubbed()).await;

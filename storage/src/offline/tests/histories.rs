@@ -3,7 +3,6 @@
 //!
 //! `STREAMBUS_HISTORIES=2000` runs that many seeds, and `STREAMBUS_HISTORY=17` only this one.
 
-use streambus_shards::sim::{self, Simulation, World};
 use streambus_shards::{File, OpenOptions};
 
 use super::*;
@@ -136,19 +135,24 @@ impl History {
 /// The commits of the WAL: their places, whether they only have batches, and which.
 async fn commits() -> Vec<(u64, u64, bool, Vec<LostRange>)> {
     let mut commits = Vec::new();
-    examine(Path::new(DIR), Depth::Listing, &mut |one| match one {
-        LanePart::Commit {
-            epoch, position, ..
-        } => commits.push((epoch, position, true, Vec::new())),
-        LanePart::Record {
-            kind, key, offsets, ..
-        } => {
-            let (_, _, only_batches, lost) = commits.last_mut().unwrap();
-            *only_batches &= kind == "batch";
-            lost.extend(offsets.map(|(start, end)| LostRange { key, start, end }));
-        }
-        _ => {}
-    })
+    examine(
+        Path::new(DIR),
+        Depth::Listing,
+        &SoleOwner,
+        &mut |one| match one {
+            LanePart::Commit {
+                epoch, position, ..
+            } => commits.push((epoch, position, true, Vec::new())),
+            LanePart::Record {
+                kind, key, offsets, ..
+            } => {
+                let (_, _, only_batches, lost) = commits.last_mut().unwrap();
+                *only_batches &= kind == "batch";
+                lost.extend(offsets.map(|(start, end)| LostRange { key, start, end }));
+            }
+            _ => {}
+        },
+    )
     .await;
     commits
 }
@@ -229,7 +233,7 @@ async fn run(seed: u64) {
     history.lane.close().await.unwrap();
     let mut expected = std::mem::take(&mut history.expected);
     let (what, unknown) = damage(&mut history.chance).await;
-    let examined = examine(Path::new(DIR), Depth::Everything, &mut |_| {}).await;
+    let examined = examine(Path::new(DIR), Depth::Everything, &SoleOwner, &mut |_| {}).await;
     let lost: Vec<LostRange> = examined
         .findings
         .iter()
@@ -237,7 +241,7 @@ async fn run(seed: u64) {
         .collect();
     let what = format!("{what}: {:?}", examined.findings);
     assert_eq!(repair(examined).await.unwrap(), vec![], "{what}");
-    let after = examine(Path::new(DIR), Depth::Everything, &mut |_| {}).await;
+    let after = examine(Path::new(DIR), Depth::Everything, &SoleOwner, &mut |_| {}).await;
     assert_eq!(after.findings, vec![], "{what}");
     let kept = found(&what).await;
     for (at, bytes) in &kept {
@@ -280,14 +284,6 @@ fn a_repair_brings_nothing_back_and_loses_only_what_it_says() {
         None => 0..number("STREAMBUS_HISTORIES").unwrap_or(SEEDS),
     };
     for seed in seeds {
-        let report = sim::run(Simulation::new(seed), move |world: World| async move {
-            let host = world.add_host([10, 0, 0, 1].into());
-            world.disk(host).create_dir_all("/data");
-            world.boot(host);
-            world.spawn_on(host, run(seed)).await;
-        });
-        if let Err(failure) = report.result {
-            panic!("seed {seed}: {failure}\n{:#?}", report.notes);
-        }
+        simulated(seed, run(seed));
     }
 }

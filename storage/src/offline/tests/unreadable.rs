@@ -30,7 +30,7 @@ where
 }
 
 async fn seen(dir: &Path) -> Examination {
-    examine(dir, Depth::Everything, &mut |_| {}).await
+    examine(dir, Depth::Everything, &SoleOwner, &mut |_| {}).await
 }
 
 /// The lane's files with this ending, by name.
@@ -78,7 +78,7 @@ fn the_rest_of_the_wal_is_read_around_what_cannot_be() {
                     last_commit = epoch;
                 }
             };
-            examine(&dir, Depth::Listing, see).await;
+            examine(&dir, Depth::Listing, &SoleOwner, see).await;
             let files = files(&dir, ".log");
             let last = dir.join(crate::names::wal(last_commit));
             let mut behind = files.iter().filter(|path| **path > last);
