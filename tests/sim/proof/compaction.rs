@@ -72,8 +72,12 @@ impl Office {
     async fn open_and_close(&mut self, rig: &Rig, opened: usize, closed: usize) {
         let mut accountant = self.0.take().unwrap();
         let working = async move {
-            accountant.abort(opened.min(20)).await;
-            assert!(accountant.open_and_close(opened, closed).await);
+            // Compaction waits for long after a table that ends within its first transaction.
+            for _ in 0..opened.div_ceil(10) {
+                accountant.abort(2).await;
+                assert!(accountant.open_and_close(opened.min(10), 0).await);
+            }
+            assert!(accountant.open_and_close(1, closed).await);
             accountant
         };
         self.0 = Some(rig.on_client(working).await);
