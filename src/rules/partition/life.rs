@@ -181,7 +181,7 @@ pub enum TruncationCause {
 /// Who has filled a log that has not been in the ISR since it was empty.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum CopySource {
-    /// The log has been in the ISR, or was found at a start.
+    /// The log has been in the ISR, was found at a start, or has lost records.
     None,
     /// The present leader alone. It removes no tombstone while a replica is out of sync.
     PresentLeader,
@@ -278,6 +278,7 @@ impl ReplicaLife {
     /// A repair may have dropped records from this offset on.
     pub fn note_hole(&mut self, start: Offset) {
         self.hole = Some(start);
+        self.source = CopySource::None;
     }
 
     /// The log may be of an earlier assignment. It may also have missed a failback.
