@@ -14,6 +14,7 @@ use streambus_tests::cluster::{CORE_PORT, DATA_DIR, Node};
 use streambus_tests::history::ReadValue;
 use streambus_tests::planted::{BUGS, until_caught};
 
+use crate::reassignments::OF_TOPIC;
 use crate::rig::{Rig, TOPIC, clustered_with, of_releases, with_observers};
 use crate::seeds::swept;
 
@@ -311,8 +312,15 @@ fn an_operator_keeps_the_records_of_one_replica_of_three_without_losing_the_quor
         assert!(!rig.isrs().await.concat().contains(&BrokerId(2_000)));
         assert_eq!(rig.records(700).await, [(1, 60), (3, 30)]);
 
+        assert!(rig.nth(2).stop().await);
         rig.set_in_sync_min("1").await;
         rig.move_to(&[0, 2]).await;
+        for is_allowed in ["true", "false"] {
+            let unclean = "unclean.leader.election.enable";
+            rig.set((OF_TOPIC, TOPIC), unclean, is_allowed).await;
+            sleep(WAIT).await;
+        }
+        rig.all_serve().await;
         assert!(rig.nth(0).stop().await);
         sleep(WAIT).await;
         rig.elect_uncleanly_at(2).await;
@@ -429,14 +437,20 @@ fn backups_of_different_ages_that_start_together_keep_the_newest_records() {
 }
 
 #[test]
-fn only_an_old_copy_of_the_last_run_revives_deleted_keys() {
+fn no_old_copy_revives_deleted_keys() {
     // The others clean tombstones away while the node is in sync. Its copy then has the deleted
-    // records, and no replica has what deleted them. A suspect node copies the log from its start.
-    for (taken, retention_ms, revives) in [
-        (Taken::Running, "300", true),
-        (Taken::Running, "3600000", false),
-        (Taken::Stopped, "300", false),
+    // records, and no replica has what deleted them. So the node copies the log from its start.
+    for (taken, retention_ms, bug) in [
+        (Taken::Running, "300", None),
+        (Taken::Running, "3600000", None),
+        (Taken::Stopped, "300", None),
+        (
+            Taken::Running,
+            "300",
+            Some("trust-each-leader-with-tombstones"),
+        ),
     ] {
+        plant(bug);
         let configs = [
             ("cleanup.policy", "compact"),
             ("delete.retention.ms", retention_ms),
@@ -470,7 +484,7 @@ fn only_an_old_copy_of_the_last_run_revives_deleted_keys() {
         };
         // The keys are random, and not each history ends with a deleted one.
         let has_revived = (0..3).any(|seed| clustered_with(seed, 3, configs.to_vec(), scenario));
-        assert_eq!(has_revived, revives, "{retention_ms}");
+        assert_eq!(has_revived, bug.is_some(), "{retention_ms}");
     }
 }
 
