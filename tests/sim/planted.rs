@@ -5,7 +5,7 @@ use streambus_planted as planted;
 use crate::checkers::Rule;
 use crate::run::{Outcome, run_seed};
 use crate::swarm::{
-    FIRST_ACCOUNTS_SEED, FIRST_CLUSTER_SEED, compacts, decays, has_accounts, has_calm_detours,
+    FIRST_ACCOUNTS_SEED, FIRST_CLUSTER_SEED, compacts, decays, has_calm_detours, has_calm_refills,
     has_commits, has_crowd, has_members, has_race, has_share_group, has_streams_group, has_tiers,
     has_transactions, has_two_disks, is_lean, is_mixed, is_sparse, may_restore, repeats, rewinds,
     strands,
@@ -166,7 +166,7 @@ pub const BUGS: [Bug; 52] = [
         ..bug("continue-an-earlier-log", Rule::Resurrected, 100)
     },
     Bug {
-        seeds: has_accounts,
+        seeds: has_calm_refills,
         ..bug("trust-each-leader-with-tombstones", Rule::Resurrected, 200)
     },
     Bug {

@@ -60,6 +60,11 @@ pub(crate) fn has_accounts(seed: u64) -> bool {
         && upgrades_from(seed).is_none()
 }
 
+/// Whether a new replica of that topic gets the time to copy, with few other faults.
+pub(crate) fn has_calm_refills(seed: u64) -> bool {
+    has_accounts(seed) && mixes(seed, "calm refills", 30)
+}
+
 /// How often a node considers compaction, if the nodes of a seed differ in that.
 pub(crate) fn compaction_interval_ms(seed: u64, node: usize) -> Option<u64> {
     let differs = has_accounts(seed) || (seed >= FIRST_ACCOUNTS_SEED && compacts(seed));

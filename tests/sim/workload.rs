@@ -74,6 +74,7 @@ pub(crate) struct Scene {
     pub(crate) copies: Recorder,
     /// What the accounts may have, once their writer has ended.
     balances: RefCell<Balances>,
+    is_stopping_a_leader: Cell<bool>,
     /// What the share group did.
     loans: RefCell<Loans>,
     /// What the writers with conditions have got acknowledged.
@@ -210,6 +211,7 @@ pub(crate) async fn run(world: World) -> Vec<Breach> {
         recorder: Recorder::new(),
         copies: Recorder::new(),
         balances: RefCell::default(),
+        is_stopping_a_leader: Cell::new(false),
         loans: RefCell::default(),
         wins: RefCell::default(),
         tasks: RefCell::default(),
@@ -359,6 +361,7 @@ async fn act(scene: &Rc<Scene>) -> Result<(), Breach> {
     let upgrading = old_version.map(|_| upgrade::begin(scene));
     let backup = faults::run(scene).await;
     drop(upgrading);
+    accounts::await_stops(scene).await;
     finale::read_everything(scene, tasks, backup).await
 }
 

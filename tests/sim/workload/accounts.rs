@@ -12,7 +12,7 @@ use super::{CREATE_TRIES, Scene, faults};
 use crate::client::{Accountant, CallError, Client};
 use crate::cluster::NODE_PORT;
 use crate::history::Recorder;
-use crate::swarm::has_accounts;
+use crate::swarm::{compaction_interval_ms, has_accounts};
 
 pub(super) const TOPIC: &str = "accounts";
 /// The settings that all brokers share.
@@ -59,6 +59,13 @@ pub(super) fn begin(scene: &Rc<Scene>) -> Vec<Task<()>> {
     ]
 }
 
+/// Waits until no node is half stopped. The end of a seed can start only one that has ended.
+pub(super) async fn await_stops(scene: &Scene) {
+    while scene.is_stopping_a_leader.get() {
+        sleep(Duration::from_millis(10)).await;
+    }
+}
+
 async fn keep_writing(scene: Rc<Scene>, client: Rc<Client>) {
     let mut accountant = Accountant::new(client, TopicPartition::new(TOPIC, 0));
     for _ in (0..TRANSACTIONS_MAX).take_while(|_| !scene.over.get()) {
@@ -80,17 +87,27 @@ async fn keep_writing(scene: Rc<Scene>, client: Rc<Client>) {
 
 async fn keep_refilling(scene: Rc<Scene>) {
     let client = scene.connections_to(NODE_PORT);
+    // Each step may be refused, or get lost.
+    let _ = let_the_slowest_lead(&scene, &client).await;
     loop {
-        scene.pause(Duration::from_secs(3)).await;
+        sleep(scene.work.time(1_000, 4_000)).await;
         if scene.healed.get() {
             break;
         }
-        // Each step may be refused, or get lost.
         let _ = refill(&scene, &client).await;
     }
     while client.unset(CLUSTER, RATE).await.is_err() && !scene.over.get() {
         sleep(client.config().retry_pause).await;
     }
+}
+
+/// Leaves the topic on the two nodes whose compaction differs most.
+async fn let_the_slowest_lead(scene: &Scene, client: &Client) -> Result<(), CallError> {
+    let mut nodes: Vec<usize> = (0..scene.nodes.len()).collect();
+    nodes.sort_by_key(|node| compaction_interval_ms(scene.world.seed(), *node));
+    let pair = [nodes[nodes.len() - 1], nodes[0]].map(|node| i32::try_from(node).expect("a few"));
+    client.reassign_topic(TOPIC, 1, &pair, 20).await;
+    client.elect(false).await
 }
 
 /// Adds a replica slowly, and stops the leader meanwhile. With three replicas, removes one instead.
@@ -104,7 +121,8 @@ async fn refill(scene: &Scene, client: &Client) -> Result<(), CallError> {
     };
     let mut nodes: Vec<i32> = partition.replicas.iter().map(|id| id.0).collect();
     if nodes.len() > 2 {
-        nodes.remove(scene.work.count(0, nodes.len() - 1));
+        // The newest stays, so that the checkers see it.
+        nodes.remove(scene.work.count(0, nodes.len() - 2));
         return client.try_reassign(TOPIC, 1, Some(&nodes)).await;
     }
     let all = (0..).take(scene.nodes.len());
@@ -115,7 +133,9 @@ async fn refill(scene: &Scene, client: &Client) -> Result<(), CallError> {
     scene.pause(Duration::from_secs(1)).await;
     let leader = partition.leader.and_then(|id| usize::try_from(id.0).ok());
     if let Some(leader) = leader.filter(|_| !scene.healed.get()) {
+        scene.is_stopping_a_leader.set(true);
         faults::stop(&scene.nodes[leader]).await;
+        scene.is_stopping_a_leader.set(false);
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ use streambus_shards::{Task, now, sleep, spawn, timeout};
 
 use super::{Scene, decay, removal, restore};
 use crate::cluster::{DATA_DIR, Node, SECOND_DIR};
-use crate::swarm::{FaultKind, MIN_FREE_BYTES, has_calm_detours, is_mixed};
+use crate::swarm::{FaultKind, MIN_FREE_BYTES, has_calm_detours, has_calm_refills, is_mixed};
 
 /// What a panic of ours says.
 pub(crate) const PANIC: &str = "a panic that the simulator asked for";
@@ -74,7 +74,7 @@ pub(super) async fn run(scene: &Rc<Scene>) -> Option<restore::Snapshot> {
     for _ in 0..FAULTS_MAX {
         let longest = u64::try_from(scene.mix.faults.pause_max.as_nanos()).unwrap_or(u64::MAX);
         let mut pause = Duration::from_nanos(scene.trouble.between(1, longest));
-        if has_calm_detours(scene.world.seed()) {
+        if has_calm_detours(scene.world.seed()) || has_calm_refills(scene.world.seed()) {
             pause += Duration::from_secs(4);
         }
         let left = end.since(now());
