@@ -78,10 +78,13 @@ fn no_route_shows_or_changes_anything_of_another_tenant() {
         );
     }
     assert_eq!([&mut other, &mut operator].map(walk::state), before);
-    // What needs no login names the topics of the default tenant, and no others.
+    // What needs no login names no topic. An operator's scrape names those of the default tenant.
     let (_, health) = exchange(broker.admin, "GET /health", "", &Value::Null).unwrap();
     let open = format!("{}{health}", scrape(broker.admin));
-    assert!(open.contains("topic=\"secret-topic\"") && !open.contains("t/secret"));
+    assert!(!open.contains("secret"));
+    let admin = login(&broker, "admin").outside_the_api();
+    let (_, whole) = admin.text("GET /metrics", &Value::Null);
+    assert!(whole.contains("topic=\"secret-topic\"") && !whole.contains("t/secret"));
 }
 
 #[test]
