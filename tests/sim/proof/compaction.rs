@@ -72,7 +72,7 @@ impl Office {
     async fn open_and_close(&mut self, rig: &Rig, opened: usize, closed: usize) {
         let mut accountant = self.0.take().unwrap();
         let working = async move {
-            // Compaction waits for long after a table that ends within its first transaction.
+            // Tables end within some of these transactions, and compaction must go on there.
             for _ in 0..opened.div_ceil(10) {
                 accountant.abort(2).await;
                 assert!(accountant.open_and_close(opened.min(10), 0).await);
@@ -86,7 +86,7 @@ impl Office {
     /// Closes accounts, and writes on until their tombstones could be gone.
     async fn close_and_forget(&mut self, rig: &Rig, closed: usize) {
         self.open_and_close(rig, 1, closed).await;
-        for _ in 0..8 {
+        for _ in 0..12 {
             sleep(COMPACTS_WITHIN).await;
             self.open_and_close(rig, 8, 0).await;
         }

@@ -125,7 +125,7 @@ impl CleanJob {
         let (hash, dirty_start) = (KeyHash::new(lane.nonce), partition.dirty_start());
         Some(CleanJob {
             dirty_start,
-            dirty_bytes: request.dirt(partition).dirty_bytes,
+            dirty_bytes: request.unsettled_bytes(partition, request.dirt(partition)),
             request,
             identity: LogIdentity::of(partition),
             stage: CleanStage::Narrow { may_widen: true },

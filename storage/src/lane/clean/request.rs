@@ -61,10 +61,26 @@ impl CleanRequest {
 
     pub(super) fn is_due(&self, partition: &Partition) -> bool {
         let dirt = self.dirt(partition);
-        let (start, bytes) = (partition.dirty_start(), dirt.dirty_bytes);
+        let start = partition.dirty_start();
+        let bytes = self.unsettled_bytes(partition, dirt);
         let undecided = partition.undecided;
         let in_vain = undecided.is_some_and(|known| known.bars(start, bytes, now()));
         !in_vain && self.policy.is_due(dirt, self.now_ms)
+    }
+
+    /// Estimates the bytes after the last cleaning. Without a minimum lag, `dirt` also counts the
+    /// clean front of the range in which that cleaning has ended.
+    pub(super) fn unsettled_bytes(&self, partition: &Partition, dirt: Dirt) -> u64 {
+        let start = partition.dirty_start();
+        let mut ranges = self.cleanable(partition).iter();
+        let split = ranges.find(|range| range.start < start && start < range.end);
+        let Some(range) = split.filter(|_| self.policy.min_compaction_lag_ms <= 0) else {
+            return dirt.dirty_bytes;
+        };
+        // The index in memory is too coarse for this.
+        let offset_bytes = range.batch_bytes() / range.end.0.abs_diff(range.start.0);
+        let front_bytes = offset_bytes * start.0.abs_diff(range.start.0);
+        dirt.dirty_bytes.saturating_sub(front_bytes)
     }
 
     pub(super) fn dirt(&self, partition: &Partition) -> Dirt {
