@@ -403,6 +403,8 @@ fn secret_files(config: &Config) -> std::collections::BTreeSet<&String> {
         &config.security.kerberos_keytab_file,
         &config.security.delegation_token_key_file,
         &config.metrics.token_file,
+        &config.tiering.key_file,
+        &config.tracing.headers_file,
     ];
     keys.chain(others).flatten().collect()
 }

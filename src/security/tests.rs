@@ -307,7 +307,12 @@ fn unsafe_settings_are_refused_unless_allowed() {
         set_mode("", directory);
         set_mode("password", file);
         let expected = Vec::from_iter(is_refused.then_some(Severity::Refused));
-        for setting in [ADMIN, "cluster.secret_file=@password"] {
+        for setting in [
+            ADMIN,
+            "cluster.secret_file=@password",
+            "tiering.key_file=@password",
+            "tracing.headers_file=@password",
+        ] {
             assert_eq!(severities(&format!("{setting} {more}")), expected);
         }
     }
