@@ -19,6 +19,9 @@ const SECTOR_BYTES: u64 = 512;
 const WAL_HEADER_BYTES: u64 = 4_096;
 /// Each commit has whole blocks of this size.
 const BLOCK_BYTES: u64 = 4_096;
+/// The first bytes of a commit, and those that count its records.
+const COMMIT_MAGIC: &[u8] = b"SBWC";
+const RECORD_COUNT: Range<usize> = 36..40;
 /// How often the node is stopped first, so that the last commit of a lane can decay.
 const STOP_PERCENT: u64 = 30;
 
@@ -71,8 +74,11 @@ fn last_commits(scene: &Scene, node: &Node) -> Vec<(PathBuf, Range<u64>)> {
         let logs = files.filter(|path| path.parent() == Some(&lane) && is_log(path));
         let written = logs.map(|path| (path.clone(), disk.latest_durable_write(&path)));
         let (path, last_write) = written.filter(|(_, at)| *at > WAL_HEADER_BYTES).max()?;
-        // The last write is the closing commit.
-        let start = last_write - BLOCK_BYTES;
+        // The last write is the closing commit, unless the broker has failed to write one.
+        let bytes = disk.read(&path)?;
+        let block = bytes.get(usize::try_from(last_write).ok()?..)?;
+        let is_closing = block.starts_with(COMMIT_MAGIC) && block.get(RECORD_COUNT)? == [0; 4];
+        let start = last_write - if is_closing { BLOCK_BYTES } else { 0 };
         Some((path, start..start + SECTOR_BYTES))
     };
     let lanes = (0..scene.mix.node.lanes).map(|lane| node.lane_dir(lane));
