@@ -5,9 +5,7 @@ use streambus_proto::records::{
     BATCH_BYTES_MIN, set_base_offset, set_partition_leader_epoch, set_producer,
 };
 
-use crate::codec::Decoder;
-use crate::offline::{LogOwner, OpenTransaction};
-use crate::{AdoptionRules, LaneConditions, LaneConfig, PartitionKey};
+use crate::{AdoptionRules, LaneConditions, LaneConfig};
 
 /// A batch with a valid header and `payload` instead of records. Most of this crate does not read
 /// the records.
@@ -70,28 +68,5 @@ pub(crate) fn adopting(config: LaneConfig) -> LaneConfig {
         unmerged_index_bytes: 512,
         read_stride_bytes: 9 << 10,
         ..config
-    }
-}
-
-/// The owner of a lane whose partitions have one replica each. Its snapshot of the producers has
-/// the id and the first offset of each open transaction.
-pub(crate) struct SoleOwner;
-
-impl LogOwner for SoleOwner {
-    fn open_transactions(&self, producers: &[u8]) -> Option<Vec<OpenTransaction>> {
-        let mut decoder = Decoder::new(producers);
-        let mut open = Vec::new();
-        while decoder.left() > 0 {
-            open.push(OpenTransaction {
-                producer_id: ProducerId(decoder.i64().ok()?),
-                producer_epoch: ProducerEpoch(0),
-                first_offset: Offset(decoder.i64().ok()?),
-            });
-        }
-        Some(open)
-    }
-
-    fn is_replicated(&self, _: PartitionKey) -> bool {
-        false
     }
 }

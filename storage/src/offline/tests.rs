@@ -21,11 +21,12 @@ use streambus_shards::{run_alone, yield_now};
 
 use super::*;
 use crate::clean::CleanPolicy;
+use crate::codec::Decoder;
 use crate::config::LaneConfig;
 use crate::error::{AppendError, StorageError};
 use crate::lane::{Lane, ReadPlan};
 use crate::observer::{LaneObserver, Snapshot};
-use crate::samples::{SoleOwner, batch, place};
+use crate::samples::{batch, place};
 
 const PARTITIONS: i32 = 3;
 /// A memtable holds 16 commits. The last one must not be full, or a flush could empty the WAL.
@@ -67,6 +68,29 @@ impl LaneObserver for Owner {
 
     fn failed(&self, error: &StorageError) {
         *self.failed.borrow_mut() = Some(error.to_string());
+    }
+}
+
+/// The owner of a lane whose partitions have one replica each. Its snapshot of the producers has
+/// the id and the first offset of each open transaction.
+pub(crate) struct SoleOwner;
+
+impl LogOwner for SoleOwner {
+    fn open_transactions(&self, producers: &[u8]) -> Option<Vec<OpenTransaction>> {
+        let mut decoder = Decoder::new(producers);
+        let mut open = Vec::new();
+        while decoder.left() > 0 {
+            open.push(OpenTransaction {
+                producer_id: ProducerId(decoder.i64().ok()?),
+                producer_epoch: ProducerEpoch(0),
+                first_offset: Offset(decoder.i64().ok()?),
+            });
+        }
+        Some(open)
+    }
+
+    fn is_replicated(&self, _: PartitionKey) -> bool {
+        false
     }
 }
 

@@ -118,16 +118,16 @@ impl OpenTables<'_> {
 }
 
 /// A stretch of a log before its WAL.
-enum Piece<'a> {
+enum LogPiece<'a> {
     Table(&'a Span),
     Dropped(LostRange),
 }
 
-impl Piece<'_> {
+impl LogPiece<'_> {
     fn end(&self) -> Offset {
         match self {
-            Piece::Table(span) => span.end,
-            Piece::Dropped(lost) => lost.end,
+            LogPiece::Table(span) => span.end,
+            LogPiece::Dropped(lost) => lost.end,
         }
     }
 }
@@ -162,7 +162,9 @@ impl DamagedLog<'_> {
         let mut outcomes = Outcomes::default();
         let mut first_read = 0;
         for (number, piece) in pieces.iter().enumerate().take(sound).rev() {
-            let Piece::Table(span) = piece else { continue };
+            let LogPiece::Table(span) = piece else {
+                continue;
+            };
             let table = tables.get(dir, span).await?;
             if let Some((offset, open)) = self.snapshot(&table, span).await?
                 && offset == span.end
@@ -177,10 +179,10 @@ impl DamagedLog<'_> {
                 return Ok(outcomes.finish(false));
             }
             match piece {
-                Piece::Dropped(lost) => {
+                LogPiece::Dropped(lost) => {
                     outcomes.add_hole(lost.start..lost.end, &AbortedList::unknown());
                 }
-                Piece::Table(span) => {
+                LogPiece::Table(span) => {
                     let table = tables.get(dir, span).await?;
                     self.trace_part(&table, span, &mut outcomes).await?;
                 }
@@ -194,21 +196,21 @@ impl DamagedLog<'_> {
     }
 
     /// The log's parts in tables and its dropped offsets, in order.
-    fn pieces<'a>(&self, spans: &'a [Span]) -> Vec<Piece<'a>> {
+    fn pieces<'a>(&self, spans: &'a [Span]) -> Vec<LogPiece<'a>> {
         let findings = self.examined.findings.iter();
         let dropped = findings.filter(|it| matches!(it.remedy, Remedy::DropTable { .. }));
         let lost = dropped.flat_map(|finding| &finding.lost);
         let lost = lost.filter(|lost| lost.key == self.key).copied();
-        let mut pieces: Vec<Piece<'_>> = spans.iter().map(Piece::Table).collect();
-        pieces.extend(lost.map(Piece::Dropped));
-        pieces.sort_by_key(Piece::end);
+        let mut pieces: Vec<LogPiece<'_>> = spans.iter().map(LogPiece::Table).collect();
+        pieces.extend(lost.map(LogPiece::Dropped));
+        pieces.sort_by_key(LogPiece::end);
         pieces
     }
 
-    fn is_damaged(&self, piece: &Piece<'_>) -> bool {
+    fn is_damaged(&self, piece: &LogPiece<'_>) -> bool {
         match piece {
-            Piece::Table(span) => !self.damage_in(span).is_empty(),
-            Piece::Dropped(_) => true,
+            LogPiece::Table(span) => !self.damage_in(span).is_empty(),
+            LogPiece::Dropped(_) => true,
         }
     }
 

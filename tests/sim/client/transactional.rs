@@ -102,7 +102,7 @@ impl Transactional {
         Ok(())
     }
 
-    /// Writes records and waits until all are stored. Returns the lowest offset that a broker named.
+    /// Writes records and waits until all are stored. Returns their lowest known offset.
     ///
     /// # Errors
     /// [`TransactionError`].

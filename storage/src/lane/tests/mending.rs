@@ -7,8 +7,8 @@ use streambus_shards::sim::in_both_worlds;
 use super::adopting::{bulk, load, until, verify, writing_once};
 use super::scrubbing::flip;
 use super::*;
+use crate::offline::tests::SoleOwner;
 use crate::offline::{self, Depth};
-use crate::samples::SoleOwner;
 use crate::table::reader::Table;
 
 fn scrubbed() -> LaneConfig {
