@@ -7,8 +7,7 @@ use crate::run::{Outcome, run_seed};
 use crate::swarm::{
     FIRST_ACCOUNTS_SEED, FIRST_CLUSTER_SEED, compacts, decays, has_calm_detours, has_calm_refills,
     has_commits, has_crowd, has_members, has_race, has_share_group, has_streams_group, has_tiers,
-    has_transactions, has_two_disks, is_lean, is_mixed, is_sparse, may_restore, repeats, rewinds,
-    strands,
+    has_transactions, has_two_disks, is_lean, is_mixed, may_restore, repeats, rewinds, strands,
 };
 
 /// A bug in the broker's code, behind [`planted::on`].
@@ -90,7 +89,7 @@ const fn bug_of_shares(name: &'static str, breaks: Rule, within: u64) -> Bug {
 }
 
 /// Every bug that seeds must find.
-pub const BUGS: [Bug; 52] = [
+pub const BUGS: [Bug; 51] = [
     bug("acknowledge-before-sync", Rule::LostWrite, 100),
     bug("skip-wal-crc", Rule::Garbage, 400),
     bug_of_decay("skip-table-crc", Rule::Garbage, 40),
@@ -148,10 +147,6 @@ pub const BUGS: [Bug; 52] = [
     Bug {
         seeds: strands,
         ..bug("elect-without-former-replicas", Rule::LostWrite, 50)
-    },
-    Bug {
-        seeds: is_sparse,
-        ..bug("remove-a-node-with-a-last-copy", Rule::LastCopy, 200)
     },
     Bug {
         seeds: |seed| is_mixed(seed) && has_tiers(seed),

@@ -93,7 +93,7 @@ pub(crate) fn removes_a_node(seed: u64) -> bool {
 
 /// Whether such a seed has few replicas on many nodes. A node can then give up all its replicas
 /// while another one is down, so that its former replicas are needed.
-pub(crate) fn is_sparse(seed: u64) -> bool {
+fn is_sparse(seed: u64) -> bool {
     removes_a_node(seed) && !has_majority(seed) && mixes(seed, "sparse", 50)
 }
 

@@ -11,6 +11,7 @@ use streambus_proto::ids::Offset;
 use streambus_shards::sim::World;
 use streambus_shards::sleep;
 use streambus_telemetry::PartitionProblem;
+use streambus_tests::checkers::Rule;
 use streambus_tests::checkers::custody::Ledger;
 use streambus_tests::client::CallError;
 use streambus_tests::cluster::{DATA_DIR, Node};
@@ -153,6 +154,23 @@ async fn the_node_is_removed(rig: Rc<Rig>, _: SharedLedger) {
     sleep(SETTLED).await;
     remove().await.unwrap();
     rig.verify().await;
+}
+
+#[test]
+fn the_checker_finds_a_removal_that_leaves_one_copy() {
+    for (is_spared, expected) in [(false, Some(Rule::LastCopy)), (true, None)] {
+        stranded(move |rig, ledger| async move {
+            rig.cut_power(&[FORMER]);
+            if is_spared {
+                rig.start_and_await(BEHIND).await;
+                sleep(SETTLED).await;
+            }
+            let mut ledger = ledger.lock().unwrap();
+            ledger.released(rig.nth(FORMER).host().0, rig.recorder.now());
+            let found = rig.recorder.with(|history| ledger.check(history));
+            assert_eq!(found.map(|breach| breach.rule), expected);
+        });
+    }
 }
 
 #[test]
