@@ -27,7 +27,9 @@ pub(super) async fn begin(scene: &Rc<Scene>) -> Result<Option<Task<()>>, Breach>
         return Ok(None);
     }
     let (host, client) = scene.client();
-    let configs = tiers::configs(scene, &[("retention.ms", "50".to_owned())]);
+    let mut configs = tiers::configs(scene, &[("retention.ms", "50".to_owned())]);
+    // A longer local retention is refused.
+    configs.retain(|(name, _)| *name != "local.retention.ms");
     let creator = Rc::clone(&client);
     let creating = async move {
         let unwatched = Recorder::new();
