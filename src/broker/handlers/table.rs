@@ -167,8 +167,6 @@ pub(crate) const TABLE: &[Row] = table! {
     LogEvent                     0-0   STRUCTS  Free    [Login]                       InTurn services::log_event;
     DescribeHealth               0-0   STRUCTS  Request [Cluster(Describe)]           InTurn services::describe_health;
     DescribeDisks                0-0   STRUCTS  Request [Cluster(Describe)]           InTurn disks::describe_disks;
-    DescribeFormerReplicas       0-0   STRUCTS  Request [Cluster(Describe)]           InTurn cluster::describe_former_replicas;
-    AbandonBroker                0-0   STRUCTS  Request [Cluster(Alter)]              InTurn cluster::abandon_broker;
     DescribeTiers                0-0   STRUCTS  Request [Resources]                   InTurn offsets::tiers::describe_tiers;
     DescribeClients              0-0   STRUCTS  Request [Cluster(Describe)]           InTurn client_metrics::describe_clients;
     AppendAt                     0-0   STRUCTS  Writes  [Resources]                   InTurn registry::append_at;
@@ -190,6 +188,8 @@ pub(crate) const TABLE: &[Row] = table! {
     AskService                   0-0   STRUCTS  Request [Cluster(Alter)]              InTurn services::ask_service;
     ExportShareProgress          0-0   STRUCTS  Request [Resources]                   InTurn share_groups::export_progress;
     ImportShareProgress          0-0   MEMBER   Request [Resources]                   InTurn share_groups::import_progress;
+    DescribeFormerReplicas       0-0   STRUCTS  Request [Cluster(Describe)]           InTurn cluster::describe_former_replicas;
+    AbandonBroker                0-0   STRUCTS  Request [Cluster(Alter)]              InTurn cluster::abandon_broker;
 };
 
 /// All APIs that a node serves.
