@@ -100,7 +100,7 @@ pub const BUGS: [Bug; 51] = [
     bug("no-directory-sync", Rule::LostWrite, 400),
     bug("recycle-too-early", Rule::Liveness, 40),
     bug_of_decay("cut-corrupt-middle", Rule::TwoValues, 300),
-    bug_of_decay("stop-leaves-the-log-open", Rule::TwoValues, 100),
+    bug_of_decay("stop-leaves-the-log-open", Rule::HighWatermark, 100),
     bug("show-before-durable", Rule::HighWatermark, 400),
     bug("retry-at-zero", Rule::RealTimeOrder, 100),
     bug("overtake-the-line", Rule::ProducerOrder, 600),
