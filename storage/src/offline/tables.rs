@@ -270,7 +270,7 @@ async fn lost_with(
         }
         let mut walk = Walk::new(table, part, end, bad);
         while let Some(step) = walk.next().await? {
-            let Step::Lost { from, to, at } = step else {
+            let Step::Lost { from, to, at, .. } = step else {
                 continue;
             };
             let first = first_behind(bad, at.start).min(bad.len() - 1);
@@ -295,6 +295,8 @@ pub(super) enum Step {
         from: Offset,
         to: Offset,
         at: Range<u64>,
+        /// `false` if the headers of all lost batches can be read, and none is a control batch.
+        may_have_marker: bool,
     },
 }
 
@@ -338,9 +340,11 @@ impl<'a> Walk<'a> {
         let from = self.position;
         // Consecutive damaged batches are one loss. It ends at the next valid batch.
         let mut damaged = false;
+        let mut may_have_marker = false;
         while self.position < end {
             let Some(info) = self.header(end).await? else {
                 damaged = true;
+                may_have_marker = true;
                 self.position = self.entry_after_damage(end);
                 continue;
             };
@@ -355,6 +359,7 @@ impl<'a> Walk<'a> {
             }
             if hits(self.bad, &at) {
                 damaged = true;
+                may_have_marker |= info.attributes.is_control();
                 continue;
             }
             self.next = info.next_offset();
@@ -373,6 +378,7 @@ impl<'a> Walk<'a> {
             from: self.next,
             to,
             at: from..self.position,
+            may_have_marker,
         };
         self.next = to;
         Ok(Some(lost))

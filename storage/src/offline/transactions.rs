@@ -258,6 +258,11 @@ impl DamagedLog<'_> {
                         outcomes.add_batch(&batch, &list);
                     }
                 }
+                // Lost records alone leave no doubt about any outcome.
+                Step::Lost {
+                    may_have_marker: false,
+                    ..
+                } => {}
                 Step::Lost { mut from, to, .. } => {
                     if let Some((offset, open)) = snapshot.take_if(|it| it.0 < to) {
                         self.add_hole(outcomes, from, offset, &list);

@@ -316,7 +316,8 @@ fn a_damaged_list_is_rebuilt_from_the_markers() {
             rebuilt += 1;
         }
         let (findings, hidden) = repair_lane().await;
-        assert!(rebuilt > 2 && findings.len() == rebuilt, "{findings:?}");
+        let damaged = findings.iter().filter(|it| it.what.contains("checksum"));
+        assert!(rebuilt > 2 && damaged.count() == rebuilt, "{findings:?}");
         // The block with the list also has the last batches of its table.
         let is_lost = |offset: &Offset| {
             let mut lost = findings.iter().flat_map(|finding| &finding.lost);
@@ -329,7 +330,7 @@ fn a_damaged_list_is_rebuilt_from_the_markers() {
                 .map(Offset)
                 .any(|it| is_lost(&it))
         });
-        assert!(sound.len() * 2 > before.len());
+        assert!(sound.len() > rebuilt);
         for one in sound {
             let is_same = |it: &AbortedTransaction| {
                 (it.first_offset, it.last_offset) == (one.first_offset, one.last_offset)
