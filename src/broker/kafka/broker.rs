@@ -186,8 +186,11 @@ impl Broker {
             let (principal, alter) = (&conn.principal, super::access::Operation::Alter);
             let cluster = super::access::ResourceName::Cluster;
             let access = conn.access.as_ref();
-            let is_operator = conn.tenant.is_none()
-                && access.is_none_or(|access| access.allows(image, principal, alter, cluster));
+            // Rights that stem from the lack of an ACL reach no tenant.
+            let is_granted = access.is_none_or(|access| {
+                access.allows(image, principal, alter, cluster) && !access.is_open(cluster)
+            });
+            let is_operator = conn.tenant.is_none() && is_granted;
             is_operator && image.lasting_tenant(id).is_ok()
         });
         if !is_allowed {

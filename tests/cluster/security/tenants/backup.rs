@@ -63,6 +63,30 @@ fn a_backup_brings_each_tenant_back_with_what_is_its_own() {
     assert_eq!(consume(&mut site.client(&new, "b/boss"), "copy"), [b"a"]);
 }
 
+/// The ACLs that `user` sees as a visitor of the tenant `id`. `None` if the node refuses the visit.
+fn acls_of_visit(site: &Site, broker: &Broker, user: &str, id: &str) -> Option<Vec<Acl>> {
+    drop(site.client(broker, user));
+    let config = ClientConfig {
+        client_id: format!("__all_tenants@{id}"),
+        patience: std::time::Duration::ZERO,
+        ..ClientConfig::default()
+    };
+    let security = site.tls().with_login(scram(user));
+    let client = Client::connect_securely(&broker.core.to_string(), config, security);
+    client.unwrap().describe_acls(&AclFilter::default()).ok()
+}
+
+#[test]
+fn a_cluster_without_acls_makes_nobody_a_visitor() {
+    let site = Site::with_certificates(PROGRAM);
+    let open = "security.allow_everyone_if_no_acl_found=true";
+    let broker = site.start(0, &format!("{SECURED} {open}"));
+    tenant(&site, &broker, "a");
+    site.admin(&broker, &["alice"]);
+    assert_eq!(acls_of_visit(&site, &broker, "admin", "a"), Some(vec![]));
+    assert_eq!(acls_of_visit(&site, &broker, "alice", "a"), None);
+}
+
 #[test]
 fn only_an_operator_visits_a_tenant() {
     let site = Site::with_certificates(PROGRAM);
@@ -76,17 +100,7 @@ fn only_an_operator_visits_a_tenant() {
     admin
         .create_acls(&[acl("allow alice describe cluster kafka-cluster")])
         .unwrap();
-    let acls_within = |user: &str, id: &str| {
-        drop(site.client(&broker, user));
-        let config = ClientConfig {
-            client_id: format!("__all_tenants@{id}"),
-            patience: std::time::Duration::ZERO,
-            ..ClientConfig::default()
-        };
-        let security = site.tls().with_login(scram(user));
-        let client = Client::connect_securely(&broker.core.to_string(), config, security);
-        client.unwrap().describe_acls(&AclFilter::default()).ok()
-    };
+    let acls_within = |user: &str, id: &str| acls_of_visit(&site, &broker, user, id);
     assert_eq!(acls_within("admin", "a"), Some(vec![rule]));
     for (user, id) in [
         ("alice", "a"),
