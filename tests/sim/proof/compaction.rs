@@ -24,7 +24,9 @@ use crate::rig::{PARTITIONS, Rig, TOPIC, one_lane, run_rig};
 const SETTLED: Duration = Duration::from_secs(12);
 /// Enough for a few passes of compaction.
 const COMPACTS_WITHIN: Duration = Duration::from_millis(400);
-/// The lowest index under which a lane has the seal of a second log.
+/// The lowest index under which a lane has a second log.
+const SECOND_INDEX_MIN: i32 = 0x1000_0000;
+/// The same for its seal.
 const SEAL_INDEX_MIN: i32 = 0x2000_0000;
 
 /// Node 0 is the only voter, and has the internal topics. Nodes 1 and 2 have the topic, and node 3
@@ -106,6 +108,13 @@ impl Rig {
             client.read_replica(BrokerId(nth * 1_000), log).await
         };
         self.ask(reading).await.unwrap()
+    }
+
+    async fn in_sync_with_accounts(&self) -> usize {
+        let listing = async |client: Rc<Client>| client.all_topics().await;
+        let topics = self.ask(listing).await.unwrap();
+        let topic = topics.iter().find(|topic| &*topic.name == TOPIC).unwrap();
+        topic.partitions[&0].in_sync.len()
     }
 
     async fn tombstones_on(&self, nth: i32) -> usize {
@@ -200,7 +209,7 @@ fn a_disk_from_before_removed_tombstones_is_copied_again_beside_its_old_log() {
         rig.go_back_in_time(&mut office).await;
         rig.all_serve().await;
         sleep(SETTLED).await;
-        assert_eq!(rig.isr_sizes().await[0], 2);
+        assert_eq!(rig.in_sync_with_accounts().await, 2);
         rig.expect_balances(&[1, 2], &office.balances()).await;
     });
 }
@@ -236,7 +245,11 @@ fn a_sealed_second_log_outlives_a_crash_at_any_step_and_the_leader() {
             rig.nth(2).watch_lanes(Arc::new(move |_, _, lane, _| {
                 let keys = lane.partitions();
                 let is_sealed = keys.iter().any(|key| key.index >= SEAL_INDEX_MIN);
-                counted.fetch_add(is_sealed.into(), Ordering::Relaxed);
+                // The seal shows before it is durable, and follows the batches of the second log.
+                let second = keys.iter().filter(|key| key.index >= SECOND_INDEX_MIN);
+                let mut ends = second.filter_map(|key| lane.ends(*key));
+                let is_written = ends.all(|ends| ends.durable_end == ends.end);
+                counted.fetch_add((is_sealed && is_written).into(), Ordering::Relaxed);
             }));
             rig.nth(2).start();
             let sealing = async {
@@ -245,6 +258,7 @@ fn a_sealed_second_log_outlives_a_crash_at_any_step_and_the_leader() {
                 }
             };
             streambus_shards::timeout(SETTLED, sealing).await.unwrap();
+            println!("the crash comes {commits} commits after the seal");
             rig.nth(2).kill(Kill::Power);
             rig.nth(1).kill(Kill::Power);
             rig.nth(2).start();
@@ -266,7 +280,7 @@ fn health_names_a_replica_whose_two_logs_do_not_fit() {
         rig.throttle_copies("100000000").await;
         sleep(2 * SETTLED).await;
         assert_eq!(rig.troubled(PartitionProblem::NoRoomToRecopy), 1);
-        assert_eq!(rig.isr_sizes().await[0], 1);
+        assert_eq!(rig.in_sync_with_accounts().await, 1);
         disk.set_capacity("/", None);
         sleep(SETTLED).await;
         assert_eq!(rig.troubled(PartitionProblem::NoRoomToRecopy), 0);
