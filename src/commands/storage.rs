@@ -579,6 +579,9 @@ impl DirectoryReport {
             // Writing to a string can't fail.
             let _ = write!(text, "\n    lost: {partition} offsets {start} to {last}");
         }
+        if matches!(finding.remedy, Remedy::CutWal { .. }) {
+            text += "\n    lost: the records of the damaged commit, which may be the last ones of any partition in this lane";
+        }
         text + "\n    repair: " + remedy_words(finding.remedy)
     }
 

@@ -263,12 +263,17 @@ impl WalLog {
             let said = reading::unreadable(&unreadable.error);
             what = format!("{what}; byte {}: {said}", unreadable.first);
         }
+        let mut lost = behind.lost();
+        for range in &mut lost {
+            // The damaged commit has the offsets between the cut and the later commits.
+            range.start = range.start.min(examined.logs.end(range.key));
+        }
         examined.findings.push(Finding {
             file: examined.dir.join(names::wal(epoch)),
             position,
             what,
             remedy: Remedy::CutWal { epoch, position },
-            lost: behind.lost(),
+            lost,
         });
         examined.cut = Some((place, behind));
         Ok(())
