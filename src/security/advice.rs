@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use streambus_auth::Mechanism;
 use streambus_settings::Config;
-use streambus_settings::node::ListenerConfig;
+use streambus_settings::node::{AnonymousAccess, ListenerConfig};
 use streambus_settings::protection::Protection;
 use streambus_settings::security::{AuditOutput, ClientAuth};
 
@@ -208,6 +208,27 @@ fn is_anonymous_super(config: &Config) -> bool {
     names.any(|name| name == "ANONYMOUS")
 }
 
+/// Whether ACLs keep a client without a login from what nobody has granted to it.
+fn limits_strangers(config: &Config) -> bool {
+    let security = &config.security;
+    security.authorize && !is_anonymous_super(config) && !security.allow_everyone_if_no_acl_found
+}
+
+fn is_public_address(address: &str) -> bool {
+    let address = address.parse::<SocketAddr>();
+    address.is_ok_and(|it| !it.ip().to_canonical().is_loopback())
+}
+
+/// Whether `admin.anonymous` lets other machines in without a login.
+fn has_open_admin_port(config: &Config) -> bool {
+    use AnonymousAccess::{Change, Read};
+    let admin = &config.admin;
+    admin.enabled
+        && matches!(admin.anonymous, Read | Change)
+        && admin.tls_client_auth != ClientAuth::Required
+        && is_public_address(&admin.address)
+}
+
 /// Whether other machines can reach the port for nodes, directly or through a proxy.
 fn has_public_node_port(config: &Config) -> bool {
     let cluster = &config.cluster;
@@ -229,8 +250,8 @@ fn has_proof(config: &Config) -> bool {
 /// What the settings protect. `risks` are their [`risks`].
 pub(crate) fn protection(config: &Config, risks: &[Risk]) -> Protection {
     let security = &config.security;
-    let limits_anonymous = config.listeners.values().all(identifies)
-        || (security.authorize && !is_anonymous_super(config));
+    let identifies_all = config.listeners.values().all(identifies) && !has_open_admin_port(config);
+    let limits_anonymous = identifies_all || (security.authorize && !is_anonymous_super(config));
     let denies_by_default = security.authorize && !security.allow_everyone_if_no_acl_found;
     let demands_proof = has_proof(config) && config.cluster.tls_required;
     let is_unsafe = risks.iter().any(|risk| risk.severity == Severity::Refused);
@@ -324,16 +345,20 @@ fn add_node_port_risk(config: &Config, risks: &mut Risks) {
 
 fn add_http_risks(config: &Config, risks: &mut Risks) {
     let admin = &config.admin;
+    risks.warn(
+        has_open_admin_port(config) && !limits_strangers(config),
+        format!(
+            "admin.anonymous opens the records to whoever reaches the admin server at {}",
+            admin.address
+        ),
+        "remove admin.anonymous, or set security.authorize = true",
+    );
     let has_passwords = config.security.admin_user.is_some()
         || config.listeners.values().any(|one| !one.sasl.0.is_empty());
     if !has_passwords || admin.tls_cert_file.is_some() {
         return;
     }
-    let is_public = |address: &&String| {
-        address
-            .parse::<SocketAddr>()
-            .is_ok_and(|it| !it.ip().to_canonical().is_loopback())
-    };
+    let is_public = |address: &&String| is_public_address(address);
     let of_admin = Some(&admin.address).filter(|it| admin.enabled && is_public(it));
     let of_registry = config.registry.address.as_ref().filter(is_public);
     for (server, address) in [("admin server", of_admin), ("schema registry", of_registry)] {
@@ -348,13 +373,10 @@ fn add_http_risks(config: &Config, risks: &mut Risks) {
 
 fn add_listener_risks(name: &str, listener: &ListenerConfig, config: &Config, risks: &mut Risks) {
     let security = &config.security;
-    let limits_strangers = security.authorize
-        && !is_anonymous_super(config)
-        && !security.allow_everyone_if_no_acl_found;
     let is_public = !is_local(&listener.host);
     let at = format!("listener {name} at {}", listener.host);
     risks.warn(
-        is_public && !identifies(listener) && !limits_strangers,
+        is_public && !identifies(listener) && !limits_strangers(config),
         format!("{at} is open: whoever reaches it may do everything"),
         "set its sasl and security.authorize; `streambus security init` writes such settings",
     );

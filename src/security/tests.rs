@@ -87,6 +87,7 @@ impl Folder {
 }
 
 const TLS: &str = "main.tls_cert_file=@node.pem main.tls_key_file=@node.key";
+const OPEN_ADMIN: &str = "admin.address=0.0.0.0:1 admin.anonymous=change";
 const ADMIN: &str = "security.admin_user=admin security.admin_password_file=@password";
 const NODES: &str =
     "cluster.tls_cert_file=@node.pem cluster.tls_key_file=@node.key cluster.tls_ca_file=@ca.pem";
@@ -217,6 +218,8 @@ fn unsafe_combinations_are_named() {
         (format!("{guarded};User:ANONYMOUS"), &["ANONYMOUS"]),
         ("cluster.address=10.0.0.1:9".to_owned(), &["act as a node"]),
         (format!("admin.address=0.0.0.0:1 {guarded}"), &[]),
+        (OPEN_ADMIN.to_owned(), &["admin.anonymous opens"]),
+        (format!("{OPEN_ADMIN} {guarded}"), &[]),
         (
             format!("registry.address=0.0.0.0:1 main.sasl=SCRAM-SHA-256 {guarded}"),
             &["registry at 0.0.0.0:1 takes passwords"],
@@ -339,6 +342,7 @@ fn the_protection_follows_from_the_settings() {
         ),
         (public.to_owned(), &[limits, P::NEEDS_PROOF, P::UNSAFE]),
         (format!("{public} cluster.trust_network=true"), &[limits]),
+        (format!("main.sasl=PLAIN {OPEN_ADMIN}"), &[P::UNSAFE]),
         (
             format!("{secret} cluster.tls_required=false"),
             &[limits, P::NEEDS_PROOF, P::SECRET],

@@ -9,7 +9,7 @@ pub struct Protection(pub u16);
 impl Protection {
     /// Requests need ACLs.
     pub const ACLS: Protection = Protection(1);
-    /// No listener lets a client without a login do everything.
+    /// Neither a listener nor the admin server lets a client without a login get all records.
     pub const LIMITS_ANONYMOUS: Protection = Protection(1 << 1);
     /// A resource without ACLs is closed.
     pub const DENIES_BY_DEFAULT: Protection = Protection(1 << 2);
@@ -29,7 +29,7 @@ impl Protection {
         (Protection::ACLS, "security.authorize is off"),
         (
             Protection::LIMITS_ANONYMOUS,
-            "a listener lets clients without a login do everything",
+            "a listener or admin.anonymous lets clients without a login in",
         ),
         (
             Protection::DENIES_BY_DEFAULT,
