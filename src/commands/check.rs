@@ -10,6 +10,7 @@ use streambus::check::{Finding, Verdict};
 use streambus::{check, config};
 use streambus_cli::connect::connect_to_all;
 use streambus_operations::readiness::ClusterReadiness;
+use streambus_settings::Config;
 use streambus_shards::disk;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::named_cluster;
@@ -62,6 +63,7 @@ pub(crate) fn run(check: &Check) -> ExitCode {
     findings.extend(check::listeners(config));
     findings.extend(check::brokers(config, plan.cores));
     findings.extend(check::security(config));
+    findings.extend(check_scrape_token(config));
     findings.extend(super::tiering::check(config));
     findings.extend(check::settings(&loaded));
     if check.production {
@@ -125,4 +127,17 @@ fn cluster(bootstrap: &str, is_production: bool) -> Vec<Finding> {
             is_vital: true,
         }],
     }
+}
+
+/// Fails where a start would refuse `metrics.token_file`.
+fn check_scrape_token(config: &Config) -> Option<Finding> {
+    let path = config.metrics.token_file.as_deref()?;
+    let error = streambus_api::read_scrape_token(path).err()?;
+    Some(Finding {
+        name: "security",
+        verdict: Verdict::Fail,
+        found: error.to_string(),
+        remedy: Some("correct that file, or remove the setting"),
+        is_vital: true,
+    })
 }

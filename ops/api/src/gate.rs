@@ -6,7 +6,7 @@ mod denials;
 mod login;
 mod meter;
 mod rules;
-mod scrapes;
+pub(crate) mod scrapes;
 pub(crate) mod status;
 pub(crate) mod tenants;
 

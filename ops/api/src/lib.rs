@@ -46,6 +46,7 @@ use utoipa_axum::router::OpenApiRouter;
 
 use backend::Backend;
 pub use error::ApiError;
+pub use gate::scrapes::read_scrape_token;
 pub use gate::{Gate, Policy};
 use reports::memory::PlotMemory;
 pub use reports::{ReportSources, start_reporter};

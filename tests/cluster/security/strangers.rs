@@ -153,7 +153,7 @@ fn with_acls_only_a_login_or_the_token_gets_series_with_names() {
         refused.errors
     );
 
-    write_token("first-token-of-the-test\n");
+    write_token("\u{feff}first-token-of-the-test\r\n");
     let broker = site.start(0, &settings);
     let stranger = Http::to("http", &broker);
     let admin = stranger.login("admin", PASSWORD);

@@ -4,11 +4,13 @@
 //! a node that cannot check logins does not silence all alerts.
 
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
+use streambus_auth::files::read_secret;
 use streambus_auth::scram::Hash;
 use streambus_http::NameAccess;
 use streambus_proto::acl::AclOperation;
@@ -24,17 +26,19 @@ const DECIDE_WITHIN: Duration = Duration::from_secs(4);
 const TOKEN_BYTES_MIN: usize = 16;
 
 /// The token in the file `metrics.token_file`.
-fn read_token(path: &str) -> io::Result<String> {
+///
+/// # Errors
+/// What is wrong with the file, and the remedy.
+pub fn read_scrape_token(path: &str) -> io::Result<String> {
     let refused = |why: String| {
         io::Error::other(format!(
-            "metrics.token_file {path} {why}; write one line of at least {TOKEN_BYTES_MIN} random letters and digits into it"
+            "metrics.token_file: {why}; write one line of at least {TOKEN_BYTES_MIN} random letters and digits into it"
         ))
     };
-    let text =
-        std::fs::read_to_string(path).map_err(|why| refused(format!("can't be read: {why}")))?;
+    let text = read_secret(Path::new(path)).map_err(|why| refused(why.to_string()))?;
     let token = text.trim();
     if token.len() < TOKEN_BYTES_MIN || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
-        return Err(refused("has no usable token".to_owned()));
+        return Err(refused(format!("{path} has no usable token")));
     }
     Ok(token.to_owned())
 }
@@ -47,7 +51,7 @@ async fn has_token(request: &Parts, path: Option<Arc<str>>) -> bool {
     let (Some((_, sent)), Some(path)) = (bearer, path) else {
         return false;
     };
-    let Ok(Ok(token)) = tokio::task::spawn_blocking(move || read_token(&path)).await else {
+    let Ok(Ok(token)) = tokio::task::spawn_blocking(move || read_scrape_token(&path)).await else {
         return false;
     };
     // The time that a comparison of signatures takes says nothing about the token.
@@ -63,7 +67,7 @@ impl Gate {
     /// If `metrics.token_file` has no usable token.
     pub fn name_access(&self, settings: &Config) -> io::Result<Option<NameAccess>> {
         let token_file = settings.metrics.token_file.as_deref();
-        token_file.map(read_token).transpose()?;
+        token_file.map(read_scrape_token).transpose()?;
         if !self.rules.has_acls {
             return Ok(None);
         }
