@@ -229,7 +229,7 @@ pub async fn find(
         let missing = silent_seeds(&answers);
         if !missing.is_empty() && began.elapsed() >= patience {
             return Err(StartRefusal(format!(
-                "{missing} of cluster.seeds did not answer within cluster.seeds_timeout_ms={}; start all seeds, or correct the list",
+                "{missing} of cluster.seeds did not answer within cluster.seeds_timeout_ms={}; start all seeds with the same cluster.secret_file or certificate authority, or correct the list",
                 patience.as_millis()
             )));
         }
