@@ -228,8 +228,7 @@ async fn lock_and_check(
         member.may_have_new_lanes = has(JOINED) || has(REPAIRED);
         Some(member)
     } else {
-        let registered = register(opened, registration).await;
-        registered.map_err(failed)?;
+        register(opened, registration).await.map_err(failed)?;
         disks.accept_repair().await.map_err(failed)?;
         None
     };
