@@ -291,6 +291,32 @@ async fn finish_own_work(scene: &Rc<Scene>) -> Vec<Breach> {
     breaches
 }
 
+/// Creates the topics and the share group that the work of this seed needs.
+async fn create_topics(scene: &Rc<Scene>) -> Result<(), Breach> {
+    let seed = scene.world.seed();
+    let need = |is_made: bool, what: &str| {
+        let failure = || Breach::liveness(format!("{what} could not be made"));
+        is_made.then_some(()).ok_or_else(failure)
+    };
+    need(topics::create_lasting(scene).await, "topics")?;
+    if scene.mix.has_transactions {
+        need(transactions::create(scene).await, "a topic")?;
+    }
+    if has_share_group(seed) {
+        need(share_group::create(scene).await, "the share group")?;
+    }
+    if has_race(seed) {
+        need(race::create(scene).await, "a topic")?;
+    }
+    if strands(seed) {
+        need(stranding::create(scene).await, "a topic")?;
+    }
+    if has_accounts(seed) {
+        need(accounts::create(scene).await, "a topic")?;
+    }
+    Ok(())
+}
+
 async fn act(scene: &Rc<Scene>) -> Result<(), Breach> {
     let old_version = upgrades_from(scene.world.seed());
     if let Some(version) = old_version {
@@ -302,28 +328,9 @@ async fn act(scene: &Rc<Scene>) -> Result<(), Breach> {
     }
     scene.nodes.iter().for_each(Node::start);
     scene.serves().await?;
-    if !topics::create_lasting(scene).await {
-        return Err(Breach::liveness("topics could not be made".to_owned()));
-    }
-    if scene.mix.has_transactions && !transactions::create(scene).await {
-        return Err(Breach::liveness("a topic could not be made".to_owned()));
-    }
+    create_topics(scene).await?;
     let shares = has_share_group(scene.world.seed());
-    if shares && !share_group::create(scene).await {
-        return Err(Breach::liveness(
-            "the share group could not be made".to_owned(),
-        ));
-    }
-    if has_race(scene.world.seed()) && !race::create(scene).await {
-        return Err(Breach::liveness("a topic could not be made".to_owned()));
-    }
     let strands = strands(scene.world.seed());
-    if strands && !stranding::create(scene).await {
-        return Err(Breach::liveness("a topic could not be made".to_owned()));
-    }
-    if has_accounts(scene.world.seed()) && !accounts::create(scene).await {
-        return Err(Breach::liveness("a topic could not be made".to_owned()));
-    }
     let expiring = expiring::begin(scene).await?;
     let mut tasks = begin(scene);
     tasks.extend(expiring);

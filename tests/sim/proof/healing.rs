@@ -134,6 +134,8 @@ fn healing_while_several_nodes_are_away_is_found() {
 fn the_replicas_of_a_dead_disk_move_to_another_one() {
     let nodes = |world: &World| with_two_disks(Node::cluster(world, one_lane, 3));
     run_rig(0, nodes, 3, Vec::new(), |rig| async move {
+        // Another node may have answered the creation before node 0 knows the topic.
+        sleep(Duration::from_secs(1)).await;
         rig.move_to_disk(vec![0, 1, 2], SECOND).await;
         rig.write(60).await;
         rig.set((OF_BROKER, ""), HEAL, "1000").await;

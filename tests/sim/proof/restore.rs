@@ -313,7 +313,7 @@ fn an_operator_keeps_the_records_of_one_replica_of_three_without_losing_the_quor
         assert_eq!(rig.records(700).await, [(1, 60), (3, 30)]);
 
         assert!(rig.nth(2).stop().await);
-        rig.set_in_sync_min("1").await;
+        rig.set((OF_TOPIC, TOPIC), "min.insync.replicas", "1").await;
         rig.move_to(&[0, 2]).await;
         for is_allowed in ["true", "false"] {
             let unclean = "unclean.leader.election.enable";
