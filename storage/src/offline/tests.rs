@@ -769,8 +769,8 @@ fn a_cut_tells_the_commits_behind_the_damage() {
             .iter()
             .any(|one| one.key == *key && (one.start..one.end).contains(base))
     });
-    // The damaged commit's own batch is not reported, because its bytes can't be trusted.
-    assert_eq!(unrecorded.count(), 1);
+    // The damaged commit's own batch lies between the cut and the later ones.
+    assert_eq!(unrecorded.count(), 0);
     let appended = run_alone(async {
         let (lane, _) = Lane::open(dir.path(), config()).await.unwrap();
         let owner = Rc::new(Owner::default());
