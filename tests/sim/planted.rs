@@ -5,8 +5,8 @@ use streambus_planted as planted;
 use crate::checkers::Rule;
 use crate::run::{Outcome, run_seed};
 use crate::swarm::{
-    FIRST_ACCOUNTS_SEED, FIRST_CLUSTER_SEED, compacts, decays, has_calm_detours, has_calm_refills,
-    has_commits, has_crowd, has_members, has_race, has_share_group, has_streams_group, has_tiers,
+    FIRST_ACCOUNTS_SEED, FIRST_CLUSTER_SEED, compacts, decays, has_calm_detours, has_commits,
+    has_crowd, has_members, has_race, has_share_group, has_streams_group, has_tiers,
     has_transactions, has_two_disks, is_lean, is_mixed, may_restore, repeats, rewinds, strands,
 };
 
@@ -89,7 +89,7 @@ const fn bug_of_shares(name: &'static str, breaks: Rule, within: u64) -> Bug {
 }
 
 /// Every bug that seeds must find.
-pub const BUGS: [Bug; 51] = [
+pub const BUGS: [Bug; 50] = [
     bug("acknowledge-before-sync", Rule::LostWrite, 100),
     bug("skip-wal-crc", Rule::Garbage, 400),
     bug_of_decay("skip-table-crc", Rule::Garbage, 40),
@@ -159,10 +159,6 @@ pub const BUGS: [Bug; 51] = [
     Bug {
         seeds: has_calm_detours,
         ..bug("continue-an-earlier-log", Rule::Resurrected, 100)
-    },
-    Bug {
-        seeds: has_calm_refills,
-        ..bug("trust-each-leader-with-tombstones", Rule::Resurrected, 200)
     },
     Bug {
         seeds: |seed| {

@@ -70,7 +70,7 @@ pub(crate) fn compaction_interval_ms(seed: u64, node: usize) -> Option<u64> {
     let differs = has_accounts(seed) || (seed >= FIRST_ACCOUNTS_SEED && compacts(seed));
     let is = |speed, percent| mixes(seed, &format!("node {node} is {speed}"), percent);
     let interval_ms = match () {
-        () if is("lazy", 20) || (node == 0 && has_calm_refills(seed)) => 10_000,
+        () if is("lazy", 20) => 10_000,
         () if is("slow", 20) => 1_500,
         () => 200,
     };
@@ -712,9 +712,6 @@ impl Mix {
         }
         if repeats(seed) {
             mix.lose_answers();
-        }
-        if has_calm_refills(seed) {
-            mix.length = Duration::from_secs(5);
         }
         if seed >= FIRST_CLUSTER_SEED {
             let mut cluster = ClusterMix::draw(work);

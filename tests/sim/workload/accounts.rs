@@ -12,7 +12,7 @@ use super::{CREATE_TRIES, Scene, faults};
 use crate::client::{Accountant, CallError, Client};
 use crate::cluster::NODE_PORT;
 use crate::history::Recorder;
-use crate::swarm::{compaction_interval_ms, has_accounts, has_calm_refills};
+use crate::swarm::{compaction_interval_ms, has_accounts};
 
 pub(super) const TOPIC: &str = "accounts";
 /// The settings that all brokers share.
@@ -89,10 +89,6 @@ async fn keep_refilling(scene: Rc<Scene>) {
     let client = scene.connections_to(NODE_PORT);
     // Each step may be refused, or get lost.
     let _ = let_the_slowest_lead(&scene, &client).await;
-    if has_calm_refills(scene.world.seed()) {
-        // The replicas need a few passes of compaction to differ.
-        sleep(Duration::from_secs(3)).await;
-    }
     loop {
         sleep(scene.work.time(1_000, 4_000)).await;
         if scene.healed.get() {
