@@ -1,5 +1,7 @@
 //! Finds ACLs that match no request. Kafka's API stores them, and they look as if they worked.
 
+use std::net::IpAddr;
+
 use streambus_proto::acl::{
     Acl, AclFilter, AclOperation, Hosts, PatternType, Permission, ResourceType, USER_PREFIX,
     WILDCARD,
@@ -84,6 +86,8 @@ fn find_name_flaw(name: &str) -> Option<String> {
         "remove the spaces around the name, and characters that do not show"
     } else if name.ends_with('*') && name != WILDCARD {
         "users have no prefixes; name each user, or * for all"
+    } else if name.starts_with("*/") {
+        "no ACL counts in all tenants; name each tenant"
     } else if has_spaced_subject(name) {
         "the subject of a certificate has no space after its commas"
     } else {
@@ -107,7 +111,9 @@ fn has_spaced_subject(name: &str) -> bool {
 fn find_rule_flaw(acl: &Acl, name: &str) -> Option<String> {
     let kind = acl.resource_type;
     let is_prefix = acl.pattern == PatternType::Prefixed;
-    if Hosts::parse(&acl.host).is_none() {
+    // A listener takes `0.0.0.0` for every address, but no client comes from there.
+    let is_unspecified = acl.host.parse().is_ok_and(|it: IpAddr| it.is_unspecified());
+    if Hosts::parse(&acl.host).is_none() || is_unspecified {
         return Some(format!(
             "the host {:?} would match no client: give an IP address, a range such as 10.1.0.0/16, or *",
             acl.host
@@ -214,6 +220,7 @@ mod tests {
             "User:a",
             "user:a",
             "app-*",
+            "*/till",
             "CN=a, O=b",
             "CN = a, O = b",
         ] {
@@ -247,6 +254,9 @@ mod tests {
             ("*|create-tokens|user|prefixed|Us", ""),
             ("localhost|read|topic|literal|t", "no client"),
             ("10.0.0.1 |read|topic|literal|t", "no client"),
+            ("0.0.0.0|read|topic|literal|t", "no client"),
+            ("::|read|topic|literal|t", "no client"),
+            ("0.0.0.0/0|read|topic|literal|t", ""),
             ("10.0.*|read|topic|literal|t", "no client"),
             ("*|write|group|literal|g", "no request needs write"),
             ("*|read|cluster|literal|kafka-cluster", "no request needs"),
