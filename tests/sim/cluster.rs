@@ -221,7 +221,11 @@ impl Node {
             );
             let logs = lane.partitions().into_iter().filter_map(|key| {
                 let (topic, partition) = (key.topic, key.index);
-                let ends = held_ends(lane, key)?;
+                let mut ends = held_ends(lane, key)?;
+                // A seal shows before the second log is durable. Until then, the first log counts.
+                if ends.durable_end < ends.end {
+                    ends = lane.ends(key)?;
+                }
                 Some((Log { topic, partition }, ends.start..ends.durable_end))
             });
             if is_opened {
