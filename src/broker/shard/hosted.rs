@@ -209,6 +209,7 @@ impl HostedPartition {
             end: self.partition.log_end(),
             is_compacted: self.settings.cleanup_policy.compact,
             is_complete: image.is_complete(key),
+            has_freed: self.has_freed(),
         }
     }
 

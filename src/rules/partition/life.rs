@@ -105,6 +105,8 @@ pub struct ReplicaLog {
     pub is_compacted: bool,
     /// Whether the replica is in the ISR or eligible.
     pub is_complete: bool,
+    /// Whether the store has records of the partition before the local log start.
+    pub has_freed: bool,
 }
 
 /// What the metadata say about the other replicas.
@@ -500,9 +502,15 @@ impl ReplicaLife {
         if planted::on("empty-a-log-before-its-copy") {
             return FetchAction::Truncate(truncation, cause);
         }
-        if others.proof.lets_go(removed) {
+        if others.proof.lets_go(removed.clone()) {
             return FetchAction::Truncate(truncation, cause);
         }
+        // The store continues such a log, and the leader may have freed the earlier records too.
+        let truncation = if log.has_freed {
+            Truncation::To(removed.start)
+        } else {
+            truncation
+        };
         self.state = ReplicaState::Recopying(FetchStep::MustCompare, truncation);
         FetchAction::Recopy(truncation, cause)
     }
@@ -552,11 +560,14 @@ impl ReplicaLife {
     }
 
     /// The second log has each committed record. Returns what it replaces.
-    pub fn finish_recopy(&mut self) -> Truncation {
+    pub fn finish_recopy(&mut self, log_start: Offset) -> Truncation {
         let ReplicaState::Recopying(FetchStep::Fetching, truncation) = self.state else {
             panic!("{self:?} has no whole second log");
         };
         self.begin_truncation(truncation);
+        if truncation.offset() <= log_start {
+            self.is_outdated = false;
+        }
         self.source = CopySource::PresentLeader;
         truncation
     }

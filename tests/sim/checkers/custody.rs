@@ -114,9 +114,8 @@ impl Ledger {
             let unsettled = without(vec![had], &elsewhere);
             let lost = copies.fold(unsettled.clone(), without);
             let is_emptied = self.lanes[&place].get(&log).is_some_and(Range::is_empty);
-            let is_tiered = !elsewhere.is_empty();
             let mut thinned = Vec::new();
-            if is_emptied && self.expects_two_copies && self.has_second_logs && !is_tiered {
+            if is_emptied && self.expects_two_copies && self.has_second_logs {
                 thinned = self.held_twice(log).iter().fold(unsettled, without);
             }
             for (copy, ranges) in [("the last copy", lost), ("one of two copies", thinned)] {

@@ -139,7 +139,7 @@ impl LogCuts {
         hosted: &mut HostedPartition,
         key: PartitionKey,
     ) {
-        let truncation = hosted.life.finish_recopy();
+        let truncation = hosted.life.finish_recopy(hosted.partition.log_start());
         self.begin(CutJob {
             refills: true,
             ..CutJob::new(hosted, key, truncation)

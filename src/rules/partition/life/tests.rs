@@ -12,6 +12,7 @@ const LOG: ReplicaLog = ReplicaLog {
     end: Offset(50),
     is_compacted: true,
     is_complete: false,
+    has_freed: false,
 };
 const CONTINUED: SentBatches = sent(50, 50, 5);
 const ANEW: Truncation = Fully(Offset(5));
@@ -219,8 +220,24 @@ fn a_second_log_begins_where_the_first_stops_being_good() {
     ] {
         let mut life = recopying(&log);
         let is_taken = life.on_recopied_batches(None, sent) == FetchAction::Append;
-        assert_eq!(is_taken.then(|| life.finish_recopy()), replaced, "{sent:?}");
+        assert_eq!(is_taken.then(|| life.finish_recopy(LOG.start)), replaced, "{sent:?}");
     }
+}
+
+#[test]
+fn a_log_that_the_store_continues_copies_only_its_local_records_again() {
+    let freed = ReplicaLog {
+        is_compacted: false,
+        has_freed: true,
+        ..LOG
+    };
+    let mut life = comparing(came_back);
+    let action = life.on_first_batches(&freed, others(1, None), CONTINUED, || false);
+    assert_eq!(action, Recopy(To(freed.start), Cause::Outdated));
+    life.go_to(FetchStep::Comparing);
+    life.on_recopied_batches(None, sent(10, 10, 5));
+    assert_eq!(life.finish_recopy(freed.start), To(freed.start));
+    assert!(!life.has_defect(&freed));
 }
 
 #[test]
@@ -232,7 +249,7 @@ fn a_defect_lasts_until_the_second_log_has_replaced_the_first() {
     let mut interrupted = life.clone();
     interrupted.assign(AssignedRole::Follower);
     assert!(interrupted.has_defect(&LOG));
-    life.finish_recopy();
+    life.finish_recopy(LOG.start);
     life.assign(AssignedRole::Leader);
     assert!(life.is_truncating() && life.has_defect(&LOG));
     life.note_truncated(Offset(5)..Offset(5));

@@ -473,3 +473,42 @@ fn a_new_replica_copies_no_history_and_knows_the_producers() {
         &[("tier-forgets-the-producers", "appended again")],
     );
 }
+
+/// Node 1 is a former replica with records that the store lacks. It is copied again from node 0.
+async fn a_former_replica_returns(world: World, loses_the_leader: bool) {
+    let site = TieredSite::with_topic(&world).await;
+    site.set(KEEP_ALL).await;
+    site.set(("min.insync.replicas", "1")).await;
+    site.set(("follower.replication.throttled.replicas", "*")).await;
+    assert!(site.client.reassign_topic(TOPIC, 1, &[1_000, 2_000], 300).await);
+    site.upload(5).await;
+    pass(5).await;
+    site.fail("", true);
+    site.nodes[2].stop().await;
+    site.fill(0, 300, 10).await;
+    let log = site.all().await;
+    assert!(site.client.reassign_topic(TOPIC, 1, &[0, 2_000], 300).await);
+    let (cluster, rate) = ((4, ""), "follower.replication.throttled.rate");
+    site.client.set(cluster, (rate, "100000")).await.unwrap();
+    let returning = site.client.try_reassign(TOPIC, 1, Some(&[1_000, 2_000]));
+    returning.await.unwrap();
+    pass(3).await;
+    if loses_the_leader {
+        site.nodes[0].kill(Kill::Power);
+        site.nodes[2].start();
+        site.set(("unclean.leader.election.enable", "true")).await;
+    } else {
+        site.client.unset(cluster, rate).await.unwrap();
+    }
+    until("node 1 leads", async || site.leader(0).await == 1).await;
+    assert!(site.all().await == log, "records are lost");
+}
+
+#[test]
+fn a_replica_that_is_copied_again_keeps_what_the_store_lacks() {
+    proves(|world| a_former_replica_returns(world, false), &[]);
+    proves(
+        |world| a_former_replica_returns(world, true),
+        &[("empty-a-log-before-its-copy", "")],
+    );
+}

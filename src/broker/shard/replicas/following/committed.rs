@@ -65,8 +65,8 @@ impl FollowerSide {
         self.image.with(|image| {
             let is_given_up = hosted.settings().unclean_leader_election_enable
                 || hosted.mirror.state == MirrorState::Cutting;
-            // Earlier versions have no second log, and neither has a log that the store continues.
-            let has_no_choice = image.version() < SIXTH_VERSION || hosted.has_freed();
+            // Earlier versions have no second log.
+            let has_no_choice = image.version() < SIXTH_VERSION;
             let proof = match image.place(key) {
                 _ if is_given_up => Proof::GivenUp,
                 _ if has_no_choice => Proof::Leader(hosted.partition.log_end()),
