@@ -1,26 +1,26 @@
 //! `streambus storage`: lists, verifies and repairs a data directory that no broker uses.
 
+mod listing;
 mod recover_quorum;
 mod rejoin;
+mod report;
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::{Value, json};
+use serde_json::json;
 use streambus::config::choose_io;
 use streambus::control::log::{LogError, MetadataLog};
 use streambus::node::{
     Disks, METADATA_DIR, await_late_writes, examine_lane, mark_repaired, repair_lane,
 };
 use streambus_metadata::{Identity, Image};
-use streambus_proto::ids::{Offset, TopicId};
+use streambus_proto::ids::TopicId;
 use streambus_proto::inserted::Inserted;
 use streambus_shards::{DirLock, LockError, disk, run_alone};
-use streambus_storage::offline::{Depth, Examination, Finding, LanePart, Remedy};
+use streambus_storage::offline::{Depth, Examination, LanePart};
 use streambus_storage::{PartitionKey, offline};
 use streambus_terminal::Format;
 use streambus_terminal::output::print;
@@ -28,14 +28,14 @@ use streambus_terminal::progress::Progress;
 use streambus_terminal::usage::EXIT_USAGE;
 
 use super::settings::SettingFlags;
+use listing::Lines;
+use report::DirectoryReport;
 
 /// The exit code if there is damage, or if its repair failed.
 const EXIT_DAMAGED: u8 = 1;
 /// The exit code if no damage was found, but not everything could be read or printed. The same as
 /// for wrong usage.
 const EXIT_UNREAD: u8 = EXIT_USAGE;
-/// `inspect` collects its lines, and prints them when they have this size.
-const PRINT_BYTES: usize = 64 << 10;
 
 /// List, verify or repair a data directory that no broker uses.
 #[derive(FromArgs, ArgsInfo)]
@@ -446,377 +446,5 @@ fn named(topics: &BTreeMap<TopicId, String>, key: PartitionKey) -> String {
     match topics.get(&key.topic) {
         Some(topic) => format!("{topic}-{}", key.index),
         None => key.to_string(),
-    }
-}
-
-/// The result for the whole data directory.
-struct DirectoryReport {
-    /// The numbers of topics and partitions, `None` if there is no metadata yet, or why the
-    /// metadata can't be used.
-    metadata: Result<Option<(usize, usize)>, MetadataFault>,
-    /// Lanes without files that have partitions according to the metadata, with the number of those
-    /// partitions.
-    missing: Vec<(PathBuf, usize)>,
-    lanes: Vec<Examination>,
-    topics: BTreeMap<TopicId, String>,
-}
-
-impl DirectoryReport {
-    fn is_sound(&self) -> bool {
-        self.metadata.is_ok()
-            && self.missing.is_empty()
-            && self.lanes.iter().all(|lane| lane.findings.is_empty())
-    }
-
-    fn is_damaged(&self) -> bool {
-        self.metadata.as_ref().is_err_and(|fault| fault.is_damage)
-            || !self.missing.is_empty()
-            || self.lanes.iter().any(Examination::is_damaged)
-    }
-
-    fn exit_code(&self) -> u8 {
-        match (self.is_damaged(), self.is_sound()) {
-            (true, _) => EXIT_DAMAGED,
-            (false, false) => EXIT_UNREAD,
-            (false, true) => 0,
-        }
-    }
-
-    /// The number of findings outside the lanes. They can't be repaired here.
-    fn beside_lanes(&self) -> usize {
-        usize::from(self.metadata.is_err())
-    }
-
-    fn shown(&self, format: Format, note: Option<&str>) -> String {
-        match format {
-            Format::Text => {
-                let text = self.to_text();
-                note.map_or(text.clone(), |note| format!("{text}{note}\n"))
-            }
-            Format::Json => format!("{}\n", self.to_json(note)),
-        }
-    }
-
-    fn to_text(&self) -> String {
-        let mut lines = vec![match &self.metadata {
-            Ok(Some((topics, partitions))) => {
-                format!("metadata  sound: {topics} topics, {partitions} partitions")
-            }
-            Ok(None) => "metadata  none yet".to_owned(),
-            Err(MetadataFault { reason, is_damage }) => {
-                let (state, remedy) = if *is_damage {
-                    ("DAMAGED", "not possible; restore it from a backup")
-                } else {
-                    ("UNREADABLE", remedy_words(Remedy::Unread))
-                };
-                format!("metadata  {state}\n  {reason}\n    repair: {remedy}")
-            }
-        }];
-        for (lane, partitions) in &self.missing {
-            lines.push(format!(
-                "{}  MISSING, and {partitions} partitions are in it: mount it, or restore it from a backup\n    repair: create an empty lane; all records of the lane are lost",
-                lane.display()
-            ));
-        }
-        for lane in &self.lanes {
-            lines.push(lane_text(lane));
-            if lane.totals.torn_bytes > 0 {
-                lines.push(format!(
-                    "  the WAL ends with {} bytes of an incomplete commit, as after a crash; usually it was never acknowledged, and the next start removes it",
-                    lane.totals.torn_bytes
-                ));
-            }
-            if lane.is_unread() && lane.is_damaged() {
-                lines.push(
-                    "  this lane can't be repaired until all its files can be read: they may contain the batches that seem to be lost"
-                        .to_owned(),
-                );
-            }
-            lines.extend(lane.unknown.iter().map(|path| {
-                format!(
-                    "  {} does not belong to the lane; the next start moves it to quarantine/",
-                    path.display()
-                )
-            }));
-            lines.extend(
-                lane.findings
-                    .iter()
-                    .map(|finding| self.finding_text(finding)),
-            );
-            lines.extend(lane.hidden.iter().map(|hidden| {
-                format!(
-                    "  {}: the outcome of producer {}'s transaction at offsets {} to {} is lost\n    repair: hide its records from read_committed consumers",
-                    named(&self.topics, hidden.key),
-                    hidden.producer_id.0,
-                    hidden.start.0,
-                    hidden.end.0 - 1
-                )
-            }));
-        }
-        lines.join("\n") + "\n"
-    }
-
-    fn range_json(&self, key: PartitionKey, offsets: Range<Offset>) -> Value {
-        json!({
-            "topic": self.topics.get(&key.topic),
-            "topic_id": key.topic.to_string(),
-            "partition": key.index,
-            "start_offset": offsets.start.0,
-            "end_offset": offsets.end.0,
-        })
-    }
-
-    fn finding_text(&self, finding: &Finding) -> String {
-        let mut text = format!(
-            "  {} at byte {}: {}",
-            finding.file.display(),
-            finding.position,
-            finding.what
-        );
-        for lost in &finding.lost {
-            let partition = named(&self.topics, lost.key);
-            let (start, last) = (lost.start.0, lost.end.0 - 1);
-            // Writing to a string can't fail.
-            let _ = write!(text, "\n    lost: {partition} offsets {start} to {last}");
-        }
-        if matches!(finding.remedy, Remedy::CutWal { .. }) {
-            text += "\n    lost: the records of the damaged commit, which may be the last ones of any partition in this lane";
-        }
-        text + "\n    repair: " + remedy_words(finding.remedy)
-    }
-
-    fn to_json(&self, note: Option<&str>) -> Value {
-        let lanes = self.lanes.iter().map(|lane| {
-            let findings = lane.findings.iter().map(|finding| {
-                let lost = finding
-                    .lost
-                    .iter()
-                    .map(|lost| self.range_json(lost.key, lost.start..lost.end));
-                json!({
-                    "file": finding.file.display().to_string(),
-                    "position": finding.position,
-                    "what": finding.what,
-                    "repair": remedy_words(finding.remedy),
-                    "lost": lost.collect::<Vec<_>>(),
-                })
-            });
-            let hidden = lane.hidden.iter().map(|hidden| {
-                let mut range = self.range_json(hidden.key, hidden.start..hidden.end);
-                range["producer_id"] = json!(hidden.producer_id.0);
-                range
-            });
-            let unknown = lane.unknown.iter().map(|path| path.display().to_string());
-            json!({
-                "lane": lane.dir.display().to_string(),
-                "tables": lane.totals.tables,
-                "table_bytes": lane.totals.table_bytes,
-                "commits": lane.totals.commits,
-                "records": lane.totals.records,
-                "torn_bytes": lane.totals.torn_bytes,
-                "unread": lane.is_unread(),
-                "unknown_files": unknown.collect::<Vec<_>>(),
-                "findings": findings.collect::<Vec<_>>(),
-                "hidden_transactions": hidden.collect::<Vec<_>>(),
-            })
-        });
-        let missing = self
-            .missing
-            .iter()
-            .map(|(lane, _)| lane.display().to_string());
-        json!({
-            "sound": self.is_sound(),
-            "damaged": self.is_damaged(),
-            "metadata_error": self.metadata.as_ref().err().map(|fault| &fault.reason),
-            "missing_lanes": missing.collect::<Vec<_>>(),
-            "lanes": lanes.collect::<Vec<_>>(),
-            "note": note,
-        })
-    }
-}
-
-fn lane_text(lane: &Examination) -> String {
-    let state = match (lane.is_damaged(), lane.is_unread()) {
-        (true, _) => "DAMAGED",
-        (false, true) => "UNREADABLE",
-        (false, false) => "sound",
-    };
-    let totals = lane.totals;
-    let verified = match lane.depth {
-        Depth::Everything => format!("{} bytes verified", totals.table_bytes),
-        Depth::Listing => "whose data was not read".to_owned(),
-    };
-    format!(
-        "{}  {state}: {} tables, {verified}; {} commits, {} records in the WAL",
-        lane.dir.display(),
-        totals.tables,
-        totals.commits,
-        totals.records
-    )
-}
-
-fn remedy_words(remedy: Remedy) -> &'static str {
-    match remedy {
-        Remedy::RewriteTable { .. } => "rewrite the table without the lost batches",
-        Remedy::DropTable { .. } => "drop the table and all its batches",
-        Remedy::CutWal { .. } => {
-            "cut the WAL here; the damaged commit and all later ones are dropped"
-        }
-        Remedy::BlankWal { .. } => "rewrite the WAL file up to its last commit; later files stay",
-        Remedy::Quarantine => "move it to quarantine/, as the next start does",
-        Remedy::EmptyLane => {
-            "move all files of the lane to quarantine/ and create an empty lane; all its records are dropped"
-        }
-        Remedy::None => "not possible; keep a copy of the directory and ask for help",
-        Remedy::Unread => {
-            "not possible yet; run the command again as the user of the broker, with the version that wrote the data, and check the kernel log for disk errors"
-        }
-    }
-}
-
-/// Formats and prints the lines of `inspect`.
-struct Lines {
-    text: String,
-    format: Format,
-    records: bool,
-    topics: BTreeMap<TopicId, String>,
-}
-
-impl Lines {
-    fn lane(&mut self, path: &Path) {
-        let path = path.display().to_string();
-        self.push(&match self.format {
-            Format::Text => path,
-            Format::Json => json!({"kind": "lane", "path": path}).to_string(),
-        });
-    }
-
-    fn seen(&mut self, seen: LanePart) {
-        let is_record = matches!(seen, LanePart::Record { .. });
-        if matches!(seen, LanePart::Read { .. }) || (is_record && !self.records) {
-            return;
-        }
-        let line = match self.format {
-            Format::Text => self.line(seen),
-            Format::Json => self.value(seen).to_string(),
-        };
-        self.push(&line);
-    }
-
-    fn push(&mut self, line: &str) {
-        self.text += line;
-        self.text.push('\n');
-        if self.text.len() >= PRINT_BYTES {
-            self.flush();
-        }
-    }
-
-    /// Prints the collected lines. Exits without an error if the reader, for example `head`, has
-    /// closed the pipe.
-    fn flush(&mut self) {
-        match print(&std::mem::take(&mut self.text)) {
-            Ok(true) => {}
-            Ok(false) => std::process::exit(0),
-            Err(error) => {
-                eprintln!("streambus: cannot write to standard output: {error}");
-                std::process::exit(i32::from(EXIT_UNREAD));
-            }
-        }
-    }
-
-    fn line(&self, seen: LanePart) -> String {
-        match seen {
-            LanePart::Manifest {
-                generation,
-                wal_from: (epoch, byte),
-                tables,
-                partitions,
-            } => format!(
-                "  manifest {generation}: {tables} tables, {partitions} partitions, WAL from wal-{epoch:016x}.log byte {byte}"
-            ),
-            LanePart::Table { id, bytes, parts } => {
-                format!("  table-{id:016x}.tbl: {bytes} bytes, {parts} partitions")
-            }
-            LanePart::Part {
-                key,
-                offsets: (start, end),
-                bytes,
-            } => format!(
-                "    {} offsets {} to {}: {bytes} bytes",
-                named(&self.topics, key),
-                start.0,
-                end.0 - 1
-            ),
-            LanePart::Commit {
-                id,
-                epoch,
-                position,
-                bytes,
-                records,
-            } => format!(
-                "  commit {id} at wal-{epoch:016x}.log byte {position}: {bytes} bytes, {records} records"
-            ),
-            LanePart::Record {
-                sequence,
-                kind,
-                key,
-                offsets,
-                bytes,
-            } => {
-                let key = named(&self.topics, key);
-                let offsets = offsets.map_or(String::new(), |(start, end)| {
-                    format!(" offsets {} to {}", start.0, end.0.max(start.0 + 1) - 1)
-                });
-                format!("    record {sequence}: {kind} {key}{offsets}, {bytes} bytes")
-            }
-            LanePart::Read { .. } => String::new(),
-        }
-    }
-
-    fn value(&self, seen: LanePart) -> Value {
-        match seen {
-            LanePart::Manifest {
-                generation,
-                wal_from: (epoch, byte),
-                tables,
-                partitions,
-            } => json!({
-                "kind": "manifest", "generation": generation, "wal_epoch": epoch, "wal_position": byte,
-                "tables": tables, "partitions": partitions,
-            }),
-            LanePart::Table { id, bytes, parts } => {
-                json!({"kind": "table", "id": id, "bytes": bytes, "partitions": parts})
-            }
-            LanePart::Part {
-                key,
-                offsets: (start, end),
-                bytes,
-            } => json!({
-                "kind": "part", "topic": self.topics.get(&key.topic), "topic_id": key.topic.to_string(),
-                "partition": key.index, "start_offset": start.0, "end_offset": end.0, "bytes": bytes,
-            }),
-            LanePart::Commit {
-                id,
-                epoch,
-                position,
-                bytes,
-                records,
-            } => json!({
-                "kind": "commit", "id": id, "wal_epoch": epoch, "position": position, "bytes": bytes,
-                "records": records,
-            }),
-            LanePart::Record {
-                sequence,
-                kind,
-                key,
-                offsets,
-                bytes,
-            } => json!({
-                "kind": "record", "sequence": sequence, "record": kind,
-                "topic": self.topics.get(&key.topic), "topic_id": key.topic.to_string(),
-                "partition": key.index, "start_offset": offsets.map(|(start, _)| start.0),
-                "end_offset": offsets.map(|(_, end)| end.0), "bytes": bytes,
-            }),
-            LanePart::Read { .. } => Value::Null,
-        }
     }
 }
