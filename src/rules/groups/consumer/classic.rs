@@ -42,7 +42,7 @@ impl ConsumerGroup {
             Ok(said) => said,
             Err(error) => return refused(error, &request.member_id),
         };
-        let sender = match self.joiner(caller, request) {
+        let sender = match self.joiner(caller, request, !said.owned.is_empty()) {
             Ok(sender) => sender,
             Err((error, id)) => return refused(error, &id),
         };
@@ -125,10 +125,15 @@ impl ConsumerGroup {
 
     /// Finds or creates the member of a classic client. An error includes the member id for the
     /// response.
+    ///
+    /// The group does not remember the ids that it has offered. An unknown id with partitions is
+    /// that of a removed member, which must learn that it has lost them. So a client that has
+    /// partitions and no id enters at once, without an offer.
     fn joiner(
         &self,
         caller: &Caller<'_>,
         request: &JoinGroupRequest<'_>,
+        has_partitions: bool,
     ) -> Result<Sender, (ErrorCode, MemberId)> {
         let id = &*request.member_id;
         let known = self.members.get_key_value(id).map(|(id, _)| id);
@@ -136,6 +141,8 @@ impl ConsumerGroup {
             let new = || new_member_id(caller.client_id, caller.random);
             return match known {
                 Some(id) => Ok(Sender::Known(id.clone())),
+                None if has_partitions && id.is_empty() => Ok(Sender::New(new())),
+                None if has_partitions => Err((ErrorCode::UnknownMemberId, id.into())),
                 None if !id.is_empty() => Ok(Sender::New(id.into())),
                 None if caller.version >= ID_REQUIRED_FROM => {
                     Err((ErrorCode::MemberIdRequired, new()))

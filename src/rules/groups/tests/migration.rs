@@ -144,6 +144,26 @@ fn classic_members_live_in_a_consumer_group() {
 }
 
 #[test]
+fn a_removed_classic_member_learns_that_it_has_lost_its_partitions() {
+    // Version 1 of the subscription, with partition 0 of `a` as its own.
+    let metadata = "\0\x01\0\0\0\x01\0\x01a\0\0\0\0\0\0\0\x01\0\x01a\0\0\0\x01\0\0\0\0";
+    let mut stage = stage(MigrationPolicy::Bidirectional);
+    stage.accepted(Beat::joining("one", &["a"]));
+    let (id, joined) = enter(&mut stage, CLASSIC);
+    assert_eq!(stage.joined(joined).error_code, 0);
+    stage.pass(11_000);
+    // An old client keeps its partitions after the error, and must still get in.
+    for (member, expected) in [(&*id, ErrorCode::UnknownMemberId), ("", ErrorCode::None)] {
+        let joined = stage.join(MemberJoin {
+            member,
+            metadata,
+            ..CLASSIC
+        });
+        assert_eq!(stage.joined(joined).error_code, expected.code());
+    }
+}
+
+#[test]
 fn a_group_changes_over_and_back_with_its_members() {
     // Proves upgrade and downgrade: no member loses a partition before another member needs it, and
     // the log records the group's type at each point.

@@ -220,7 +220,11 @@ fn a_second_log_begins_where_the_first_stops_being_good() {
     ] {
         let mut life = recopying(&log);
         let is_taken = life.on_recopied_batches(None, sent) == FetchAction::Append;
-        assert_eq!(is_taken.then(|| life.finish_recopy(LOG.start)), replaced, "{sent:?}");
+        assert_eq!(
+            is_taken.then(|| life.finish_recopy(LOG.start)),
+            replaced,
+            "{sent:?}"
+        );
     }
 }
 
