@@ -5,9 +5,10 @@ use streambus_planted as planted;
 use crate::checkers::Rule;
 use crate::run::{Outcome, run_seed};
 use crate::swarm::{
-    FIRST_ACCOUNTS_SEED, FIRST_CLUSTER_SEED, compacts, decays, has_calm_detours, has_commits,
-    has_crowd, has_members, has_race, has_share_group, has_streams_group, has_tiers,
-    has_transactions, has_two_disks, is_lean, is_mixed, may_restore, repeats, rewinds, strands,
+    FIRST_CLUSTER_SEED, compacts, decays, has_calm_detours, has_commits, has_crowd,
+    has_late_refill, has_members, has_race, has_share_group, has_streams_group, has_tiers,
+    has_transactions, has_two_disks, is_lean, is_mixed, may_restore, repeats, restores_one_of_two,
+    rewinds, strands,
 };
 
 /// A bug in the broker's code, behind [`planted::on`].
@@ -89,7 +90,7 @@ const fn bug_of_shares(name: &'static str, breaks: Rule, within: u64) -> Bug {
 }
 
 /// Every bug that seeds must find.
-pub const BUGS: [Bug; 50] = [
+pub const BUGS: [Bug; 51] = [
     bug("acknowledge-before-sync", Rule::LostWrite, 100),
     bug("skip-wal-crc", Rule::Garbage, 400),
     bug_of_decay("skip-table-crc", Rule::Garbage, 40),
@@ -161,10 +162,12 @@ pub const BUGS: [Bug; 50] = [
         ..bug("continue-an-earlier-log", Rule::Resurrected, 100)
     },
     Bug {
-        seeds: |seed| {
-            seed >= FIRST_ACCOUNTS_SEED && compacts(seed) && is_lean(seed) && decays(seed)
-        },
-        ..bug("empty-a-log-before-its-copy", Rule::LastCopy, 200)
+        seeds: has_late_refill,
+        ..bug("trust-each-leader-with-tombstones", Rule::Resurrected, 100)
+    },
+    Bug {
+        seeds: restores_one_of_two,
+        ..bug("empty-a-log-before-its-copy", Rule::LastCopy, 50)
     },
     Bug {
         seeds: has_race,

@@ -61,6 +61,7 @@ impl ClusterMix {
             self.replicas = 2;
             self.in_sync_min = 1;
         }
+        let has_pairs = is_lean(seed) || restores_one_of_two(seed);
         ClusterMix {
             nodes,
             voters: if nodes == 5 && mixes(seed, "voters", 50) {
@@ -75,8 +76,8 @@ impl ClusterMix {
             },
             heals: mixes(seed, "healing", 30),
             has_snapshots: has_snapshots(seed),
-            replicas: if is_lean(seed) { 2 } else { self.replicas },
-            in_sync_min: if is_lean(seed) { 2 } else { self.in_sync_min },
+            replicas: if has_pairs { 2 } else { self.replicas },
+            in_sync_min: if has_pairs { 2 } else { self.in_sync_min },
             ..self
         }
     }
@@ -460,7 +461,8 @@ impl Mix {
                 mix.faults
                     .kinds
                     .extend(is_lean(seed).then_some(FaultKind::Wipe));
-            } else if has_two_disks(seed) {
+            }
+            if (has_two_disks(seed) && !is_mixed(seed)) || restores_one_of_two(seed) {
                 mix.faults.kinds.retain(|kind| *kind != FaultKind::Wipe);
             }
             // Only one disk may lose records, and only if another one has each committed record.

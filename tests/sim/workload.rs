@@ -335,6 +335,7 @@ async fn act(scene: &Rc<Scene>) -> Result<(), Breach> {
     let mut tasks = begin(scene);
     tasks.extend(expiring);
     tasks.extend(accounts::begin(scene));
+    accounts::await_late_refill(scene).await;
     tasks.extend(strands.then(|| stranding::begin(scene)));
     tasks.extend(race::begin(scene).chain(tasks::begin(scene)));
     for id in share_group::MEMBERS.into_iter().filter(|_| shares) {

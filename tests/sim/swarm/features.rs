@@ -58,12 +58,31 @@ pub(crate) fn has_calm_refills(seed: u64) -> bool {
     has_accounts(seed) && mixes(seed, "calm refills", 30)
 }
 
+/// From this seed on, some seeds give replicas the time to differ. Kept seeds are below it.
+const FIRST_PATIENT_SEED: u64 = 12_200_000;
+
+/// Whether such a seed has a lazy node and one late refill, and no other command moves that topic.
+/// Replicas keep their tombstones during a move, and a later refill could remove the new replica.
+pub(crate) fn has_late_refill(seed: u64) -> bool {
+    seed >= FIRST_PATIENT_SEED && has_calm_refills(seed)
+}
+
+/// Whether compacted topics have two replicas, and the disk of one goes back in time. Its log is
+/// then one of two copies, and must be copied again.
+pub(crate) fn restores_one_of_two(seed: u64) -> bool {
+    seed >= FIRST_PATIENT_SEED
+        && forgets_quickly(seed)
+        && may_restore(seed)
+        && is_late_and_durable(seed)
+        && !(is_lean(seed) || removes_a_node(seed) || has_majority(seed))
+}
+
 /// How often a node considers compaction, if the nodes of a seed differ in that.
 pub(crate) fn compaction_interval_ms(seed: u64, node: usize) -> Option<u64> {
     let differs = has_accounts(seed) || (seed >= FIRST_ACCOUNTS_SEED && compacts(seed));
     let is = |speed, percent| mixes(seed, &format!("node {node} is {speed}"), percent);
     let interval_ms = match () {
-        () if is("lazy", 20) => 10_000,
+        () if is("lazy", 20) || (node == 0 && has_late_refill(seed)) => 10_000,
         () if is("slow", 20) => 1_500,
         () => 200,
     };

@@ -5,14 +5,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_client::partition::TopicPartition;
-use streambus_client::router::Partition;
+use streambus_client::router::{Partition, Topic};
 use streambus_shards::{Task, sleep};
 
 use super::{CREATE_TRIES, Scene, faults};
 use crate::client::{Accountant, CallError, Client};
 use crate::cluster::NODE_PORT;
 use crate::history::Recorder;
-use crate::swarm::{compaction_interval_ms, has_accounts};
+use crate::swarm::{compaction_interval_ms, has_accounts, has_late_refill};
 
 pub(super) const TOPIC: &str = "accounts";
 /// The settings that all brokers share.
@@ -59,6 +59,20 @@ pub(super) fn begin(scene: &Rc<Scene>) -> Vec<Task<()>> {
     ]
 }
 
+/// Lets a late refill begin before the faults and commands do. Nearly each of them takes a replica
+/// out of the ISR, and then no replica removes a tombstone.
+pub(super) async fn await_late_refill(scene: &Scene) {
+    if has_late_refill(scene.world.seed()) {
+        sleep(Duration::from_secs(6)).await;
+        await_stops(scene).await;
+    }
+}
+
+/// Whether other tasks may move a topic.
+pub(super) fn may_be_moved(scene: &Scene, topic: &Topic) -> bool {
+    &*topic.name != TOPIC || !has_late_refill(scene.world.seed())
+}
+
 /// Waits until no node is half stopped. The end of a seed can start only one that has ended.
 pub(super) async fn await_stops(scene: &Scene) {
     while scene.is_stopping_a_leader.get() {
@@ -89,12 +103,18 @@ async fn keep_refilling(scene: Rc<Scene>) {
     let client = scene.connections_to(NODE_PORT);
     // Each step may be refused, or get lost.
     let _ = let_the_slowest_lead(&scene, &client).await;
-    loop {
-        sleep(scene.work.time(1_000, 4_000)).await;
-        if scene.healed.get() {
-            break;
-        }
+    if has_late_refill(scene.world.seed()) {
+        // The lazy leader first compacts after 10 s. Its follower has removed tombstones before.
+        sleep(scene.work.time(2_500, 5_000)).await;
         let _ = refill(&scene, &client).await;
+    } else {
+        loop {
+            sleep(scene.work.time(1_000, 4_000)).await;
+            if scene.healed.get() {
+                break;
+            }
+            let _ = refill(&scene, &client).await;
+        }
     }
     while client.unset(CLUSTER, RATE).await.is_err() && !scene.over.get() {
         sleep(client.config().retry_pause).await;

@@ -10,7 +10,7 @@ use streambus_proto::ids::BrokerId;
 use streambus_shards::sim::Kill;
 use streambus_shards::{sleep, timeout};
 
-use super::{Scene, faults, removal};
+use super::{Scene, accounts, faults, removal};
 use crate::client::{CallError, Client};
 use crate::cluster::{DATA_DIR, NODE_PORT, Node, SECOND_DIR};
 use crate::commands::{DRAWN, Operation};
@@ -59,6 +59,7 @@ pub(super) async fn run(scene: Rc<Scene>) {
         if scene.healed.get() {
             break;
         }
+        topics.retain(|topic| accounts::may_be_moved(&scene, topic));
         let is_urgent = scene.nodes.iter().any(Node::has_failed_disk) && scene.work.percent(60);
         let operation = if is_urgent {
             Operation::Drain

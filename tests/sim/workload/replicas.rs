@@ -25,7 +25,8 @@ pub(super) async fn keep_reassigning(scene: Rc<Scene>, pause: Duration) {
     let of_cores = scene.connections_to(CORE_PORT);
     while !scene.healed.get() {
         scene.pause(pause).await;
-        let topics = client.all_topics().await.unwrap_or_default();
+        let mut topics = client.all_topics().await.unwrap_or_default();
+        topics.retain(|topic| accounts::may_be_moved(&scene, topic));
         if topics.is_empty() {
             continue;
         }

@@ -479,8 +479,13 @@ async fn a_former_replica_returns(world: World, loses_the_leader: bool) {
     let site = TieredSite::with_topic(&world).await;
     site.set(KEEP_ALL).await;
     site.set(("min.insync.replicas", "1")).await;
-    site.set(("follower.replication.throttled.replicas", "*")).await;
-    assert!(site.client.reassign_topic(TOPIC, 1, &[1_000, 2_000], 300).await);
+    site.set(("follower.replication.throttled.replicas", "*"))
+        .await;
+    assert!(
+        site.client
+            .reassign_topic(TOPIC, 1, &[1_000, 2_000], 300)
+            .await
+    );
     site.upload(5).await;
     pass(5).await;
     site.fail("", true);
