@@ -1,10 +1,13 @@
 //! `streambus config`: the settings as a node would read them, and those for Kafka's.
 
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::process::ExitCode;
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
 use streambus::config;
+use streambus_settings::import::Directories;
 use streambus_terminal::Format;
 use streambus_terminal::files::expand_home;
 
@@ -27,13 +30,17 @@ enum ConfigVerb {
 }
 
 /// Print the settings for a Kafka broker's server.properties, with each line that is dropped. It
-/// prints no secret, and fails if it cannot carry a protection.
+/// prints no secret, and fails if it cannot carry the effect of a line.
 #[derive(FromArgs, ArgsInfo)]
 #[argh(subcommand, name = "import")]
 struct ConfigImport {
     /// the broker's server.properties
     #[argh(positional)]
     file: String,
+    /// a data directory for StreamBus; may be repeated (default: one beside each of log.dirs, if
+    /// that is on the same disk)
+    #[argh(option)]
+    data_dir: Vec<String>,
 }
 
 /// Show every setting as it stands, as a settings file with comments.
@@ -57,21 +64,31 @@ struct ConfigShow {
 pub(crate) fn run(config: &Config) -> ExitCode {
     match &config.verb {
         ConfigVerb::Show(show) => show_config(show),
-        ConfigVerb::Import(import) => match imported(&import.file) {
+        ConfigVerb::Import(import) => match imported(&import.file, &import.data_dir) {
             Ok(text) => printed(&text),
             Err(why) => outcome(Err(why)),
         },
     }
 }
 
-fn imported(path: &str) -> Result<String, String> {
+fn imported(path: &str, chosen: &[String]) -> Result<String, String> {
     let expanded = expand_home(path).map_err(|error| error.to_string())?;
     let bytes =
         streambus_auth::files::read(expanded.as_ref()).map_err(|error| error.to_string())?;
     // Kafka reads ISO 8859-1 also if the bytes look like UTF-8, and names of users must stay.
     let (path, text) = (path.to_owned(), streambus_settings::java::latin1(&bytes));
-    config::import_kafka_file(&config::SettingsFile { path, text })
+    let directories = Directories {
+        chosen,
+        is_on_parents_disk,
+    };
+    config::import_kafka_file(&config::SettingsFile { path, text }, directories)
         .map_err(|error| error.to_string())
+}
+
+fn is_on_parents_disk(dir: &str) -> bool {
+    let device = |path: &Path| Some(path.metadata().ok()?.dev());
+    let dir = std::path::absolute(dir).unwrap_or_default();
+    device(&dir).is_some_and(|own| dir.parent().and_then(device) == Some(own))
 }
 
 fn show_config(show: &ConfigShow) -> ExitCode {

@@ -1,8 +1,10 @@
 //! Turns the `server.properties` of a Kafka broker into our settings.
 //!
-//! Each line gets a [`Fate`]. Nothing here copies a secret. A protection that cannot be carried is
-//! refused, so the result is never more open than the broker was.
+//! Each line gets a [`Fate`]. Nothing here copies a secret. A line whose effect cannot be carried
+//! is refused, so the result is never more open than the broker was.
 
+mod directories;
+mod dropped;
 mod listeners;
 mod logins;
 #[cfg(test)]
@@ -13,12 +15,15 @@ use std::collections::BTreeMap;
 use crate::java::{JavaError, properties};
 use crate::security::{ALLOW_EVERYONE, SUPER_USERS};
 use crate::value::list_items;
-use crate::{Effect, LISTENERS, Setting, table};
+use crate::{Effect, Setting, table};
+pub use directories::Directories;
 
 /// Kafka's names whose rows do not name our setting. `*` stands for the name of a listener.
 #[rustfmt::skip]
 const OTHER_NAMES: &[(&str, &str)] = &[
+    ("advertised.host.name", "listeners.*.advertised_host"),
     ("advertised.listeners", "listeners.*.advertised_host"),
+    ("advertised.port", "listeners.*.advertised_port"),
     ("authorizer.class.name", "security.authorize"),
     ("broker.id", "node.id"),
     ("controller.quorum.bootstrap.servers", "cluster.seeds"),
@@ -27,12 +32,15 @@ const OTHER_NAMES: &[(&str, &str)] = &[
     ("delegation.token.master.key", "security.delegation_token_key_file"),
     ("delegation.token.max.lifetime.ms", "security.delegation_token_lifetime_ms"),
     ("delegation.token.secret.key", "security.delegation_token_key_file"),
+    ("host.name", "listeners.*.host"),
     ("listener.security.protocol.map", "listeners.*.sasl and listeners.*.tls_cert_file"),
     ("listeners", "listeners.*.host and listeners.*.port"),
     ("log.dir", "data.dir"),
     ("log.dirs", "data.dirs"),
+    ("log.message.timestamp.difference.max.ms", "topics.message_timestamp_before_max_ms and topics.message_timestamp_after_max_ms"),
     ("log.retention.hours", "topics.retention_ms"),
     ("log.retention.minutes", "topics.retention_ms"),
+    ("port", "listeners.*.port"),
     ("remote.log.storage.system.enable", "tiering.url"),
     ("sasl.enabled.mechanisms", "listeners.*.sasl"),
     ("sasl.jaas.config", "security.kerberos_keytab_file, and users in the cluster"),
@@ -72,27 +80,6 @@ const NEEDLESS: &[(&str, &str)] = &[
     ("ssl.keystore.type", "a file's content shows its type"),
     ("ssl.truststore.type", "a file's content shows its type"),
     ("zookeeper.", "the nodes keep the metadata themselves"),
-];
-
-/// Settings that can keep someone out, and the values with which they do no more than we do.
-#[rustfmt::skip]
-const PROTECTIONS: &[(&str, &[&str])] = &[
-    ("alter.config.policy.class.name", &[]),
-    ("client.quota.callback.class", &[]),
-    ("create.topic.policy.class.name", &[]),
-    ("max.connections.per.ip.overrides", &[]),
-    ("principal.builder.class", &["org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"]),
-    ("sasl.oauthbearer.jwt.validator.class", &[
-        "org.apache.kafka.common.security.oauthbearer.BrokerJwtValidator",
-        "org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator",
-    ]),
-    ("sasl.server.callback.handler.class", &[
-        "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler",
-        "org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
-    ]),
-    ("security.providers", &[]),
-    ("ssl.engine.factory.class", &[]),
-    ("ssl.trustmanager.algorithm", &["PKIX", "SunX509"]),
 ];
 
 const AUTHORIZERS: [&str; 3] = [
@@ -172,7 +159,10 @@ pub fn answer(key: &str) -> Option<String> {
     if let Some((_, reason)) = NEEDLESS.iter().find(|(start, _)| name.starts_with(start)) {
         return Some(format!("it is not needed: {reason}"));
     }
-    let setting = table::broker(name)?;
+    let Some(setting) = table::broker(name) else {
+        let is_internal = dropped::INTERNALS.iter().any(|it| name.starts_with(it));
+        return is_internal.then(|| "it is not needed: it tunes Kafka's internals".to_owned());
+    };
     Some(match setting.effect {
         Effect::Absent(reason) => format!("it is not needed: {reason}"),
         Effect::Tested(_) if setting.changes_while_running() => {
@@ -208,6 +198,11 @@ impl Importer {
     fn refuse(&mut self, key: &str, reason: impl Into<String>) {
         self.fates
             .insert(key.to_owned(), Fate::Refused(reason.into()));
+    }
+
+    fn drop_line(&mut self, key: &str, reason: impl Into<String>) {
+        self.fates
+            .insert(key.to_owned(), Fate::Dropped(reason.into()));
     }
 
     fn chore(&mut self, chore: String) {
@@ -271,17 +266,7 @@ impl Importer {
     }
 
     fn node(&mut self) {
-        for key in [
-            "host.name",
-            "port",
-            "advertised.host.name",
-            "advertised.port",
-        ] {
-            if self.given.contains_key(key) && !self.given.contains_key("listeners") {
-                self.refuse(key, "write it as listeners and advertised.listeners");
-            }
-        }
-        let roles = self.given.get("process.roles");
+        let roles = self.given.get("process.roles").filter(|it| !it.is_empty());
         if roles.is_some_and(|roles| !list_items(roles).contains(&"broker")) {
             self.refuse(
                 "process.roles",
@@ -292,15 +277,8 @@ impl Importer {
             self.set(&key, "node.id", &id);
             if self.fates[&key] != Fate::Taken {
                 let reason = "a node's id is 0 to 999; without one, it gets the lowest free one";
-                self.fates.insert(key, Fate::Dropped(reason.to_owned()));
+                self.drop_line(&key, reason);
             }
-        }
-        if let Some((key, dirs)) = self.take(["log.dirs", "log.dir"]) {
-            // Kafka does not start if a directory of its own has our files.
-            let beside = |dir: &&str| format!("{}-streambus", dir.trim_end_matches('/'));
-            let dirs: Vec<_> = list_items(&dirs).iter().map(beside).collect();
-            self.set(&key, "data.dirs", &dirs.join(","));
-            self.chore("Check that data.dirs are on the right disks. They must not be Kafka's own directories.".to_owned());
         }
         let units = [("ms", 1), ("minutes", 60_000), ("hours", 3_600_000)];
         for (name, path) in [
@@ -315,6 +293,45 @@ impl Importer {
             }
         }
         self.chore("For a cluster, set cluster.address and cluster.seeds, and cluster.tls_* for TLS between nodes.".to_owned());
+    }
+
+    /// Before Kafka 3.6, one setting limited timestamps in both directions. Before Kafka 4, which
+    /// has no `ZooKeeper`, those of the future had no limit by default.
+    fn timestamps(&mut self) {
+        let key = "log.message.timestamp.difference.max.ms";
+        let unlimited = (key.to_owned(), i64::MAX.to_string());
+        let is_old = self.given.contains_key("zookeeper.connect");
+        let Some(both) = self.take([key]).or(is_old.then(|| unlimited.clone())) else {
+            return;
+        };
+        for side in ["before", "after"] {
+            let own = self.take([format!("log.message.timestamp.{side}.max.ms")]);
+            // Kafka takes the default of the new setting for no value.
+            let (key, value) = own.filter(|it| it.1 != unlimited.1).unwrap_or(both.clone());
+            self.set(
+                &key,
+                &format!("topics.message_timestamp_{side}_max_ms"),
+                &value,
+            );
+        }
+    }
+
+    fn groups(&mut self) {
+        if let Some((key, all)) = self.take(["group.coordinator.rebalance.protocols"]) {
+            let mut protocols = list_items(&all);
+            // These need no switch here.
+            protocols.retain(|it| !["share", "streams"].contains(it));
+            let path = "groups.coordinator_rebalance_protocols";
+            self.set(&key, path, &protocols.join(","));
+        }
+        if let Some((key, all)) = self.take(["group.consumer.assignors"]) {
+            // Kafka 3 names its own assignors by their classes.
+            let class =
+                |name| format!("org.apache.kafka.coordinator.group.assignor.{name}Assignor");
+            let names = all.replace(&class("Range"), "range");
+            let names = names.replace(&class("Uniform"), "uniform");
+            self.set(&key, "groups.consumer_assignors", &names);
+        }
     }
 
     fn rights(&mut self) {
@@ -345,61 +362,13 @@ impl Importer {
             );
         }
     }
-
-    /// Decides about a key that nothing has taken.
-    fn judge(&mut self, key: &str, value: &str) {
-        let name = bare(key);
-        let protection = PROTECTIONS.iter().find(|(one, _)| *one == name);
-        if protection.is_some_and(|(_, harmless)| !value.is_empty() && !harmless.contains(&value)) {
-            return self.refuse(key, "it may keep someone out, and cannot be carried; replace it by ACLs or quotas, and remove the line");
-        }
-        let file = table::broker(key).and_then(|setting| setting.file);
-        let is_free = |it: &crate::FileKey| {
-            ![LISTENERS, "security"].contains(&it.section) || key.starts_with("connection.")
-        };
-        let reason = match (file.filter(is_free), answer(key)) {
-            (Some(file), _)
-                if !self
-                    .done
-                    .settings
-                    .contains_key(&(file.section.to_owned(), file.key))
-                    && !value.is_empty() =>
-            {
-                self.fates.insert(key.to_owned(), Fate::Taken);
-                return self.set(key, &format!("{}.{}", file.section, file.key), value);
-            }
-            _ if key.starts_with("controller.quorum.")
-                || key.starts_with("remote.log.storage.system") =>
-            {
-                answer(key).unwrap_or_default()
-            }
-            _ if key.contains(char::is_uppercase) && name != key => {
-                "Kafka ignores it, because the listener's name is not in lower case".to_owned()
-            }
-            _ if name == "max.connections" => {
-                "a listener has no limit of its own; use limits.connections_max".to_owned()
-            }
-            _ if our_name(name).is_some() => {
-                "it has no effect for clients, or another line wins".to_owned()
-            }
-            (_, Some(answer)) => answer,
-            _ if ["authoriz", "acl", "ldap", "sasl.", "ssl."]
-                .iter()
-                .any(|it| key.contains(it)) =>
-            {
-                return self.refuse(key, "Kafka 4.4 does not know it, so a plugin may keep someone out with it; remove the line if not");
-            }
-            _ => "Kafka 4.4 does not know it".to_owned(),
-        };
-        self.fates.insert(key.to_owned(), Fate::Dropped(reason));
-    }
 }
 
 /// Reads the text of a `server.properties`.
 ///
 /// # Errors
 /// If Java would refuse it.
-pub fn import(text: &str) -> Result<ImportedSettings, JavaError> {
+pub fn import(text: &str, directories: Directories<'_>) -> Result<ImportedSettings, JavaError> {
     let (all, mut importer) = (properties(text), Importer::default());
     for one in &all {
         importer
@@ -407,8 +376,12 @@ pub fn import(text: &str) -> Result<ImportedSettings, JavaError> {
             .insert(one.key.clone(), one.value()?.trim().to_owned());
     }
     importer.node();
+    importer.directories(directories);
+    importer.timestamps();
+    importer.groups();
     importer.rights();
     importer.listeners();
+    importer.first_admin();
     for (key, value) in importer.given.clone() {
         if !importer.fates.contains_key(&key) {
             importer.judge(&key, &value);
@@ -423,6 +396,7 @@ pub fn import(text: &str) -> Result<ImportedSettings, JavaError> {
             .iter()
             .any(|it| one.key.contains(it));
         let is_shown = table::broker(bare(&one.key)).is_some()
+            || one.key == "port"
             || !may_be_secret && one.key.contains('.') && one.key.chars().all(is_name);
         importer.done.lines.push(KafkaLine {
             line: one.line,

@@ -46,7 +46,7 @@ section! {
         write_timeout_ms: u64 = 30_000, Between(100, 3_600_000), File,
             Tested("a_steady_slow_reader_gets_all_and_one_that_takes_nothing_is_cut");
         /// The most record bytes in one fetch response, whatever the client asks for.
-        fetch_response_bytes_max: usize = 55 << 20, Between(1 << 20, GIB), Node(&["fetch.max.bytes"]),
+        fetch_response_bytes_max: usize = 55 << 20, Between(1 << 10, GIB), Node(&["fetch.max.bytes"]),
             Tested("greedy_fetches_get_what_the_limits_allow");
         /// Record bytes that all fetch responses of one core may hold at a time.
         fetch_bytes_per_core_max: usize = 256 << 20, Between(8 << 20, 64 * GIB), File,

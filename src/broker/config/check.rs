@@ -266,11 +266,11 @@ impl LoadedConfig {
         Ok(())
     }
 
-    /// No two listeners may use the same port. Ports that the system chooses can't clash. If the
-    /// core count is automatic, only the first core is checked here; a clash on another core is a
-    /// bind error.
+    /// No two listeners may use the same port of an address. Ports that the system chooses can't
+    /// clash. If the core count is automatic, only the first core is checked here; a clash on
+    /// another core is a bind error.
     fn check_ports(&self) -> Result<(), ConfigError> {
-        let mut taken: Vec<(u16, String)> = Vec::new();
+        let mut taken: Vec<(u16, &str, String)> = Vec::new();
         for (name, listener) in &self.config.listeners {
             let cores = match listener.advertise {
                 Advertise::Core => named_cores(&self.config.node).max(1),
@@ -287,16 +287,29 @@ impl LoadedConfig {
                 let Some(port) = port.filter(|port| *port != 0) else {
                     continue;
                 };
-                if let Some((_, other)) = taken.iter().find(|(other, _)| *other == port) {
+                let mut users = taken.iter().filter(|it| it.0 == port);
+                if let Some((_, _, other)) = users.find(|it| may_overlap(it.1, &listener.host)) {
                     return Err(conflict(format!(
                         "{other} and {owner} both want port {port}"
                     )));
                 }
-                taken.push((port, owner));
+                taken.push((port, &listener.host, owner));
             }
         }
         Ok(())
     }
+}
+
+/// Whether sockets on these hosts may take the same connections. One on `::` takes IPv4 too.
+fn may_overlap(one: &str, other: &str) -> bool {
+    let (Ok(one), Ok(other)) = (one.parse::<IpAddr>(), other.parse::<IpAddr>()) else {
+        return true;
+    };
+    let (one, other) = (one.to_canonical(), other.to_canonical());
+    let covers = |wide: IpAddr, narrow: IpAddr| {
+        wide.is_unspecified() && (wide.is_ipv6() || narrow.is_ipv4())
+    };
+    one == other || covers(one, other) || covers(other, one)
 }
 
 /// The longest label of a name in DNS.

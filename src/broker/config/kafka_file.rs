@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use streambus_settings::import::{Fate, ImportedSettings, KafkaLine, answer, import};
+use streambus_settings::import::{Directories, Fate, ImportedSettings, KafkaLine, answer, import};
 use streambus_settings::java::properties;
 use streambus_settings::table;
 use streambus_settings::value::Kind;
@@ -25,10 +25,10 @@ pub(super) fn answers(file: &SettingsFile) -> Option<String> {
         key.split_once('.')
             .is_some_and(|(section, key)| table::in_file(section, key).is_some())
     };
-    // `listeners = { … }` is ours.
+    // `listeners = { … }` is ours, and `port` alone is more likely a slip in one of our files.
     let theirs = all
         .iter()
-        .filter(|it| !is_ours(&it.key) && !it.written.starts_with('{'));
+        .filter(|it| !is_ours(&it.key) && !it.written.starts_with('{') && it.key != "port");
     { theirs }.find_map(|it| answer(&it.key))?;
     if all.iter().any(|it| it.key.starts_with('[')) {
         return None;
@@ -37,7 +37,7 @@ pub(super) fn answers(file: &SettingsFile) -> Option<String> {
         "{} has settings of Kafka; `streambus config import` turns them into ours:",
         file.path
     );
-    for line in import(&file.text).ok()?.lines {
+    for line in import(&file.text, Directories::UNCHECKED).ok()?.lines {
         let words = match &line.fate {
             Fate::Refused(reason) => Some(reason.clone()),
             _ if is_ours(&line.key) => Some("ours has the same name".to_owned()),
@@ -88,11 +88,14 @@ fn as_file(imported: &ImportedSettings) -> String {
 ///
 /// # Errors
 /// Each line that cannot be carried, or why a node would refuse the result.
-pub fn import_kafka_file(file: &SettingsFile) -> Result<String, ConfigError> {
+pub fn import_kafka_file(
+    file: &SettingsFile,
+    directories: Directories<'_>,
+) -> Result<String, ConfigError> {
     let refused = |why: String| ConfigError::Conflict {
         reason: format!("{} is not imported: {why}", file.path),
     };
-    let imported = import(&file.text).map_err(|error| refused(error.to_string()))?;
+    let imported = import(&file.text, directories).map_err(|error| refused(error.to_string()))?;
     if imported.lines.iter().all(|line| line.fate != Fate::Taken) {
         return Err(refused(
             "it has no setting of a broker; name a server.properties".to_owned(),

@@ -1,4 +1,5 @@
 use streambus_settings::Config;
+use streambus_settings::import::Directories;
 use streambus_settings::node::{Advertise, ListenerConfig};
 use streambus_settings::topics::CleanupPolicy;
 
@@ -83,7 +84,7 @@ fn kafkas_names_are_answered_with_ours_and_its_file_is_imported() {
     let said = load(&file(text)).unwrap_err().to_string();
     assert_eq!(said.lines().count(), 8, "{said}");
     assert!(said.contains(ours) && said.contains("line 3, num.io.threads: it is not needed"));
-    let imported = import_kafka_file(&file(text).file.unwrap()).unwrap();
+    let imported = import_kafka_file(&file(text).file.unwrap(), Directories::UNCHECKED).unwrap();
     assert!(!said.contains("hush") && !imported.contains("hush"));
     let config = load(&file(&imported)).unwrap().config;
     assert_eq!(
@@ -95,7 +96,7 @@ fn kafkas_names_are_answered_with_ours_and_its_file_is_imported() {
         .file
         .unwrap();
     assert!(
-        import_kafka_file(&policy)
+        import_kafka_file(&policy, Directories::UNCHECKED)
             .unwrap_err()
             .to_string()
             .contains("line 1, create")
@@ -158,7 +159,7 @@ fn wrong_settings_are_refused_in_one_line() {
         ),
         (
             file("port = 9192\n"),
-            "unknown setting port (streambus.toml:1): did you mean listeners.main.port?",
+            "unknown setting port (streambus.toml:1): it is a name of Kafka; use listeners.NAME.port",
         ),
         (
             file("[listeners.public]\nprot = 9192\n"),
@@ -522,4 +523,19 @@ fn origins_are_shown_in_columns() {
     assert_eq!(trimmed(lines.next()), "node.id = 7 # streambus.toml:2");
     assert_eq!(trimmed(lines.next()), "node.cluster_id = unset # default");
     assert_eq!(loaded.shown().len(), text.lines().count());
+}
+
+#[test]
+fn listeners_share_a_port_only_on_different_addresses() {
+    for (one, other, is_allowed) in [
+        ("127.0.0.1", "::1", true),
+        ("0.0.0.0", "::1", true),
+        ("127.0.0.1", "127.0.0.2", true),
+        ("0.0.0.0", "127.0.0.1", false),
+        ("127.0.0.1", "::", false),
+        ("localhost", "::1", false),
+    ] {
+        let text = format!("[listeners.a]\nhost = {one:?}\n[listeners.b]\nhost = {other:?}\n");
+        assert_eq!(load(&file(&text)).is_ok(), is_allowed, "{one}, {other}");
+    }
 }

@@ -2,7 +2,7 @@
 
 use core::net::IpAddr;
 
-use super::{Importer, OF_LISTENER};
+use super::{Fate, Importer, OF_LISTENER};
 use crate::value::list_items;
 
 const PROTOCOLS: &str = "listener.security.protocol.map";
@@ -47,14 +47,18 @@ fn is_offered(suite: &str) -> bool {
 impl Importer {
     pub(super) fn listeners(&mut self) {
         let mut list = |key: &str| self.take([key]).map(|(_, value)| value);
-        let all = list("listeners").unwrap_or_else(|| "PLAINTEXT://:9092".to_owned());
-        let advertised = list("advertised.listeners").unwrap_or_default();
+        let (all, advertised) = (list("listeners"), list("advertised.listeners"));
         let protocols = list(PROTOCOLS).unwrap_or_default().to_lowercase();
-        let controllers = self.given.get("controller.listener.names");
-        let controllers = controllers.map_or_else(String::new, |it| it.to_lowercase());
+        let all = all.unwrap_or_else(|| self.old_listener(&["host.name"], &["port"]));
+        let advertised = advertised.unwrap_or_else(|| self.old_advertised_listener());
+        let controllers = ["controller.listener.names", "control.plane.listener.name"]
+            .map(|key| self.given.get(key).map_or("", String::as_str))
+            .join(",")
+            .to_lowercase();
         for entry in list_items(&all) {
             let Some((name, host, port)) = endpoint(entry) else {
-                return self.refuse("listeners", "each listener must be NAME://HOST:PORT, with letters, digits, - and _ in its name");
+                self.refuse("listeners", "each listener must be NAME://HOST:PORT, with letters, digits, - and _ in its name");
+                continue;
             };
             if list_items(&controllers).contains(&&*name) {
                 continue;
@@ -69,10 +73,9 @@ impl Importer {
                 "sasl_plaintext" => (false, true),
                 "sasl_ssl" => (true, true),
                 _ => {
-                    return self.refuse(
-                        PROTOCOLS,
-                        format!("it gives the listener {name} no protocol; add one"),
-                    );
+                    let reason = format!("it gives the listener {name} no protocol; add one");
+                    self.refuse(PROTOCOLS, reason);
+                    continue;
                 }
             };
             let own = list_items(&advertised)
@@ -92,11 +95,31 @@ impl Importer {
                 self.logins(&listener);
             }
         }
-        if !self.done.settings.keys().any(|(_, key)| *key == "port") {
+        let is_refused = |key: &&str| matches!(self.fates.get(*key), Some(Fate::Refused(_)));
+        let is_explained = ["listeners", PROTOCOLS].iter().any(is_refused);
+        if !is_explained && !self.done.settings.keys().any(|(_, key)| *key == "port") {
             self.refuse(
                 "listeners",
                 "it has no listener for clients; give the file of a broker",
             );
+        }
+    }
+
+    /// The listener that Kafka 2 makes of a host and a port. The first key with a value wins.
+    fn old_listener(&mut self, host_keys: &[&str], port_keys: &[&str]) -> String {
+        let mut first = |keys: &[&str]| keys.iter().find_map(|key| self.take([key]));
+        let host = first(host_keys).map(|(_, it)| it).unwrap_or_default();
+        let port = first(port_keys).map_or_else(|| "9092".to_owned(), |(_, it)| it);
+        format!("PLAINTEXT://{host}:{port}")
+    }
+
+    /// Kafka 2 obeys these keys also beside `listeners`.
+    fn old_advertised_listener(&mut self) -> String {
+        let (host, port) = ("advertised.host.name", "advertised.port");
+        if self.given.contains_key(host) || self.given.contains_key(port) {
+            self.old_listener(&[host, "host.name"], &[port, "port"])
+        } else {
+            String::new()
         }
     }
 

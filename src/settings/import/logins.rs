@@ -54,6 +54,37 @@ impl Importer {
         }
     }
 
+    /// Users with passwords do not move. Without another way in, nobody could create them.
+    pub(super) fn first_admin(&mut self) {
+        let value = |section: &str, key| {
+            let found = self.done.settings.get(&(section.to_owned(), key));
+            found.map(|(_, value)| value.as_str())
+        };
+        let super_users = value("security", "super_users").unwrap_or_default();
+        let has_acls = value("security", "authorize").is_some();
+        let admits_anybody = !has_acls || super_users.split(';').any(|it| it == "User:ANONYMOUS");
+        let admits_a_name = !has_acls || !super_users.is_empty();
+        let listeners = self.done.settings.keys().filter(|(_, key)| *key == "port");
+        let (mut has_passwords, mut has_other_way) = (false, false);
+        for (listener, _) in listeners {
+            let mechanisms = list_items(value(listener, "sasl").unwrap_or_default());
+            for mechanism in &mechanisms {
+                let has_password = !["GSSAPI", "OAUTHBEARER"].contains(mechanism);
+                has_passwords |= has_password;
+                has_other_way |= !has_password && admits_a_name;
+            }
+            let has_certificates = value(listener, "tls_client_auth").is_some();
+            has_other_way |=
+                mechanisms.is_empty() && (admits_anybody || (has_certificates && admits_a_name));
+        }
+        if has_passwords && !has_other_way {
+            let key = "sasl.enabled.mechanisms";
+            self.set(key, "security.admin_user", "streambus-admin");
+            self.set(key, "security.admin_password_file", "admin.password");
+            self.chore("Write a new password into admin.password beside these settings, for its owner only. Log in with it as streambus-admin to create the users.".to_owned());
+        }
+    }
+
     /// The login in this key. `None` if the broker has it in a file of JAAS.
     fn jaas(&mut self, key: &str) -> Option<JaasLogin> {
         let (key, text) = self.take([key])?;

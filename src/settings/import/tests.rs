@@ -28,6 +28,17 @@ num.io.threads=8
 hush
 "#;
 
+fn import(text: &str) -> Result<ImportedSettings, JavaError> {
+    super::import(text, Directories::UNCHECKED)
+}
+
+/// The settings as `section.key=value`.
+fn shown(done: &ImportedSettings) -> Vec<String> {
+    let all = done.settings.iter();
+    all.map(|((section, key), (_, value))| format!("{section}.{key}={value}"))
+        .collect()
+}
+
 fn with_fate(done: &ImportedSettings, is_refused: bool) -> Vec<String> {
     let show = |it: &KafkaLine| match &it.fate {
         Fate::Refused(_) if is_refused => Some(it.key.clone()),
@@ -40,9 +51,6 @@ fn with_fate(done: &ImportedSettings, is_refused: bool) -> Vec<String> {
 #[test]
 fn a_secured_broker_keeps_its_listeners_and_rights_and_shows_no_secret() {
     let done = import(SECURED).unwrap();
-    let show = |((section, key), (_, value)): (&(String, &str), &(_, String))| {
-        format!("{section}.{key}={value}\n")
-    };
     let expected = r"data.dirs=/a-streambus,/b-streambus
 listeners.apps.advertise=node
 listeners.apps.advertised_host=10.0.0.7
@@ -73,7 +81,7 @@ security.tls_versions=TLSv1.3
 topics.num_partitions=6
 topics.retention_ms=120000
 ";
-    assert_eq!(done.settings.iter().map(show).collect::<String>(), expected);
+    assert_eq!(shown(&done), expected.lines().collect::<Vec<_>>());
     let dropped = "2 process.roles,6 controller.listener.names,21 log.retention.hours,23 num.partitions,25 num.io.threads,26 ";
     assert_eq!(with_fate(&done, false).join(","), dropped);
     assert!(with_fate(&done, true).is_empty());
@@ -124,9 +132,111 @@ fn a_protection_that_cannot_be_carried_is_refused() {
 }
 
 #[test]
-fn an_old_address_is_refused_and_a_mistyped_secret_is_not_shown() {
-    let done = import("host.name=127.0.0.1\nssl.key.password-hush").unwrap();
-    assert_eq!(with_fate(&done, true), ["host.name", ""]);
+fn a_mistyped_secret_is_not_shown() {
+    let done = import("ssl.key.password-hush").unwrap();
+    assert_eq!(with_fate(&done, true), [""]);
+}
+
+#[test]
+fn one_run_names_each_line_whose_loss_has_an_effect() {
+    let lines = [
+        ("auto.leader.rebalance.enable", "false", "TRUE"),
+        ("log.cleaner.enable", "false", "true"),
+        ("max.connection.creation.rate", "50", "2147483647"),
+        ("listener.name.plaintext.max.connections", "9", "2147483647"),
+        ("quota.producer.default", "1000", "9223372036854775807"),
+        ("remote.log.storage.system.enable", "true", "false"),
+    ];
+    let changed = lines.map(|(key, value, _)| format!("{key}={value}\n"));
+    let done = import(&changed.concat()).unwrap();
+    assert_eq!(with_fate(&done, true), lines.map(|line| line.0));
+    let defaults = lines.map(|(key, _, default)| format!("{key}={default}\n"));
+    assert!(with_fate(&import(&defaults.concat()).unwrap(), true).is_empty());
+    let done = import("listeners=A://:1,B,SSL://:2").unwrap();
+    assert_eq!(with_fate(&done, true).len(), 3, "{done:?}");
+}
+
+#[test]
+fn lines_of_older_releases_are_carried() {
+    let listener = "listeners.plaintext";
+    let limit = "topics.message_timestamp";
+    for (text, expected) in [
+        (
+            "host.name=10.0.0.7\nport=9",
+            format!("{listener}.host=10.0.0.7"),
+        ),
+        ("host.name=10.0.0.7\nport=9", format!("{listener}.port=9")),
+        (
+            "listeners=PLAINTEXT://:9092\nadvertised.host.name=k",
+            format!("{listener}.advertised_host=k"),
+        ),
+        (
+            "host.name=10.0.0.7\nadvertised.port=443",
+            format!("{listener}.advertised_port=443"),
+        ),
+        (
+            "log.message.timestamp.difference.max.ms=5",
+            format!("{limit}_before_max_ms=5"),
+        ),
+        (
+            "log.message.timestamp.difference.max.ms=5\nlog.message.timestamp.after.max.ms=7",
+            format!("{limit}_after_max_ms=7"),
+        ),
+        (
+            "zookeeper.connect=z:1",
+            format!("{limit}_after_max_ms={}", i64::MAX),
+        ),
+        (
+            "fetch.max.bytes=1024",
+            "limits.fetch_response_bytes_max=1024".to_owned(),
+        ),
+    ] {
+        let done = import(text).unwrap();
+        assert!(with_fate(&done, true).is_empty(), "{done:?}");
+        assert!(
+            shown(&done).contains(&expected),
+            "{text}: {:?}",
+            shown(&done)
+        );
+    }
+}
+
+#[test]
+fn data_stays_on_the_disks_of_the_broker_and_outside_its_directories() {
+    for (dirs, chosen, expected) in [
+        ("/d/a,/d/b/", None, Some("/d/a-streambus,/d/b-streambus")),
+        ("/d/a,/mounted", None, None),
+        ("/mounted", Some("/other/bus"), Some("/other/bus")),
+        ("/mounted", Some("/mounted/bus"), None),
+        ("/d,/d/a", None, None),
+    ] {
+        let chosen: Vec<String> = chosen.into_iter().map(str::to_owned).collect();
+        let directories = Directories {
+            chosen: &chosen,
+            is_on_parents_disk: |dir| dir != "/mounted",
+        };
+        let done = super::import(&format!("log.dirs={dirs}"), directories).unwrap();
+        let shown = shown(&done);
+        let found = shown.iter().find_map(|it| it.strip_prefix("data.dirs="));
+        assert_eq!(found, expected, "{dirs}");
+        assert_eq!(with_fate(&done, true).is_empty(), expected.is_some());
+    }
+}
+
+#[test]
+fn somebody_can_log_in_to_create_the_users() {
+    let acls = "authorizer.class.name=kafka.security.authorizer.AclAuthorizer";
+    let both = "listeners=SASL_PLAINTEXT://:1,PLAINTEXT://:2";
+    for (lines, needs_admin) in [
+        ("listeners=SASL_PLAINTEXT://:1".to_owned(), true),
+        (both.to_owned(), false),
+        (format!("{both}\n{acls}\nsuper.users=User:ann"), true),
+        (format!("{both}\n{acls}\nsuper.users=User:ANONYMOUS"), false),
+    ] {
+        let done = import(&format!("sasl.enabled.mechanisms=SCRAM-SHA-512\n{lines}")).unwrap();
+        let admin = "security.admin_user=streambus-admin".to_owned();
+        assert_eq!(shown(&done).contains(&admin), needs_admin, "{lines}");
+    }
 }
 
 #[test]

@@ -14,6 +14,8 @@ from lib.outcome import Outcome
 
 NAME = "old-kafka"
 VERSIONS = ("2.7.2", "3.6.2")
+# Of these, only the settings are tried.
+IMPORTED_VERSIONS = ("3.9.1", "4.4.0")
 TIMEOUT_S = 180
 GUARDED = {"security.authorize": "true", "security.super_users": "User:ANONYMOUS", "node.cores": 1}
 ZOOKEEPER = "dataDir=zookeeper\nclientPortAddress=127.0.0.1\nclientPort={keeper}\nadmin.enableServer=false\n"
@@ -96,11 +98,26 @@ def move(binary: pathlib.Path, version: str, logs: pathlib.Path) -> None:
                 compare(source, target)
 
 
+def import_defaults(binary: pathlib.Path, version: str) -> None:
+    """Imports a file that has each setting of a release, with its default."""
+    source = tools.HERE / "kafka" / "Defaults.java"
+    defaults = subprocess.run(["java", *kafka.QUICK, "-cp", kafka.classpath(version), source], capture_output=True,
+                              text=True, timeout=TIMEOUT_S, check=False).stdout
+    assert "num.partitions=1" in defaults, "Kafka lists no settings"
+    ran = subprocess.run([binary, "config", "import", "/dev/stdin", "--data-dir", "/data"], input=defaults,
+                         capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+    assert ran.returncode == 0, ran.stderr
+    unknown = [line for line in ran.stdout.splitlines() if "does not know" in line]
+    assert not unknown, unknown
+
+
 def run(binary: pathlib.Path, logs: pathlib.Path) -> Iterator[Outcome]:
     """One outcome for each release."""
-    for version in VERSIONS:
+    for version in (*VERSIONS, *IMPORTED_VERSIONS):
         try:
-            move(binary, version, logs)
+            import_defaults(binary, version)
+            if version in VERSIONS:
+                move(binary, version, logs)
             yield Outcome(f"{NAME} {version}", "PASS")
         except tools.Missing as error:
             yield Outcome(f"{NAME} {version}", "SKIP", str(error))
