@@ -14,6 +14,7 @@ use object_store::{Certificate, GetOptions, ObjectStore, ObjectStoreExt, RetryCo
 
 use crate::StoreRefusal::Invalid;
 use crate::credentials::{CredentialFile, FILE_VARIABLE};
+use crate::listing::ListCursor;
 use crate::retries::RetryingConnector;
 use crate::{FileFacts, FilePage, PAGE_FILES_MAX, StoreRefusal};
 
@@ -64,15 +65,9 @@ impl Bucket {
             .map_err(|error| Invalid(format!("the prefix is wrong: {error}")))?;
         let variable = |name: &str| std::env::var(name).ok();
         let mut builder = AmazonS3Builder::from_env();
-        match (
-            check_credentials(&variable, may_ask_instance),
-            variable(FILE_VARIABLE),
-        ) {
-            (Err(StoreRefusal::NoCredentials), Some(path)) => {
-                let file = CredentialFile::open(path, variable("AWS_PROFILE"))?;
-                builder = builder.with_credentials(Arc::new(file));
-            }
-            (checked, _) => checked?,
+        if let Some(path) = credential_file(&variable, may_ask_instance)? {
+            let file = CredentialFile::open(path, variable("AWS_PROFILE"))?;
+            builder = builder.with_credentials(Arc::new(file));
         }
         let retry = RetryConfig {
             max_retries: RETRIES_MAX,
@@ -181,13 +176,18 @@ impl Bucket {
     }
 
     pub(super) async fn list(&self, folder: &str, next: Option<String>) -> io::Result<FilePage> {
+        let cursor = ListCursor::decode(next.as_deref());
         let options = PaginatedListOptions {
             max_keys: Some(PAGE_FILES_MAX),
-            page_token: next,
+            offset: cursor.start_after().map(str::to_owned),
+            page_token: cursor.token().map(str::to_owned),
             ..PaginatedListOptions::default()
         };
         let below = format!("{}/", self.path(folder)?);
         let page = as_io(self.client.list_paginated(Some(&below), options).await)?;
+        let objects = &page.result.objects;
+        let keys = objects.iter().map(|object| object.location.as_ref());
+        let next = cursor.advance(keys, page.page_token)?;
         let files = page.result.objects.iter().map(|object| {
             let key = object.location.as_ref();
             let (bytes, written_ms) = (object.size, object.last_modified.timestamp_millis());
@@ -196,7 +196,7 @@ impl Bucket {
         });
         Ok(FilePage {
             files: files.collect(),
-            next: page.page_token.filter(|token| !token.is_empty()),
+            next: next.as_ref().map(ListCursor::encode),
         })
     }
 }
@@ -241,12 +241,13 @@ fn authorities(path: Option<String>) -> Result<Vec<Certificate>, StoreRefusal> {
         .ok_or_else(|| refused("it must have certificates as PEM"))
 }
 
-/// Without credentials, the library would ask the machine's metadata service. That would use a role
-/// that the user never chose, or wait long where there is no such service.
-fn check_credentials(
+/// The file to take credentials from. `None` leaves them to the library: the variables have them,
+/// or else the machine's metadata service. That service comes last and only on request, because it
+/// has a role that the user may never have chosen.
+fn credential_file(
     variable: &dyn Fn(&str) -> Option<String>,
     may_ask_instance: bool,
-) -> Result<(), StoreRefusal> {
+) -> Result<Option<String>, StoreRefusal> {
     let is_printable = |value: String| value.bytes().all(|byte| byte.is_ascii_graphic());
     if let Some(name) = IN_HEADERS
         .iter()
@@ -259,10 +260,13 @@ fn check_credentials(
     let has = |name: &str| variable(name).is_some_and(|value| !value.is_empty());
     let has_keys = has("AWS_ACCESS_KEY_ID") && has("AWS_SECRET_ACCESS_KEY");
     let has_token = has("AWS_WEB_IDENTITY_TOKEN_FILE") && has("AWS_ROLE_ARN");
-    if has_keys || has_token || may_ask_instance {
-        return Ok(());
+    if has_keys || has_token {
+        return Ok(None);
     }
-    Err(StoreRefusal::NoCredentials)
+    match variable(FILE_VARIABLE).filter(|path| !path.is_empty()) {
+        None if !may_ask_instance => Err(StoreRefusal::NoCredentials),
+        path => Ok(path),
+    }
 }
 
 /// Whether the user has named a server without TLS.
@@ -312,10 +316,22 @@ mod tests {
             ("AWS_ACCESS_KEY_ID=a,AWS_SECRET_ACCESS_KEY=b", true),
             ("AWS_WEB_IDENTITY_TOKEN_FILE=token,AWS_ROLE_ARN=role", true),
         ] {
-            let checked = check_credentials(&environment(pairs), false);
+            let checked = credential_file(&environment(pairs), false);
             assert_eq!(checked.is_ok(), is_accepted, "{pairs}");
         }
-        assert!(check_credentials(&environment(""), true).is_ok());
+        assert!(credential_file(&environment(""), true).is_ok());
+    }
+
+    #[test]
+    fn the_file_comes_after_the_variables_and_before_a_metadata_service() {
+        let keys = "AWS_ACCESS_KEY_ID=a,AWS_SECRET_ACCESS_KEY=b";
+        for (others, expected) in [("", Some("f")), (keys, None)] {
+            let pairs = format!("{FILE_VARIABLE}=f,{others}");
+            for may_ask_instance in [false, true] {
+                let file = credential_file(&environment(&pairs), may_ask_instance);
+                assert_eq!(file.unwrap().as_deref(), expected, "{pairs}");
+            }
+        }
     }
 
     #[test]

@@ -3,6 +3,7 @@
 //! | To see | Open |
 //! |---|---|
 //! | the two kinds of places | `folder`, `bucket` |
+//! | when the listing of a bucket is whole | `listing` |
 //! | how long a request is tried | `retries` |
 //! | how the cores of a node call it | `threads` |
 //! | who signs it | `credentials` |
@@ -16,6 +17,7 @@ mod bucket;
 mod credentials;
 mod folder;
 mod keys;
+mod listing;
 mod retries;
 mod segments;
 #[cfg(test)]

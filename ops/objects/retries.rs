@@ -100,7 +100,11 @@ fn interruption(text: &str) -> Option<&'static str> {
         return Some("the server has not received the whole request");
     }
     let is_cut = text.contains("<ListBucketResult") && !text.contains("</ListBucketResult>");
-    is_cut.then_some("the listing ends too early")
+    // Without a key or a token, no request could ask for the rest.
+    let is_stuck = text.contains("<IsTruncated>true<")
+        && !text.contains("<Contents>")
+        && (!text.contains("<NextContinuationToken>") || text.contains("<NextContinuationToken><"));
+    (is_cut || is_stuck).then_some("the listing ends too early")
 }
 
 impl HttpService for RetryingService {

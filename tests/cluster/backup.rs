@@ -1,5 +1,6 @@
 //! `streambus backup` with a folder. `tests/backup/run` has S3, and `security/backup.rs` has users.
 
+mod bucket;
 mod changes;
 mod cuts;
 mod damage;
