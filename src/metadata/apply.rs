@@ -65,6 +65,7 @@ pub fn apply_within(
     image.require_version(command.version())?;
     let mut changes = decide(image, command, file, range)?;
     super::tenant_limits::enforce(image, &changes, file)?;
+    super::restore_holds::enforce(image, &changes)?;
     safe_defaults::follow_topics(image, &mut changes, file);
     tier_folders::follow_topics(image, &mut changes, file)?;
     core_moves::end_with_replicas(image, &mut changes);
@@ -547,7 +548,8 @@ fn alter_topic_config(
     let topic = existing(image, name)?;
     let layers = file.layers(image);
     let current = |name: &str| topic_value(&layers, Some(&topic.configs), name);
-    let configs = alteration::altered(&topic.configs, alteration, &topic_rules(&current))?;
+    let mut configs = alteration::altered(&topic.configs, alteration, &topic_rules(&current))?;
+    super::restore_holds::keep(&topic.configs, alteration, &mut configs);
     replication::check_caching(image, &configs)?;
     conditions::check(image, name, &configs)?;
     let planned = |index| reassignments::planned_replicas(image, topic.id, index);

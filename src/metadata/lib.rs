@@ -33,6 +33,7 @@ mod racks;
 mod reassignments;
 mod record;
 mod replication;
+mod restore_holds;
 pub mod snapshot;
 mod successors;
 mod table;

@@ -40,6 +40,7 @@ pub mod queries;
 pub mod quorum;
 pub mod recovery;
 pub mod registry;
+pub mod restore_hold;
 mod section;
 pub mod security;
 mod setting;

@@ -22,7 +22,8 @@ use crate::tracing::{ProfilingConfig, TracingConfig};
 use crate::transactions::TransactionsConfig;
 use crate::value::suggestion;
 use crate::{
-    Effect, Scope, Setting, SettingError, caching, conditions, kafka, quorum, shares, validation,
+    Effect, Scope, Setting, SettingError, caching, conditions, kafka, quorum, restore_hold, shares,
+    validation,
 };
 
 /// The tables. Rows are shown in this order in `streambus.toml`.
@@ -56,6 +57,7 @@ const TABLES: &[&[Setting]] = &[
     caching::SETTINGS,
     conditions::SETTINGS,
     quorum::SETTINGS,
+    restore_hold::SETTINGS,
     tiering::SETTINGS,
     shares::SETTINGS,
     kafka::SHOWN,
@@ -177,6 +179,7 @@ pub fn of_topic(own: &ConfigMap) -> impl Iterator<Item = &'static Setting> {
                 APPEND_CONDITIONS,
                 caching::WRITE_CACHING,
                 quorum::COMMIT_QUORUM,
+                restore_hold::RESTORE_HOLD,
                 crate::tiering::CONFLICT_WINNER,
             ]
             .contains(&name)

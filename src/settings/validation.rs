@@ -11,7 +11,8 @@ use crate::{Effect, Preset, Scope, Setting};
 
 const KEY_MODE: &str = "key.schema.validation";
 const KEY_STRATEGY: &str = "key.subject.name.strategy";
-const CONTEXT: &str = "schema.context";
+/// The setting that names the context of a topic's schemas.
+pub const CONTEXT: &str = "schema.context";
 const VALUE_MODE: &str = "value.schema.validation";
 const VALUE_STRATEGY: &str = "value.subject.name.strategy";
 

@@ -41,6 +41,7 @@ use streambus_proto::messages::list_config_resources_response::{
 };
 use streambus_proto::wire::ArrayBuilder;
 use streambus_settings::layers::{Candidate, ConfigMap, ConfigSource, Layers};
+use streambus_settings::restore_hold::RESTORE_HOLD;
 use streambus_settings::topics::{DEFAULT_REPLICATION_FACTOR, IN_SYNC_MIN, WANTED_REPLICAS};
 use streambus_settings::value::Kind;
 use streambus_settings::{Setting, table};
@@ -156,6 +157,7 @@ fn describe(
                 if let Some(value) = safe_defaults.get(&*entry.name) {
                     show_safe_default(entry, value, with);
                 }
+                show_hold_as_default(entry);
             }
             let keys = resource.configuration_keys.as_ref();
             // Only a request that names it gets it, because tools copy all settings of a topic.
@@ -358,6 +360,14 @@ fn with_usual_factor(
         (entry.value, entry.synonyms) = (usual(), synonyms.collect());
     }
     entry
+}
+
+/// Tools copy a topic's own settings, and delete those that they do not declare.
+fn show_hold_as_default(entry: &mut DescribeConfigsResourceResult<'static>) {
+    if entry.name == RESTORE_HOLD {
+        entry.config_source = ConfigSource::Default.code();
+        entry.synonyms = Vec::new().into();
+    }
 }
 
 /// Puts a topic's safe default in the place of the values that it would inherit.

@@ -34,8 +34,13 @@ pub struct MirrorSource {
 }
 
 impl MirrorSource {
+    /// Whether the records come from files, as in a restore.
+    pub(crate) fn is_label(&self) -> bool {
+        self.link.contains(':')
+    }
+
     pub(super) fn exists(&self, image: &Image) -> bool {
-        self.link.contains(':') || image.table::<MirrorLink>().contains_key(&self.link)
+        self.is_label() || image.table::<MirrorLink>().contains_key(&self.link)
     }
 
     fn require(&self, image: &Image) -> Result<(), Refusal> {

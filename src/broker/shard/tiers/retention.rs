@@ -92,10 +92,9 @@ impl TierLeader {
         let (Ok(Some((start, oldest_ms))), Ok(led)) = (found, self.led()) else {
             return;
         };
-        let settings = led.settings();
+        let (topic, image) = (self.log.key().topic, &self.keeper.image);
         // The settings may have changed during the search.
-        if settings.cleanup_policy.delete
-            && u64::try_from(settings.retention_ms) == Ok(limit_ms)
+        if image.with(|image| image.age_limit_ms(topic, led.settings(), now_ms)) == Some(limit_ms)
             && self.log.head().first_generation == history
         {
             let start = start.min(led.partition.expirable_end());

@@ -82,7 +82,8 @@ impl Retention {
         clean(&hosted, key, times, &self.image);
         if hosted.is_led() {
             self.watch_transactions(&mut hosted);
-            remove_old(&mut hosted, key, now_ms, by_age);
+            let limit_ms = age_limit_ms(&hosted, key, &self.image, now_ms);
+            remove_old(&mut hosted, key, now_ms, limit_ms.filter(|_| by_age));
             hosted.tell_positions(key);
             hosted.note_traffic(key);
         }
@@ -104,12 +105,15 @@ impl Retention {
     async fn remove_overdue(&self, key: PartitionKey, now_ms: i64) -> Option<()> {
         let (lane, limit_ms) = {
             let hosted = self.partitions.get(key)?;
-            (Rc::clone(hosted.lane()), age_limit_ms(&hosted)?)
+            let limit_ms = age_limit_ms(&hosted, key, &self.image, now_ms)?;
+            (Rc::clone(hosted.lane()), limit_ms)
         };
         let end = lane.overdue_end(key, limit_ms, now_ms).await?;
         let mut led = self.partitions.get_mut(key)?;
         // The leader, the settings and the lane may have changed during the read.
-        if age_limit_ms(&led) != Some(limit_ms) || !Rc::ptr_eq(led.lane(), &lane) {
+        if age_limit_ms(&led, key, &self.image, now_ms) != Some(limit_ms)
+            || !Rc::ptr_eq(led.lane(), &lane)
+        {
             return None;
         }
         let end = end.min(led.partition.expirable_end());
@@ -124,13 +128,17 @@ impl Retention {
     }
 }
 
-/// The partition's `retention.ms`, if this replica deletes by age now.
-fn age_limit_ms(hosted: &HostedPartition) -> Option<u64> {
-    let deletes =
-        hosted.is_led() && !hosted.is_being_cut() && hosted.settings().cleanup_policy.delete;
-    // Negative means no limit.
-    let limit_ms = u64::try_from(hosted.settings().retention_ms).ok();
-    limit_ms.filter(|_| deletes)
+/// The age at which records of the partition expire, if this replica deletes by age now.
+fn age_limit_ms(
+    hosted: &HostedPartition,
+    key: PartitionKey,
+    image: &CoreImage,
+    now_ms: i64,
+) -> Option<u64> {
+    if !hosted.is_led() || hosted.is_being_cut() {
+        return None;
+    }
+    image.with(|image| image.age_limit_ms(key.topic, hosted.settings(), now_ms))
 }
 
 /// Removes records whose key has a newer one, if the topic wants that. Each replica does this by
@@ -161,9 +169,15 @@ fn clean(
     } else {
         limit.unwrap_or(Offset(i64::MAX))
     };
+    let mut lag_ms = settings.min_compaction_lag_ms;
+    if lag_ms > 0
+        && let Some(hold) = image.with(|image| image.restore_hold(key.topic, now_ms))
+    {
+        lag_ms = hold.extend(lag_ms, now_ms);
+    }
     let policy = CleanPolicy {
-        min_compaction_lag_ms: settings.min_compaction_lag_ms,
-        max_compaction_lag_ms: settings.max_compaction_lag_ms,
+        min_compaction_lag_ms: lag_ms,
+        max_compaction_lag_ms: settings.max_compaction_lag_ms.max(lag_ms),
         min_cleanable_dirty_ppm: settings.min_cleanable_dirty_ratio.0,
         // A tombstone's time must not be over when a clock that was set back returns.
         delete_retention_ms: settings.delete_retention_ms.saturating_add(jump_ms),
@@ -179,12 +193,11 @@ fn clean(
 
 /// Moves the log start behind records that are too old or too much. Only the limit on the size
 /// deletes records of an open transaction, because it protects the disk.
-fn remove_old(led: &mut HostedPartition, key: PartitionKey, now_ms: i64, by_age: bool) {
+fn remove_old(led: &mut HostedPartition, key: PartitionKey, now_ms: i64, limit_ms: Option<u64>) {
     // Without the delete policy, only compaction limits the log.
     if !led.settings().cleanup_policy.delete {
         return;
     }
-    let limit_ms = age_limit_ms(led).filter(|_| by_age);
     let limit_bytes = u64::try_from(led.settings().retention_bytes).ok();
     if let Some(tier) = &led.tier {
         return tier.expire(led, (limit_ms, limit_bytes), now_ms);
