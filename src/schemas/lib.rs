@@ -19,6 +19,7 @@ mod json_schema;
 mod moment;
 mod protobuf;
 mod references;
+mod registry_ids;
 mod schema;
 pub mod subjects;
 #[cfg(test)]
@@ -37,5 +38,6 @@ pub use framing::{Framed, KEY_HEADER, SchemaId, VALUE_HEADER};
 pub use guid::{Guid, InvalidGuid};
 pub use moment::{Moment, TimeForm};
 pub use references::{DEPENDENCIES_MAX, Dependency, Reference, TOTAL_BYTES_MAX, dependencies};
+pub use registry_ids::{ContextPrefix, IdFit, RegistryIds, each_schema_id};
 pub use schema::{Format, Schema, TEXT_BYTES_MAX};
 pub use validator::validators;
