@@ -57,6 +57,11 @@ pub(crate) fn tenant_of(name: &str) -> Option<&str> {
     split(name).map(|(id, _)| id)
 }
 
+/// The name of a topic within its tenant.
+pub(crate) fn own_name(name: &str) -> &str {
+    split(name).map_or(name, |(_, own)| own)
+}
+
 /// Whether a topic holds the schemas of the cluster or of a tenant.
 pub(crate) fn holds_schemas(topic: &str) -> bool {
     InternalTopic::named(topic) == Some(InternalTopic::SCHEMAS)

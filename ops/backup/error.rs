@@ -7,6 +7,7 @@ use streambus_client::partition::TopicPartition;
 use streambus_objects::StoreRefusal;
 
 use crate::notes::some_of;
+use crate::{Part, SchemaConflict};
 
 /// A failure, by what the caller can do about it. Its text may have control characters of names.
 #[derive(Debug, thiserror::Error)]
@@ -117,6 +118,23 @@ pub enum BackupError {
     /// The cluster has topics with these names.
     #[error("the cluster already has {}, and nothing was restored", some_of(.0))]
     TopicsExist(Vec<String>),
+    /// The cluster is in use, and the request does not say whether these parts come.
+    #[error("the cluster is in use, and lacks {} of the backup, which reach beyond the restored topics; nothing was restored", .0.iter().map(|part| part.name()).collect::<Vec<_>>().join(", "))]
+    Undecided(Vec<Part>),
+    /// The backup has ACLs, and the cluster checks none.
+    #[error(
+        "the backup has ACLs and security.authorize is off here, so the topics would be open to everybody; nothing was restored"
+    )]
+    NoAuthorizer,
+    /// The cluster may open these topics to everybody, and no ACL would close them.
+    #[error("no ACL would cover {}, and security.allow_everyone_if_no_acl_found may open such a topic to everybody; nothing was restored", some_of(.0))]
+    Exposed(Vec<String>),
+    /// The schema ids of a topic do not keep their meaning.
+    #[error(transparent)]
+    Schemas(Box<SchemaConflict>),
+    /// The cluster cannot hold retention back for these topics.
+    #[error("retention would delete records of {} within a day, which needs cluster version 6 to prevent; nothing was restored", some_of(.0))]
+    WouldExpire(Vec<String>),
     /// Another restore has created a topic, and has not finished it.
     #[error("topic {topic} is left from another restore")]
     OtherRestore {

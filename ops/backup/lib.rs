@@ -5,6 +5,7 @@
 //! |---|---|
 //! | a request and its result | `create`, `list`, `verify`, `restore`, `prune` |
 //! | how a tiered topic is recovered from its store | `recover` |
+//! | why retention does not undo a restore | `hold` |
 //! | how a backup resumes, and keeps a prune away | `lease` |
 //! | what a result says besides | `notes`, `error` |
 //! | the format | `manifest`, and `repository` for the names of files |
@@ -23,6 +24,7 @@ mod dice;
 mod digest;
 mod encryption;
 mod error;
+mod hold;
 mod lease;
 mod list;
 mod manifest;
@@ -48,6 +50,9 @@ pub use recover::{
     key_uses, recover,
 };
 pub use repository::Repository;
-pub use restore::{Part, RestoreReport, RestoreRequest, RestoredTopic, TopicState, restore};
+pub use restore::{
+    Part, RestoreReport, RestoreRequest, RestoredTopic, SchemaConflict, TopicState, export_schemas,
+    restore,
+};
 pub use verify::{Damage, Verdict, VerifyRequest, verify};
 pub use workers::Parallelism;

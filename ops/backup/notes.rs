@@ -62,7 +62,7 @@ pub enum Warning {
     #[error("{0}")]
     Omitted(String),
     /// The backup is not of the whole cluster.
-    #[error("backup {id} has only the topics {pattern}, and no users or ACLs")]
+    #[error("backup {id} has only the topics {pattern}, and no users or settings")]
     OnlyTopics {
         /// The backup.
         id: String,
@@ -121,31 +121,12 @@ pub enum Warning {
         "groups whose coordinator is away would be missing unnoticed; let this user describe __consumer_offsets"
     )]
     UnprovedGroups,
-    /// A dry run finds that the cluster checks no ACLs.
-    #[error("the ACLs would not be restored, because security.authorize is off")]
-    NoAuthorizer,
     /// A newer backup is passed over.
     #[error("backup {0} is newer, but partial")]
     NewerPartial(String),
     /// The cluster has its own version of this, and keeps it.
     #[error("{0} differs from the backup, and stays as this cluster has it")]
     Differs(String),
-    /// The registry in this topic gives these ids of the backup another meaning.
-    #[error("this cluster's {0} has other schemas for the ids {ids}: restored records that name them decode to wrong values", ids = some_of(.1))]
-    OtherSchemas(String, Vec<String>),
-    /// The registry in this topic lacks these ids of the backup.
-    #[error("this cluster's {0} lacks the backup's schema ids {ids}: restored records that name them cannot be decoded, or get wrong values once other schemas have these ids", ids = some_of(.1))]
-    MissingSchemas(String, Vec<String>),
-    /// The cluster's schemas may be others than those of the backup.
-    #[error(
-        "this cluster's {topic} cannot be compared with the backup ({reason}): restored records with schema ids may decode to wrong values"
-    )]
-    UncheckedSchemas {
-        /// The registry's topic in the cluster.
-        topic: String,
-        /// Why not.
-        reason: String,
-    },
     /// The registry of this cluster version skips no ids after a restore.
     #[error("before cluster version 3, schema ids that are newer than the backup are given again")]
     ReusedSchemaIds,
@@ -204,17 +185,9 @@ pub enum Warning {
     /// These topics keep their replication factor, and wait for nodes.
     #[error("the cluster lacks replicas of {} until more nodes join, because it has too few nodes", some_of(.0))]
     AwaitNodes(Vec<String>),
-    /// Retention is about to remove restored records of these topics.
-    #[error("records of {} are older than retention.ms, so the cluster will soon remove them", some_of(.0))]
-    Expired(Vec<String>),
-    /// The store has more of a topic than its retention keeps.
-    #[error("records of {topic} are beyond {setting}, so the cluster may soon remove them")]
-    BeyondRetention {
-        /// The topic.
-        topic: String,
-        /// The limit.
-        setting: &'static str,
-    },
+    /// The store has more of this topic than its retention keeps.
+    #[error("records of {0} are beyond retention.bytes, so the cluster may soon remove them")]
+    BeyondRetention(String),
     /// A recovered partition begins later than its source did when the run began.
     #[error("{partition} lacks offsets {} to {}: retention or a trim has removed them, here or at the source", .offsets.start, .offsets.end - 1)]
     FrontRemoved {
@@ -294,7 +267,7 @@ pub enum Omission {
     NamedTopic(String),
     /// The registry of the chosen topics, in this topic.
     #[error(
-        "the schemas in {0} are not in the backup; if the topics' records have schema ids, add it to --topics"
+        "the schemas in {0} are not in the backup, because this user may not read them; allow read and describe-configs on it"
     )]
     Schemas(String),
     /// The records that a restore has not brought yet.

@@ -19,7 +19,9 @@ use streambus_proto::ids::{Offset, ProducerId};
 use crate::cluster::connect;
 use crate::notes::Notes;
 use crate::restore::topics::warn_of_aborted;
-use crate::{BackupError, Connector, Observer, Parallelism, Repository, Stage, Warning, workers};
+use crate::{
+    BackupError, Connector, Observer, Parallelism, Repository, Stage, Warning, hold, workers,
+};
 use catalog::StoredTopic;
 use copy::PartitionRecovery;
 pub use keys::{KeyUse, key_uses};
@@ -120,7 +122,7 @@ pub fn recover(
         .iter()
         .map(|one| listed(request.name_of(one), one))
         .collect();
-    plan::warn_of_expiry(request, &stored, &mut notes);
+    plan::warn_of_size(request, &stored, &mut notes);
     if !request.dry_run {
         let mut client = connect(connector)?;
         let steps = plan::first_steps(&mut client, request, &cluster, &stored, &mut notes)?;
@@ -254,6 +256,7 @@ impl Recovery<'_> {
                 job.run(client, manifest.clone())
             },
         )?;
+        hold::renew(client, name)?;
         // Consumers that have outlived the old cluster know its epochs, and ignore lower ones.
         let source_epoch = stored
             .manifests

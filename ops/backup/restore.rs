@@ -4,8 +4,10 @@
 //! then it is switched like a mirror in a failover. Its label names the backup. So the cluster
 //! holds all progress, and the same request continues a restore that was interrupted.
 //!
-//! A restore only adds. It replaces no topic, user, setting or committed offset.
+//! A restore only adds. It replaces no topic, user, setting or committed offset. Before it changes
+//! anything, `scope`, `access` and `schemas` refuse what would do harm even so.
 
+mod access;
 mod conflicts;
 mod creation;
 mod cut;
@@ -14,9 +16,10 @@ pub(crate) mod plan;
 mod request;
 mod rewind;
 mod schemas;
+mod scope;
 pub(crate) mod topics;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use streambus_client::blocking::{Client, ConfigOwner};
 use streambus_client::error::{ClientError, Refusal};
@@ -33,8 +36,10 @@ use crate::notes::{Notes, RestoreFailure};
 use crate::repository::Repository;
 use crate::{BackupError, Connector, Observer, Warning};
 use plan::Target;
+use scope::Occupancy;
 
 pub use request::{Part, RestoreReport, RestoreRequest, RestoredTopic, TopicState};
+pub use schemas::{SchemaConflict, export_schemas};
 
 /// Restores a backup at the same offsets.
 ///
@@ -47,16 +52,8 @@ pub fn restore(
     request: &RestoreRequest,
     observer: &dyn Observer,
 ) -> Result<RestoreReport, BackupError> {
-    if request.new_name.is_some() && request.topics.len() != 1 {
-        return Err(BackupError::Invalid(
-            "a new name needs exactly one topic".to_owned(),
-        ));
-    }
-    let restore = Restore {
-        request,
-        connector,
-        observer,
-    };
+    request.check()?;
+    let mut restore = Restore::new(request, connector, observer);
     let mut tally = Tally {
         notes: Notes::new(observer),
         added: [0; Part::ALL.len()],
@@ -65,15 +62,10 @@ pub fn restore(
     let manifest = restore.choose_backup(repository, &mut tally.notes)?;
     let mut client = connect(connector)?;
     let mut targets = restore.plan(&mut client, repository, &manifest, &mut tally.notes)?;
+    restore.check_access(&mut client, &manifest, &targets)?;
+    restore.check_scope(&mut client, &manifest, &targets)?;
     restore.name_conflicts(&mut client, &manifest.contents, &targets, &mut tally.notes)?;
-    schemas::warn_of_schemas(
-        &mut client,
-        (repository, &manifest),
-        (request, &targets),
-        &mut tally.notes,
-    );
     if request.dry_run {
-        topics::warn_of_expiry(&targets, topics::planned_retention_ms, &mut tally.notes);
         restore.restore_queries(&mut client, &manifest.contents, &targets, &mut tally);
     } else {
         observer.restoring(&manifest.summary);
@@ -132,14 +124,36 @@ struct Restore<'r> {
     request: &'r RestoreRequest,
     connector: &'r dyn Connector,
     observer: &'r dyn Observer,
+    /// Known once the scope is checked.
+    occupancy: Occupancy,
 }
 
-impl Restore<'_> {
+impl<'r> Restore<'r> {
+    fn new(
+        request: &'r RestoreRequest,
+        connector: &'r dyn Connector,
+        observer: &'r dyn Observer,
+    ) -> Self {
+        Restore {
+            request,
+            connector,
+            observer,
+            occupancy: Occupancy::default(),
+        }
+    }
+
     /// Whether this restore includes a part. That of chosen topics has only their group offsets.
     fn has(&self, part: Part) -> bool {
         let is_included = self.request.topics.is_empty()
             || (part == Part::Groups && self.request.new_name.is_none());
-        is_included && !self.request.skip.contains(&part)
+        let is_allowed = !self.occupancy.guards(part) || self.request.bring.contains(&part);
+        is_included && is_allowed && !self.request.skip.contains(&part)
+    }
+
+    /// In a cluster that is in use, a group may read other topics too.
+    fn has_group_settings(&self) -> bool {
+        self.request.topics.is_empty()
+            && (self.occupancy == Occupancy::Empty || self.has(Part::Settings))
     }
 
     fn carry_out(
@@ -157,7 +171,15 @@ impl Restore<'_> {
         }
         // An error ends the restore: without its tenant, a user would belong to the default one.
         if self.request.topics.is_empty() {
-            tally.tenants = tenants::add(client, &contents.tenants)?;
+            // A tenant that a cluster in use has deleted comes back only for a reason.
+            let takes_all = self.occupancy == Occupancy::Empty || !self.request.bring.is_empty();
+            let needed: BTreeSet<_> = targets
+                .iter()
+                .filter_map(|it| tenant_of(&it.name))
+                .inserted();
+            let saved = contents.tenants.iter();
+            let saved = saved.filter(|it| takes_all || needed.contains(&*it.id));
+            tally.tenants = tenants::add(client, saved)?;
         }
         for target in targets.iter_mut() {
             if self.waits_for_tenant(target)
@@ -176,6 +198,7 @@ impl Restore<'_> {
                 tally.count(Part::Acls, rights::add_acls(&mut within, &tenant.acls))?;
             }
         }
+        tally.added[Part::Acls as usize] += self.close_topics(client, contents, targets)?;
         self.create_topics(client, targets, &mut tally.notes)?;
         topics::prepare(client, targets, &mut tally.notes)?;
         self.fill(repository, client.mirror_bytes_max()?, targets, tally)?;
@@ -281,7 +304,7 @@ impl Restore<'_> {
             groups.iter().try_for_each(|group| {
                 let moved =
                     Self::restore_group(client, tenant, group, targets, &names, &mut tally.notes);
-                let set = if self.request.topics.is_empty() {
+                let set = if self.has_group_settings() {
                     add_group_settings(client, tenant, group, &mut tally.notes)
                 } else {
                     Ok(0)

@@ -8,6 +8,7 @@ mod defaults;
 mod encryption;
 mod origins;
 mod prune;
+mod retention;
 mod wholeness;
 
 use std::path::PathBuf;
@@ -314,15 +315,8 @@ fn one_topic_is_restored_under_another_name_or_up_to_a_time() {
         node.refused("backup restore --from b --topic absent")
             .contains("has absent")
     );
-    let copy = node.good("backup restore --from b --topic t --as copy");
+    node.good("backup restore --from b --topic t --as copy");
     assert_eq!(node.read("copy"), "0:a 1:b 2:mistake 3:d");
-    assert!(!copy.errors.contains("retention.ms"));
-    let expiring =
-        node.good("backup restore --from b --topic t --as brief --set retention.ms=60000");
-    assert!(
-        expiring.errors.contains("older than retention.ms"),
-        "{expiring:?}"
-    );
     assert_eq!(node.committed("g"), ["t-0:4"]);
 
     // The newest backup lacks the deleted topic, so the one before it is taken.

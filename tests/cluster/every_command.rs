@@ -32,6 +32,7 @@ const ARGUMENTS: &[(&str, &str)] = &[
     ("topic consume", "t"),
     ("topic trim", "t --before=0 --dry-run"),
     ("backup list", "--from=b"),
+    ("backup schemas", "--from=b --topic=t"),
     ("backup verify", "--from=b"),
     ("tier keys", "--from=store"),
     ("client describe", "AQEBAQEBAQEBAQEBAQEBAQ"),

@@ -1,10 +1,14 @@
 //! Users, ACLs and quotas.
 
+use std::collections::BTreeMap;
+
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use streambus_client::blocking::{Client, StoredCredential};
 use streambus_client::error::ClientError;
-use streambus_proto::acl::{Acl, AclFilter, AclOperation, PatternType, Permission, ResourceType};
+use streambus_proto::acl::{
+    Acl, AclFilter, AclOperation, PatternType, Permission, ResourceType, WILDCARD,
+};
 use streambus_proto::error_code::ErrorCode;
 
 use super::is_final;
@@ -64,7 +68,11 @@ pub(crate) fn acls(client: &mut Client) -> Result<Vec<SavedAcl>, ClientError> {
         Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => Vec::new(),
         acls => acls?,
     };
-    let saved = acls.into_iter().map(|acl| SavedAcl {
+    Ok(acls.into_iter().map(saved_acl).collect())
+}
+
+pub(crate) fn saved_acl(acl: Acl) -> SavedAcl {
+    SavedAcl {
         resource_type: acl.resource_type.code(),
         name: acl.name,
         pattern: acl.pattern.code(),
@@ -72,8 +80,51 @@ pub(crate) fn acls(client: &mut Client) -> Result<Vec<SavedAcl>, ClientError> {
         host: acl.host,
         operation: acl.operation.code(),
         permission: acl.permission.code(),
-    });
-    Ok(saved.collect())
+    }
+}
+
+/// The same rule for one name alone.
+pub(crate) fn narrowed(acl: &Acl, name: &str) -> Acl {
+    Acl {
+        name: name.to_owned(),
+        pattern: PatternType::Literal,
+        ..acl.clone()
+    }
+}
+
+/// ACLs by name. A cluster may have 250,000, so no search reads them all.
+pub(crate) struct AclSet(BTreeMap<String, Vec<Acl>>);
+
+impl AclSet {
+    pub(crate) fn new(acls: &[SavedAcl]) -> AclSet {
+        let mut by_name = BTreeMap::<_, Vec<_>>::new();
+        for acl in acls {
+            by_name
+                .entry(acl.name.clone())
+                .or_default()
+                .push(acl_of(acl));
+        }
+        AclSet(by_name)
+    }
+
+    fn covering<'a>(&'a self, kind: ResourceType, name: &'a str) -> impl Iterator<Item = &'a Acl> {
+        let prefixes = (1..=name.len()).filter_map(|end| name.get(..end));
+        let named = prefixes.chain([WILDCARD]).filter_map(|it| self.0.get(it));
+        named
+            .flatten()
+            .filter(move |acl| acl.resource_type == kind && acl.covers(name))
+    }
+
+    /// Those that say something about a topic.
+    pub(crate) fn of_topic<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Acl> {
+        self.covering(ResourceType::Topic, name)
+    }
+
+    /// Whether it has this ACL, or the same rule for more names.
+    pub(crate) fn implies(&self, acl: &Acl) -> bool {
+        let mut covering = self.covering(acl.resource_type, &acl.name);
+        covering.any(|own| own == acl || narrowed(own, &acl.name) == *acl)
+    }
 }
 
 pub(crate) fn checks_no_acls(client: &mut Client) -> bool {
@@ -95,15 +146,19 @@ pub(crate) fn acl_of(acl: &SavedAcl) -> Acl {
 }
 
 /// Creates ACLs, those that deny first: a restore that stops halfway must not allow too much.
-pub(crate) fn add_acls(client: &mut Client, saved: &[SavedAcl]) -> Result<usize, ClientError> {
-    let acls = saved.iter().map(acl_of);
-    let (denying, mut allowing): (Vec<_>, Vec<_>) =
-        acls.partition(|acl| acl.permission == Permission::Deny);
+pub(crate) fn create_acls(client: &mut Client, acls: Vec<Acl>) -> Result<usize, ClientError> {
+    let (denying, mut allowing): (Vec<_>, Vec<_>) = acls
+        .into_iter()
+        .partition(|acl| acl.permission == Permission::Deny);
     // Kafka has ACLs that this cluster refuses. They come last, and so keep no other out.
     allowing.sort_by_key(|acl| acl.check().is_err());
     client.create_acls(&denying)?;
     client.create_acls(&allowing)?;
-    Ok(saved.len())
+    Ok(denying.len() + allowing.len())
+}
+
+pub(crate) fn add_acls(client: &mut Client, saved: &[SavedAcl]) -> Result<usize, ClientError> {
+    create_acls(client, saved.iter().map(acl_of).collect())
 }
 
 /// All quotas.

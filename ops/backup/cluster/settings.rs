@@ -2,10 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use streambus_client::blocking::{Client, ConfigChange, ConfigOperation, ConfigOwner, ConfigSet};
+use streambus_client::blocking::{
+    Client, ConfigChange, ConfigOperation, ConfigOwner, ConfigResource, ConfigSet,
+};
 use streambus_client::error::{ClientError, Refusal};
+use streambus_proto::error_code::ErrorCode;
 use streambus_proto::inserted::Inserted;
 use streambus_settings::recovery::{EFFECTIVE, EFFECTIVE_IF_CHOSEN};
+use streambus_settings::restore_hold::RESTORE_HOLD;
 use streambus_settings::topics::IN_SYNC_MIN;
 use streambus_settings::{caching, tiering};
 
@@ -22,6 +26,14 @@ pub(crate) fn describe(
     names: &[&str],
 ) -> Result<BTreeMap<String, ConfigSet>, ClientError> {
     client.gather_configs(owner, names, None)?.whole()
+}
+
+/// Whether the user may not see the settings of a topic. The answer is the same if it is missing.
+pub(crate) fn is_denied(client: &mut Client, topic: &str) -> bool {
+    let topic = ConfigResource::Topic(topic.to_owned());
+    client
+        .impatiently(|client| client.describe_configs(&topic, false))
+        .is_err_and(|error| error.code() == Some(ErrorCode::TopicAuthorizationFailed))
 }
 
 /// The settings that were set for the owner itself, without those whose values the broker hides.
@@ -42,6 +54,7 @@ pub(crate) fn inherited(set: &ConfigSet) -> Settings {
     let names = EFFECTIVE
         .into_iter()
         .chain(local)
+        .chain([RESTORE_HOLD])
         .chain(has_safe_minimum.then_some(IN_SYNC_MIN))
         .chain(Some(EFFECTIVE_IF_CHOSEN).filter(|name| !is_built_in(set, name)))
         .filter(|name| set.own().all(|one| one.name != *name));

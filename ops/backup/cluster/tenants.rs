@@ -43,9 +43,12 @@ pub(crate) fn list(client: &mut Client) -> Result<Vec<SavedTenant>, ClientError>
 
 /// Creates the tenants that the cluster lacks, and returns their count. They get no quotas yet: a
 /// tenant may have more topics than a quota allows that was lowered later.
-pub(crate) fn add(client: &mut Client, saved: &[SavedTenant]) -> Result<usize, ClientError> {
+pub(crate) fn add<'a>(
+    client: &mut Client,
+    saved: impl Iterator<Item = &'a SavedTenant>,
+) -> Result<usize, ClientError> {
     let (present, mut count) = (list(client)?, 0);
-    for tenant in saved.iter().filter(|one| find(&present, &one.id).is_none()) {
+    for tenant in saved.filter(|one| find(&present, &one.id).is_none()) {
         let status = if tenant.is_suspended {
             TenantStatus::Suspended
         } else {

@@ -1,5 +1,6 @@
 //! Reads everything of a backup except the records.
 
+mod topic_acls;
 mod updates;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -98,6 +99,10 @@ impl Survey {
                     break;
                 }
             }
+        }
+        // Release 0.5 would restore them into a cluster that is in use.
+        if pattern.is_some() && version.is_none_or(|version| version >= 6) {
+            topic_acls::save(client, connector, &mut survey.contents)?;
         }
         survey.seal_groups();
         survey.omissions.drain(..).for_each(|one| notes.omit(one));
@@ -236,14 +241,22 @@ impl Survey {
             .inserted();
         let chosen = topics.iter().filter(|it| is_chosen(&it.name, pattern));
         let needed: BTreeSet<_> = chosen.map(|it| schemas_of(&it.name)).inserted();
-        self.omissions = topics
-            .iter()
-            .filter(|it| needed.contains(&*it.name) && !is_chosen(&it.name, pattern))
-            .map(|it| Omission::Schemas(it.name.to_string()))
-            .collect();
+        let mut registries = BTreeSet::new();
+        self.omissions.clear();
+        for name in topics.iter().map(|it| &*it.name) {
+            if !needed.contains(name) || is_chosen(name, pattern) {
+                continue;
+            }
+            if logs::is_denied(client, name) || settings::is_denied(client, name) {
+                self.omissions.push(Omission::Schemas(name.to_owned()));
+            } else {
+                registries.insert(name.to_owned());
+            }
+        }
         topics.retain(|topic| {
+            let name = &*topic.name;
             !topic.is_internal
-                && (is_chosen(&topic.name, pattern) || outputs.contains(&*topic.name))
+                && (is_chosen(name, pattern) || outputs.contains(name) || registries.contains(name))
         });
         let denied = topics.extract_if(.., |topic| {
             &*topic.name == InternalTopic::AUDIT.name() && logs::is_denied(client, &topic.name)

@@ -20,6 +20,8 @@ pub(super) struct StoredTopic {
     pub(super) folder: TopicFolder,
     /// Those of the manifest that was written last, with the largest count of partitions.
     pub(super) facts: TopicFacts,
+    /// When that manifest was written.
+    pub(super) written_ms: i64,
     /// A partition without one is empty.
     pub(super) manifests: BTreeMap<i32, Manifest>,
 }
@@ -138,7 +140,7 @@ pub(super) fn read_folders(
                 topic: folder,
                 index,
             },
-            _,
+            generation,
         ),
         manifest,
     ) in listed.into_iter().zip(manifests)
@@ -150,6 +152,7 @@ pub(super) fn read_folders(
                     .or_insert_with(|| StoredTopic {
                         folder,
                         facts: TopicFacts::default(),
+                        written_ms: 0,
                         manifests: BTreeMap::new(),
                     });
                 let partitions = topic.facts.partitions.max(manifest.topic.partitions);
@@ -157,6 +160,7 @@ pub(super) fn read_folders(
                     partitions,
                     ..std::mem::take(&mut manifest.topic)
                 };
+                topic.written_ms = generation.written_ms;
                 topic.manifests.insert(index, manifest);
             }
             Err(flaw) => drop(flaws.insert(folder, flaw)),

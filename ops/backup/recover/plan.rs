@@ -8,9 +8,9 @@ use streambus_settings::tiering::ENABLE;
 
 use super::RecoverRequest;
 use super::catalog::StoredTopic;
-use crate::clock::now_ms;
 use crate::cluster::RECOVER_LABEL;
 use crate::cluster::settings::LOCAL_RETENTION;
+use crate::hold::{HoldPlan, SavedAge};
 use crate::manifest::Settings;
 use crate::notes::Notes;
 use crate::restore::plan::mirrors;
@@ -36,6 +36,7 @@ pub(super) fn first_steps(
 ) -> Result<Vec<RecoveryStep>, BackupError> {
     let (mirrors, present) = (mirrors(client)?, client.retrying(Client::list_topics)?);
     let (mut steps, mut taken) = (Vec::new(), Vec::new());
+    let mut holds = HoldPlan::new(client, &request.settings)?;
     for stored in topics {
         let name = request.name_of(stored);
         let source = MirrorSource {
@@ -54,7 +55,12 @@ pub(super) fn first_steps(
                 taken.push(name.to_owned());
                 continue;
             }
-            None => RecoveryStep::Create(creation(client, request, stored, &source, notes)?),
+            None => {
+                let mut creation = creation(client, request, stored, &source, notes);
+                holds.add(name, &mut creation, &age_of(stored, &Settings::new()));
+                client.alter_mirror(name, &creation, true)?;
+                RecoveryStep::Create(creation)
+            }
         });
         if !request.settings.is_empty() && !matches!(steps.last(), Some(RecoveryStep::Create(_))) {
             notes.warn(Warning::SettingsKept(name.to_owned()));
@@ -63,6 +69,7 @@ pub(super) fn first_steps(
     if !taken.is_empty() {
         return Err(BackupError::TopicsExist(taken));
     }
+    holds.check()?;
     Ok(steps)
 }
 
@@ -80,7 +87,7 @@ fn creation(
     stored: &StoredTopic,
     source: &MirrorSource,
     notes: &mut Notes<'_>,
-) -> Result<MirrorChange, BackupError> {
+) -> MirrorChange {
     let (name, mut settings) = (request.name_of(stored), settings(request, stored));
     let create = |configs: Settings| MirrorChange::Create {
         source: source.clone(),
@@ -105,39 +112,36 @@ fn creation(
             _ => drop(settings.insert(ENABLE.to_owned(), "true".to_owned())),
         }
     }
-    let creation = create(settings);
-    client.alter_mirror(name, &creation, true)?;
-    Ok(creation)
+    create(settings)
+}
+
+/// The last upload of a topic counts as the time of its backup.
+fn age_of<'a>(stored: &StoredTopic, inherited: &'a Settings) -> SavedAge<'a> {
+    let manifests = stored.manifests.values();
+    let kept = manifests.flat_map(|it| it.entries.iter().filter(|entry| entry.end > it.start));
+    let times = kept.map(|entry| entry.newest_ms);
+    // A producer's clock may be wrong, and so may the time of a file that was copied.
+    let newest_ms = times.clone().max().unwrap_or(0);
+    SavedAge {
+        saved_ms: newest_ms.min(stored.written_ms),
+        oldest_ms: times.min(),
+        inherited,
+    }
 }
 
 /// Nobody has applied retention since the source was lost.
-pub(super) fn warn_of_expiry(
+pub(super) fn warn_of_size(
     request: &RecoverRequest,
     topics: &[StoredTopic],
     notes: &mut Notes<'_>,
 ) {
     for stored in topics {
         let settings = settings(request, stored);
-        let limit = |name: &str| settings.get(name)?.trim().parse::<u64>().ok();
-        let mut entries = stored
-            .manifests
-            .values()
-            .flat_map(|it| it.entries.iter().filter(|entry| entry.end > it.start));
-        let oldest_ms = limit("retention.ms").map(|ms| now_ms().saturating_sub_unsigned(ms));
-        let is_old = oldest_ms.is_some_and(|oldest| entries.any(|entry| entry.newest_ms < oldest));
-        let is_large = limit("retention.bytes").is_some_and(|bytes| {
-            stored
-                .manifests
-                .values()
-                .any(|it| it.head().live_bytes() > bytes)
-        });
-        for (setting, is_exceeded) in [("retention.ms", is_old), ("retention.bytes", is_large)] {
-            if is_exceeded {
-                notes.warn(Warning::BeyondRetention {
-                    topic: request.name_of(stored).to_owned(),
-                    setting,
-                });
-            }
+        let limit = settings.get("retention.bytes");
+        let limit = limit.and_then(|bytes| bytes.trim().parse::<u64>().ok());
+        let mut sizes = stored.manifests.values().map(|it| it.head().live_bytes());
+        if limit.is_some_and(|limit| sizes.any(|bytes| bytes > limit)) {
+            notes.warn(Warning::BeyondRetention(request.name_of(stored).to_owned()));
         }
     }
 }

@@ -7,11 +7,10 @@ use streambus_client::error::ClientError;
 use streambus_proto::acl::{Permission, ResourceType};
 use streambus_proto::inserted::Inserted;
 use streambus_proto::recovery::InternalTopic;
-use streambus_proto::tenant::split;
 
 use super::Restore;
 use crate::Warning;
-use crate::cluster::{is_final, rights, settings, tenant_of, tenants};
+use crate::cluster::{is_final, own_name, rights, settings, tenant_of, tenants};
 use crate::manifest::{Contents, SavedTenant};
 use crate::notes::Notes;
 use crate::restore::plan::Target;
@@ -84,12 +83,6 @@ impl Restore<'_> {
         }
         if self.has(Part::Acls) {
             name_opened_topics(client, contents, targets, notes)?;
-            if self.request.dry_run
-                && self.count_of(Part::Acls, contents) > 0
-                && rights::checks_no_acls(client)
-            {
-                notes.warn(Warning::NoAuthorizer);
-            }
         }
         Ok(())
     }
@@ -116,9 +109,8 @@ fn name_opened_topics(
         for acl in acls.iter().map(rights::acl_of).filter(|acl| {
             (acl.resource_type, acl.permission) == (ResourceType::Topic, Permission::Allow)
         }) {
-            let is_opened = |name: &&String| {
-                tenant_of(name) == tenant && acl.covers(split(name).map_or(name, |(_, own)| own))
-            };
+            let is_opened =
+                |name: &&String| tenant_of(name) == tenant && acl.covers(own_name(name));
             let topics: Vec<_> = own.iter().filter(is_opened).cloned().collect();
             notes.warn_of_all(&topics, |topics| Warning::OpensOwnTopics {
                 acl: acl.to_string(),

@@ -36,7 +36,7 @@ impl Restore<'_> {
                 }));
         }
         if !(holds_schemas(&saved.name) || is_query_state(&saved.name))
-            || !self.request.topics.is_empty()
+            || self.request.names(&saved.name)
         {
             settings.extend(self.request.settings.iter().cloned());
         }

@@ -1,6 +1,7 @@
 //! Chooses the backup and its topics, and checks all that can be checked before anything changes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use streambus_client::blocking::Client;
 use streambus_client::error::ClientError;
@@ -14,7 +15,8 @@ use streambus_proto::recovery::{InternalTopic, is_query_state};
 
 use super::{Restore, lineage};
 use crate::BackupError;
-use crate::cluster::{RESTORE_LABEL, tenant_of};
+use crate::cluster::{RESTORE_LABEL, holds_schemas, tenant_of};
+use crate::hold::{HoldPlan, SavedAge};
 use crate::manifest::{Manifest, SavedTopic};
 use crate::notes::{Notes, Omission, RestoreFailure, Warning};
 use crate::repository::{PARTIAL, Repository};
@@ -25,12 +27,15 @@ pub(super) const OWN_TOPICS: [&str; 2] =
     [InternalTopic::AUDIT.name(), InternalTopic::MIRRORS.name()];
 
 /// A topic to restore.
+#[expect(clippy::struct_excessive_bools, reason = "steps of earlier runs")]
 pub(super) struct Target<'a> {
     pub(super) saved: &'a SavedTopic,
     /// Its name in the cluster.
     pub(super) name: String,
-    /// `None` if an earlier run has created it.
+    /// `None` if this run does not create it.
     pub(super) creation: Option<MirrorChange>,
+    /// Whether an earlier run has created it.
+    pub(super) was_created: bool,
     /// Whether an earlier run has given it all batches.
     pub(super) was_filled: bool,
     /// Whether that run has also made it writable.
@@ -59,6 +64,32 @@ impl Target<'_> {
 
     pub(super) fn is_filled(&self) -> bool {
         !self.ends.is_empty()
+    }
+}
+
+/// The topics of the cluster before the restore changes it.
+pub(super) struct PresentTopics {
+    names: BTreeSet<Arc<str>>,
+    mirrors: BTreeMap<String, MirroredTopic>,
+}
+
+impl PresentTopics {
+    fn read(client: &mut Client) -> Result<PresentTopics, BackupError> {
+        let mirrors = mirrors(client)?;
+        let topics = client.retrying(Client::list_topics)?;
+        let names = topics.into_iter().map(|topic| topic.name).inserted();
+        Ok(PresentTopics { names, mirrors })
+    }
+
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.names.contains(name)
+    }
+
+    /// Whether a topic belongs to the cluster with this id, or was copied from there.
+    pub(super) fn is_from(&self, client: &Client, name: &str, cluster: &str) -> bool {
+        let copy = self.mirrors.get(name);
+        client.router().cluster_id() == Some(cluster)
+            || copy.is_some_and(|it| it.source.cluster == cluster)
     }
 }
 
@@ -158,7 +189,8 @@ impl Restore<'_> {
 
     pub(super) fn selects(&self, topic: &SavedTopic) -> bool {
         if self.request.topics.is_empty() {
-            return self.has(Part::Queries) || !is_query_state(&topic.name);
+            return (self.has(Part::Queries) || !is_query_state(&topic.name))
+                && !(self.request.no_schemas && holds_schemas(&topic.name));
         }
         self.request.topics.contains(&topic.name)
     }
@@ -171,44 +203,34 @@ impl Restore<'_> {
         manifest: &'a Manifest,
         notes: &mut Notes<'_>,
     ) -> Result<Vec<Target<'a>>, BackupError> {
-        let mirrors = mirrors(client)?;
-        let present: BTreeSet<_> = client
-            .retrying(Client::list_topics)?
-            .into_iter()
-            .map(|topic| topic.name)
-            .inserted();
+        let present = PresentTopics::read(client)?;
         let (mut targets, mut taken) = (Vec::new(), Vec::new());
-        for saved in manifest
-            .contents
-            .topics
-            .iter()
-            .filter(|topic| self.selects(topic))
-        {
+        let topics = manifest.contents.topics.iter();
+        for saved in topics.filter(|topic| self.selects(topic)) {
             let name = self.request.new_name.as_ref().unwrap_or(&saved.name);
-            let source = source(manifest, saved, self.until_of(&saved.name));
-            let earlier = mirrors.get(name).filter(|mirror| mirror.source == source);
-            if earlier.is_none() && present.contains(&**name) {
-                if self.request.skip_existing || self.leaves_to_cluster(name) {
+            // A backup of chosen topics has a registry only for the sake of those.
+            let is_companion = manifest.summary.pattern.is_some()
+                && holds_schemas(name)
+                && self.request.topics.is_empty();
+            match self.target(&present, manifest, saved, name) {
+                Some(target) => targets.push(target),
+                None if is_companion => {}
+                None if self.request.skip_existing || self.leaves_to_cluster(name) => {
                     notes.warn(Warning::TopicKept(name.clone()));
-                } else {
-                    taken.push(name.clone());
                 }
-                continue;
+                None => taken.push(name.clone()),
             }
-            let state = earlier.map(|mirror| mirror.state);
-            let was_complete = state.is_some_and(|state| !state.is_mirror());
-            targets.push(Target {
-                saved,
-                name: name.clone(),
-                creation: earlier.is_none().then(|| self.creation(saved, source)),
-                was_filled: was_complete || state.is_some_and(MirrorState::is_unsettled),
-                was_complete,
-                is_refused: false,
-                ends: Vec::new(),
-                aborted: 0,
-            });
         }
-        refuse_taken(&taken, &mirrors)?;
+        refuse_taken(&taken, &present.mirrors)?;
+        if !self.request.no_schemas {
+            let registries =
+                self.plan_schemas((client, &present), (repository, manifest), &targets);
+            targets.extend(registries?);
+        }
+        if targets.iter().any(|it| holds_schemas(&it.name)) && client.cluster_version()? < Some(3) {
+            notes.warn(Warning::ReusedSchemaIds);
+        }
+        self.plan_holds(client, manifest, &mut targets)?;
         targets.sort_by(|one, other| one.saved.name.cmp(&other.saved.name));
         check_files(repository, &mut targets, notes)?;
         let is_alone = targets.len() == 1 && !self.request.topics.is_empty();
@@ -220,6 +242,55 @@ impl Restore<'_> {
             }
         }
         Ok(targets)
+    }
+
+    /// What is left to do for a topic under this name. `None` if another topic has the name.
+    pub(super) fn target<'a>(
+        &self,
+        present: &PresentTopics,
+        manifest: &Manifest,
+        saved: &'a SavedTopic,
+        name: &str,
+    ) -> Option<Target<'a>> {
+        let source = source(manifest, saved, self.until_of(&saved.name));
+        let earlier = present.mirrors.get(name).filter(|it| it.source == source);
+        if earlier.is_none() && present.has(name) {
+            return None;
+        }
+        let state = earlier.map(|mirror| mirror.state);
+        let was_complete = state.is_some_and(|state| !state.is_mirror());
+        Some(Target {
+            saved,
+            name: name.to_owned(),
+            creation: earlier.is_none().then(|| self.creation(saved, source)),
+            was_created: earlier.is_some(),
+            was_filled: was_complete || state.is_some_and(MirrorState::is_unsettled),
+            was_complete,
+            is_refused: false,
+            ends: Vec::new(),
+            aborted: 0,
+        })
+    }
+
+    fn plan_holds(
+        &self,
+        client: &mut Client,
+        manifest: &Manifest,
+        targets: &mut [Target<'_>],
+    ) -> Result<(), BackupError> {
+        let mut holds = HoldPlan::new(client, &self.request.settings)?;
+        let until_ms = self.request.until_ms.unwrap_or(i64::MAX);
+        for target in targets {
+            let age = SavedAge {
+                saved_ms: manifest.summary.started_ms.min(until_ms),
+                oldest_ms: target.saved.chunks().map(|it| it.max_timestamp).min(),
+                inherited: &target.saved.inherited,
+            };
+            if let Some(creation) = &mut target.creation {
+                holds.add(&target.name, creation, &age);
+            }
+        }
+        holds.check()
     }
 
     fn leaves_to_cluster(&self, topic: &str) -> bool {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Parallelism, RestoreFailure, Warning};
+use crate::{BackupError, Parallelism, RestoreFailure, Warning};
 
 /// What to restore. The default is all of the newest backup.
 #[derive(Debug, Clone, Default)]
@@ -23,12 +23,40 @@ pub struct RestoreRequest {
     pub replication_factor: Option<i16>,
     /// What to leave out.
     pub skip: Vec<Part>,
+    /// The [shared](Part::is_shared) parts that come also if the cluster is in use.
+    pub bring: Vec<Part>,
+    /// Whether to copy records without their schemas, and without a comparison of their ids.
+    pub no_schemas: bool,
     /// Whether to leave out the topics that the cluster has. Otherwise they are an error.
     pub skip_existing: bool,
     /// Whether to check only.
     pub dry_run: bool,
     /// How many partitions are restored at once.
     pub parallel: Parallelism,
+}
+
+impl RestoreRequest {
+    pub(super) fn check(&self) -> Result<(), BackupError> {
+        let is_wrong = |part: &&Part| !part.is_shared() || self.skip.contains(part);
+        let why = if self.new_name.is_some() && self.topics.len() != 1 {
+            "a new name needs exactly one topic".to_owned()
+        } else if let Some(part) = self.bring.iter().find(is_wrong) {
+            let name = part.name();
+            format!(
+                "cannot bring {name}: choose settings, users, acls or quotas, and do not skip them"
+            )
+        } else if !self.bring.is_empty() && !self.topics.is_empty() {
+            "only a whole restore brings settings, users, acls or quotas; name no topic".to_owned()
+        } else {
+            return Ok(());
+        };
+        Err(BackupError::Invalid(why))
+    }
+
+    /// Whether the user's settings and time apply to a topic of a service.
+    pub(super) fn names(&self, topic: &str) -> bool {
+        self.topics.iter().any(|name| name == topic)
+    }
 }
 
 /// What a backup has besides topics and tenants.
@@ -58,6 +86,11 @@ impl Part {
         Part::Quotas,
         Part::Queries,
     ];
+
+    /// Whether it reaches beyond the restored topics.
+    pub fn is_shared(self) -> bool {
+        ![Part::Groups, Part::Queries].contains(&self)
+    }
 
     /// Its name in flags and in JSON.
     pub fn name(self) -> &'static str {

@@ -72,7 +72,7 @@ impl Restore<'_> {
     pub(super) fn until_of(&self, topic: &str) -> Option<i64> {
         self.request
             .until_ms
-            .filter(|_| !holds_schemas(topic) || !self.request.topics.is_empty())
+            .filter(|_| !holds_schemas(topic) || self.request.names(topic))
     }
 
     pub(super) fn rewind(

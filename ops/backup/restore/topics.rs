@@ -8,17 +8,17 @@ use streambus_client::mirror::{Fork, MirrorChange};
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::records::RecordsError;
+use streambus_settings::restore_hold::RESTORE_HOLD;
 
 use super::plan::Target;
 use super::{Restore, Tally, cut};
-use crate::clock::now_ms;
 use crate::cluster::appends::LogWriter;
 use crate::cluster::{connect, is_final, settings};
 use crate::manifest::SavedPartition;
 use crate::notes::{Notes, RestoreFailure, Warning};
 use crate::repository::Repository;
 use crate::workers::Stop;
-use crate::{Advance, BackupError, Stage, workers};
+use crate::{Advance, BackupError, Stage, hold, workers};
 
 /// After this many partitions with unreadable files, the whole store is probably away.
 const BAD_PARTITIONS_MAX: usize = 16;
@@ -82,6 +82,7 @@ pub(super) fn prepare(
     for target in unfinished() {
         // Only what differs, so that the topic follows later changes of the other defaults.
         let mut lacking = target.saved.inherited.clone();
+        lacking.remove(RESTORE_HOLD);
         lacking.retain(|name, value| described[&target.name].value(name) != Some(value));
         let owner = (ConfigOwner::Topic, &*target.name);
         settings::add(client, owner, &lacking, |name, refusal| {
@@ -89,48 +90,7 @@ pub(super) fn prepare(
             notes.fail(RestoreFailure::Defaults(cause));
         })?;
     }
-    let described = settings::describe(client, ConfigOwner::Topic, &names)?;
-    warn_of_expiry(
-        targets,
-        |target| described[&target.name].retention_ms(),
-        notes,
-    );
     Ok(())
-}
-
-pub(super) fn warn_of_expiry(
-    targets: &[Target<'_>],
-    retention_ms: impl Fn(&Target<'_>) -> Option<i64>,
-    notes: &mut Notes<'_>,
-) {
-    let has_expired = |target: &&Target<'_>| {
-        let oldest_ms = retention_ms(target).map(|ms| now_ms().saturating_sub(ms));
-        oldest_ms.is_some_and(|oldest| {
-            target
-                .saved
-                .chunks()
-                .any(|chunk| (0..oldest).contains(&chunk.max_timestamp))
-        })
-    };
-    let expired: Vec<_> = targets
-        .iter()
-        .filter(|target| target.is_due())
-        .filter(has_expired)
-        .map(|target| target.name.clone())
-        .collect();
-    notes.warn_of_all(&expired, Warning::Expired);
-}
-
-/// The retention of a topic that is not created yet, if the backup has it.
-pub(super) fn planned_retention_ms(target: &Target<'_>) -> Option<i64> {
-    let Some(MirrorChange::Create { configs, .. }) = &target.creation else {
-        return None;
-    };
-    let mut all = target.saved.inherited.clone();
-    all.extend(configs.iter().cloned());
-    all.get("cleanup.policy")
-        .filter(|policy| policy.contains("delete"))?;
-    all.get("retention.ms")?.parse().ok().filter(|ms| *ms >= 0)
 }
 
 impl Restore<'_> {
@@ -241,6 +201,9 @@ impl Restore<'_> {
                 .iter()
                 .filter_map(|one| one.last_batch);
             let source_epoch = last_batches.map(|one| LeaderEpoch(one.leader_epoch)).max();
+            if !target.was_filled {
+                hold::renew(client, &target.name)?;
+            }
             // A run that was interrupted may have switched it, and reported nothing.
             if !target.was_complete {
                 client.alter_mirror(&target.name, &MirrorChange::Switch { source_epoch }, false)?;

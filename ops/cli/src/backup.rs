@@ -7,6 +7,7 @@ mod meter;
 pub(crate) mod printer;
 mod prune;
 pub(crate) mod restore;
+mod schemas;
 mod verify;
 
 use argh::{ArgsInfo, FromArgs};
@@ -32,6 +33,7 @@ enum BackupVerb {
     List(list::ListBackups),
     Verify(verify::VerifyBackups),
     Restore(restore::RestoreBackup),
+    Schemas(schemas::ExportSavedSchemas),
     Prune(prune::PruneBackups),
 }
 
@@ -46,6 +48,7 @@ impl BackupCommand {
             BackupVerb::List(list) => list.run(),
             BackupVerb::Verify(verify) => verify.run(),
             BackupVerb::Restore(restore) => restore.run(),
+            BackupVerb::Schemas(schemas) => schemas.run(),
             BackupVerb::Prune(prune) => prune.run(),
         }
     }

@@ -8,6 +8,7 @@ mod consume_group;
 mod consume_share;
 mod delivery;
 mod describe;
+mod hold;
 mod layout;
 mod outages;
 mod produce;

@@ -16,6 +16,7 @@
 //! | what a command or a route does | `operations`, `report`, `failover`, `failback`, `compare` |
 //! | which cluster a link accepts as its source | `identity` |
 //! | which transactions a failover may tear | `torn` |
+//! | which schema ids stop a topic | `schema_guard` |
 //! | what other services learn about copied schemas | `origin` |
 #![forbid(unsafe_code)]
 
@@ -35,6 +36,7 @@ mod pull;
 mod read;
 mod report;
 mod requests;
+mod schema_guard;
 mod secret;
 mod service;
 mod settings;

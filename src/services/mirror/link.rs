@@ -19,6 +19,7 @@ use crate::error::{MirrorError, Result};
 use crate::options::LinkOptions;
 use crate::pull::Slot;
 use crate::requests::now_ms;
+use crate::schema_guard::SchemaGuard;
 use crate::secret::LinkSecret;
 use crate::settings::{LinkSettings, Selection};
 use crate::source::client_config;
@@ -79,6 +80,7 @@ pub(crate) struct ActiveLink {
     pub(crate) slots: Mutex<BTreeMap<(TopicId, i32), Arc<Slot>>>,
     /// The thread that gives partitions to fetchers.
     pub(crate) dispatcher: OnceLock<Thread>,
+    pub(crate) schema_guard: SchemaGuard,
     secret: Option<Vec<u8>>,
     /// The link's topics, as the node last knew them.
     topics: Mutex<Arc<Vec<MirroredTopic>>>,
@@ -123,6 +125,7 @@ impl ActiveLink {
             metrics,
             slots: Mutex::default(),
             dispatcher: OnceLock::new(),
+            schema_guard: SchemaGuard::default(),
             secret,
             topics: Mutex::default(),
             is_paused: AtomicBool::new(options.is_paused),

@@ -13,6 +13,7 @@ use crate::follow::{hidden_schemas, plan};
 use crate::options::{Ending, Job, JobKind, LinkOptions, edit, find, latest, retrying, topics_of};
 use crate::pattern::Pattern;
 use crate::requests::{across_tenants, now_ms, require_version};
+use crate::schema_guard::check_subjects;
 use crate::secret::{LinkSecret, SourceSecurity};
 use crate::settings::{LinkSettings, check_name, tenant_of};
 use crate::status::JobStatus;
@@ -55,6 +56,9 @@ pub fn put(client: &mut Client, name: &str, spec: &LinkSpec, dry_run: bool) -> R
     }
     if spec.settings.all_acls {
         require_version(client, 4, "a link with all ACLs")?;
+    }
+    if spec.settings.context().is_some() {
+        require_version(client, 6, "a link with a context for schemas")?;
     }
     let client = &mut across_tenants(client)?;
     retrying(|| {
@@ -382,6 +386,8 @@ pub fn preview(
     let view = source.metadata(None)?;
     identity::check(&view, topics_of(&mirrors, name), None)?;
     let found = plan((client, &mirrors), (&mut source, &view), (name, &selection))?;
+    let cluster = view.cluster_id.as_deref();
+    check_subjects(client, (&mut source, cluster), settings, &found.new)?;
     let hidden = Vec::from_iter(hidden_schemas(&mut source, &view, settings)?);
     Ok(LinkPreview {
         exposure: exposure(client, &mut source, settings, &found.new)?,

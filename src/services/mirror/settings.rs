@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use streambus_client::router::ClusterView;
 use streambus_proto::recovery::{Carriage, InternalTopic, StateKind, is_query_state};
 use streambus_proto::tenant::split;
+use streambus_settings::validation::CONTEXT;
 use utoipa::ToSchema;
 
 use crate::error::{MirrorError, Result};
@@ -42,6 +43,10 @@ pub struct LinkSettings {
     /// Whether all ACLs follow unchanged, and are not narrowed to the link. Absent for false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub all_acls: bool,
+    /// The `schema.context` of new topics, into which the source's schemas were imported. With `.`,
+    /// the link compares no schemas. Absent for the source's setting.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub schema_context: String,
 }
 
 impl LinkSettings {
@@ -58,6 +63,7 @@ impl LinkSettings {
             tenants: String::new(),
             deletions: false,
             all_acls: false,
+            schema_context: String::new(),
         }
     }
 
@@ -84,6 +90,16 @@ impl LinkSettings {
                 format!("the source has no topic {name}, or the link's user may not see it")
             })
             .collect()
+    }
+
+    /// The `schema.context` that new topics get, if not that of their source.
+    pub(crate) fn context(&self) -> Option<&str> {
+        Some(&*self.schema_context).filter(|context| !context.is_empty())
+    }
+
+    /// Whether the user vouches that the ids in records mean the same here, or are no ids.
+    pub(crate) fn takes_ids_as_they_are(&self) -> bool {
+        self.schema_context == "."
     }
 
     pub(crate) fn asks_for_schemas(&self) -> bool {
@@ -142,6 +158,10 @@ impl LinkSettings {
             return Err(MirrorError::Invalid(format!(
                 "a limit of {rate} bytes a second is refused: give {BYTES_PER_SECOND_MIN} or more, or pause the link"
             )));
+        }
+        if let Some(context) = self.context() {
+            let checked = streambus_settings::topics::check(CONTEXT, context);
+            checked.map_err(|error| MirrorError::Invalid(error.to_string()))?;
         }
         Ok(Selection {
             topics: Pattern::new("topics", &self.topics)?,

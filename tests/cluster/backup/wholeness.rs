@@ -69,14 +69,8 @@ fn inherited_settings_and_the_largest_records_come_along() {
 
     let mut new = Node::start_with(&site, 1, &format!("{files} limits.request_bytes_max=2MiB"));
     new.set_for_cluster("log.cleaner.delete.retention.ms", "9000");
-    let planned = new
-        .json("backup restore --from b --dry-run --set retention.ms=1000")
-        .to_string();
-    for words in [
-        "older than retention.ms",
-        "delete.retention.ms differs",
-        "restart the producers",
-    ] {
+    let planned = new.json("backup restore --from b --dry-run").to_string();
+    for words in ["delete.retention.ms differs", "restart the producers"] {
         assert!(planned.contains(words), "{words}: {planned}");
     }
     let errors = new.refused("backup restore --from b");
@@ -179,8 +173,12 @@ fn mistakes_between_two_backups_are_undone_or_named() {
     old.back_up();
 
     let mut new = Node::start(&site, 1);
-    let planned = new.good("backup restore --from b --dry-run").errors;
-    for words in gone.iter().chain(&["the ACLs would not be restored"]) {
+    let refused = new.refused("backup restore --from b --dry-run");
+    assert!(refused.contains("security.authorize is off"), "{refused}");
+    let planned = new
+        .good("backup restore --from b --dry-run --skip acls")
+        .errors;
+    for words in gone {
         assert!(planned.contains(words), "{words}: {planned}");
     }
     new.good(&format!(

@@ -171,63 +171,157 @@ fn a_new_query_names_its_topics_that_are_read_only() {
     }
 }
 
+impl Side {
+    /// Imports an export into the context `.east`.
+    fn import_east(&self, export: &CommandOutput) {
+        let import = format!("schema import {}/contexts/.east", self.registry());
+        let imported = self.run(&import, &export.out);
+        assert_eq!(imported.code, Some(0), "{imported:?}");
+    }
+
+    fn export(&self) -> CommandOutput {
+        self.good(&format!("schema export {}", self.registry()))
+    }
+}
+
 #[test]
-fn a_link_warns_of_other_schemas_and_a_context_takes_those_of_the_source() {
+fn a_link_is_refused_until_a_context_has_the_schemas_of_the_source() {
     let (source, mirror) = (typed_source(""), Side::new());
     mirror.register("own", "wrong");
     let create = format!("mirror create dr --source 127.0.0.1:{}", source.port);
-    for flags in [" --dry-run --no-schemas", " --dry-run", ""] {
-        let said = mirror.good(&format!("{create}{flags}")).errors;
-        assert!(said.contains("wrong values"), "{flags}: {said}");
+    for flags in [" --dry-run", " --no-schemas", ""] {
+        mirror.refuses(&format!("{create}{flags}"), "streambus schema import");
     }
+    assert_eq!(mirror.json("mirror list"), json!([]));
+    mirror.good(&format!("{create} --schema-context . --dry-run"));
+
+    mirror.import_east(&source.export());
+    mirror.link("dr", &source, "--schema-context .east");
     mirror.await_note("schemas   do not follow");
     for line in ["mirror describe dr", "mirror failover dr --dry-run"] {
         let left = mirror.json(line)["not_carried"].to_string();
         assert!(left.contains("schemas"), "{left}");
     }
-
-    let export = source.good(&format!("schema export {}", source.registry()));
-    let import = format!("schema import {}/contexts/.east", mirror.registry());
-    let imported = mirror.run(&import, &export.out);
-    mirror.good("topic alter t --set schema.context=.east");
     // A promotion compares the settings once more.
     mirror.good("mirror promote dr");
-    assert_eq!(mirror.decoded(), source.decoded(), "{imported:?}");
+    assert_eq!(mirror.decoded(), source.decoded());
 }
 
 #[test]
-fn a_restore_names_the_ids_that_mean_something_else_here() {
-    let (old, new) = (typed_source(""), Side::new());
-    old.register("t-value", "b");
+fn a_mirror_stops_before_the_first_record_whose_id_means_something_else() {
+    let (source, mirror) = (typed_source(""), Side::new());
+    assert_eq!(mirror.register("same", "a"), 1);
+    assert_eq!(mirror.register("own", "wrong"), 2);
+    source.good("topic create plain -p 1");
+    mirror.link("dr", &source, "");
+    mirror.await_records("t", &source);
+
+    assert_eq!(source.register("t-value", "b"), 2);
+    source.encode(r#"{"b":2}"#);
+    source.write("plain", "goes on");
+    mirror.await_note("schema 2 is another one here");
+    mirror.await_records("plain", &source);
+    assert_eq!(mirror.end("t"), Some(1));
+
+    mirror.import_east(&source.export());
+    mirror.good("topic alter t --set schema.context=.east");
+    mirror.good("mirror resume dr");
+    mirror.await_records("t", &source);
+    assert_eq!(mirror.decoded(), source.decoded());
+}
+
+#[test]
+fn a_link_that_may_not_read_the_schemas_copies_no_id_that_this_cluster_has() {
+    let (mut source, mirror) = (typed_source(ABOVE_ACLS), Side::new());
+    source.good("acl create --user=ANONYMOUS --operation=all --topic=t");
+    source.restart(UNDER_ACLS);
+    mirror.register("own", "wrong");
+    mirror.link("dr", &source, "");
+    mirror.await_note("may not read _schemas");
+    assert_eq!(mirror.end("t"), Some(0));
+}
+
+#[test]
+fn a_second_source_gets_no_id_that_the_first_may_still_give() {
+    let (first, second, mirror) = (typed_source(""), Side::new(), Side::new());
+    mirror.link("first", &first, "");
+    mirror.await_records("_schemas", &first);
+    second.good("topic create u -p 1");
+    second.register("same", "a");
+    assert_eq!(second.register("u-value", "b"), 2);
+    let create = format!("mirror create second --source 127.0.0.1:{}", second.port);
+    mirror.refuses(&create, "schema 2 may become another one");
+}
+
+/// A whole backup, and one of the topics `t` and `plain`.
+fn backups(old: &Side) -> [String; 2] {
+    old.good("topic create plain -p 1");
+    old.write("plain", "text");
     let [whole, part] = ["whole", "part"].map(|name| old.path(name).display().to_string());
     old.good(&format!("backup create --to {whole}"));
-    let warnings = |side: &Side, place: &str, flags: &str| {
-        side.json(&format!("backup restore --from {place} --dry-run {flags}"))["warnings"]
-            .to_string()
-    };
-    assert_eq!(warnings(&old, &whole, "--topic t --as u"), "[]");
-    assert_eq!(warnings(&new, &whole, "--topic t --topic _schemas"), "[]");
-    assert!(warnings(&new, &whole, "--topic t").contains("lacks the backup's schema ids 1, 2"));
+    old.good(&format!("backup create --to {part} --topics t|plain"));
+    [whole, part]
+}
 
-    new.register("own", "wrong");
-    new.register("own", "b");
-    for flags in ["--topic t", "--skip-existing"] {
-        let said = warnings(&new, &whole, flags);
-        assert!(
-            said.contains("other schemas for the ids 1:") && !said.contains("lacks"),
-            "{said}"
-        );
+#[test]
+fn a_restored_topic_brings_its_schemas() {
+    let old = typed_source("");
+    let [whole, part] = backups(&old);
+    for flags in [format!("{whole} --topic t"), part.clone()] {
+        let new = Side::new();
+        new.good(&format!(
+            "backup restore --from {whole} --topic plain --as first"
+        ));
+        assert_eq!(new.end("_schemas"), None);
+        new.good(&format!(
+            "backup restore --from {flags} --set retention.ms=1234567"
+        ));
+        assert_eq!(new.decoded(), old.decoded(), "{flags}");
+        assert!(!new.good("topic describe _schemas").out.contains("1234567"));
     }
-    new.register(":.east:s", "a");
-    new.register(":.east:s", "b");
-    assert_eq!(
-        warnings(&new, &whole, "--topic t --set schema.context=.east"),
-        "[]"
-    );
+    old.good("topic delete t plain --yes");
+    let restored = old.json(&format!("backup restore --from {part}"));
+    assert_eq!(restored["topics"].as_array().unwrap().len(), 2);
+}
+
+#[test]
+fn a_restore_is_refused_until_a_context_has_the_schemas_of_the_backup() {
+    let (old, new) = (typed_source(""), Side::new());
+    let [whole, part] = backups(&old);
+    new.register("own", "wrong");
+    for flags in [
+        format!("{whole} --topic t"),
+        format!("{whole} --skip-existing"),
+        part.clone(),
+    ] {
+        new.refuses(&format!("backup restore --from {flags}"), "wrong values");
+    }
+    assert_eq!((new.end("t"), new.end("plain")), (None, None));
+    new.good(&format!("backup restore --from {part} --topic plain"));
+    new.good(&format!(
+        "backup restore --from {part} --topic t --as raw --no-schemas"
+    ));
+
+    let restore = format!("backup restore --from {part} --topic t --set schema.context=.east");
+    let said = new.run(&restore, "").errors;
+    assert!(said.contains("which this cluster lacks"), "{said}");
+    let export = &said[said.find("backup schemas").unwrap()..said.find(" |").unwrap()];
+    new.import_east(&new.site.good(export));
+    new.good(&restore);
+    assert_eq!(new.decoded(), old.decoded());
+}
+
+#[test]
+fn a_backup_without_schemas_says_so_and_meets_no_other_registry() {
+    let (mut old, new) = (typed_source(ABOVE_ACLS), Side::new());
+    old.good("acl create --user=ANONYMOUS --operation=all --topic=t");
+    old.good("acl create --user=ANONYMOUS --operation=describe --topic=_schemas");
+    old.restart(UNDER_ACLS);
+    let part = old.path("part").display().to_string();
     let created = old.good(&format!("backup create --to {part} --topics t"));
     assert!(created.errors.contains("_schemas are not in the backup"));
-    assert!(warnings(&new, &part, "--topic t").contains("wrong values"));
-    assert_eq!(warnings(&old, &part, "--topic t --as u"), "[]");
+    new.register("own", "wrong");
+    new.refuses(&format!("backup restore --from {part}"), "has no schemas");
 }
 
 #[test]

@@ -69,7 +69,13 @@ fn users_log_in_with_their_old_passwords_and_have_their_rights() {
     new_admin
         .set_password("bob", "changed", &Hash::ALL, 4_096)
         .unwrap();
-    let restored = run_as(&site, &new, "admin", "backup restore --from b");
+    let refused = run_as(&site, &new, "admin", "backup restore --from b");
+    assert!(
+        refused.errors.contains("--bring users --bring acls"),
+        "{refused:?}"
+    );
+    let restore = "backup restore --from b --bring users --bring acls";
+    let restored = run_as(&site, &new, "admin", restore);
     assert!(restored.out.contains("211 users, 3 ACLs"), "{restored:?}");
     assert_eq!(consume(&mut site.client(&new, "alice"), "t"), [b"1"]);
     assert!(connect(new.core, site.tls().with_login(scram("bob"))).is_err());
@@ -87,7 +93,146 @@ fn users_log_in_with_their_old_passwords_and_have_their_rights() {
         refused.code == Some(1) && refused.errors.contains("--skip acls"),
         "{refused:?}"
     );
+    assert_eq!(
+        site.good(&format!("topic list -b {}", open.core))
+            .out
+            .lines()
+            .count(),
+        1
+    );
     site.good(&format!("{restore} --skip acls"));
+}
+
+/// Runs a command as the admin. Returns what it has said, if it has this exit code.
+#[track_caller]
+fn ends_with(code: i32, site: &Site, broker: &Broker, line: &str) -> String {
+    let ran = run_as(site, broker, "admin", line);
+    assert_eq!(ran.code, Some(code), "{line}: {ran:?}");
+    ran.out + &ran.errors
+}
+
+#[test]
+fn a_cluster_in_use_gets_settings_users_acls_and_quotas_only_on_request() {
+    let site = Site::with_certificates(PROGRAM);
+    let broker = site.start(0, SECURED);
+    let mut admin = site.admin(&broker, &["leaver"]);
+    let good = |line: &str| ends_with(0, &site, &broker, line);
+    for line in [
+        "topic create payroll",
+        "topic create notes",
+        "cluster config set topics.retention_ms=1h",
+        "acl create --user=leaver --operation=read --topic=payroll",
+        "quota set --user leaver --producer-byte-rate 1000",
+        "group config set g share.delivery.count.limit=7",
+        "tenant create gone",
+        "backup create --to b",
+        "cluster config unset topics.retention_ms",
+        "acl delete --user=leaver --yes",
+        "quota delete --user leaver",
+        "group config unset g share.delivery.count.limit",
+        "user delete leaver --yes",
+        "tenant delete gone --yes",
+        "topic delete notes --yes",
+    ] {
+        good(line);
+    }
+    eventually("the tenant is gone", || {
+        !good("tenant list").contains("gone")
+    });
+    let lists = [
+        "cluster config get",
+        "group config get g",
+        "user list",
+        "acl list",
+        "quota list",
+        "tenant list",
+    ];
+    let before = lists.map(good);
+
+    let restore = "backup restore --from b --skip-existing";
+    let skips = "--skip settings --skip users --skip acls --skip quotas";
+    assert!(ends_with(1, &site, &broker, restore).contains(skips));
+    assert!(!topics(&mut admin).contains(&"notes".to_owned()));
+    for wrong in ["groups", "users --skip users", "users --topic notes"] {
+        ends_with(1, &site, &broker, &format!("{restore} --bring {wrong}"));
+    }
+    good(&format!("{restore} {skips}"));
+    assert_eq!(lists.map(good), before);
+    assert!(good("topic describe notes").contains("3600000"));
+
+    good(&format!("{restore} {}", skips.replace("skip", "bring")));
+    for (list, before) in lists.into_iter().zip(before) {
+        assert_ne!(good(list), before, "{list}");
+    }
+    // Nothing is left to decide.
+    good(restore);
+}
+
+#[test]
+fn a_restore_continues_without_flags_and_brings_no_user_back_later() {
+    let site = Site::with_certificates(PROGRAM);
+    let old = site.start(0, SECURED);
+    let mut admin = site.admin(&old, &["alice", "leaver"]);
+    admin.create_topic("t", 1, 1).unwrap();
+    produce(&mut admin, "t", b"1").unwrap();
+    ends_with(0, &site, &old, "backup create --to b");
+    let folder = fs::read_dir(site.path("b/chunks")).unwrap().next().unwrap();
+    let chunk = fs::read_dir(folder.unwrap().path()).unwrap().next();
+    let chunk = chunk.unwrap().unwrap().path();
+    let sound = fs::read(&chunk).unwrap();
+    fs::write(&chunk, vec![0; sound.len()]).unwrap();
+
+    let (new, restore) = (site.start(1, SECURED), "backup restore --from b");
+    assert!(ends_with(1, &site, &new, restore).contains("topic t is incomplete"));
+    // As if the first run had ended before this user.
+    ends_with(0, &site, &new, "user delete leaver --yes");
+    fs::write(&chunk, sound).unwrap();
+    assert!(ends_with(0, &site, &new, restore).contains("1 user"));
+
+    ends_with(0, &site, &new, "user delete leaver --yes");
+    assert!(ends_with(1, &site, &new, restore).contains("--skip users"));
+}
+
+#[test]
+fn a_restored_topic_is_never_more_open_than_it_was() {
+    let site = Site::with_certificates(PROGRAM);
+    let old = site.start(0, SECURED);
+    let mut admin = site.admin(&old, &[]);
+    for topic in ["pay", "bare"] {
+        admin.create_topic(topic, 1, 1).unwrap();
+        produce(&mut admin, topic, b"1").unwrap();
+    }
+    let acls = ["allow alice read topic p+", "deny bob read topic p+"];
+    admin.create_acls(&acls.map(acl)).unwrap();
+    ends_with(0, &site, &old, "backup create --to whole");
+    ends_with(0, &site, &old, "backup create --to part --topics pay");
+
+    let opens = format!("{SECURED} security.allow_everyone_if_no_acl_found=true");
+    let new = site.start(1, &opens);
+    let mut admin = site.admin(&new, &["alice", "bob", "carol"]);
+    admin
+        .create_acls(&[acl("allow * read topic shared+")])
+        .unwrap();
+    let readers = |topic: &str| {
+        let may_read =
+            |user: &&str| run_as(&site, &new, user, &format!("topic consume {topic}")).out == "1\n";
+        let users = ["alice", "bob", "carol"].into_iter();
+        users.filter(may_read).collect::<Vec<_>>().join(" ")
+    };
+    for place in ["whole", "part"] {
+        // The cluster's own allow reaches the second name.
+        for (name, expected) in [("own", "alice"), ("shared", "alice carol")] {
+            let line = format!("backup restore --from {place} --topic pay --as {name}-{place}");
+            ends_with(0, &site, &new, &line);
+            assert_eq!(readers(&format!("{name}-{place}")), expected, "{line}");
+        }
+    }
+    let said = ends_with(1, &site, &new, "backup restore --from whole --topic bare");
+    assert!(said.contains("no ACL would cover bare"), "{said}");
+    ends_with(0, &site, &new, "backup restore --from whole --skip acls");
+    assert_eq!(readers("pay"), "alice");
+    let all = admin.describe_acls(&AclFilter::default()).unwrap();
+    assert!(all.iter().all(|acl| acl.name != "p"), "{all:?}");
 }
 
 #[test]

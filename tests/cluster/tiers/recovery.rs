@@ -1,5 +1,6 @@
 //! `streambus tier recover`.
 
+use streambus_client::consumer::Isolation;
 use streambus_client::producer::ProducerConfig;
 
 use super::*;
@@ -68,8 +69,11 @@ fn a_topic_comes_back_from_the_store_alone() {
         new.refuses(&format!("{RECOVER} {flags}"), words);
     }
     new.refuses("tier recover --from absent", "has no tiered storage");
-    let brief = new.good(&format!("{RECOVER} --dry-run --set retention.ms=1"));
-    assert!(brief.errors.contains("--set retention.ms=-1"), "{brief:?}");
+    let brief = new.good(&format!("{RECOVER} --dry-run --set retention.bytes=1"));
+    assert!(
+        brief.errors.contains("--set retention.bytes=-1"),
+        "{brief:?}"
+    );
     assert_eq!(files(&site.path("old")), before);
 }
 
@@ -184,4 +188,27 @@ fn a_transaction_whose_marker_was_not_uploaded_is_aborted_and_named() {
     );
     new.upload("t", 100..101);
     assert_eq!(new.read("t --isolation committed"), lines(0..101));
+}
+
+#[test]
+fn recovered_records_outlast_their_retention_in_both_tiers() {
+    let site = Site::new(PROGRAM);
+    TierNode::filled(&site, "").broker.kill();
+    let eager = format!("{} topics.retention_check_interval_ms=100", store("new"));
+    let new = TierNode::start(&site, 1, &eager);
+    let is_empty = |topic| {
+        let range = new
+            .client()
+            .log_range(&first(topic), Isolation::ReadUncommitted);
+        range.is_ok_and(|range| range.is_empty())
+    };
+    for topic in ["kept", "ended"] {
+        new.good(&format!(
+            "{RECOVER} --topic t --as {topic} --set retention.ms=1"
+        ));
+        await_remote(&mut new.client(), topic);
+    }
+    new.good("topic alter ended --unset restore.retention.hold");
+    eventually("retention applies without the hold", || is_empty("ended"));
+    assert_eq!(new.read("kept"), lines(0..100));
 }

@@ -136,6 +136,8 @@ struct NewMirror {
     groups: Option<String>,
     /// Whether schemas follow. The default is true.
     schemas: Option<bool>,
+    /// The `schema.context` of new topics. The default leaves it as it is: that of their source.
+    schema_context: Option<String>,
     /// Whether ACLs follow. The default is false.
     acls: Option<bool>,
     /// Whether all ACLs follow unchanged. With `acls`, the default leaves it as it is.
@@ -155,8 +157,8 @@ struct NewMirror {
 
 impl NewMirror {
     fn spec(self, before: Option<LinkSettings>) -> Result<LinkSpec, MirrorError> {
-        let (tenants, deletions, all_acls) = before
-            .map(|it| (it.tenants, it.deletions, it.all_acls))
+        let (tenants, deletions, all_acls, context) = before
+            .map(|it| (it.tenants, it.deletions, it.all_acls, it.schema_context))
             .unwrap_or_default();
         let usual = LinkSettings::new(self.source);
         let mut settings = LinkSettings {
@@ -167,6 +169,7 @@ impl NewMirror {
             schemas: self.schemas.unwrap_or(usual.schemas),
             acls: usual.acls,
             all_acls,
+            schema_context: self.schema_context.unwrap_or(context),
             bytes_per_second: self.bytes_per_second,
             tenants: self.tenants.unwrap_or(tenants),
             deletions: self.deletions.unwrap_or(deletions),

@@ -1,6 +1,6 @@
 //! Adds the flag or the command that helps to what the library says.
 
-use streambus_backup::{BackupError, RestoreFailure, Warning};
+use streambus_backup::{BackupError, Part, RestoreFailure, Warning};
 use streambus_proto::error_code::ErrorCode;
 use streambus_terminal::output::plain;
 use streambus_terminal::remedy::remedy;
@@ -45,6 +45,14 @@ fn for_error(error: &BackupError) -> String {
         BackupError::TopicsExist(_) => {
             "; delete such a topic first, restore it with --topic and --as under another name, or give --skip-existing"
         }
+        BackupError::Undecided(parts) => &for_undecided(parts),
+        BackupError::NoAuthorizer => "; turn that on, or accept open topics with --skip acls",
+        BackupError::Exposed(_) => {
+            "; create an ACL for each, or accept that with --bring acls or --skip acls"
+        }
+        BackupError::WouldExpire(_) => {
+            "; run `streambus cluster upgrade finalize`, or choose a retention, as in --set retention.ms=-1"
+        }
         BackupError::FilesMissing(_) => {
             "; `streambus backup verify` lists them; choose another backup with --id, or other topics with --topic"
         }
@@ -71,6 +79,15 @@ fn for_error(error: &BackupError) -> String {
     format!("{error}{advice}")
 }
 
+fn for_undecided(parts: &[Part]) -> String {
+    let flags = |flag: &str| {
+        let all = parts.iter().map(|part| format!("{flag} {}", part.name()));
+        all.collect::<Vec<_>>().join(" ")
+    };
+    let (skip, bring) = (flags("--skip"), flags("--bring"));
+    format!("; leave them out with {skip}, or add them with {bring}, or name topics with --topic")
+}
+
 pub(super) fn for_warning(warning: &Warning) -> String {
     let advice = match warning {
         Warning::OtherCluster { .. } => {
@@ -82,21 +99,12 @@ pub(super) fn for_warning(warning: &Warning) -> String {
             "; --id chooses it"
         }
         Warning::TopicKept(_) => "; --topic and --as restore it under another name",
-        Warning::OtherSchemas(..) => {
-            "; import the backup's schemas into a context, and name it in each topic's schema.context"
-        }
-        Warning::MissingSchemas(..) => {
-            "; import the schemas, or restore that topic too if the cluster has none"
-        }
         Warning::ReusedSchemaIds => {
             "; run `streambus cluster upgrade finalize` before the next change of schemas"
         }
         Warning::SettingsKept(_) => "; `streambus topic alter` changes them",
-        Warning::BeyondRetention { setting, .. } => {
-            &format!("; to keep them, recover it anew with --set {setting}=-1")
-        }
-        Warning::Expired(_) => {
-            "; to keep them, delete the topic and restore it with --set retention.ms=-1"
+        Warning::BeyondRetention(_) => {
+            "; to keep them, recover it anew with --set retention.bytes=-1"
         }
         _ => "",
     };

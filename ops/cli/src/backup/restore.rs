@@ -3,7 +3,8 @@
 use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
 use streambus_backup::{
-    Parallelism, Part, RestoreReport, RestoreRequest, TopicState, never_carried, restore,
+    BackupError, Parallelism, Part, RestoreReport, RestoreRequest, TopicState, never_carried,
+    restore,
 };
 use streambus_settings::units::parse_datetime;
 use streambus_terminal::Format;
@@ -18,6 +19,7 @@ use crate::CliError;
 /// replaced. If it is interrupted, run it again.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "restore")]
+#[expect(clippy::struct_excessive_bools, reason = "flags")]
 pub(super) struct RestoreBackup {
     /// a folder, or `s3://BUCKET/PREFIX` with credentials in the usual AWS variables
     #[argh(option)]
@@ -47,6 +49,12 @@ pub(super) struct RestoreBackup {
     /// leave out groups, settings, users, acls, quotas or queries; may be repeated
     #[argh(option, from_str_fn(part))]
     skip: Vec<Part>,
+    /// add settings, users, acls or quotas also to a cluster that is in use; may be repeated
+    #[argh(option, from_str_fn(part))]
+    bring: Vec<Part>,
+    /// restore no schemas, and do not compare the ids in records with the cluster's
+    #[argh(switch)]
+    no_schemas: bool,
     /// leave out the topics that the cluster has already
     #[argh(switch)]
     skip_existing: bool,
@@ -120,6 +128,8 @@ impl RestoreBackup {
             settings: self.set.clone(),
             replication_factor: self.replication_factor,
             skip: self.skip.clone(),
+            bring: self.bring.clone(),
+            no_schemas: self.no_schemas,
             skip_existing: self.skip_existing,
             dry_run: self.dry_run,
             parallel: self.parallel,
@@ -129,7 +139,8 @@ impl RestoreBackup {
             &ProfileConnector(&self.bootstrap),
             &request,
             &printer,
-        )?;
+        )
+        .map_err(|error| self.explain(error))?;
         let (warnings, failures) = (printer.warnings.finish(), printer.failures.finish());
         print(&match self.format {
             Format::Json => format!("{}\n", to_json(&report, &warnings, &failures)),
@@ -144,6 +155,26 @@ impl RestoreBackup {
         Err(CliError::Refused(format!(
             "the restore is not complete: see the {} above; the same command continues it",
             count(report.failures.len() as u64, "failure")
+        )))
+    }
+
+    /// The remedy for a conflict of schemas is a command with this one's flags.
+    fn explain(&self, error: BackupError) -> CliError {
+        let BackupError::Schemas(conflict) = &error else {
+            return error.into();
+        };
+        let mut export = "streambus schema export --registry OLD_URL".to_owned();
+        if conflict.has_schemas {
+            let (from, id, topic) = (&self.from, &conflict.backup, &conflict.topic);
+            export = format!("streambus backup schemas --from {from} --id {id} --topic {topic}");
+            export.extend(self.key_file.iter().flat_map(|it| [" --key-file ", it]));
+            export.extend(
+                self.instance_credentials
+                    .then_some(" --instance-credentials"),
+            );
+        }
+        CliError::Refused(plain(&format!(
+            "{error}; import the schemas into a context with `{export} | streambus schema import --registry URL/contexts/.NAME`, give consumers that URL, and restore with --set schema.context=.NAME; if these bytes are no schema ids, give --no-schemas"
         )))
     }
 }

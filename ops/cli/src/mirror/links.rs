@@ -50,6 +50,10 @@ pub(super) struct CreateLink {
     /// do not copy the schemas
     #[argh(switch)]
     no_schemas: bool,
+    /// the context into which you have imported the source's schemas, for new topics; `.` compares
+    /// no schemas
+    #[argh(option)]
+    schema_context: Option<String>,
     /// copy the ACLs too, narrowed to what the link covers
     #[argh(switch)]
     acls: bool,
@@ -105,6 +109,10 @@ pub(super) struct UpdateLink {
     /// whether to copy the schemas: true or false
     #[argh(option)]
     schemas: Option<bool>,
+    /// the context into which you have imported the source's schemas, for new topics; `.` compares
+    /// no schemas
+    #[argh(option)]
+    schema_context: Option<String>,
     /// whether to copy the ACLs: true or false
     #[argh(option)]
     acls: Option<bool>,
@@ -199,6 +207,7 @@ impl CreateLink {
         replace(&mut settings.groups, &self.groups);
         replace(&mut settings.tenants, &self.tenants);
         settings.schemas = !self.no_schemas;
+        replace(&mut settings.schema_context, self.schema_context.as_slice());
         settings.choose_acls(self.acls.then_some(true), self.all_acls.then_some(true))?;
         settings.bytes_per_second = self.bandwidth.filter(|rate| *rate > 0);
         settings.deletions = self.deletions;
@@ -297,6 +306,7 @@ impl UpdateLink {
         replace(&mut settings.groups, &self.groups);
         replace(&mut settings.tenants, &self.tenants);
         settings.schemas = self.schemas.unwrap_or(settings.schemas);
+        replace(&mut settings.schema_context, self.schema_context.as_slice());
         settings.deletions = self.deletions.unwrap_or(settings.deletions);
         let had_acls = settings.acls;
         settings.choose_acls(self.acls, self.all_acls)?;

@@ -18,6 +18,7 @@ use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{bytes, count, print, table};
 
+use super::hold;
 use crate::connect::{connect, connect_briefly};
 use crate::{CliError, gaps, shortfall};
 
@@ -209,10 +210,11 @@ fn describe(
     let shortfalls = Shortfall::among(client, std::slice::from_ref(&topic))?;
     Ok(match format {
         Format::Text => {
-            let note = caching_note(&topic, &configs).map(|note| note + "\n");
+            let notes = [caching_note(&topic, &configs), hold::note(name, &configs)];
+            let notes: String = notes.into_iter().flatten().map(|it| it + "\n").collect();
             to_text(&topic, &described, &configs, sections)
                 + &shortfall::to_text(&shortfalls)
-                + &note.unwrap_or_default()
+                + &notes
         }
         Format::Json => to_json(&topic, &described, &configs, &shortfalls, &gaps),
     })
@@ -416,6 +418,9 @@ fn to_json(
     });
     if let Some(note) = caching_note(topic, configs) {
         value["write_caching_note"] = note.into();
+    }
+    if let Some(note) = hold::note(&topic.name, configs) {
+        value["restore_hold_note"] = note.into();
     }
     shortfall::add_to(shortfalls, &mut value);
     gaps::add_to(gaps, &mut value);

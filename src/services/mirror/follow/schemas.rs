@@ -65,7 +65,7 @@ pub(crate) fn hidden_schemas(
     }) {
         Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => {
             Ok(Some(format!(
-                "no schemas follow: the link's user may not see {SCHEMAS_TOPIC} at the source, so records with schema ids cannot be decoded, or get wrong values; allow read and describe-configs on it, or turn the link's schemas off"
+                "no schemas follow: the link's user may not see {SCHEMAS_TOPIC} at the source, so records with schema ids cannot be decoded; allow read and describe-configs on it, or turn the link's schemas off"
             )))
         }
         Ok(_) | Err(ClientError::Refused { .. }) => Ok(None),
@@ -114,7 +114,7 @@ pub(super) fn other_registries<'t>(
 /// The note for one of the [`other_registries`].
 pub(super) fn clash(topic: &str) -> String {
     format!(
-        "topic {topic} is left out, and this cluster has its own schemas: mirrored records with schema ids may decode to wrong values, unless their topic's schema.context names a context into which you import the source's schemas"
+        "topic {topic} is left out, and this cluster has its own schemas: mirrored records decode only with the source's schemas that you import, and a topic stops at an id that names another schema here"
     )
 }
 

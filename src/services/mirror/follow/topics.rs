@@ -18,6 +18,8 @@ use streambus_proto::messages::DescribeMirrorsRequest;
 use streambus_proto::tenant::Quota;
 use streambus_rules::mirror_pull::PullStop;
 use streambus_settings::recovery::{EFFECTIVE, EFFECTIVE_IF_CHOSEN, is_placement};
+use streambus_settings::restore_hold::RESTORE_HOLD;
+use streambus_settings::validation::CONTEXT as SCHEMA_CONTEXT;
 use streambus_settings::{Setting, caching, shares, table, tiering};
 
 use super::quotas::above_quotas;
@@ -36,7 +38,6 @@ const CREATED_AT_ONCE: usize = 200;
 /// The protocol's numbers for a setting of the topic itself, and for a default.
 const OWN: i8 = 1;
 const DEFAULT: i8 = 5;
-const SCHEMA_CONTEXT: &str = "schema.context";
 
 /// The topics of a source that a link is to create, and why it leaves others out.
 pub(crate) struct TopicPlan<'v> {
@@ -126,7 +127,9 @@ pub(crate) fn mirrors_of(source: &mut Client, cluster: Option<&str>) -> Result<B
 /// The settings of a source that its mirror must have.
 fn carried(source: &ConfigSet) -> impl Iterator<Item = (&ConfigEntry, &String)> {
     let entries = source.entries().iter().filter(|one| {
-        let is_chosen = one.name == EFFECTIVE_IF_CHOSEN && one.source != DEFAULT;
+        // Without the hold of a restored topic, its mirror would delete what the source keeps.
+        let is_chosen =
+            (one.name == EFFECTIVE_IF_CHOSEN && one.source != DEFAULT) || one.name == RESTORE_HOLD;
         (one.source == OWN || is_chosen || EFFECTIVE.contains(&&*one.name))
             && !is_placement(&one.name)
     });
@@ -148,8 +151,9 @@ fn changes(source: &ConfigSet, mirror: &ConfigSet, is_kafka: bool) -> Vec<Config
             || (theirs.source == OWN && mirror.own().all(|own| own.name != theirs.name))
     });
     // Kafka knows no validation, so there a guard that was set here stays.
-    let surplus = mirror.own().filter(|own| {
-        !is_placement(&own.name)
+    let surplus = mirror.entries().iter().filter(|own| {
+        (own.source == OWN || own.name == RESTORE_HOLD)
+            && !is_placement(&own.name)
             && (!is_kafka || source.value(&own.name).is_some())
             && carried(source).all(|(theirs, _)| theirs.name != own.name)
     });
@@ -220,7 +224,7 @@ impl Follower {
         let mut has_changed = create_all(
             local,
             (self.source.client()?, view),
-            &link.name,
+            (&link.name, link.settings.context()),
             &new,
             &mut notes,
         )?;
@@ -370,7 +374,7 @@ fn count(topic: &Topic) -> i32 {
 fn create_all(
     local: &mut Client,
     (source, view): (&mut Client, &ClusterView),
-    link: &str,
+    (link, context): (&str, Option<&str>),
     new: &[&Topic],
     notes: &mut Vec<String>,
 ) -> Result<bool> {
@@ -392,7 +396,9 @@ fn create_all(
         let Some(configs) = found.get(&*topic.name) else {
             continue;
         };
-        match create(local, topic, source, configs) {
+        let context = context.filter(|_| !holds_schemas(&topic.name));
+        let in_context = context.map(|context| with_context(configs, context));
+        match create(local, topic, source, in_context.as_ref().unwrap_or(configs)) {
             Ok(()) => has_changed = true,
             Err(error) => {
                 notes.push(format!("topic {} cannot be created: {error}", topic.name));
@@ -400,6 +406,21 @@ fn create_all(
         }
     }
     Ok(has_changed)
+}
+
+/// The settings of a topic, if it had this `schema.context`.
+fn with_context(configs: &ConfigSet, context: &str) -> ConfigSet {
+    let mut entries = configs.entries().to_vec();
+    entries.retain(|one| one.name != SCHEMA_CONTEXT);
+    entries.push(ConfigEntry {
+        name: SCHEMA_CONTEXT.to_owned(),
+        value: Some(context.to_owned()),
+        source: OWN,
+        read_only: false,
+        is_sensitive: false,
+        documentation: None,
+    });
+    ConfigSet::new(ConfigOwner::Topic, entries)
 }
 
 /// Creates a mirror with the settings that it needs before its first record. The others follow.
@@ -420,8 +441,11 @@ pub(crate) fn create(
                 !is_built_in(one) && streambus_settings::topics::check(&one.name, value).is_ok()
             });
             // A cluster that is not finalized would refuse the whole topic for one of these.
+            let has_holds = local.cluster_version()? >= Some(6);
             let needed = needed.filter(|(one, _)| {
-                !shares::is_extension(&one.name) && !table::needs_fourth_version(&one.name)
+                !shares::is_extension(&one.name)
+                    && !table::needs_fourth_version(&one.name)
+                    && (has_holds || one.name != RESTORE_HOLD)
             });
             MirrorChange::Create {
                 source,

@@ -17,6 +17,7 @@ use streambus_proto::wire::Records;
 use super::slot::Slot;
 use crate::error::{MirrorError, Result};
 use crate::link::{ActiveLink, Local};
+use crate::source::Source;
 
 /// How long an append waits for the replicas, if it waits at all.
 const COMMIT_TIMEOUT_MS: i32 = 5_000;
@@ -42,6 +43,18 @@ impl Piece {
     fn is_current(&self) -> bool {
         let state = self.slot.state();
         state.generation == self.generation && !state.needs_position
+    }
+
+    /// Whether its schema ids keep their meaning here. If not, the piece has failed.
+    fn has_fitting_ids(&self, link: &ActiveLink, local: &mut Local, source: &mut Source) -> bool {
+        let topic = (&*self.slot.partition.topic, self.slot.local_id);
+        let batches = &self.fetched.as_bytes()[self.bytes.clone()];
+        let check = |local| {
+            link.schema_guard
+                .check(link, (local, source), topic, batches)
+        };
+        let checked = local.client().and_then(check);
+        checked.map_err(|error| self.failed(link, &error)).is_ok()
     }
 
     /// Returns the end of the log.
@@ -114,8 +127,10 @@ impl Piece {
 /// The appender's thread. It ends with its fetcher.
 pub(super) fn run(link: &ActiveLink, arrivals: &Receiver<Vec<Piece>>) {
     let (mut local, mut bytes_max) = (Local::new(&link.entry), None);
+    let mut source = Source::new(link.settings.source.clone(), link);
     for mut pieces in arrivals {
         pieces.retain(|piece| piece.is_current() && !link.is_over());
+        pieces.retain(|piece| piece.has_fitting_ids(link, &mut local, &mut source));
         if pieces.is_empty() {
             continue;
         }

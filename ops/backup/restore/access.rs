@@ -1,0 +1,146 @@
+//! Keeps restored topics as closed as they were, also if the backup's ACLs stay behind.
+//!
+//! A topic gets the denies that it had, under its new name alone. Where a topic without ACLs is
+//! open to everybody, it gets its allows too. Neither reaches any other topic.
+
+use std::collections::BTreeMap;
+
+use streambus_client::blocking::Client;
+use streambus_proto::acl::{Acl, Permission};
+use streambus_proto::recovery::InternalTopic;
+
+use super::plan::Target;
+use super::{Part, Restore};
+use crate::BackupError;
+use crate::cluster::rights::{self, AclSet};
+use crate::cluster::{is_final, own_name, tenant_of, tenants};
+use crate::manifest::{Contents, Manifest};
+
+/// The ACLs of a backup, by tenant.
+struct SavedAcls<'a>(BTreeMap<Option<&'a str>, AclSet>);
+
+impl<'a> SavedAcls<'a> {
+    fn new(contents: &'a Contents) -> Self {
+        let of_tenants = contents.tenants.iter().map(|it| (Some(&*it.id), &it.acls));
+        let all = of_tenants.chain([(None, &contents.acls)]);
+        SavedAcls(all.map(|(id, acls)| (id, AclSet::new(acls))).collect())
+    }
+
+    /// Those that the topic had, for its name in the cluster.
+    fn of(&self, target: &Target<'_>) -> Vec<Acl> {
+        let (saved, name) = (&target.saved.name, own_name(&target.name));
+        let own = self.0.iter().find(|(id, _)| **id == tenant_of(saved));
+        let covering = own
+            .into_iter()
+            .flat_map(|(_, it)| it.of_topic(own_name(saved)));
+        covering.map(|acl| rights::narrowed(acl, name)).collect()
+    }
+}
+
+/// The topics that this run creates. Internal ones have a protection of their own.
+fn created<'t, 'a>(targets: &'t [Target<'a>]) -> impl Iterator<Item = &'t Target<'a>> {
+    let is_new =
+        |it: &&Target<'_>| it.creation.is_some() && InternalTopic::named(&it.name).is_none();
+    targets.iter().filter(is_new)
+}
+
+/// Whether a topic without ACLs is open to everybody. `None` if the user may not know.
+fn opens_the_uncovered(client: &mut Client) -> Result<Option<bool>, BackupError> {
+    match streambus_mirror::opens_the_uncovered(client) {
+        Err(error) if is_final(&error) => Ok(None),
+        opens => Ok(Some(opens?)),
+    }
+}
+
+impl Restore<'_> {
+    /// Fails if no ACL of the backup can close a topic here, unless the user has decided on ACLs.
+    pub(super) fn check_access(
+        &self,
+        client: &mut Client,
+        manifest: &Manifest,
+        targets: &[Target<'_>],
+    ) -> Result<(), BackupError> {
+        let had_acls = self.count_of(Part::Acls, &manifest.contents) > 0;
+        if self.request.skip.contains(&Part::Acls) || created(targets).next().is_none() {
+            return Ok(());
+        }
+        if rights::checks_no_acls(client) {
+            return if had_acls {
+                Err(BackupError::NoAuthorizer)
+            } else {
+                Ok(())
+            };
+        }
+        let opens = opens_the_uncovered(client)?;
+        let is_whole = manifest.summary.pattern.is_none();
+        if opens == Some(false)
+            || self.request.bring.contains(&Part::Acls)
+            || (is_whole && !had_acls)
+        {
+            return Ok(());
+        }
+        // Only its own cluster is known to have opened a topic that had no ACL.
+        let was_open =
+            is_whole && client.router().cluster_id() == Some(&manifest.summary.cluster_id);
+        let (saved, own) = (
+            SavedAcls::new(&manifest.contents),
+            AclSet::new(&rights::acls(client)?),
+        );
+        let is_exposed = |target: &&Target<'_>| {
+            let stays_closed = if saved.of(target).is_empty() {
+                was_open
+            } else {
+                opens.is_some() || self.has(Part::Acls)
+            };
+            tenant_of(&target.name).is_none()
+                && own.of_topic(&target.name).next().is_none()
+                && !stays_closed
+        };
+        let exposed: Vec<_> = created(targets).filter(is_exposed).collect();
+        if exposed.is_empty() {
+            return Ok(());
+        }
+        let names = exposed.iter().map(|it| it.name.clone());
+        Err(BackupError::Exposed(names.collect()))
+    }
+
+    /// Adds the ACLs that the new topics need. Returns their count. Call it before their creation.
+    pub(super) fn close_topics(
+        &self,
+        client: &mut Client,
+        contents: &Contents,
+        targets: &[Target<'_>],
+    ) -> Result<usize, BackupError> {
+        let (saved, mut count) = (SavedAcls::new(contents), 0);
+        let mut by_tenant = BTreeMap::<_, Vec<_>>::new();
+        for target in created(targets) {
+            let acls = saved.of(target);
+            if !acls.is_empty() {
+                let topics = by_tenant.entry(tenant_of(&target.name)).or_default();
+                topics.push((own_name(&target.name), acls));
+            }
+        }
+        if by_tenant.is_empty() || rights::checks_no_acls(client) {
+            return Ok(0);
+        }
+        let opens = opens_the_uncovered(client)? == Some(true);
+        for (tenant, topics) in by_tenant {
+            let within = tenant.map(|id| tenants::connect_within(self.connector, id));
+            let mut within = within.transpose()?;
+            let client = within.as_mut().unwrap_or(&mut *client);
+            let own = AclSet::new(&rights::acls(client)?);
+            let mut needed = Vec::new();
+            for (name, acls) in topics {
+                let is_open = opens && tenant.is_none() && own.of_topic(name).next().is_none();
+                needed.extend(acls.into_iter().filter(|acl| {
+                    let closes = is_open || acl.permission == Permission::Deny;
+                    closes && acl.check().is_ok() && !own.implies(acl)
+                }));
+            }
+            needed.sort_unstable();
+            needed.dedup();
+            count += rights::create_acls(client, needed)?;
+        }
+        Ok(count)
+    }
+}

@@ -1,0 +1,329 @@
+//! Keeps a link from copying records whose schema ids name other schemas here.
+//!
+//! If this cluster has no registry, or a copy of the source's, no batch is read. Otherwise each
+//! batch is searched before its append, because a producer may begin to use a schema at any time.
+//! An id that this cluster lacks is harmless, because its registry skips the ids of a source. The
+//! copy of a third cluster's registry does not.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use streambus_client::blocking::{Client, ConfigOwner, ConfigResource, RangeCursor};
+use streambus_client::consumer::Isolation;
+use streambus_client::error::ClientError;
+use streambus_client::mirror::MirrorQuery;
+use streambus_client::partition::TopicPartition;
+use streambus_client::router::Topic;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::{Offset, TopicId};
+use streambus_proto::tenant::split;
+use streambus_schemas::{ContextPrefix, IdFit, RegistryIds, SchemaId, each_schema_id};
+use streambus_settings::validation::CONTEXT;
+
+use crate::error::{MirrorError, Result};
+use crate::link::{ActiveLink, lock};
+use crate::requests::full_name;
+use crate::settings::{LinkSettings, SCHEMAS_TOPIC, holds_schemas, tenant_of};
+use crate::source::Source;
+
+/// How long a link goes by what it has read of this cluster's registry.
+const REFRESH_EVERY: Duration = Duration::from_secs(10);
+/// How long an id stays accepted for a topic. A comparison costs six requests.
+const ACCEPTED_FOR: Duration = Duration::from_mins(1);
+
+/// The registry of one cluster, as far as it was read.
+#[derive(Default)]
+struct RegistryReader {
+    ids: RegistryIds,
+    topic_id: TopicId,
+    end: Offset,
+    /// Whether the user may not see or read it.
+    is_hidden: bool,
+}
+
+impl RegistryReader {
+    /// Reads the new records. A cluster without the topic has no ids.
+    fn catch_up(&mut self, client: &mut Client, name: &str) -> Result<(), ClientError> {
+        match self.read(client, name) {
+            Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => {
+                *self = RegistryReader::default();
+                self.is_hidden = true;
+                Ok(())
+            }
+            read => read,
+        }
+    }
+
+    fn read(&mut self, client: &mut Client, name: &str) -> Result<(), ClientError> {
+        let Some(topic) = client.metadata(Some(&[name]))?.topics.pop() else {
+            *self = RegistryReader::default();
+            // Only a refusal tells a hidden topic from a missing one.
+            let resource = ConfigResource::Topic(name.to_owned());
+            let describe = |client: &mut Client| client.describe_configs(&resource, false);
+            return match client.with_patience(Duration::ZERO, describe) {
+                Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => {
+                    Err(error)
+                }
+                Ok(_) | Err(ClientError::Refused { .. }) => Ok(()),
+                Err(error) => Err(error),
+            };
+        };
+        let partition = TopicPartition::new(name, 0);
+        let range = client.log_range(&partition, Isolation::ReadCommitted)?;
+        if topic.id != self.topic_id || range.end < self.end {
+            *self = RegistryReader::default();
+            self.topic_id = topic.id;
+        }
+        let unread = range.start.max(self.end)..range.end;
+        let cursor = RangeCursor::new(partition, unread, Isolation::ReadCommitted);
+        client.read_range(cursor, |_, it| self.ids.apply(it.key, it.value))?;
+        self.end = range.end;
+        Ok(())
+    }
+}
+
+/// Who gives out the ids of this cluster's registry.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum IdIssuer {
+    /// The source, or nobody so far.
+    #[default]
+    Source,
+    ThisCluster,
+    /// Another link's source.
+    ThirdCluster,
+}
+
+/// The registries of one tenant on both sides.
+#[derive(Default)]
+struct Registries {
+    issuer: IdIssuer,
+    own: RegistryReader,
+    source: RegistryReader,
+}
+
+impl Registries {
+    /// Why records with these ids must not be copied, if so.
+    fn conflict(
+        &self,
+        settings: &LinkSettings,
+        (there, here): (&ContextPrefix, &ContextPrefix),
+        ids: &BTreeSet<i32>,
+    ) -> Option<String> {
+        let own = &self.own.ids;
+        if self.source.is_hidden {
+            // With either choice, the user has said where the schemas are.
+            let is_trusted = !settings.asks_for_schemas() || there != here;
+            let id = ids.iter().find(|id| own.has(here, SchemaId::Number(**id)));
+            return id.filter(|_| !is_trusted).map(|id| {
+                format!(
+                    "schema {id} may be another one here and give wrong values, and the link's user may not read {SCHEMAS_TOPIC} at the source; allow that, or"
+                )
+            });
+        }
+        let may_be_given = self.issuer == IdIssuer::ThirdCluster && there == here;
+        ids.iter().find_map(|id| {
+            let is = match self.source.ids.fit((there, *id), (own, here))? {
+                IdFit::Other => "is",
+                IdFit::Missing if may_be_given => "may become",
+                IdFit::Missing | IdFit::Same => return None,
+            };
+            Some(format!(
+                "schema {id} {is} another one here, so records would decode to wrong values;"
+            ))
+        })
+    }
+}
+
+const IMPORT: &str = "import the source's schemas into a context with `streambus schema export --registry SOURCE_URL | streambus schema import --registry URL/contexts/.NAME`, give consumers that URL, and";
+
+fn registry_of(topic: &str) -> String {
+    full_name(tenant_of(topic), SCHEMAS_TOPIC)
+}
+
+fn context_of(client: &mut Client, topic: &str) -> Result<ContextPrefix> {
+    let found = client.gather_configs(ConfigOwner::Topic, &[topic], Some(&[CONTEXT]))?;
+    let found = found.whole()?;
+    let value = found.get(topic).and_then(|set| set.value(CONTEXT));
+    Ok(ContextPrefix::of_setting(value))
+}
+
+/// Who gives out the ids in this topic. `source` is the id of the link's source.
+fn issuer(local: &mut Client, name: &str, source: Option<&str>) -> Result<IdIssuer> {
+    if local.metadata(Some(&[name]))?.topics.is_empty() {
+        return Ok(IdIssuer::Source);
+    }
+    let query = MirrorQuery {
+        topics: Some(vec![name.to_owned()]),
+        ..MirrorQuery::default()
+    };
+    let copy = local.describe_mirrors(&query)?.topics.pop();
+    Ok(match copy.filter(|it| it.state.is_mirror()) {
+        None => IdIssuer::ThisCluster,
+        Some(copy) if Some(&*copy.source.cluster) == source => IdIssuer::Source,
+        Some(_) => IdIssuer::ThirdCluster,
+    })
+}
+
+/// Refuses a new link if the subjects of one of its topics have ids that name other schemas here.
+pub(crate) fn check_subjects(
+    local: &mut Client,
+    (source, cluster): (&mut Client, Option<&str>),
+    settings: &LinkSettings,
+    topics: &[&Topic],
+) -> Result<()> {
+    let mut by_registry = BTreeMap::<_, Vec<&str>>::new();
+    for topic in topics.iter().filter(|_| !settings.takes_ids_as_they_are()) {
+        let names = by_registry.entry(registry_of(&topic.name)).or_default();
+        names.push(&topic.name);
+    }
+    for (name, topics) in by_registry {
+        let mut registries = Registries {
+            issuer: issuer(local, &name, cluster)?,
+            ..Registries::default()
+        };
+        if registries.issuer == IdIssuer::Source {
+            continue;
+        }
+        registries.own.catch_up(local, &name)?;
+        // The link reads it with the rights of a service, and compares then.
+        if registries.own.is_hidden {
+            continue;
+        }
+        registries.source.catch_up(source, &name)?;
+        // The link notes a topic whose settings it may not see, and does not copy it.
+        let found = source.gather_configs(ConfigOwner::Topic, &topics, Some(&[CONTEXT]))?;
+        for (topic, set) in found.partial().0 {
+            let there = ContextPrefix::of_setting(set.value(CONTEXT));
+            let here = ContextPrefix::of_setting(settings.context().or(set.value(CONTEXT)));
+            let own_name = split(&topic).map_or(&*topic, |(_, own)| own);
+            let ids = registries.source.ids.ids_of_topic(&there, own_name);
+            if let Some(why) = registries.conflict(settings, (&there, &here), &ids) {
+                return Err(MirrorError::Conflict(format!(
+                    "topic {topic} is refused, and no link was created: {why} {IMPORT} create the link with --schema-context .NAME"
+                )));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// What one link on one node knows about the registry of a tenant.
+#[derive(Default)]
+struct TenantGuard {
+    /// When the issuer of its ids was last looked up.
+    looked_up: Option<Instant>,
+    /// When it was last read.
+    refreshed: Option<Instant>,
+    registries: Registries,
+    /// By topic. Each of these ids is in one of the registries, which bounds them.
+    accepted: BTreeMap<TopicId, (BTreeSet<i32>, Instant)>,
+}
+
+/// See the module. The appenders of a link share it.
+#[derive(Default)]
+pub(crate) struct SchemaGuard(Mutex<BTreeMap<String, TenantGuard>>);
+
+impl SchemaGuard {
+    /// Checks batches of the topic with this name and this id here.
+    ///
+    /// # Errors
+    /// `INVALID_RECORD` if they must not be copied. After any other error, try again.
+    pub(crate) fn check(
+        &self,
+        link: &ActiveLink,
+        (local, source): (&mut Client, &mut Source),
+        topic: (&str, TopicId),
+        batches: &[u8],
+    ) -> Result<()> {
+        if holds_schemas(topic.0) || link.settings.takes_ids_as_they_are() {
+            return Ok(());
+        }
+        let name = registry_of(topic.0);
+        let mut all = lock(&self.0);
+        let guard = all.entry(name.clone()).or_default();
+        if guard.issuer(link, local, (&name, topic.1))? == IdIssuer::Source {
+            return Ok(());
+        }
+        drop(all);
+        // Without the lock, because it decompresses.
+        let mut ids = BTreeSet::new();
+        each_schema_id(batches, |id| {
+            if let SchemaId::Number(id @ 1..) = id {
+                ids.insert(id);
+            }
+        });
+        if ids.is_empty() {
+            return Ok(());
+        }
+        let mut all = lock(&self.0);
+        let guard = all.entry(name).or_default();
+        guard.accept(&link.settings, (local, source), topic, ids)
+    }
+}
+
+impl TenantGuard {
+    fn issuer(
+        &mut self,
+        link: &ActiveLink,
+        local: &mut Client,
+        (registry, topic_id): (&str, TopicId),
+    ) -> Result<IdIssuer> {
+        if self
+            .looked_up
+            .is_none_or(|at| at.elapsed() >= REFRESH_EVERY)
+        {
+            let topics = link.topics();
+            let topic = topics.iter().find(|it| it.id == topic_id);
+            let source = topic.map(|it| &*it.source.cluster);
+            self.registries.issuer = issuer(local, registry, source)?;
+            self.looked_up = Some(Instant::now());
+            self.accepted.retain(|_, it| it.1.elapsed() < ACCEPTED_FOR);
+        }
+        Ok(self.registries.issuer)
+    }
+
+    /// Only acceptances are remembered, so a topic that the user has mended goes on at once.
+    fn accept(
+        &mut self,
+        settings: &LinkSettings,
+        (local, source): (&mut Client, &mut Source),
+        (topic, topic_id): (&str, TopicId),
+        mut ids: BTreeSet<i32>,
+    ) -> Result<()> {
+        let (name, registries) = (registry_of(topic), &mut self.registries);
+        if self
+            .refreshed
+            .is_none_or(|at| at.elapsed() >= REFRESH_EVERY)
+        {
+            registries.own.catch_up(local, &name)?;
+            self.refreshed = Some(Instant::now());
+        }
+        let accepted = self.accepted.entry(topic_id);
+        let (accepted, _) = accepted.or_insert_with(|| (BTreeSet::new(), Instant::now()));
+        let may_clash = |id: i32| {
+            registries.issuer == IdIssuer::ThirdCluster || registries.own.ids.has_anywhere(id)
+        };
+        ids.retain(|id| may_clash(*id) && !accepted.contains(id));
+        if ids.is_empty() {
+            return Ok(());
+        }
+        registries.own.catch_up(local, &name)?;
+        // The source has each schema before a record names it, and the batches are fetched already.
+        let there = source.ask(|client| {
+            registries.source.catch_up(client, &name)?;
+            context_of(client, topic)
+        })?;
+        let here = context_of(local, topic)?;
+        let Some(why) = registries.conflict(settings, (&there, &here), &ids) else {
+            let both = [&registries.own.ids, &registries.source.ids];
+            ids.retain(|id| both.iter().any(|registry| registry.has_anywhere(*id)));
+            accepted.append(&mut ids);
+            return Ok(());
+        };
+        let why = format!(
+            "{why} {IMPORT} run `streambus topic alter TOPIC --set {CONTEXT}=.NAME` and `streambus mirror resume`"
+        );
+        Err(ClientError::refused("schemas", ErrorCode::InvalidRecord, why).into())
+    }
+}
