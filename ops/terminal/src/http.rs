@@ -83,6 +83,8 @@ impl Url {
 /// A client of one server. It uses no proxy and follows no redirect, so a login goes nowhere else.
 pub struct HttpClient {
     agent: Agent,
+    /// Replaces `agent` for a call with a login, if that must stay on this machine.
+    loopback_agent: Option<Agent>,
     url: Url,
     authorization: Option<String>,
     login: Option<Login>,
@@ -94,8 +96,8 @@ pub struct HttpClient {
 
 impl HttpClient {
     /// Without `tls`, it trusts the system's authorities. `is_guessed` says that nobody has named
-    /// the URL. Then a port of this machine may lack TLS, and no other gets `authorization` in
-    /// clear text. With `tls`, only a URL with `http://` in front asks for clear text.
+    /// the URL. Then a port of this machine may lack TLS, and no other gets a password, a token
+    /// or a ticket in clear text. With `tls`, only a URL with `http://` in front asks for that.
     pub fn new(
         url: Url,
         tls: Option<Arc<ClientConfig>>,
@@ -109,19 +111,20 @@ impl HttpClient {
             .max_idle_age(REUSED_WITHIN)
             .build();
         let allows_clear_text = !is_guessed && (url.has_scheme || tls.is_none());
+        let loopback_agent = (!url.has_tls && !allows_clear_text)
+            .then(|| Agent::with_parts(config.clone(), LoopbackOnly, DefaultResolver::default()));
         let agent = if url.has_tls {
             Agent::with_parts(
                 config,
                 ProfileTls { tls, is_guessed },
                 DefaultResolver::default(),
             )
-        } else if authorization.is_some() && !allows_clear_text {
-            Agent::with_parts(config, LoopbackOnly, DefaultResolver::default())
         } else {
             config.into()
         };
         HttpClient {
             agent,
+            loopback_agent,
             url,
             authorization,
             login: None,
@@ -257,17 +260,18 @@ impl HttpClient {
             .uri(format!("http://{host}:{port}{base}{path}"))
             .header(header::ACCEPT, format!("{MEDIA_TYPE}, */*;q=0.1"))
             .header(header::CONTENT_TYPE, MEDIA_TYPE);
+        let mut agent = &self.agent;
         if let Some(login) = authorization {
             request = request.header(header::AUTHORIZATION, login);
+            agent = self.loopback_agent.as_ref().unwrap_or(agent);
         }
-        let request = self
-            .agent
+        let request = agent
             .configure_request(request.body(body)?)
             .timeout_connect(Some(self.patience.min(CONNECT_PATIENCE)))
             .timeout_per_read(Some(self.patience))
             .timeout_per_write(Some(self.patience))
             .build();
-        let mut answer = self.agent.run(request)?;
+        let mut answer = agent.run(request)?;
         let body = answer
             .body_mut()
             .with_config()
@@ -366,6 +370,20 @@ mod tests {
             listener.set_nonblocking(true).unwrap();
             assert_eq!(listener.accept().is_ok(), is_sent, "{start}: {error}");
             assert_eq!(error.contains("clear text"), !is_sent, "{start}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_ticket_stays_on_this_machine_like_a_password() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        listener.set_nonblocking(true).unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let url = Url::parse(&format!("http://0.0.0.0:{port}")).unwrap();
+        let client = HttpClient::new(url, None, None, true);
+        let client = client.with_limits(Duration::from_millis(500), 8);
+        for (header, is_sent) in [(Some("Kerberos YWI="), false), (None, true)] {
+            let error = explained(client.send_as(header, "GET", "/", "").unwrap_err());
+            assert_eq!(listener.accept().is_ok(), is_sent, "{error}");
         }
     }
 

@@ -23,7 +23,7 @@ impl Connector for LoopbackOnly {
         }
         let address = details.uri.authority().map_or("", |it| it.as_str());
         let message = format!(
-            "the profile's password or token would cross the network in clear text, so nothing was sent; name a URL that begins with https://{address}, or with http://{address} if you trust the network"
+            "the profile's password, token or ticket would cross the network in clear text, so nothing was sent; name a URL that begins with https://{address}, or with http://{address} if you trust the network"
         );
         Err(io::Error::new(io::ErrorKind::PermissionDenied, message).into())
     }
