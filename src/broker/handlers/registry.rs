@@ -118,7 +118,7 @@ async fn allowed(
     use Operation::{AlterConfigs, Delete, Write};
     let user = call.on_behalf_of(&request.user, &request.address, request.port)?;
     let asked = AclOperation::from_code(request.operation);
-    let mut known = ResourceName::Subject("").operations().iter().copied();
+    let mut known = ResourceName::Subject("").operations();
     let operation = known.find(|one| one.in_acls() == asked);
     let operation = operation.ok_or(ErrorCode::InvalidRequest)?;
     if matches!(operation, Write | Delete | AlterConfigs) {

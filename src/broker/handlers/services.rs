@@ -122,8 +122,7 @@ fn decide(call: &Call, request: &CheckRightsRequest<'_>) -> Result<bool, ErrorCo
         _ => return Err(ErrorCode::InvalidRequest),
     };
     let asked = AclOperation::from_code(request.operation);
-    let mut operations = resource.operations().iter().copied();
-    let operation = operations.find(|one| one.in_acls() == asked);
+    let operation = resource.operations().find(|one| one.in_acls() == asked);
     let operation = operation.ok_or(ErrorCode::InvalidRequest)?;
     // To create or delete a topic, the same right on the cluster is enough.
     let is_shared = matches!(resource, ResourceName::Topic(_))

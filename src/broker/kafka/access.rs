@@ -58,6 +58,28 @@ impl Operation {
             Operation::DescribeTokens => AclOperation::DescribeTokens,
         }
     }
+
+    /// The operation with the name of an ACL's. `None` if no request needs that one.
+    fn of_acls(operation: AclOperation) -> Option<Operation> {
+        Some(match operation {
+            AclOperation::Describe => Operation::Describe,
+            AclOperation::Read => Operation::Read,
+            AclOperation::Write => Operation::Write,
+            AclOperation::Create => Operation::Create,
+            AclOperation::Delete => Operation::Delete,
+            AclOperation::Alter => Operation::Alter,
+            AclOperation::DescribeConfigs => Operation::DescribeConfigs,
+            AclOperation::AlterConfigs => Operation::AlterConfigs,
+            AclOperation::ClusterAction => Operation::ClusterAction,
+            AclOperation::IdempotentWrite => Operation::IdempotentWrite,
+            AclOperation::CreateTokens => Operation::CreateTokens,
+            AclOperation::DescribeTokens => Operation::DescribeTokens,
+            AclOperation::Unknown
+            | AclOperation::Any
+            | AclOperation::All
+            | AclOperation::TwoPhaseCommit => return None,
+        })
+    }
 }
 
 /// What a client needs for an API. Each row of the table of APIs has one.
@@ -111,39 +133,12 @@ impl<'a> ResourceName<'a> {
     }
 
     /// The operations that Kafka lists for its type.
-    pub fn operations(self) -> &'static [Operation] {
-        use Operation::{
-            Alter, AlterConfigs, ClusterAction, Create, Delete, Describe, DescribeConfigs,
-            IdempotentWrite, Read, Write,
-        };
-        match self {
-            ResourceName::Topic(_) => &[
-                Read,
-                Write,
-                Create,
-                Delete,
-                Alter,
-                Describe,
-                DescribeConfigs,
-                AlterConfigs,
-            ],
-            ResourceName::Group(_) => &[Read, Delete, Describe, DescribeConfigs, AlterConfigs],
-            ResourceName::TransactionalId(_) => &[Write, Describe],
-            ResourceName::Subject(_) => {
-                &[Read, Write, Delete, Describe, DescribeConfigs, AlterConfigs]
-            }
-            ResourceName::DelegationToken(_) => &[Describe],
-            ResourceName::User(_) => &[Operation::CreateTokens, Operation::DescribeTokens],
-            ResourceName::Cluster => &[
-                Create,
-                Alter,
-                Describe,
-                ClusterAction,
-                DescribeConfigs,
-                AlterConfigs,
-                IdempotentWrite,
-            ],
-        }
+    pub fn operations(self) -> impl Iterator<Item = Operation> + use<> {
+        let (kind, _) = self.in_acls();
+        kind.operations()
+            .iter()
+            .copied()
+            .filter_map(Operation::of_acls)
     }
 
     /// The error code for a client that may not use it.
@@ -192,5 +187,18 @@ pub(crate) struct NoAccess;
 impl Access for NoAccess {
     fn allows(&self, _: &NodeView, _: &Principal, _: Operation, _: ResourceName<'_>) -> bool {
         false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_operation_of_a_resource_type_can_be_checked() {
+        for listed in ResourceType::ALL.iter().flat_map(|kind| kind.operations()) {
+            let operation = Operation::of_acls(*listed);
+            assert_eq!(operation.map(Operation::in_acls), Some(*listed));
+        }
     }
 }

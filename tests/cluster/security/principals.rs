@@ -72,7 +72,7 @@ fn a_tenants_user_stays_in_its_tenant_from_the_denial_to_the_acl() {
         json!(["User:till"])
     );
     assert_eq!(http.get(listed)["total"], 2);
-    // The operator has acted within the tenant, and is none of its users.
+    // The event names the tenant, and the operator as a user outside of it.
     let changes = "/audit-events?search=create_acls&limit=1";
     http.until(changes, "/items/0/tenant", &json!("shop"));
     assert_eq!(http.get(changes)["items"][0]["user"], "admin");

@@ -154,54 +154,15 @@ fn find_rule_flaw(acl: &Acl, name: &str) -> Option<String> {
     Some(format!("{:?} would match no {kind}: {remedy}", acl.name))
 }
 
-/// The operations that requests need on a kind of resource.
+/// The operations with which an ACL for a kind of resource has an effect.
 fn operations_of(kind: ResourceType) -> Vec<AclOperation> {
-    use AclOperation::{
-        All, AlterConfigs, ClusterAction, Delete, Describe, DescribeConfigs, IdempotentWrite, Read,
-        Write,
-    };
-    use AclOperation::{Alter, Create};
-    match kind {
-        ResourceType::Topic => vec![
-            All,
-            Read,
-            Write,
-            Create,
-            Delete,
-            Alter,
-            Describe,
-            DescribeConfigs,
-            AlterConfigs,
-        ],
-        ResourceType::Group => vec![All, Read, Delete, Describe, DescribeConfigs, AlterConfigs],
-        ResourceType::TransactionalId => vec![All, Write, Describe],
-        ResourceType::DelegationToken => vec![All, Describe],
-        ResourceType::User => vec![
-            All,
-            AclOperation::CreateTokens,
-            AclOperation::DescribeTokens,
-        ],
-        ResourceType::Subject => vec![
-            All,
-            Read,
-            Write,
-            Delete,
-            Describe,
-            DescribeConfigs,
-            AlterConfigs,
-        ],
-        _ => vec![
-            All,
-            Create,
-            Delete,
-            Alter,
-            Describe,
-            ClusterAction,
-            DescribeConfigs,
-            AlterConfigs,
-            IdempotentWrite,
-        ],
+    let mut all = vec![AclOperation::All];
+    all.extend(kind.operations());
+    if kind == ResourceType::Cluster {
+        // It allows deleting any topic, although Kafka does not list it.
+        all.push(AclOperation::Delete);
     }
+    all
 }
 
 #[cfg(test)]
@@ -260,6 +221,7 @@ mod tests {
             ("10.0.*|read|topic|literal|t", "no client"),
             ("*|write|group|literal|g", "no request needs write"),
             ("*|read|cluster|literal|kafka-cluster", "no request needs"),
+            ("*|delete|cluster|literal|kafka-cluster", ""),
             ("*|read|topic|literal|t ", "no topic"),
             ("*|read|topic|literal|t,u", "no topic"),
             ("*|read|topic|literal|a*b", "no topic"),

@@ -166,10 +166,7 @@ impl<H: Host> Call<H> {
         if resource == ResourceName::Cluster && !self.may(Operation::Describe, resource) {
             return 0;
         }
-        let allowed = resource
-            .operations()
-            .iter()
-            .filter(|one| self.may(**one, resource));
+        let allowed = resource.operations().filter(|one| self.may(*one, resource));
         allowed.map(|one| 1 << one.in_acls().code()).sum()
     }
 
