@@ -8,6 +8,8 @@ use std::net::UdpSocket;
 use std::path::{Path, PathBuf};
 
 use streambus_broker_config::{CorePlan, LoadedConfig};
+use streambus_broker_control::founding::has_raft_id;
+use streambus_broker_control::log::MetadataLog;
 use streambus_shards::probe::UringRefused;
 use streambus_shards::{
     BLOCK_BYTES, Backend, BufMut, File, OpenOptions, choose_backend, disk, now, probe, run_alone,
@@ -17,6 +19,8 @@ use streambus_security::NodeSecurity;
 use streambus_security::advice::{self, Risk, Severity};
 use streambus_settings::Config;
 use streambus_settings::node::{Advertise, ListenerConfig};
+
+use crate::node::METADATA_DIR;
 
 pub use host::host;
 
@@ -181,8 +185,9 @@ pub fn security(config: &Config) -> Vec<Finding> {
     };
     let judge = |risk: &Risk| {
         let verdict = match risk.severity {
-            Severity::Refused => Verdict::Fail,
-            Severity::RefusedInNewNode | Severity::Warning => Verdict::Warn,
+            Severity::RefusedInNewNode if may_be_member(config) => Verdict::Warn,
+            Severity::Refused | Severity::RefusedInNewNode => Verdict::Fail,
+            Severity::Warning => Verdict::Warn,
         };
         finding(risk.found.clone(), Some((verdict, risk.remedy))).vital_if(true)
     };
@@ -212,6 +217,16 @@ pub fn security(config: &Config) -> Vec<Finding> {
         ));
     }
     findings
+}
+
+/// Whether the data directory is that of a cluster's member, or cannot be read. A running node has
+/// the metadata open, so this looks only at the names of files.
+fn may_be_member(config: &Config) -> bool {
+    let metadata = Path::new(&config.data.dir).join(METADATA_DIR);
+    match MetadataLog::is_in(&metadata) {
+        Ok(has_log) => has_log && has_raft_id(&metadata),
+        Err(_) => true,
+    }
 }
 
 fn listener_addresses(name: &str, listener: &ListenerConfig) -> Finding {

@@ -17,7 +17,7 @@ use super::versions::SIXTH_VERSION;
 /// any endpoint, shows none of this name to clients, and calls only the first.
 const PROTECTION_HOST: &str = "(protection)";
 
-const PROOF_REMEDY: &str = "restart each node with cluster.secret_file or cluster.tls_cert_file, and with cluster.tls_required on; or with cluster.trust_network = true if only nodes can reach cluster.address";
+const PROOF_REMEDY: &str = "restart each node with cluster.secret_file or cluster.tls_cert_file, and with cluster.tls_required on; or with cluster.trust_network = true if only nodes can reach cluster.address and cluster.listen_address";
 
 impl Registration {
     /// Announces what the node's settings protect. Call this after the endpoints are added.

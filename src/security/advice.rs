@@ -183,15 +183,32 @@ impl Risks {
         }
     }
 
-    /// Adds a risk that is only a warning if a setting allows it.
-    fn refuse_unless(&mut self, is_allowed: bool, found: String, remedy: &'static str) {
-        let severity = if is_allowed {
-            Severity::Warning
+    /// Adds a risk that is only a warning if it is allowed. The refusal also offers the setting
+    /// that allows it.
+    fn refuse_unless(&mut self, is_allowed: bool, found: String, remedy: Remedy) {
+        if is_allowed {
+            self.add(Severity::Warning, found, remedy.fix);
         } else {
-            Severity::Refused
-        };
-        self.add(severity, found, remedy);
+            self.add(Severity::Refused, found, remedy.fix_or_allow);
+        }
     }
+}
+
+/// What to do about a risk that a setting can allow.
+#[derive(Clone, Copy)]
+struct Remedy {
+    fix: &'static str,
+    fix_or_allow: &'static str,
+}
+
+/// A [`Remedy`] from the fix, and the words about the setting that allows the risk.
+macro_rules! remedy {
+    ($fix:literal, $allow:literal) => {
+        Remedy {
+            fix: $fix,
+            fix_or_allow: concat!($fix, "; ", $allow),
+        }
+    };
 }
 
 fn is_local(host: &str) -> bool {
@@ -312,7 +329,10 @@ pub(crate) fn risks(config: &Config) -> Vec<Risk> {
             risks.refuse_unless(
                 security.allow_readable_secrets,
                 format!("every user of this machine can read {path}"),
-                "chmod o-r it; security.allow_readable_secrets = true accepts the risk",
+                remedy!(
+                    "chmod o-r it",
+                    "security.allow_readable_secrets = true accepts the risk"
+                ),
             );
         }
     }
@@ -328,9 +348,17 @@ fn add_node_port_risk(config: &Config, risks: &mut Risks) {
     if !matters || (has_proof(config) && cluster.tls_required) {
         return;
     }
-    let found = format!("whoever reaches cluster.address {address} can act as a node");
+    let listened = cluster.listen_address.as_ref();
+    let listened = listened.map(|other| format!(" or cluster.listen_address {other}"));
+    let found = format!(
+        "whoever reaches cluster.address {address}{} can act as a node",
+        listened.unwrap_or_default()
+    );
     if !has_proof(config) {
-        let remedy = "give all nodes the same cluster.secret_file, or certificates in cluster.tls_cert_file; cluster.trust_network = true says that only nodes can reach it";
+        let remedy = remedy!(
+            "give all nodes the same cluster.secret_file, or certificates in cluster.tls_cert_file",
+            "cluster.trust_network = true says that only nodes can reach it"
+        );
         return risks.refuse_unless(!needs_proof(config), found, remedy);
     }
     let severity = if needs_proof(config) {
@@ -351,7 +379,11 @@ fn add_http_risks(config: &Config, risks: &mut Risks) {
             "admin.anonymous opens the records to whoever reaches the admin server at {}",
             admin.address
         ),
-        "remove admin.anonymous, or set security.authorize = true",
+        if config.security.authorize {
+            "remove admin.anonymous"
+        } else {
+            "remove admin.anonymous, or set security.authorize = true"
+        },
     );
     let has_passwords = config.security.admin_user.is_some()
         || config.listeners.values().any(|one| !one.sasl.0.is_empty());
@@ -366,7 +398,10 @@ fn add_http_risks(config: &Config, risks: &mut Risks) {
         risks.refuse_unless(
             config.security.allow_clear_text_http,
             format!("the {server} at {address} takes passwords or tokens in clear text"),
-            "set admin.tls_cert_file and admin.tls_key_file; security.allow_clear_text_http = true accepts the risk",
+            remedy!(
+                "set admin.tls_cert_file and admin.tls_key_file",
+                "security.allow_clear_text_http = true accepts the risk"
+            ),
         );
     }
 }
@@ -378,7 +413,11 @@ fn add_listener_risks(name: &str, listener: &ListenerConfig, config: &Config, ri
     risks.warn(
         is_public && !identifies(listener) && !limits_strangers(config),
         format!("{at} is open: whoever reaches it may do everything"),
-        "set its sasl and security.authorize; `streambus security init` writes such settings",
+        if security.authorize {
+            "set its sasl, or remove it once no client uses it"
+        } else {
+            "set its sasl and security.authorize; `streambus security init` writes such settings"
+        },
     );
     if listener.tls_cert_file.is_some() {
         return;
@@ -392,7 +431,10 @@ fn add_listener_risks(name: &str, listener: &ListenerConfig, config: &Config, ri
             format!(
                 "{at} takes passwords or tokens in clear text: PLAIN or OAUTHBEARER without TLS"
             ),
-            "set its tls_cert_file and tls_key_file; security.allow_clear_text_sasl = true accepts the risk",
+            remedy!(
+                "set its tls_cert_file and tls_key_file",
+                "security.allow_clear_text_sasl = true accepts the risk"
+            ),
         );
     }
     risks.warn(

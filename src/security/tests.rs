@@ -246,6 +246,39 @@ fn unsafe_combinations_are_named() {
 }
 
 #[test]
+fn a_remedy_offers_only_settings_that_change_something() {
+    let folder = Folder::new();
+    let (acls, public) = ("security.authorize=true", "cluster.address=10.0.0.1:9");
+    let words = |settings: &str| {
+        let risks = advice::risks(&folder.config(settings)).into_iter();
+        let lines = risks.map(|risk| format!("{}; {}", risk.found, risk.remedy));
+        lines.collect::<Vec<_>>().join("\n")
+    };
+    let anonymous = "security.super_users=User:ANONYMOUS";
+    for (settings, offered) in [
+        (format!("{public} {acls}"), "cluster.trust_network"),
+        (
+            "main.host=:: main.sasl=PLAIN".to_owned(),
+            "security.allow_clear_text_sasl",
+        ),
+        (
+            format!("admin.address=0.0.0.0:1 {ADMIN}"),
+            "security.allow_clear_text_http",
+        ),
+        (format!("{OPEN_ADMIN} {anonymous}"), "security.authorize"),
+        (format!("main.host=:: {anonymous}"), "security.authorize"),
+    ] {
+        assert!(words(&settings).contains(offered), "{settings}");
+        let after = words(&format!("{settings} {offered}=true"));
+        assert!(!after.is_empty() && !after.contains(offered), "{after}");
+    }
+    assert!(!words("main.sasl=PLAIN").contains("allow_clear_text_sasl"));
+    assert!(!words(public).contains("trust_network"));
+    let proxied = format!("{acls} cluster.address=localhost:9 cluster.listen_address=0.0.0.0:8");
+    assert!(words(&proxied).contains("cluster.listen_address 0.0.0.0:8"));
+}
+
+#[test]
 fn unsafe_settings_are_refused_unless_allowed() {
     let folder = Folder::new();
     let severities = |settings: &str| {

@@ -398,6 +398,11 @@ impl SeedAnswer {
     }
 }
 
+/// Whether a node with this directory of metadata has begun to found or join a cluster.
+pub fn has_raft_id(directory: &Path) -> bool {
+    disk::exists(&directory.join(RAFT_ID))
+}
+
 /// The node's number in Raft. It is drawn once for a directory, and kept even if the node stops
 /// before it has found its cluster: the others may already count on its vote.
 ///

@@ -133,6 +133,31 @@ fn a_new_node_does_not_start_with_unsafe_settings() {
 }
 
 #[test]
+fn the_check_allows_nodes_without_tls_only_to_a_member() {
+    let cluster = PublicCluster::new();
+    let site = &cluster.site;
+    let verdict = || {
+        let settings = "security.authorize=true cluster.address=localhost:9 cluster.listen_address=0.0.0.0:9 cluster.secret_file=secret cluster.tls_required=false";
+        let flags = settings.replace(' ', " --set ");
+        let directory = site.data(0).display().to_string();
+        let checked = site.run(&format!(
+            "check --format json --data-dir {directory} --set {flags}"
+        ));
+        let findings: Vec<serde_json::Value> = serde_json::from_str(&checked.out).unwrap();
+        let mut findings = findings.into_iter();
+        let found = findings.find(|it| it["remedy"].to_string().contains("tls_required"));
+        found.expect(&checked.out)["verdict"].clone()
+    };
+    assert_eq!(verdict(), "fail");
+    site.start(0, SECURED).stop();
+    assert_eq!(verdict(), "fail");
+    let own = site.addresses(0).peers.port();
+    let alone = format!("{SECURED} {SECRET} cluster.seeds=localhost:{own}");
+    let _member = cluster.launch(None, 0, &alone);
+    assert_eq!(verdict(), "warn");
+}
+
+#[test]
 fn a_secured_cluster_takes_only_nodes_with_its_secret() {
     let mut cluster = PublicCluster::new();
     let secured = format!("{SECURED} {SECRET} security.reload_interval_ms=100");
