@@ -66,6 +66,12 @@ impl Image {
         check_not_weaker(protection, |fact| any_has(self, fact))
     }
 
+    /// The settings in which a member lacks a protection that another node has, even if it may.
+    pub fn weakness_of(&self, node: NodeId) -> Option<&'static str> {
+        let protection = self.registration(node)?.protection();
+        protection.lack(|fact| any_has(self, fact))
+    }
+
     /// Whether a node with the shared secret must still talk to nodes without it. That holds until
     /// all other nodes have started with the secret, and none can go back to release 0.5.
     pub fn awaits_secret(&self, own: NodeId) -> bool {

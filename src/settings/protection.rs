@@ -54,6 +54,11 @@ impl Protection {
         if self.has(Protection::MAY_BE_WEAKER) {
             return None;
         }
+        self.lack(is_expected)
+    }
+
+    /// As [`Protection::weakness`], also for a node that may be weaker.
+    pub fn lack(self, is_expected: impl Fn(Protection) -> bool) -> Option<&'static str> {
         let mut compared = Protection::COMPARED.into_iter();
         let lacking = compared.find(|(fact, _)| is_expected(*fact) && !self.has(*fact));
         lacking.map(|(_, reason)| reason)

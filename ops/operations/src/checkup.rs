@@ -14,7 +14,9 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 const PATIENCE: Duration = Duration::from_millis(100);
 
 const FULL_DISK: &str = "full_disk";
-const OUTLIER: &str = "outlier";
+/// What leaves the cluster healthy. A node is weaker during the restarts that change security
+/// settings, and each of those waits for a healthy cluster.
+const OUTLIERS: [&str; 2] = ["outlier", "weaker_node"];
 const NO_ANSWER: &str = "no_answer";
 
 /// The answer of one node.
@@ -22,7 +24,8 @@ const NO_ANSWER: &str = "no_answer";
 pub struct Checkup {
     /// Its own problems, or one with the code `no_answer`.
     pub problems: Vec<HealthProblem>,
-    /// What has long been slow there. That may be by design, so it is no problem.
+    /// What has long been slow there, or is less secured than elsewhere. That may be by design, so
+    /// it is no problem.
     pub outliers: Vec<HealthProblem>,
     /// Its data directories, if they were asked for.
     pub disks: Vec<LogDir>,
@@ -50,7 +53,9 @@ impl Checkup {
                 message: format!("it does not answer: {error}"),
             }],
         };
-        let (outliers, problems) = problems.into_iter().partition(|one| one.code == OUTLIER);
+        let (outliers, problems) = problems
+            .into_iter()
+            .partition(|one| OUTLIERS.contains(&&*one.code));
         Checkup {
             problems,
             outliers,

@@ -86,8 +86,8 @@ pub struct HealthReport {
     pub full_disks: Vec<i32>,
     /// What nodes in service say of themselves, and those that do not answer.
     pub problems: Vec<(i32, HealthProblem)>,
-    /// Disks and links that have long been much slower than the others, and a quorum that one rack
-    /// can stop. They leave it healthy.
+    /// Disks and links that have long been much slower than the others, a quorum that one rack can
+    /// stop, and nodes with weaker security settings. They leave it healthy.
     pub outliers: Vec<(i32, HealthProblem)>,
     /// The voters, if no controller answers.
     pub silent_voters: Option<Vec<i32>>,

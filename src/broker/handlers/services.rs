@@ -52,7 +52,8 @@ pub(crate) async fn ask_service(
     })
 }
 
-/// `DescribeHealth`: the problems in this node's `/health` that the metadata do not show.
+/// `DescribeHealth`: the problems in this node's `/health` that the metadata do not show, and
+/// whether its security settings are weaker than those of another node.
 pub(crate) async fn describe_health(
     call: &Call,
     _: &DescribeHealthRequest,
@@ -61,10 +62,16 @@ pub(crate) async fn describe_health(
     // The judgement takes locks.
     let judging =
         off_core(move || sources.map(|(health, registry)| own_problems(&health, &registry)));
-    let Ok(Some(problems)) = judging.await else {
+    let Ok(Some(mut problems)) = judging.await else {
         response.error_code = ErrorCode::BrokerNotAvailable.into();
         return Ok(response);
     };
+    if let Some(weakness) = call.own_weakness() {
+        let message = format!(
+            "it opens the cluster: unlike on other nodes, {weakness}; give all nodes the same security settings"
+        );
+        problems.push(("weaker_node", ComponentStatus::Degraded, message));
+    }
     let problems = problems
         .into_iter()
         .map(|(code, status, message)| ReportedProblem {

@@ -260,7 +260,7 @@ impl FrameReader {
                     return checked(kind, &frame).ok_or_else(|| {
                         let peer = self.stream.peer_addr().ok();
                         tracing::warn!(
-                            ?peer,
+                            peer = peer.map(tracing::field::display),
                             "a frame of another node does not match its checksum; check the network and the memory of both"
                         );
                         io::ErrorKind::InvalidData.into()

@@ -79,7 +79,7 @@ pub async fn greet(
     if hello.is_none() {
         let peer = stream.peer_addr().ok();
         tracing::warn!(
-            ?peer,
+            peer = peer.map(tracing::field::display),
             "refused a connection that is not of this cluster's nodes"
         );
     }

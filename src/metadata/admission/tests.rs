@@ -51,6 +51,21 @@ fn assert_outcome(outcome: Result<(), Refusal>, expected: &str, row: &str) {
 }
 
 #[test]
+fn a_member_is_weaker_only_while_another_has_more() {
+    for (nodes, expected) in [
+        ("ald ald", None),
+        ("aldw ald", None),
+        ("w -", None),
+        ("ald w", None),
+        ("lw ald", Some("security.authorize is off")),
+        ("- ad", Some("security.authorize is off")),
+    ] {
+        let cluster = cluster(SIXTH_VERSION, nodes);
+        assert_eq!(cluster.0.weakness_of(NodeId(0)), expected, "{nodes}");
+    }
+}
+
+#[test]
 fn the_controller_refuses_a_weaker_node() {
     for (nodes, node, word, expected) in [
         ("ald ald", 2, "ald", ""),

@@ -236,10 +236,27 @@ fn a_weaker_node_does_not_get_in() {
     }
     let mut files = fs::read_dir(cluster.site.data(3).join("metadata")).unwrap();
     assert!(files.all(|file| file.unwrap().file_name() == "raft-id"));
+    let logs = cluster.site.logs();
+    let mut refusals = logs.lines().filter(|it| it.contains("refused a new node"));
+    let refusal = refusals.next().unwrap();
+    assert!(refusal.contains("127.0.0.1:"), "{refusal}");
+    for debug_text in ["Some(", "InvalidRegistration"] {
+        assert!(!refusal.contains(debug_text), "{refusal}");
+    }
+
     let allowed = format!("{without_acls} security.allow_weaker_node=true");
     let node = cluster.launch(None, 2, &allowed);
     cluster.nodes.push(node);
     cluster.write();
+    eventually("the cluster is healthy, and names the weaker node", || {
+        let health = cluster.run("cluster health");
+        health.code == Some(0) && health.out.contains("node 2: it opens the cluster")
+    });
+    cluster.restart(None, 2, &secured);
+    eventually("no node is weaker", || {
+        let health = cluster.run("cluster health");
+        health.code == Some(0) && !health.out.contains("opens the cluster")
+    });
 }
 
 #[test]

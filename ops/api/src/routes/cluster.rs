@@ -130,8 +130,8 @@ struct ClusterHealth {
     /// Nodes that refuse records for lack of space.
     full_disks: Vec<i32>,
     problems: Vec<NodeProblem>,
-    /// Disks and links that have long been much slower than the others, and a quorum that one rack
-    /// can stop. They leave it healthy.
+    /// Disks and links that have long been much slower than the others, a quorum that one rack can
+    /// stop, and nodes with weaker security settings. They leave it healthy.
     outliers: Vec<NodeProblem>,
     details: HealthDetails,
 }

@@ -16,6 +16,11 @@ const LISTS_MS = 10_000;
 const TOP = 5;
 /** Up to this many topics are summed up. Beside more, the internal ones hardly count. */
 const SUMMED = 200;
+/** @type {Record<string, [Finding["tone"], string]>} */
+const OUTLIERS = {
+  weaker_node: ["warn", "is less secured than the others"],
+  quorum_rack: ["info", "is in a rack that can stop the cluster"],
+};
 
 export default function Overview() {
   const cluster = useApi("GET /cluster", {}, LISTS_MS).data;
@@ -246,8 +251,9 @@ function findingsOf({
     add("good", "The cluster is healthy", "All nodes run, every partition has a leader, and all replicas are in sync.");
   if (found.length === 0)
     add("warn", "The cluster is not healthy", "The details need the right to describe the cluster. Ask an admin.");
-  for (const { node, message } of outliers) {
-    add("info", `Node ${node} has something slow`, sentence(message), [`See node ${node}`, href`nodes/${node}`]);
+  for (const { node, code, message } of outliers) {
+    const [tone, title] = OUTLIERS[code] ?? ["info", "has something slow"];
+    add(tone, `Node ${node} ${title}`, sentence(message), [`See node ${node}`, href`nodes/${node}`]);
   }
   if (reassigning)
     add("info", `Moving ${plural(reassigning, "partition")}`, "Clients go on meanwhile.", [

@@ -99,7 +99,7 @@ impl QuorumHandle {
                 if self.take(frame.kind, &frame.body).is_none() {
                     let peer = stream.peer_addr().ok();
                     tracing::warn!(
-                        ?peer,
+                        peer = peer.map(tracing::field::display),
                         kind = frame.kind,
                         "closed the connection of another node: it sent a malformed frame"
                     );
@@ -166,7 +166,11 @@ impl QuorumHandle {
             Ok(()) => self.submit(Command::Join(candidate.request)).await,
             Err(refusal) => {
                 let peer = stream.peer_addr().ok();
-                tracing::warn!(?peer, %refusal, "refused a new node");
+                tracing::warn!(
+                    peer = peer.map(tracing::field::display),
+                    reason = refusal.message,
+                    "refused a new node"
+                );
                 Err(refusal)
             }
         };

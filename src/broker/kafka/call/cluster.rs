@@ -32,6 +32,11 @@ impl<H: Host> Call<H> {
             .image(|image| look(ClusterFacts::new(image, view)))
     }
 
+    /// The settings in which this node lacks a protection that another node has.
+    pub fn own_weakness(&self) -> Option<&'static str> {
+        self.broker.image(|image| image.weakness_of(image.node()))
+    }
+
     /// Reads the brokers as the client's listener advertises them.
     pub fn routing<T>(&self, look: impl FnOnce(&ClusterView<'_>) -> T) -> T {
         self.cluster(|cluster| look(&cluster.routing()))
