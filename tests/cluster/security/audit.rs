@@ -3,6 +3,7 @@
 use serde_json::Value;
 use streambus_client::blocking::{ConfigChange, ConfigOperation, ConfigResource};
 use streambus_harness::http::Http;
+use streambus_harness::site::together;
 use streambus_proto::ids::Offset;
 
 use super::*;
@@ -239,4 +240,43 @@ fn a_large_change_is_logged_or_refused() {
         let log = fs::read_to_string(site.path("data-0/audit/audit.log")).unwrap_or_default();
         log.matches("UNKNOWN_TOPIC_OR_PARTITION").count() == 2
     });
+}
+
+#[test]
+fn changes_of_the_members_name_their_node() {
+    let site = Site::with_certificates(PROGRAM);
+    let settings = |node| {
+        format!(
+            "{SECURED} {} node.cores=1 audit.output=file",
+            site.membership(node)
+        )
+    };
+    let nodes: [Broker; 3] = together(|node| site.start(node, &settings(node)));
+    let fourth = site.start(3, &settings(3));
+    let run = |line: &str| {
+        let at = nodes[0].core;
+        let line = format!("cluster {line} --profile admin.profile -b {at}");
+        eventually(&line, || site.run(&line).code == Some(0));
+    };
+    run("promote 3");
+    run("demote 3");
+    fourth.stop();
+    run("remove 3 --force --yes");
+
+    let changes = || {
+        let files = (0..3).map(|node| site.data(node).join("audit/audit.log"));
+        let text: String = files.flat_map(fs::read_to_string).collect();
+        let changes = text
+            .lines()
+            .filter(|line| line.contains(r#""event":"change""#));
+        changes.map(str::to_owned).collect::<Vec<_>>()
+    };
+    for action in ["add_voter", "remove_voter", "remove_node"] {
+        let expected = format!("change User:admin {action} 3 success");
+        eventually(&expected, || {
+            changes().iter().any(|it| summary(it) == expected)
+        });
+    }
+    assert!(changes().iter().any(|it| it.contains(r#""force":true"#)));
+    assert!(!changes().concat().contains("NodeId"));
 }

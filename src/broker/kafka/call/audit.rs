@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use streambus_metadata::commands::{AlterTenant, AlterUser, DerivedCommand};
 use streambus_metadata::tables::User;
 use streambus_metadata::tables::address_quotas::ADDRESS_QUOTA_KEY;
-use streambus_metadata::{Alteration, Command, ConfigScope, Refusal};
+use streambus_metadata::{Alteration, Command, ConfigScope, NodeId, Refusal};
 use streambus_proto::acl::Acl;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
@@ -266,10 +266,37 @@ impl<H: Host> Call<H> {
                 self.broker
                     .image(|image| user_altered(it, image.table::<User>().get(&*name)))
             }
+            Command::Derived(DerivedCommand::MoveToDisk(it)) => {
+                let path = short(&it.path);
+                let details =
+                    json!({"partition": it.key.index, "node": it.node.0, "directory": path});
+                of_topic("move_replica", &it.key.topic, details)
+            }
             Command::Derived(derived) => of_derived(derived).unwrap_or_else(|| printed(command)),
-            other => printed(other),
+            other => of_members(other).unwrap_or_else(|| printed(other)),
         }
     }
+}
+
+fn of_members(command: &Command) -> Option<Value> {
+    Some(match *command {
+        Command::RemoveNode { node } => node_removed(node, false),
+        Command::SetVote { node, votes: true } => of_node("add_voter", node, &json!({})),
+        Command::SetVote { node, votes: false } => of_node("remove_voter", node, &json!({})),
+        Command::FinalizeVersion { version } => {
+            let details = json!({"version": version});
+            event("finalize_upgrade", ResourceName::Cluster, details)
+        }
+        _ => return None,
+    })
+}
+
+fn node_removed(node: NodeId, is_forced: bool) -> Value {
+    of_node("remove_node", node, &json!({"force": is_forced}))
+}
+
+fn of_node(action: &str, NodeId(node): NodeId, details: &Value) -> Value {
+    json!({"action": action, "resource_type": "node", "resource": node.to_string(), "details": details})
 }
 
 fn of_derived(command: &DerivedCommand) -> Option<Value> {
@@ -277,6 +304,7 @@ fn of_derived(command: &DerivedCommand) -> Option<Value> {
     Some(match command {
         DerivedCommand::CreateAcls(it) => of_cluster("create_acls", sentences(&it.acls)),
         DerivedCommand::DeleteAcls(it) => of_cluster("delete_acls", sentences(&it.acls)),
+        DerivedCommand::AbandonNode(it) => node_removed(it.node, true),
         DerivedCommand::AlterTenant(it) => tenant_altered(it),
         DerivedCommand::DeleteTenant(it) => {
             of_tenant("delete_tenant", &it.id, &json!({"force": it.force}))
@@ -299,7 +327,7 @@ fn of_derived(command: &DerivedCommand) -> Option<Value> {
     })
 }
 
-/// Commands hide their secrets when they are printed.
+/// For a command that has no event of its own. Commands hide their secrets when they are printed.
 fn printed(command: &Command) -> Value {
     let details = json!({"command": short(&format!("{command:?}"))});
     event("alter_cluster", ResourceName::Cluster, details)
