@@ -191,6 +191,11 @@ impl NodeSecurity {
         self.protection
     }
 
+    /// Whether the node has the keys of an OAuth issuer.
+    pub fn takes_tokens(&self) -> bool {
+        self.tokens.is_some()
+    }
+
     fn node_certificates(&self) -> Option<&NodeTls> {
         self.cluster.as_ref()?.certificates.as_ref()
     }

@@ -176,6 +176,11 @@ fn with_acls_only_a_login_or_the_token_gets_series_with_names() {
     assert!(sees_names(&stranger.login("watcher", PASSWORD)));
     assert!(sees_names(&bearer("first-token-of-the-test")));
     assert!(!sees_names(&bearer("first-token-of-the-tesT")));
+    eventually("the log names the scrape's setting", || {
+        site.logs()
+            .contains("needs exactly the token in metrics.token_file")
+    });
+    assert!(!site.logs().contains("malformed"));
     bearer("first-token-of-the-test").bare(401, "GET /topics");
     write_token("second-token-of-the-test");
     assert!(!sees_names(&bearer("first-token-of-the-test")));

@@ -41,13 +41,7 @@ impl Call {
                         .await,
                 )
             }
-            ProofType::Token => {
-                let message = [b"n,,\x01auth=Bearer ", proof, b"\x01\x01"].concat();
-                let checked = self
-                    .exchange(Exchange::new(Mechanism::OAuthBearer), &message)
-                    .await;
-                ("HTTP Bearer", checked)
-            }
+            ProofType::Token => ("HTTP Bearer", self.check_token(proof).await),
             ProofType::KerberosPass => (
                 "HTTP Kerberos",
                 self.exchange(Exchange::of_pass(), proof).await,
@@ -87,6 +81,28 @@ impl Call {
                 Err(ErrorCode::SaslAuthenticationFailed)
             }
         }
+    }
+
+    /// A scrape with a wrong token gets here too, so the reason names `metrics.token_file`.
+    async fn check_token(&self, token: &[u8]) -> Result<CheckLoginResponse<'static>, Failure> {
+        let has_three_parts = token.split(|byte| *byte == b'.').count() == 3;
+        let found = if !self.broker.guard.security.takes_tokens() {
+            "a token, but the node has no keys of an OAuth issuer"
+        } else if has_three_parts {
+            let message = [b"n,,\x01auth=Bearer ", token, b"\x01\x01"].concat();
+            let exchange = Exchange::new(Mechanism::OAuthBearer);
+            return self.exchange(exchange, &message).await;
+        } else {
+            "a token that is no JSON Web Token"
+        };
+        let of_scrapes = match self.config().metrics.token_file {
+            Some(_) => "a scrape of /metrics needs exactly the token in metrics.token_file",
+            None => "for a scrape with a token, set metrics.token_file",
+        };
+        Err(Failure {
+            user: None,
+            reason: format!("{found}; {of_scrapes}"),
+        })
     }
 
     fn check_certificate(&self, der: &[u8]) -> Result<CheckLoginResponse<'static>, Failure> {
