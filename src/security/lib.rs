@@ -196,6 +196,16 @@ impl NodeSecurity {
         self.tokens.is_some()
     }
 
+    /// Whether only a user with a password can have a name of the form `ID/NAME`. The subject of a
+    /// certificate has that form only through a rule.
+    pub fn names_only_by_passwords(&self) -> bool {
+        self.tokens.is_none()
+            && self.kerberos.is_none()
+            && self.delegation_key.is_none()
+            && self.principal_rules.keep_subjects()
+            && self.admin_user().is_none_or(|name| !name.contains('/'))
+    }
+
     fn node_certificates(&self) -> Option<&NodeTls> {
         self.cluster.as_ref()?.certificates.as_ref()
     }

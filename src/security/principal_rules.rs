@@ -41,6 +41,13 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
 }
 
 impl PrincipalRules {
+    /// Whether each name is a whole subject.
+    pub(crate) fn keep_subjects(&self) -> bool {
+        self.0
+            .iter()
+            .all(|rule| matches!(rule, PrincipalRule::Default))
+    }
+
     /// Reads rules such as `RULE:^CN=(.*?),.*$/$1/L,DEFAULT`.
     pub(crate) fn parse(text: &str) -> Result<PrincipalRules, String> {
         let (mut rules, mut rest) = (Vec::new(), text.trim());

@@ -49,7 +49,7 @@ fn wire_of(broker: &Broker, user: &str) -> Wire {
 }
 
 /// An ACL from words such as `allow alice read topic t`. A prefix ends with `+`.
-fn acl(words: &str) -> Acl {
+pub(crate) fn acl(words: &str) -> Acl {
     let words: Vec<&str> = words.split(' ').collect();
     let prefix = words[4].strip_suffix('+');
     Acl {

@@ -126,12 +126,19 @@ verb! {
 
 verb! {
     /// List all ACLs, or those with the given user, resource, operation or host.
-    ListAcls "list" {}
+    ListAcls "list" {
+        /// only the ACLs of this tenant; for operators
+        #[argh(option)]
+        tenant: Option<String>,
+    }
 }
 
 verb! {
     /// Delete the ACLs that `acl list` shows with the same flags.
     DeleteAcls "delete" {
+        /// only the ACLs of this tenant; for operators
+        #[argh(option)]
+        tenant: Option<String>,
         /// only show the ACLs
         #[argh(switch)]
         dry_run: bool,
@@ -160,7 +167,7 @@ impl AclCommand {
                 let filters = list.selection().filters().map_err(CliError::Refused)?;
                 let mut client = connect(&list.bootstrap)?;
                 let directory = &mut open_directory(&mut client)?;
-                let found = acls::list(directory, &filters)?;
+                let found = acls::list(directory, list.tenant.as_deref(), &filters)?;
                 show(directory, &found, list.format)?;
             }
             AclVerb::Delete(delete) => delete.run()?,
@@ -178,19 +185,23 @@ fn open_directory(client: &mut Client) -> Result<Directory<'_>, CliError> {
 impl DeleteAcls {
     fn run(&self) -> Result<(), CliError> {
         let selection = self.selection();
-        if selection.users.is_empty() && selection.resources.is_empty() {
-            let reason = "name a --user or a resource, so that not all ACLs are deleted by mistake";
+        if selection.users.is_empty()
+            && selection.resources.is_empty()
+            && selection.hosts.is_empty()
+        {
+            let reason = "name a --user, a --host or a resource, so that not all ACLs are deleted by mistake";
             return Err(CliError::Refused(reason.to_owned()));
         }
         let filters = selection.filters().map_err(CliError::Refused)?;
         let mut client = connect(&self.bootstrap)?;
         let directory = &mut open_directory(&mut client)?;
-        let mut found = acls::list(directory, &filters)?;
+        let tenant = self.tenant.as_deref();
+        let mut found = acls::list(directory, tenant, &filters)?;
         if !self.dry_run && !found.is_empty() {
             if !self.yes {
                 confirm_deletion(&count(found.len() as u64, "ACL"))?;
             }
-            found = acls::delete(directory, &filters, false)?;
+            found = acls::delete(directory, tenant, &filters, false)?;
         }
         show(directory, &found, self.format)?;
         let verb = if self.dry_run {

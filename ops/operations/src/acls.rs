@@ -19,6 +19,7 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::CheckRightsRequest;
 use streambus_proto::principal::Principal;
+use streambus_proto::tenant::joined;
 use streambus_settings::security::ALLOW_EVERYONE;
 
 use crate::{ErrorKind, Hint, Result};
@@ -59,9 +60,28 @@ impl ScopedAcl {
 /// Filters, by the tenant whose ACLs they select. `None` is the caller's own.
 type FiltersByTenant = BTreeMap<Option<String>, Vec<AclFilter>>;
 
-/// A filter for a tenant's user also selects what Kafka's API has stored for that spelling in the
-/// caller's own tenant. Such an ACL has no effect, and must be found to be deleted.
-fn group_filters(directory: &mut Directory<'_>, filters: &[AclFilter]) -> Result<FiltersByTenant> {
+/// With a `tenant`, all filters select in it, and name its users with or without its id.
+///
+/// Otherwise, a filter for a tenant's user also selects what Kafka's API has stored for that
+/// spelling in the caller's own tenant. Such an ACL has no effect, and must be found to be deleted.
+fn group_filters(
+    directory: &mut Directory<'_>,
+    tenant: Option<&str>,
+    filters: &[AclFilter],
+) -> Result<FiltersByTenant> {
+    if let Some(id) = tenant {
+        let whole = format!("{USER_PREFIX}{}", joined(id, ""));
+        let mut filters = filters.to_vec();
+        for principal in filters.iter_mut().filter_map(|it| it.principal.as_mut()) {
+            if let Some(name) = principal.strip_prefix(&whole) {
+                *principal = format!("{USER_PREFIX}{name}");
+            }
+        }
+        return Ok(FiltersByTenant::from([(
+            directory.resolve_tenant(id)?,
+            filters,
+        )]));
+    }
     let mut grouped = FiltersByTenant::from([(None, filters.to_vec())]);
     for filter in filters {
         let Some(principal) = &filter.principal else {
@@ -103,9 +123,14 @@ fn describe(client: &mut Client, filters: &[AclFilter]) -> Result<Vec<Acl>> {
     Ok(found)
 }
 
-/// The ACLs that any of the filters selects.
-pub fn list(directory: &mut Directory<'_>, filters: &[AclFilter]) -> Result<Vec<ScopedAcl>> {
-    let grouped = group_filters(directory, filters)?;
+/// The ACLs that any of the filters selects. Without a `tenant`, only a filter for one of its users
+/// selects in another tenant than the caller's.
+pub fn list(
+    directory: &mut Directory<'_>,
+    tenant: Option<&str>,
+    filters: &[AclFilter],
+) -> Result<Vec<ScopedAcl>> {
+    let grouped = group_filters(directory, tenant, filters)?;
     collect_acls(directory, grouped, describe)
 }
 
@@ -161,9 +186,10 @@ pub fn create(
     Ok(all)
 }
 
-/// Deletes the ACLs that any of the filters selects, and returns them.
+/// Deletes the ACLs that [`list`] finds, and returns them.
 pub fn delete(
     directory: &mut Directory<'_>,
+    tenant: Option<&str>,
     filters: &[AclFilter],
     dry_run: bool,
 ) -> Result<Vec<ScopedAcl>> {
@@ -172,9 +198,9 @@ pub fn delete(
         return Err(ErrorKind::Invalid.because(message));
     }
     if dry_run {
-        return list(directory, filters);
+        return list(directory, tenant, filters);
     }
-    let grouped = group_filters(directory, filters)?;
+    let grouped = group_filters(directory, tenant, filters)?;
     collect_acls(directory, grouped, |client, filters| {
         Ok(client.delete_acls(filters)?)
     })

@@ -24,7 +24,8 @@ const PAGE_MAX: usize = 100;
 /// More entries than any tenant has. A request with more is refused before they are copied.
 const ENTRIES_MAX: usize = 256;
 
-/// `DescribeTenants`: one tenant, or a page of all in the order of their ids.
+/// `DescribeTenants`: one tenant, or a page of all in the order of their ids. For an unknown id,
+/// the answer says who can log in as `ID/NAME`, so that commands find ACLs without effect.
 pub(crate) async fn describe_tenants(
     call: &Call,
     request: &DescribeTenantsRequest<'_>,
@@ -47,6 +48,8 @@ pub(crate) async fn describe_tenants(
         error_message: message.map(Cow::Owned),
         has_more,
         tenants: found.into_iter().map(described).collect(),
+        was_deleted: unknown.is_some_and(|id| call.was_tenant_deleted(id)),
+        names_only_by_passwords: unknown.is_some() && call.names_only_by_passwords(),
     })
 }
 

@@ -61,7 +61,9 @@ fn typed_source(settings: &'static str) -> Side {
 fn with_schemas_behind() -> (Side, Side) {
     let (mut source, mut mirror) = (typed_source(ABOVE_ACLS), Side::new());
     source.good("acl create --user=ANONYMOUS --operation=all --topic=* --group=* --cluster");
-    source.good("acl create --user=ANONYMOUS --operation=read --topic=_schemas --deny");
+    // The command refuses a denial for a super user, which this one is until the restart.
+    let denial = crate::security::acl("deny ANONYMOUS read topic _schemas");
+    source.client().create_acls(&[denial]).unwrap();
     mirror.link("dr", &source, "");
     mirror.await_records("_schemas", &source);
     mirror.kill();

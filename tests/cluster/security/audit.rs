@@ -3,7 +3,6 @@
 use serde_json::Value;
 use streambus_client::blocking::{ConfigChange, ConfigOperation, ConfigResource};
 use streambus_harness::http::Http;
-use streambus_harness::site::together;
 use streambus_proto::ids::Offset;
 
 use super::*;
@@ -245,23 +244,18 @@ fn a_large_change_is_logged_or_refused() {
 #[test]
 fn changes_of_the_members_name_their_node() {
     let site = Site::with_certificates(PROGRAM);
-    let settings = |node| {
-        format!(
-            "{SECURED} {} node.cores=1 audit.output=file",
-            site.membership(node)
-        )
-    };
-    let nodes: [Broker; 3] = together(|node| site.start(node, &settings(node)));
-    let fourth = site.start(3, &settings(3));
+    let settings = format!("{SECURED} node.cores=1 audit.output=file");
+    let nodes = site.cluster(&settings);
+    let fourth = site.member(3, &settings);
     let run = |line: &str| {
         let at = nodes[0].core;
         let line = format!("cluster {line} --profile admin.profile -b {at}");
         eventually(&line, || site.run(&line).code == Some(0));
     };
-    run("promote 3");
-    run("demote 3");
+    run("add-voter 3");
+    run("remove-voter 3");
     fourth.stop();
-    run("remove 3 --force --yes");
+    run("remove 3 --force");
 
     let changes = || {
         let files = (0..3).map(|node| site.data(node).join("audit/audit.log"));

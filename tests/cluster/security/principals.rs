@@ -195,10 +195,96 @@ fn lists_mark_only_the_rules_that_never_match() {
             .count(),
         2
     );
-    http.bare(200, "DELETE /acls?host=localhost");
+    let by_host = command("delete --host localhost --yes").errors;
+    assert!(by_host.contains("deleted 1 ACL"), "{by_host}");
     assert!(
         command("delete --user `till ` --yes")
             .errors
             .contains("deleted 1 ACL")
     );
+}
+
+#[test]
+fn an_operator_lists_and_deletes_within_one_tenant() {
+    let bed = Bed::start(PROGRAM, "");
+    let (admin, boss) = (bed.admin(), bed.tenant());
+    boss.good("acl create --user till --user * --operation read --topic orders");
+    admin.good("acl create --user till --operation read --topic orders");
+    let http = admin.http();
+    let of_shop = || column(&http.get("/acls?tenant=shop"), "principal");
+    eventually("the operator sees all ACLs of the tenant", || {
+        of_shop() == json!(["User:shop/*", "User:shop/till"])
+    });
+    for user in ["till", "shop/till"] {
+        let listed = admin.good(&format!("acl list --tenant shop --user {user}"));
+        assert_eq!(listed.out.matches("User:").count(), 1, "{}", listed.out);
+        assert!(listed.out.contains("User:shop/till"), "{}", listed.out);
+    }
+    assert!(
+        boss.good("acl list --tenant shop")
+            .out
+            .contains("User:till")
+    );
+    http.bare(404, "GET /acls?tenant=shpo");
+    http.bare(400, "DELETE /acls?tenant=shop");
+    boss.http().bare(403, "GET /acls?tenant=default");
+    admin.good("acl create --user ann --operation describe --cluster");
+    bed.add_user("ann")
+        .http()
+        .bare(403, "GET /acls?tenant=shop");
+
+    admin.good("acl delete --tenant shop --topic orders --yes");
+    eventually("the tenant has none", || of_shop() == json!([]));
+    assert_eq!(http.get("/acls?resource_name=orders")["total"], 1);
+}
+
+#[test]
+fn no_rule_is_for_a_missing_tenant_or_denies_a_super_user() {
+    let site = Site::with_certificates(PROGRAM);
+    let _ = logins::issuer_for(&site, "ann");
+    let tokens =
+        "security.oauth_jwks_file=@keys.json security.oauth_issuer=i security.oauth_audience=a";
+    for (node, more) in [(0, ""), (1, tokens)] {
+        let broker = site.start(
+            node,
+            &format!("{SECURED} security.super_users=User:root {more}"),
+        );
+        let mut client = site.admin(&broker, &["team/app"]);
+        let http = Http::to("http", &broker).login("admin", PASSWORD);
+        http.expect(
+            201,
+            "POST /tenants",
+            &json!({"id": "shop", "admins": ["boss"]}),
+        );
+        http.expect(201, "POST /tenants", &json!({"id": "gone"}));
+        http.bare(200, "DELETE /tenants/gone");
+        // A token may name a user of the default tenant like this.
+        let of_unknown = if more.is_empty() {
+            "there is no tenant shpo"
+        } else {
+            ""
+        };
+        for (flags, reason) in [
+            ("--user shpo/till", of_unknown),
+            ("--user gone/till", "the tenant gone was deleted"),
+            ("--user admin --deny", "a super user"),
+            ("--user root --deny", "a super user"),
+            ("--user shop/boss --deny", "an admin of the tenant"),
+            ("--user team/app", ""),
+            ("--user root", ""),
+            ("--user boss --deny", ""),
+            ("--user shop/root --deny", ""),
+            ("--user * --deny", ""),
+        ] {
+            let line = format!("create --operation read --topic t {flags}");
+            let ran = run_acl(&site, &broker, &line);
+            assert_eq!(ran.code == Some(0), reason.is_empty(), "{flags}: {ran:?}");
+            assert!(ran.errors.contains(reason), "{flags}: {ran:?}");
+        }
+        assert!(!run_acl(&site, &broker, "list").out.contains("NEVER"));
+        let stored = ["deny root read topic t", "allow gone/till read topic t"];
+        client.create_acls(&stored.map(acl)).unwrap();
+        let listed = run_acl(&site, &broker, "list").out;
+        assert_eq!(listed.matches("would match").count(), 2, "{listed}");
+    }
 }

@@ -140,6 +140,11 @@ export async function a_denial_of_a_tenants_user_is_explained_and_allowed_in_tha
   await visitor.open("security/acls");
   await visitor.see("Ask an admin to add an ACL for kiosk/till");
   await visitor.page.goto("about:blank");
+  await visitor.open("tenants/kiosk");
+  await visitor.click("See ACLs");
+  await visitor.see("The ACLs of the tenant kiosk");
+  await visitor.row("ACLs", "User:kiosk/till", "orders").first().waitFor();
+  await visitor.check("acls-of-tenant");
   await cluster.api("DELETE /tenants/kiosk?force=true");
 }
 
@@ -147,7 +152,9 @@ export async function a_users_acls_are_exact_and_a_rule_that_never_matches_is_re
   visitor.expectError(/status of 400/);
   const rule = (principal) => ({ principal, resource_type: "group", resource_name: "tills", operation: "read" });
   await cluster.api("PUT /users/cash", { password: cluster.password });
+  await cluster.api("PUT /users/late%2Fcash", { password: cluster.password });
   await cluster.api("POST /acls", { acls: ["User:cash", "User:cashier", "User:*", "User:late/cash"].map(rule) });
+  await cluster.api("DELETE /users/late%2Fcash");
   // From now on that login belongs to the tenant, where this ACL has no effect.
   await cluster.api("POST /tenants", { id: "late" });
   await visitor.open("security");

@@ -134,6 +134,8 @@ impl AclRule {
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 struct AclQuery {
+    /// The id of the tenant to select in. It is for operators. The default is the caller's own.
+    tenant: Option<String>,
     /// As the ACL spells it, such as `User:alice`. `User:shop/till` selects in the tenant `shop`.
     principal: Option<String>,
     host: Option<String>,
@@ -170,7 +172,7 @@ struct UserQuery {
     user: Option<String>,
 }
 
-/// The ACLs that all given filters select. Those of a tenant need a `principal` or `user` of it.
+/// The ACLs that all given filters select. Those of a tenant need `tenant`, or one of its users.
 #[utoipa::path(get, path = "/acls", tag = "security", params(Paging, AclQuery, UserQuery), responses((status = 200, body = Page<AclRule>)))]
 async fn list_acls(
     session: Session,
@@ -180,12 +182,15 @@ async fn list_acls(
 ) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         let directory = &mut Directory::of_caller(client, &session.caller.principal);
+        let tenant = query.tenant.clone();
         let found = match user {
-            Some(_) if query.principal.is_some() => {
-                return Err(ApiError::bad_request("give user or principal, not both"));
+            Some(_) if query.principal.is_some() || tenant.is_some() => {
+                let message =
+                    "give user without principal and tenant; name a tenant's user as ID/NAME";
+                return Err(ApiError::bad_request(message));
             }
             Some(user) => acls::list_for_user(directory, &user, &query.filter())?,
-            None => acls::list(directory, &[query.filter()])?,
+            None => acls::list(directory, tenant.as_deref(), &[query.filter()])?,
         };
         let key = |scoped: &ScopedAcl| {
             let acl = scoped.to_acl();
@@ -240,7 +245,13 @@ async fn delete_acls(session: Session, Params(query): Params<AclQuery>) -> Respo
     let work = move |client: &mut Client, session: &Session| {
         Right::ADMIN.require(client)?;
         let directory = &mut Directory::of_caller(client, &session.caller.principal);
-        let acls = acls::delete(directory, &[query.filter()], session.dry_run)?;
+        let tenant = query.tenant.clone();
+        let acls = acls::delete(
+            directory,
+            tenant.as_deref(),
+            &[query.filter()],
+            session.dry_run,
+        )?;
         Ok(ChangedAcls {
             dry_run: session.dry_run,
             acls: AclRule::marked(directory, &acls)?,

@@ -14,17 +14,13 @@ import { ACL_COLUMNS, OPERATIONS, named, principalOf, securityPage } from "../pa
 /** @typedef {import("../api.js").AclRule} AclRule */
 
 export default function Acls() {
-  const user = param("user");
-  const acls = useQuery(() => all("GET /acls", { user }), [user], 10_000);
+  const [user, tenant] = [param("user"), param("tenant")];
+  const acls = useQuery(() => all("GET /acls", { user, tenant }), [user, tenant], 10_000);
+  const showAll = button("Show all", () => setParams({ user: "", tenant: "" }), { small: true });
   return securityPage(
     changeButton("Create ACLs", create, { kind: "primary", icon: "plus" }),
-    user &&
-      notice(
-        "info",
-        `The ACLs that apply to ${user}`,
-        "They include those for all users.",
-        button("Show all", () => setParams({ user: "" }), { small: true }),
-      ),
+    user && notice("info", `The ACLs that apply to ${user}`, "They include those for all users.", showAll),
+    tenant && notice("info", `The ACLs of the tenant ${tenant}`, `Name its users as ${tenant}/NAME.`, showAll),
     card(
       {},
       toolbar(searchBox("Search by principal or resource")),
@@ -98,7 +94,7 @@ function create() {
       if (acls.length === 0) throw new Error("Choose at least one operation.");
       await api("POST /acls", {}, { acls });
       // The list of all ACLs has none of a tenant, and that of one user none of another.
-      if (user.includes("/") || param("user")) setParams({ user: rule.principal });
+      if (user.includes("/") || param("user") || param("tenant")) setParams({ user: rule.principal, tenant: "" });
       return `Created ${plural(acls.length, "ACL")}.`;
     },
   });
@@ -108,6 +104,7 @@ function create() {
 function remove(acl) {
   const filter = /** @type {import("../api.js").Routes["DELETE /acls"]["params"]} */ ({
     ...acl,
+    tenant: param("tenant"),
     never_matches: undefined,
   });
   openForm({

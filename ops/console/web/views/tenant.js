@@ -8,7 +8,7 @@ import { useApi } from "../kit/query.js";
 import { href, navigate } from "../kit/router.js";
 import { loaded } from "../kit/states.js";
 import { table } from "../kit/table.js";
-import { card, changeButton, facts, meter, muted, page, stats } from "../kit/ui.js";
+import { button, card, changeButton, facts, meter, muted, page, stats } from "../kit/ui.js";
 import { QUOTAS, adminsField, adminsOf, tenantStatus, toneOf } from "../parts/tenants.js";
 
 /** @typedef {import("../parts/tenants.js").Tenant} Tenant */
@@ -45,6 +45,7 @@ export default function Tenant({ id }) {
       status: tenantStatus(own.status),
       about: `Its users log in as ${id}/NAME.`,
       actions: [
+        button("See ACLs", () => navigate(href`security/acls?tenant=${id}`)),
         changeButton("Edit", () => edit(own), { icon: "edit" }),
         changeButton(own.status === "active" ? "Suspend" : "Activate", () => flip(own), {
           icon: own.status === "active" ? "pause" : "play",

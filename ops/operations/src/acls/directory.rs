@@ -2,14 +2,30 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use streambus_client::blocking::{Client, RightQuery};
+use streambus_client::blocking::{Client, ConfigEntry, RightQuery};
 use streambus_client::error::ClientError;
 use streambus_proto::acl::{AclOperation, CLUSTER_NAME, ResourceType, USER_PREFIX};
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::messages::DescribeTenantsRequest;
 use streambus_proto::principal::Principal;
-use streambus_proto::tenant::{ALL_TENANTS_CLIENT, split};
+use streambus_proto::tenant::{ALL_TENANTS_CLIENT, DEFAULT_TENANT, split};
 
+use super::broker_settings;
+use super::rights::is_super;
 use crate::{ErrorKind, Result};
+
+/// What the part of a name before its `/` stands for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum NamePrefix {
+    /// A tenant, with its admins.
+    Tenant(Vec<String>),
+    /// A deleted tenant. Nobody logs in with its id.
+    DeletedTenant,
+    /// No tenant, and only a user with a password can have such a name.
+    UnknownTenant,
+    /// No tenant that the caller can name. A token, a ticket or a certificate may have such a name.
+    Other,
+}
 
 /// The tenants and users that one caller can name. It asks the cluster only about unusual names,
 /// and remembers the answers, so it is for one operation.
@@ -19,8 +35,10 @@ pub struct Directory<'a> {
     login_prefix: Option<String>,
     /// Whether the caller is known to belong to a tenant. Such a caller can name no other.
     is_in_tenant: bool,
-    /// The admins of each tenant that was looked up. `None` if there is no such tenant.
-    admins: BTreeMap<String, Option<Vec<String>>>,
+    /// The ids that were looked up.
+    prefixes: BTreeMap<String, NamePrefix>,
+    /// The settings that name the super users, once they were needed. Empty if they are hidden.
+    settings: Option<Vec<ConfigEntry>>,
     /// The users with a password, once they were needed.
     users: Option<BTreeSet<String>>,
 }
@@ -40,7 +58,8 @@ impl<'a> Directory<'a> {
             client,
             login_prefix: login.and_then(split).map(|(id, _)| id.to_owned()),
             is_in_tenant: false,
-            admins: BTreeMap::new(),
+            prefixes: BTreeMap::new(),
+            settings: None,
             users: None,
         }
     }
@@ -53,26 +72,75 @@ impl<'a> Directory<'a> {
         self.is_in_tenant
     }
 
-    /// Whether the caller can name a tenant with this id.
-    pub(super) fn has_tenant(&mut self, id: &str) -> Result<bool> {
-        if !self.is_in_tenant && !self.admins.contains_key(id) {
-            let admins = match self.client.describe_tenants(Some(id)) {
-                Ok(mut found) => found.pop().map(|tenant| tenant.admins),
-                // Kafka has no tenants.
-                Err(ClientError::Unsupported(_)) => None,
-                Err(error) => match error.code() {
-                    Some(ErrorCode::ResourceNotFound | ErrorCode::UnsupportedVersion) => None,
-                    // Any other caller who gets this may not see or change ACLs either.
-                    Some(ErrorCode::ClusterAuthorizationFailed) => {
-                        self.is_in_tenant = true;
-                        None
-                    }
-                    _ => return Err(error.into()),
-                },
-            };
-            self.admins.insert(id.to_owned(), admins);
+    /// What an id stands for in front of a user's name.
+    pub(super) fn find_prefix(&mut self, id: &str) -> Result<&NamePrefix> {
+        if !self.is_in_tenant && !self.prefixes.contains_key(id) {
+            let prefix = self.ask_for_prefix(id)?;
+            self.prefixes.insert(id.to_owned(), prefix);
         }
-        Ok(self.admins.get(id).is_some_and(Option::is_some))
+        Ok(self.prefixes.get(id).unwrap_or(&NamePrefix::Other))
+    }
+
+    fn ask_for_prefix(&mut self, id: &str) -> Result<NamePrefix> {
+        let request = DescribeTenantsRequest {
+            id: Some(id.into()),
+            ..DescribeTenantsRequest::default()
+        };
+        let reply = match self.client.call_repeatable(None, &request) {
+            // Kafka has no tenants.
+            Err(ClientError::Unsupported(_)) => return Ok(NamePrefix::Other),
+            reply => reply?,
+        };
+        let answer = reply.read()?;
+        let checked = ClientError::check(
+            "tenants",
+            answer.error_code,
+            answer.error_message.as_deref(),
+        );
+        let Err(error) = checked else {
+            let tenant = answer.tenants.iter().next();
+            let admins = tenant.map(|it| it.admins.iter().map(String::from).collect());
+            return Ok(admins.map_or(NamePrefix::Other, NamePrefix::Tenant));
+        };
+        Ok(match error.code() {
+            _ if answer.was_deleted => NamePrefix::DeletedTenant,
+            _ if answer.names_only_by_passwords => NamePrefix::UnknownTenant,
+            Some(ErrorCode::ResourceNotFound | ErrorCode::UnsupportedVersion) => NamePrefix::Other,
+            // Any other caller who gets this may not see or change ACLs either.
+            Some(ErrorCode::ClusterAuthorizationFailed) => {
+                self.is_in_tenant = true;
+                NamePrefix::Other
+            }
+            _ => return Err(error.into()),
+        })
+    }
+
+    /// Whether the caller can name a tenant with this id.
+    fn has_tenant(&mut self, id: &str) -> Result<bool> {
+        Ok(matches!(self.find_prefix(id)?, NamePrefix::Tenant(_)))
+    }
+
+    /// The tenant that a person has named. `None` for the caller's own.
+    pub(super) fn resolve_tenant(&mut self, id: &str) -> Result<Option<String>> {
+        if self.has_tenant(id)? {
+            return Ok(Some(id.to_owned()));
+        }
+        let own = match self.login_prefix.as_deref() {
+            Some(own) if self.is_in_tenant => own,
+            _ if self.is_in_tenant => "",
+            _ => DEFAULT_TENANT,
+        };
+        if id == own {
+            Ok(None)
+        } else if self.is_in_tenant {
+            let message =
+                format!("only operators reach the ACLs of the tenant {id:?}; name no tenant");
+            Err(ErrorKind::Forbidden.because(message))
+        } else {
+            Err(ErrorKind::NotFound.because(format!(
+                "there is no tenant {id:?}; list the tenants, and name one by its id"
+            )))
+        }
     }
 
     /// The user that a name stands for. Its tenant is `None` for the caller's own.
@@ -115,8 +183,45 @@ impl<'a> Directory<'a> {
     }
 
     pub(super) fn is_tenant_admin(&self, user: &Principal) -> bool {
-        let admins = user.tenant().and_then(|id| self.admins.get(id)?.as_ref());
-        admins.is_some_and(|all| all.iter().any(|admin| admin == user.name()))
+        match user.tenant().and_then(|id| self.prefixes.get(id)) {
+            Some(NamePrefix::Tenant(admins)) => admins.iter().any(|admin| admin == user.name()),
+            _ => false,
+        }
+    }
+
+    /// Whether the caller can see that this is a super user of the default tenant.
+    pub(super) fn is_super_user(&mut self, user: &Principal) -> Result<bool> {
+        if user.tenant().is_some() || self.is_in_tenant {
+            return Ok(false);
+        }
+        if self.settings.is_none() {
+            // Otherwise each list would add a denial to the audit log.
+            let settings = if self.may_use_cluster(AclOperation::DescribeConfigs)? {
+                broker_settings(self.client)?
+            } else {
+                None
+            };
+            self.settings = Some(settings.unwrap_or_default());
+        }
+        Ok(self
+            .settings
+            .as_ref()
+            .is_some_and(|all| is_super(all, user.name())))
+    }
+
+    /// Whether the caller has a right on the cluster. Kafka can't be asked, and counts as refusing.
+    fn may_use_cluster(&mut self, operation: AclOperation) -> Result<bool> {
+        let decision = self.client.check_right(RightQuery {
+            operation,
+            resource_type: ResourceType::Cluster,
+            name: CLUSTER_NAME,
+            is_quiet: true,
+            change: None,
+        });
+        match decision {
+            Err(ClientError::Unsupported(_)) => Ok(false),
+            decision => Ok(decision?.is_allowed),
+        }
     }
 
     /// Whether this user has a password.
@@ -140,14 +245,7 @@ impl<'a> Directory<'a> {
             return work(self.client);
         };
         // The broker would close the connection of anybody else, without a reason.
-        let decision = self.client.check_right(RightQuery {
-            operation: AclOperation::Alter,
-            resource_type: ResourceType::Cluster,
-            name: CLUSTER_NAME,
-            is_quiet: true,
-            change: None,
-        })?;
-        if !decision.is_allowed {
+        if !self.may_use_cluster(AclOperation::Alter)? {
             return Err(ErrorKind::Forbidden.because(format!(
                 "the ACLs of the tenant {id} are only for its admins, and for users who may alter the cluster"
             )));

@@ -9,6 +9,7 @@ use streambus_proto::acl::{
 use streambus_proto::principal::Principal;
 use streambus_proto::tenant::split;
 
+use super::directory::NamePrefix;
 use super::{Directory, ScopedAcl};
 use crate::Result;
 
@@ -27,6 +28,11 @@ pub fn find_flaw(directory: &mut Directory<'_>, scoped: &ScopedAcl) -> Result<Op
         return Ok(Some(flaw));
     }
     let acl = &scoped.stored;
+    if acl.permission == Permission::Deny
+        && let Some(flaw) = find_denial_flaw(directory, &user)?
+    {
+        return Ok(Some(flaw));
+    }
     let is_of_tenant = user.tenant().is_some() || directory.is_in_tenant();
     if is_of_tenant && acl.operation == AclOperation::ClusterAction {
         let flaw = "no user of a tenant gets cluster-action; choose another operation";
@@ -47,19 +53,58 @@ pub fn find_flaw(directory: &mut Directory<'_>, scoped: &ScopedAcl) -> Result<Op
 }
 
 fn find_user_flaw(directory: &mut Directory<'_>, user: &Principal) -> Result<Option<String>> {
+    let mut flaw = directory.find_repeated_tenant(user);
     if user.tenant().is_none()
-        && let Some(id) = directory.find_user(user.name())?.tenant()
+        && let Some((id, _)) = split(user.name())
     {
-        return Ok(Some(format!(
-            "the user belongs to the tenant {id}, and this ACL to the default tenant; delete it, and create it again"
-        )));
+        let name = user.name();
+        match directory.find_prefix(id)? {
+            NamePrefix::Tenant(_) => {
+                return Ok(Some(format!(
+                    "the user belongs to the tenant {id}, and this ACL to the default tenant; delete it, and create it again"
+                )));
+            }
+            NamePrefix::DeletedTenant => {
+                return Ok(Some(format!(
+                    "the user {name:?} would match nobody: the tenant {id} was deleted; create the tenant before its ACLs"
+                )));
+            }
+            NamePrefix::UnknownTenant if !has_realm(name) => {
+                flaw = Some(format!(
+                    "the user {name:?} would match nobody: there is no tenant {id}, and no user with that name; create one of them first"
+                ));
+            }
+            NamePrefix::UnknownTenant | NamePrefix::Other => {}
+        }
     }
-    let flaw = directory.find_repeated_tenant(user);
     match flaw.or_else(|| find_name_flaw(user.name())) {
         // Kafka's API creates users of any name.
         Some(flaw) if !directory.has_user(user)? => Ok(Some(flaw)),
         _ => Ok(None),
     }
+}
+
+/// Whether a name ends like `kafka/host@REALM`. Such an ACL may come before Kerberos is turned on.
+fn has_realm(name: &str) -> bool {
+    let realm = name.rsplit_once('@').map(|(_, realm)| realm);
+    realm.is_some_and(|realm| !realm.contains(char::is_lowercase))
+}
+
+/// No ACL is looked at for a user who needs none.
+fn find_denial_flaw(directory: &mut Directory<'_>, user: &Principal) -> Result<Option<String>> {
+    let remedy = if user.name() == WILDCARD {
+        return Ok(None);
+    } else if directory.is_tenant_admin(user) {
+        "an admin of the tenant; first take the user from its admins"
+    } else if directory.is_super_user(user)? {
+        "a super user; first remove the user from security.super_users or security.admin_user"
+    } else {
+        return Ok(None);
+    };
+    let name = user.whole_name();
+    Ok(Some(format!(
+        "a denial for {name:?} would match no request: no ACL limits {remedy}"
+    )))
 }
 
 /// Whether an ACL lets this user alter the cluster. Only such users see the topics of tenants.

@@ -190,7 +190,7 @@ impl<'a> Ruling<'a> {
     }
 }
 
-fn is_super(settings: &[ConfigEntry], user: &str) -> bool {
+pub(super) fn is_super(settings: &[ConfigEntry], user: &str) -> bool {
     settings
         .iter()
         .any(|setting| match (&*setting.name, setting.value.as_deref()) {

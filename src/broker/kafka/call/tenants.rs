@@ -4,7 +4,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use streambus_broker_shard::remote_asks;
 use streambus_metadata::Refusal;
-use streambus_metadata::tables::Tenant;
+use streambus_metadata::tables::{FormerTenant, Tenant};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::principal::Principal;
 use streambus_proto::tenant::split;
@@ -25,6 +25,19 @@ impl<H: Host> Call<H> {
     pub fn tenant(&self, id: &str) -> Option<Tenant> {
         self.assert_above_tenants();
         self.broker.image(|image| image.tenant(id).cloned())
+    }
+
+    /// Whether the last tenant with this id was deleted. Then no login with that id succeeds.
+    pub fn was_tenant_deleted(&self, id: &str) -> bool {
+        self.assert_above_tenants();
+        self.broker.image(|image| {
+            image.tenant(id).is_none() && image.table::<FormerTenant>().contains_key(id)
+        })
+    }
+
+    /// Whether this node gives a name of the form `ID/NAME` only to users with a password.
+    pub fn names_only_by_passwords(&self) -> bool {
+        self.broker.guard.security.names_only_by_passwords()
     }
 
     /// The next `count` tenants after an id.
