@@ -5,12 +5,11 @@ mod selection;
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
-use streambus_client::blocking::Client;
 use streambus_operations::acls::{self, Directory, ScopedAcl};
 use streambus_proto::acl::{Acl, AclOperation};
+use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{count, plain, print, table};
-use streambus_terminal::{Format, profile};
 
 use crate::CliError;
 use crate::confirm::confirm_deletion;
@@ -159,14 +158,14 @@ impl AclCommand {
             AclVerb::Create(create) => {
                 let acls = create.selection().acls().map_err(CliError::Refused)?;
                 let mut client = connect(&create.bootstrap)?;
-                let directory = &mut open_directory(&mut client)?;
+                let directory = &mut Directory::open(&mut client)?;
                 let created = acls::create(directory, &acls, create.dry_run)?;
                 show(directory, &created, create.format)?;
             }
             AclVerb::List(list) => {
                 let filters = list.selection().filters().map_err(CliError::Refused)?;
                 let mut client = connect(&list.bootstrap)?;
-                let directory = &mut open_directory(&mut client)?;
+                let directory = &mut Directory::open(&mut client)?;
                 let found = acls::list(directory, list.tenant.as_deref(), &filters)?;
                 show(directory, &found, list.format)?;
             }
@@ -174,12 +173,6 @@ impl AclCommand {
         }
         Ok(true)
     }
-}
-
-/// The users and tenants that the current profile can name.
-fn open_directory(client: &mut Client) -> Result<Directory<'_>, CliError> {
-    let login = profile::current_http()?.user;
-    Ok(Directory::of_login(client, login.as_deref()))
 }
 
 impl DeleteAcls {
@@ -194,7 +187,7 @@ impl DeleteAcls {
         }
         let filters = selection.filters().map_err(CliError::Refused)?;
         let mut client = connect(&self.bootstrap)?;
-        let directory = &mut open_directory(&mut client)?;
+        let directory = &mut Directory::open(&mut client)?;
         let tenant = self.tenant.as_deref();
         let mut found = acls::list(directory, tenant, &filters)?;
         if !self.dry_run && !found.is_empty() {

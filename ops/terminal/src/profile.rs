@@ -160,8 +160,6 @@ pub fn current() -> Result<Profile, ProfileError> {
 pub struct HttpProfile {
     /// The URL of the schema registry.
     pub registry: Option<String>,
-    /// The name with which the profile logs in.
-    pub user: Option<String>,
     /// The login, as the value of the header `Authorization`.
     pub authorization: Option<String>,
 }
@@ -178,7 +176,6 @@ pub fn current_http() -> Result<HttpProfile, ProfileError> {
     let loaded = ProfileFile::read(&path).and_then(|file| {
         Ok(HttpProfile {
             registry: file.text("registry").map(str::to_owned),
-            user: file.text("user").map(str::to_owned),
             authorization: file.authorization()?,
         })
     });

@@ -102,6 +102,9 @@ pub(crate) async fn check_login(
 
 /// `CheckRights`: whether the connection has a right. A denial is an error, counted and logged,
 /// unless the request is quiet. A service of this node may name a change for the audit log.
+///
+/// The answer also says whether the connection is a tenant's, and whether the resource's name is
+/// that tenant's id. A client with a token or a certificate cannot tell from its login.
 pub(crate) async fn check_rights(
     call: &Call,
     request: &CheckRightsRequest<'_>,
@@ -109,11 +112,14 @@ pub(crate) async fn check_rights(
     let decided = decide(call, request);
     let is_topic = request.resource_type == ResourceType::Topic.code();
     let protection = call.protection(&request.resource_name).filter(|_| is_topic);
+    let tenant = call.conn.tenant.as_ref();
     Ok(CheckRightsResponse {
         error_code: decided.err().unwrap_or(ErrorCode::None).into(),
         is_allowed: decided == Ok(true),
         protection: protection.map_or(0, |it| it as i8),
         node: call.cluster(|cluster| cluster.node().0.into()),
+        is_in_tenant: tenant.is_some(),
+        names_own_tenant: tenant.is_some_and(|own| own.id() == request.resource_name),
         ..CheckRightsResponse::default()
     })
 }

@@ -6,6 +6,9 @@ use streambus_harness::bed::Bed;
 use super::*;
 use crate::api::{Http, column};
 
+const TOKENS: &str =
+    "security.oauth_jwks_file=@keys.json security.oauth_issuer=i security.oauth_audience=a";
+
 fn rule(principal: &str, topic: &str) -> Value {
     json!({"principal": principal, "operation": "read", "resource_type": "topic", "resource_name": topic})
 }
@@ -242,9 +245,7 @@ fn an_operator_lists_and_deletes_within_one_tenant() {
 fn no_rule_is_for_a_missing_tenant_or_denies_a_super_user() {
     let site = Site::with_certificates(PROGRAM);
     let _ = logins::issuer_for(&site, "ann");
-    let tokens =
-        "security.oauth_jwks_file=@keys.json security.oauth_issuer=i security.oauth_audience=a";
-    for (node, more) in [(0, ""), (1, tokens)] {
+    for (node, more) in [(0, ""), (1, TOKENS)] {
         let broker = site.start(
             node,
             &format!("{SECURED} security.super_users=User:root {more}"),
@@ -286,5 +287,44 @@ fn no_rule_is_for_a_missing_tenant_or_denies_a_super_user() {
         client.create_acls(&stored.map(acl)).unwrap();
         let listed = run_acl(&site, &broker, "list").out;
         assert_eq!(listed.matches("would match").count(), 2, "{listed}");
+    }
+}
+
+#[test]
+fn a_tenants_admin_with_a_token_does_not_repeat_the_tenants_id() {
+    let site = Site::with_certificates(PROGRAM);
+    fs::write(
+        site.path("token"),
+        logins::issuer_for(&site, "shop/boss")(600),
+    )
+    .unwrap();
+    let broker = site.start(
+        0,
+        &format!("{SECURED} {TOKENS} listeners.core.sasl=OAUTHBEARER"),
+    );
+    let http = Http::to("http", &broker).login("admin", PASSWORD);
+    http.expect(
+        201,
+        "POST /tenants",
+        &json!({"id": "shop", "admins": ["boss"]}),
+    );
+    site.good(&format!(
+        "profile create boss --bootstrap {} --token-file token --ca-file ca.pem",
+        broker.core
+    ));
+    for (flags, reason) in [
+        (
+            "--user shop/till --operation read --topic t",
+            "name the user \"till\"",
+        ),
+        (
+            "--user till --operation cluster-action --cluster",
+            "no user of a tenant",
+        ),
+        ("--user team/till --operation read --topic t", ""),
+    ] {
+        let ran = site.run(&format!("acl create {flags} --profile boss"));
+        assert_eq!(ran.code == Some(0), reason.is_empty(), "{flags}: {ran:?}");
+        assert!(ran.errors.contains(reason), "{flags}: {ran:?}");
     }
 }

@@ -180,8 +180,8 @@ async fn list_acls(
     Params(query): Params<AclQuery>,
     Params(UserQuery { user }): Params<UserQuery>,
 ) -> Response {
-    let work = move |client: &mut Client, session: &Session| {
-        let directory = &mut Directory::of_caller(client, &session.caller.principal);
+    let work = move |client: &mut Client, _: &Session| {
+        let directory = &mut Directory::open(client)?;
         let tenant = query.tenant.clone();
         let found = match user {
             Some(_) if query.principal.is_some() || tenant.is_some() => {
@@ -229,7 +229,7 @@ async fn create_acls(session: Session, Body(new): Body<NewAcls>) -> Response {
             .into_iter()
             .map(AclRule::completed)
             .collect::<Result<_, _>>()?;
-        let directory = &mut Directory::of_caller(client, &session.caller.principal);
+        let directory = &mut Directory::open(client)?;
         acls::create(directory, &acls, session.dry_run)?;
         Ok(ChangedAcls {
             dry_run: session.dry_run,
@@ -244,7 +244,7 @@ async fn create_acls(session: Session, Body(new): Body<NewAcls>) -> Response {
 async fn delete_acls(session: Session, Params(query): Params<AclQuery>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         Right::ADMIN.require(client)?;
-        let directory = &mut Directory::of_caller(client, &session.caller.principal);
+        let directory = &mut Directory::open(client)?;
         let tenant = query.tenant.clone();
         let acls = acls::delete(
             directory,
@@ -291,13 +291,13 @@ struct Explanation {
 /// Whether a user may do something, and which rule decides.
 #[utoipa::path(get, path = "/acls/explain", tag = "security", params(ExplainQuery), responses((status = 200, body = Explanation)))]
 async fn explain_acl(session: Session, Params(query): Params<ExplainQuery>) -> Response {
-    let work = move |client: &mut Client, session: &Session| {
+    let work = move |client: &mut Client, _: &Session| {
         if query.operation.0 == acl::AclOperation::All {
             return Err(ApiError::bad_request("name an operation other than all"));
         }
         let name = resource_name(query.resource_type, query.resource_name)?;
         let host = query.host.unwrap_or(Ipv4Addr::LOCALHOST.into());
-        let directory = &mut Directory::of_caller(client, &session.caller.principal);
+        let directory = &mut Directory::open(client)?;
         let rights = UserRights::of(directory, &query.principal, host)?;
         let ruling = rights.explain(client, query.operation.0, (query.resource_type.0, &name))?;
         Ok(Explanation {

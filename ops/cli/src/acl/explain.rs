@@ -5,14 +5,14 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
-use streambus_operations::acls::{Ruling, UserRights};
+use streambus_operations::acls::{Directory, Ruling, UserRights};
 use streambus_proto::acl::AclOperation;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::print;
 
 use super::selection::{Resource, Roles, Selection, bare, operations, principal, resources};
-use super::{open_directory, to_json};
+use super::to_json;
 use crate::CliError;
 use crate::connect::connect;
 
@@ -104,7 +104,7 @@ impl Explain {
             bare(&self.user),
         );
         let client = &mut connect(&self.bootstrap)?;
-        let rights = UserRights::of(&mut open_directory(client)?, &self.user, self.host)?;
+        let rights = UserRights::of(&mut Directory::open(client)?, &self.user, self.host)?;
         if !rights.knows_super_users() {
             eprintln!("the super users can't be read, so only ACLs are explained");
         }

@@ -6,7 +6,7 @@ use streambus_client::blocking::{Client, ConfigEntry, RightQuery};
 use streambus_client::error::ClientError;
 use streambus_proto::acl::{AclOperation, CLUSTER_NAME, ResourceType, USER_PREFIX};
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::messages::DescribeTenantsRequest;
+use streambus_proto::messages::{CheckRightsRequest, CheckRightsResponse, DescribeTenantsRequest};
 use streambus_proto::principal::Principal;
 use streambus_proto::tenant::{ALL_TENANTS_CLIENT, DEFAULT_TENANT, split};
 
@@ -19,6 +19,8 @@ use crate::{ErrorKind, Result};
 pub(super) enum NamePrefix {
     /// A tenant, with its admins.
     Tenant(Vec<String>),
+    /// The tenant of the caller.
+    OwnTenant,
     /// A deleted tenant. Nobody logs in with its id.
     DeletedTenant,
     /// No tenant, and only a user with a password can have such a name.
@@ -31,9 +33,7 @@ pub(super) enum NamePrefix {
 /// and remembers the answers, so it is for one operation.
 pub struct Directory<'a> {
     client: &'a mut Client,
-    /// What the caller's login has before its `/`. That is no tenant unless `is_in_tenant`.
-    login_prefix: Option<String>,
-    /// Whether the caller is known to belong to a tenant. Such a caller can name no other.
+    /// Whether the caller belongs to a tenant. Such a caller can name no other.
     is_in_tenant: bool,
     /// The ids that were looked up.
     prefixes: BTreeMap<String, NamePrefix>,
@@ -44,24 +44,16 @@ pub struct Directory<'a> {
 }
 
 impl<'a> Directory<'a> {
-    /// For a client that acts as this caller.
-    pub fn of_caller(client: &'a mut Client, caller: &Principal) -> Directory<'a> {
-        Directory {
-            is_in_tenant: caller.tenant().is_some(),
-            ..Directory::of_login(client, Some(&caller.whole_name()))
-        }
-    }
-
-    /// For a client that has logged in with this name, if that is known.
-    pub fn of_login(client: &'a mut Client, login: Option<&str>) -> Directory<'a> {
-        Directory {
+    /// For the user of this client.
+    pub fn open(client: &'a mut Client) -> Result<Directory<'a>> {
+        let standing = ask_for_standing(client, CLUSTER_NAME)?;
+        Ok(Directory {
             client,
-            login_prefix: login.and_then(split).map(|(id, _)| id.to_owned()),
-            is_in_tenant: false,
+            is_in_tenant: standing.is_in_tenant,
             prefixes: BTreeMap::new(),
             settings: None,
             users: None,
-        }
+        })
     }
 
     pub(super) fn client(&mut self) -> &mut Client {
@@ -74,14 +66,22 @@ impl<'a> Directory<'a> {
 
     /// What an id stands for in front of a user's name.
     pub(super) fn find_prefix(&mut self, id: &str) -> Result<&NamePrefix> {
-        if !self.is_in_tenant && !self.prefixes.contains_key(id) {
+        if !self.prefixes.contains_key(id) {
             let prefix = self.ask_for_prefix(id)?;
             self.prefixes.insert(id.to_owned(), prefix);
         }
-        Ok(self.prefixes.get(id).unwrap_or(&NamePrefix::Other))
+        Ok(&self.prefixes[id])
     }
 
     fn ask_for_prefix(&mut self, id: &str) -> Result<NamePrefix> {
+        if self.is_in_tenant {
+            let is_own = ask_for_standing(self.client, id)?.names_own_tenant;
+            return Ok(if is_own {
+                NamePrefix::OwnTenant
+            } else {
+                NamePrefix::Other
+            });
+        }
         let request = DescribeTenantsRequest {
             id: Some(id.into()),
             ..DescribeTenantsRequest::default()
@@ -91,7 +91,7 @@ impl<'a> Directory<'a> {
             Err(ClientError::Unsupported(_)) => return Ok(NamePrefix::Other),
             reply => reply?,
         };
-        let answer = reply.read()?;
+        let answer = reply.read().map_err(ClientError::from)?;
         let checked = ClientError::check(
             "tenants",
             answer.error_code,
@@ -105,12 +105,12 @@ impl<'a> Directory<'a> {
         Ok(match error.code() {
             _ if answer.was_deleted => NamePrefix::DeletedTenant,
             _ if answer.names_only_by_passwords => NamePrefix::UnknownTenant,
-            Some(ErrorCode::ResourceNotFound | ErrorCode::UnsupportedVersion) => NamePrefix::Other,
-            // Any other caller who gets this may not see or change ACLs either.
-            Some(ErrorCode::ClusterAuthorizationFailed) => {
-                self.is_in_tenant = true;
-                NamePrefix::Other
-            }
+            // A caller who is refused may not see or change ACLs either.
+            Some(
+                ErrorCode::ResourceNotFound
+                | ErrorCode::UnsupportedVersion
+                | ErrorCode::ClusterAuthorizationFailed,
+            ) => NamePrefix::Other,
             _ => return Err(error.into()),
         })
     }
@@ -122,24 +122,19 @@ impl<'a> Directory<'a> {
 
     /// The tenant that a person has named. `None` for the caller's own.
     pub(super) fn resolve_tenant(&mut self, id: &str) -> Result<Option<String>> {
-        if self.has_tenant(id)? {
-            return Ok(Some(id.to_owned()));
-        }
-        let own = match self.login_prefix.as_deref() {
-            Some(own) if self.is_in_tenant => own,
-            _ if self.is_in_tenant => "",
-            _ => DEFAULT_TENANT,
-        };
-        if id == own {
-            Ok(None)
-        } else if self.is_in_tenant {
-            let message =
-                format!("only operators reach the ACLs of the tenant {id:?}; name no tenant");
-            Err(ErrorKind::Forbidden.because(message))
-        } else {
-            Err(ErrorKind::NotFound.because(format!(
-                "there is no tenant {id:?}; list the tenants, and name one by its id"
-            )))
+        let is_in_tenant = self.is_in_tenant;
+        match self.find_prefix(id)? {
+            NamePrefix::Tenant(_) => Ok(Some(id.to_owned())),
+            NamePrefix::OwnTenant => Ok(None),
+            _ if is_in_tenant => Err(ErrorKind::Forbidden.because(format!(
+                "only operators reach the ACLs of the tenant {id:?}; name no tenant"
+            ))),
+            _ if id == DEFAULT_TENANT => Ok(None),
+            _ => {
+                // It says whether the tenant or a right is missing.
+                self.client.describe_tenants(Some(id))?;
+                Ok(Some(id.to_owned()))
+            }
         }
     }
 
@@ -154,7 +149,7 @@ impl<'a> Directory<'a> {
     /// As [`Directory::find_user`], for a name with or without `User:` that a person has given.
     pub(super) fn resolve_user(&mut self, name: &str) -> Result<Principal> {
         let user = self.find_user(name.strip_prefix(USER_PREFIX).unwrap_or(name))?;
-        match self.find_repeated_tenant(&user) {
+        match self.find_repeated_tenant(&user)? {
             Some(flaw) if !self.has_user(&user)? => Err(ErrorKind::Invalid.because(flaw)),
             _ => Ok(user),
         }
@@ -171,15 +166,20 @@ impl<'a> Directory<'a> {
     }
 
     /// What is wrong with a name within a tenant that has the tenant's id in front.
-    pub(super) fn find_repeated_tenant(&self, user: &Principal) -> Option<String> {
-        let own_tenant = self.login_prefix.as_deref().filter(|_| self.is_in_tenant);
-        let (id, short) = split(user.name())?;
-        (user.tenant().or(own_tenant) == Some(id)).then(|| {
+    pub(super) fn find_repeated_tenant(&mut self, user: &Principal) -> Result<Option<String>> {
+        let Some((id, short)) = split(user.name()) else {
+            return Ok(None);
+        };
+        let is_repeated = match user.tenant() {
+            Some(tenant) => tenant == id,
+            None => *self.find_prefix(id)? == NamePrefix::OwnTenant,
+        };
+        Ok(is_repeated.then(|| {
             format!(
                 "the user {:?} would match nobody: within the tenant {id}, name the user {short:?}",
                 user.name()
             )
-        })
+        }))
     }
 
     pub(super) fn is_tenant_admin(&self, user: &Principal) -> bool {
@@ -255,5 +255,20 @@ impl<'a> Directory<'a> {
 
     fn connect_as(&mut self, client_id: String) -> Result<Client> {
         Ok(self.client.sibling(|config| config.client_id = client_id)?)
+    }
+}
+
+/// Whether the client is of a tenant, and whether that one has this id. Kafka has no tenants.
+fn ask_for_standing(client: &mut Client, id: &str) -> Result<CheckRightsResponse> {
+    let request = CheckRightsRequest {
+        resource_type: ResourceType::Cluster.code(),
+        resource_name: id.into(),
+        operation: AclOperation::Describe.code(),
+        is_quiet: true,
+        change: None,
+    };
+    match client.call_repeatable(None, &request) {
+        Err(ClientError::Unsupported(_)) => Ok(CheckRightsResponse::default()),
+        reply => Ok(reply?.read().map_err(ClientError::from)?),
     }
 }

@@ -53,7 +53,7 @@ pub fn find_flaw(directory: &mut Directory<'_>, scoped: &ScopedAcl) -> Result<Op
 }
 
 fn find_user_flaw(directory: &mut Directory<'_>, user: &Principal) -> Result<Option<String>> {
-    let mut flaw = directory.find_repeated_tenant(user);
+    let mut flaw = directory.find_repeated_tenant(user)?;
     if user.tenant().is_none()
         && let Some((id, _)) = split(user.name())
     {
@@ -74,7 +74,7 @@ fn find_user_flaw(directory: &mut Directory<'_>, user: &Principal) -> Result<Opt
                     "the user {name:?} would match nobody: there is no tenant {id}, and no user with that name; create one of them first"
                 ));
             }
-            NamePrefix::UnknownTenant | NamePrefix::Other => {}
+            NamePrefix::OwnTenant | NamePrefix::UnknownTenant | NamePrefix::Other => {}
         }
     }
     match flaw.or_else(|| find_name_flaw(user.name())) {

@@ -35,11 +35,6 @@ impl<H: Host> Call<H> {
         })
     }
 
-    /// Whether this node gives a name of the form `ID/NAME` only to users with a password.
-    pub fn names_only_by_passwords(&self) -> bool {
-        self.broker.guard.security.names_only_by_passwords()
-    }
-
     /// The next `count` tenants after an id.
     pub fn tenants(&self, after: &str, count: usize) -> Vec<(String, Tenant)> {
         self.assert_above_tenants();
@@ -99,6 +94,11 @@ impl<H: Host> Call<H> {
 }
 
 impl Call {
+    /// Whether this node gives a name of the form `ID/NAME` only to users with a password.
+    pub fn names_only_by_passwords(&self) -> bool {
+        self.broker.guard.security.names_only_by_passwords()
+    }
+
     /// The connections of a tenant's clients to all nodes. `None` if one does not answer.
     pub async fn tenant_connections(&self, id: &str) -> Option<u64> {
         self.assert_above_tenants();
