@@ -322,7 +322,7 @@ fn check_promotion(name: &str, options: &LinkOptions, topics: &[&MirroredTopic])
             reason,
             ..
         }) => Err(MirrorError::Conflict(format!(
-            "topic {topic} has stopped ({reason}); delete it to copy it anew, or keep it as it is with `streambus mirror failover {name} --topics {topic}`"
+            "topic {topic} has stopped ({reason}); if the cause is mended, run `streambus mirror resume {name}`; otherwise delete it to copy it anew, or keep it as it is with `streambus mirror failover {name} --topics {topic}`"
         ))),
     }
 }

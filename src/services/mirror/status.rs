@@ -6,9 +6,10 @@ use std::ops::Range;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use streambus_client::blocking::{Acks, Client, NewTopic};
+use streambus_client::blocking::{Acks, Client, NewTopic, RightQuery};
 use streambus_client::consumer::Isolation;
 use streambus_client::partition::TopicPartition;
+use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 use streambus_proto::recovery::InternalTopic;
 use utoipa::ToSchema;
@@ -192,6 +193,18 @@ pub(crate) fn read<T: DeserializeOwned>(client: &mut Client, key: &str) -> Resul
     let found =
         client.impatiently(|client| client.lookup_key(STATUS_TOPIC, &[0], key.as_bytes()))?;
     Ok(found.and_then(|record| serde_json::from_slice(&record.value?).ok()))
+}
+
+/// Whether the user may not read the topic. It then looks as if no link had a status yet.
+pub(crate) fn is_hidden(client: &mut Client) -> bool {
+    let decision = client.check_right(RightQuery {
+        operation: AclOperation::Read,
+        resource_type: ResourceType::Topic,
+        name: STATUS_TOPIC,
+        is_quiet: true,
+        change: None,
+    });
+    decision.is_ok_and(|it| !it.is_allowed)
 }
 
 /// The status of the link that was created at this time.

@@ -60,6 +60,8 @@ fn a_link_logs_in_over_tls_copies_acls_and_never_shows_its_secret() {
     there.delete_acls(&[of_alice]).unwrap();
     has(&[rights[0], rights[1], "allow bob read topic t"]);
 
+    check_that_a_hidden_status_is_named(&site, &mirror);
+
     let moved = site.run(&format!(
         "mirror update dr --source {} --profile here",
         source.node
@@ -75,6 +77,19 @@ fn a_link_logs_in_over_tls_copies_acls_and_never_shows_its_secret() {
         "{promoted:?}"
     );
     check_that_nothing_shows_the_secret(&site, &mirror);
+}
+
+fn check_that_a_hidden_status_is_named(site: &Site, mirror: &Broker) {
+    let mut here = site.admin(mirror, &[]);
+    here.set_password("bob", PASSWORD, &Hash::ALL, 4_096)
+        .unwrap();
+    here.create_acls(&[acl("allow bob describe cluster kafka-cluster")])
+        .unwrap();
+    let described = backup::run_as(site, mirror, "bob", "mirror describe dr");
+    assert!(
+        described.out.contains("needs read on the topic _mirrors"),
+        "{described:?}"
+    );
 }
 
 fn check_that_nothing_shows_the_secret(site: &Site, mirror: &Broker) {
