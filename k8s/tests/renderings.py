@@ -295,6 +295,14 @@ class Chart(unittest.TestCase):
         self.assertEqual(defaults(SHARED["trusting"]), [[http]])
         self.assertEqual(defaults(SECURED) + defaults({}), [])
 
+    def test_commands_in_a_pod_without_tls_use_its_own_registry(self):
+        def profile(values):
+            [nodes] = [one for one in chart("default", values, "--no-hooks") if one["kind"] == "StatefulSet"]
+            return nodes["spec"]["template"]["metadata"]["annotations"]["streambus.io/profile"]
+
+        self.assertIn('registry = "http://127.0.0.1:9644/registry"\n', profile(SHARED["passwords"]))
+        self.assertNotIn("registry", profile(SECURED))
+
     def test_an_empty_list_of_peers_admits_nobody(self):
         values = {"networkPolicy": {"enabled": True, "clients": [], "admins": []}}
         policy = next(one for one in chart("default", values) if one["kind"] == "NetworkPolicy")

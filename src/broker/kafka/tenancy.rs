@@ -35,6 +35,7 @@ impl TenantScope {
         }
     }
 
+    /// The id of the tenant.
     pub fn id(&self) -> &str {
         &self.id
     }

@@ -102,5 +102,9 @@
   {{- printf "user = %s\n" (toRawJson .Values.auth.adminUser) }}
   {{- printf "mechanism = %q\n" (without .Values.auth.mechanisms "OAUTHBEARER" | first | default "SCRAM-SHA-256") }}
   {{- print "password_file = \"/run/streambus/admin/password\"\n" }}
+  {{- /* Commands would guess the Service, and send no password there in clear text. */}}
+  {{- if not .Values.tls.enabled }}
+    {{- print "registry = \"http://127.0.0.1:9644/registry\"\n" }}
+  {{- end }}
 {{- end }}
 {{- end }}

@@ -171,6 +171,11 @@ pub(super) fn profile(spec: &Spec, bootstrap: &str) -> Settings {
         lines.push(("mechanism", json!(mechanism.unwrap_or("SCRAM-SHA-256"))));
         lines.push(("password_file", json!(format!("{ADMIN_FOLDER}/password"))));
     }
+    if spec.auth.enabled && !spec.tls.enabled {
+        // Commands would guess the Service, and send no password there in clear text.
+        let own = format!("http://127.0.0.1:{ADMIN_PORT}/registry");
+        lines.push(("registry", json!(own)));
+    }
     lines
         .into_iter()
         .map(|(key, value)| (key.to_owned(), value))
