@@ -12,6 +12,7 @@ mod conflicts;
 mod creation;
 mod cut;
 mod lineage;
+mod permissions;
 pub(crate) mod plan;
 mod request;
 mod rewind;

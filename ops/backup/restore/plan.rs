@@ -231,6 +231,7 @@ impl Restore<'_> {
             notes.warn(Warning::ReusedSchemaIds);
         }
         self.plan_holds(client, manifest, &mut targets)?;
+        super::permissions::require_rights(client, &targets)?;
         targets.sort_by(|one, other| one.saved.name.cmp(&other.saved.name));
         check_files(repository, &mut targets, notes)?;
         let is_alone = targets.len() == 1 && !self.request.topics.is_empty();

@@ -284,3 +284,32 @@ fn only_a_super_user_copies_credentials_and_the_audit_log_says_so() {
         });
     }
 }
+
+#[test]
+fn a_restore_without_rights_on_a_topic_changes_nothing() {
+    let site = Site::with_certificates(PROGRAM);
+    let broker = site.start(0, SECURED);
+    let mut admin = site.admin(&broker, &["alice"]);
+    admin.create_topic("t", 1, 1).unwrap();
+    produce(&mut admin, "t", b"1").unwrap();
+    let saved = run_as(&site, &broker, "admin", "backup create --to b --topics t");
+    assert_eq!(saved.code, Some(0), "{saved:?}");
+    admin.delete_topics(&["t"]).unwrap();
+    let mut restore_with = |right: &str| {
+        admin
+            .create_acls(&[acl(&format!("allow alice {right}"))])
+            .unwrap();
+        let ran = run_as(&site, &broker, "alice", "backup restore --from b");
+        (ran, topics(&mut admin).contains(&"t".to_owned()))
+    };
+    for (right, lacking) in [
+        ("alter cluster kafka-cluster", "may not write topic t"),
+        ("write topic t", "may not describe-configs topic t"),
+    ] {
+        let (ran, exists) = restore_with(right);
+        assert!(ran.errors.contains(lacking) && !exists, "{ran:?}");
+    }
+    let (ran, _) = restore_with("describe-configs topic t");
+    assert_eq!(ran.code, Some(0), "{ran:?}");
+    assert_eq!(consume(&mut admin, "t"), [b"1"]);
+}

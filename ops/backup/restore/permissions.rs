@@ -1,0 +1,38 @@
+//! The rights on topics that a restore needs.
+//!
+//! `alter` on the cluster is enough to create the topics. A user who may not see them would then
+//! wait for their leaders without end, and leave them empty and read-only.
+
+use streambus_client::blocking::{Client, RightQuery};
+use streambus_proto::acl::{AclOperation, ResourceType};
+
+use super::plan::{OWN_TOPICS, Target};
+use crate::BackupError;
+use crate::cluster::tenant_of;
+
+/// Refuses a restore if the user may not fill one of its topics.
+pub(super) fn require_rights(
+    client: &mut Client,
+    targets: &[Target<'_>],
+) -> Result<(), BackupError> {
+    let names = targets.iter().map(|target| &*target.name);
+    // No ACL decides about the topics of tenants, and a restore may leave out the cluster's own.
+    for name in names.filter(|name| tenant_of(name).is_none() && !OWN_TOPICS.contains(name)) {
+        for operation in [AclOperation::Write, AclOperation::DescribeConfigs] {
+            let decision = client.check_right(RightQuery {
+                operation,
+                resource_type: ResourceType::Topic,
+                name,
+                is_quiet: true,
+                change: None,
+            })?;
+            if !decision.is_allowed && decision.protection.is_none() {
+                return Err(BackupError::Invalid(format!(
+                    "the user may not {} topic {name}, so nothing was restored; allow write and describe-configs on each topic to restore",
+                    operation.as_str()
+                )));
+            }
+        }
+    }
+    Ok(())
+}
