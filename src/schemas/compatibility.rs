@@ -108,12 +108,13 @@ impl Level {
 }
 
 named_enum! {
-    /// How JSON Schemas are compared.
+    /// How JSON Schemas, and the logical types of Avro, are compared.
     Policy, "compatibility policy":
     /// The reader must accept every document that the writer accepts.
     #[default]
     Strict = "STRICT",
-    /// Writers are trusted to send only the properties that they declare.
+    /// Writers are trusted to send only the properties that they declare. Avro's scales and units
+    /// may change.
     Lenient = "LENIENT",
 }
 

@@ -54,6 +54,17 @@ pub struct Named<'a> {
     pub value: Datum<'a>,
 }
 
+/// A field that a record's version lacks, with the default of another version.
+#[derive(Debug)]
+pub struct DefaultField {
+    /// Its name.
+    pub name: String,
+    /// Its aliases.
+    pub synonyms: Vec<String>,
+    /// Its default.
+    pub value: Datum<'static>,
+}
+
 /// How bytes are shown as text. Queries store these numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Spelling {
@@ -104,6 +115,46 @@ impl<'a> Datum<'a> {
     /// The double with the digits that the float prints, so that 0.1 stays 0.1.
     pub(crate) fn of_float(number: f32) -> Datum<'a> {
         Datum::Double(number.to_string().parse().unwrap_or(number.into()))
+    }
+
+    /// Its members lose their synonyms.
+    pub(crate) fn into_owned(self) -> Datum<'static> {
+        let owned = |members: Vec<Named<'_>>| {
+            let own = |it: Named<'_>| Named::new(it.name.into_owned(), it.value.into_owned());
+            members.into_iter().map(own).collect()
+        };
+        match self {
+            Datum::Null => Datum::Null,
+            Datum::Bool(value) => Datum::Bool(value),
+            Datum::Int(number) => Datum::Int(number),
+            Datum::Double(number) => Datum::Double(number),
+            Datum::Decimal(units, scale) => Datum::Decimal(units, scale),
+            Datum::Text(text) => Datum::Text(text.into_owned().into()),
+            Datum::Bytes(bytes, spelling) => Datum::Bytes(bytes.into_owned().into(), spelling),
+            Datum::Time(time) => Datum::Time(time),
+            Datum::Duration(number, nanos) => Datum::Duration(number.into_owned().into(), nanos),
+            Datum::List(items) => Datum::List(items.into_iter().map(Datum::into_owned).collect()),
+            Datum::Record(members) => Datum::Record(owned(members)),
+            Datum::Known(meaning, members) => {
+                Datum::Known(meaning.into_owned().into(), owned(members))
+            }
+            Datum::Json(text) => Datum::Json(text),
+        }
+    }
+
+    /// The memory that its parts take.
+    pub(crate) fn bytes(&self) -> usize {
+        match self {
+            Datum::Text(text) => text.len(),
+            Datum::Bytes(bytes, _) => bytes.len(),
+            Datum::List(items) => items.iter().map(|it| size_of_val(it) + it.bytes()).sum(),
+            other => {
+                let members = other.members().unwrap_or_default().iter();
+                members
+                    .map(|it| size_of_val(it) + it.name.len() + it.value.bytes())
+                    .sum()
+            }
+        }
     }
 
     /// `None` if it has more than 38 digits.

@@ -31,7 +31,7 @@ pub use budget::PAYLOAD_BYTES_MAX;
 pub use catalog::{Catalog, Registered};
 pub use compatibility::{Incompatibility, Level, Policy, UnknownName};
 pub use connect::ConnectType;
-pub use datum::{Datum, Named, Spelling};
+pub use datum::{Datum, DefaultField, Named, Spelling};
 pub use error::{DataError, SchemaError};
 pub use fields::{FieldOutline, ValueKind};
 pub use framing::{Framed, KEY_HEADER, SchemaId, VALUE_HEADER};

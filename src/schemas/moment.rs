@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use jiff::civil::{Date, DateTime};
+use jiff::civil::{Date, DateTime, Time};
 use jiff::{SignedDuration, Timestamp};
 
 const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
@@ -120,6 +120,17 @@ impl Moment {
                 .as_nanos(),
         };
         Some(Moment::new(nanos, TimeForm::Iso))
+    }
+
+    /// Reads a time such as `09:30:00.250`. It has no date and no offset.
+    pub(crate) fn parse_time_of_day(text: &str, form: TimeForm) -> Option<Moment> {
+        text.get(2..)?.strip_prefix(':')?;
+        let time = text.parse::<Time>().ok();
+        let time = time.filter(|_| !text.contains(['+', '-']))?;
+        Some(Moment::new(
+            time.duration_since(Time::midnight()).as_nanos(),
+            form,
+        ))
     }
 
     pub(crate) fn of_date(year: i64, month: i64, day: i64) -> Option<Moment> {

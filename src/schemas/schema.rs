@@ -10,8 +10,8 @@ use crate::json_schema::JsonSchema;
 use crate::protobuf::ProtobufSchema;
 use crate::references::check_total;
 use crate::{
-    DataError, Datum, Dependency, FieldOutline, Framed, Incompatibility, Level, Policy,
-    SchemaError, framing,
+    DataError, Datum, DefaultField, Dependency, FieldOutline, Framed, Incompatibility, Level,
+    Policy, SchemaError, framing,
 };
 
 /// The most bytes of one schema's text.
@@ -185,7 +185,7 @@ impl Schema {
 
     fn reads(&self, writer: &Schema, roles: Roles, policy: Policy) -> Vec<Incompatibility> {
         let mut found = match (&self.0.model, &writer.0.model) {
-            (Model::Avro(reader), Model::Avro(writer)) => reader.reads(writer, roles),
+            (Model::Avro(reader), Model::Avro(writer)) => reader.reads(writer, roles, policy),
             (Model::Json(reader), Model::Json(writer)) => reader.reads(writer, roles, policy),
             (Model::Protobuf(reader), Model::Protobuf(writer)) => reader.reads(writer, roles),
             _ => vec![Incompatibility {
@@ -337,12 +337,28 @@ impl Schema {
         let (message, body) = framed.parts(self.format())?;
         let budget = &mut Budget::of_message(body.len())?;
         match &self.0.model {
-            Model::Avro(schema) => schema.read(body, wanted, budget),
+            Model::Avro(schema) => schema.read(body, (wanted, false), budget),
             Model::Json(_) => self.decode(&message, body).map(Datum::Json),
             Model::Protobuf(schema) => {
                 schema.read(schema.meant(&message, body)?, body, wanted, budget)
             }
         }
+    }
+
+    /// As [`Schema::read`], with what [`Schema::learn_defaults`] has added.
+    ///
+    /// # Errors
+    /// As [`Schema::read`].
+    pub fn read_with_defaults<'a>(
+        &'a self,
+        framed: &Framed<'a>,
+        wanted: &dyn Fn(&str) -> bool,
+    ) -> Result<Datum<'a>, DataError> {
+        let Model::Avro(schema) = &self.0.model else {
+            return self.read(framed, wanted);
+        };
+        let (_, body) = framed.parts(Format::Avro)?;
+        schema.read(body, (wanted, true), &mut Budget::of_message(body.len())?)
     }
 
     /// Encodes Avro or Protobuf, with the schema id in front.
@@ -381,6 +397,31 @@ impl Schema {
             (Model::Avro(own), Model::Avro(other)) => own.learn_names(other),
             (Model::Protobuf(own), Model::Protobuf(other)) => own.learn_names(other),
             _ => {}
+        }
+    }
+
+    /// Resolves Avro against the latest of these versions, which comes first: a record gets the
+    /// default of each field that it lacks. Call it after [`Schema::learn_names`].
+    ///
+    /// # Panics
+    /// If the schema has a clone.
+    pub fn learn_defaults(&mut self, versions: &[Schema]) {
+        let own = Arc::get_mut(&mut self.0).expect("the schema has no clone yet");
+        let others = versions.iter().filter_map(|it| match &it.0.model {
+            Model::Avro(other) => Some(other),
+            _ => None,
+        });
+        if let Model::Avro(own) = &mut own.model {
+            own.learn_defaults(&others.collect::<Vec<_>>());
+        }
+    }
+
+    /// The fields at the top that only other versions than the latest have, each with its newest
+    /// default. A reader that still names one gets that.
+    pub fn dropped_fields(&self) -> &[DefaultField] {
+        match &self.0.model {
+            Model::Avro(schema) => schema.dropped_fields(),
+            _ => &[],
         }
     }
 

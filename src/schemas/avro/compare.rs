@@ -1,22 +1,29 @@
 //! Whether one Avro schema reads the data of another: the specification's schema resolution. As in
-//! Avro's Java library, namespaces and logical types do not count.
+//! Avro's Java library, namespaces do not count. That library also ignores the scale of a decimal
+//! and the unit of a time. Here they count, because a reader would get other values.
 
 use std::collections::HashSet;
 use std::mem::discriminant;
 
 use super::{AvroSchema, AvroType, Fields, Shape, Symbols, TypeIndex, split_name};
-use crate::Incompatibility;
 use crate::budget::Budget;
 use crate::compatibility::{COMPARE_DEPTH_MAX, COMPARE_UNITS, FINDINGS_MAX, Roles};
 use crate::error::{brief, extended};
+use crate::{Incompatibility, Policy, TimeForm};
 
 impl AvroSchema {
     /// Why this schema cannot read all data of `writer`.
-    pub(crate) fn reads(&self, writer: &AvroSchema, roles: Roles) -> Vec<Incompatibility> {
+    pub(crate) fn reads(
+        &self,
+        writer: &AvroSchema,
+        roles: Roles,
+        policy: Policy,
+    ) -> Vec<Incompatibility> {
         let mut resolution = Resolution {
             reader: self,
             writer,
             roles,
+            policy,
             seen: HashSet::new(),
             budget: Budget::of_units(COMPARE_UNITS),
             found: Vec::new(),
@@ -30,6 +37,7 @@ struct Resolution<'a> {
     reader: &'a AvroSchema,
     writer: &'a AvroSchema,
     roles: Roles,
+    policy: Policy,
     /// Pairs of named types. Each is compared once, which also ends recursion.
     seen: HashSet<(TypeIndex, TypeIndex)>,
     budget: Budget,
@@ -103,8 +111,33 @@ impl Resolution<'_> {
             }
             (Shape::Enum(ours), Shape::Enum(theirs)) => self.symbols(ours, theirs, path),
             (Shape::Record(ours), Shape::Record(theirs)) => self.fields(ours, theirs, path, depth),
+            _ if self.policy == Policy::Strict => self.units(read, written, path),
             _ => {}
         }
+    }
+
+    /// A plain type may gain or lose a unit: its number stays what its writer meant.
+    fn units(&mut self, read: &AvroType, written: &AvroType, path: &str) {
+        let (rule, ours, theirs) = match (
+            read.scale().zip(written.scale()),
+            read.time_form().zip(written.time_form()),
+        ) {
+            (Some((ours, theirs)), _) if ours != theirs => (
+                "DECIMAL_SCALE_CHANGED",
+                format!("the scale {ours}"),
+                format!("the scale {theirs}"),
+            ),
+            (_, Some((ours, theirs))) if ours != theirs => {
+                ("TIME_UNIT_CHANGED", unit_words(ours), unit_words(theirs))
+            }
+            _ => return,
+        };
+        let Roles { reader, writer } = self.roles;
+        let message = format!(
+            "{reader} has {ours}, and {writer} has {theirs}, so values change; add another \
+             field, or accept that with the compatibilityPolicy LENIENT"
+        );
+        self.report(rule, path, message);
     }
 
     fn symbols(&mut self, ours: &Symbols, theirs: &Symbols, path: &str) {
@@ -140,6 +173,17 @@ impl Resolution<'_> {
             }
         }
     }
+}
+
+fn unit_words(form: TimeForm) -> String {
+    let unit = match form.unit() {
+        Some(1) => "nanoseconds",
+        Some(1_000) => "microseconds",
+        Some(1_000_000) => "milliseconds",
+        _ => "days",
+    };
+    let start = if form.is_of_day() { "midnight" } else { "1970" };
+    format!("{unit} since {start}")
 }
 
 /// The work of comparing a type, without its parts.

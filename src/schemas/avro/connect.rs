@@ -2,7 +2,7 @@
 
 use super::{AvroSchema, AvroType, Shape};
 use crate::json::Json;
-use crate::{ConnectType, Moment};
+use crate::{ConnectType, Moment, TimeForm};
 
 impl AvroSchema {
     pub(crate) fn has_connect_types(&self) -> bool {
@@ -16,10 +16,7 @@ impl AvroSchema {
                     kind.epoch = Some(Moment::new(0, form));
                 }
                 (Some(ConnectType::Decimal), Shape::Bytes) => {
-                    let scale = kind
-                        .property("connect.parameters")
-                        .and_then(|it| it.get("scale")?.as_str()?.parse().ok());
-                    kind.decimal = scale.filter(|it| *it <= 38).map(|it| (38, it));
+                    kind.decimal = kind.scale().filter(|it| *it <= 38).map(|it| (38, it));
                 }
                 (other, _) => kind.connect = other,
             }
@@ -30,6 +27,23 @@ impl AvroSchema {
 impl AvroType {
     pub(super) fn property(&self, name: &str) -> Option<&Json<'static>> {
         Some(&self.properties.iter().find(|it| it.0 == name)?.1)
+    }
+
+    /// The scale of a decimal, whether Avro or a connector names it.
+    pub(super) fn scale(&self) -> Option<u32> {
+        if self.named_by_connect() != Some(ConnectType::Decimal) {
+            return self.decimal.map(|(_, scale)| scale);
+        }
+        let scale = self.property("connect.parameters")?.get("scale")?;
+        scale.as_str()?.parse().ok()
+    }
+
+    /// The same for the unit of a date or a time.
+    pub(super) fn time_form(&self) -> Option<TimeForm> {
+        match self.named_by_connect() {
+            Some(ConnectType::Time(form)) => Some(form),
+            _ => self.epoch.map(|it| it.form),
+        }
     }
 
     /// Avro's own logical types come first.

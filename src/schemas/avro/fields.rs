@@ -42,26 +42,42 @@ impl AvroSchema {
         }
     }
 
-    /// As in Avro's resolution, records match by their names without the namespace.
     pub(crate) fn learn_names(&mut self, other: &AvroSchema) {
-        let mut records = HashMap::new();
-        for kind in &other.types {
-            if let (Shape::Record(fields), Some(name)) = (&kind.shape, &kind.name) {
-                for full in name.aliases.iter().chain([&name.full]) {
-                    records.insert(full.as_str(), fields);
-                    records.entry(split_name(full).1).or_insert(fields);
-                }
-            }
-        }
+        let records = other.records_by_name();
         for kind in &mut self.types {
-            if let (Shape::Record(fields), Some(name)) = (&mut kind.shape, &kind.name)
-                && let Some(theirs) = records
-                    .get(&*name.full)
-                    .or(records.get(split_name(&name.full).1))
+            if let Some(theirs) = kind.counterpart(&records)
+                && let Shape::Record(fields) = &mut kind.shape
             {
                 fields.learn_names(theirs);
             }
         }
+    }
+
+    pub(super) fn records_by_name(&self) -> HashMap<&str, &Fields> {
+        let mut records = HashMap::new();
+        for kind in &self.types {
+            if let (Shape::Record(fields), Some(name)) = (&kind.shape, &kind.name) {
+                for full in name.aliases.iter().chain([&name.full]) {
+                    records.insert(full.as_str(), &**fields);
+                    records.entry(split_name(full).1).or_insert(&**fields);
+                }
+            }
+        }
+        records
+    }
+}
+
+impl AvroType {
+    /// The same record in another version. As in Avro's resolution, the namespace may differ.
+    pub(super) fn counterpart<'a>(
+        &self,
+        records: &HashMap<&str, &'a Fields>,
+    ) -> Option<&'a Fields> {
+        let full = &*self.name.as_ref()?.full;
+        records
+            .get(full)
+            .or(records.get(split_name(full).1))
+            .copied()
     }
 }
 

@@ -95,7 +95,10 @@ impl Input for Datum<'_> {
 }
 
 /// A time in the unit of `form`. A plain number has that unit already.
-fn count(datum: &Datum<'_>, form: TimeForm) -> Option<i64> {
+pub(super) fn count(datum: &Datum<'_>, form: TimeForm) -> Option<i64> {
+    if let (Datum::Text(text), true) = (datum, form.is_of_day()) {
+        return Moment::parse_time_of_day(text, form)?.count();
+    }
     if let Datum::Duration(_, nanos) = datum {
         return Moment::new(*nanos, form).count();
     }

@@ -3,6 +3,7 @@
 
 mod compare;
 mod connect;
+mod defaults;
 mod fields;
 mod input;
 mod parse;
@@ -13,7 +14,7 @@ mod write;
 use std::collections::HashMap;
 
 use crate::json::{Json, Member};
-use crate::{ConnectType, Moment};
+use crate::{ConnectType, DefaultField, Moment};
 
 /// The place of a type in [`AvroSchema::types`].
 type TypeIndex = usize;
@@ -24,6 +25,8 @@ pub(crate) struct AvroSchema {
     root: TypeIndex,
     /// The types before this one come from references.
     first_own: TypeIndex,
+    /// The fields at the top that neither it nor the latest version has, but another one.
+    dropped: Vec<DefaultField>,
 }
 
 #[derive(Debug)]
@@ -79,6 +82,8 @@ struct Fields {
     list: Vec<Field>,
     places: HashMap<String, usize>,
     is_error: bool,
+    /// The fields that only the latest version has.
+    added: Vec<DefaultField>,
 }
 
 #[derive(Debug)]

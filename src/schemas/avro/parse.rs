@@ -44,6 +44,7 @@ impl AvroSchema {
             types: parser.types,
             root,
             first_own: parser.first_own,
+            dropped: Vec::new(),
         };
         if is_new {
             schema.check_defaults()?;

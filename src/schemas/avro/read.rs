@@ -30,6 +30,7 @@ impl AvroSchema {
             bytes,
             budget,
             out: String::new(),
+            adds_defaults: false,
         };
         reader.value(self.root, 0)?;
         reader.end().map(|()| reader.out)
@@ -41,6 +42,8 @@ struct AvroReader<'a, 'b, const PRINTS: bool> {
     bytes: &'a [u8],
     budget: &'b mut Budget,
     out: String,
+    /// Whether a typed record gets the fields that the latest version has added.
+    adds_defaults: bool,
 }
 
 impl<'a, const PRINTS: bool> AvroReader<'a, '_, PRINTS> {
@@ -226,9 +229,9 @@ fn print_float(text: &str, out: &mut String) {
     });
 }
 
-/// Prints a decimal of up to 16 bytes as a number. Otherwise each byte becomes one character.
+/// Prints a decimal of up to 128 bits as a number. Otherwise each byte becomes one character.
 fn print_bytes(bytes: &[u8], kind: &AvroType, out: &mut String) {
-    if let (Some((_, scale)), 1..=16) = (kind.decimal, bytes.len())
+    if let (Some((_, scale)), 1..) = (kind.decimal, bytes.len())
         && let Some(units) = units_of(bytes)
     {
         return out.push_str(&decimal_text(units, scale as usize));

@@ -1,10 +1,10 @@
 //! Writes the binary encoding of Avro. It takes what `read` prints, Avro's own JSON, and values
-//! of any union without a branch name.
+//! of any union without a branch name. A decimal is a number, and never its bytes.
 
-use super::input::Input;
+use super::input::{Input, count};
 use super::{AvroSchema, AvroType, Fields, Shape, TypeIndex};
 use crate::budget::Budget;
-use crate::datum::{bytes_of, units_of};
+use crate::datum::bytes_of;
 use crate::error::brief;
 use crate::json::Json;
 use crate::varint::{put_count, put_signed};
@@ -24,6 +24,19 @@ impl AvroSchema {
     ) -> Result<Vec<u8>, DataError> {
         let mut writer = AvroWriter::new(self, budget, false);
         writer.value(self.root, datum, 0)?;
+        Ok(writer.out)
+    }
+
+    /// The encoding of a field's default.
+    pub(super) fn encode_default(
+        &self,
+        kind: TypeIndex,
+        default: &Json<'_>,
+        budget: &mut Budget,
+    ) -> Result<Vec<u8>, DataError> {
+        let mut writer = AvroWriter::new(self, budget, true);
+        writer.only_checks = false;
+        writer.value(kind, default, 0)?;
         Ok(writer.out)
     }
 
@@ -107,6 +120,10 @@ impl<'a> AvroWriter<'a> {
         match (&kind.shape, json) {
             (Shape::Null, Json::Null) => {}
             (Shape::Boolean, Json::Bool(value)) => self.out.push(u8::from(*value)),
+            (Shape::Int | Shape::Long, Json::String(text)) if !self.in_default => {
+                let count = count(&Datum::Text((**text).into()), kind.epoch?.form)?;
+                return self.scalar(kind, &Json::Number(count.to_string().into()));
+            }
             (Shape::Int, _) => put_signed(&mut self.out, json.as_whole::<i32>()?.into()),
             (Shape::Long, _) => put_signed(&mut self.out, json.as_whole()?),
             (Shape::Float, _) => {
@@ -147,25 +164,15 @@ impl<'a> AvroWriter<'a> {
     }
 
     fn bytes(&self, kind: &AvroType, json: &Json<'_>, size: Option<usize>) -> Option<Vec<u8>> {
-        let latin1 = |text: &str| -> Option<Vec<u8>> {
-            text.chars().map(|one| u8::try_from(one).ok()).collect()
-        };
         let Some((precision, scale)) = kind.decimal.filter(|_| !self.in_default) else {
-            return latin1(json.as_str()?);
+            let letters = json.as_str()?.chars();
+            return letters.map(|one| u8::try_from(one).ok()).collect();
         };
         let fits = |units: &i128| units.unsigned_abs().checked_ilog10().unwrap_or(0) < precision;
+        // Avro's own JSON has the bytes in a string. Any short text would then be an amount.
         let number = match json.as_str() {
             None => json.as_decimal()?,
-            // Avro's own JSON has the bytes in a string, so "12" may also mean 0x3132 units.
-            Some(text) if looks_like_number(text) => Json::of_data(text)
-                .ok()
-                .filter(|_| text.contains('.'))?
-                .as_decimal()?,
-            Some(text) => {
-                return latin1(text).filter(|bytes| {
-                    !bytes.is_empty() && units_of(bytes).as_ref().map_or(precision > 38, fits)
-                });
-            }
+            Some(text) => Json::of_data(text).ok()?.as_decimal()?,
         };
         let number = number.scaled(scale).filter(fits)?;
         let shortest = bytes_of(number);
@@ -265,18 +272,6 @@ impl<'a> AvroWriter<'a> {
             mismatch(&kinds.collect::<Vec<_>>().join(" or "), input)
         }))
     }
-}
-
-/// Also with a currency or with separators, as people write amounts.
-fn looks_like_number(text: &str) -> bool {
-    let text = text.trim_start_matches(['$', '£', ' ', '+', '-']);
-    let mut parts = text.split(['e', 'E']);
-    parts.all(|part| {
-        part.contains(|one: char| one.is_ascii_digit())
-            && part
-                .chars()
-                .all(|one| one.is_ascii_digit() || ".,' +-".contains(one))
-    })
 }
 
 pub(super) fn expectation(kind: &AvroType) -> String {

@@ -2,17 +2,20 @@
 
 use super::{Dice, parsed, seeds};
 use crate::Format::{Avro, Protobuf};
-use crate::{Framed, Schema};
+use crate::{Datum, Framed, Level, Policy, Schema};
 
 const DECIMAL: &str = r#"{"type":"bytes","logicalType":"decimal","precision":18,"scale":2}"#;
 
 #[test]
-fn a_quoted_number_is_never_taken_for_the_bytes_of_a_decimal() {
+fn text_for_a_decimal_is_a_number_and_never_its_bytes() {
     let schema = parsed(Avro, DECIMAL);
     for (text, wanted) in [
         ("101.25", Some("101.25")),
-        (r"\u0000\u0080", Some("1.28")),
-        ("100", None),
+        ("100", Some("100.00")),
+        ("-1e2", Some("-100.00")),
+        ("N/A", None),
+        ("null", None),
+        (r"\u0000\u0080", None),
         ("1,25", None),
         ("$5.00", None),
         ("0.001", None),
@@ -25,6 +28,115 @@ fn a_quoted_number_is_never_taken_for_the_bytes_of_a_decimal() {
             "{text}"
         );
     }
+}
+
+fn logical(base: &str, name: &str) -> String {
+    format!(r#"{{"type":"{base}","logicalType":"{name}"}}"#)
+}
+
+#[test]
+fn a_time_takes_iso_8601_if_its_unit_holds_that_exactly() {
+    for (base, name, text, wanted) in [
+        (
+            "long",
+            "timestamp-millis",
+            "1970-01-01T01:00:01.5+01:00",
+            Some("1500"),
+        ),
+        (
+            "long",
+            "timestamp-micros",
+            "1970-01-01T00:00:01Z",
+            Some("1000000"),
+        ),
+        (
+            "long",
+            "timestamp-millis",
+            "1970-01-01T00:00:00.0005Z",
+            None,
+        ),
+        ("long", "timestamp-millis", "1500", None),
+        ("long", "timestamp-millis", "09:30", None),
+        ("int", "date", "1970-01-03", Some("2")),
+        ("int", "date", "1970-01-03T12:00:00Z", None),
+        ("int", "time-millis", "00:01:00.250", Some("60250")),
+        ("int", "time-millis", "09:30+02:00", None),
+        ("long", "other", "1970-01-03", None),
+    ] {
+        let schema = parsed(Avro, &logical(base, name));
+        let body = schema.encode(&[], &format!("\"{text}\"")).ok();
+        let found = body.map(|it| schema.decode(&[], &it).unwrap());
+        assert_eq!(found.as_deref(), wanted, "{name} {text}");
+    }
+}
+
+#[test]
+fn a_changed_scale_or_unit_is_compatible_only_by_the_lenient_policy() {
+    let connect =
+        |name: &str| format!(r#"{{"type":"long","connect.name":"io.debezium.time.{name}"}}"#);
+    let millis = logical("long", "timestamp-millis");
+    let (scale, unit) = (Some("DECIMAL_SCALE_CHANGED"), Some("TIME_UNIT_CHANGED"));
+    for (old, new, wanted) in [
+        (DECIMAL, &*DECIMAL.replace(":2", ":4"), scale),
+        (
+            DECIMAL,
+            &format!(r#"["null",{}]"#, DECIMAL.replace(":2", ":0")),
+            scale,
+        ),
+        (DECIMAL, &DECIMAL.replace("18", "20"), None),
+        (&millis, &logical("long", "timestamp-micros"), unit),
+        (&logical("int", "date"), &millis, unit),
+        (&connect("Timestamp"), &connect("MicroTimestamp"), unit),
+        (&connect("Timestamp"), &millis, None),
+        ("\"long\"", &millis, None),
+    ] {
+        let (old, new) = (parsed(Avro, old), parsed(Avro, new));
+        let found = new.incompatibilities(&old, Level::Backward, Policy::Strict);
+        assert_eq!(found.first().map(|it| it.rule), wanted, "{new:?}");
+        assert!(found.iter().all(|it| it.message.contains("values change")));
+        assert_eq!(
+            new.incompatibilities(&old, Level::Backward, Policy::Lenient),
+            []
+        );
+    }
+}
+
+#[test]
+fn a_record_gets_the_defaults_of_the_fields_that_its_version_lacks() {
+    let version = |top: &str, inner: &str| {
+        let leg = format!(r#"{{"type":"record","name":"L","fields":[{inner}]}}"#);
+        let fields = format!(r#"{{"name":"leg","type":{leg}}}{top}"#);
+        parsed(
+            Avro,
+            &format!(r#"{{"type":"record","name":"R","fields":[{fields}]}}"#),
+        )
+    };
+    let latest = version(
+        &format!(
+            r#",{{"name":"fee","type":{DECIMAL},"default":"\u0019"}},
+            {{"name":"note","type":["null","string"],"default":null}}"#
+        ),
+        r#"{"name":"ratio","type":"int","default":1}"#,
+    );
+    let earlier = version(
+        r#",{"name":"fee","type":"int","default":9},{"name":"lot","type":"int","default":100}"#,
+        "",
+    );
+    let mut first = version("", "");
+    first.learn_defaults(&[latest, earlier]);
+    let framed = Framed::split(&[0, 0, 0, 0, 1], None).unwrap();
+    let record = first.read_with_defaults(&framed, &|_| true).unwrap();
+    let [leg, fee] = record.members().unwrap() else {
+        panic!("{record:?}");
+    };
+    assert_eq!(leg.value.members().unwrap()[0].value, Datum::Int(1));
+    assert_eq!(fee.value, Datum::Decimal(25, 2));
+    let dropped: Vec<_> = first
+        .dropped_fields()
+        .iter()
+        .map(|it| (&*it.name, &it.value))
+        .collect();
+    assert_eq!(dropped, [("lot", &Datum::Int(100))]);
 }
 
 #[test]

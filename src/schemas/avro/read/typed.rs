@@ -11,7 +11,7 @@ impl AvroSchema {
     pub(crate) fn read<'a>(
         &'a self,
         bytes: &'a [u8],
-        wanted: &dyn Fn(&str) -> bool,
+        (wanted, adds_defaults): (&dyn Fn(&str) -> bool, bool),
         budget: &mut Budget,
     ) -> Result<Datum<'a>, DataError> {
         let mut reader = AvroReader::<false> {
@@ -19,12 +19,30 @@ impl AvroSchema {
             bytes,
             budget,
             out: String::new(),
+            adds_defaults,
         };
         let datum = match &self.types[self.root].shape {
             Shape::Record(fields) => reader.record(fields, wanted, 0),
             _ => reader.datum(self.root, 0),
         }?;
         reader.end().map(|()| datum)
+    }
+
+    /// Reads a value of one of its types.
+    pub(in crate::avro) fn read_part<'a>(
+        &'a self,
+        kind: TypeIndex,
+        bytes: &'a [u8],
+        budget: &mut Budget,
+    ) -> Result<Datum<'a>, DataError> {
+        let mut reader = AvroReader::<false> {
+            schema: self,
+            bytes,
+            budget,
+            out: String::new(),
+            adds_defaults: false,
+        };
+        reader.datum(kind, 0)
     }
 }
 
@@ -49,6 +67,19 @@ impl<'a> AvroReader<'a, '_, false> {
                 synonyms: &field.synonyms,
                 value,
             });
+        }
+        if !self.adds_defaults {
+            return Ok(Datum::Record(members));
+        }
+        for field in &fields.added {
+            if wanted(&field.name) || field.synonyms.iter().any(|name| wanted(name)) {
+                self.budget.build(field.name.len() + field.value.bytes())?;
+                members.push(Named {
+                    name: (&field.name).into(),
+                    synonyms: &field.synonyms,
+                    value: field.value.clone(),
+                });
+            }
         }
         Ok(Datum::Record(members))
     }
