@@ -160,17 +160,32 @@ impl Plan {
         lines
     }
 
-    /// A sentence for each field that no record has had, and for skipped tombstones. These are also
-    /// part of [`Plan::explain`].
-    pub fn warnings(&self, statuses: &[TaskStatus]) -> Vec<String> {
+    /// A sentence for each topic whose tombstones were skipped. [`Plan::explain`] has these too.
+    pub fn tombstone_notes(&self, statuses: &[TaskStatus]) -> Vec<String> {
+        self.of_topics(statuses, |name, own| {
+            Vec::from_iter(skipped_tombstones(name, own))
+        })
+    }
+
+    /// The same for each field and each hidden name that no record has had.
+    pub fn absent_names(&self, statuses: &[TaskStatus]) -> Vec<String> {
+        let mut lines = self.of_topics(statuses, absent_fields);
+        lines.extend(self.mask_warnings(statuses));
+        lines
+    }
+
+    fn of_topics(
+        &self,
+        statuses: &[TaskStatus],
+        sentences: impl Fn(&str, &[&TaskStatus]) -> Vec<String>,
+    ) -> Vec<String> {
         let mut lines = Vec::new();
         for (index, stage) in self.stages().iter().enumerate() {
             if let Some(topic) = stage.topic() {
                 let own: Vec<_> = statuses.iter().filter(|it| it.stage == index).collect();
-                lines.extend(warnings(&format!("topic {topic}"), &own));
+                lines.extend(sentences(&format!("topic {topic}"), &own));
             }
         }
-        lines.extend(self.mask_warnings(statuses));
         lines.dedup();
         lines
     }
@@ -294,7 +309,8 @@ fn losses(name: &str, stage: &Stage, own: &[&TaskStatus]) -> Vec<String> {
             aside.join(", ")
         ));
     }
-    lines.extend(warnings(name, own));
+    lines.extend(skipped_tombstones(name, own));
+    lines.extend(absent_fields(name, own));
     if passed == 0 && read > 0 {
         lines.extend(match stage.operator {
             Operator::Lookup(_) if filtered > 0 => Some(format!(
@@ -353,20 +369,21 @@ fn disorder(name: &str, own: &[&TaskStatus]) -> Vec<String> {
     lines.into_iter().flatten().collect()
 }
 
-fn warnings(name: &str, own: &[&TaskStatus]) -> Vec<String> {
-    let mut lines = Vec::new();
-    if let skipped @ 1.. = own
-        .iter()
-        .map(|it| it.skipped_tombstones)
-        .fold(0, u64::saturating_add)
-    {
-        lines.push(format!(
+fn skipped_tombstones(name: &str, own: &[&TaskStatus]) -> Option<String> {
+    let counts = own.iter().map(|it| it.skipped_tombstones);
+    let skipped = counts.fold(0, u64::saturating_add);
+    (skipped > 0).then(|| {
+        format!(
             "The query skipped {} of {name}, so rows of deleted keys still count. A tombstone \
              reaches a sink with the same key, and removes the row of QUALIFY row_number() OVER \
              (PARTITION BY _key ORDER BY _offset DESC) = 1.",
             counted(skipped, "tombstone")
-        ));
-    }
+        )
+    })
+}
+
+fn absent_fields(name: &str, own: &[&TaskStatus]) -> Vec<String> {
+    let mut lines = Vec::new();
     let readers: Vec<_> = own
         .iter()
         .filter(|status| status.records_in > status.undecodable)

@@ -99,6 +99,8 @@ pub(crate) enum Op {
     Try,
     /// A member of an object, or an item of an array counted from 1.
     Get,
+    /// The member with exactly this name. Only a finished plan has it.
+    Member,
     /// The first argument, or the second if the first is a place in a sequence.
     TimeOfSequence,
     Call(&'static Function),
@@ -235,6 +237,10 @@ impl Op {
             Op::Try => arg(0).or_else(|_| work::check().map(|()| Value::Null))?,
             Op::Get => match arg(0)? {
                 whole if whole.is_nested() => whole.get(&arg(1)?),
+                _ => Value::Null,
+            },
+            Op::Member => match (arg(0)?, arg(1)?) {
+                (whole, name) if whole.has_member(&name.text()) => whole.get(&name),
                 _ => Value::Null,
             },
             Op::TimeOfSequence => match arg(0)? {

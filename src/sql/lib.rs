@@ -33,14 +33,14 @@ pub use fit::SinkMismatch;
 pub use join_keys::AmbiguousKey;
 pub use lineage::{Lineage, TimeField};
 pub use local::Local;
-pub use masks::UnknownMask;
+pub use lost_units::LostUnit;
 pub use plan::{PLAN_VERSION, Plan, Stage};
 pub use planner::{
     STACK_BYTES, TEXT_BYTES_MAX, compile, compile_here, compile_once, split_statements,
 };
 pub use succession::PlanDifference;
 pub use task::{
-    Destination, Emitted, Output, Probe, Record, RecordTimes, Task, TaskConfig, TaskStatus,
-    TimeHold, TypedRow,
+    Destination, Emitted, NameError, NameSurvey, Output, Probe, Record, RecordTimes, Task,
+    TaskConfig, TaskStatus, TimeHold, TypedRow,
 };
 pub use work::ROW_BYTES_MAX;

@@ -37,22 +37,32 @@ pub struct TimeField {
 }
 
 impl Lineage {
+    /// The name of the sink that a reader's name matches. A feed may have both `t` and `T`.
+    fn spelling_of<'a>(&'a self, name: &'a str) -> &'a str {
+        let columns = self.columns.iter().map(|it| &*it.0);
+        let mut all = columns.chain(self.times.iter().map(|it| &*it.0));
+        if all.clone().any(|it| it == name) {
+            return name;
+        }
+        all.find(|it| it.eq_ignore_ascii_case(name)).unwrap_or(name)
+    }
+
     /// How many microseconds this time of the sink may be behind the last stage's watermark.
     pub fn delay_of(&self, field: &TimeField) -> Option<i64> {
+        let name = self.spelling_of(&field.name);
         let own = self
             .times
             .iter()
-            .filter(|it| field.is_plain && it.0.eq_ignore_ascii_case(&field.name));
+            .filter(|it| field.is_plain && it.0 == name);
         own.map(|it| it.1).min()
     }
 
     /// The same time in the source of a query that has no state, or drops only repeats.
     pub fn origin_of(&self, field: &TimeField) -> Option<TimeField> {
-        let name = match self
-            .columns
-            .iter()
-            .find(|it| it.0.eq_ignore_ascii_case(&field.name))
-        {
+        let own = self.spelling_of(&field.name);
+        let name = match self.columns.iter().find(|it| it.0 == own) {
+            // `*` may have a field with exactly the reader's name, or the column may be meant.
+            Some(_) if self.copies_other_fields && own != field.name => None,
             Some((_, origin)) => origin.clone(),
             None => {
                 (self.copies_other_fields || field.name == TIMESTAMP).then(|| field.name.clone())
@@ -209,8 +219,7 @@ impl Plan {
             {
                 let slot = stage.leaves.iter().position(|it| *it == Leaf::Key);
                 let is_key = |expr: &Expr| stage.leaf(uncast(expr)) == Some(&Leaf::Key);
-                let is_member =
-                    |expr| matches!(uncast(expr), Expr::Node(Op::Get, args) if is_key(&args[0]));
+                let is_member = |expr| matches!(uncast(expr), Expr::Node(Op::Get | Op::Member, args) if is_key(&args[0]));
                 match slot {
                     _ if keys.iter().any(is_key) => Tombstones::Passed,
                     Some(slot) if keys.iter().all(is_member) => Tombstones::PassedIfWhole(slot),

@@ -7,6 +7,7 @@
 //! order of stages, keys, columns and aggregates. To change that order, raise [`PLAN_VERSION`] and
 //! keep the old order for the old version.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use streambus_schemas::Schema;
@@ -22,8 +23,8 @@ use crate::values::time::{DAY, MINUTE, SECOND};
 /// The version of the rules that turn a text into a plan. Store it with the text.
 ///
 /// Version 2 has typed values, event times with nanoseconds, and idle marks that can be verified.
-/// Version 3 [is faithful](Plan::is_faithful).
-pub const PLAN_VERSION: u32 = 3;
+/// Version 3 [is faithful](Plan::is_faithful), and version 4 [strict](Plan::is_strict).
+pub const PLAN_VERSION: u32 = 4;
 
 /// A compiled query. Clones share it.
 #[derive(Debug, Clone)]
@@ -37,9 +38,21 @@ pub(crate) struct Compiled {
     pub(crate) options: Options,
     pub(crate) paging: Paging,
     pub(crate) masks: Vec<Mask>,
+    pub(crate) fields: Vec<FieldUse>,
     /// The columns that follow the watermark of the last stage, and how far behind.
     pub(crate) result_times: Vec<(String, i64)>,
     pub(crate) describes: Option<DescribeTarget>,
+}
+
+/// A member that a stage reads from the values of its topic.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct FieldUse {
+    pub(crate) stage: usize,
+    /// Leads to the object that has it.
+    pub(crate) path: Vec<String>,
+    pub(crate) name: String,
+    /// As [`Stage::has_fallback`].
+    pub(crate) has_fallback: bool,
 }
 
 /// What `DESCRIBE` is about.
@@ -61,9 +74,19 @@ pub(crate) struct Options {
     pub(crate) event_time: Option<String>,
     /// Each with its topic, or for all others.
     pub(crate) key_formats: Vec<(Option<String>, KeyFormat)>,
+    /// The names or paths of fields that no record needs to have. `*` stands for all.
+    pub(crate) optional_fields: Vec<String>,
 }
 
 impl Options {
+    /// Whether no record needs to have this member of the object at `path`.
+    pub(crate) fn is_optional(&self, path: &[String], name: &str) -> bool {
+        self.optional_fields.iter().any(|one| {
+            let dotted = || format!("{}.{name}", path.join("."));
+            one == "*" || one.eq_ignore_ascii_case(name) || one.eq_ignore_ascii_case(&dotted())
+        })
+    }
+
     pub(crate) fn lateness(&self) -> i64 {
         self.lateness.unwrap_or(5 * SECOND)
     }
@@ -240,6 +263,9 @@ pub(crate) struct Join {
     pub(crate) is_outer: bool,
     /// The rest of `ON`.
     pub(crate) conditions: Vec<Expr>,
+    /// A row of a look-up's table begins with this many values, also a tombstone. They choose
+    /// between versions with the same time.
+    pub(crate) ties: usize,
 }
 
 /// Which row of a key is kept.
@@ -277,12 +303,21 @@ pub(crate) struct Sink {
     pub(crate) headers: Option<Expr>,
     /// The values that a one-off query sorts by. They travel as the key.
     pub(crate) order: Vec<Expr>,
+    /// The names of the whole query that match no field in another case.
+    pub(crate) exact_names: BTreeSet<String>,
 }
 
 #[derive(Debug, Clone)]
 pub(crate) struct Column {
     pub(crate) label: Label,
     pub(crate) expr: Expr,
+}
+
+impl Column {
+    /// Whether it has exactly this name.
+    pub(crate) fn is_called(&self, name: &str) -> bool {
+        matches!(&self.label, Label::Name(own) if own == name)
+    }
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -325,6 +360,22 @@ impl Plan {
     /// intact. It knows the types of connectors, sequences, and the progress of other queries.
     pub fn is_faithful(&self) -> bool {
         self.0.version > 2
+    }
+
+    /// Whether it has version 4 or later. Names that differ in case then stay apart, no tie depends
+    /// on arrival, and a record of Avro gets the defaults of later fields.
+    pub fn is_strict(&self) -> bool {
+        self.0.version > 3
+    }
+
+    /// Whether its text has the option `optional_fields`, which release 0.5 can't parse.
+    pub fn has_optional_fields(&self) -> bool {
+        !self.0.options.optional_fields.is_empty()
+    }
+
+    /// Whether this name matches no field in another case.
+    pub(crate) fn is_exact(&self, name: &str) -> bool {
+        self.result().1.exact_names.contains(name)
     }
 
     /// A newly parsed schema, with the logical types that this plan knows.
@@ -415,6 +466,18 @@ impl Plan {
 }
 
 impl Stage {
+    pub(crate) fn new(operator: Operator) -> Stage {
+        Stage {
+            operator,
+            inputs: Vec::new(),
+            leaves: Vec::new(),
+            windows: None,
+            unnests: Vec::new(),
+            filters: Vec::new(),
+            exit: Exit::Sink(Sink::default()),
+        }
+    }
+
     /// The topic that it reads. A stage without one reads its own shuffle topic.
     pub fn topic(&self) -> Option<&str> {
         match &self.operator {
@@ -439,6 +502,15 @@ impl Stage {
     /// Whether a lowered expression reads a leaf that passes `test`.
     pub(crate) fn reads(&self, expr: &Expr, test: &impl Fn(&Leaf) -> bool) -> bool {
         self.leaf(expr).is_some_and(test) || expr.children().iter().any(|it| self.reads(it, test))
+    }
+
+    /// Whether something stands in for a missing field, as an alias does in `WHERE`.
+    pub(crate) fn has_fallback(&self, slot: usize) -> bool {
+        fn has_it(expr: &Expr, slot: usize) -> bool {
+            matches!(expr, Expr::Node(Op::Coalesce, args) if args[0] == Expr::Slot(slot))
+                || expr.children().iter().any(|child| has_it(child, slot))
+        }
+        self.filters.iter().any(|it| has_it(it, slot))
     }
 
     /// The leaf that a lowered expression is.

@@ -14,6 +14,8 @@ use crate::api::{Http, column};
 use crate::cli::{RunningCommand, client, command, good, run};
 use crate::process::{Broker, eventually};
 
+mod refusals;
+
 const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 const DOUBLED: &str = "INSERT INTO out SELECT k, v * 2 AS d FROM t WHERE v > 1";
 const COUNTED: &str = "INSERT INTO out SELECT k, count(*) AS n \
@@ -155,7 +157,8 @@ fn sql_reads_a_topic_to_its_end_and_stores_nothing() {
     let input = b"{\"k\":\"a\",\"v\":1}\nno json\n{\"k\":\"b\",\"v\":2}\n";
     good(broker.core, &["topic", "produce", "t"], input);
     let select = "SELECT k, v * 2 AS d FROM t WHERE v > 1";
-    let ran = good(broker.core, &["sql", "--format", "json", select], b"");
+    let ran = run(broker.core, &["sql", "--format", "json", select], b"");
+    assert_eq!(ran.code, Some(1), "{ran:?}");
     assert_eq!(ran.out, "{\"k\":\"b\",\"d\":4}\n");
     assert!(
         ran.errors
@@ -163,12 +166,11 @@ fn sql_reads_a_topic_to_its_end_and_stores_nothing() {
         "{ran:?}"
     );
     let script = format!("\u{feff}{select};\r\nSELECT count(v) AS n FROM t;\r\n-- the end\r\n");
-    let ran = good(broker.core, &["sql"], script.as_bytes());
+    let ran = good(broker.core, &["sql", "--allow-partial"], script.as_bytes());
     assert_eq!(ran.out, "k     d\nb     4\nn\n2\n");
     assert!(refused(&broker, &["sql", "SELECT k FROM nowhere"]).contains("nowhere does not exist"));
     assert!(refused(&broker, &["sql", "SELECT k,\n  nope(k) FROM t"]).contains("line 2, column 3"));
-    let misspelt = good(broker.core, &["sql", "SELECT k FROM t WHERE vv > 1"], b"");
-    assert!(misspelt.errors.contains("the field \"vv\""), "{misspelt:?}");
+    assert!(refused(&broker, &["sql", "SELECT k FROM t WHERE vv > 1"]).contains("no field \"vv\""));
     assert!(refused(&broker, &["sql", DOUBLED]).contains("query create"));
     assert_eq!(words(&broker, "query list --format=json"), "[]\n");
     assert_eq!(topics(&broker), ["t"]);
@@ -259,7 +261,9 @@ fn a_query_is_created_paused_resumed_and_deleted() {
         json!(["undecodable", 3])
     );
     let written = "streambus_query_records_total{kind=\"written\"}";
-    assert_eq!(counter(&scrape(broker.admin), written), 1);
+    eventually("the row is counted", || {
+        counter(&scrape(broker.admin), written) == 1
+    });
     assert!(words(&broker, "query list").contains("running"));
 
     words(&broker, "query pause q");

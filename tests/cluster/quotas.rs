@@ -65,6 +65,20 @@ fn topics_partitions_and_retention_are_refused_at_their_limits() {
 }
 
 #[test]
+fn the_sink_of_a_query_keeps_its_rows_within_the_quota() {
+    let site = Site::new(PROGRAM);
+    let (broker, _) = with_tenant(&site, &json!({"retention_ms": 2_592_000_000_u64}));
+    done(
+        broker.core,
+        "topic create prices -p 1 -c cleanup.policy=compact",
+    );
+    let sql = "INSERT INTO log SELECT k AS _key, v FROM prices";
+    good(broker.core, &["query", "create", "q", "--sql", sql], b"");
+    assert!(done(broker.core, "topic describe log --format=json").contains("2592000000"));
+    done(broker.core, "query pause q");
+}
+
+#[test]
 fn a_tenant_has_stats_and_metrics() {
     let site = Site::new(PROGRAM);
     let (broker, http) = with_tenant(&site, &json!({"topics": 4, "stored_bytes": 1_000}));

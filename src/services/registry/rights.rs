@@ -206,6 +206,10 @@ impl Rights {
         (operation, subjects): (AclOperation, &[String]),
         is_quiet: bool,
     ) -> Result<Vec<String>, ClientError> {
+        // Another service of the node may see whether a subject exists, and nothing of its schemas.
+        if caller.principal.is_service() && operation == AclOperation::Describe {
+            return Ok(subjects.to_vec());
+        }
         let mut allowed = Vec::new();
         for some in subjects.chunks(ASKED_AT_ONCE) {
             let mut names = Vec::new();

@@ -19,6 +19,7 @@ use crate::reports::WorkerReport;
 /// A query to be stored.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct NewQuery {
     /// 1 to 64 letters, digits, `_` and `-`.
     pub name: String,
@@ -40,9 +41,14 @@ pub struct NewQuery {
     /// Run it only on workers of `streambus query worker`, and not on the nodes.
     #[serde(default)]
     pub external: bool,
-    /// Write plain JSON, even if the registry has the subject `SINK-value`.
+    /// Write plain JSON, even if the registry has the subject `SINK-value`, or if times lose their
+    /// unit.
     #[serde(default)]
     pub plain: bool,
+    /// Add to a sink that has records, although rows of an earlier query may then come again.
+    // A node of release 0.5 refuses the field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub append: bool,
 }
 
 /// What a query does now.
@@ -159,7 +165,7 @@ pub struct QueryChange {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum QueryAction {
-    /// Stops its tasks. Their state and positions stay.
+    /// Stops its tasks, and waits for that. Their state and positions stay.
     Pause,
     /// Lets its tasks go on.
     Resume {
@@ -202,6 +208,11 @@ pub(crate) enum ServiceCall {
     /// The definitions of the caller's own queries, for a worker.
     Owned,
     Report(WorkerReport),
+    /// Whether one of the caller's queries is paused by now. See `stopping.rs`.
+    IsPaused {
+        name: String,
+        id: String,
+    },
     Survey(crate::upstream::survey::SurveyRequest),
     Recovery(crate::recovery::RecoveryCall),
     /// A worker pauses a query, unless that has changed since this revision.

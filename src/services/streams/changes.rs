@@ -17,9 +17,8 @@ use crate::ownership::{has_lost_owner, new_owner, owner_is_deleted, password_mar
 use crate::replace::Replacement;
 use crate::rights::{Visitor, no_query};
 use crate::service::Service;
+use crate::stopping::{LEAVE_WITHIN, stop_tasks};
 
-/// How long a delete waits for the workers to leave. A dead one is removed after 3 s.
-const LEAVE_WITHIN: Duration = Duration::from_secs(6);
 /// The most of a worker's reason that is stored.
 const REASON_BYTES_MAX: usize = 2_000;
 
@@ -65,8 +64,10 @@ pub(crate) async fn change(
             _ => Err(no_query(&name)),
         };
         service.catalogue.change(&key, decide).await?;
-        if let QueryAction::Delete = action {
-            notes = Box::pin(clean_up(service, visitor, query)).await;
+        match action {
+            QueryAction::Pause => stop_tasks(service, &query).await?,
+            QueryAction::Delete => notes = Box::pin(clean_up(service, visitor, query)).await,
+            _ => {}
         }
     }
     Ok(QueryChange {

@@ -17,9 +17,9 @@ use crate::catalogue::{Decision, Stored, create_topic, new_topic};
 use crate::connector::{
     PATIENCE, existing_topic, find_topic, now_ms, offsets_of, partition_count, random_id,
 };
-use crate::definition::{Definition, FORMAT, Source, check_name, key};
+use crate::definition::{Definition, FORMAT, STRICT_VERSION, Source, check_name, key};
 use crate::error::{RefusalKind, Result};
-use crate::masks;
+use crate::names;
 use crate::outlets::OWN_RECORD_BYTES_MAX;
 use crate::outline::Outline;
 use crate::owner::Owner;
@@ -28,6 +28,7 @@ use crate::rights::Visitor;
 use crate::schemas::TopicSchemas;
 use crate::service::Service;
 use crate::sink_format::check_sink;
+use crate::sink_topic::{new_sink, refuse_repeats};
 use crate::tenants::retention_ms_max;
 
 /// Each node keeps all queries in memory.
@@ -40,17 +41,14 @@ pub(crate) const STATE_BYTES: RangeInclusive<u64> = 1 << 10..=1 << 40;
 /// What the owner of a query with an earlier plan version should know.
 pub(crate) fn old_plan_note(version: u32) -> Option<String> {
     let note = match version {
-        1 => {
-            "it has plan version 1, whose values pass through JSON; a query that is created in \
-             cluster version 3 keeps decimals and times exact"
-        }
-        2 => {
-            "it has plan version 2, and `streambus query describe` names its faults; a query that \
-             is created in cluster version 4 has none of them"
-        }
+        1 => "whose values pass through JSON",
+        2..PLAN_VERSION => "and `streambus query describe` names its faults",
         _ => return None,
     };
-    Some(note.to_owned())
+    Some(format!(
+        "it has plan version {version}, {note}; a query that is created in cluster version \
+         {STRICT_VERSION} has the newest plan"
+    ))
 }
 
 /// The value, if it is in the range.
@@ -104,7 +102,12 @@ pub(crate) async fn create(
         Box::pin(check_sink(service, visitor, &query, sink)).await?;
     }
     let is_json = !new.plain && query.sink_schema.is_none();
-    notes.extend(Box::pin(masks::check(service, visitor, &query, &plan, is_json)).await?);
+    notes.extend(
+        Box::pin(names::check_stored(
+            service, visitor, &query, &plan, is_json,
+        ))
+        .await?,
+    );
     notes.extend(Box::pin(read_only_outputs(service, &query, sink)).await?);
     let mut wanted = vec![new_topic(
         &query.side_topic(),
@@ -114,18 +117,11 @@ pub(crate) async fn create(
     let policy = Box::pin(sink_policy(service, &query, &plan, &mut notes)).await?;
     if let Some(topic) = find_topic(&mut visitor.client, sink).await? {
         Box::pin(refuse_conditions(service, &query.owner, sink)).await?;
-        notes.extend(Box::pin(repeated_rows(&mut visitor.client, &topic, &new)).await);
+        Box::pin(refuse_repeats(service, visitor, &topic, &new)).await?;
     } else {
-        let config = policy.as_deref().map(|it| ("cleanup.policy", it));
-        wanted.push(new_topic(sink, query.partitions, config.as_slice()));
-        let kind = if policy.is_some() {
-            " and compacted"
-        } else {
-            ""
-        };
-        notes.push(format!(
-            "topic {sink} is new{kind}, with the cluster's defaults"
-        ));
+        let (topic, note) = Box::pin(new_sink(service, &query, sink, policy, retention_ms)).await?;
+        wanted.push(topic);
+        notes.push(note);
     }
     // The sink comes last, because its creator may lack the right to delete it after a refusal.
     wanted.splice(..0, topics);
@@ -208,18 +204,12 @@ pub(crate) async fn key_schema(
         return Ok(None);
     };
     let schemas = TopicSchemas::of(service, visitor, sink).await?.of_keys();
-    let subject = &schemas.subject;
-    match schemas.latest().await {
+    let (latest, subject) = (schemas.latest_of_sink().await, &schemas.subject);
+    match latest {
         Ok(Some(_)) if parts != 1 => Err(RefusalKind::Invalid.because(format!(
             "subject {subject} has a schema, and the query's key has {parts} values; name its \
              fields with a column such as {{'a': a, 'b': b}} AS _key"
         ))),
-        Err(error) if error.kind == RefusalKind::Forbidden => {
-            notes.push(format!(
-                "keys are text: the user may not read subject {subject}"
-            ));
-            Ok(None)
-        }
         Ok(None) => {
             for topic in &plan.sources {
                 let of_source = TopicSchemas::of(service, visitor, topic).await?.of_keys();
@@ -271,22 +261,6 @@ async fn read_only_outputs(
     Ok(notes)
 }
 
-/// Warns of a sink that has records, as after a switch to a mirror.
-async fn repeated_rows(client: &mut AsyncClient, sink: &Topic, new: &NewQuery) -> Option<String> {
-    if new.from_end {
-        return None;
-    }
-    let ends = offsets_of(client, sink, OffsetSpec::Latest, Isolation::ReadUncommitted);
-    // A sink without a leader must not hold the creation up.
-    let ends = tokio::time::timeout(std::time::Duration::from_secs(2), ends)
-        .await
-        .ok()?
-        .ok()?;
-    ends.iter().any(|end| *end > 0).then(|| format!(
-"topic {} has had records; rows that an earlier query has written there come again, unless you use --from=end or another sink", sink.name
-))
-}
-
 fn sink_of(plan: &Outline) -> Result<&str> {
     let why = match plan.sink.as_deref() {
         None => "a stored query needs a topic for its rows: begin it with INSERT INTO topic, or run it once with `streambus sql`".to_owned(),
@@ -304,6 +278,7 @@ pub(crate) async fn plan_version(visitor: &mut Visitor) -> Result<u32> {
             .because("stored queries need cluster version 2; see `streambus cluster upgrade`")),
         2 => Ok(1),
         3 => Ok(2),
+        4..STRICT_VERSION => Ok(3),
         _ => Ok(PLAN_VERSION),
     }
 }
@@ -457,20 +432,9 @@ async fn sink_schema(
     notes: &mut Vec<String>,
 ) -> Result<Option<i32>> {
     let schemas = TopicSchemas::of(service, visitor, sink).await?;
-    let subject = &schemas.subject;
-    match schemas.latest().await {
-        Ok(id) => {
-            notes.extend(id.map(|id| format!("rows are written with schema {id} of {subject}")));
-            Ok(id)
-        }
-        Err(error) if error.kind == RefusalKind::Forbidden => {
-            notes.push(format!(
-                "rows are plain JSON: the user may not read subject {subject}"
-            ));
-            Ok(None)
-        }
-        Err(error) => Err(error),
-    }
+    let (id, subject) = (schemas.latest_of_sink().await?, &schemas.subject);
+    notes.extend(id.map(|id| format!("rows are written with schema {id} of {subject}")));
+    Ok(id)
 }
 
 /// Creates the topics before the record, so that a worker finds them.

@@ -15,6 +15,8 @@
 //! | what is stored, and the names of a query's topics and groups | `definition.rs`, `catalogue.rs` |
 //! | whom a query acts as, and who may change it | `owner.rs`, `rights.rs`, `orphans.rs` |
 //! | how a query is created, paused, replaced, deleted and described | `create.rs`, `changes.rs`, `replace.rs`, `describe.rs` |
+//! | how its names are checked, and what a new sink keeps | `names.rs`, `sink_topic.rs` |
+//! | why no row follows a pause | `stopping.rs` |
 //! | how SQL is kept out of the node's process | `child.rs`, `outline.rs` |
 //! | how tenants take turns, and when theirs stop | `slices.rs`, `tenants.rs` |
 //! | which tasks run where | `duties.rs`, `worker.rs`, `runner.rs`, `board.rs` |
@@ -45,7 +47,7 @@ mod external;
 mod external_failures;
 mod inbox;
 mod join_keys;
-mod masks;
+mod names;
 mod orphans;
 mod outlets;
 mod outline;
@@ -61,7 +63,9 @@ mod schemas;
 pub mod select;
 mod service;
 mod sink_format;
+mod sink_topic;
 mod slices;
+mod stopping;
 mod task;
 mod tenants;
 mod upstream;

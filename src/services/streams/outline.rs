@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use streambus_sql::{Lineage, PLAN_VERSION, Plan, TaskStatus, compile_here};
 
-use crate::definition::Definition;
+use crate::definition::{Definition, STRICT_VERSION};
 use crate::error::Result;
 use crate::schemas::{TopicSchema, parsed_all};
 
@@ -17,8 +17,7 @@ pub(crate) struct Outline {
     /// The source of each. `None` for one behind a shuffle.
     pub(crate) stages: Vec<Option<String>>,
     pub(crate) lineage: Lineage,
-    /// Whether a `*` leaves out a field.
-    pub(crate) has_masks: bool,
+    pub(crate) has_optional_fields: bool,
 }
 
 impl Outline {
@@ -28,7 +27,7 @@ impl Outline {
             sink: plan.sink().map(str::to_owned),
             is_updating: plan.is_updating(),
             lineage: plan.lineage(),
-            has_masks: (0..stages.len()).any(|it| plan.has_masks(it)),
+            has_optional_fields: plan.has_optional_fields(),
             sources: plan.topics().into_iter().map(str::to_owned).collect(),
             stages: stages
                 .map(|stage| stage.topic().map(str::to_owned))
@@ -79,7 +78,7 @@ impl Explanation {
                 "replace it with the same text"
             };
             faults.push(format!(
-                "it has plan version {}; in cluster version 4, {remedy}",
+                "it has plan version {}; in cluster version {STRICT_VERSION}, {remedy}",
                 query.plan_version
             ));
         }

@@ -84,7 +84,7 @@ impl Replacement {
             .sql
             .outline_of_text(&visitor.who, &new.sql, new.plan_version)
             .await?;
-        notes.extend(crate::masks::check(service, visitor, new, &plan, false).await?);
+        notes.extend(crate::names::check_stored(service, visitor, new, &plan, false).await?);
         if self.old.plan_version < new.plan_version
             && plan.lineage.key_parts.is_none()
             && service

@@ -1,4 +1,4 @@
-//! Shows stored records to a [`Probe`], beside the task that reads them.
+//! Shows stored records to a [`RecordProbe`], beside the task that reads them.
 
 use std::ops::Range;
 
@@ -6,7 +6,8 @@ use streambus_client::consumer::Isolation;
 use streambus_client::driver::{AsyncClient, RangeCursor};
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
-use streambus_sql::{Halt, Plan, Probe, RecordTimes};
+use streambus_schemas::{Schema, SchemaId};
+use streambus_sql::{Halt, NameSurvey, Plan, Probe, Record, RecordTimes};
 
 use crate::changelog::halted;
 use crate::connector::now_ms;
@@ -17,18 +18,63 @@ use crate::schemas::reading_schema;
 /// As much as a task keeps of a fetch, at least.
 const INBOX_BYTES_MAX: usize = 2 << 20;
 
-pub(crate) struct Sampler {
+/// Looks at records, and makes no rows of them.
+pub(crate) trait RecordProbe {
+    /// What it finds in one record.
+    type Finding;
+
+    fn look(&mut self, partition: u32, record: &Record<'_>) -> Result<Self::Finding, Halt>;
+    fn add_schema(&mut self, id: SchemaId, schema: Result<Schema, String>);
+    /// The next records may be newer than the registry's last answer.
+    fn begin_fetch(&mut self) {}
+}
+
+impl RecordProbe for Probe {
+    type Finding = RecordTimes;
+
+    fn look(&mut self, partition: u32, record: &Record<'_>) -> Result<RecordTimes, Halt> {
+        Probe::look(self, partition, record, now_ms())
+    }
+
+    fn add_schema(&mut self, id: SchemaId, schema: Result<Schema, String>) {
+        Probe::add_schema(self, id, schema);
+    }
+
+    fn begin_fetch(&mut self) {
+        self.forget_missing_schemas();
+    }
+}
+
+impl RecordProbe for NameSurvey {
+    type Finding = ();
+
+    fn look(&mut self, _: u32, record: &Record<'_>) -> Result<(), Halt> {
+        NameSurvey::look(self, record)
+    }
+
+    fn add_schema(&mut self, id: SchemaId, schema: Result<Schema, String>) {
+        NameSurvey::add_schema(self, id, schema);
+    }
+}
+
+pub(crate) struct Sampler<P = Probe> {
     plan: Plan,
-    pub(crate) probe: Probe,
+    pub(crate) probe: P,
     inbox: Inbox,
 }
 
 impl Sampler {
     /// The arguments are those of [`Probe::new`].
     pub(crate) fn new(plan: &Plan, stage: usize, time_field: Option<&str>) -> Sampler {
+        Sampler::with(plan, Probe::new(plan, stage, time_field))
+    }
+}
+
+impl<P: RecordProbe> Sampler<P> {
+    pub(crate) fn with(plan: &Plan, probe: P) -> Self {
         Sampler {
             plan: plan.clone(),
-            probe: Probe::new(plan, stage, time_field),
+            probe,
             inbox: Inbox::default(),
         }
     }
@@ -58,7 +104,7 @@ impl Sampler {
                 end = end.min(record.offset.0);
             }
         })?;
-        self.probe.forget_missing_schemas();
+        self.probe.begin_fetch();
         Ok(end)
     }
 
@@ -66,17 +112,16 @@ impl Sampler {
         self.inbox.first().map(|it| it.1)
     }
 
-    /// The offset and the times of the next fetched record.
+    /// The offset of the next fetched record, and what the probe finds in it.
     pub(crate) async fn look(
         &mut self,
         client: &mut AsyncClient,
-    ) -> Result<Option<(i64, RecordTimes)>> {
+    ) -> Result<Option<(i64, P::Finding)>> {
         let mut found = None;
         while let Some(Err(halt)) = self.inbox.offer(|from, record| {
             found = Some((
                 record.offset,
-                self.probe
-                    .look(from.index.unsigned_abs(), record, now_ms())?,
+                self.probe.look(from.index.unsigned_abs(), record)?,
             ));
             Ok(())
         }) {

@@ -85,7 +85,7 @@ pub(crate) async fn fetch_schema(
     Ok(parsed(id, Box::pin(ask_async(client, &call)).await?))
 }
 
-/// As [`fetch_schema`], and its fields also go by their names in the subject's other versions.
+/// As [`fetch_schema`], with the names and the defaults of the subject's other versions.
 /// It waits for a schema that a mirror brings later than this record.
 pub(crate) async fn reading_schema(
     client: &mut AsyncClient,
@@ -107,10 +107,16 @@ pub(crate) async fn reading_schema(
             answer => break answer?,
         }
     };
-    if let Some(schema) = found.as_mut().ok().filter(|it| it.format() != Format::Json) {
-        for (_, version) in fetch_versions(client, topic, None).await?.iter().rev() {
-            schema.learn_names(version);
-        }
+    let Some(schema) = found.as_mut().ok().filter(|it| it.format() != Format::Json) else {
+        return Ok(found);
+    };
+    let versions = fetch_versions(client, topic, None).await?.into_iter();
+    let versions: Vec<_> = versions.map(|it| plan.adopt(it.1)).collect();
+    for version in versions.iter().rev() {
+        schema.learn_names(version);
+    }
+    if plan.is_strict() {
+        schema.learn_defaults(&versions);
     }
     Ok(found.map(|it| plan.adopt(it)))
 }
@@ -222,13 +228,31 @@ impl<'a> TopicSchemas<'a> {
         self.id_of("latest").await
     }
 
+    /// As [`TopicSchemas::latest`], for a sink. A user who may not read the subject must not write
+    /// JSON among its records, so the service finds out whether it exists.
+    pub(crate) async fn latest_of_sink(&self) -> Result<Option<i32>> {
+        let denial = match self.latest().await {
+            Err(error) if error.kind == RefusalKind::Forbidden => error,
+            latest => return latest,
+        };
+        let itself = TopicSchemas {
+            registry: self.registry,
+            caller: Caller::service("queries", self.caller.principal.tenant()),
+            subject: self.subject.clone(),
+        };
+        if itself.version_numbers().await?.is_empty() {
+            return Ok(None);
+        }
+        Err(RefusalKind::Forbidden.because(format!(
+            "the sink has a schema, and the user may not read subject {}: {denial}; get that \
+             right, or write JSON with --plain",
+            self.subject
+        )))
+    }
+
     /// The answer for [`fetch_versions`].
     pub(crate) async fn versions(&self, known: Option<i32>) -> Result<Vec<(i32, SchemaTexts)>> {
-        let listed = self
-            .get(format!("/subjects/{}/versions", escaped(&self.subject)))
-            .await?;
-        let numbers: Vec<u32> =
-            serde_json::from_value(listed.unwrap_or_default()).unwrap_or_default();
+        let numbers = self.version_numbers().await?;
         let (mut found, mut bytes) = (Vec::new(), 0);
         for number in numbers.into_iter().rev().take(VERSIONS_MAX) {
             let Some(id) = self.id_of(&number.to_string()).await? else {
@@ -243,6 +267,12 @@ impl<'a> TopicSchemas<'a> {
             }
         }
         Ok(found)
+    }
+
+    async fn version_numbers(&self) -> Result<Vec<u32>> {
+        let path = format!("/subjects/{}/versions", escaped(&self.subject));
+        let listed = self.get(path).await?.unwrap_or_default();
+        Ok(serde_json::from_value(listed).unwrap_or_default())
     }
 
     async fn id_of(&self, version: &str) -> Result<Option<i32>> {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use streambus_client::blocking::{Client, finish};
-use streambus_client::consumer::{ConsumerConfig, Isolation, Start};
+use streambus_client::consumer::{ConsumeError, ConsumerConfig, Isolation, Reset, Start};
 use streambus_client::driver::{AsyncClient, AsyncConsumer, FetchBounds, OffsetSpec};
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
@@ -15,13 +15,14 @@ use streambus_client::router::Topic;
 use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_proto::ids::Offset;
 use streambus_proto::inserted::Inserted;
-use streambus_sql::{Destination, Halt, Local, Output, Plan};
+use streambus_sql::{Destination, Halt, Local, NameSurvey, Output, Plan};
 use utoipa::ToSchema;
 
 use crate::connector::{existing_topic, now_ms, offsets_of, partition_count, partitions_of};
 use crate::contexts::ContextWatch;
 use crate::error::{RefusalKind, Result};
 use crate::inbox::Inbox;
+use crate::names::{self, NameEvidence};
 use crate::rights::question;
 use crate::schemas::{fetch_versions, reading_schema};
 use crate::upstream::{Follower, Surveyor};
@@ -30,6 +31,8 @@ use crate::upstream::{Follower, Surveyor};
 const TAIL_WAIT_MS: i32 = 50;
 /// How long a query to the end goes on while it gets no further.
 const STUCK_AFTER: Duration = Duration::from_secs(30);
+/// How long it waits for the transactions that are open at its start. Those of queries are short.
+const COMMITS_WITHIN: Duration = Duration::from_secs(5);
 /// With this much output, a round ends.
 const OUTPUT_BYTES_MAX: usize = 1 << 20;
 const FETCH_BYTES_MAX: i32 = 8 << 20;
@@ -72,6 +75,8 @@ pub struct Select {
     rejections: Vec<Rejection>,
     /// A line for each topic in which it stops at an open transaction.
     held_back: Vec<String>,
+    /// Whether its sources had shown each of its names before it began.
+    are_names_known: bool,
     read: u64,
     inbox: Inbox,
     contexts: ContextWatch,
@@ -117,26 +122,20 @@ impl Select {
         state_bytes_max: usize,
     ) -> Result<Select> {
         let plan = streambus_sql::compile_once(text, now_ms())?;
-        if plan.sink().is_some() {
-            return Err(RefusalKind::Invalid.because(
-                "INSERT INTO keeps running, so it needs a name: use `streambus query create NAME --sql TEXT`",
-            ));
-        }
+        let topics = readable_sources(client, &plan).await?;
+        let evidence = Box::pin(names::check(client, &plan, NameSurvey::new(&plan))).await?;
         let (mut counts, mut open) = (Vec::new(), BTreeMap::new());
-        let mut held_back = Vec::new();
-        for name in plan.topics() {
-            check_read(client, name).await?;
-            let topic = existing_topic(client, name).await?;
-            counts.push((name, partition_count(&topic)));
+        let (mut held_back, deadline) = (Vec::new(), Instant::now() + COMMITS_WITHIN);
+        for topic in &topics {
+            counts.push((&*topic.name, partition_count(topic)));
             let committed = Isolation::ReadCommitted;
-            let firsts = offsets_of(client, &topic, OffsetSpec::Earliest, committed).await?;
-            let (ends, held) = committed_ends(client, &topic).await?;
-            if held > 0 && extent == Extent::Stored {
-                held_back.push(format!(
-                    "an open transaction holds back up to {held} records of {name}"
-                ));
-            }
-            for (place, partition) in partitions_of(&topic).enumerate() {
+            let ends = if extent == Extent::Stored && plan.described_topic().is_none() {
+                Box::pin(settled_ends(client, topic, deadline, &mut held_back)).await?
+            } else {
+                offsets_of(client, topic, OffsetSpec::Latest, committed).await?
+            };
+            let firsts = offsets_of(client, topic, OffsetSpec::Earliest, committed).await?;
+            for (place, partition) in partitions_of(topic).enumerate() {
                 let (first, end) = (Offset(firsts[place]), Offset(ends[place]));
                 let range = match extent {
                     Extent::Stored if first >= end => continue,
@@ -160,6 +159,7 @@ impl Select {
             output: Output::default(),
             rejections: Vec::new(),
             held_back,
+            are_names_known: matches!(evidence, NameEvidence::Whole),
             read: 0,
             inbox: Inbox::default(),
             contexts: ContextWatch::default(),
@@ -253,11 +253,31 @@ impl Select {
         self.plan.explain(&self.engine.statuses())
     }
 
-    /// A line for each absent field, for skipped tombstones, and for what open transactions hide.
+    /// Whether the result lacks input: a record gave no row, a transaction hides some, or no record
+    /// has had a field.
+    pub fn is_partial(&self) -> bool {
+        !self.rejections.is_empty() || !self.gaps().is_empty()
+    }
+
+    /// A line for what open transactions hide, and for each name that has turned out to be absent.
+    fn gaps(&self) -> Vec<String> {
+        // A `LIMIT` that is reached before the end needs no later record.
+        let needs_all = !self.engine.is_done() || matches!(self.next, NextMove::End);
+        let mut lines = Vec::new();
+        if needs_all {
+            lines.clone_from(&self.held_back);
+        }
+        if !self.are_names_known {
+            lines.extend(self.plan.absent_names(&self.engine.statuses()));
+        }
+        lines
+    }
+
+    /// A line for each absent field, for what open transactions hide, and for skipped tombstones.
     pub fn warnings(&self) -> Vec<String> {
         [
-            self.plan.warnings(&self.engine.statuses()),
-            self.held_back.clone(),
+            self.gaps(),
+            self.plan.tombstone_notes(&self.engine.statuses()),
         ]
         .concat()
     }
@@ -290,6 +310,8 @@ impl Select {
     pub(crate) fn consumer<'c>(&self, reader: &'c mut AsyncClient) -> AsyncConsumer<'c> {
         let mut consumer = reader.consumer(ConsumerConfig {
             isolation: Isolation::ReadCommitted,
+            // Retention may overtake a slow query, whose result would then lack records.
+            reset: Reset::Fail,
             ..ConsumerConfig::default()
         });
         for (partition, (next, _)) in &self.open {
@@ -321,7 +343,7 @@ impl Select {
             if !self.inbox.is_empty() && self.contexts.has_changed(asker).await {
                 self.engine.forget_schemas();
             }
-            Box::pin(self.confirm_quiet(asker, consumer.at_end())).await;
+            Box::pin(self.confirm_quiet(asker)).await;
         }
         let (began, now) = (Instant::now(), now_ms());
         while !self.has_ended() && !self.needs_input() && self.output.bytes() < OUTPUT_BYTES_MAX {
@@ -341,16 +363,15 @@ impl Select {
 
     /// Leaders answer at different times. A partition that was quiet may have got a record before
     /// those that another leader has sent, and must not count as idle then. Nor must one whose
-    /// fetches are empty because its leader waits for a download.
-    async fn confirm_quiet(&mut self, client: &mut AsyncClient, is_at_end: bool) {
+    /// fetches are empty because its leader waits for a download, or because a transaction is open.
+    async fn confirm_quiet(&mut self, client: &mut AsyncClient) {
         if let NextMove::Flush(quiet) = &mut self.next
             && !quiet.is_empty()
-            && !(self.inbox.is_empty() && is_at_end)
-            && (0..self.plan.stages().len()).any(|stage| self.plan.is_paced(stage))
+            && (0..self.plan.stages().len()).any(|stage| self.plan.reads_time(stage))
         {
             let asked: Vec<_> = quiet.iter().cloned().collect();
             let ends = client
-                .end_offsets(&asked, Isolation::ReadCommitted)
+                .end_offsets(&asked, Isolation::ReadUncommitted)
                 .await
                 .partial()
                 .0;
@@ -397,7 +418,7 @@ impl Select {
             ..FetchBounds::default()
         });
         let mut again = HashMap::new();
-        Box::pin(consumer.poll(&mut |partition, _, record| {
+        let polled = Box::pin(consumer.poll(&mut |partition, _, record| {
             let end = self.open.get(partition).and_then(|(_, end)| *end);
             if end.is_some_and(|end| record.offset >= end) {
                 return;
@@ -408,15 +429,8 @@ impl Select {
                 again.entry(partition.clone()).or_insert(record.offset);
             }
         }))
-        .await?;
-        if let Some(truncation) = consumer
-            .take_truncations()
-            .pop()
-            .filter(|_| self.plan.is_stateful())
-        {
-            let why = format!("{truncation}, and the result counts them; run the statement again");
-            return Err(RefusalKind::Conflict.because(why));
-        }
+        .await;
+        self.check_poll(consumer, polled)?;
         let quiet = self.open.iter().filter(|(partition, (next, _))| {
             consumer.position(partition).is_none_or(|now| now == *next)
         });
@@ -448,6 +462,32 @@ impl Select {
         Ok(())
     }
 
+    /// After a cut of its input, only a query without state goes on.
+    fn check_poll(
+        &self,
+        consumer: &mut AsyncConsumer<'_>,
+        polled: Result<u64, ClientError>,
+    ) -> Result<()> {
+        let cuts = consumer.take_truncations();
+        for cut in &cuts {
+            if self.plan.is_stateful() {
+                let why = format!("{cut}, and the result counts them; run the statement again");
+                return Err(RefusalKind::Conflict.because(why));
+            }
+            consumer.assign(cut.partition.clone(), Start::Offset(cut.offsets.start));
+        }
+        match polled {
+            Err(ClientError::Consume(ConsumeError::OutOfRange(_))) if !cuts.is_empty() => Ok(()),
+            Err(ClientError::Consume(ConsumeError::OutOfRange(Offset(offset)))) => {
+                Err(RefusalKind::Conflict.because(format!(
+                    "records from offset {offset} on were deleted before the query read them; run \
+                     the statement again"
+                )))
+            }
+            other => Ok(other.map(drop)?),
+        }
+    }
+
     fn take_rows(&mut self) -> Vec<String> {
         let mut rows = Vec::new();
         for emitted in self.output.iter() {
@@ -464,9 +504,28 @@ impl Select {
     }
 }
 
-/// Also counts the records that open transactions hold back.
-async fn committed_ends(client: &mut AsyncClient, topic: &Topic) -> Result<(Vec<i64>, i64)> {
-    // In this order, records that arrive in between do not count as held back.
+async fn readable_sources(client: &mut AsyncClient, plan: &Plan) -> Result<Vec<Topic>> {
+    if plan.sink().is_some() {
+        return Err(RefusalKind::Invalid.because(
+            "INSERT INTO keeps running, so it needs a name: use `streambus query create NAME --sql TEXT`",
+        ));
+    }
+    let mut topics = Vec::new();
+    for name in plan.topics() {
+        check_read(client, name).await?;
+        topics.push(existing_topic(client, name).await?);
+    }
+    Ok(topics)
+}
+
+/// The committed ends, once they have passed all records that the topic has now. If a transaction
+/// is still open at the deadline, `held_back` gets a line.
+async fn settled_ends(
+    client: &mut AsyncClient,
+    topic: &Topic,
+    deadline: Instant,
+    held_back: &mut Vec<String>,
+) -> Result<Vec<i64>> {
     let written = offsets_of(
         client,
         topic,
@@ -474,13 +533,24 @@ async fn committed_ends(client: &mut AsyncClient, topic: &Topic) -> Result<(Vec<
         Isolation::ReadUncommitted,
     )
     .await?;
-    let ends = offsets_of(client, topic, OffsetSpec::Latest, Isolation::ReadCommitted).await?;
-    let held = written
-        .iter()
-        .zip(&ends)
-        .map(|(end, stable)| (end - stable).max(0))
-        .sum();
-    Ok((ends, held))
+    loop {
+        let ends = offsets_of(client, topic, OffsetSpec::Latest, Isolation::ReadCommitted).await?;
+        let pairs = written.iter().zip(&ends);
+        match pairs
+            .map(|(end, stable)| (end - stable).max(0))
+            .sum::<i64>()
+        {
+            0 => return Ok(ends),
+            held if Instant::now() >= deadline => {
+                held_back.push(format!(
+                    "an open transaction holds back up to {held} records of {}",
+                    topic.name
+                ));
+                return Ok(ends);
+            }
+            _ => client.sleep(Duration::from_millis(20)).await,
+        }
+    }
 }
 
 /// A view of the cluster leaves out a topic that is denied, like one that does not exist.

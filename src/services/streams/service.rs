@@ -33,7 +33,7 @@ use crate::owner::Owner;
 use crate::reports::WorkerReport;
 use crate::rights::Visitor;
 use crate::schemas::{RegistryGet, TopicSchemas};
-use crate::{changes, create, describe, duties, orphans, reports};
+use crate::{changes, create, describe, duties, orphans, reports, stopping};
 
 /// The most calls that wait. Each holds a megabyte at most.
 const WAITING_MAX: usize = 256;
@@ -185,6 +185,11 @@ impl Service {
         Connector::in_process(&self.entry, owner.caller())
     }
 
+    /// Acts as the service within a tenant, so that no ACL applies.
+    pub(crate) fn itself_within(&self, tenant: Option<&str>) -> Connector {
+        Connector::in_process(&self.entry, Caller::service("queries", tenant))
+    }
+
     /// A setting of a user's topic. The user needs no right to see it.
     pub(crate) async fn topic_setting(
         &self,
@@ -239,6 +244,7 @@ Err(_) => Err(RefusalKind::Unavailable.because(
             && !matches!(
                 call,
                 ServiceCall::Report(_)
+                    | ServiceCall::IsPaused { .. }
                     | ServiceCall::Schema { .. }
                     | ServiceCall::Subject { .. }
                     | ServiceCall::Versions { .. }
@@ -255,6 +261,9 @@ Err(_) => Err(RefusalKind::Unavailable.because(
                     .flatten()
                     .filter(|one| one.owner.is(&who) && !one.is_held());
                 Ok(owned.map(|query| json!(**query)).collect())
+            }
+            ServiceCall::IsPaused { name, id } => {
+                as_json(stopping::is_paused(self, &who, &name, &id).await)
             }
             ServiceCall::Report(report) => {
                 self.admit_report(&who, body.len())?;
@@ -331,7 +340,10 @@ Err(_) => Err(RefusalKind::Unavailable.because(
                 let schemas = TopicSchemas::of(self, visitor, &topic).await?;
                 as_json(Box::pin(schemas.versions(known)).await)
             }
-            ServiceCall::Owned | ServiceCall::Report(_) | ServiceCall::Halt { .. } => {
+            ServiceCall::Owned
+            | ServiceCall::IsPaused { .. }
+            | ServiceCall::Report(_)
+            | ServiceCall::Halt { .. } => {
                 unreachable!("these need no client")
             }
         }

@@ -4,6 +4,7 @@
 //! error it forgets everything and does the same again, so only what was committed counts. Each
 //! task has a consumer of its own, so a quiet partition delays no other.
 
+mod first_records;
 mod pace;
 mod position;
 mod rejections;
@@ -28,11 +29,12 @@ use crate::error::{RefusalKind, Result};
 use crate::outlets::Outlets;
 use crate::reports::{TaskPhase, Totals};
 use crate::runner::QueryRun;
+use crate::stopping::may_run;
 use crate::upstream::SharedSurveyor;
 use running::RunningTask;
 
 /// Readers of the sink wait this long for a dead task that nobody takes over.
-const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a task that must stop may take to end its transaction.
 const STOP_WITHIN: Duration = Duration::from_secs(3);
 /// The pause after an error doubles from the first to the second.
@@ -178,6 +180,10 @@ async fn find_position(
 ) -> Result<Checkpoint> {
     let TopicPartition { topic, index } = &spec.input;
     let (board, _turn) = (&spec.run.board, spec.run.restoring.acquire().await);
+    if !may_run(client, &spec.run.query).await? {
+        // The worker stops the task when it hears of the pause, or of a later change.
+        std::future::pending::<()>().await;
+    }
     // The worker's limit of state holds during a restore, too.
     let check_size = |bytes| {
         board.post(spec.number, |task| task.status.state_bytes = bytes as u64);

@@ -4,7 +4,7 @@ use sqlparser::ast::{self, BinaryOperator, Expr as Ast, Ident};
 use sqlparser::tokenizer::Location;
 
 use super::relation::{self, Relation, Unresolved, member};
-use super::{FLINK, Planned, refuse, require_typed};
+use super::{FLINK, Planned, refuse, refuse_other_case, require_typed};
 use crate::TEXT_BYTES_MAX;
 use crate::expr::{Comparison, Expr, Op};
 use crate::functions::Function;
@@ -44,6 +44,8 @@ pub(super) struct Binder<'a> {
     pub(super) aliases: Aliases,
     /// The names that the select list reads.
     read: Vec<String>,
+    /// The same, and those that follow a table.
+    spelled: Vec<String>,
     pub(super) allows_aggregates: bool,
     /// What orders rows that are otherwise equal.
     pub(super) ties: Vec<Expr>,
@@ -72,6 +74,7 @@ impl<'a> Binder<'a> {
             select_list: Vec::new(),
             aliases: Aliases::Hidden,
             read: Vec::new(),
+            spelled: Vec::new(),
             allows_aggregates: false,
             ties: Vec::new(),
             named_windows: &[],
@@ -331,13 +334,18 @@ impl<'a> Binder<'a> {
             &names[usize::from(table.is_some())],
             &names[1 + usize::from(table.is_some())..],
         );
+        let is_quoted = name.quote_style.is_some();
         let found = match table {
-            Some(table) => relation::resolve(std::slice::from_ref(table), &name.value),
-            None => self.unqualified(&name.value),
+            Some(table) => relation::resolve(std::slice::from_ref(table), &name.value, is_quoted),
+            None => self.unqualified(&name.value, is_quoted),
         };
+        if self.select_list.is_empty() {
+            self.spelled.push(name.value.clone());
+        }
         let (at, shown) = (name.span.start, brief(&name.value));
         let expr = match found {
             Ok(expr) => expr,
+            Err(Unresolved::OtherCase(rival)) => return refuse_other_case(at, &name.value, &rival),
             Err(Unresolved::Ambiguous) => {
                 return refuse(
                     at,
@@ -369,19 +377,52 @@ impl<'a> Binder<'a> {
             .fold(expr, |expr, name| member(expr, &name.value)))
     }
 
-    fn unqualified(&mut self, name: &str) -> Result<Expr, Unresolved> {
-        let tables = &self.relation.tables;
-        let shared = relation::find(&self.relation.shared, name);
+    /// Whether a name means a field, although an alias differs from it only in case.
+    fn passes_alias(&self, name: &str, is_quoted: bool) -> bool {
+        if !edition::is_strict()
+            || relation::is_window_bound(name)
+            || self.select_list.iter().any(|it| it.is_called(name))
+        {
+            return false;
+        }
+        let mut columns = self.relation.tables.iter().flat_map(|it| &it.columns);
+        let has_star = relation::has_star(columns.clone());
+        let is_column = columns.any(|it| it.is_called(name));
+        let is_other = |it: &String| it != name && it.eq_ignore_ascii_case(name);
+        if is_quoted || self.spelled.iter().any(is_other) {
+            is_column || has_star
+        } else {
+            is_column && self.spelled.iter().all(|it| it != name)
+        }
+    }
+
+    /// A column of `USING`, or a bound of the window of a join.
+    fn shared(&self, name: &str) -> Option<&Expr> {
+        let (shared, tables) = (&self.relation.shared, &self.relation.tables);
+        let columns = shared
+            .iter()
+            .chain(tables.iter().flat_map(|it| &it.columns));
+        relation::find(shared, name).filter(|_| {
+            shared.iter().any(|it| it.is_called(name)) || relation::rival(columns, name).is_none()
+        })
+    }
+
+    fn unqualified(&mut self, name: &str, is_quoted: bool) -> Result<Expr, Unresolved> {
+        let (tables, shared) = (&self.relation.tables, self.shared(name));
         let field = shared
             .cloned()
-            .map_or_else(|| relation::resolve(tables, name), Ok);
+            .map_or_else(|| relation::resolve(tables, name, is_quoted), Ok);
+        let is_alias = edition::is_strict() && self.select_list.iter().any(|it| it.is_called(name));
+        let is_read = |read: &String| read == name || !is_alias && read.eq_ignore_ascii_case(name);
         let is_field = shared.is_some()
             || relation::declared(tables, name).is_ok()
-            || self.read.iter().any(|read| read.eq_ignore_ascii_case(name));
+            || self.read.iter().any(is_read);
         if self.select_list.is_empty() {
             self.read.push(name.to_owned());
         }
-        match (relation::find(&self.select_list, name), self.aliases, field) {
+        let alias = relation::find(&self.select_list, name);
+        let alias = alias.filter(|_| !self.passes_alias(name, is_quoted));
+        match (alias, self.aliases, field) {
             (None, _, field) | (_, Aliases::Hidden, field) => field,
             (Some(alias), Aliases::First, _) => Ok(alias.clone()),
             (_, _, field) if is_field => field,

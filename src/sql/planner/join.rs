@@ -5,7 +5,7 @@ use sqlparser::tokenizer::Location;
 
 use super::bind::{Binder, compare};
 use super::relation::{Relation, Window, conjuncts, named, of_side, resolve, upstream};
-use super::{FLINK, Planned, Planner, refuse, topic_name};
+use super::{FLINK, Planned, Planner, is_quoted, refuse, topic_name};
 use crate::expr::{Comparison, Expr, Op};
 use crate::plan::{Join, Operator, Timing};
 use crate::values::arithmetic::Arithmetic;
@@ -39,19 +39,7 @@ impl Planner {
         join: &ast::Join,
         at: Location,
     ) -> Planned<Relation> {
-        let (constraint, is_outer) = match &join.join_operator {
-            JoinOperator::Join(on) | JoinOperator::Inner(on) => (on, false),
-            JoinOperator::Left(on) | JoinOperator::LeftOuter(on) => (on, true),
-            _ => {
-                return refuse(
-                    at,
-                    format!(
-                        "only JOIN and LEFT JOIN are supported; swap the sides of a \
-                         RIGHT JOIN, or {FLINK}"
-                    ),
-                );
-            }
-        };
+        let (constraint, is_outer) = constraint_of(join, at)?;
         let sides = [left, right];
         let mut joined = combine(&sides, at)?;
         let mut conditions = self.conditions(&mut joined, constraint, at)?;
@@ -71,7 +59,12 @@ impl Planner {
             window,
         } = alignment;
         let is_by_window = window.is_some() && !join.global;
+        let mut ties = [Vec::new(), Vec::new()];
+        if join.global && edition::is_strict() {
+            ties[1] = self.tie_breakers(sides[1].stage);
+        }
         let spec = Join {
+            ties: ties[1].len(),
             bounds,
             is_by_window,
             is_outer,
@@ -89,15 +82,19 @@ impl Planner {
             .enumerate()
         {
             let keys = keys.iter().map(|pair| pair[side].clone()).collect();
-            self.connect(sides[side].stage, keys, Vec::new(), timing, at)?;
+            self.connect(
+                sides[side].stage,
+                keys,
+                std::mem::take(&mut ties[side]),
+                timing,
+                at,
+            )?;
         }
         if let Some(window) = window.as_ref().filter(|_| is_by_window) {
-            joined
-                .shared
-                .push(named("window_start", window.starts[0].clone()));
-            joined
-                .shared
-                .push(named("window_end", window.ends[0].clone()));
+            joined.shared.extend([
+                named("window_start", window.starts[0].clone()),
+                named("window_end", window.ends[0].clone()),
+            ]);
         }
         Ok(Relation {
             times,
@@ -120,8 +117,10 @@ impl Planner {
                 let (left, right) = joined.tables.split_at(joined.tables.len() - 1);
                 let mut conditions = Vec::new();
                 for name in names {
+                    let is_quoted = is_quoted(name);
                     let (name, at) = topic_name(name)?;
-                    let (Ok(one), Ok(two)) = (resolve(left, &name), resolve(right, &name)) else {
+                    let [Ok(one), Ok(two)] = [left, right].map(|it| resolve(it, &name, is_quoted))
+                    else {
                         return refuse(
                             at,
                             format!(
@@ -275,6 +274,20 @@ impl Planner {
             times: followers,
             window: None,
         })
+    }
+}
+
+/// Also returns whether a left row without a match comes out.
+fn constraint_of(join: &ast::Join, at: Location) -> Planned<(&JoinConstraint, bool)> {
+    match &join.join_operator {
+        JoinOperator::Join(on) | JoinOperator::Inner(on) => Ok((on, false)),
+        JoinOperator::Left(on) | JoinOperator::LeftOuter(on) => Ok((on, true)),
+        _ => refuse(
+            at,
+            format!(
+                "only JOIN and LEFT JOIN are supported; swap the sides of a RIGHT JOIN, or {FLINK}"
+            ),
+        ),
     }
 }
 

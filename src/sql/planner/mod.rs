@@ -18,6 +18,8 @@ mod passage;
 mod relation;
 mod select;
 mod sequence;
+mod spelling;
+mod ties;
 mod union;
 mod unnest;
 
@@ -40,6 +42,7 @@ use crate::plan::{
     Column, Compiled, Exit, Grouping, Label, Operator, Options, PLAN_VERSION, Paging, Plan,
     Shuffle, Sink, Stage, Timing,
 };
+use crate::values::compare::Direction;
 use crate::values::{brief, edition};
 
 type Planned<T> = Result<T, SqlError>;
@@ -106,11 +109,22 @@ fn plan(text: &str, version: u32, now_ms: i64) -> Planned<Plan> {
     if edition::is_faithful() && planner.is_stored {
         planner.pass_parts(relation.stage, &mut sink);
     }
+    if edition::is_strict() && !sink.order.is_empty() {
+        sink.order.extend(planner.tie_breakers(relation.stage));
+        planner
+            .paging
+            .order
+            .resize(sink.order.len(), Direction::default());
+    }
     planner.stages[relation.stage].exit = Exit::Sink(sink);
     check_options(&planner, &statement)?;
     lower::lower(&mut planner.stages);
     if edition::is_typed() {
         collate::collate(&mut planner.stages, &mut planner.paging);
+    }
+    let fields = spelling::fields(&mut planner.stages);
+    if edition::is_strict() {
+        spelling::keep_apart(&mut planner.stages, &fields, statement.quoted);
     }
     if statement.describes.is_some() {
         planner.paging = Paging::default();
@@ -126,6 +140,7 @@ fn plan(text: &str, version: u32, now_ms: i64) -> Planned<Plan> {
         options: planner.options,
         paging: planner.paging,
         masks: planner.masks,
+        fields,
         result_times,
         describes: statement.describes,
     })))
@@ -215,6 +230,23 @@ fn require_typed(at: Location, what: &str) -> Planned<()> {
     )
 }
 
+fn is_quoted(name: &ast::ObjectName) -> bool {
+    let mut parts = name.0.iter().filter_map(ast::ObjectNamePart::as_ident);
+    parts.any(|it| it.quote_style.is_some())
+}
+
+/// Refuses a name that has a [`relation::rival`].
+fn refuse_other_case<T>(at: Location, name: &str, rival: &str) -> Planned<T> {
+    let (name, rival) = (brief(name), brief(rival));
+    refuse(
+        at,
+        format!(
+            "{name} may mean {rival}, or another field that differs from it in case; write \
+             {rival}, or for the other field {name:?} in double quotes"
+        ),
+    )
+}
+
 /// A topic and where the text names it. Dots belong to the name.
 fn topic_name(name: &ast::ObjectName) -> Planned<(String, Location)> {
     let parts: Vec<_> = name
@@ -264,15 +296,7 @@ impl Planner {
                 ),
             );
         }
-        self.stages.push(Stage {
-            operator,
-            inputs: Vec::new(),
-            leaves: Vec::new(),
-            windows: None,
-            unnests: Vec::new(),
-            filters: Vec::new(),
-            exit: Exit::Sink(Sink::default()),
-        });
+        self.stages.push(Stage::new(operator));
         Ok(self.stages.len() - 1)
     }
 
@@ -318,20 +342,6 @@ impl Planner {
             timing,
         });
         Ok(())
-    }
-
-    /// What orders the rows of a stage that are otherwise equal, however its tasks interleave.
-    fn tie_breakers(&self, stage: usize) -> Vec<Expr> {
-        let place = self.stages[stage]
-            .topic()
-            .map(|_| [Leaf::Partition, Leaf::Offset]);
-        let items = (0..self.stages[stage].unnests.len()).map(Leaf::Ordinal);
-        place
-            .into_iter()
-            .flatten()
-            .chain(items)
-            .map(Expr::Leaf)
-            .collect()
     }
 
     /// Makes `time` the event time of a relation's rows.

@@ -1,6 +1,7 @@
 //! From text to a syntax tree. `INSERT INTO`, `WITH (...)` and `ASOF` are handled as tokens.
 
 use std::any::TypeId;
+use std::collections::BTreeSet;
 
 use sqlparser::ast::{Ident, Query};
 use sqlparser::dialect::{Dialect, DuckDbDialect, Precedence};
@@ -68,6 +69,8 @@ pub(super) struct Statement {
     pub(super) options: Options,
     pub(super) options_at: Location,
     pub(super) describes: Option<DescribeTarget>,
+    /// The names that stand in double quotes, unless as an alias.
+    pub(super) quoted: BTreeSet<String>,
 }
 
 pub(super) fn parse(text: &str) -> Planned<Statement> {
@@ -77,6 +80,7 @@ pub(super) fn parse(text: &str) -> Planned<Statement> {
     refuse_other_statements(&tokens)?;
     let (options, options_at) = take_options(&mut tokens)?;
     rewrite(&mut tokens)?;
+    let quoted = quoted_names(&tokens);
     let parser = Parser::new(&Syntax).with_recursion_limit(NESTING_MAX);
     let parser = &mut parser.with_tokens_with_locations(tokens);
     let failed = |error, parser: &Parser<'_>| syntax_error(&error, parser, end);
@@ -135,7 +139,18 @@ pub(super) fn parse(text: &str) -> Planned<Statement> {
         options,
         options_at,
         describes,
+        quoted,
     })
+}
+
+fn quoted_names(tokens: &[TokenWithSpan]) -> BTreeSet<String> {
+    let name = |pair: &[TokenWithSpan]| match &pair[1].token {
+        Token::Word(word) if word.quote_style.is_some() && keyword(&pair[0]) != Keyword::AS => {
+            Some(word.value.clone())
+        }
+        _ => None,
+    };
+    tokens.windows(2).filter_map(name).collect()
 }
 
 fn tokenize(text: &str) -> Planned<Vec<TokenWithSpan>> {
@@ -319,7 +334,7 @@ fn take_options(tokens: &mut Vec<TokenWithSpan>) -> Planned<(Options, Location)>
                 [first, ..] => {
                     return refuse(
                         first.span.start,
-                        "write an option as lateness = '5 seconds'",
+                        "write an option as lateness = '5 seconds', or optional_fields = 'a, b'",
                     );
                 }
             }
@@ -383,13 +398,19 @@ fn set_option(options: &mut Options, name: &TokenWithSpan, value: &[TokenWithSpa
             options.event_time = Some(text);
             return Ok(());
         }
+        "optional_fields" => {
+            let names = text.split(',').map(|it| it.trim().to_owned());
+            options.optional_fields.extend(names);
+            return Ok(());
+        }
         _ => {
             let name = brief(&name);
             return refuse(
                 at,
                 format!(
                     "there is no option {name:?}; choose from lateness, \
-                     idle_timeout, close_after, ahead_max, expiry, event_time and key_format"
+                     idle_timeout, close_after, ahead_max, expiry, event_time, key_format and \
+                     optional_fields"
                 ),
             );
         }

@@ -2,6 +2,7 @@
 
 use crate::expr::{Expr, Leaf, Op};
 use crate::plan::{Column, Label};
+use crate::values::edition;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Table {
@@ -38,6 +39,8 @@ pub(super) struct Relation {
 pub(super) enum Unresolved {
     Missing,
     Ambiguous,
+    /// As [`rival`] finds it.
+    OtherCase(String),
 }
 
 pub(super) fn named(name: &str, expr: Expr) -> Column {
@@ -56,6 +59,39 @@ pub(super) fn find<'a>(columns: &'a [Column], name: &str) -> Option<&'a Expr> {
     };
     let found = by(&|own| own == name).or_else(|| by(&|own| own.eq_ignore_ascii_case(name)));
     found.map(|column| &column.expr)
+}
+
+pub(super) fn has_star<'a>(mut columns: impl Iterator<Item = &'a Column>) -> bool {
+    columns.any(|it| matches!(it.label, Label::Star(_)))
+}
+
+/// No field of a record counts beside these, whatever their case.
+pub(super) fn is_window_bound(name: &str) -> bool {
+    ["window_start", "window_end"]
+        .iter()
+        .any(|it| it.eq_ignore_ascii_case(name))
+}
+
+/// A name among the columns that differs from `name` only in case, while `name` may also mean
+/// something else: a field of a `*`, or a third spelling.
+pub(super) fn rival<'a>(
+    columns: impl Iterator<Item = &'a Column> + Clone,
+    name: &str,
+) -> Option<&'a str> {
+    if !edition::is_strict() || is_window_bound(name) {
+        return None;
+    }
+    let names = columns.clone().flat_map(|it| match &it.label {
+        Label::Name(own) => std::slice::from_ref(own),
+        Label::Star(except) => except,
+        Label::Order => &[],
+    });
+    let mut alike = names.filter(|own| own.eq_ignore_ascii_case(name));
+    if alike.clone().any(|own| own == name) {
+        return None;
+    }
+    let first = alike.next()?;
+    (has_star(columns) || alike.any(|own| own != first)).then_some(first)
 }
 
 /// A member of an object. It is taken early, so that only it is decoded and shuffled.
@@ -118,15 +154,18 @@ pub(super) fn declared(tables: &[Table], name: &str) -> Result<Expr, Unresolved>
 }
 
 /// A known column, or else a field of the only record that may have it.
-pub(super) fn resolve(tables: &[Table], name: &str) -> Result<Expr, Unresolved> {
-    let Err(Unresolved::Missing) = declared(tables, name) else {
-        return declared(tables, name);
-    };
+pub(super) fn resolve(tables: &[Table], name: &str, is_quoted: bool) -> Result<Expr, Unresolved> {
     let columns = tables.iter().flat_map(|table| &table.columns);
+    let rival = rival(columns.clone(), name);
+    match (rival, declared(tables, name)) {
+        (Some(_), _) if is_quoted => {}
+        (Some(rival), _) => return Err(Unresolved::OtherCase(rival.to_owned())),
+        (None, Err(Unresolved::Missing)) => {}
+        (None, found) => return found,
+    }
+    let hides = |one: &String| rival.is_none() && one.eq_ignore_ascii_case(name);
     only(columns.filter_map(|column| match &column.label {
-        Label::Star(except) if !except.iter().any(|one| one.eq_ignore_ascii_case(name)) => {
-            Some(member(column.expr.clone(), name))
-        }
+        Label::Star(except) if !except.iter().any(hides) => Some(member(column.expr.clone(), name)),
         _ => None,
     }))
 }

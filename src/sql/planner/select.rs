@@ -6,8 +6,8 @@ use sqlparser::tokenizer::Location;
 use super::bind::{Aliases, Binder, locate};
 use super::group::{Deduplication, Selection};
 use super::over::has_analytic;
-use super::relation::{Relation, Table, conjuncts, find, named, of_side};
-use super::{FLINK, Planned, Planner, parse, refuse, topic_name};
+use super::relation::{Relation, Table, conjuncts, find, named, of_side, rival};
+use super::{FLINK, Planned, Planner, is_quoted, parse, refuse, refuse_other_case, topic_name};
 use crate::expr::{Expr, Leaf};
 use crate::plan::{Column, Keep, Label, Operator};
 use crate::values::compare::Direction;
@@ -418,33 +418,19 @@ impl Binder<'_> {
         if columns.is_empty() {
             return refuse(self.at, "* needs a table of FROM; name one, or its alias");
         }
-        let excluded = match &options.opt_exclude {
-            None => &[][..],
-            Some(ast::ExcludeSelectItem::Single(name)) => std::slice::from_ref(name),
-            Some(ast::ExcludeSelectItem::Multiple(names)) => names,
-        };
-        let mut except = Vec::new();
-        for name in excluded {
-            let (text, at) = topic_name(name)?;
-            if name.0.len() > 1 {
-                return refuse(
-                    at,
-                    "EXCLUDE takes plain names; to drop a nested field, build its \
-                     object again with {'name': value}",
-                );
-            }
-            except.push(text);
-        }
-        let replaced = options
-            .opt_replace
-            .iter()
-            .flat_map(|replace| &replace.items);
-        except.extend(replaced.clone().map(|item| item.column_name.value.clone()));
+        let except = hidden_names(options, &columns)?;
         self.check_masks(&columns, &except)?;
+        // Such a name means its own column, or a field of `*`.
+        let is_exact = |one: &str| {
+            edition::is_strict() && columns.iter().any(|it| it.is_called(one))
+                || rival(columns.iter(), one).is_some()
+        };
+        let hides =
+            |one: &str, name: &str| one == name || one.eq_ignore_ascii_case(name) && !is_exact(one);
         for column in &columns {
             let expr = self.copy(&column.expr)?;
             match &column.label {
-                Label::Name(name) if except.iter().any(|one| one.eq_ignore_ascii_case(name)) => {}
+                Label::Name(name) if except.iter().any(|one| hides(one, name)) => {}
                 Label::Name(name) => push_unique(out, name, expr),
                 Label::Star(own) => {
                     let label = Label::Star([&own[..], &except[..]].concat());
@@ -453,7 +439,11 @@ impl Binder<'_> {
                 Label::Order => {}
             }
         }
-        for item in replaced {
+        for item in options
+            .opt_replace
+            .iter()
+            .flat_map(|replace| &replace.items)
+        {
             push_unique(out, &item.column_name.value, self.bind(&item.expr)?);
         }
         Ok(())
@@ -464,7 +454,9 @@ impl Binder<'_> {
         let stars = columns
             .iter()
             .filter(|it| matches!(it.label, Label::Star(_)));
-        for name in names.iter().filter(|it| find(columns, it).is_none()) {
+        let is_field =
+            |it: &&String| find(columns, it).is_none() || rival(columns.iter(), it).is_some();
+        for name in names.iter().filter(is_field) {
             let objects: Vec<_> = stars.clone().take(MASKED_STARS_MAX + 1).collect();
             if objects.is_empty() && edition::is_faithful() {
                 return refuse(
@@ -580,6 +572,48 @@ impl Binder<'_> {
     }
 }
 
+/// The names in `EXCLUDE` and `REPLACE` of a `*` with these columns.
+fn hidden_names(
+    options: &ast::WildcardAdditionalOptions,
+    columns: &[Column],
+) -> Planned<Vec<String>> {
+    let excluded = match &options.opt_exclude {
+        None => &[][..],
+        Some(ast::ExcludeSelectItem::Single(name)) => std::slice::from_ref(name),
+        Some(ast::ExcludeSelectItem::Multiple(names)) => names,
+    };
+    let mut names = Vec::new();
+    for name in excluded {
+        let (text, at) = topic_name(name)?;
+        if name.0.len() > 1 {
+            return refuse(
+                at,
+                "EXCLUDE takes plain names; to drop a nested field, build its \
+                 object again with {'name': value}",
+            );
+        }
+        names.push((text, at, is_quoted(name)));
+    }
+    for item in options
+        .opt_replace
+        .iter()
+        .flat_map(|replace| &replace.items)
+    {
+        let name = &item.column_name;
+        names.push((
+            name.value.clone(),
+            name.span.start,
+            name.quote_style.is_some(),
+        ));
+    }
+    for (name, at, is_quoted) in &names {
+        if let Some(rival) = rival(columns.iter(), name).filter(|_| !is_quoted) {
+            return refuse_other_case(*at, name, rival);
+        }
+    }
+    Ok(names.into_iter().map(|it| it.0).collect())
+}
+
 fn check_clauses(select: &ast::Select, at: Location) -> Planned<()> {
     let has_other = select.top.is_some()
         || select.into.is_some()
@@ -644,7 +678,12 @@ fn default_name(ast: &Ast) -> String {
 fn push_unique(columns: &mut Vec<Column>, name: &str, expr: Expr) {
     let mut unique = name.to_owned();
     for suffix in 1..=columns.len() {
-        if find(columns, &unique).is_none() {
+        let is_taken = if edition::is_strict() {
+            columns.iter().any(|it| it.is_called(&unique))
+        } else {
+            find(columns, &unique).is_some()
+        };
+        if !is_taken {
             break;
         }
         unique = format!("{name}_{suffix}");

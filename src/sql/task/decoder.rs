@@ -6,12 +6,13 @@ use std::collections::HashMap;
 
 use streambus_proto::conditions::is_condition;
 use streambus_schemas::{
-    DataError, Datum, Format, Framed, KEY_HEADER, Named, Schema, SchemaId, Spelling, VALUE_HEADER,
+    DataError, Datum, DefaultField, Format, Framed, KEY_HEADER, Named, Schema, SchemaId, Spelling,
+    VALUE_HEADER,
 };
 
 use super::Record;
 use crate::Halt;
-use crate::expr::{Expr, Leaf, Op};
+use crate::expr::{Expr, Leaf};
 use crate::plan::{Exit, Operator, Plan, Stage};
 use crate::values::connect::TypedParts;
 use crate::values::nested::{self, Likeness};
@@ -79,6 +80,8 @@ enum KeyUse {
 struct FieldSlot {
     name: String,
     slot: usize,
+    /// Whether it matches no name in another case.
+    is_exact: bool,
     /// Whether a record has had it, or none needs to.
     was_seen: Cell<bool>,
     /// The best match in the current record.
@@ -126,6 +129,8 @@ pub(super) struct Contents<'a> {
     text: Option<Cow<'a, str>>,
     typed: Option<Datum<'a>>,
     typed_parts: Option<&'a TypedParts>,
+    /// As [`Schema::dropped_fields`].
+    dropped: &'a [DefaultField],
     /// As [`Leaf::MessageFamily`].
     family: Value<'a>,
 }
@@ -136,10 +141,11 @@ impl Decoder {
             let Leaf::Field(name) = leaf else {
                 return None;
             };
-            let is_optional = stage.filters.iter().any(|it| has_fallback(it, slot));
+            let is_optional = stage.has_fallback(slot) || plan.0.options.is_optional(&[], name);
             Some(FieldSlot {
                 name: name.clone(),
                 slot,
+                is_exact: plan.is_exact(name),
                 was_seen: is_optional.into(),
                 found: Likeness::None.into(),
             })
@@ -189,6 +195,7 @@ impl Decoder {
         self.fields.retain(|it| it.name == field);
         for field in &mut self.fields {
             name.clone_into(&mut field.name);
+            field.is_exact = false;
         }
     }
 
@@ -283,8 +290,9 @@ impl Decoder {
                             .iter()
                             .any(|it| it.name.eq_ignore_ascii_case(name))
                 };
-                contents.typed = Some(schema.read(&framed, &wanted)?)
+                contents.typed = Some(schema.read_with_defaults(&framed, &wanted)?)
                     .filter(|it| matches!(it, Datum::Record(_)));
+                contents.dropped = schema.dropped_fields();
             }
             if !self.message_leaves.is_empty()
                 && let Some(own) = schema.message_of(&framed)
@@ -373,6 +381,9 @@ impl Decoder {
             {
                 self.offer(name, synonyms, || value.into(), row);
             }
+            for field in contents.dropped {
+                self.offer(&field.name, &field.synonyms, || (&field.value).into(), row);
+            }
         } else if let Some(text) = contents.text.as_ref().filter(|_| self.reads_fields()) {
             let mut schema = None;
             let read = json::members(object(text), |name, value| {
@@ -458,7 +469,12 @@ impl Decoder {
         row: &mut [Value<'a>],
     ) {
         for field in &self.fields {
-            let likeness = Likeness::of(&field.name, name, synonyms.iter().map(String::as_bytes));
+            let synonyms = synonyms.iter().map(String::as_bytes);
+            let likeness = if field.is_exact {
+                Likeness::exactly(&field.name, name, synonyms)
+            } else {
+                Likeness::of(&field.name, name, synonyms)
+            };
             if likeness.beats(field.found.get()) {
                 row[field.slot] = value();
                 field.found.set(likeness);
@@ -479,13 +495,6 @@ impl Decoder {
 #[inline]
 fn utf8(data: &[u8]) -> Result<&str, Failure> {
     str::from_utf8(data).map_err(|_| "it is not UTF-8, and has no schema id".to_owned())
-}
-
-/// Whether something stands in for a missing field, as an alias does in `WHERE`.
-fn has_fallback(expr: &Expr, slot: usize) -> bool {
-    let children = expr.children();
-    (matches!(expr, Expr::Node(Op::Coalesce, _)) && children.first() == Some(&Expr::Slot(slot)))
-        || children.iter().any(|child| has_fallback(child, slot))
 }
 
 /// JSON never begins with the bytes of a schema id.

@@ -176,12 +176,12 @@ impl Emitter {
             return Ok(());
         }
         self.value.clear();
-        for (index, column) in shuffle
-            .columns
-            .iter()
-            .enumerate()
-            .filter(|_| !origin.is_deletion)
-        {
+        let columns = match target {
+            _ if !origin.is_deletion => &shuffle.columns[..],
+            Operator::Lookup(join) if shuffle.side == 1 => &shuffle.columns[..join.ties],
+            _ => &[],
+        };
+        for (index, column) in columns.iter().enumerate() {
             codec::put_value(&checked(target, index, column.eval(row)?)?, &mut self.value);
             check_row(self.key.len() + self.value.len())?;
         }

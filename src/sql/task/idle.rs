@@ -21,7 +21,8 @@ impl Task {
         self.clock.wants_ends()
     }
 
-    /// Supplies the committed end of each partition of each of [`Plan::topics`], as of now.
+    /// Supplies the end of each partition of each of [`Plan::topics`] as of now, behind the records
+    /// of open transactions.
     pub fn set_ends(&mut self, topics: &[(&str, Vec<i64>)]) {
         let of_side = |input: &usize| match self.plan.stages()[*input].topic() {
             Some(topic) => ends_of(topics, topic).to_vec(),

@@ -1,14 +1,15 @@
 //! Look-ups in a table as of event time.
 //!
 //! Each version of a key is stored by its time, until a later one hides it from all rows to come.
-//! Its value is whether it exists, and its columns. A row waits until the table has passed its
-//! time, or is idle.
+//! Its value is whether it exists, what breaks a tie, and its columns. A row waits until the table
+//! has passed its time, or is idle.
 
 use super::keyed::Keyed;
 use super::shuffle::Parcel;
 use super::store::{Key, NEVER, Shelf};
 use crate::plan::Join;
 use crate::values::codec::{Reader, ordered};
+use crate::values::compare::{Direction, order_rows};
 use crate::values::time::ExactTime;
 
 impl Keyed<'_> {
@@ -45,11 +46,18 @@ impl Keyed<'_> {
             ..
         } = parcel;
         let time = parcel.exact_time();
-        self.emitter.status.overtaken += u64::from(time.in_nanos() <= *self.answered);
         let (prefix, name) = (
             Shelf::Right.key(&[key]),
             self.timed_key(Shelf::Right, key, time, &[]),
         );
+        Reader(payload).after(join.ties)?;
+        if let Some(rival) = self.store.get(&name) {
+            let order = vec![Direction::default(); join.ties];
+            if order_rows(&order, payload, rival.value.get(1..)?).is_lt() {
+                return Some(());
+            }
+        }
+        self.emitter.status.overtaken += u64::from(time.in_nanos() <= *self.answered);
         // Rows see a version from this much after its time.
         let lag = -join.bounds.1;
         let before = self
@@ -82,7 +90,10 @@ impl Keyed<'_> {
             .unwrap_or_default();
         crate::work::begin_row(version.len());
         let mut reader = Reader(&version);
-        let found = (reader.byte() == Some(1)).then_some(reader.0);
+        let found = match reader.byte() {
+            Some(1) => Some(reader.after(join.ties)?),
+            _ => None,
+        };
         if found.is_none() && !join.is_outer {
             self.emitter.status.filtered += 1;
             return Some(());
@@ -100,7 +111,7 @@ impl Keyed<'_> {
             let (key, time) = self.split_key(&name, 8)?;
             self.answer(join, key, time, &row.value)?;
         }
-        let needed = self
+        let mut needed = self
             .store
             .first_due(Shelf::Waiting)
             .map_or(watermark, |due| {
@@ -109,6 +120,11 @@ impl Keyed<'_> {
                     .micros
                     .min(watermark)
             });
+        if self.plan.is_strict() {
+            // A tombstone must hide the versions that a slower partition of the table still sends.
+            let lag = ExactTime::of_nanos(-join.bounds.1).micros;
+            needed = needed.min(table_time.saturating_add(lag));
+        }
         while self.pop_due(Shelf::Right, needed).is_some() {}
         Some(())
     }

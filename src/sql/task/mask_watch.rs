@@ -3,7 +3,6 @@
 use crate::Plan;
 use crate::expr::Leaf;
 use crate::values::Value;
-use crate::values::nested::{self, Likeness};
 
 /// The index of each such mask, the slot in which it is sought, and the path from there.
 #[derive(Debug)]
@@ -14,6 +13,9 @@ impl MaskWatch {
         let mut sought = Vec::new();
         for (index, mask) in plan.0.masks.iter().enumerate() {
             for (_, path) in mask.places.iter().filter(|it| it.0 == stage) {
+                if plan.0.options.is_optional(path, &mask.name) {
+                    continue;
+                }
                 let leaf = path.first().cloned().map_or(Leaf::Object, Leaf::Field);
                 // Without that leaf, nothing uses the `*`.
                 let slot = plan.stages()[stage]
@@ -33,20 +35,14 @@ impl MaskWatch {
             let object = path.iter().fold(row[*slot].view(), |it, name| {
                 it.get(&Value::Text(name.into()))
             });
-            !has_member(&object, &plan.0.masks[*index].name)
+            match &plan.0.masks[*index].name {
+                name if plan.is_exact(name) => !object.has_member(name),
+                name => !object.has_member_like(name),
+            }
         });
     }
 
     pub(super) fn unmatched(&self) -> impl Iterator<Item = usize> {
         self.0.iter().map(|it| it.0)
     }
-}
-
-fn has_member(object: &Value<'_>, wanted: &str) -> bool {
-    if let Value::Struct(packed) = object {
-        return nested::members(packed).any(|it| it.likeness(wanted) != Likeness::None);
-    }
-    let mut is_found = false;
-    object.each_member(|name, _| is_found |= name.eq_ignore_ascii_case(wanted));
-    is_found
 }

@@ -17,6 +17,7 @@ mod key_kinds;
 mod keyed;
 mod lookup;
 mod mask_watch;
+mod name_survey;
 mod output;
 mod over;
 mod partial;
@@ -35,6 +36,7 @@ use std::collections::BTreeSet;
 
 pub(crate) use decoder::KeyFormat;
 pub(crate) use emit::feeds_table;
+pub use name_survey::{NameError, NameSurvey};
 pub use output::{Destination, Emitted, Output};
 pub use probe::{Probe, RecordTimes};
 pub use source::TimeHold;
@@ -364,7 +366,8 @@ impl Task {
 
     /// Emits all that a commit must hold: updated rows, partial aggregates, the watermark and the
     /// changes of the state. Call it regularly even without input, because it notices idleness.
-    /// `is_at_end` says whether the task has read all that its partition has.
+    /// `is_at_end` says whether the task has read all that its partition has, and no open
+    /// transaction holds more back.
     ///
     /// # Errors
     /// [`Halt::Busy`] until all is emitted. Commit only after that.

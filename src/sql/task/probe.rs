@@ -2,21 +2,19 @@
 
 use streambus_schemas::{Schema, SchemaId};
 
+use super::Record;
 use super::decoder::Decoder;
 use super::emit::event_time;
-use super::mask_watch::MaskWatch;
 use super::source::check_ahead;
-use super::{Record, TaskStatus};
 use crate::expr::Leaf;
 use crate::values::{Value, edition};
 use crate::{Halt, Plan};
 
-/// Finds the event times of records, and the hidden names that they have.
+/// Finds the event times of records.
 pub struct Probe {
     plan: Plan,
     decoder: Decoder,
-    masks: MaskWatch,
-    status: TaskStatus,
+    stage: usize,
 }
 
 /// The event times in one record, in microseconds.
@@ -38,11 +36,7 @@ impl Probe {
         Probe {
             plan: plan.clone(),
             decoder,
-            masks: MaskWatch::new(plan, stage),
-            status: TaskStatus {
-                stage,
-                ..TaskStatus::default()
-            },
+            stage,
         }
     }
 
@@ -54,14 +48,6 @@ impl Probe {
     /// As [`crate::Task::forget_missing_schemas`].
     pub fn forget_missing_schemas(&mut self) {
         self.decoder.forget_missing_schemas();
-    }
-
-    /// Its count of records, and the hidden names that none has had.
-    pub fn status(&self) -> TaskStatus {
-        TaskStatus {
-            unmatched_masks: self.masks.unmatched().collect(),
-            ..self.status.clone()
-        }
     }
 
     /// A record that the stage would set aside has no times.
@@ -77,10 +63,7 @@ impl Probe {
         self.decoder.check_schemas(record)?;
         edition::enter(self.plan.0.version);
         crate::work::begin_row(0);
-        let (stage, mut times) = (
-            &self.plan.stages()[self.status.stage],
-            RecordTimes::default(),
-        );
+        let (stage, mut times) = (&self.plan.stages()[self.stage], RecordTimes::default());
         let Ok(contents) = self.decoder.decode(record) else {
             return Ok(times);
         };
@@ -92,8 +75,6 @@ impl Probe {
         {
             return Ok(times);
         }
-        self.status.records_in += u64::from(record.value.is_some());
-        self.masks.look(&self.plan, &row);
         let Some(timing) = stage.timing() else {
             return Ok(times);
         };

@@ -7,7 +7,7 @@ use streambus_schemas::{KEY_HEADER, Spelling};
 use super::emit::Origin;
 use super::output::{Headers, header_bytes};
 use super::{Destination, Output};
-use crate::plan::{Column, Label, Sink};
+use crate::plan::{Label, Sink};
 use crate::values::codec::{self, Reader};
 use crate::values::nested::{self, Likeness};
 use crate::values::{Failure, Value, edition, json};
@@ -61,13 +61,13 @@ pub(super) fn write(
         None if typed.values => {
             let mut packed = Vec::new();
             codec::put_value(&Value::Null, &mut packed);
-            write_members::<true>(&sink.columns, row, &mut packed)?;
+            write_members::<true>(sink, row, &mut packed)?;
             codec::put_value(&Value::Struct(packed.into()), value);
             true
         }
         None => {
             value.push(b'{');
-            write_members::<false>(&sink.columns, row, value)?;
+            write_members::<false>(sink, row, value)?;
             value.push(b'}');
             true
         }
@@ -159,10 +159,11 @@ fn write_member<const IS_TYPED: bool>(name: &str, value: &Value<'_>, out: &mut V
 }
 
 fn write_members<const IS_TYPED: bool>(
-    columns: &[Column],
+    sink: &Sink,
     row: &[Value<'_>],
     out: &mut Vec<u8>,
 ) -> Result<(), Failure> {
+    let columns = &sink.columns;
     let named = columns.iter().filter_map(|column| match &column.label {
         Label::Name(name) => Some(name),
         _ => None,
@@ -179,14 +180,18 @@ fn write_members<const IS_TYPED: bool>(
         (count > 0).then(|| format!("{name}_{count}"))
     };
     for column in columns {
-        match (&column.label, column.expr.eval(row)?) {
-            (Label::Name(name), value) => write_member::<IS_TYPED>(name, &value, out),
-            (Label::Star(except), Value::Json(object)) => json::members(&object, |name, value| {
-                if named
-                    .clone()
-                    .chain(except)
-                    .any(|one| one.eq_ignore_ascii_case(name))
-                {
+        let whole = column.expr.eval(row)?;
+        // As where it is read, a name means another case only if the object lacks its own.
+        let hides_other_case = |name: &String| {
+            !edition::is_strict() || !sink.exact_names.contains(name) && !whole.has_member(name)
+        };
+        match (&column.label, &whole) {
+            (Label::Name(name), value) => write_member::<IS_TYPED>(name, value, out),
+            (Label::Star(except), Value::Json(object)) => json::members(object, |name, value| {
+                let hides = |one: &String| {
+                    one.eq_ignore_ascii_case(name) && (one == name || hides_other_case(one))
+                };
+                if named.clone().chain(except).any(hides) {
                     return;
                 }
                 // JSON keeps its digits and its escapes as they are.
@@ -198,13 +203,13 @@ fn write_members<const IS_TYPED: bool>(
                 write_member::<IS_TYPED>(renamed(name).as_deref().unwrap_or(name), &value, out);
             })?,
             (Label::Star(except), Value::Struct(packed)) => {
-                for member in nested::members(&packed) {
+                for member in nested::members(packed) {
                     // A masked field stays masked when a schema renames it.
-                    if named
-                        .clone()
-                        .chain(except)
-                        .all(|one| member.likeness(one) == Likeness::None)
-                    {
+                    let hides = |one: &String| {
+                        member.likeness(one) != Likeness::None
+                            && (member.is_called(one) || hides_other_case(one))
+                    };
+                    if !named.clone().chain(except).any(hides) {
                         write_member::<IS_TYPED>(
                             renamed(member.name).as_deref().unwrap_or(member.name),
                             &member.value,

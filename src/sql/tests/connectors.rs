@@ -127,9 +127,10 @@ fn a_key_has_its_types_too() {
 }
 
 #[test]
-fn a_unit_that_plain_json_loses_is_named() {
+fn a_unit_that_plain_json_would_lose_is_refused() {
     for (select, kind, is_lost) in [
         ("* FROM t", "Date", true),
+        ("* REPLACE (x::DATE AS x) FROM t", "Date", false),
         ("max(x) FROM t", "MicroTimestamp", true),
         ("x, count(*) FROM t GROUP BY x", "Date", true),
         ("count(x) FROM t", "Date", false),
@@ -141,10 +142,18 @@ fn a_unit_that_plain_json_loses_is_named() {
             "t".into(),
             plan.adopt(named(&format!("io.debezium.time.{kind}"))),
         );
-        assert_eq!(
-            plan.lost_units(&[source]).len(),
-            usize::from(is_lost),
-            "{select}"
-        );
+        assert_eq!(plan.check_units(&[source]).is_err(), is_lost, "{select}");
+    }
+}
+
+#[test]
+fn a_lost_unit_is_found_in_a_nested_record_and_only_there() {
+    let row = r#"{"type":"record","name":"Value","fields":[{"name":"id","type":"int"},
+        {"name":"due","type":{"type":"int","connect.name":"io.debezium.time.Date"}}]}"#;
+    let schema = super::typed::avro(&[("before", row), ("after", r#"["null","Value"]"#)]);
+    for (select, is_lost) in [("after.id", false), ("after.due", true), ("after.*", true)] {
+        let plan = planned(&format!("INSERT INTO o SELECT {select} FROM t"), 4);
+        let checked = plan.check_units(&[("t".into(), schema.clone())]);
+        assert_eq!(checked.is_err(), is_lost, "{select}");
     }
 }

@@ -62,6 +62,7 @@ pub(super) fn golden() -> Vec<(&'static str, u32, &'static str)> {
     for (version, file) in [
         (2, include_str!("golden/plan-2.txt")),
         (3, include_str!("golden/plan-3.txt")),
+        (4, include_str!("golden/plan-4.txt")),
     ] {
         let lines: Vec<_> = file.lines().collect();
         all.extend(lines.chunks(2).map(|pair| (pair[0], version, pair[1])));

@@ -32,7 +32,7 @@ fn queries() -> Vec<String> {
             "SELECT window_start, max(n) FROM ({}) GROUP BY 1",
             grouped(&a)
         ),
-        "SELECT x.ts, y.ts FROM a x ASOF LEFT JOIN sorted y ON x.k = y.k AND x.ts > y.ts".into(),
+        "SELECT x.ts, y.v FROM a x ASOF LEFT JOIN sorted y ON x.k = y.k AND x.ts > y.ts".into(),
         format!(
             "SELECT window_end, sum(y.v) FROM {a} x ASOF JOIN sorted y ON x.k = y.k \
              AND x.ts >= y.ts GROUP BY 1"
@@ -57,6 +57,13 @@ fn queries() -> Vec<String> {
          x.ts + INTERVAL 2 SECOND >= y.ts"
             .into(),
         format!("SELECT * FROM a {first} DESC) = 1"),
+        "SELECT ts, lag(v) OVER (ORDER BY ts) FROM (SELECT ts::TIMESTAMP AS ts, v FROM a \
+         UNION ALL SELECT ts::TIMESTAMP, v FROM b)"
+            .into(),
+        format!(
+            "SELECT k, v FROM (SELECT x.k, y.v, x.ts FROM a x JOIN b y ON {BOUND}) \
+             QUALIFY row_number() OVER (PARTITION BY k ORDER BY ts DESC) = 1"
+        ),
         "SELECT DISTINCT k, v FROM a".into(),
         format!("SELECT k, {AGGREGATES} FROM a GROUP BY k HAVING count(*) % 3 > 0"),
     ]
@@ -71,8 +78,8 @@ fn filled(sql: &str, seed: u64) -> Cluster {
     for (topic, disorder) in [("a", 20), ("b", 20), ("sorted", 1)] {
         for index in 0..150 {
             let (k, v) = (dice.below(3), dice.below(5));
-            // No two records have the same time, because a tie goes to the first that arrives.
-            let ts = (index + dice.below(disorder)) * 150 + index;
+            // Several records have each time, also in different partitions.
+            let ts = (index + dice.below(disorder)) / 3 * 450;
             let value = format!(r#"{{"k":"k{k}","v":{v},"ts":{ts}}}"#);
             cluster.produce(topic, u32::from(dice.below(2) == 1), "", Some(&value));
         }

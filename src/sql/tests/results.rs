@@ -23,7 +23,7 @@ fn one_off_queries_return_these_rows() {
         ),
         (
             "SELECT *, 0 AS K, k FROM t LIMIT 1",
-            r#"{"v":2,"ts":0,"K":0,"k_1":"a"}"#,
+            r#"{"v":2,"ts":0,"K":0,"k":"a"}"#,
         ),
         (
             "SELECT k FROM (SELECT *, '*' AS k FROM t) LIMIT 1",

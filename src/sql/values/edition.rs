@@ -26,3 +26,9 @@ pub(crate) fn is_typed() -> bool {
 pub(crate) fn is_faithful() -> bool {
     VERSION.get() > 2
 }
+
+/// As [`crate::Plan::is_strict`].
+#[inline]
+pub(crate) fn is_strict() -> bool {
+    VERSION.get() > 3
+}

@@ -37,6 +37,22 @@ impl Likeness {
         }
     }
 
+    /// As [`Likeness::of`], for a name that matches nothing in another case.
+    #[inline]
+    pub(crate) fn exactly<'a>(
+        wanted: &str,
+        name: &str,
+        synonyms: impl IntoIterator<Item = &'a [u8]>,
+    ) -> Likeness {
+        if wanted == name {
+            Likeness::Same
+        } else if synonyms.into_iter().any(|one| one == wanted.as_bytes()) {
+            Likeness::Synonym
+        } else {
+            Likeness::None
+        }
+    }
+
     /// Whether it replaces the best so far. Of two members with the same name, the last counts.
     #[inline]
     pub(crate) fn beats(self, best: Likeness) -> bool {
@@ -62,6 +78,13 @@ impl<'a> Member<'a> {
     pub(crate) fn likeness(&self, wanted: &str) -> Likeness {
         let mut synonyms = Reader(self.synonyms);
         Likeness::of(wanted, self.name, std::iter::from_fn(|| synonyms.bytes()))
+    }
+
+    /// Whether it has exactly this name, or has had it.
+    pub(crate) fn is_called(&self, wanted: &str) -> bool {
+        let mut synonyms = Reader(self.synonyms);
+        let synonyms = std::iter::from_fn(|| synonyms.bytes());
+        Likeness::exactly(wanted, self.name, synonyms) != Likeness::None
     }
 }
 
@@ -137,6 +160,27 @@ impl Value<'_> {
             }
             _ => None,
         }
+    }
+
+    /// Whether it is an object with a member of exactly this name.
+    pub(crate) fn has_member(&self, wanted: &str) -> bool {
+        let mut is_found = false;
+        match self {
+            Value::Struct(packed) => is_found = members(packed).any(|it| it.is_called(wanted)),
+            Value::Json(text) => _ = json::members(text, |name, _| is_found |= name == wanted),
+            _ => {}
+        }
+        is_found
+    }
+
+    /// The same in any case.
+    pub(crate) fn has_member_like(&self, wanted: &str) -> bool {
+        if let Value::Struct(packed) = self {
+            return members(packed).any(|it| it.likeness(wanted) != Likeness::None);
+        }
+        let mut is_found = false;
+        self.each_member(|name, _| is_found |= name.eq_ignore_ascii_case(wanted));
+        is_found
     }
 
     /// The number of items of a list.

@@ -167,7 +167,8 @@ fn a_new_query_names_its_topics_that_are_read_only() {
     let sql = "INSERT INTO out SELECT * FROM t";
     assert!(!source.create_query(sql).errors.contains("read-only"));
     mirror.link("dr", &source, "");
-    let said = mirror.create_query(sql).errors;
+    let create = ["query", "create", "q", "--append", "--sql", sql];
+    let said = good(mirror.broker().core, &create, b"").errors;
     for topic in ["out", "_query.q.rejected"] {
         assert!(said.contains(&format!("{topic} is read-only")), "{said}");
     }

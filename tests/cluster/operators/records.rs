@@ -129,6 +129,7 @@ fn records_behind_an_open_transaction_are_counted() {
         selected["warnings"],
         json!(["an open transaction holds back up to 3 records of t"])
     );
+    assert_eq!(selected["complete"], false);
     producer.abort().unwrap();
     crate::process::eventually("the marker is written", || {
         faces.good("topic consume t --isolation read_committed") == "a\nb\nc\n"

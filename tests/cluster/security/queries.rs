@@ -99,6 +99,31 @@ fn a_query_has_only_its_creators_rights() {
 }
 
 #[test]
+fn a_user_who_may_not_read_the_schema_of_a_sink_writes_no_json_there() {
+    let site = Site::with_certificates(PROGRAM);
+    let (_broker, mut admin, [root, alice, _]) = prepared(&site);
+    grant(&mut admin, "alice", &OWN);
+    grant(&mut admin, "alice", &["read topic t", "write topic out"]);
+    let mut query = copy("q", "t", true);
+    alice.expect(200, "POST /queries?dry_run=true", &query);
+    let schema = r#"{"type":"record","name":"R","fields":[{"name":"v","type":"int"}]}"#;
+    eventually("the schema is registered", || {
+        let line = "POST /registry/subjects/out-value/versions";
+        root.outside_the_api()
+            .call(line, &json!({"schema": schema}))
+            .0
+            == 200
+    });
+    let refusal = alice.expect(403, "POST /queries", &query).to_string();
+    assert!(
+        refusal.contains("may not read subject out-value"),
+        "{refusal}"
+    );
+    query["plain"] = true.into();
+    alice.expect(201, "POST /queries", &query);
+}
+
+#[test]
 fn no_acl_reaches_the_catalogue_and_a_worker_gets_only_its_own_queries() {
     let site = Site::with_certificates(PROGRAM);
     let (broker, mut admin, [_, alice, bob]) = prepared(&site);

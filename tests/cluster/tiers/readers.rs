@@ -11,7 +11,10 @@ fn sql_and_the_rest_api_read_uploaded_records() {
         node.json("sql `SELECT count(*) AS n, sum(number) AS total FROM t`"),
         json!({"n": 100, "total": 4_950})
     );
-    node.good("query create q `--sql=INSERT INTO copied SELECT number FROM t`");
+    node.good("topic alter t --set retention.ms=-1");
+    let created = node.good("query create q `--sql=INSERT INTO copied SELECT number FROM t`");
+    let kept = "retention.ms=-1, remote.storage.enable=true, local.retention.bytes=1";
+    assert!(created.errors.contains(kept), "{created:?}");
     eventually("the query has copied all", || {
         node.run("topic consume copied --isolation committed", "")
             .out

@@ -187,7 +187,7 @@ export async function sql_filters_records_and_json_folds(visitor) {
   await visitor.dialog.locator("summary").first().click();
   await visitor.dialog.getByText('"city":').waitFor({ state: "hidden" });
   await visitor.open("topics/orders?where=sql&text=misspelt%3E1");
-  await visitor.see("This is not complete");
+  await visitor.see(/has no field "misspelt"/);
 }
 
 export async function a_record_is_sent_again_with_the_bytes_that_were_not_edited(visitor, cluster) {

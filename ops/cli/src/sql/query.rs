@@ -68,9 +68,12 @@ struct CreateQuery {
     /// run it only on workers of `query worker`, and not on the nodes
     #[argh(switch)]
     external: bool,
-    /// write plain JSON, even if the registry has a schema for the sink
+    /// write plain JSON, even if the registry has a schema for the sink, or times lose their unit
     #[argh(switch)]
     plain: bool,
+    /// add to a sink that has records, although rows of an earlier query may then come again
+    #[argh(switch)]
+    append: bool,
     /// check the query and your rights, and change nothing
     #[argh(switch)]
     dry_run: bool,
@@ -130,7 +133,7 @@ struct DescribeQuery {
     bootstrap: String,
 }
 
-/// Stop a query's tasks. Their state and positions stay.
+/// Stop a query's tasks, and wait for that. Their state and positions stay.
 #[derive(FromArgs, ArgsInfo)]
 #[argh(subcommand, name = "pause")]
 struct PauseQuery {
@@ -278,6 +281,7 @@ impl CreateQuery {
             commit_interval_ms: self.commit_interval,
             external: self.external,
             plain: self.plain,
+            append: self.append,
         };
         let created = calls::create(&mut connect(&self.bootstrap)?, query, self.dry_run)?;
         print_change(

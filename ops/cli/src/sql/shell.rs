@@ -45,6 +45,9 @@ pub struct SqlCommand {
     /// print the plan, and run nothing
     #[argh(switch)]
     explain: bool,
+    /// exit with 0 also if records gave no row, or an open transaction holds some back
+    #[argh(switch)]
+    allow_partial: bool,
     /// the most memory for groups, joins and sorting (default: 1GiB)
     #[argh(option, default = "1 << 30", from_str_fn(size))]
     state_limit: u64,
@@ -199,12 +202,18 @@ impl SqlCommand {
                 "stopped before the end; rows are missing".to_owned(),
             ));
         }
+        self.conclude(&select, total)
+    }
+
+    fn conclude(&self, select: &Select, rows: u64) -> Result<(), CliError> {
         if self.format == Format::Text {
-            eprintln!(
-                "{} from {}",
-                count(total, "row"),
-                count(select.records_read(), "record")
-            );
+            let records = count(select.records_read(), "record");
+            eprintln!("{} from {records}", count(rows, "row"));
+        }
+        if select.is_partial() && !self.allow_partial {
+            return Err(CliError::Refused(
+                "the result is partial; --allow-partial accepts that".to_owned(),
+            ));
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 import { all, api, send, urlOf } from "../kit/api.js";
 import { openForm } from "../kit/dialog.js";
 import { h, html, useEffect, useRef, useState } from "../kit/dom.js";
-import { input, submitted, textarea } from "../kit/form.js";
+import { checkbox, input, submitted, textarea } from "../kit/form.js";
 import { bytes, count, cut, plural, time, words } from "../kit/format.js";
 import { membersOf, partsOf } from "../kit/json.js";
 import { useApi, useQuery } from "../kit/query.js";
@@ -135,6 +135,7 @@ function takeEvent(data, records, results) {
   results.notes = [...rejected, ...(event.warnings ?? []), ...(records === "stored" ? [] : event.why)];
   results.read = event.read;
   if (event.complete) results.state = "Complete";
+  else if (rejections.length > 0 && event.why.length > 0 && records === "stored") results.state = "Partial";
 }
 
 function Editor() {
@@ -192,7 +193,12 @@ function resultsCard({ rows, state, read, notes, error }) {
 /** @param {string} select */
 function store(select) {
   /** @param {import("../kit/form.js").Values} values */
-  const body = ({ name, sink, sql }) => ({ name, sql: `INSERT INTO "${sink.replaceAll('"', '""')}"\n${sql}` });
+  const body = ({ name, sink, sql, append, plain }) => ({
+    name,
+    sql: `INSERT INTO "${sink.replaceAll('"', '""')}"\n${sql}`,
+    append: append === "on",
+    plain: plain === "on",
+  });
   openForm({
     title: "Store as query",
     about: "It reads its topics from their start, and runs with your rights until it is deleted.",
@@ -200,6 +206,8 @@ function store(select) {
       input("name", "Name", { required: true }),
       input("sink", "Sink", { required: true, hint: "The topic for its rows. It is created if it does not exist." }),
       textarea("sql", "SELECT", { value: select, required: true }),
+      checkbox("append", "Append to a topic that has records"),
+      checkbox("plain", "Write plain JSON, whatever the schemas say"),
     ],
     action: "Create query",
     submit: async (values) => {

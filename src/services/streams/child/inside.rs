@@ -156,7 +156,7 @@ async fn carry_out(
             statuses,
             sources,
         } => answer(node, Explanation::of(&query, statuses.as_deref(), sources)?).await,
-        Job::CheckMasks(check) => answer(node, Box::pin(check.run(connector)).await?).await,
+        Job::CheckSources(check) => answer(node, Box::pin(check.run(connector)).await?).await,
         Job::CheckSink(check) => {
             check.run()?;
             answer(node, ()).await

@@ -7,7 +7,7 @@ use super::Suspect;
 use super::rows::SelectJob;
 use crate::definition::Definition;
 use crate::join_keys::JoinCheck;
-use crate::masks::MaskCheck;
+use crate::names::SourceCheck;
 use crate::outline::SourceFacts;
 use crate::owner::Owner;
 use crate::replace::Replacement;
@@ -34,7 +34,7 @@ pub(super) enum Job {
     /// Answers with `()`.
     CheckJoins(JoinCheck),
     /// Answers with warnings.
-    CheckMasks(MaskCheck),
+    CheckSources(SourceCheck),
     /// Answers with `()`.
     CheckReplacement(Box<Replacement>),
     /// Answers with an `Explanation`.

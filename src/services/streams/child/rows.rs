@@ -59,7 +59,7 @@ pub struct SelectedRows {
     /// An object for each row. Numbers keep all their digits.
     #[schema(value_type = Vec<Object>)]
     rows: Vec<Box<RawValue>>,
-    /// Whether the query has ended by itself, and no row is left out.
+    /// Whether the query has ended by itself, and no row and no record is left out.
     complete: bool,
     /// The records that it has read so far.
     read: u64,
@@ -184,6 +184,7 @@ pub(super) async fn select(
             let end = match job.delivery {
                 Delivery::AtOnce(limit) if !is_whole && kept.len() == limit => SelectEnd::Rows,
                 _ if !is_whole => SelectEnd::Bytes,
+                _ if select.has_ended() && select.is_partial() => SelectEnd::Partial,
                 _ if select.has_ended() => SelectEnd::Complete,
                 _ if !matches!(extent, Extent::Stored) => SelectEnd::Tail,
                 _ if began.elapsed() >= job.duration => SelectEnd::Time,
@@ -204,6 +205,8 @@ pub(super) async fn select(
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum SelectEnd {
     Complete,
+    /// It has ended by itself, but has left input out.
+    Partial,
     /// A live tail never completes, so its end needs no reason.
     Tail,
     Rows,
@@ -216,6 +219,9 @@ impl SelectEnd {
     fn reason(self) -> Option<String> {
         Some(match self {
             SelectEnd::Complete | SelectEnd::Tail => return None,
+            SelectEnd::Partial => {
+                "The result lacks input; see `rejections` and `warnings`.".to_owned()
+            }
             SelectEnd::Rows => {
                 "There are more rows than `limit`; raise it, or stream the rows.".to_owned()
             }

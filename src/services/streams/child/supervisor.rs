@@ -25,7 +25,7 @@ use crate::create::QUERIES_MAX;
 use crate::definition::Definition;
 use crate::error::{QueryError, RefusalKind, Result};
 use crate::join_keys::JoinCheck;
-use crate::masks::MaskCheck;
+use crate::names::SourceCheck;
 use crate::outline::{Explanation, Outline, SourceFacts};
 use crate::owner::Owner;
 use crate::replace::Replacement;
@@ -136,8 +136,12 @@ impl SqlProcess {
             .await
     }
 
-    pub(crate) async fn check_masks(&self, who: &Owner, check: MaskCheck) -> Result<Vec<String>> {
-        self.ask(who, Suspect::user(who), Job::CheckMasks(check))
+    pub(crate) async fn check_sources(
+        &self,
+        who: &Owner,
+        check: SourceCheck,
+    ) -> Result<Vec<String>> {
+        self.ask(who, Suspect::user(who), Job::CheckSources(check))
             .await
     }
 

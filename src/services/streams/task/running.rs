@@ -11,6 +11,7 @@ use streambus_settings::units::bytes;
 use streambus_sql::{Halt, Output, Task, TaskStatus};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::first_records::FirstRecords;
 use super::pace::Lead;
 use super::position::{InputEpochs, judge};
 use super::rejections::RejectionWatch;
@@ -51,6 +52,19 @@ struct FetchEnd {
     is_at_end: bool,
     /// Whether the leader has confirmed that end since the last record.
     is_confirmed: bool,
+    /// Whether no record follows, not even in an open transaction. Only then may it fall idle.
+    is_drained: bool,
+}
+
+impl FetchEnd {
+    fn at(offset: i64) -> FetchEnd {
+        FetchEnd {
+            offset,
+            is_at_end: false,
+            is_confirmed: false,
+            is_drained: false,
+        }
+    }
 }
 
 pub(super) struct RunningTask<'a> {
@@ -61,6 +75,7 @@ pub(super) struct RunningTask<'a> {
     inbox: Inbox,
     contexts: ContextWatch,
     fetched: FetchEnd,
+    first_records: FirstRecords,
     epochs: InputEpochs,
     /// Why the query must pause, once the task has committed a cut of its input.
     pause: Option<QueryError>,
@@ -93,11 +108,8 @@ impl<'a> RunningTask<'a> {
             producer,
             inbox: Inbox::default(),
             contexts: ContextWatch::default(),
-            fetched: FetchEnd {
-                offset: committed.offset,
-                is_at_end: false,
-                is_confirmed: false,
-            },
+            fetched: FetchEnd::at(committed.offset),
+            first_records: FirstRecords::after(&committed),
             epochs: InputEpochs::at(committed),
             pause: None,
             output: Output::default(),
@@ -216,11 +228,7 @@ impl<'a> RunningTask<'a> {
         self.next.offset = self.next.offset.min(cut.offsets.start.0);
         (self.pause, self.inbox) = (pause, Inbox::default());
         self.epochs.fetched = self.epochs.fetched.at(cut.offsets.start);
-        self.fetched = FetchEnd {
-            offset: cut.offsets.start.0,
-            is_at_end: false,
-            is_confirmed: false,
-        };
+        self.fetched = FetchEnd::at(cut.offsets.start.0);
         Ok(())
     }
 
@@ -233,14 +241,20 @@ impl<'a> RunningTask<'a> {
         Ok(lead.is_spent())
     }
 
-    /// Lets the engine check that its idle senders have no unread records.
+    /// Lets the engine check that its idle senders have no unread records, committed or not.
     async fn supply_ends(&mut self, client: &mut AsyncClient) -> Result<()> {
         let mut ends = Vec::new();
         for name in self.spec.plan.topics() {
             let topic = existing_topic(client, name).await?;
             ends.push((
                 name,
-                offsets_of(client, &topic, OffsetSpec::Latest, Isolation::ReadCommitted).await?,
+                offsets_of(
+                    client,
+                    &topic,
+                    OffsetSpec::Latest,
+                    Isolation::ReadUncommitted,
+                )
+                .await?,
             ));
         }
         self.engine.set_ends(&ends);
@@ -309,25 +323,50 @@ impl<'a> RunningTask<'a> {
         if let Some(fetched) = consumer.bookmark(input) {
             self.epochs.fetched = fetched;
         }
-        let mut is_at_end = again_at.is_none() && consumer.at_end();
-        let is_quiet = next == from && wait == IDLE_WAIT && self.spec.is_source(self.spec.stage);
-        // A new leader's fetches may end early. The partition would fall idle with unread records.
-        if is_at_end && is_quiet && !self.fetched.is_confirmed {
-            let end = Box::pin(client.end_offset(input, Isolation::ReadCommitted)).await;
-            is_at_end = end.is_ok_and(|end| end <= next);
-        }
-        if next == from && !is_at_end {
+        let is_at_end = again_at.is_none() && consumer.at_end();
+        self.fetched = if next == from && is_at_end {
+            Box::pin(self.confirm_end(client, wait)).await
+        } else {
+            FetchEnd {
+                is_at_end,
+                ..FetchEnd::at(next.0)
+            }
+        };
+        if next == from && !self.fetched.is_at_end {
             sleep(LEADER_WAIT).await;
         }
         if !self.inbox.is_empty() {
             self.engine.forget_ends();
         }
-        self.fetched = FetchEnd {
-            offset: next.0,
+        Ok(())
+    }
+
+    /// Asks the leader after a fetch that has brought nothing. A new leader's fetches may end
+    /// early, and an open transaction hides records. Either would let the partition fall idle.
+    async fn confirm_end(&mut self, client: &mut AsyncClient, wait: Duration) -> FetchEnd {
+        let (spec, offset) = (self.spec, self.next.offset);
+        let is_reached = |end: Result<Offset, _>| end.is_ok_and(|end| end.0 <= offset);
+        let is_drained = spec.plan.reads_time(spec.stage)
+            && is_reached(
+                client
+                    .end_offset(&spec.input, Isolation::ReadUncommitted)
+                    .await,
+            );
+        let is_quiet = wait == IDLE_WAIT && spec.is_source(spec.stage);
+        let is_at_end = is_drained
+            || !is_quiet
+            || self.fetched.is_confirmed
+            || is_reached(
+                client
+                    .end_offset(&spec.input, Isolation::ReadCommitted)
+                    .await,
+            );
+        FetchEnd {
+            offset,
             is_at_end,
             is_confirmed: is_at_end && is_quiet,
-        };
-        Ok(())
+            is_drained,
+        }
     }
 
     /// Lets the engine work for a slice, and to the end of a record. Returns why it has halted.
@@ -395,11 +434,13 @@ impl<'a> RunningTask<'a> {
         let (mut slice, now) = (Slice::begin(), now_ms());
         self.engine.set_position(self.next.offset);
         self.writers.hold(&mut self.engine, &mut self.next);
-        while self.engine.flush(now, is_at_end, &mut self.output) == Err(Halt::Busy) {
+        let is_drained = is_at_end && self.fetched.is_drained;
+        while self.engine.flush(now, is_drained, &mut self.output) == Err(Halt::Busy) {
             self.spill().await?;
             slice.yield_if_over().await;
         }
         let status = self.engine.status();
+        self.first_records.check(self.spec, &status).await?;
         if let Some(lead) = &mut self.lead {
             let (watermark_ms, is_idle) = (status.watermark_ms, status.is_idle);
             // An idle source goes on sending marks, which the others may wait for.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use streambus_client::consumer::Isolation::{ReadCommitted, ReadUncommitted};
+use streambus_client::consumer::Isolation::ReadUncommitted;
 use streambus_client::driver::AsyncClient;
 use streambus_client::driver::OffsetSpec::{Earliest, Latest};
 use streambus_proto::acl::{AclOperation, ResourceType};
@@ -168,11 +168,7 @@ pub(crate) async fn answer(
         }
         let (mut client, mut last) = (service.connector(&query.owner).connect().await?, Vec::new());
         for stage in 0..plan.stages.len() {
-            let is_ours = plan.stages[stage]
-                .as_ref()
-                .is_none_or(|it| !graph[it].is_empty());
-            let (hop, own) =
-                Box::pin(read_stage(&mut client, (query, plan), stage, is_ours)).await?;
+            let (hop, own) = Box::pin(read_stage(&mut client, (query, plan), stage)).await?;
             survey.hops.push(hop);
             if stage == 0 || !is_input {
                 last = own;
@@ -264,28 +260,17 @@ impl<'a> UpstreamWalk<'a> {
     }
 }
 
-/// The markers of a query's commit may come later than its checkpoint, so the end of a topic that
-/// `is_ours` includes open transactions.
+/// The ends include open transactions: a stage has not caught up while one holds records back, and
+/// the markers of a query's commit may come later than its checkpoint.
 async fn read_stage(
     client: &mut AsyncClient,
     (query, plan): (&Definition, &Outline),
     stage: usize,
-    is_ours: bool,
 ) -> Result<(Hop, Vec<Option<Checkpoint>>)> {
     let Some(input) = find_topic(client, &query.input_topic(plan, stage)).await? else {
         return Ok(Default::default());
     };
-    let ends = offsets_of(
-        client,
-        &input,
-        Latest,
-        if is_ours {
-            ReadUncommitted
-        } else {
-            ReadCommitted
-        },
-    )
-    .await?;
+    let ends = offsets_of(client, &input, Latest, ReadUncommitted).await?;
     let changelog = existing_topic(client, &query.changelog_topic(stage)).await?;
     let last = last_checkpoints(
         client,

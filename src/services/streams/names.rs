@@ -1,0 +1,200 @@
+//! Checks the names of a query against its sources, before it passes a row. The same look at the
+//! sources of a new query finds the units that its sink would lose.
+
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+use streambus_client::consumer::Isolation::ReadCommitted;
+use streambus_client::driver::AsyncClient;
+use streambus_client::partition::TopicPartition;
+use streambus_proto::ids::Offset;
+use streambus_sql::{NameSurvey, Plan};
+
+use crate::connector::{Connector, existing_topic, partitions_of};
+use crate::create::cluster_version;
+use crate::definition::{Definition, STRICT_VERSION};
+use crate::error::{QueryError, RefusalKind, Result};
+use crate::outline::Outline;
+use crate::rights::Visitor;
+use crate::sampling::Sampler;
+use crate::schemas::{TopicSchema, fetch_versions, parsed_all};
+use crate::service::Service;
+use crate::sink_format::latest_schemas;
+use crate::slices::Slice;
+
+/// It looks at this many of the last offsets of each partition.
+const LAST_OFFSETS: i64 = 100;
+/// Once it has found all names, it stops after this many records of a topic.
+const RECORDS_MIN: usize = 500;
+/// While it lacks a name, it also looks at this many of the first offsets of a topic.
+const FIRST_OFFSETS: i64 = 10_000;
+/// The sample of slow sources ends after this time.
+const SAMPLE_WITHIN: Duration = Duration::from_secs(5);
+
+/// Whether the sources have shown each name.
+pub(crate) enum NameEvidence {
+    Whole,
+    /// A source has neither a record nor a schema that would tell.
+    Lacking,
+    /// A source could not be read.
+    Unread(QueryError),
+}
+
+/// Refuses a name that the sources rule out. It needs no runtime.
+pub(crate) async fn check(
+    client: &mut AsyncClient,
+    plan: &Plan,
+    survey: NameSurvey,
+) -> Result<NameEvidence> {
+    let mut sample = NameSample {
+        sampler: Sampler::with(plan, survey),
+        deadline: Instant::now() + SAMPLE_WITHIN,
+        records: 0,
+    };
+    let mut failure = None;
+    for topic in plan.topics() {
+        if sample.sampler.probe.turn_to(topic) {
+            failure = failure.or(Box::pin(sample.take(client, plan, topic)).await.err());
+        }
+    }
+    match (sample.sampler.probe.verdict(), failure) {
+        (Ok(true), _) => Ok(NameEvidence::Whole),
+        (Ok(false), Some(error)) => Ok(NameEvidence::Unread(error)),
+        (Ok(false), None) => Ok(NameEvidence::Lacking),
+        (Err(why), None) => Err(RefusalKind::Invalid.because(why.to_string())),
+        (Err(why), Some(error)) => Err(RefusalKind::Unavailable
+            .because(format!("{why}; but a source could not be read: {error}"))),
+    }
+}
+
+struct NameSample {
+    sampler: Sampler<NameSurvey>,
+    deadline: Instant,
+    /// Of the topic at hand.
+    records: usize,
+}
+
+impl NameSample {
+    async fn take(&mut self, client: &mut AsyncClient, plan: &Plan, topic: &str) -> Result<()> {
+        let partitions: Vec<_> = partitions_of(&existing_topic(client, topic).await?).collect();
+        let ranges = Box::pin(client.log_ranges(&partitions, ReadCommitted)).await;
+        let (ranges, gaps) = ranges.partial();
+        let split = |all: &Range<Offset>| all.start.0.max(all.end.0 - LAST_OFFSETS);
+        self.records = 0;
+        for (partition, all) in &ranges {
+            self.read(client, partition, split(all)..all.end.0).await?;
+        }
+        if self.sampler.probe.wants_more() {
+            let versions = fetch_versions(client, topic, None).await?.into_iter();
+            let versions: Vec<_> = versions.map(|it| plan.adopt(it.1)).collect();
+            self.sampler.probe.declare(&versions);
+        }
+        let share = FIRST_OFFSETS / i64::try_from(ranges.len().max(1)).unwrap_or(i64::MAX);
+        for (partition, all) in &ranges {
+            if self.sampler.probe.wants_more() {
+                let end = split(all).min(all.start.0 + share.max(LAST_OFFSETS));
+                self.read(client, partition, all.start.0..end).await?;
+            }
+        }
+        match gaps.first() {
+            Some(gap) => Err(RefusalKind::Unavailable.because(gap.to_string())),
+            None => Ok(()),
+        }
+    }
+
+    async fn read(
+        &mut self,
+        client: &mut AsyncClient,
+        partition: &TopicPartition,
+        mut range: Range<i64>,
+    ) -> Result<()> {
+        let mut slice = Slice::begin();
+        while !range.is_empty() && !self.is_enough() {
+            let fetching = self
+                .sampler
+                .fetch(client, partition, range.clone(), ReadCommitted);
+            range.start = fetching.await?.max(range.start + 1);
+            while !self.is_enough() && self.sampler.look(client).await?.is_some() {
+                self.records += 1;
+                if slice.is_over() {
+                    // A command has no runtime to yield to.
+                    client.sleep(Duration::from_millis(1)).await;
+                    slice = Slice::begin();
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The deadline never leaves a topic without a record.
+    fn is_enough(&self) -> bool {
+        self.records >= RECORDS_MIN && !self.sampler.probe.wants_more()
+            || self.records > 0 && Instant::now() >= self.deadline
+    }
+}
+
+/// The check of a stored query, as a job for the SQL process.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct SourceCheck {
+    query: Box<Definition>,
+    /// Those of the sources whose times must keep their units.
+    schemas: Vec<TopicSchema>,
+}
+
+impl SourceCheck {
+    pub(crate) async fn run(self, connector: &Connector) -> Result<Vec<String>> {
+        let plan = self.query.plan()?;
+        if plan.is_typed() {
+            let checked = plan.check_units(&parsed_all(&plan, self.schemas));
+            checked.map_err(|why| RefusalKind::Invalid.because(why.to_string()))?;
+        }
+        let client = &mut connector.connect().await?;
+        let why = match Box::pin(check(client, &plan, NameSurvey::new(&plan))).await? {
+            NameEvidence::Whole => return Ok(Vec::new()),
+            NameEvidence::Lacking => {
+                "no record or schema shows yet whether all names are right".to_owned()
+            }
+            NameEvidence::Unread(error) => format!("not all names could be checked: {error}"),
+        };
+        Ok(vec![format!(
+            "{why}; the query pauses if its first records lack a name of EXCLUDE or REPLACE, and \
+             `streambus query describe` names other absent fields"
+        )])
+    }
+}
+
+/// Refuses the names and the units of a new text. Returns a note if it could not check all names.
+pub(crate) async fn check_stored(
+    service: &Service,
+    visitor: &mut Visitor,
+    query: &Definition,
+    plan: &Outline,
+    may_lose_units: bool,
+) -> Result<Vec<String>> {
+    if plan.has_optional_fields && cluster_version(&mut visitor.client).await? < STRICT_VERSION {
+        return Err(RefusalKind::Conflict.because(format!(
+            "optional_fields needs cluster version {STRICT_VERSION}; see `streambus cluster upgrade`"
+        )));
+    }
+    let topics = plan.sources.iter().filter(|_| may_lose_units);
+    let check = SourceCheck {
+        query: Box::new(query.clone()),
+        schemas: latest_schemas(service, visitor, topics.map(String::as_str).collect()).await?,
+    };
+    service.sql.check_sources(&visitor.who, check).await
+}
+
+/// For a task that has its first records, and has written no row. Its query may have been created
+/// before its source had any.
+pub(crate) async fn check_hidden(connector: &Connector, plan: &Plan) -> Result<()> {
+    let client = &mut connector.connect().await?;
+    match Box::pin(check(client, plan, NameSurvey::of_hidden_names(plan))).await {
+        Ok(NameEvidence::Unread(error)) => Err(error),
+        Ok(_) => Ok(()),
+        Err(error) if error.kind != RefusalKind::Invalid => Err(error),
+        Err(error) => Err(RefusalKind::Conflict.because(format!(
+            "it would publish what it should hide: {error}; correct it with `streambus query replace`"
+        ))),
+    }
+}
