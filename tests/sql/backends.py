@@ -3,6 +3,7 @@
 import contextlib
 import json
 import pathlib
+import re
 import subprocess
 import tempfile
 
@@ -22,7 +23,12 @@ class Broker:
             self.run("topic", "produce", topic, "-p", str(partition), text=lines)
 
     def rows(self, sql):
-        return [json.loads(line) for line in self.run("sql", "--format", "json", sql).split("\n") if line]
+        """Only late records may be left out, and then the command must fail."""
+        done = self.user.attempt("sql", "--format", "json", sql)
+        reasons = re.findall(r"gave no row \((\w+)\)", done.stderr)
+        if (done.returncode, reasons) not in [(0, []), (1, ["late"])]:
+            raise RuntimeError(f"streambus sql exits with {done.returncode}: {done.stderr.strip()}")
+        return [json.loads(line) for line in done.stdout.split("\n") if line]
 
 
 class Engine:

@@ -80,7 +80,7 @@ def main():
     cases = {"generated": generated, "nexmark": auctions, "formats": formats, "tutorial": tutorial.flights}
     cases |= {"trading": tutorial.trading, "shell": shell.check, "flink": flink.check}
     cases |= {"stored": stored.in_each_mode, "evolution": stored.evolution, "backlog": stored.backlog}
-    cases |= {"burst": stored.burst, "units": stored.units, "mirrored": mirrored.check}
+    cases |= {"burst": stored.burst, "held": stored.held, "units": stored.units, "mirrored": mirrored.check}
     cases |= {"chains": chains.check, "paused-chains": chains.with_pauses}
     cases |= {"one-off": tables.one_off, "tables": tables.copies}
     parser = argparse.ArgumentParser(description=__doc__)

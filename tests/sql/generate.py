@@ -1,18 +1,21 @@
 """Generates disordered records, and queries in two spellings: ours and DuckDB's."""
 
 import dataclasses
+import re
 
 START = 1_700_000_000_000
 PARTITIONS = 3
 # A record arrives at most this many milliseconds after its time.
 DISORDER = 4000
 COLUMNS = {
-    **dict.fromkeys(["id", "ts", "g", "v", "big"], "BIGINT"),
+    **dict.fromkeys(["id", "ts", "g", "v", "big", "p", "upper_p"], "BIGINT"),
     **dict.fromkeys(["k", "s"], "VARCHAR"),
     "d": "DOUBLE",
     "flag": "BOOLEAN",
     "o": "STRUCT(x BIGINT, tags VARCHAR[])",
 }
+# In a query, this is the time with the rule for ties: by partition, and then by offset.
+TURN = "<turn>"
 TEXTS = ["", " ", "a", "Ab", "abc abc", " pad ", "a,b,,c", "12", "-7", "2.5", "1e3", "true"]
 TEXTS += ["Straße", "日本語", 'q"\\', "😀%_"]
 BIG = [0, 1, -1, 127, 128, 2**31 - 1, 2**31, -(2**31), 3037000500, 2**62, 2**63 - 1, -(2**63)]
@@ -52,7 +55,7 @@ FORMS = {
 }
 ANY_TYPE = ["coalesce({0}, {0})", "nullif({0}, {0})", "(CASE WHEN {{B}} THEN {0} ELSE {0} END)", "if({{B}}, {0}, {0})"]
 LEAVES = {
-    "I": ["v", "g", "id", "o.x", "CAST(3 AS BIGINT)"],
+    "I": ["v", "g", "id", "o.x", "CAST(3 AS BIGINT)", '"p"', '"P"'],
     "D": ["d"],
     "X": ["CAST(v AS DECIMAL(9, 2))", "1.25"],
     "T": ["s", "s", "k", "'a'"],
@@ -80,13 +83,16 @@ def choices(text):
 
 
 def records(random, count):
-    """(partition, value) pairs in order of arrival. Times are distinct, and often on a window's edge."""
+    """(partition, value) pairs in order of arrival. Times often tie, and often are on a window's edge."""
     values = []
-    for index, step in enumerate(random.sample(range(count * 2), count)):
+    steps = random.sample(range(count * 2), count * 2 // 3)
+    for index, step in enumerate(random.choices(steps, k=count)):
         value = {
             "k": random.choice(["red", "green", "blue", "Red", "7"]),
             "g": random.randrange(4),
             "v": random.randrange(-20, 60),
+            "p": random.randrange(9),
+            "P": random.randrange(100, 109),
             "big": random.choice(BIG),
             "d": random.randrange(-200, 400) / 4,
             "s": random.choice(TEXTS),
@@ -115,7 +121,8 @@ def aggregates(random):
         integer, text = expression(random, "I", 1), expression(random, "T", 1)
         plain = ["count(*)", f"count({text})", f"sum({integer})", "sum(big)", "sum(d)", "sum(v * 0.5)", "avg(d)"]
         plain += [f"avg({integer})", f"min({text}::TEXT)", f"max({integer})", "min(d)", "max(epoch_ms(ts))"]
-        plain += [f"first({text} ORDER BY ts)", "last(v ORDER BY g DESC, ts)", "arg_min(s, ts)", "arg_max(d, id)"]
+        plain += [f"first({text} ORDER BY {TURN})", f"last(v ORDER BY g DESC, {TURN})"]
+        plain += [f"arg_min(s, {TURN})", "arg_max(d, id)"]
         plain += ["stddev(d)", "var_pop(v)", "median(v)", "median(v * 0.25)", "quantile_disc(s::TEXT, 0.3)"]
         plain += ["quantile_cont(d, [0.25, 1])", "percentile_disc(0.9) WITHIN GROUP (ORDER BY v)"]
         call = random.choice([*plain, f"count(DISTINCT {text})", "count(DISTINCT v)", "sum(DISTINCT v)"])
@@ -225,18 +232,23 @@ class Generator:
     def look_up(self):
         shifted = f"epoch_ms(x.ts) + {interval(self.random.choice([-900, 1500]))} >= epoch_ms(y.ts)"
         on = f"{self.on} AND {self.random.choice(['x.ts >= y.ts', 'y.ts < x.ts', shifted])}"
-        text = f"SELECT x.id AS one, y.id AS two, y.d FROM {{}} x ASOF {self.join} b y ON {on}"
-        return text.format("a"), text.format(self.on_time("a"))
+        text = f"SELECT x.id AS one, y.id AS two, y.d FROM {{}} x ASOF {self.join} {{}} y ON {on}"
+        keys = ", ".join(re.findall(r"y\.(\w+)", self.on))
+        versions = f"(SELECT * FROM b QUALIFY row_number() OVER (PARTITION BY {keys}, ts ORDER BY turn DESC) = 1)"
+        return text.format("a", "b"), text.format(self.on_time("a"), versions)
 
     def moving(self):
-        frames = ["", "ROWS 3 PRECEDING", "ROWS BETWEEN 90 PRECEDING AND 2 PRECEDING"]
-        frames += ["ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING", f"RANGE {interval(self.size)} PRECEDING"]
+        frames = ["ROWS 3 PRECEDING", "ROWS BETWEEN 90 PRECEDING AND 2 PRECEDING"]
+        frames += ["ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING"]
         folds = ["sum(v)", "count(s)", "avg(d)", "min(s::TEXT)", "stddev(v)"]
-        folds += ["first_value(v)", "last_value(s IGNORE NULLS)"]
-        calls = [f"{self.random.choice(folds)} OVER (w {frame})" for frame in frames]
-        calls += ["lag(s) OVER w", "lag(v, 2, -g) OVER w", "row_number() OVER (ORDER BY epoch_ms(ts))"]
+        edges = ["first_value(v)", "last_value(s IGNORE NULLS)"]
+        calls = [f"{self.random.choice(folds + edges)} OVER (r {frame})" for frame in frames]
+        # These frames hold all rows of a time, which DuckDB has in any order.
+        calls += [f"{self.random.choice(folds)} OVER (w {it})" for it in ["", f"RANGE {interval(self.size)} PRECEDING"]]
+        calls += ["lag(s) OVER r", "lag(v, 2, -g) OVER r", f"row_number() OVER (ORDER BY epoch_ms({TURN}))"]
         listed = ", ".join(f"{call} AS c{index}" for index, call in enumerate(calls))
-        rest = f"WHERE {self.where} WINDOW w AS (PARTITION BY {self.keys}true ORDER BY epoch_ms(ts))"
+        window = f"(PARTITION BY {self.keys}true ORDER BY epoch_ms({{}}))"
+        rest = f"WHERE {self.where} WINDOW w AS {window.format('ts')}, r AS {window.format(TURN)}"
         return [f"SELECT id, {listed} FROM {source} {rest}" for source in ["a", self.on_time("a")]]
 
     def top(self):
@@ -271,7 +283,8 @@ class Generator:
         return [f"SELECT id, {self.random.choice(forms)}"] * 2
 
     def earliest(self):
-        text = f"SELECT id, s FROM {{}} WHERE {self.where} QUALIFY row_number() OVER (PARTITION BY v ORDER BY ts) = 1"
+        text = f"SELECT id, s FROM {{}} WHERE {self.where}"
+        text += f" QUALIFY row_number() OVER (PARTITION BY v ORDER BY {TURN}) = 1"
         return text.format("a"), text.format(self.on_time("a"))
 
     def distinct(self):
@@ -282,11 +295,29 @@ class Generator:
         return [f"SELECT {self.named}{self.aggregates} FROM a WHERE {self.where}{group}{self.having}"] * 2
 
     def latest(self):
-        return ["SELECT v, id FROM a QUALIFY row_number() OVER (PARTITION BY v ORDER BY ts DESC) = 1"] * 2
+        return [f"SELECT v, id FROM a QUALIFY row_number() OVER (PARTITION BY v ORDER BY {TURN} DESC) = 1"] * 2
+
+    def two_cases(self):
+        """The fields `p` and `P` pass a subquery, and some records lack one."""
+        forms = ["id, p * 2 AS p, P", 'id, P + 1 AS "P", "p"']
+        forms += ['* REPLACE ("p" * 2 AS "p")', '* EXCLUDE ("P"), - P AS P']
+        ticks = f"WITH ticks AS (SELECT {self.random.choice(forms)} FROM a)"
+        return [f'{ticks} SELECT id, "p" * "P" AS worth FROM ticks WHERE "P" IS DISTINCT FROM "p"'] * 2
+
+    def united_ties(self):
+        """The left side of a union comes first."""
+        both = "(SELECT ts, id, {} FROM {} UNION ALL SELECT ts, - id, {} FROM {})"
+        ours = both.format(0, "a", 0, "b")
+        duck = both.format("turn", self.on_time("a"), "turn + 1e9", self.on_time("b"))
+        text = "SELECT window_start, first(id ORDER BY {0}) AS opens, last(id ORDER BY {0}) AS closes"
+        text += " FROM {1} GROUP BY 1"
+        duck = f"(SELECT *, epoch_ms(ts // {self.size} * {self.size}) AS window_start FROM {duck})"
+        return text.format("ts", f"TUMBLE({ours}, ts, {interval(self.size)})"), text.format("ts, turn", duck)
 
 
 KINDS = """project tumbling project hopping session project cascade interval_join join_then_window window_join look_up
-    project earliest distinct running latest moving top over_windows united unnested quoted""".split()
+    project earliest distinct running latest moving top over_windows united unnested quoted
+    two_cases united_ties""".split()
 
 
 def interval(millis):
@@ -300,4 +331,6 @@ def query(random, kind, lateness=None):
         # A late row of a table still applies, but only to the rows that happen to be answered after it.
         lateness = max(lateness, DISORDER)
     ours, duck = getattr(Generator(random, lateness), kind)()
+    # DuckDB can't tell names apart by their case.
+    ours, duck = ours.replace(TURN, "ts"), re.sub(r"\bP\b", "upper_p", duck.replace(TURN, "turn"))
     return Query(kind, f"{ours} WITH (lateness = '{lateness} ms')", duck, kind in ("running", "latest"))

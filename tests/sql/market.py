@@ -7,7 +7,10 @@ import uuid
 import generate
 from wire import TYPES, UNITS, layout
 
-FIELDS = layout("id:int sym:text px:price qty:int fee:amount due:date ms:ms us:us ns:ns raw:bytes ref:uuid")
+FIELDS = layout("id:int sym:text px:price qty:int fee:amount due:date ms:ms us:us ns:ns raw:bytes ref:uuid lot:int")
+# The first version of the schema lacks the last field. In Avro, that has a default.
+FIRST_FIELDS = dict(list(FIELDS.items())[:-1])
+DEFAULTS = {"lot": 100}
 WINDOWS = "TUMBLE(trades, us, INTERVAL '5 seconds')"
 # What DuckDB reads in its place.
 BUCKETS = "(SELECT *, time_bucket(INTERVAL '5 seconds', us) AS window_start FROM trades)"
@@ -18,9 +21,9 @@ QUERIES = {
         "SELECT sym, fee, px * qty AS worth, due, ms, us, ns, raw, ref FROM trades WHERE due > '2023-11-15'",
     ),
     "totals": (
-        "sym:text window_start:ms fees:amount high:price closed:ns days:int opening:price mid:price",
+        "sym:text window_start:ms fees:amount high:price closed:ns days:int opening:price mid:price units:int",
         f"""SELECT sym, window_start, sum(fee) AS fees, max(px) AS high, max(ns) AS closed, count(DISTINCT due) AS days,
-            first(px ORDER BY ns) AS opening, quantile_disc(px, 0.5) AS mid
+            first(px ORDER BY ns) AS opening, quantile_disc(px, 0.5) AS mid, sum(qty * lot)::BIGINT AS units
         FROM {WINDOWS} GROUP BY sym, window_start""",
     ),
     "priced": (
@@ -53,6 +56,7 @@ def record(random, index, sym, ns):
         **{name: ns - ns % unit for name, unit in UNITS.items()},
         "raw": random.randbytes(3),
         "ref": uuid.UUID(bytes=random.randbytes(16)),
+        "lot": random.choice([1, 10]),
     }
 
 

@@ -5,7 +5,7 @@ from launcher import wait_until
 
 
 def check(east, *_):
-    """A query says that its sink is a mirror, that its rows may come twice, and that it cannot go on."""
+    """A query whose rows would come twice is refused. It says that its sink is a mirror, and that it cannot go on."""
     create = ["query", "create", "copy", "--sql=INSERT INTO copied SELECT n FROM t"]
 
     def await_rows(site, count):
@@ -18,11 +18,13 @@ def check(east, *_):
         return done.stdout + done.stderr
 
     east.load("t", [(0, {"n": 1})])
-    assert "come again" not in said(east, *create)
+    said(east, *create)
     with backends.broker(east.binary) as west:
         west.run("mirror", "create", "dr", "--source", east.user.bootstrap, "--topics=t,copied")
         await_rows(west, 1)
-        assert "come again" in said(west, *create)
+        refused = west.user.attempt(*create)
+        assert refused.returncode == 1 and "come again" in refused.stderr, refused
+        said(west, *create, "--append")
         wait_until("describe names the mirror", lambda: "read-only" in west.run("query", "describe", "copy"))
         west.run("mirror", "failover", "dr")
         await_rows(west, 2)

@@ -17,15 +17,20 @@ class Oracle:
         self.database = duckdb.connect(config={"threads": 1})
 
     def load(self, table, records, columns):
-        """Stores (partition, value) pairs. `newest` is the greatest `ts` before a record in its partition."""
+        """Stores (partition, value) pairs. `newest` is the greatest `ts` before a record in its partition.
+
+        `turn` numbers the records by time, partition and offset. A field `P` becomes the column `upper_p`.
+        """
         with tempfile.NamedTemporaryFile("w", suffix=".json") as file:
             for place, (partition, value) in enumerate(records):
-                print(json.dumps({**value, "part": partition, "place": place}), file=file)
+                row = {f"upper_{name.lower()}" if name.isupper() else name: item for name, item in value.items()}
+                print(json.dumps({**row, "part": partition, "place": place}), file=file)
             file.flush()
             types = {**columns, "part": "BIGINT", "place": "BIGINT"}
             before = "PARTITION BY part ORDER BY place ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING"
             self.database.execute(
-                f"CREATE OR REPLACE TABLE {table} AS SELECT *, coalesce(max(ts) OVER ({before}), 0) AS newest "
+                f"CREATE OR REPLACE TABLE {table} AS SELECT *, coalesce(max(ts) OVER ({before}), 0) AS newest, "
+                "row_number() OVER (ORDER BY ts, part, place) AS turn "
                 f"FROM read_json('{file.name}', columns = {types!r})"
             )
 

@@ -1,8 +1,11 @@
-"""Stored queries give DuckDB's rows: live, as a backfill, and with pauses. Also while their schemas evolve."""
+"""Stored queries give DuckDB's rows: live, as a backfill, and with pauses. Also with long transactions, and while
+their schemas evolve.
+"""
 
 import dataclasses
 import json
 import struct
+import subprocess
 import time
 
 import generate
@@ -24,7 +27,7 @@ MODES = ["live", "paused", "backfill"]
 KINDS = [
     ["tumbling", "hopping", "cascade", "session", "earliest"],
     ["interval_join", "window_join", "join_then_window", "look_up"],
-    ["moving", "top", "over_windows", "united", "unnested"],
+    ["moving", "top", "over_windows", "united", "unnested", "two_cases", "united_ties"],
 ]
 
 
@@ -33,10 +36,14 @@ class Topics:
 
     def __init__(self, backend):
         self.user, self.codecs, self.latest = backend.user, {}, {}
-        self.producer = Producer({**self.user.librdkafka(), "transactional.id": "feed", "log_level": 3})
-        self.producer.init_transactions(PATIENCE_SECONDS)
+        self.producer = self.transactional("feed")
         reading = {"group.id": "judge", "enable.auto.commit": False, "enable.partition.eof": True}
         self.consumer = Consumer({**self.user.librdkafka(), **reading, "fetch.wait.max.ms": 10})
+
+    def transactional(self, name):
+        producer = Producer({**self.user.librdkafka(), "transactional.id": name, "log_level": 3})
+        producer.init_transactions(PATIENCE_SECONDS)
+        return producer
 
     def register(self, topic, codec):
         body = {"schema": codec.text, "schemaType": codec.kind}
@@ -45,15 +52,36 @@ class Topics:
         self.latest[topic] = struct.pack(">bi", 0, json.loads(text)["id"])
         self.codecs[self.latest[topic]] = codec
 
+    def send(self, producer, records):
+        """A row has the latest version of its topic's schema, unless `schema` has the front of another."""
+        producer.begin_transaction()
+        for topic, pairs in records.items():
+            for partition, row in pairs:
+                front = row.get("schema", self.latest.get(topic))
+                if codec := self.codecs.get(front):
+                    own = {name: item for name, item in row.items() if name in codec.fields}
+                    value = front + codec.indexes + codec.write(own)
+                else:
+                    value = json.dumps(row)
+                producer.produce(topic, value, partition=partition)
+
     def write(self, records):
         """All topics get their records at once."""
-        self.producer.begin_transaction()
-        for topic, pairs in records.items():
-            codec = self.codecs.get(self.latest.get(topic))
-            for partition, row in pairs:
-                value = self.latest[topic] + codec.indexes + codec.write(row) if codec else json.dumps(row)
-                self.producer.produce(topic, value, partition=partition)
+        self.send(self.producer, records)
         self.producer.commit_transaction(PATIENCE_SECONDS)
+
+    def write_slowly(self, records, slow_partition, seconds):
+        """The records of one partition come first, in a transaction that outlasts the others' by this time."""
+        slow, prompt = (
+            {topic: [it for it in pairs if (it[0] == slow_partition) == is_slow] for topic, pairs in records.items()}
+            for is_slow in (True, False)
+        )
+        producer = self.transactional("batch")
+        self.send(producer, slow)
+        assert producer.flush(PATIENCE_SECONDS) == 0
+        self.write(prompt)
+        time.sleep(seconds)
+        producer.commit_transaction(PATIENCE_SECONDS)
 
     def read(self, topic, is_updating=False):
         left, rows = set(self.consumer.list_topics(topic, PATIENCE_SECONDS).topics[topic].partitions), {}
@@ -102,7 +130,10 @@ def prepare(topics, oracle, chance, formats):
         topics.user.run("topic", "create", topic, f"--partitions={generate.PARTITIONS}")
         pairs, end = (market if codec else generate).records(chance, RECORDS), generate.START + 10**7
         if codec:
-            topics.register(topic, codec(market.FIELDS))
+            topics.register(topic, codec(market.FIRST_FIELDS))
+            for _, row in chance.sample(pairs, RECORDS // 3):
+                row |= {"schema": topics.latest[topic], "lot": market.DEFAULTS["lot"] if codec is Avro else None}
+            topics.register(topic, codec(market.FIELDS, None, market.DEFAULTS))
             market.load(oracle, topic, pairs)
         else:
             oracle.load(topic, pairs, generate.COLUMNS)
@@ -148,7 +179,7 @@ def in_each_mode(backend, oracle, chance, arguments):
     topics.write(sessions[0])
     fall_idle("live", "paused")
     change("pause")
-    topics.write(sessions[1])
+    topics.write_slowly(sessions[1], chance.randrange(generate.PARTITIONS), 3 * IDLE_SECONDS)
     fall_idle("live")
     topics.write(sessions[2])
     change("resume")
@@ -222,8 +253,7 @@ def burst(backend, *_):
     failures = topics.compare("priced", [{"age": 0}])
     # As the open transaction of a dead worker does, this one keeps the look-up from reading on.
     [shuffle] = [name for name in topics.consumer.list_topics(timeout=PATIENCE_SECONDS).topics if "shuffle" in name]
-    blocker = Producer({**user.librdkafka(), "transactional.id": "blocker", "log_level": 3})
-    blocker.init_transactions(PATIENCE_SECONDS)
+    blocker = topics.transactional("blocker")
     blocker.begin_transaction()
     blocker.produce(shuffle, b"")
     assert blocker.flush(PATIENCE_SECONDS) == 0
@@ -237,6 +267,30 @@ def burst(backend, *_):
     topics.write({"orders": [(0, {"ts": generate.START + count * 100})]})
     blocker.abort_transaction(PATIENCE_SECONDS)
     return failures + topics.compare("priced", [{"age": 0}, {"age": 100}])
+
+
+def held(backend, *_):
+    """A long transaction holds time back: in a query, in the reader of another query's sink, and on a live tail."""
+    topics, user = Topics(backend), backend.user
+    user.run("topic", "create", "sales", "--partitions=2")
+    counts = """SELECT count(*) AS n FROM TUMBLE({}, ts, INTERVAL 1 SECOND) GROUP BY window_start
+        WITH (lateness = 0, idle_timeout = '1 second')"""
+    topics.write({"sales": [(partition, {"ts": generate.START}) for partition in range(2)]})
+    queries = {"copy": "SELECT * FROM sales", "direct": counts.format("sales"), "chained": counts.format("copy")}
+    for name, sql in queries.items():
+        user.run("query", "create", name, f"--sql=INSERT INTO {name} {sql}")
+        wait_until(name, lambda name=name: user.call(f"GET /queries/{name}")["read"] == 2, PATIENCE_SECONDS)
+    words = ["sql", "-f", "--from=start", "--format=json", counts.format("sales") + " LIMIT 5"]
+    with user.spawn(*words, stdout=subprocess.PIPE) as tail:
+        try:
+            sales = [(one, {"ts": generate.START + second * 1000}) for second in range(1, 6) for one in range(2)]
+            topics.write_slowly({"sales": sales}, 1, 6)
+            rows = [json.loads(line) for line in tail.communicate(timeout=PATIENCE_SECONDS)[0].splitlines()]
+        finally:
+            tail.kill()
+    wanted = [{"n": 2}] * 5
+    failures = [f"the tail: {wrong}"] if (wrong := difference(rows, wanted)) else []
+    return failures + topics.compare("direct", wanted, within_s=30) + topics.compare("chained", wanted, within_s=30)
 
 
 def units(backend, *_):

@@ -55,7 +55,7 @@ def copies(backend: Any, *_: object) -> list[str]:
     topics.register("typed", Avro(layout("card:text")))
     for name, select, status, words in [
         ("masked", "* EXCLUDE (card), _headers FROM cards", 0, "new and compacted"),
-        ("leaky", "* EXCLUDE (cardno) FROM cards", 0, "hides nothing"),
+        ("leaky", "* EXCLUDE (cardno) FROM cards", 1, "choose from card, id"),
         ("refused", "* EXCLUDE (cardno) FROM typed", 1, "choose from card"),
         ("counts", "count(*) AS n FROM cards GROUP BY id, card", 1, "AS _key"),
         ("counts", "count(*) AS n FROM cards GROUP BY id", 0, "skips its tombstones"),

@@ -46,11 +46,14 @@ def layout(text):
 class Avro:
     kind, indexes = "AVRO", b""
 
-    def __init__(self, fields, aliases=None):
+    def __init__(self, fields, aliases=None, defaults=None):
         listed = [
             {"name": name, "type": ["null", TYPES[kind][1]], "default": None, "aliases": (aliases or {}).get(name, [])}
             for name, kind in fields.items()
         ]
+        for field in listed:
+            if field["name"] in (defaults or {}):
+                field |= {"type": field["type"][::-1], "default": defaults[field["name"]]}
         self.fields, self.text = fields, json.dumps({"type": "record", "name": "Row", "fields": listed})
         self.schema = fastavro.parse_schema(json.loads(self.text))
 
@@ -103,7 +106,7 @@ class Protobuf:
 
     kind, indexes = "PROTOBUF", b"\0"
 
-    def __init__(self, fields, _aliases=None):
+    def __init__(self, fields, _aliases=None, _defaults=None):
         types = {name: TYPES[kind][2] for name, kind in fields.items()}
         file = proto_file("desk", "Row", types, dependency=[one.name for one in IMPORTS])
         self.pool = descriptor_pool.DescriptorPool()
