@@ -7,7 +7,7 @@ use serde::Serialize;
 use crate::error::PerfError;
 use crate::report::RunResult;
 use crate::run::{Plan, Runner, Subject};
-use crate::units::{number, whole};
+use crate::units::{nanos, number, whole};
 
 /// The figure that a search finds.
 pub(crate) const HEADLINE: &str = "max_records_per_second";
@@ -15,6 +15,9 @@ pub(crate) const HEADLINE: &str = "max_records_per_second";
 const PRECISION: f64 = 1.05;
 /// Below this rate a run has too few records for a p99.
 const RATE_MIN: u64 = 100;
+/// A trial stretches a shape to at most this many times its own length, or the run's. Records of
+/// one instant stay together at any rate, so the trials of a hopeless search would last for days.
+const STRETCH_MAX: f64 = 10.0;
 
 /// One step of a search.
 #[derive(Debug, Clone, Serialize)]
@@ -33,7 +36,12 @@ pub(crate) fn find_max(
 ) -> Result<RunResult, PerfError> {
     let (mut plan, bound_ms) = (plan.clone(), p99.as_secs_f64() * 1e3);
     let figure = |run: &RunResult, name: &str| run.figures.get(name).copied();
-    (plan.workload.produce.rate, plan.window.bytes_min) = (None, 0);
+    let (duration, floor) = (plan.window.duration, lowest_rate(&plan));
+    // The closed loop sets the ceiling, so it sends all of a shape too.
+    let shape = plan.workload.records.shape.as_ref();
+    let shape = shape.filter(|_| plan.scenario.stress.is_none());
+    plan.window.bytes_min = shape.map_or(0, |shape| shape.value_bytes());
+    plan.workload.produce.rate = None;
     runner.bar.set_prefix("closed loop");
     let mut best = runner.measure(subject, &plan)?;
     let mut trials = Vec::new();
@@ -41,13 +49,24 @@ pub(crate) fn find_max(
         return Ok(best);
     }
     let ceiling = figure(&best, "produce_records_per_second").unwrap_or(0.0);
-    let found = highest(ceiling as u64, |rate| {
+    plan.window.bytes_min = 0;
+    let found = highest(floor, ceiling as u64, |rate| {
         plan.workload.produce.rate = Some(rate);
+        let length = plan.workload.shape_length();
+        plan.window.duration = length.map_or(duration, |it| whole_cycles(it, duration));
         runner.bar.set_prefix(format!("{} records/s", whole(rate)));
         let run = runner.measure(subject, &plan)?;
         if let Some(why) = run.void.clone() {
             best = run;
             return Err(PerfError::Void(why));
+        }
+        let sent = figure(&run, "produce_records_per_second").unwrap_or(0.0) * run.seconds;
+        let shape = plan.workload.records.shape.as_ref();
+        let is_early = run.seconds < plan.window.duration.as_secs_f64();
+        if is_early && shape.is_some_and(|shape| sent.round() < shape.records as f64) {
+            let why = "a trial reached its limit of bytes before the end of the shape; raise \
+                       --bytes-max, or free some disk";
+            return Err(PerfError::Failed(why.to_owned()));
         }
         let p99_ms = figure(&run, "end_to_end_p99_ms").or(figure(&run, "produce_p99_ms"));
         let p99_ms = p99_ms.unwrap_or(f64::MAX);
@@ -71,7 +90,7 @@ pub(crate) fn find_max(
         Ok(Some(rate)) => best.set(HEADLINE, rate as f64),
         Ok(None) => {
             let why = format!(
-                "no rate from {RATE_MIN} records/s has a p99 of at most {p99:?} on {}",
+                "no rate from {floor} records/s has a p99 of at most {p99:?} on {}",
                 subject.name
             );
             return Err(PerfError::Failed(why));
@@ -84,18 +103,34 @@ pub(crate) fn find_max(
     Ok(best)
 }
 
+fn lowest_rate(plan: &Plan) -> u64 {
+    let Some(shape) = &plan.workload.records.shape else {
+        return RATE_MIN;
+    };
+    let length = plan.window.duration.max(shape.length_at(shape.rate()));
+    let rate = shape.records as f64 / (STRETCH_MAX * length.as_secs_f64());
+    RATE_MIN.max(rate as u64)
+}
+
+/// At least `duration`. A part of a cycle would give its quiet records more weight than its burst.
+fn whole_cycles(cycle: Duration, duration: Duration) -> Duration {
+    let cycle_ns = nanos(cycle).max(1);
+    Duration::from_nanos(nanos(duration).next_multiple_of(cycle_ns))
+}
+
 /// Divides the rate by three until it holds, and then bisects.
 fn highest(
+    floor: u64,
     ceiling: u64,
     mut holds: impl FnMut(u64) -> Result<bool, PerfError>,
 ) -> Result<Option<u64>, PerfError> {
-    let mut good = ceiling.max(RATE_MIN);
+    let mut good = ceiling.max(floor);
     let mut bad = good;
     while !holds(good)? {
-        if good == RATE_MIN {
+        if good == floor {
             return Ok(None);
         }
-        (bad, good) = (good, (good / 3).max(RATE_MIN));
+        (bad, good) = (good, (good / 3).max(floor));
     }
     while bad as f64 > good as f64 * PRECISION {
         let middle = (good as f64 * bad as f64).sqrt() as u64;
@@ -116,7 +151,7 @@ mod tests {
                 runs += 1;
                 Ok(rate <= limit)
             };
-            let found = highest(1_000_000, holds).unwrap();
+            let found = highest(RATE_MIN, 1_000_000, holds).unwrap();
             let best = limit.min(1_000_000);
             let is_close = |rate| rate <= best && rate as f64 * PRECISION >= best as f64;
             assert_eq!(found.map(is_close), (limit >= RATE_MIN).then_some(true));

@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::str::FromStr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crc_fast::{CrcAlgorithm, Digest};
 use serde::{Serialize, Serializer};
@@ -203,6 +204,17 @@ impl Shape {
     /// By what its times are multiplied to have this mean rate.
     pub(crate) fn stretch(&self, rate: u64) -> f64 {
         self.rate() as f64 / rate as f64
+    }
+
+    /// How long it lasts at this mean rate.
+    pub(crate) fn length_at(&self, rate: u64) -> Duration {
+        Duration::from_nanos((self.cycle_ns as f64 * self.stretch(rate)) as u64)
+    }
+
+    /// The bytes of all its values.
+    pub(crate) fn value_bytes(&self) -> u64 {
+        let records = self.partitions.iter().flatten();
+        records.filter_map(ShapedRecord::value_bytes).sum::<usize>() as u64
     }
 
     /// The bytes of the smallest and of the largest record.

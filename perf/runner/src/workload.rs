@@ -8,6 +8,7 @@ use streambus_proto::records::Codec;
 
 use crate::connect::REQUEST_TIMEOUT;
 use crate::error::PerfError;
+use crate::load::Window;
 use crate::shape::Shape;
 
 pub(crate) const KIB: u64 = 1 << 10;
@@ -189,6 +190,12 @@ impl Workload {
         produce.rate = Some(shape.rate());
         (produce.in_bursts, produce.burst_every_ms) = (false, None);
         produce.has_random_keys = false;
+    }
+
+    /// How long its shape lasts at its rate. `None` without one of the two.
+    pub(crate) fn shape_length(&self) -> Option<Duration> {
+        let length = self.records.shape.as_ref()?.length_at(self.produce.rate?);
+        Some(length.min(Window::OPEN.duration))
     }
 
     /// How long a producer or a consumer waits for an answer.

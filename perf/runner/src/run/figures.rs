@@ -254,6 +254,14 @@ fn add_notes(result: &mut RunResult, job: &Job, tally: &Tally) {
             streambus_terminal::output::bytes(job.bytes_max)
         ));
     }
+    if let Some(length) = job.workload.shape_length()
+        && length > job.window.warm_up + job.window.duration
+    {
+        notes.push(format!(
+            "--duration leaves out the end of the shape, which lasts {} s",
+            number(length.as_secs_f64())
+        ));
+    }
     if tally.events.unsent > 0 {
         notes.push(format!(
             "the rate was not reached: {} records were never sent, and count with their wait so far",

@@ -81,3 +81,36 @@ fn a_late_sender_gets_no_verdict() {
     let verdict = &json["comparisons"][0]["figures"][0]["verdict"];
     assert_eq!(verdict, "sender_late", "{json}");
 }
+
+/// 100 ms of small records, and then a burst of large ones.
+fn with_a_last_burst() -> NamedTempFile {
+    let quiet = "5000000 0 0 -1 16 0\n".repeat(20);
+    file(1, &(quiet + &"0 0 0 -1 999 0\n".repeat(30)))
+}
+
+#[test]
+fn each_trial_of_a_search_sends_the_whole_shape() {
+    // The server takes 200 records a second at most, which is below half of the shape's rate.
+    let (file, pause) = (with_a_last_burst(), std::time::Duration::from_millis(5));
+    let words = format!(
+        "request-latency --shape {} --batch-records 1 --duration 120ms --find-max --p99 5s",
+        file.path().display()
+    );
+    let outcome = Server::new(Fault::Slow(pause)).run(&words).unwrap();
+    let verified = outcome.good()["verified_records"].as_u64().unwrap();
+    assert!(verified > 0 && verified.is_multiple_of(50), "{verified}");
+    let limited = Server::new(Fault::None).run(&format!("{words} --bytes-max 2000"));
+    let why = limited.unwrap_err().to_string();
+    assert!(why.contains("before the end of the shape"), "{why}");
+}
+
+#[test]
+fn each_rate_of_a_sweep_sends_the_whole_shape() {
+    let file = with_a_last_burst();
+    let shape = format!("--shape {} --duration 120ms", file.path().display());
+    let swept = Server::new(Fault::None).run(&format!("{shape} --sweep rate=100"));
+    assert_eq!(swept.unwrap().good()["verified_records"], 50);
+    let cut = Server::new(Fault::None).run(&format!("{shape} --rate 100"));
+    let notes = cut.unwrap().good()["notes"].to_string();
+    assert!(notes.contains("leaves out the end of the shape"), "{notes}");
+}
