@@ -1,14 +1,20 @@
 //! `topic replay` and `perf capture`.
 
+mod ranges;
+mod targets;
+
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use streambus_client::blocking::ConfigResource;
 use streambus_client::partition::TopicPartition;
 use streambus_client::producer::ProducerConfig;
+use streambus_harness::http::Http;
 use streambus_harness::site::Site;
 use streambus_proto::records::{Header, NewRecord};
 
+use crate::PROGRAM;
 use crate::cli::{CommandOutput, RunningCommand, client, good, run};
 use crate::process::{Broker, eventually, signal};
 
@@ -25,7 +31,18 @@ struct Market {
 
 impl Market {
     fn new() -> Market {
-        let site = Site::without_services();
+        Market::on(Site::without_services())
+    }
+
+    fn with_services() -> Market {
+        Market::on(Site::new(PROGRAM))
+    }
+
+    fn http(&self) -> Http {
+        Http::to("http", &self.broker)
+    }
+
+    fn on(site: Site) -> Market {
         Market {
             broker: site.start(0, ""),
             _site: site,
@@ -170,7 +187,11 @@ fn one_partition_shows_the_merged_order_of_committed_records() {
         ("all", "--speed max".to_owned(), "abcde-"),
         ("cut", "--speed 0.001 --gap-max 1ms".to_owned(), "abcde-"),
         ("part", format!("{from} {until}"), "bcd"),
-        ("own", "--time-header ns".to_owned(), "becda-"),
+        (
+            "own",
+            "--time-header ns --time-unit ns".to_owned(),
+            "becda-",
+        ),
     ] {
         let ran = market.good(&format!(
             "topic replay trades quotes --into {topic} {flags}"

@@ -125,6 +125,8 @@ fn hint(hint: &Hint) -> String {
         Hint::NameHolder => "give user, default_user, client_id or default_client_id".to_owned(),
         Hint::ShowFile => "change it there, and restart the node".to_owned(),
         Hint::ExplainAcls => "an admin's GET /api/v1/acls/explain shows why".to_owned(),
+        Hint::AllowDeleted => "begin later, or pass allow_deleted=true to read the rest".to_owned(),
+        Hint::NameTimeUnit => "give its unit".to_owned(),
     }
 }
 

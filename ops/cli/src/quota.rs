@@ -6,7 +6,6 @@ use streambus_client::blocking::{QuotaEntity, QuotaValues};
 use streambus_operations::quotas;
 use streambus_operations::quotas::{KEYS, QuotaHolder};
 use streambus_operations::results::ClientQuotas;
-use streambus_proto::acl::USER_PREFIX;
 use streambus_settings::units::parse_size;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
@@ -166,15 +165,6 @@ impl SetQuota {
         }
         quotas::set(&mut connect(&self.bootstrap)?, &entity, &changes, false)?;
         eprintln!("changed the quotas; open connections follow them at once");
-        if let Some(name) = self
-            .user
-            .as_ref()
-            .and_then(|it| it.strip_prefix(USER_PREFIX))
-        {
-            eprintln!(
-                "warning: this does not limit the user {name:?}; for that, leave out {USER_PREFIX:?}"
-            );
-        }
         Ok(())
     }
 }

@@ -1,6 +1,7 @@
 //! A client of the schema registry's REST API. It works with other registries too.
 
 use serde_json::Value;
+use streambus_client::security::Security;
 use streambus_schemas::subjects::{escaped, references};
 use streambus_schemas::{Format, Reference, Schema, SchemaError, SchemaId, dependencies};
 use streambus_terminal::http::{HttpClient, Url};
@@ -43,6 +44,8 @@ impl From<SchemaError> for CliError {
 pub struct RegistryClient {
     http: HttpClient,
     url: String,
+    /// The flag that names another registry.
+    flag: &'static str,
 }
 
 /// The registry on the admin port of the first broker.
@@ -70,11 +73,22 @@ impl RegistryClient {
         let named = flag
             .map(str::to_owned)
             .or(sources.into_iter().flatten().next());
+        RegistryClient::at(named, "--registry", bootstrap, security, own.authorization)
+    }
+
+    /// The registry at `named`, which `flag` gives, or else that of the broker.
+    pub(crate) fn at(
+        named: Option<String>,
+        flag: &'static str,
+        bootstrap: &str,
+        security: Security,
+        authorization: Option<String>,
+    ) -> Result<RegistryClient, CliError> {
         let is_guessed = named.is_none();
         let url = named.or_else(|| beside(bootstrap, security.tls.is_some()));
         let url = url.ok_or_else(|| {
             CliError::Refused(format!(
-                "{bootstrap} leads to no schema registry; --registry names one"
+                "{bootstrap} leads to no schema registry; {flag} names one"
             ))
         })?;
         let parts = Url::parse(&url).map_err(|why| {
@@ -82,9 +96,9 @@ impl RegistryClient {
                 "the registry's URL is refused: {why}; write it as http://127.0.0.1:8081"
             ))
         })?;
-        let http = HttpClient::new(parts, security.tls, own.authorization, is_guessed);
+        let http = HttpClient::new(parts, security.tls, authorization, is_guessed);
         let http = http.with_tickets(security.login);
-        Ok(RegistryClient { http, url })
+        Ok(RegistryClient { http, url, flag })
     }
 
     /// Sends a request. The outer error says that no registry has answered.
@@ -96,8 +110,8 @@ impl RegistryClient {
     ) -> Result<Result<Value, RegistryRefusal>, CliError> {
         let failed = |why: &dyn std::fmt::Display| {
             CliError::Refused(format!(
-                "cannot ask the schema registry at {}: {why}; --registry names another",
-                self.url
+                "cannot ask the schema registry at {}: {why}; {} names another",
+                self.url, self.flag
             ))
         };
         let body = body.map(Value::to_string).unwrap_or_default();

@@ -1,5 +1,7 @@
 //! Durations in flags.
 
+use std::time::Duration;
+
 use argh::FromArgValue;
 use streambus_operations::time::parse_duration;
 
@@ -7,6 +9,12 @@ use streambus_operations::time::parse_duration;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Age {
     pub(crate) ms: u64,
+}
+
+impl Age {
+    pub(crate) fn duration(self) -> Duration {
+        Duration::from_millis(self.ms)
+    }
 }
 
 impl FromArgValue for Age {

@@ -11,16 +11,18 @@ mod describe;
 mod hold;
 mod layout;
 mod outages;
+mod printer;
 mod produce;
 mod replay;
 mod separator;
+mod settings;
 mod span;
 mod trim;
 
 use argh::{ArgsInfo, FromArgs};
 
 use crate::CliError;
-pub(crate) use consume::to_json as record_as_json;
+pub(crate) use printer::to_json as record_as_json;
 
 /// Topics and their records.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -97,6 +97,10 @@ pub enum Hint {
     ShowFile,
     /// Ask which ACL decides.
     ExplainAcls,
+    /// Begin later, or accept that records of the range are deleted.
+    AllowDeleted,
+    /// Say which unit the times in a header have.
+    NameTimeUnit,
 }
 
 impl ErrorKind {

@@ -30,6 +30,7 @@ pub mod nodes;
 pub mod partitions;
 pub mod position;
 pub mod quotas;
+pub mod range;
 pub mod readiness;
 pub mod reassignments;
 pub mod rebalance;

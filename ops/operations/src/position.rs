@@ -5,7 +5,7 @@ use std::str::FromStr;
 use streambus_proto::ids::Offset;
 use streambus_settings::units::parse_datetime;
 
-use crate::time::parse_duration;
+use crate::time::{ago, parse_duration};
 
 /// A position: the modes of KIP-122, and the short forms of kcat and rpk.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,6 +72,20 @@ pub(crate) struct PartitionFacts {
 }
 
 impl Position {
+    /// Its time in milliseconds since 1970, if it is one.
+    pub fn time_ms(&self) -> Option<i64> {
+        match self {
+            Self::Time(ms) => Some(*ms),
+            Self::Ago(ms) => Some(ago(*ms)),
+            _ => None,
+        }
+    }
+
+    /// The same position, with a time that no longer counts from now.
+    pub(crate) fn fixed(&self) -> Position {
+        self.time_ms().map_or_else(|| self.clone(), Self::Time)
+    }
+
     /// A form without a prefix. `+5` is none: it may count from the start or from the committed
     /// offset.
     fn short(text: &str) -> Option<Self> {

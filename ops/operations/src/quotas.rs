@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use streambus_client::blocking::{Client, QuotaEntity};
+use streambus_proto::acl::USER_PREFIX;
 
 use crate::{ErrorKind, Hint, Result};
 
@@ -81,6 +82,15 @@ pub fn set(
     let (known, wrong) = (KEYS.join(", "), ErrorKind::Invalid);
     if changes.is_empty() {
         return Err(wrong.because(format!("name at least one of {known}")));
+    }
+    let user = entity.get("user").and_then(Option::as_deref);
+    // Such quotas can still be removed.
+    if let Some(name) = user.and_then(|it| it.strip_prefix(USER_PREFIX))
+        && changes.iter().any(|(_, value)| value.is_some())
+    {
+        return Err(wrong.because(format!(
+            "this would not limit the user {name:?}; leave out {USER_PREFIX:?}"
+        )));
     }
     for (key, value) in changes {
         if !KEYS.contains(key) {

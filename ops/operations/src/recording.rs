@@ -1,6 +1,7 @@
 //! Reads a fixed range of partitions as one stream, in the order of the records' times. Replays and
 //! captures share it.
 
+mod clock;
 mod merge;
 mod pace;
 
@@ -16,7 +17,9 @@ use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::{BatchView, Record};
 
+use crate::range::{Deletion, RecordRange, TimeFilter};
 use crate::{ErrorKind, Hint, OperationError, Result};
+pub use clock::{InvalidTimeUnit, TimeHeader, TimeUnit};
 use merge::Merge;
 pub use merge::MergedRecord;
 pub use pace::Pace;
@@ -34,12 +37,12 @@ const RETRY_PAUSE: Duration = Duration::from_millis(5);
 pub struct Recording {
     /// Sorted by topic and partition, which decides between records of the same time.
     pub ranges: Vec<(TopicPartition, Range<Offset>)>,
-    /// What open transactions leave out.
+    /// What open transactions leave out, and the deletions that were allowed.
     pub notes: Vec<String>,
     /// A reading fails if no partition advances for this long.
     pub patience: Duration,
-    /// The header that has the time of a record, in place of its timestamp.
-    time_header: Option<String>,
+    times: TimeFilter,
+    time_header: Option<TimeHeader>,
 }
 
 /// A partition that is not read to its end.
@@ -53,28 +56,28 @@ struct OpenSource {
 pub type Keep<'k, T> = dyn FnMut(&BatchView<'_>, &Record<'_>) -> T + 'k;
 
 impl Recording {
-    /// The records from `starts` on, up to `untils` or the current ends.
+    /// The records of a range. `starts` and `untils` have the offsets at its positions.
     pub fn new(
         client: &mut Client,
+        range: &RecordRange,
         starts: Offsets,
         untils: &Offsets,
-        time_header: Option<String>,
+        time_header: Option<TimeHeader>,
     ) -> Result<Recording> {
         let partitions: Vec<_> = starts.keys().cloned().collect();
         let logs = client
             .log_ranges(&partitions, Isolation::ReadUncommitted)
             .whole()?;
+        let deletions = range.check_starts(&logs, &starts)?;
         let stable = client
             .end_offsets(&partitions, Isolation::ReadCommitted)
             .whole()?;
-        let (mut ranges, mut notes) = (Vec::new(), Vec::new());
+        let ends = range.ends(client, &logs, untils)?;
+        let mut notes: Vec<_> = deletions.iter().map(Deletion::to_string).collect();
+        let mut ranges = Vec::new();
         for (one, start) in starts {
-            let log = &logs[&one];
-            let until = untils.get(&one).map_or(log.end, |at| log.end.min(*at));
+            let (start, until) = (start.max(logs[&one].start), ends[&one]);
             let end = until.min(stable[&one]);
-            if start < log.start.min(end) {
-                return Err(deleted(&one, start, log.start));
-            }
             if end < until && start < until {
                 notes.push(format!(
                     "an open transaction holds back {one} from offset {end} to {until}"
@@ -86,6 +89,7 @@ impl Recording {
             ranges,
             notes,
             patience: PATIENCE,
+            times: range.times(),
             time_header,
         })
     }
@@ -201,7 +205,9 @@ impl Recording {
         consumer.poll(&mut |one, batch, record| {
             let found = self.ranges.binary_search_by(|(known, _)| known.cmp(one));
             let source = found.expect("only these partitions are assigned");
-            if record.offset >= self.ranges[source].1.end || failure.is_some() {
+            let is_wanted =
+                record.offset < self.ranges[source].1.end && self.times.takes(record.timestamp);
+            if !is_wanted || failure.is_some() {
                 return;
             }
             if !merge.has_room(source) {
@@ -227,18 +233,10 @@ impl Recording {
     }
 
     fn time_of(&self, one: &TopicPartition, record: &Record<'_>) -> Result<Option<i64>> {
-        let Some(name) = &self.time_header else {
-            return Ok((record.timestamp >= 0).then(|| record.timestamp.saturating_mul(1_000_000)));
-        };
-        let named = record.headers.iter().filter(|it| it.key == name.as_bytes());
-        let time_ns = named.last().and_then(|it| nanoseconds(it.value?));
-        time_ns.map(Some).ok_or_else(|| {
-            ErrorKind::Invalid.because(format!(
-                "offset {} of {one} has no header {name} with nanoseconds, as digits or as 8 bytes \
-                 (big-endian)",
-                record.offset
-            ))
-        })
+        match &self.time_header {
+            Some(header) => header.time_ns(one, record).map(Some),
+            None => Ok((record.timestamp >= 0).then(|| record.timestamp.saturating_mul(1_000_000))),
+        }
     }
 
     fn stalled(&self, open: &[OpenSource], trouble: Option<String>) -> OperationError {
@@ -274,7 +272,15 @@ impl Recording {
         let mut logs = logs.partial().0.into_iter();
         let names: Vec<_> = suspects.iter().map(ToString::to_string).collect();
         match logs.find(|(_, log)| log.start > *at) {
-            Some((one, log)) => deleted(&one, *at, log.start),
+            Some((partition, log)) => {
+                let deletion = Deletion {
+                    partition,
+                    first: Some(*at),
+                    log_start: log.start,
+                };
+                ErrorKind::Conflict
+                    .because(format!("{deletion}; begin later, or raise the retention"))
+            }
             None => ErrorKind::Conflict.because(format!(
                 "{} no longer has offset {at}: its topic was deleted, or its log was cut",
                 names.join(" or ")
@@ -283,46 +289,10 @@ impl Recording {
     }
 }
 
-fn deleted(partition: &TopicPartition, from: Offset, start: Offset) -> OperationError {
-    ErrorKind::NotFound.because(format!(
-        "offsets {from} to {} of {partition} are deleted; begin later, or raise the retention",
-        start.0 - 1
-    ))
-}
-
 /// The bytes of a record's key, value and headers.
 pub fn bytes_of(record: &Record<'_>) -> usize {
     let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
     let headers = record.headers.iter();
     let headers: usize = headers.map(|it| it.key.len() + length(it.value)).sum();
     length(record.key) + length(record.value) + headers
-}
-
-/// Eight bytes that are all digits would be a time after 2079, so they count as text.
-fn nanoseconds(bytes: &[u8]) -> Option<i64> {
-    if bytes.iter().all(u8::is_ascii_digit) {
-        return str::from_utf8(bytes).ok()?.parse().ok();
-    }
-    Some(i64::from_be_bytes(bytes.try_into().ok()?)).filter(|time| *time >= 0)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_time_is_digits_or_eight_bytes() {
-        const TIME: i64 = 1_797_604_200_000_000_001;
-        for (bytes, time) in [
-            (&b"1797604200000000001"[..], Some(TIME)),
-            (&TIME.to_be_bytes(), Some(TIME)),
-            (b"12345678", Some(12_345_678)),
-            (&(-1_i64).to_be_bytes(), None),
-            (b"99999999999999999999", None),
-            (b"1.5", None),
-            (b"", None),
-        ] {
-            assert_eq!(nanoseconds(bytes), time, "{bytes:?}");
-        }
-    }
 }

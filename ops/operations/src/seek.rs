@@ -10,7 +10,7 @@ use streambus_proto::inserted::Inserted;
 use streambus_proto::recovery::is_share_group;
 
 use crate::position::{PartitionFacts, Position};
-use crate::time::ago;
+use crate::range::Deletion;
 use crate::{ErrorKind, Hint, Result, groups, partitions, topics};
 
 /// Where a group is to continue.
@@ -36,6 +36,8 @@ pub struct SeekPlan {
     pub changes: Vec<OffsetChange>,
     /// Offsets that are not in their partitions, and what was taken instead.
     pub notes: Vec<String>,
+    /// Records at the position that the partitions no longer have.
+    pub deletions: Vec<Deletion>,
     is_share: bool,
 }
 
@@ -105,10 +107,8 @@ impl SeekPlan {
         let ranges = client
             .log_ranges(&partitions, Isolation::ReadUncommitted)
             .whole()?;
-        let time = match to {
-            Position::Time(ms) => *ms,
-            Position::Ago(ms) => ago(*ms),
-            _ => return SeekPlan::of(&ranges, to, committed, &Offsets::new()),
+        let Some(time) = to.time_ms() else {
+            return SeekPlan::of(&ranges, to, committed, &Offsets::new());
         };
         let wanted: Vec<_> = partitions
             .into_iter()
@@ -130,7 +130,7 @@ impl SeekPlan {
         committed: &Offsets,
         found: &Offsets,
     ) -> Result<SeekPlan> {
-        let mut all = SeekPlan::default();
+        let (mut all, mut wanted) = (SeekPlan::default(), Offsets::new());
         for (partition, range) in ranges {
             let known = PartitionFacts {
                 earliest: range.start,
@@ -141,7 +141,11 @@ impl SeekPlan {
             all.changes.push(plan(to, partition, &known, &mut |note| {
                 all.notes.push(note);
             })?);
+            wanted.extend(to.offset(&known).map(|at| (partition.clone(), at)));
         }
+        all.deletions = Deletion::find(to, ranges, &wanted);
+        let of_times = all.deletions.iter().filter(|it| it.first.is_none());
+        all.notes.extend(of_times.map(Deletion::to_string));
         Ok(all)
     }
 

@@ -169,10 +169,15 @@ pub struct HttpProfile {
 /// # Errors
 /// As for [`load`].
 pub fn current_http() -> Result<HttpProfile, ProfileError> {
-    let Some(name) = current_name() else {
-        return Ok(HttpProfile::default());
-    };
-    let path = path_of(&name)?;
+    current_name().map_or_else(|| Ok(HttpProfile::default()), |name| load_http(&name))
+}
+
+/// That part of another profile.
+///
+/// # Errors
+/// As for [`load`].
+pub fn load_http(name: &str) -> Result<HttpProfile, ProfileError> {
+    let path = path_of(name)?;
     let loaded = ProfileFile::read(&path).and_then(|file| {
         Ok(HttpProfile {
             registry: file.text("registry").map(str::to_owned),

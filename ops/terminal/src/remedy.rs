@@ -55,6 +55,8 @@ fn hint(hint: &Hint) -> String {
         }
         Hint::ShowFile => "`streambus config show` on a node shows it".to_owned(),
         Hint::ExplainAcls => "an admin's `streambus acl explain` shows why".to_owned(),
+        Hint::AllowDeleted => "begin later, or add --allow-deleted to read the rest".to_owned(),
+        Hint::NameTimeUnit => "give its unit with --time-unit: s, ms, us or ns".to_owned(),
     }
 }
 

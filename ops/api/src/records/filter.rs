@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use serde_json::Value;
+use streambus_operations::range::TimeFilter;
 use streambus_proto::records::Record;
 
 use super::codec::{DecodedPart, SchemaCodec};
@@ -15,7 +16,7 @@ pub(super) struct Filter {
     pub(super) header: Option<String>,
     /// Whether the value of the header may have any case.
     pub(super) ignores_case: bool,
-    pub(super) before_ms: Option<i64>,
+    pub(super) times: TimeFilter,
 }
 
 impl Filter {
@@ -58,8 +59,7 @@ impl Filter {
                 .is_some_and(|own| own == key || Some(own) == encoded)
                 || key_json.is_some_and(|json| means(json, key))
         };
-        self.before_ms
-            .is_none_or(|before| record.timestamp < before)
+        self.times.takes(record.timestamp)
             && self.key.as_deref().is_none_or(has_key)
             && has([record.key, key_json], self.key_part.as_ref())
             && has([record.value, value_json], self.value_part.as_ref())

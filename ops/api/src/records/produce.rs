@@ -18,8 +18,9 @@ use streambus_client::router::Topic;
 use streambus_operations::int64::Int64;
 use streambus_operations::{partitions, topics};
 use streambus_proto::acl::AclOperation;
+use streambus_proto::conditions::{APPEND_CONDITIONS, ConditionMode, asked_offset, is_condition};
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::LeaderEpoch;
+use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::in_process::FIRST_WAIT_MAX;
 use streambus_proto::messages::ApiVersionsRequest;
 use streambus_proto::records::{BatchBuilder, Codec, Header, NewRecord};
@@ -82,6 +83,13 @@ struct RecordInput {
     timestamp_ms: Option<i64>,
 }
 
+impl RecordInput {
+    fn has_condition(&self) -> bool {
+        let mut names = self.headers.iter().map(|one| one.name.as_bytes());
+        names.any(is_condition)
+    }
+}
+
 /// Encodes a key or a value, if it names a schema.
 fn encoded(
     codec: Option<&mut SchemaCodec>,
@@ -117,6 +125,40 @@ struct RecordPlace {
 struct Batch {
     builder: BatchBuilder,
     places: Vec<usize>,
+    /// The offset that the conditions of its records demand for the first one.
+    asked_base: Option<Offset>,
+}
+
+impl Batch {
+    fn new() -> Batch {
+        Batch {
+            builder: BatchBuilder::new(Codec::None),
+            places: Vec::new(),
+            asked_base: None,
+        }
+    }
+
+    fn push(&mut self, place: usize, record: &NewRecord<'_>) {
+        let condition = record.headers.iter().find(|one| is_condition(one.key));
+        if let Some(asked) = condition.and_then(|one| asked_offset(one.value?)) {
+            let before = i64::try_from(self.places.len()).unwrap_or(0);
+            self.asked_base = Some(Offset(asked.0 - before));
+        }
+        self.builder.push(record);
+        self.places.push(place);
+    }
+
+    /// A leader may have turned conditions off since the settings were read.
+    fn check(&self, receipt: ProduceReceipt) -> Result<ProduceReceipt, ApiError> {
+        match self.asked_base {
+            Some(asked) if asked != receipt.base_offset => Err(ApiError::conflict(format!(
+                "records for offset {asked} were written at {}, because their leader checks no \
+                 conditions; see the topic's {APPEND_CONDITIONS}",
+                receipt.base_offset
+            ))),
+            _ => Ok(receipt),
+        }
+    }
 }
 
 type Batches = BTreeMap<TopicPartition, Vec<Batch>>;
@@ -124,6 +166,7 @@ type Batches = BTreeMap<TopicPartition, Vec<Batch>>;
 /// What a topic asks of records. One that a leader refused would leave the others written.
 struct Demands {
     needs_keys: bool,
+    ignores_conditions: bool,
     batch_bytes_max: usize,
     timestamps: RangeInclusive<i64>,
 }
@@ -131,6 +174,7 @@ struct Demands {
 impl Demands {
     const NONE: Demands = Demands {
         needs_keys: false,
+        ignores_conditions: false,
         batch_bytes_max: usize::MAX,
         timestamps: 0..=i64::MAX,
     };
@@ -159,6 +203,7 @@ impl Demands {
         };
         Ok(Demands {
             needs_keys: text("cleanup.policy").is_some_and(|policy| policy.contains("compact")),
+            ignores_conditions: !ConditionMode::of(text(APPEND_CONDITIONS)).is_on(),
             batch_bytes_max: number("max.message.bytes").try_into().unwrap_or(usize::MAX),
             timestamps,
         })
@@ -183,6 +228,13 @@ impl Demands {
             return Err(ApiError::bad_request(message(
                 "has no key, which a compacted topic needs",
             )));
+        }
+        if self.ignores_conditions && input.has_condition() {
+            let why = format!(
+                "has a condition, and the topic checks none; set {APPEND_CONDITIONS} on it, or \
+                 leave the header out"
+            );
+            return Err(ApiError::bad_request(message(&why)));
         }
         if input
             .timestamp_ms
@@ -259,12 +311,10 @@ fn batches(
             .last()
             .is_none_or(|last| last.builder.len_with(&record) > bytes_max)
         {
-            let (builder, places) = (BatchBuilder::new(Codec::None), Vec::new());
-            own.push(Batch { builder, places });
+            own.push(Batch::new());
         }
         let last = own.last_mut().expect("one was added above");
-        last.builder.push(&record);
-        last.places.push(place);
+        last.push(place, &record);
     }
     Ok(all)
 }
@@ -283,8 +333,8 @@ fn prepare(
     }
     let topic = topics::find(client, name)?;
     Right::on_topic(AclOperation::Write, name).require(client)?;
-    // The leader checks a single record in time.
-    let demands = if records.len() == 1 && !session.dry_run {
+    // The leader checks a single record in time. But it may ignore a condition.
+    let demands = if records.len() == 1 && !session.dry_run && !records[0].has_condition() {
         Demands::NONE
     } else {
         Demands::of(session, name)?
@@ -383,9 +433,8 @@ async fn send_all(
             let sent = if dry_run {
                 Ok(None)
             } else {
-                send(client, &partition, &batch.builder.build())
-                    .await
-                    .map(Some)
+                let sent = send(client, &partition, &batch.builder.build()).await;
+                sent.and_then(|receipt| batch.check(receipt)).map(Some)
             };
             let receipt = sent.map_err(|mut error| {
                 if !done.is_empty() {
@@ -412,6 +461,7 @@ async fn send_all(
 ///
 /// This is no transaction. If a partition fails, the message says which records were written.
 /// On a topic with `append.conditions`, a header `streambus-at` that does not hold gives 409.
+/// On any other topic, that header gives 400.
 #[utoipa::path(post, path = "/topics/{topic}/records", tag = "records", request_body = NewRecords, responses((status = 200, body = Produced)))]
 async fn produce(
     session: Session,

@@ -34,7 +34,8 @@ struct ScanBound {
     scan_bytes: Option<usize>,
     /// Whether to find out `offsets_left`.
     progress: Option<bool>,
-    /// If a leader does not answer, read the other partitions and name the gap in `missing`.
+    /// If a leader does not answer or records are deleted, read the rest and name the gap in
+    /// `missing`.
     partial: Option<bool>,
 }
 

@@ -10,12 +10,13 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use streambus_client::blocking::{Client, FetchBounds, Offsets};
-use streambus_client::consumer::{ConsumerConfig, Isolation, Start};
+use streambus_client::consumer::{ConsumerConfig, Isolation, Reset, Start};
 use streambus_client::driver::{AsyncClient, AsyncConsumer};
 use streambus_client::gathered::Gap;
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_operations::position::Position;
+use streambus_operations::range::{Deletion, TimeFilter};
 use streambus_operations::results::Missing;
 use streambus_operations::seek::SeekPlan;
 use streambus_operations::{partitions, tiers, topics};
@@ -46,9 +47,12 @@ pub(super) struct ScanQuery {
     #[param(pattern = "^[0-9]+(,[0-9]+)*$")]
     partition: Option<String>,
     /// Where to begin in each partition: `start`, `end`, an offset, `-5` (before the end),
-    /// `-1h30m` (before now), a date and time, or `timestamp:MILLISECONDS`. A cursor wins.
+    /// `-1h30m` (before now), a date and time, or `timestamp:MILLISECONDS`. A time also leaves out
+    /// older records that follow. A cursor wins, and remembers that time.
     #[param(example = "start")]
     from: Option<String>,
+    /// Whether to read the rest if records at `from` or the cursor are deleted. Else that is 409.
+    allow_deleted: Option<bool>,
     /// Only records with exactly this key. With `decode`, it may be the JSON of the key.
     key: Option<String>,
     key_contains: Option<String>,
@@ -76,7 +80,7 @@ pub(super) struct ScanQuery {
 }
 
 impl ScanQuery {
-    fn filter(&self) -> Result<Filter, ApiError> {
+    fn filter(&self, from_ms: Option<i64>) -> Result<Filter, ApiError> {
         let encoding = self.filter_encoding.unwrap_or_default();
         let decode = |field, text: &Option<String>| {
             text.as_ref()
@@ -90,8 +94,19 @@ impl ScanQuery {
             value_part: decode("value_contains", &self.value_contains)?.map(needle),
             header: self.header.clone(),
             ignores_case: self.ignore_case == Some(true),
-            before_ms: self.before_ms,
+            times: TimeFilter {
+                from_ms,
+                until_ms: self.before_ms,
+            },
         })
+    }
+
+    fn isolation(&self) -> Isolation {
+        if self.uncommitted == Some(true) {
+            Isolation::ReadUncommitted
+        } else {
+            Isolation::ReadCommitted
+        }
     }
 
     fn partitions(&self, topic: &Topic) -> Result<Vec<TopicPartition>, ApiError> {
@@ -116,12 +131,15 @@ impl ScanQuery {
     }
 }
 
-/// The next offset of each partition. As text, `TAG_PARTITION-OFFSET.PARTITION-OFFSET`.
+/// The next offset of each partition. As text, `TAG_PARTITION-OFFSET.PARTITION-OFFSET`, and
+/// `_TIME` if it has one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Cursor {
     /// A part of the topic's id. It tells a topic from an earlier one of the same name.
     tag: u32,
     offsets: BTreeMap<i32, i64>,
+    /// The time at which the first page began. `-1h` would be a later one on each page.
+    from_ms: Option<i64>,
 }
 
 fn tag_of(topic: &Topic) -> u32 {
@@ -138,8 +156,10 @@ impl Cursor {
                 offset.parse().ok().filter(|it| *it >= 0)?,
             ))
         };
-        let (tag, pairs) = text.split_once('_')?;
+        let mut parts = text.splitn(3, '_');
+        let (tag, pairs) = (parts.next()?, parts.next()?);
         Some(Cursor {
+            from_ms: parts.next().map(str::parse).transpose().ok()?,
             tag: u32::from_str_radix(tag, 16).ok()?,
             offsets: pairs.split('.').map(pair).collect::<Option<_>>()?,
         })
@@ -150,7 +170,9 @@ impl Cursor {
             .offsets
             .iter()
             .map(|(index, offset)| format!("{index}-{offset}"));
-        format!("{:08x}_{}", self.tag, pairs.collect::<Vec<_>>().join("."))
+        let pairs = pairs.collect::<Vec<_>>().join(".");
+        let time = self.from_ms.map(|ms| format!("_{ms}"));
+        format!("{:08x}_{pairs}{}", self.tag, time.unwrap_or_default())
     }
 
     /// Fails if its offsets are those of another topic.
@@ -160,27 +182,31 @@ impl Cursor {
         })
     }
 
-    /// Its offsets for these partitions. One that was added since is read from its start.
+    /// Its offsets for these partitions, and what is deleted there. A partition that was added
+    /// since is read from its start.
     fn resumed(
         &self,
         client: &mut Client,
         partitions: &[TopicPartition],
-    ) -> Result<BTreeMap<i32, i64>, ApiError> {
+    ) -> Result<(BTreeMap<i32, i64>, Vec<Deletion>), ApiError> {
         let next = |one: &TopicPartition| self.offsets.get(&one.index).copied().unwrap_or(0);
-        let ends = client
-            .impatiently(|client| partitions::ends(client, partitions))
-            .partial()
-            .0;
-        if let Some((one, end)) = ends.iter().find(|(one, end)| next(one) > end.0) {
+        let (logs, _) = client
+            .impatiently(|client| partitions::ranges(client, partitions))
+            .partial();
+        if let Some((one, log)) = logs.iter().find(|(one, log)| next(one) > log.end.0) {
             return Err(ApiError::conflict(format!(
                 "the cursor is beyond {one}, which ends at {}; begin without a cursor",
-                end.0
+                log.end
             )));
         }
-        Ok(partitions
-            .iter()
-            .map(|one| (one.index, next(one)))
-            .collect())
+        let overtaken = logs.iter().filter(|(one, log)| next(one) < log.start.0);
+        let deletions = overtaken.map(|(one, log)| Deletion {
+            partition: one.clone(),
+            first: Some(Offset(next(one))),
+            log_start: log.start,
+        });
+        let offsets = partitions.iter().map(|one| (one.index, next(one)));
+        Ok((offsets.collect(), deletions.collect()))
     }
 }
 
@@ -192,6 +218,8 @@ pub(super) struct Scan {
     codec: Option<SchemaCodec>,
     cut_bytes: Option<usize>,
     isolation: Isolation,
+    /// What a fetch does if its records are deleted meanwhile.
+    pub(super) reset: Reset,
     /// Whether the caller has asked for all partitions.
     has_all: bool,
     /// The partitions that it does not read, and why. They keep their places in the cursor.
@@ -222,36 +250,51 @@ impl Scan {
         by_default: Position,
         is_partial: bool,
     ) -> Result<Scan, ApiError> {
-        let (filter, topic) = (query.filter()?, topics::find(client, name)?);
+        let topic = topics::find(client, name)?;
         Right::on_topic(AclOperation::Read, name).require(client)?;
+        let cursor = cursor.filter(|text| !text.is_empty());
+        let cursor = cursor.map(|text| Cursor::parse(text).ok_or_else(wrong_cursor));
+        let cursor = cursor.transpose()?;
         let from = query.from.as_deref().map_or(Ok(by_default), start)?;
+        let from_ms = cursor.as_ref().map_or(from.time_ms(), |it| it.from_ms);
+        let (filter, from) = (query.filter(from_ms)?, from_ms.map_or(from, Position::Time));
         let mut partitions = query.partitions(&topic)?;
         let (skipped, mut missing) = if is_partial {
             unavailable(client, &partitions)?
         } else {
             Default::default()
         };
-        let mut offsets = BTreeMap::new();
-        let cursor = cursor.filter(|text| !text.is_empty());
-        if let Some(text) = cursor {
-            let cursor = Cursor::parse(text).ok_or_else(wrong_cursor)?;
+        let (mut offsets, mut deletions) = (BTreeMap::new(), Vec::new());
+        if let Some(cursor) = &cursor {
             cursor.check(&topic)?;
             // A partition that the pages before have skipped begins at `from`.
             let begun = partitions.extract_if(.., |one| {
                 !is_partial || cursor.offsets.contains_key(&one.index)
             });
-            offsets = cursor.resumed(client, &begun.collect::<Vec<_>>())?;
+            (offsets, deletions) = cursor.resumed(client, &begun.collect::<Vec<_>>())?;
         }
         partitions.retain(|one| !skipped.contains(&one.index));
         if !partitions.is_empty() {
-            let found = SeekPlan::at(client, partitions, &from, &Offsets::new())?.changes;
+            let plan = SeekPlan::at(client, partitions, &from, &Offsets::new())?;
+            deletions.extend(plan.deletions);
+            let found = plan.changes;
             offsets.extend(found.iter().map(|one| (one.partition.index, one.after.0)));
             if cursor.is_some() && matches!(from, Position::Latest | Position::BeforeEnd(_)) {
                 let late = found.iter().filter(|one| one.after > Offset(0));
                 missing.extend(late.map(|one| Missing::begun_late(&one.partition, one.after)));
             }
         }
+        let allows_deleted = query.allow_deleted == Some(true);
+        let reset = match (allows_deleted, is_partial) {
+            (true, _) => Reset::Earliest,
+            (false, true) => {
+                missing.extend(deletions.iter().map(Missing::deleted));
+                Reset::Earliest
+            }
+            (false, false) => Deletion::refuse(&deletions).map(|()| Reset::Fail)?,
+        };
         Ok(Scan {
+            reset,
             topic: topic.name.clone(),
             filter,
             encoding: query.encoding.unwrap_or_default(),
@@ -259,17 +302,14 @@ impl Scan {
                 .then(|| SchemaCodec::new(session, name))
                 .transpose()?,
             cut_bytes: query.cut_bytes,
-            isolation: if query.uncommitted == Some(true) {
-                Isolation::ReadUncommitted
-            } else {
-                Isolation::ReadCommitted
-            },
+            isolation: query.isolation(),
             has_all: query.partition.is_none(),
             skipped,
             missing,
             cursor: Cursor {
                 tag: tag_of(&topic),
                 offsets,
+                from_ms,
             },
             scanned_records: 0,
             scanned_bytes: 0,
@@ -349,6 +389,7 @@ impl Scan {
             .check(&transfer::topic(client, &self.topic).await?)?;
         let config = ConsumerConfig {
             isolation: self.isolation,
+            reset: self.reset,
             ..ConsumerConfig::default()
         };
         // A round holds the answers of all leaders.
@@ -502,6 +543,7 @@ mod tests {
         let cursor = Cursor {
             tag: 0xabc,
             offsets: [(0, 0), (7, i64::MAX), (999, 12)].into(),
+            from_ms: Some(1_800),
         };
         let text = cursor.text();
         assert_eq!(Cursor::parse(&text), Some(cursor));

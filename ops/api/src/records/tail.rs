@@ -11,6 +11,7 @@ use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
 use futures_util::stream::poll_fn;
 use serde::{Deserialize, Serialize};
+use streambus_client::consumer::Reset;
 use streambus_client::driver::AsyncClient;
 use streambus_client::router::Topic;
 use streambus_operations::int64::to_json;
@@ -161,8 +162,11 @@ async fn tail_records(
         )
     });
     let (events, mut received) = channel(1);
+    let mut scan = beginning.await?;
+    // A tail goes on where a new leader has cut the log, as a consumer does.
+    scan.reset = Reset::Earliest;
     let tail = Tail {
-        scan: beginning.await?,
+        scan,
         session: session.clone(),
         name,
         events: events.clone(),

@@ -4,13 +4,13 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
-use streambus_client::blocking::{Client, ConfigResource};
-use streambus_client::error::ClientError;
+use streambus_client::blocking::Client;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::records::Record;
 use streambus_schemas::{Framed, KEY_HEADER, Schema, SchemaId, VALUE_HEADER};
 use streambus_terminal::output::count;
 
+use super::settings::{SCHEMA_CONTEXT, TopicSettings};
 use crate::CliError;
 use crate::registry::RegistryClient;
 
@@ -46,7 +46,7 @@ impl DecodedRecord {
 }
 
 /// What the subjects of a context begin with. Those of the default context have no prefix.
-fn prefix_of(context: &str) -> String {
+pub(super) fn prefix_of(context: &str) -> String {
     match context.trim_matches(':').trim_start_matches('.') {
         "" => String::new(),
         name => format!(":.{name}:"),
@@ -62,17 +62,15 @@ pub(super) fn subject_prefix(
     if let Some(context) = flag {
         return Ok(prefix_of(context));
     }
-    let configs = match client.describe_configs(&ConfigResource::Topic(topic.to_owned()), false) {
-        Ok(configs) => configs,
-        Err(ClientError::Unsupported(_) | ClientError::Refused { .. }) => {
-            eprintln!("the topic's schema.context can't be read, so the default context is used");
-            Vec::new()
-        }
-        Err(error) => return Err(error.into()),
-    };
-    let setting = configs.iter().find(|one| one.name == "schema.context");
-    let context = setting.and_then(|setting| setting.value.as_deref());
-    Ok(prefix_of(context.unwrap_or_default()))
+    let settings = TopicSettings::read(client, topic)?;
+    // In another context, the same id names another schema.
+    if settings.are_hidden() {
+        return Err(CliError::Refused(format!(
+            "the user may not read {SCHEMA_CONTEXT} of {topic}; allow describe-configs on it, or \
+             name the context, as --context=. does for the default one"
+        )));
+    }
+    Ok(prefix_of(settings.text(SCHEMA_CONTEXT).unwrap_or_default()))
 }
 
 /// Decodes the records of `topic consume`.
@@ -83,6 +81,8 @@ pub(super) struct RecordDecoder {
     /// The error is when the registry lacked it.
     schemas: HashMap<SchemaId, Result<Schema, Instant>>,
     undecoded: u64,
+    /// Those of them that name a schema, so that their bytes are not their content.
+    failed: u64,
 }
 
 impl RecordDecoder {
@@ -92,6 +92,7 @@ impl RecordDecoder {
             subject,
             schemas: HashMap::new(),
             undecoded: 0,
+            failed: 0,
         }
     }
 
@@ -105,17 +106,23 @@ impl RecordDecoder {
         partition: &TopicPartition,
         record: &Record<'_>,
     ) -> Result<DecodedRecord, CliError> {
-        let mut part = |data: Option<&[u8]>, name: &str| {
-            let header = record
-                .headers
-                .iter()
-                .filter(|header| header.key == name.as_bytes())
-                .last();
-            data.map(|data| self.json(data, header.and_then(|header| header.value)))
-                .transpose()
+        let header = |name: &str| {
+            let named = record.headers.iter().filter(|it| it.key == name.as_bytes());
+            named.last().and_then(|it| it.value)
         };
-        let key = part(record.key, KEY_HEADER)?.and_then(Result::ok);
-        let value = part(record.value, VALUE_HEADER)?;
+        let framed = |data, name| Framed::split(data, header(name));
+        let key = record.key.and_then(|data| framed(data, KEY_HEADER).ok());
+        let key = key.map(|it| self.json(&it)).transpose()?;
+        let key = key.and_then(Result::ok);
+        let value = match record.value.map(|data| framed(data, VALUE_HEADER)) {
+            None => None,
+            Some(Err(why)) => Some(Err(why.to_string())),
+            Some(Ok(framed)) => {
+                let json = self.json(&framed)?;
+                self.failed += u64::from(json.is_err());
+                Some(json)
+            }
+        };
         if let Some(Err(why)) = &value {
             self.undecoded += 1;
             if self.undecoded <= WARNINGS_MAX {
@@ -132,15 +139,7 @@ impl RecordDecoder {
     }
 
     /// The JSON, or why there is none.
-    fn json(
-        &mut self,
-        data: &[u8],
-        header: Option<&[u8]>,
-    ) -> Result<Result<String, String>, CliError> {
-        let framed = match Framed::split(data, header) {
-            Ok(framed) => framed,
-            Err(why) => return Ok(Err(why.to_string())),
-        };
+    fn json(&mut self, framed: &Framed<'_>) -> Result<Result<String, String>, CliError> {
         let id = framed.id;
         let is_answered = self.schemas.get(&id).is_some_and(|found| match found {
             Ok(_) => true,
@@ -155,17 +154,26 @@ impl RecordDecoder {
         }
         Ok(match &self.schemas[&id] {
             Ok(schema) => schema
-                .decode_framed(&framed)
+                .decode_framed(framed)
                 .map_err(|why| format!("it does not fit schema {id}: {why}")),
             Err(_) => Err(format!("the registry has no schema {id}")),
         })
     }
 
-    /// Says how many values were not decoded, if the warnings have not named all.
-    pub(super) fn finish(&self) {
+    /// Says how many values were not decoded, if the warnings have not named all. Fails if one of
+    /// them names a schema.
+    pub(super) fn finish(&self) -> Result<(), CliError> {
         if self.undecoded > WARNINGS_MAX {
             eprintln!("{} could not be decoded", count(self.undecoded, "value"));
         }
+        if self.failed == 0 {
+            return Ok(());
+        }
+        Err(CliError::Refused(format!(
+            "the output has the bytes of {} with a schema id, in place of JSON; check --registry \
+             and --context",
+            count(self.failed, "value")
+        )))
     }
 }
 

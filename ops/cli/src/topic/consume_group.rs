@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use streambus_client::blocking::{Client, GroupConsumer, Offsets};
-use streambus_client::consumer::{ConsumerConfig, Start};
+use streambus_client::consumer::{ConsumerConfig, Isolation, Start};
 use streambus_client::error::ClientError;
 use streambus_client::gathered::Gap;
 use streambus_client::member::GroupError;
@@ -13,8 +13,8 @@ use streambus_client::partition::TopicPartition;
 use streambus_terminal::interrupt::stop_flag;
 use streambus_terminal::progress::Progress;
 
-use super::consume::Printer;
 use super::outages::{Outages, note_truncations};
+use super::printer::Printer;
 use crate::CliError;
 
 /// After this time without partitions, the member says why it prints nothing. Longer than a
@@ -63,7 +63,13 @@ impl Membership<'_> {
         // timeout.
         let stop = stop_flag().map_err(CliError::Signals)?;
         let mut idle_since = Some(Instant::now());
-        let mut outages = Outages::new(self.bootstrap)?;
+        // A command with an end has named the open transactions before it.
+        let isolation = if self.is_open_ended {
+            self.config.isolation
+        } else {
+            Isolation::ReadUncommitted
+        };
+        let mut outages = Outages::new(self.bootstrap, isolation)?;
         let mut uncommitted = Offsets::new();
         while !printer.is_done() && !stop.load(Relaxed) {
             let has_partitions = consumer.partitions().next().is_some();

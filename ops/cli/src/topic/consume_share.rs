@@ -20,7 +20,7 @@ use streambus_terminal::interrupt::stop_flag;
 use streambus_terminal::output::count;
 use streambus_terminal::progress::Progress;
 
-use super::consume::Printer;
+use super::printer::Printer;
 use crate::CliError;
 
 /// After this time without records, those that are left count as held by others or delayed.

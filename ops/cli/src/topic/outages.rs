@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use streambus_client::blocking::Client;
+use streambus_client::blocking::{Client, Offsets};
 use streambus_client::consumer::{Isolation, Start, Truncation};
 use streambus_client::gathered::Gap;
 use streambus_client::partition::TopicPartition;
@@ -33,10 +33,13 @@ pub(super) struct Outages {
     positions: (Vec<(TopicPartition, Start)>, Instant),
     /// When the store was last asked about, and whether it kept records back.
     store: (Instant, bool),
+    isolation: Isolation,
+    /// Where open transactions hold partitions back, and for how many looks in a row.
+    held: BTreeMap<TopicPartition, (Offset, u32)>,
 }
 
 impl Outages {
-    pub(super) fn new(bootstrap: &str) -> Result<Outages, CliError> {
+    pub(super) fn new(bootstrap: &str, isolation: Isolation) -> Result<Outages, CliError> {
         Ok(Outages {
             client: connect(bootstrap)?,
             looked: Instant::now(),
@@ -44,10 +47,12 @@ impl Outages {
             gaps: Vec::new(),
             positions: (Vec::new(), Instant::now()),
             store: (Instant::now(), false),
+            isolation,
+            held: BTreeMap::new(),
         })
     }
 
-    /// Says which of the partitions have gone, or have returned.
+    /// Says which of the partitions have gone, have returned, or wait for a transaction.
     pub(super) fn look_if_due<'p>(
         &mut self,
         partitions: impl Iterator<Item = &'p TopicPartition>,
@@ -74,7 +79,29 @@ impl Outages {
                 progress.say(&format!("{one} is back"));
             }
         }
+        if self.isolation == Isolation::ReadCommitted {
+            self.note_long_transactions(&led, progress);
+        }
         (self.gaps, self.looked) = (gaps, Instant::now());
+    }
+
+    /// Names each transaction once. One that ends between two looks only delays the output.
+    fn note_long_transactions(&mut self, ends: &Offsets, progress: &Progress) {
+        let led: Vec<_> = ends.keys().cloned().collect();
+        let ask = |client: &mut Client| client.end_offsets(&led, Isolation::ReadCommitted);
+        let (stable, _) = self
+            .client
+            .with_timeout(BRIEF_PATIENCE, |client| client.impatiently(ask))
+            .partial();
+        let before = std::mem::take(&mut self.held);
+        for (one, stable) in stable.into_iter().filter(|(one, at)| *at < ends[one]) {
+            let same = before.get(&one).filter(|(at, _)| *at == stable);
+            let looks = same.map_or(1, |(_, looks)| looks.saturating_add(1));
+            if looks == LOOKS_TO_SAY {
+                progress.say(&format!("waiting: {}", held_back(&one, stable, ends[&one])));
+            }
+            self.held.insert(one, (stable, looks));
+        }
     }
 
     /// For a command without an end: says that it waits for tiered storage, once for each outage.
@@ -124,8 +151,8 @@ pub(super) fn note_truncations(truncations: Vec<Truncation>, progress: &Progress
     }
 }
 
-pub(super) fn note_held_back(partition: &TopicPartition, stable: Offset, end: Offset) {
-    eprintln!("an open transaction holds back {partition} from offset {stable} to {end}");
+pub(super) fn held_back(partition: &TopicPartition, stable: Offset, end: Offset) -> String {
+    format!("an open transaction holds back {partition} from offset {stable} to {end}")
 }
 
 /// For a command that will wait behind them.
@@ -138,7 +165,7 @@ pub(super) fn note_open_transactions(client: &mut Client, partitions: &[TopicPar
     });
     for (one, end) in ends {
         if let Some(stable) = stable.get(&one).filter(|stable| **stable < end) {
-            note_held_back(&one, *stable, end);
+            eprintln!("{}", held_back(&one, *stable, end));
         }
     }
 }

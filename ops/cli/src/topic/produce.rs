@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgValue, FromArgs};
-use streambus_client::blocking::{Acks, Client, ConfigEntry, ConfigResource};
+use streambus_client::blocking::{Acks, Client};
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
 use streambus_client::partitioner::Partitioner;
@@ -27,11 +27,8 @@ use crate::time::seconds;
 use crate::topic::codecs::{RecordEncoder, subject_prefix};
 use crate::topic::delivery::{Chain, Delivery, DeliveryStop, Tally};
 use crate::topic::separator::Separator;
+use crate::topic::settings::{BATCH_BYTES_SETTING, TopicSettings};
 
-/// The setting that limits the size of a topic's batches.
-pub(super) const BATCH_BYTES_SETTING: &str = "max.message.bytes";
-/// Its default, for brokers that do not return settings.
-pub(super) const BATCH_BYTES_DEFAULT: usize = 1_048_588;
 /// How long to wait for input before handling answers: about as long as a batch waits for more
 /// records.
 const INPUT_WAIT: Duration = Duration::from_millis(5);
@@ -136,6 +133,9 @@ pub(super) struct Produce {
     /// read keys as JSON, and encode them with the latest schema of this subject
     #[argh(option)]
     key_subject: Option<String>,
+    /// the registry's context that has these subjects (default: the topic's schema.context)
+    #[argh(option)]
+    context: Option<String>,
     /// the schema registry's URL (default: that of the profile, or /registry on the admin port of
     /// the first broker)
     #[argh(option)]
@@ -201,6 +201,7 @@ impl Produce {
         let mut client = connect(&self.bootstrap)?;
         let topic = topics::find(&mut client, &self.name)?;
         let [key_encoder, value_encoder] = self.encoders(&mut client)?;
+        let settings = TopicSettings::read(&mut client, &self.name)?;
         let recipe = Recipe {
             key_encoder,
             value_encoder,
@@ -210,9 +211,9 @@ impl Produce {
             key_separator,
             tombstone: self.tombstone,
             is_raw: self.raw,
-            bytes_max: batch_bytes_max(&mut client, &self.name)?,
+            bytes_max: settings.batch_bytes_max(),
         };
-        let chain = self.chain(&mut client, &recipe)?;
+        let chain = self.chain(&settings, &recipe)?;
         let input = Input::begin()?;
         let progress = if Input::is_typed() {
             // A progress bar would overwrite what the person types.
@@ -250,24 +251,35 @@ impl Produce {
         Self::verdict(ended, tally, &input, taken)
     }
 
-    /// Checks that the records can have the conditions of `--at`.
-    fn chain(&self, client: &mut Client, recipe: &Recipe<'_>) -> Result<Option<Chain>, CliError> {
+    /// Checks that the records can have the conditions of `--at` or of a header.
+    fn chain(
+        &self,
+        settings: &TopicSettings,
+        recipe: &Recipe<'_>,
+    ) -> Result<Option<Chain>, CliError> {
+        let name = &self.name;
+        let has_condition = recipe.headers.iter().any(|it| is_condition(it.key));
+        let is_off = settings.condition_mode() == Some(ConditionMode::Off);
+        let unchecked = format!(
+            "{name} checks no conditions; turn them on with `streambus topic alter {name} --set {APPEND_CONDITIONS}=required`"
+        );
         let Some(at) = self.at else {
+            if has_condition && is_off {
+                let why = format!("the condition in --header is refused: {unchecked}");
+                return Err(CliError::Refused(why));
+            }
             return Ok(None);
         };
-        let name = &self.name;
         let why = if at < 0 {
             "an offset is not negative; give the end of the partition".to_owned()
         } else if recipe.partitions.len() > 1 {
             format!("{name} has several partitions; choose one with --partition")
         } else if !self.config(0).idempotent {
             "it needs idempotence and --acks all; leave out the flags that say otherwise".to_owned()
-        } else if recipe.headers.iter().any(|it| is_condition(it.key)) {
+        } else if has_condition {
             "a --header is a condition too; leave one out".to_owned()
-        } else if condition_mode(client, name)? == Some(ConditionMode::Off) {
-            format!(
-                "{name} checks no conditions; turn them on with `streambus topic alter {name} --set {APPEND_CONDITIONS}=required`"
-            )
+        } else if is_off {
+            unchecked
         } else {
             return Ok(Some(Chain::new(Offset(at))));
         };
@@ -284,15 +296,15 @@ impl Produce {
             return Err(CliError::Refused(why.to_owned()));
         }
         if !encodes && self.key_subject.is_none() {
-            let why = "--registry is refused: nothing is encoded; add --encode";
-            return match self.registry {
+            let why = "--registry and --context are refused: nothing is encoded; add --encode";
+            return match self.registry.as_ref().or(self.context.as_ref()) {
                 Some(_) => Err(CliError::Refused(why.to_owned())),
                 None => Ok([None, None]),
             };
         }
         let registry = &mut RegistryClient::new(self.registry.as_deref(), &self.bootstrap)?;
         // Readers look the id up in the topic's context.
-        let prefix = subject_prefix(client, &self.name, None)?;
+        let prefix = subject_prefix(client, &self.name, self.context.as_deref())?;
         let in_context = |subject: &str| match context_of(subject) {
             "" => format!("{prefix}{subject}"),
             _ => subject.to_owned(),
@@ -375,42 +387,6 @@ impl Produce {
             None => partitions::all(topic),
         })
     }
-}
-
-/// The largest batch that a topic accepts.
-pub(super) fn batch_bytes_max(client: &mut Client, topic: &str) -> Result<usize, CliError> {
-    Ok(setting(client, topic, BATCH_BYTES_SETTING)?.unwrap_or(BATCH_BYTES_DEFAULT))
-}
-
-/// A setting of a topic, unless it is negative or the broker does not return it.
-pub(super) fn setting(
-    client: &mut Client,
-    topic: &str,
-    name: &str,
-) -> Result<Option<usize>, CliError> {
-    Ok(settings(client, topic)?.and_then(|all| value(&all, name)?.parse().ok()))
-}
-
-/// What a topic does with conditions, if the user may see that.
-pub(super) fn condition_mode(
-    client: &mut Client,
-    topic: &str,
-) -> Result<Option<ConditionMode>, CliError> {
-    Ok(settings(client, topic)?.map(|all| ConditionMode::of(value(&all, APPEND_CONDITIONS))))
-}
-
-/// The settings of a topic, unless the broker does not return them.
-fn settings(client: &mut Client, topic: &str) -> Result<Option<Vec<ConfigEntry>>, CliError> {
-    match client.describe_configs(&ConfigResource::Topic(topic.to_owned()), false) {
-        Ok(configs) => Ok(Some(configs)),
-        // The broker does not support this request, or the user may write but not describe.
-        Err(ClientError::Unsupported(_) | ClientError::Refused { .. }) => Ok(None),
-        Err(error) => Err(error.into()),
-    }
-}
-
-fn value<'a>(settings: &'a [ConfigEntry], name: &str) -> Option<&'a str> {
-    settings.iter().find(|it| it.name == name)?.value.as_deref()
 }
 
 fn header((name, value): &(String, String)) -> Header<'_> {

@@ -7,8 +7,7 @@ use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_operations::partitions;
 use streambus_operations::position::{InvalidPosition, Position};
-use streambus_operations::seek::SeekPlan;
-use streambus_proto::ids::Offset;
+use streambus_operations::range;
 
 use crate::{CliError, offsets_file};
 
@@ -75,12 +74,8 @@ pub(super) fn offsets_at(
         Position::Current | Position::ShiftBy(_) => Err(CliError::Refused(format!(
             "{flag} is refused: it counts from a committed offset; give an offset or a time"
         ))),
-        Position::Offset(at) => Ok(chosen
-            .iter()
-            .map(|one| (one.clone(), Offset(*at)))
-            .collect()),
         Position::File(path) => in_file(path, chosen),
-        _ => Ok(SeekPlan::at(client, chosen.to_vec(), position, &Offsets::new())?.offsets()),
+        _ => Ok(range::offsets_at(client, chosen, position)?),
     }
 }
 

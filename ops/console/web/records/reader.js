@@ -117,7 +117,7 @@ export class Reader extends Store {
   }
 
   /**
-   * @param {{ from: string, cursor?: string, limit: number }} place
+   * @param {{ from: string, cursor?: string, limit: number, allow_deleted?: boolean }} place
    * @param {AbortSignal} signal
    */
   async #page(place, signal) {
@@ -183,7 +183,7 @@ export class Reader extends Store {
     let [matches, most, cursor] = [0, Infinity, /** @type {string | undefined} */ (undefined)];
     this.#update({ scannedRecords: 0, scannedBytes: 0, share: 0 });
     do {
-      const page = await this.#page({ from, cursor, limit: PAGE_MAX }, signal);
+      const page = await this.#page({ from, cursor, limit: PAGE_MAX, allow_deleted: true }, signal);
       matches += page.items.length;
       const once = new Map([...found, ...page.items].map((record) => [`${record.partition}/${record.offset}`, record]));
       found = ordered([...once.values()]).slice(-this.#wanted);
@@ -274,6 +274,7 @@ export async function readOne(topic, { partition, offset }, cut_bytes) {
     limit: 1,
     decode: true,
     uncommitted: true,
+    allow_deleted: true,
     cut_bytes,
   });
   if (String(items[0]?.offset) !== String(offset))

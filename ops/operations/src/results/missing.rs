@@ -6,6 +6,8 @@ use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
 use utoipa::ToSchema;
 
+use crate::range::Deletion;
+
 /// Parts that an answer lacks for one reason.
 #[derive(Debug, Clone, Serialize, ToSchema)]
 pub struct Missing {
@@ -23,6 +25,14 @@ impl Missing {
             message: format!(
                 "{partition}: earlier pages lack it, and it is read only from offset {first} on"
             ),
+        }
+    }
+
+    /// For records that a reader has asked for too late.
+    pub fn deleted(deletion: &Deletion) -> Missing {
+        Missing {
+            parts: vec![deletion.partition.to_string()],
+            message: deletion.to_string(),
         }
     }
 

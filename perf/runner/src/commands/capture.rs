@@ -8,10 +8,10 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use streambus_client::blocking::{Client, Offsets};
+use streambus_client::blocking::Client;
 use streambus_operations::position::Position;
-use streambus_operations::recording::{Pace, Recording, bytes_of};
-use streambus_operations::seek::SeekPlan;
+use streambus_operations::range::{self, RecordRange};
+use streambus_operations::recording::{Pace, Recording, TimeHeader, TimeUnit, bytes_of};
 use streambus_operations::{partitions, topics};
 use streambus_proto::records::{BatchView, Codec, Record};
 use streambus_terminal::bootstrap::local_broker;
@@ -42,12 +42,22 @@ pub(super) struct CaptureVerb {
     /// stop before this position; written as --from (default: the current end)
     #[argh(option, default = "Position::Latest")]
     until: Position,
+    /// with a time in --until, look for late records until the timestamps stay this far past it
+    /// (default: 1h)
+    #[argh(option, from_str_fn(units::duration))]
+    margin: Option<Duration>,
+    /// read the rest if records of the range are deleted
+    #[argh(switch)]
+    allow_deleted: bool,
     /// the longest pause of the shape, such as 2s
     #[argh(option, from_str_fn(units::duration))]
     gap_max: Option<Duration>,
-    /// take each record's time from this header, in nanoseconds (default: its timestamp)
+    /// take the pace and the order from the times in this header (default: the timestamps)
     #[argh(option)]
     time_header: Option<String>,
+    /// the unit of those times: s, ms, us or ns; only nanoseconds since 1970 need none
+    #[argh(option)]
+    time_unit: Option<TimeUnit>,
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "local_broker()")]
     bootstrap: String,
@@ -131,16 +141,19 @@ impl CaptureVerb {
     }
 
     fn recording(&self, client: &mut Client) -> Result<Recording, PerfError> {
+        let until = Some(&self.until);
+        let range = RecordRange::new(&self.from, until, self.margin, self.allow_deleted)?;
+        let header = TimeHeader::new(self.time_header.as_deref(), self.time_unit)?;
         let all = partitions::all(&topics::find(client, &self.topic)?);
         let mut offsets_at = |flag, position: &Position| match position {
             Position::Current | Position::ShiftBy(_) | Position::File(_) => Err(PerfError::Usage(
                 format!("{flag} is refused: give a time or an offset"),
             )),
-            _ => Ok(SeekPlan::at(client, all.clone(), position, &Offsets::new())?.offsets()),
+            _ => Ok(range::offsets_at(client, &all, position)?),
         };
-        let starts = offsets_at("--from", &self.from)?;
-        let untils = offsets_at("--until", &self.until)?;
-        let recording = Recording::new(client, starts, &untils, self.time_header.clone())?;
+        let starts = offsets_at("--from", &range.from)?;
+        let untils = offsets_at("--until", range.until.as_ref().unwrap_or(&self.until))?;
+        let recording = Recording::new(client, &range, starts, &untils, header)?;
         match recording.offset_count() {
             ..=RECORDS_MAX => Ok(recording),
             offsets => Err(PerfError::Usage(format!(

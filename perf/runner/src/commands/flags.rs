@@ -493,16 +493,23 @@ impl SharedFlags {
                 stress,
                 Some(Stress::FullDisk | Stress::Fault(Fault::RollingRestart))
             );
-        let paced = workload.records.shape.as_ref().zip(workload.produce.rate);
-        let cycle = paced.map(|(shape, rate)| shape.cycle_ns as f64 * shape.stretch(rate));
-        let cycle = Duration::from_nanos(cycle.unwrap_or(0.0) as u64).min(Window::OPEN.duration);
+        let paced = workload.shape_length();
+        let cycle = paced.unwrap_or_default();
         let usual = match (ends_itself, stress) {
             (true, Some(Stress::Backlog | Stress::History)) => DURATION_OF_A_LARGE_BACKLOG,
             (true, _) => DURATION_TO_AN_END,
             _ if is_sustained || workload.produce.rate.is_some() => Window::LONG.max(cycle),
             _ => DURATION,
         };
-        let duration = self.duration.unwrap_or(usual);
+        let mut duration = self.duration.unwrap_or(usual);
+        // A lower rate stretches a shape, and each point must still have its bursts.
+        if self
+            .sweep
+            .as_ref()
+            .is_some_and(|at| at.starts_with("rate="))
+        {
+            duration = duration.max(cycle);
+        }
         // Work that is used up must not be spent on a warm-up.
         let is_limited =
             ends_itself || workload.connections.loops > 0 || stress == Some(Stress::AfterBulk);

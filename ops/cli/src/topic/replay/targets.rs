@@ -3,23 +3,24 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use streambus_client::blocking::{Client, NewTopic};
+use streambus_client::blocking::{Client, LogRanges, NewTopic};
 use streambus_client::consumer::Isolation;
 use streambus_client::partition::TopicPartition;
 use streambus_client::producer::ProducerConfig;
 use streambus_client::router::Topic;
 use streambus_operations::recording::Recording;
-use streambus_operations::time::ago;
-use streambus_operations::{ErrorKind, partitions, topics};
-use streambus_proto::conditions::ConditionMode;
-use streambus_proto::ids::TopicId;
+use streambus_operations::{ErrorKind, topics};
+use streambus_proto::ids::{Offset, TopicId};
 use streambus_proto::records::Codec;
 
-use super::preview::Preview;
+use super::fit::{TIMESTAMP_TYPE, TargetFit};
+use super::preview::{Preview, TopicFacts};
+use super::schemas::{SchemaCheck, TopicContext};
 use super::{Replay, ReplayTimestamps};
 use crate::CliError;
-use crate::topic::produce::{
-    BATCH_BYTES_DEFAULT, BATCH_BYTES_SETTING, batch_bytes_max, condition_mode, setting,
+use crate::topic::codecs::prefix_of;
+use crate::topic::settings::{
+    BATCH_BYTES_DEFAULT, BATCH_BYTES_SETTING, SCHEMA_CONTEXT, TopicSettings,
 };
 
 /// Room for the header of a batch, and for the lengths in a record.
@@ -36,6 +37,14 @@ pub(super) struct ReplayTargets {
     names: BTreeMap<Arc<str>, Arc<str>>,
     topics: BTreeMap<Arc<str>, TargetTopic>,
     is_one_partition: bool,
+    /// Whether the sources and the targets belong to one tenant of one cluster.
+    has_one_registry: bool,
+}
+
+/// A source of a target.
+struct SourceTopic<'p> {
+    facts: &'p TopicFacts,
+    context: TopicContext,
 }
 
 impl ReplayTargets {
@@ -46,10 +55,16 @@ impl ReplayTargets {
         sources: &[Topic],
         is_same_cluster: bool,
     ) -> Result<ReplayTargets, CliError> {
+        // Another login may belong to another tenant, which does not see the sources.
+        let mut sees =
+            |one: &Topic| topics::find(client, &one.name).is_ok_and(|it| it.id == one.id);
+        let has_one_registry =
+            !flags.is_elsewhere() || is_same_cluster && sources.first().is_some_and(&mut sees);
         let mut all = ReplayTargets {
             names: BTreeMap::new(),
             topics: BTreeMap::new(),
             is_one_partition: flags.into.is_some(),
+            has_one_registry,
         };
         for source in sources {
             let prefix = flags.prefix.as_deref().unwrap_or_default();
@@ -111,102 +126,170 @@ impl ReplayTargets {
         recording.ranges.iter().map(target).collect()
     }
 
-    /// Checks that the records fit, and creates missing topics. Returns how to write, and notes.
+    /// The offsets in these partitions of the targets. One that does not exist yet has none.
+    pub(super) fn logs(
+        &self,
+        client: &mut Client,
+        partitions: &[TopicPartition],
+    ) -> Result<LogRanges, CliError> {
+        let empty = |one: &TopicPartition| (one.clone(), Offset(0)..Offset(0));
+        let mut logs: LogRanges = partitions.iter().map(empty).collect();
+        let exists = |one: &&TopicPartition| self.topics[&one.topic].existing.is_some();
+        let existing: Vec<_> = logs.keys().filter(exists).cloned().collect();
+        let found = client.log_ranges(&existing, Isolation::ReadUncommitted);
+        logs.extend(found.whole()?);
+        Ok(logs)
+    }
+
+    /// Checks that the records fit and keep their meaning, and creates missing topics. Returns how
+    /// to write.
     pub(super) fn prepare(
         &self,
         flags: &Replay,
-        client: &mut Client,
-        recording: &Recording,
+        reader: &mut Client,
+        writer: &mut Client,
         preview: &Preview,
-    ) -> Result<(ProducerConfig, Vec<String>), CliError> {
-        let largest = preview.largest.iter().flatten().max_by_key(|it| it.bytes);
-        // The largest record may fit only with the codec that it had.
-        let (bytes, codec) = largest.map_or((0, Codec::None), |it| (it.bytes, it.codec));
-        let usual = ProducerConfig::default();
-        let mut config = ProducerConfig {
-            codec,
-            record_bytes_max: usize::MAX,
-            buffered_bytes_max: usual.buffered_bytes_max.max(2 * bytes),
-            // The replay gives all records up together, once the target is silent for too long.
-            delivery_timeout_ms: u64::MAX / 2,
-            ..usual
+    ) -> Result<ProducerConfig, CliError> {
+        let mut config = producer_config(preview);
+        let schemas = SchemaCheck {
+            flags,
+            has_one_registry: self.has_one_registry,
         };
-        let (mut notes, mut missing) = (Vec::new(), Vec::new());
+        let mut missing = Vec::new();
         for (name, target) in &self.topics {
-            let own = recording.ranges.iter().zip(&preview.largest);
-            let largest = own
-                .filter(|((source, _), _)| self.names[&source.topic] == *name)
-                .filter_map(|((source, _), largest)| Some((source, (*largest)?)))
-                .max_by_key(|(_, largest)| largest.bytes);
-            let Some(existing) = &target.existing else {
-                let bytes = largest.map_or(0, |(_, it)| it.bytes);
-                missing.push(new_topic(name, target.partitions, bytes));
-                continue;
+            let sources = self.sources_of(name, reader, preview)?;
+            let context = if target.existing.is_some() {
+                let settings = TopicSettings::read(writer, name)?;
+                for fit in self.fits(name, &settings, preview) {
+                    fit.check_records(config.codec != Codec::None)?;
+                    if flags.timestamps == ReplayTimestamps::Keep {
+                        fit.check_timestamps()?;
+                        fit.check_retention()?;
+                    }
+                }
+                config.batch_bytes_max = config.batch_bytes_max.min(settings.batch_bytes_max());
+                TopicContext::of(name, &settings)
+            } else {
+                let with_ids = sources.iter().find(|it| !it.facts.schema_ids.is_empty());
+                let context = with_ids.unwrap_or(&sources[0]).context.carried_to(name);
+                // Another cluster may be Kafka, which has no such setting.
+                let is_needed =
+                    self.has_one_registry || with_ids.is_some() && !flags.ignore_schemas;
+                let carried = context.context.as_deref().filter(|_| is_needed);
+                missing.push(new_topic(flags, name, target.partitions, &sources, carried));
+                context
             };
-            if condition_mode(client, name)? == Some(ConditionMode::Required) {
-                return Err(CliError::Refused(format!(
-                    "the target {name} has append.conditions=required, and a replay names no \
-                     offsets; choose another --prefix or --into"
-                )));
-            }
-            let bytes_max = batch_bytes_max(client, name)?;
-            config.batch_bytes_max = config.batch_bytes_max.min(bytes_max);
-            if let Some((source, it)) = largest.filter(|(_, it)| it.bytes > bytes_max)
-                && codec == Codec::None
-            {
-                return Err(CliError::Refused(format!(
-                    "offset {} of {source} has {} bytes; raise {BATCH_BYTES_SETTING} of {name}, \
-                     which is {bytes_max}",
-                    it.offset, it.bytes
-                )));
-            }
-            let logs = client.log_ranges(&partitions::all(existing), Isolation::ReadUncommitted);
-            if logs.whole()?.values().any(|log| log.start < log.end) {
-                notes.push(format!("{name} has records; the replay adds to them"));
+            for source in &sources {
+                schemas.run(&source.facts.schema_ids, &source.context, &context)?;
             }
         }
         // A topic that cannot be created must not leave the others behind.
         for new in &missing {
-            topics::create(client, new, true).map_err(|error| {
+            topics::create(writer, new, true).map_err(|error| {
                 let why = CliError::from(error);
                 CliError::Refused(format!("cannot create the target {}: {why}", new.name))
             })?;
         }
         for new in missing.iter().filter(|_| !flags.dry_run) {
-            topics::create(client, new, false)?;
-            client.wait_for_topic(&new.name)?;
+            topics::create(writer, new, false)?;
+            writer.wait_for_topic(&new.name)?;
             eprintln!("created topic {}", new.name);
-        }
-        if flags.timestamps == ReplayTimestamps::Keep {
-            notes.extend(self.expiring(client, preview)?);
-        }
-        Ok((config, notes))
-    }
-
-    /// A note for each target whose retention is shorter than the age of the records.
-    fn expiring(&self, client: &mut Client, preview: &Preview) -> Result<Vec<String>, CliError> {
-        let mut notes = Vec::new();
-        for name in self.topics.keys() {
-            let retention_ms = setting(client, name, "retention.ms")?;
-            let times = retention_ms.zip(preview.oldest_timestamp);
-            if times.is_some_and(|(ms, oldest)| oldest < ago(ms as u64)) {
-                notes.push(format!(
-                    "the kept timestamps are older than retention.ms of {name}, which may delete \
-                     the records at once; raise it"
-                ));
+            if flags.timestamps == ReplayTimestamps::Keep {
+                self.adapt_to_kept_timestamps(writer, &new.name, preview)?;
             }
         }
-        Ok(notes)
+        Ok(config)
+    }
+
+    /// The defaults of a cluster or a tenant show only in a topic that exists.
+    fn adapt_to_kept_timestamps(
+        &self,
+        client: &mut Client,
+        name: &str,
+        preview: &Preview,
+    ) -> Result<(), CliError> {
+        let settings = TopicSettings::read(client, name)?;
+        let mut fits = self.fits(name, &settings, preview);
+        fits.iter().try_for_each(TargetFit::check_timestamps)?;
+        fits.retain(|fit| fit.facts.timestamps.is_some());
+        let oldest = fits.iter().min_by_key(|fit| fit.facts.timestamps);
+        oldest.map_or(Ok(()), |fit| fit.lengthen_retention(client))
+    }
+
+    /// There is at least one.
+    fn sources_of<'p>(
+        &self,
+        target: &str,
+        client: &mut Client,
+        preview: &'p Preview,
+    ) -> Result<Vec<SourceTopic<'p>>, CliError> {
+        let all = preview.topics.iter();
+        let own = all.filter(|(source, _)| *self.names[*source] == *target);
+        own.map(|(source, facts)| {
+            let context = TopicContext::read(client, source)?;
+            Ok(SourceTopic { facts, context })
+        })
+        .collect()
+    }
+
+    /// One for each source of the target.
+    fn fits<'a>(
+        &self,
+        name: &'a str,
+        settings: &'a TopicSettings,
+        preview: &'a Preview,
+    ) -> Vec<TargetFit<'a>> {
+        let all = preview.topics.iter();
+        let own = all.filter(|(source, _)| *self.names[*source] == *name);
+        own.map(|(_, facts)| TargetFit {
+            name,
+            settings,
+            facts,
+            length_ms: preview.length_ns / 1_000_000,
+        })
+        .collect()
     }
 }
 
-fn new_topic(name: &str, partitions: usize, record_bytes_max: usize) -> NewTopic {
-    let batch_bytes = record_bytes_max + FRAMING_BYTES;
-    let limit = (BATCH_BYTES_SETTING.to_owned(), batch_bytes.to_string());
+fn producer_config(preview: &Preview) -> ProducerConfig {
+    let largest = preview.topics.values().flat_map(|it| &it.largest);
+    let largest = largest.max_by_key(|it| it.bytes);
+    // The largest record may fit only with the codec that it had.
+    let (bytes, codec) = largest.map_or((0, Codec::None), |it| (it.bytes, it.codec));
+    let usual = ProducerConfig::default();
+    ProducerConfig {
+        codec,
+        record_bytes_max: usize::MAX,
+        buffered_bytes_max: usual.buffered_bytes_max.max(2 * bytes),
+        // The replay gives all records up together, once the target is silent for too long.
+        delivery_timeout_ms: u64::MAX / 2,
+        ..usual
+    }
+}
+
+fn new_topic(
+    flags: &Replay,
+    name: &str,
+    partitions: usize,
+    sources: &[SourceTopic<'_>],
+    context: Option<&str>,
+) -> NewTopic {
+    let largest = sources.iter().flat_map(|it| &it.facts.largest);
+    let batch_bytes = largest.map(|it| it.bytes).max().unwrap_or(0) + FRAMING_BYTES;
+    let mut configs = Vec::new();
+    if batch_bytes > BATCH_BYTES_DEFAULT {
+        configs.push((BATCH_BYTES_SETTING.to_owned(), batch_bytes.to_string()));
+    }
+    if let Some(context) = context.filter(|it| !prefix_of(it).is_empty()) {
+        configs.push((SCHEMA_CONTEXT.to_owned(), context.to_owned()));
+    }
+    if flags.timestamps == ReplayTimestamps::Keep {
+        configs.push((TIMESTAMP_TYPE.to_owned(), "CreateTime".to_owned()));
+    }
     NewTopic {
         name: name.to_owned(),
         partitions: i32::try_from(partitions).ok(),
-        configs: Vec::from_iter((batch_bytes > BATCH_BYTES_DEFAULT).then_some(limit)),
+        configs,
         ..NewTopic::default()
     }
 }

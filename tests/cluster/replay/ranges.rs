@@ -1,0 +1,183 @@
+//! Each reader of a range of time gets exactly its records, or fails.
+
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
+
+use streambus_harness::http::column;
+
+use super::*;
+use crate::cli::command;
+
+const MINUTE_MS: i64 = 60_000;
+
+impl Market {
+    /// The flags for the minutes after the open.
+    fn minutes(&self, from: i64, until: i64) -> String {
+        let [from, until] = [from, until].map(|minute| self.open_ms + minute * MINUTE_MS);
+        format!("--from timestamp:{from} --until timestamp:{until}")
+    }
+
+    /// The capital letters are in the first five minutes. `s` is stamped ahead, and `D` is late.
+    fn with_stray_ticks() -> Market {
+        let market = Market::with_services();
+        market.good("topic create t -p 1");
+        let ticks = [
+            (-2, "a"),
+            (6, "s"),
+            (-1, "b"),
+            (0, "A"),
+            (-1, "c"),
+            (1, "B"),
+            (100, "t"),
+            (4, "C"),
+            (5, "d"),
+            (9, "e"),
+            (3, "D"),
+            (10, "f"),
+        ];
+        market.write("t", &ticks.map(|(at, value)| (0, at * MINUTE_MS, value)));
+        market
+    }
+}
+
+#[test]
+fn stray_timestamps_neither_end_a_range_nor_enter_it() {
+    let market = Market::with_stray_ticks();
+    let range = market.minutes(0, 5);
+    let read = |line: &str| market.good(&format!("topic consume {line} -f %v")).out;
+    assert_eq!(read(&format!("t {range}")), "ABCD");
+    market.good(&format!("topic replay t {range} --into copy --speed max"));
+    assert_eq!(read("copy"), "ABCD");
+    let shape = market.good(&format!("perf capture t {range}")).out;
+    assert!(shape.ends_with("end 4 none 100\n"), "{shape}");
+    let open = format!("timestamp:{}", market.open_ms);
+    assert_eq!(read(&format!("t --from {open} -n 3")), "sAB");
+
+    // A group skips no record between two that it prints.
+    assert_eq!(read(&format!("t {range} -g g")), "sbAcBtCdeD");
+    assert_eq!(read("t -g g"), "f");
+
+    // The cursor alone remembers the time.
+    let (http, until_ms) = (market.http(), market.open_ms + 5 * MINUTE_MS);
+    let path = format!("/topics/t/records?before_ms={until_ms}");
+    let first = http.get(&format!("{path}&from={open}&limit=1"));
+    let cursor = first["cursor"].as_str().unwrap();
+    let rest = http.get(&format!("{path}&cursor={cursor}"));
+    assert_eq!(column(&first, "value"), json!(["A"]));
+    assert_eq!(column(&rest, "value"), json!(["B", "C", "D"]));
+}
+
+#[test]
+fn reading_stops_a_margin_after_the_range() {
+    let market = Market::new();
+    market.good("topic create t -p 1");
+    let mut ticks = vec![(0, 70 * MINUTE_MS, "later"); 1_002];
+    (ticks[0], ticks[1_001]) = ((0, 0, "A"), (0, 1, "B"));
+    market.write("t", &ticks);
+    let line = format!("topic consume t -f %v {}", market.minutes(0, 5));
+    assert_eq!(market.good(&line).out, "A");
+    assert_eq!(market.good(&format!("{line} --margin 2h")).out, "AB");
+    market.refuses("topic consume t --margin 2h", "does not end at a time");
+    let reversed = format!("topic consume t {}", market.minutes(5, 0));
+    market.refuses(&reversed, "before its start");
+}
+
+#[test]
+fn a_range_whose_start_is_deleted_fails_unless_that_is_allowed() {
+    let (market, words) = (Market::with_services(), "its deleted offsets up to 1 may");
+    let http = market.http();
+    market.good("topic create t -p 1");
+    let ticks = [(0, "a"), (1, "b"), (2, "c"), (3, "d")];
+    market.write("t", &ticks.map(|(at, value)| (0, at * MINUTE_MS, value)));
+    market.good("topic consume t -g old -n 3");
+    let page = http.get("/topics/t/records?limit=1");
+    market.good("topic trim t --before 2 --yes");
+    let (range, open) = (market.minutes(0, 5), market.open_ms);
+    for line in [
+        format!("topic consume t {range}"),
+        format!("topic consume t {range} -g new"),
+        format!("topic consume t --from timestamp:{open} -n 1"),
+        format!("topic replay t {range} --into copy --speed max"),
+        format!("perf capture t {range}"),
+    ] {
+        market.refuses(&line, words);
+        market.refuses(&line, "--allow-deleted");
+        let said = market.good(&format!("{line} --allow-deleted")).errors;
+        assert!(said.contains(words), "{line}: {said}");
+    }
+    let read = |line: &str| market.good(&format!("topic consume {line} -f %v")).out;
+    assert_eq!(read("copy"), "cd");
+    assert_eq!(read(&format!("t {}", market.minutes(3, 5))), "d");
+    assert_eq!(read(&format!("t {range} -g old")), "d");
+    for verb in ["topic consume", "perf capture"] {
+        market.refuses(&format!("{verb} t --from 1"), "1 to 1 of t-0 are deleted");
+    }
+    let seek = format!("group seek old --to timestamp:{open}");
+    assert!(market.good(&seek).errors.contains(words));
+
+    let cursor = format!("cursor={}", page["cursor"].as_str().unwrap());
+    for start in [&format!("from=timestamp:{open}"), "from=0", &cursor] {
+        let path = format!("/topics/t/records?{start}");
+        let refusal = http.bare(409, &format!("GET {path}")).to_string();
+        assert!(refusal.contains("allow_deleted=true"), "{refusal}");
+        http.bare(409, &format!("GET /topics/t/tail?{start}"));
+        let rest = http.get(&format!("{path}&allow_deleted=true"));
+        assert_eq!(column(&rest, "value"), json!(["c", "d"]));
+        let partial = http.get(&format!("{path}&partial=true"));
+        assert_eq!(partial["missing"][0]["parts"], json!(["t-0"]));
+    }
+}
+
+#[test]
+fn a_consumer_that_a_deletion_overtakes_fails() {
+    let market = Market::with_a_pause_and_a_bulk();
+    let mut consume = command(market.address(), &["topic", "consume", "t"]);
+    let consume = consume.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut consume = consume.spawn().unwrap();
+    // The full pipe holds the command after its first fetches.
+    let mut lines = BufReader::new(consume.stdout.take().unwrap()).lines();
+    lines.next().unwrap().unwrap();
+    market.good("topic trim t --before 59 --yes");
+    assert!(lines.count() < 58);
+    let ran = CommandOutput::from(consume.wait_with_output().unwrap());
+    let words = "deleted before their turn";
+    assert!(ran.code == Some(1) && ran.errors.contains(words), "{ran:?}");
+}
+
+#[test]
+fn consume_prints_committed_records_and_names_an_open_transaction() {
+    let market = Market::new();
+    market.good("topic create t -p 1");
+    let mut client = client(market.address());
+    let (partition, timeout) = (TopicPartition::new("t", 0), Duration::from_mins(5));
+    let mut writer = client
+        .transactional_producer("x", timeout, ProducerConfig::default())
+        .unwrap();
+    writer.begin().unwrap();
+    writer.send(&partition, None, b"aborted").unwrap();
+    writer.flush().unwrap();
+    writer.abort().unwrap();
+    eventually("the marker is written", || {
+        market.good("topic consume t").errors.is_empty()
+    });
+    market.write("t", &[(0, 0, "real")]);
+    let mut follow = command(market.address(), &["topic", "consume", "t", "-n", "2"]);
+    let follow = follow.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut follow = follow.spawn().unwrap();
+    let mut followed = BufReader::new(follow.stdout.take().unwrap()).lines();
+    assert_eq!(followed.next().unwrap().unwrap(), "real");
+
+    writer.begin().unwrap();
+    writer.send(&partition, None, b"open").unwrap();
+    writer.flush().unwrap();
+    let words = "an open transaction holds back t-0 from offset 3 to 4";
+    let ran = market.good("topic consume t");
+    assert!(ran.out == "real\n" && ran.errors.contains(words), "{ran:?}");
+    let all = market.good("topic consume t --isolation uncommitted").out;
+    assert_eq!(all, "aborted\nreal\nopen\n");
+    let mut said = BufReader::new(follow.stderr.take().unwrap()).lines();
+    assert!(said.any(|line| line.unwrap().contains(words)));
+    writer.commit().unwrap();
+    assert_eq!(followed.next().unwrap().unwrap(), "open");
+    assert!(follow.wait().unwrap().success());
+}
