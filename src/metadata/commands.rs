@@ -22,6 +22,7 @@ use crate::tables::log_polls;
 use crate::tables::longest_lease;
 use crate::tables::metric_subscriptions;
 use crate::tables::mirror_links;
+use crate::tables::mirror_rewinds;
 use crate::tables::mirror_steps;
 use crate::tables::mirror_topics;
 use crate::tables::node_disks;
@@ -55,6 +56,7 @@ crate::command::commands! {
     72 => mirror_topics::AlterMirror since 2;
     73 => mirror_steps::PrepareMirror since 2;
     74 => mirror_steps::SettleMirror since 2;
+    75 => mirror_rewinds::PrepareRewind since 6;
     80 => registry_topics::ClaimRegistryTopic since 3;
     90 => awaited_logs::LoseCache since 3;
     91 => awaited_logs::ReportLogs since 3;

@@ -21,6 +21,7 @@ pub mod log_polls;
 pub mod longest_lease;
 pub mod metric_subscriptions;
 pub mod mirror_links;
+pub mod mirror_rewinds;
 pub mod mirror_steps;
 pub mod mirror_topics;
 pub mod node_disks;
@@ -59,6 +60,8 @@ crate::table::tables! {
     171 => mirror_topics::MirrorTopic since 2 as Links;
     172 => mirror_steps::MirrorStep since 2 as Links;
     173 => mirror_steps::SkippedProducerIds since 2 as Producers;
+    174 => mirror_rewinds::MirrorRewind since 6 as Links;
+    175 => mirror_rewinds::ClaimsStart since 6 as Links;
     180 => registry_topics::RegistryTopic since 3 as Nodes;
     190 => awaited_logs::AwaitedLogs since 3 as Nodes;
     191 => log_polls::LogPoll since 4 as Nodes;

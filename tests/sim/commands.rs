@@ -114,6 +114,7 @@ const EXCUSED: [(&str, &[&str]); 5] = [
             "AlterMirror",
             "PrepareMirror",
             "SettleMirror",
+            "PrepareRewind",
         ],
     ),
     (

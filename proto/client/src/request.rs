@@ -140,6 +140,8 @@ requests! {
     AlterMirrorLink: AlterMirrorLinkRequest<'_> => AlterMirrorLinkResponse<'f>;
     AlterMirrorTopic: AlterMirrorTopicRequest<'_> => AlterMirrorTopicResponse<'f>;
     MirrorAppend: MirrorAppendRequest<'_> => MirrorAppendResponse<'f>;
+    TakeCut: TakeCutRequest<'_> => TakeCutResponse<'f>;
+    PrepareRewind: PrepareRewindRequest<'_> => PrepareRewindResponse<'f>;
     SettleMirror: SettleMirrorRequest => SettleMirrorResponse<'f>;
     ExportCredentials: ExportCredentialsRequest<'_> => ExportCredentialsResponse<'f>;
     ImportCredentials: ImportCredentialsRequest<'_> => ImportCredentialsResponse<'f>;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 use streambus_broker_shard::asks::{Coordinate, CoordinatorRequest};
-use streambus_broker_shard::remote_asks::{AboutMember, SessionAdvice};
+use streambus_broker_shard::remote_asks::{AboutMember, CutFindings, CutStep, SessionAdvice};
 use streambus_broker_shard::{AnswerFuture, LeaderLog, LeadershipObserver, Shard, verify};
 use streambus_metadata::tables::GroupConfigs;
 use streambus_metadata::{Change, Delta, Topic};
@@ -28,6 +28,7 @@ use streambus_storage::PartitionKey;
 
 use super::LISTED_BYTES_MAX;
 use super::census::GroupCensus;
+use super::cut_offsets;
 use super::dead_letters::LetterReminder;
 use super::long_heartbeats;
 use super::requests::{self, Event, GroupRequest};
@@ -365,6 +366,15 @@ impl LeadershipObserver for GroupCoordinator {
 
     fn advise(self: Rc<Self>, about: AboutMember) -> Pin<Box<dyn Future<Output = SessionAdvice>>> {
         Box::pin(async move { self.advise_session(about).await })
+    }
+
+    fn take_cut_step(self: Rc<Self>, step: CutStep) -> Pin<Box<dyn Future<Output = CutFindings>>> {
+        Box::pin(async move {
+            match step {
+                CutStep::ReadGroups(topics) => cut_offsets::read(&self, &topics.names()).await,
+                _ => CutFindings::default(),
+            }
+        })
     }
 
     fn became_leader(&self, log: LeaderLog) {

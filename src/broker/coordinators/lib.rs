@@ -21,6 +21,7 @@
 
 mod batches;
 mod census;
+mod cut_offsets;
 mod dead_letters;
 pub mod groups;
 mod lag;

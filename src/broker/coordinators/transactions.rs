@@ -1,6 +1,8 @@
 //! The transaction coordinator. A core has the transactional ids whose partitions of
 //! `__transaction_state` it leads.
 
+mod holds;
+
 use std::cell::RefCell;
 use std::future::{Future, ready};
 use std::pin::Pin;
@@ -15,6 +17,7 @@ use streambus_broker_shard::asks::{
     TransactionService,
 };
 use streambus_broker_shard::remote::Markers;
+use streambus_broker_shard::remote_asks::{CutFindings, CutStep};
 use streambus_broker_shard::{AnswerFuture, LeaderLog, LeadershipObserver, Shard, gauge, remote};
 use streambus_metadata::{Change, Command, Delta, Image, Topic};
 use streambus_planted as planted;
@@ -28,6 +31,7 @@ use streambus_rules::transactions::{
     TransactionAnswer, TransactionFilter, TransactionListing, TransactionOutcome,
     TransactionRequest, TransactionView, Transactions,
 };
+use streambus_shards::sync::Notify;
 use streambus_shards::{Task, now, sleep, spawn, wall_ms, yield_if_needed};
 use streambus_storage::PartitionKey;
 use streambus_telemetry::CoreMetrics;
@@ -44,6 +48,8 @@ pub struct TransactionCoordinator {
     runtimes: RefCell<FxHashMap<PartitionKey, LedTransactionPartition>>,
     producer_ids: Rc<ProducerIds>,
     memory: CoreMemory,
+    /// Notified when a transaction may have got its last marker.
+    markers_came: Notify,
     own: Weak<TransactionCoordinator>,
 }
 
@@ -61,6 +67,7 @@ impl TransactionCoordinator {
             runtimes: RefCell::default(),
             producer_ids,
             memory: CoreMemory::default(),
+            markers_came: Notify::new(),
             own: Weak::clone(own),
         });
         let service: Rc<dyn TransactionService> = Rc::clone(&coordinator) as _;
@@ -101,6 +108,7 @@ impl TransactionCoordinator {
                 })
             });
         }
+        self.markers_came.notify_all();
     }
 }
 
@@ -278,6 +286,15 @@ impl LeadershipObserver for TransactionCoordinator {
     fn handle(self: Rc<Self>, _: Box<CoordinatorRequest>) -> AnswerFuture {
         // Other cores send `Transact` instead.
         Box::pin(ready(Err(ErrorCode::InvalidRequest)))
+    }
+
+    fn take_cut_step(self: Rc<Self>, step: CutStep) -> Pin<Box<dyn Future<Output = CutFindings>>> {
+        Box::pin(async move {
+            CutFindings {
+                covered: self.step_cut(step).await,
+                ..CutFindings::default()
+            }
+        })
     }
 
     fn became_leader(&self, log: LeaderLog) {

@@ -17,6 +17,7 @@ mod cluster;
 mod configs;
 mod coordinators;
 mod credentials;
+mod cuts;
 mod delegation;
 mod disks;
 mod features;

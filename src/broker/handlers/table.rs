@@ -182,6 +182,8 @@ pub(crate) const TABLE: &[Row] = table! {
     AlterMirrorTopic             0-0   NAMED    Request [Cluster(Alter)]              InTurn super::mirrors::alter_mirror_topic;
     MirrorAppend                 0-1   STRUCTS  Writes  [Cluster(Alter)]              InTurn super::mirrors::mirror_append;
     SettleMirror                 0-0   STRUCTS  Request [Cluster(Alter)]              InTurn super::mirrors::settle_mirror;
+    TakeCut                      0-0   STRUCTS  Request [Resources]                   InTurn super::cuts::take_cut;
+    PrepareRewind                0-0   STRUCTS  Request [Cluster(Alter)]              InTurn super::cuts::prepare_rewind;
     ExportCredentials            0-0   STRUCTS  Request [Cluster(Alter)]              InTurn super::credentials::export_credentials;
     ImportCredentials            0-0   STRUCTS  Request [Cluster(Alter)]              InTurn super::credentials::import_credentials;
     CallQueries                  0-0   STRUCTS  Request [Login]                       InTurn queries::call_queries;

@@ -22,6 +22,7 @@
 //! | how a partition gets to other nodes | [`replicas`] | `LeaderSide`, `FollowerSide`, `LogChecks`, `LogCuts`, `CacheMarks` |
 //! | how a replica is copied again beside its old log | `replicas/second_logs` | `SecondLogs` |
 //! | how a mirror is written, switched and cut | `asks/append_mirrored`, `asks/settle_mirror` | `MirrorWriter` |
+//! | how backups and links get ends that no transaction crosses | [`cut`] | |
 //! | how a replica gets to another core or disk | `core_moves` | `CoreMoves`, `Copies` |
 //! | how records get to an object store and back | `tiers` | `TierKeeper`, `Tiers`, `TieredLog` |
 //! | what other nodes are asked | [`remote`], [`remote_asks`] | `NodeConnections` |
@@ -43,6 +44,7 @@ mod commit_times;
 mod conditions;
 mod contents;
 pub mod core_moves;
+pub mod cut;
 mod departures;
 mod disk_failures;
 mod error;

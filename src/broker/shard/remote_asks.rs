@@ -1,6 +1,7 @@
 //! Asks to cores of other nodes, with a derived encoding. CONTRIBUTING.md has the steps to add one.
 
 mod compacted_ends;
+mod cut_steps;
 mod log_starts;
 mod share_members;
 mod shares;
@@ -16,6 +17,7 @@ use streambus_metadata::derived::Derived;
 
 use super::Shard;
 use super::quotas::messages;
+pub use cut_steps::{CutEnd, CutFindings, CutOffset, TopicList};
 pub use log_starts::log_starts;
 pub use share_members::SessionEvent;
 pub use share_members::{BacklogMark, SessionAdvice};
@@ -93,6 +95,7 @@ remote_asks! {
     214 => share_members::WatchShares since 4;
     220 => usage::WeighNode since 4;
     230 => compacted_ends::FindCompactedEnds since 6;
+    245 => cut_steps::CutStep since 6;
     #[cfg(any(test, feature = "testing"))]
     65_535 => testing::CountPartitions since 2;
 }

@@ -23,7 +23,7 @@ use super::hosted::Partitions;
 use super::image::CoreImage;
 use super::leader_log::LeaderLog;
 use super::parts::BaseParts;
-use super::remote_asks::{AboutMember, SessionAdvice};
+use super::remote_asks::{AboutMember, CutFindings, CutStep, SessionAdvice};
 
 /// The role of a core for a partition that it hosts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -117,6 +117,11 @@ pub trait LeadershipObserver {
     /// Answers a session of a share group's member, if this coordinates groups.
     fn advise(self: Rc<Self>, _about: AboutMember) -> Pin<Box<dyn Future<Output = SessionAdvice>>> {
         Box::pin(std::future::ready(SessionAdvice::None))
+    }
+
+    /// Does the part of a cut that concerns coordinators of this kind.
+    fn take_cut_step(self: Rc<Self>, _step: CutStep) -> Pin<Box<dyn Future<Output = CutFindings>>> {
+        Box::pin(std::future::ready(CutFindings::default()))
     }
 
     /// The core's image has absorbed this delta. `deleted` are the topics that it deleted.

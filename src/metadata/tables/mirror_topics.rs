@@ -11,12 +11,17 @@ use streambus_proto::ids::{LeaderEpoch, Offset, TopicId};
 use streambus_proto::mirror::MirrorState::{
     self, Cutting, Mirroring, Paused, ReadOnly, Stopped, Switching, Writable,
 };
+use streambus_proto::partition::PartitionKey;
+use streambus_settings::conditions;
 
 use super::mirror_links::MirrorLink;
+use super::mirror_rewinds::{self, ClaimsStart, MirrorRewind};
 use super::mirror_steps::{MirrorStep, SOURCE_EPOCH_MAX, with_epoch};
 use crate::apply::create_topic;
 use crate::derived::AsPlain;
-use crate::{Change, Decide, Image, Layout, NodeFile, Record, Refusal, Topic, topic_name};
+use crate::{
+    Change, Decide, Image, Layout, NodeFile, Record, Refusal, SIXTH_VERSION, Topic, topic_name,
+};
 
 /// The longest reason, label or cluster id. Each topic may have them.
 pub const MIRROR_TEXT_BYTES_MAX: usize = 1_024;
@@ -201,16 +206,26 @@ impl Decide for AlterMirror {
             (Switch(_), Writable | ReadOnly) if was_mirror => Vec::new(),
             (Resume, Paused | Stopped) => {
                 before.source.require(image)?;
-                to(Mirroring, "")
+                let mut changes = to(Mirroring, "");
+                changes.extend(MirrorRewind::cancel(image, id));
+                changes
             }
             (Pause, Mirroring) => to(Paused, ""),
             (Stop(reason), Mirroring | Paused) => to(Stopped, reason),
             (Switch(epoch_min), Mirroring | Paused | Stopped) => {
-                let step = |_, leader_epoch| Some(MirrorStep::Switching(leader_epoch));
-                [to(Switching, ""), new_epochs(topic, *epoch_min, step)?].concat()
+                let records = |key, leader_epoch| {
+                    let rewind = MirrorRewind::begin(image, key, leader_epoch);
+                    rewind.into_iter().chain([step(key, MirrorStep::Switching(leader_epoch))])
+                };
+                [to(Switching, ""), new_epochs(topic, *epoch_min, records)?].concat()
             }
             (Freeze(reason), Writable) => {
-                [to(ReadOnly, reason), new_epochs(topic, 0, |_, _| None)?].concat()
+                let has_claims =
+                    conditions::mode(&topic.configs).is_on() && image.version() >= SIXTH_VERSION;
+                let records = |key, leader_epoch| {
+                    has_claims.then(|| Change::put(key, ClaimsStart(leader_epoch)))
+                };
+                [to(ReadOnly, reason), new_epochs(topic, 0, records)?].concat()
             }
             (Unfreeze, ReadOnly) if was_mirror => to(Writable, ""),
             (Unfreeze, ReadOnly) => vec![Change::remove::<MirrorTopic>(id)],
@@ -242,27 +257,37 @@ fn cut(
         shares_producer_ids: true,
         ..MirrorTopic::new(Cutting, source.clone())
     };
-    let step = |at: usize, _| Some(MirrorStep::Cutting(Offset(offsets[at])));
+    let mut offsets = offsets.iter().map(|offset| Offset(*offset));
+    let records = |key, _| offsets.next().map(|at| step(key, MirrorStep::Cutting(at)));
     let mut changes = vec![Change::put(topic.id, record)];
-    changes.extend(new_epochs(topic, 0, step)?);
+    changes.extend(new_epochs(topic, 0, records)?);
+    changes.extend(mirror_rewinds::forget(image, topic.id));
     Ok(changes)
 }
 
-/// Begins a leader epoch in each partition, and gives it the step that `step` returns.
-fn new_epochs(
+fn step(key: PartitionKey, step: MirrorStep) -> Change {
+    Change::put((key.topic, key.index), step)
+}
+
+/// Begins a leader epoch in each partition, and adds what `records` returns for it.
+fn new_epochs<R: IntoIterator<Item = Change>>(
     topic: &Topic,
     epoch_min: i32,
-    step: impl Fn(usize, LeaderEpoch) -> Option<MirrorStep>,
+    mut records: impl FnMut(PartitionKey, LeaderEpoch) -> R,
 ) -> Result<Vec<Change>, Refusal> {
     if epoch_min > SOURCE_EPOCH_MAX {
         let message = format!("leader epoch {epoch_min} is above {SOURCE_EPOCH_MAX}");
         return Err(Refusal::new(ErrorCode::InvalidRequest, message));
     }
     let mut changes = Vec::new();
-    for (index, (at, place)) in (0..).zip(topic.partitions.iter().enumerate()) {
+    for (index, place) in (0..).zip(topic.partitions.iter()) {
         let epoch = LeaderEpoch(epoch_min.max(place.leader_epoch.0 + 1));
         changes.push(with_epoch((topic.id, index), place, epoch));
-        changes.extend(step(at, epoch).map(|step| Change::put((topic.id, index), step)));
+        let key = PartitionKey {
+            topic: topic.id,
+            index,
+        };
+        changes.extend(records(key, epoch));
     }
     Ok(changes)
 }

@@ -12,6 +12,7 @@ use streambus_proto::messages::list_groups_response::ListedGroup;
 use streambus_proto::wire::Array;
 
 use super::group::Group;
+use super::offsets::StoredOffset;
 use super::{Answer, Caller, Context, Groups, Outcome};
 
 /// From this version on, `DescribeGroups` has an error for groups that do not exist.
@@ -44,6 +45,25 @@ pub struct Position<'a> {
 }
 
 impl Groups {
+    /// The groups after `after` in the order of their ids. Those whose offsets a transaction has
+    /// ever committed come with their offsets.
+    pub fn transactional_offsets<'a>(
+        &'a self,
+        after: Option<&str>,
+    ) -> impl Iterator<
+        Item = (
+            &'a Rc<str>,
+            impl Iterator<Item = StoredOffset<'a>> + use<'a>,
+        ),
+    > + use<'a> {
+        let after = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let behind = self.by_id.range::<str, _>((after, Bound::Unbounded));
+        behind.map(|(id, entry)| {
+            let offsets = entry.is_transactional.then(|| entry.offsets.stored());
+            (id, offsets.into_iter().flatten())
+        })
+    }
+
     /// The first group after `after` in the order of their ids, with the offsets that it has
     /// committed.
     pub fn next_progress(

@@ -51,6 +51,7 @@ pub use admin::{Listing, Position};
 pub use consumer::{Pattern, PatternError};
 pub use memory::CoreMemory;
 pub(crate) use memory::MemoryShare;
+pub use offsets::StoredOffset;
 pub use outcome::{Answer, Answers, BatchNumber, Outcome, Ticket};
 pub use settings::{GroupSettings, MigrationPolicy, OwnSettings, ShareSettings, StreamsSettings};
 pub use streams::{StreamsBeat, check_streams_heartbeat, topics_of_topology};
@@ -111,6 +112,8 @@ struct Entry {
     bytes: usize,
     /// Whether the group was read from the log and its sessions have not begun.
     is_replayed: bool,
+    /// Whether a transaction has committed offsets of the group.
+    is_transactional: bool,
     /// When the group must be woken. If a deadline moves to a later time, this stays, and the group
     /// wakes with nothing to do. So a heartbeat does not change the alarms.
     wake: Option<Duration>,
@@ -407,6 +410,7 @@ impl Groups {
             last_batch: self.last_batch,
             bytes: 0,
             is_replayed: false,
+            is_transactional: false,
             wake: None,
         };
         self.by_id.insert(id, entry);

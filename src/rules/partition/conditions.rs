@@ -82,6 +82,11 @@ impl ConditionRefusal {
 }
 
 impl BatchConditions {
+    /// Whether the batch rests on a claim: its first record has `next`.
+    pub fn continues_a_claim(&self) -> bool {
+        self.first_next == Some(0)
+    }
+
     /// Takes the headers of the next record.
     #[inline]
     pub fn see<'a>(&mut self, headers: impl Iterator<Item = Header<'a>>) {
@@ -158,7 +163,7 @@ impl Partition {
         if planted::on("next-after-anybody") {
             return Ok(());
         }
-        if conditions.first_next == Some(0) && own_end != Some(self.log_end) {
+        if conditions.continues_a_claim() && own_end != Some(self.log_end) {
             return Err(ConditionRefusal::NotNext(self.log_end));
         }
         Ok(())

@@ -229,6 +229,8 @@ pub struct Producers {
     aborted: AbortedTransactions,
     /// The end of the newest marker of all forgotten producers.
     forgotten_end: Offset,
+    /// The end of the newest marker of a transaction, or 0.
+    markers_end: Offset,
 }
 
 /// The memory of one producer: its id and state, and its share of a map that is two thirds full.
@@ -328,6 +330,7 @@ impl Producers {
         }
         producer.last_append_ms = now_ms;
         producer.last_timestamp_ms = end.timestamp_ms;
+        self.markers_end = offset.next();
         let earlier = producer.last_marker;
         producer.last_marker = Some(LastMarker {
             // An operator's marker has no decision, and any epoch. It must not lock out the
@@ -416,6 +419,12 @@ impl Producers {
     pub fn has_transaction(&self, id: ProducerId) -> bool {
         self.get(id)
             .is_some_and(|producer| producer.transaction_start.is_some())
+    }
+
+    /// Whether a transaction is open, or has ended at this offset or later. A start forgets the
+    /// markers of producers that have expired.
+    pub fn has_transactions_from(&self, offset: Offset) -> bool {
+        self.markers_end > offset || self.first_unstable().is_some()
     }
 
     /// Whether the producer is known by any batch or marker.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use streambus_proto::ids::{LeaderEpoch, ProducerId};
 use streambus_proto::records::{ControlKind, EndTransactionMarker};
 
+use super::holds::Holds;
 use super::markers::Delivery;
 use super::transaction::{Standing, Transaction};
 use super::{
@@ -28,7 +29,7 @@ const ID_MEMORY_BYTES: usize = 400;
 /// The memory for a partition of a transaction and for its marker, without the topic's name.
 const PARTITION_MEMORY_BYTES: usize = 128;
 
-/// A request that waits for the markers of the previous transaction.
+/// A request that waits for the markers of the previous transaction, or for the end of a hold.
 #[derive(Debug)]
 struct Wait {
     ticket: Ticket,
@@ -57,6 +58,7 @@ pub(super) struct TransactionalId {
 /// An event for one transactional id: what it may use, and where it puts the results.
 pub(super) struct TransactionTurn<'a> {
     pub(super) settings: &'a TransactionSettings,
+    pub(super) holds: &'a Holds,
     pub(super) moment: &'a Moment<'a>,
     /// The leader epoch of the coordinator.
     pub(super) epoch: LeaderEpoch,
@@ -70,7 +72,7 @@ pub(super) struct TransactionTurn<'a> {
 /// What to do with a request.
 enum Step {
     Answer(TransactionAnswer),
-    /// Wait, and try again once the markers are written.
+    /// Wait, and try again once the markers are written or the hold has ended.
     Wait,
 }
 
@@ -299,6 +301,9 @@ impl TransactionalId {
                 TransactionState::Empty | TransactionState::Ongoing => Refusal::Fenced.into(),
             },
             (Standing::Current, _) if state == TransactionState::Ongoing => {
+                if commits && turn.holds.delay(transaction) {
+                    return Step::Wait;
+                }
                 let new_id = match version {
                     TransactionVersion::V1 => Ok(None),
                     TransactionVersion::V2 => turn.new_id(transaction),
@@ -397,6 +402,9 @@ impl TransactionalId {
     /// Called after an event, and after the log was read. Completes the transaction once all
     /// markers are written, then handles the requests that waited for it.
     pub(super) fn follow_up(&mut self, turn: &mut TransactionTurn<'_>) {
+        if self.is_held() {
+            self.take_up_waiting(turn);
+        }
         loop {
             self.set_timeout(turn.moment);
             if self.transaction.state.is_prepared() && self.delivery.is_none() {
@@ -418,10 +426,19 @@ impl TransactionalId {
                 now_ms
             });
             turn.is_changed |= !is_stored;
-            for wait in std::mem::take(&mut self.waiting) {
-                self.take_up(wait, turn);
-            }
+            self.take_up_waiting(turn);
         }
+    }
+
+    fn take_up_waiting(&mut self, turn: &mut TransactionTurn<'_>) {
+        for wait in std::mem::take(&mut self.waiting) {
+            self.take_up(wait, turn);
+        }
+    }
+
+    /// Whether a commit waits for a hold. Nothing else waits while a transaction is open.
+    pub(super) fn is_held(&self) -> bool {
+        !self.waiting.is_empty() && self.transaction.state == TransactionState::Ongoing
     }
 
     /// Sets the deadline of an open transaction that was read from the log, which has wall clock

@@ -17,11 +17,13 @@
 //! |---|---|
 //! | what a driver calls, and in which order | [`Transactions`], [`TransactionOutcome`] |
 //! | how a request is answered in each state | `id` |
+//! | how commits wait for a cut | `holds` |
 //! | who is fenced, and which epoch follows | `transaction` |
 //! | which error code a client gets, and why | [`refusal`] |
 //! | whether a partition accepts a batch or a marker | [`partition`](crate::partition) |
 
 mod admin;
+mod holds;
 mod id;
 mod markers;
 mod outcome;
@@ -47,6 +49,8 @@ pub use crate::groups::{BatchNumber, Ticket};
 use crate::groups::{CoreMemory, ID_BYTES_MAX, MemoryShare};
 use crate::partition::producers::TransactionEnd;
 pub use admin::{TransactionFilter, TransactionListing, TransactionView};
+use holds::Holds;
+pub use holds::{CutTopics, HOLD_MAX};
 use id::{TransactionTurn, TransactionalId};
 pub use outcome::{
     DecisionCounts, MarkerResult, MarkerTask, TransactionAnswer, TransactionOutcome,
@@ -110,6 +114,7 @@ pub struct Transactions {
     memory: MemoryShare,
     /// The number of ids whose transaction is ongoing.
     open: usize,
+    holds: Holds,
 }
 
 /// The search for expired transactional ids.
@@ -134,6 +139,7 @@ impl Transactions {
             expiry: ExpirySearch::default(),
             memory: MemoryShare::default(),
             open: 0,
+            holds: Holds::default(),
         }
     }
 
@@ -237,13 +243,15 @@ impl Transactions {
     /// When to call [`Transactions::elapsed`].
     pub fn next_deadline(&self) -> Duration {
         let alarm = self.alarms.first().map(|(at, _)| *at);
-        alarm.map_or(self.expiry.next_at, |at| at.min(self.expiry.next_at))
+        let others = alarm.into_iter().chain(self.holds.next_end());
+        others.fold(self.expiry.next_at, Duration::min)
     }
 
     /// Does what is due for one transactional id, or checks a few ids for expiry. Call this again
     /// until [`Transactions::next_deadline`] is in the future. The core can serve others in
     /// between.
     pub fn elapsed(&mut self, moment: &Moment<'_>) -> TransactionOutcome {
+        self.expire_holds(moment.now);
         let due = self.alarms.first().filter(|(at, _)| *at <= moment.now);
         match due.map(|(_, id)| Arc::clone(id)) {
             Some(id) => self.turn(&id, moment, TransactionalId::elapsed),
@@ -263,6 +271,7 @@ impl Transactions {
         let mut outcome = TransactionOutcome::default();
         let mut turn = TransactionTurn {
             settings: &self.settings,
+            holds: &self.holds,
             moment,
             epoch: self.epoch,
             outcome: &mut outcome,

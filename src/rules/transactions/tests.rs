@@ -1,4 +1,5 @@
 mod early;
+mod holds;
 mod limits;
 mod model;
 

@@ -59,11 +59,12 @@ pub use crate::driver::{
     ReplicaWeight, TransactionDescription, TransactionFilter, TransportError, UserDescription,
 };
 pub use crate::driver::{
-    CommittedOffset, ConfigOwner, ConfigSet, CreatedTopic, EpochEnds, EpochQuery, FetchOutcome,
-    FetchPosition, FetchedBatches, GroupPosition, GroupPositions, HealthProblem, KeyRecord,
-    LogRanges, Offsets, QuotaEntity, QuotaUse, QuotaValues, RangeCursor, RightDecision, RightQuery,
-    SharePosition, SharePositions, ShareTopic, ShareTopics, StoredCredential, TenantChange,
-    TenantDescription, TenantUse, TierState, TierStatus, TierStatuses,
+    CommittedOffset, ConfigOwner, ConfigSet, CreatedTopic, Cut, CutEnd, CutTopic, EpochEnds,
+    EpochQuery, FetchOutcome, FetchPosition, FetchedBatches, GroupPosition, GroupPositions,
+    HealthProblem, KeyRecord, LogRanges, Offsets, QuotaEntity, QuotaUse, QuotaValues, RangeCursor,
+    RightDecision, RightQuery, SharePosition, SharePositions, ShareTopic, ShareTopics,
+    StoredCredential, TenantChange, TenantDescription, TenantUse, TierState, TierStatus,
+    TierStatuses,
 };
 pub use consumers::{BlockingConsumer, GroupConsumer};
 pub use producers::{BlockingProducer, TransactionalProducer};
@@ -300,6 +301,9 @@ impl Client {
         wait fn alter_mirror(
             topic: &str, change: &MirrorChange, validate_only: bool
         ) -> Result<(), ClientError>;
+        wait fn take_cut(topics: &[&str]) -> Result<Cut, ClientError>;
+        wait fn raise_floors(topic: TopicId, floors: &[Option<Offset>]) -> Result<(), ClientError>;
+        wait fn plan_rewind(topic: TopicId, offsets: &[Option<Offset>]) -> Result<(), ClientError>;
         wait fn settle_mirror(topic: &str) -> Result<MirroredTopic, ClientError>;
         wait fn mirror_append(
             partition: &TopicPartition, expected_end: Offset, log_start: Option<Offset>,

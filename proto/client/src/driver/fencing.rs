@@ -40,6 +40,7 @@ pub(super) fn may_be_abandoned(key: ApiKey) -> bool {
             | ApiKey::DescribeTiers
             | ApiKey::ListTransactions
             | ApiKey::DescribeTransactions
+            | ApiKey::TakeCut
             | ApiKey::Fetch
             | ApiKey::OffsetForLeaderEpoch
             | ApiKey::OffsetCommit

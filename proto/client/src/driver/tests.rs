@@ -46,6 +46,7 @@ const _: fn() = || {
         describe_tiers(_) configured(_)
         client_quotas() alter_client_quotas(_ _) update_client_quotas(_ _ _) tenant_use(_)
         describe_mirrors(_) put_mirror_link(_ _ _ _) delete_mirror_link(_) alter_mirror(_ _ _)
+        take_cut(_) raise_floors(_ _) plan_rewind(_ _)
         settle_mirror(_) mirror_append(_ _ _ _) mirror_position(_) describe_health(_)
         node_disks(_ _) move_to_disk(_ _ _) trim_mirror(_ _)
         describe_disks(_) group_positions(_ _) set_group_positions(_ _) fit_epochs(_)

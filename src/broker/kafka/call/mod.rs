@@ -22,6 +22,7 @@
 //! | to log a change that is no command | `audit.rs`, and `group_changes.rs` for groups |
 //! | to pay for a request, or the quotas | `quotas.rs` |
 //! | a link, or the state of a mirrored topic | `mirrors.rs` |
+//! | a cut that no transaction crosses | `cuts.rs` |
 //! | the metrics of clients | `client_metrics.rs` |
 //! | to name a topic in a span | `spans.rs` |
 //! | to decide or log for the user of a service | `behalf.rs` |
@@ -34,6 +35,7 @@ mod cluster;
 mod commands;
 pub mod coordinators;
 mod credentials;
+mod cuts;
 mod delegation;
 mod group_changes;
 mod group_topics;

@@ -3,7 +3,7 @@
 use streambus_proto::conditions::ConditionMode;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::records::BatchView;
-use streambus_rules::partition::conditions::BatchConditions;
+use streambus_rules::partition::conditions::{BatchConditions, ConditionRefusal};
 use streambus_storage::Lane;
 
 use super::{AppendState, Appender};
@@ -60,6 +60,10 @@ impl Appender {
         };
         let (asked, is_for_all) = ((&batch.facts, &**conditions), item.acks != Acks::Leader);
         let unmet = led.partition.check_conditions(asked, mode, is_for_all);
-        lost_race(led, unmet.err()?.into())
+        let ended = || {
+            let has_ended = conditions.continues_a_claim() && led.has_ended_claims(item.key);
+            has_ended.then(|| ConditionRefusal::NotNext(led.partition.log_end()))
+        };
+        lost_race(led, unmet.err().or_else(ended)?.into())
     }
 }

@@ -44,7 +44,7 @@ use streambus_shards::Traffic;
 
 use super::Shard;
 use super::quotas::messages::ExchangeQuotas;
-use super::remote_asks::{AboutMember, WatchShares};
+use super::remote_asks::{AboutMember, CutStep, WatchShares};
 pub use absorb::Absorb;
 pub use append::append;
 pub use append::{
@@ -166,6 +166,7 @@ asks! {
     ConnectionsClosed(ConnectionsClosed),
     Coordinate(Coordinate),
     CountConnections(CountConnections),
+    CutStep(Box<CutStep>),
     DeleteRecords(Vec<DeleteRecords>),
     DescribeTier(Vec<DescribeTier>),
     DescribeTransaction(DescribeTransaction),

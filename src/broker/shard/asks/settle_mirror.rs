@@ -112,6 +112,7 @@ async fn begin_step(
         shard.replicas.cuts.cut_led_log(key, offset).await?;
         return Ok(epoch);
     }
+    shard.replicas.cuts.rewind_led_log(key).await?;
     let mut open = shard.partitions.get(key).map_or(Vec::new(), |led| {
         let views = led.partition.producers().views().into_iter();
         let open = views.filter(|view| view.transaction_start.is_some());

@@ -6,8 +6,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use streambus_metadata::tables::{MirrorTopic, TierFolder, TierHead};
-use streambus_metadata::{Change, Delta, PartitionPlace, Topic};
+use streambus_metadata::tables::{ClaimsStart, MirrorTopic, TierFolder, TierHead};
+use streambus_metadata::{Change, Delta, NodeView, PartitionPlace, Topic};
 use streambus_planted as planted;
 use streambus_proto::conditions::ConditionMode;
 use streambus_proto::ids::{Offset, TopicId};
@@ -284,6 +284,8 @@ impl Hosting {
             };
             hosted.validation.clone_from(&validation);
             (hosted.conditions, hosted.mirror.state) = (parts.conditions, mirror);
+            let claims_start = |image: &NodeView| Some(image.table::<ClaimsStart>().get(&key)?.0);
+            hosted.mirror.claims_start = self.image.with(claims_start);
             let may_cache = self.image.with(|image| image.may_cache(topic, index));
             hosted.caching = self
                 .marks

@@ -354,6 +354,30 @@ impl LogCuts {
         self.cut_as_leader(key, cut, false).await
     }
 
+    /// Removes what a failover gives up from a log that this core leads. No replica has compacted
+    /// those records, so the rest stays.
+    pub(crate) async fn rewind_led_log(
+        self: &Rc<Self>,
+        key: PartitionKey,
+    ) -> Result<(), ErrorCode> {
+        let cut = {
+            let led = self.partitions.led(key);
+            let led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
+            let log_end = led.partition.log_end();
+            match led.rewound(&self.image, key, log_end) {
+                offset if offset == log_end => return Ok(()),
+                offset if offset == led.partition.log_start() => Truncation::Fully(offset),
+                offset => Truncation::To(offset),
+            }
+        };
+        tracing::info!(
+            partition = self.image.name_of(key),
+            ?cut,
+            "rewinding a mirror to its last whole cut"
+        );
+        self.cut_as_leader(key, cut, false).await
+    }
+
     /// Lets an empty log that this core leads begin at a later offset.
     pub(crate) async fn restart_led_log(
         self: &Rc<Self>,

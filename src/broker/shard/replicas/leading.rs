@@ -488,11 +488,15 @@ impl LeaderSide {
 
     /// Whether a leader has yet to cut its log. No follower may copy from it until then.
     fn awaits_cut(&self, led: &HostedPartition, key: PartitionKey) -> bool {
-        led.mirror.state == MirrorState::Cutting
-            && self.image.with(|image| match MirrorStep::of(image, key) {
-                Some(MirrorStep::Cutting(offset)) => *offset < led.partition.log_end(),
+        let log_end = led.partition.log_end();
+        match led.mirror.state {
+            MirrorState::Switching => led.rewound(&self.image, key, log_end) < log_end,
+            MirrorState::Cutting => self.image.with(|image| match MirrorStep::of(image, key) {
+                Some(MirrorStep::Cutting(offset)) => *offset < log_end,
                 _ => false,
-            })
+            }),
+            _ => false,
+        }
     }
 
     /// Waits until the whole ISR has exactly the log of this leader. With `needs_all`, no other

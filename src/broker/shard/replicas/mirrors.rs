@@ -4,12 +4,14 @@
 //! Followers need nothing new. They compare their logs with the leader's, as after an election.
 
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::LeaderEpoch;
+use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::mirror::MirrorState;
+use streambus_proto::partition::PartitionKey;
 
 use super::ReplicaRole;
 use crate::asks::AppendRefusal;
 use crate::hosted::HostedPartition;
+use crate::image::CoreImage;
 
 /// What a hosted partition knows of mirrors.
 #[derive(Debug, Clone, Copy)]
@@ -18,6 +20,8 @@ pub(crate) struct HostedMirror {
     pub(crate) state: MirrorState,
     /// The leader epoch in which this core has written a marker that resets the producers.
     pub(crate) reset_in: Option<LeaderEpoch>,
+    /// A promotion has ended the claims of all earlier leader epochs.
+    pub(crate) claims_start: Option<LeaderEpoch>,
 }
 
 impl HostedMirror {
@@ -25,6 +29,7 @@ impl HostedMirror {
     pub(crate) const NONE: HostedMirror = HostedMirror {
         state: MirrorState::Writable,
         reset_in: None,
+        claims_start: None,
     };
 
     /// The refusal of a producer's batch, unless the topic is writable.
@@ -44,6 +49,36 @@ impl HostedMirror {
 }
 
 impl HostedPartition {
+    /// Where this log would end after the rewind of a failover, if it ends at `end` now.
+    pub(crate) fn rewound(&self, image: &CoreImage, key: PartitionKey, end: Offset) -> Offset {
+        match image.with(|image| image.rewind(key)) {
+            Some((offset, first_own)) if self.tail_at(key, end).epoch < Some(first_own) => {
+                end.min(offset.max(self.partition.log_start()))
+            }
+            _ => end,
+        }
+    }
+
+    /// The offset before which records may be compacted or uploaded, because no failover removes
+    /// them. A rewind begins at a marker, so a partition without transactions has no such limit.
+    pub(crate) fn irrevocable_end(&self, image: &CoreImage, key: PartitionKey) -> Offset {
+        let (log, stable_end) = (&self.partition, self.partition.last_stable_offset());
+        // A replica that has missed the switch learns of it before it removes the records.
+        let is_behind = self.rewound(image, key, log.log_end()) < log.log_end();
+        let floor = image.with(|image| image.rewind_floor(key));
+        match floor.or(is_behind.then_some(Offset(0))) {
+            Some(floor) if log.producers().has_transactions_from(floor) => stable_end.min(floor),
+            _ => stable_end,
+        }
+    }
+
+    /// Whether a promotion has come since the last record, so that its writer has no claim.
+    pub(crate) fn has_ended_claims(&self, key: PartitionKey) -> bool {
+        let last_epoch = || self.tail_at(key, self.partition.log_end()).epoch;
+        let start = self.mirror.claims_start;
+        start.is_some_and(|start| last_epoch() < Some(start))
+    }
+
     /// The high watermark alone would not do: a follower that has not compared its log in this
     /// epoch may have more records, and may be elected.
     pub(super) fn is_agreed(&self) -> bool {

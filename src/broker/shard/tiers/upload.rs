@@ -42,7 +42,7 @@ impl TierLeader {
     fn plan(&self, led: &HostedPartition) -> Option<UploadPlan> {
         let (keeper, log, key) = (&self.keeper, &self.log, self.log.key());
         // With `write.caching`, the stable records may be in memory only.
-        let mut stable_end = led.partition.last_stable_offset();
+        let mut stable_end = led.irrevocable_end(&keeper.image, key);
         if planted::on("tier-uploads-open-transactions") {
             stable_end = led.partition.high_watermark();
         }

@@ -183,7 +183,7 @@ fn clean(
         delete_retention_ms: settings.delete_retention_ms.saturating_add(jump_ms),
         removable_tombstones_end: removable_end,
     };
-    let mut decided = hosted.partition.last_stable_offset();
+    let mut decided = hosted.irrevocable_end(image, key);
     // A follower that lags within the ISR must still get each tombstone and marker.
     if !planted::on("clean-ahead-of-the-slowest") && !keeps_tombstones {
         decided = decided.min(hosted.held_by_all().unwrap_or(decided));

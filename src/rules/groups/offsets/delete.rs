@@ -95,6 +95,7 @@ impl Groups {
         for group in &groups {
             if let Some(entry) = self.by_id.get_mut(&**group) {
                 entry.offsets.end_transaction(producer, is_committed);
+                entry.is_transactional |= is_committed;
                 entry.count_bytes(&mut self.memory);
             }
         }

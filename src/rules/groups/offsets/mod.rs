@@ -44,6 +44,17 @@ impl CommittedOffset {
     }
 }
 
+/// A committed offset with all that a copy of it needs.
+#[derive(Debug, Clone, Copy)]
+pub struct StoredOffset<'a> {
+    /// The partition and the offset.
+    pub position: Position<'a>,
+    /// The leader epoch of the last consumed record, or -1.
+    pub leader_epoch: i32,
+    /// The text that the client stored with the offset.
+    pub metadata: &'a str,
+}
+
 /// When an offset expires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Expiry {
@@ -81,12 +92,21 @@ impl GroupOffsets {
 
     /// Each committed offset.
     pub(super) fn positions(&self) -> impl Iterator<Item = Position<'_>> {
+        self.stored().map(|stored| stored.position)
+    }
+
+    /// The same with leader epochs and metadata.
+    pub(super) fn stored(&self) -> impl Iterator<Item = StoredOffset<'_>> {
         self.committed.iter().flat_map(|(topic, partitions)| {
             let partitions = partitions.iter();
-            partitions.map(move |(partition, committed)| Position {
-                topic,
-                partition: *partition,
-                offset: committed.offset,
+            partitions.map(move |(partition, committed)| StoredOffset {
+                position: Position {
+                    topic,
+                    partition: *partition,
+                    offset: committed.offset,
+                },
+                leader_epoch: committed.leader_epoch,
+                metadata: &committed.metadata,
             })
         })
     }

@@ -113,6 +113,9 @@ impl Producers {
             if let Some(start) = producer.transaction_start {
                 producers.unstable.begins(start).then_some(())?;
             }
+            if let Some(marker) = producer.last_marker {
+                producers.markers_end = producers.markers_end.max(marker.end);
+            }
             producers.by_id.get(id).is_none().then_some(())?;
             producers.by_id.entry(id, || producer);
         }

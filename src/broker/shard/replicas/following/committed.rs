@@ -38,9 +38,10 @@ impl FollowerSide {
         }
         let is_known = self.image.with(|image| image.version()) >= SECOND_VERSION;
         let is_whole = hosted.is_whole(&self.image, key);
+        let end = hosted.rewound(&self.image, key, hosted.partition.high_watermark());
         (is_known && is_whole).then(|| CommittedLog {
             log_start: hosted.deleted_end(),
-            tail: hosted.tail_at(key, hosted.partition.high_watermark()),
+            tail: hosted.tail_at(key, end),
         })
     }
 
@@ -93,7 +94,7 @@ impl FollowerSide {
             return log.log_end();
         }
         let cleaned_end = hosted.lane().cleaned_end(key).unwrap_or_default();
-        cleaned_end.max(log.high_watermark())
+        cleaned_end.max(hosted.rewound(&self.image, key, log.high_watermark()))
     }
 
     pub(super) fn log_refused_cut(&self, key: PartitionKey, from: Offset, kept_until: Offset) {

@@ -1,0 +1,74 @@
+//! Reads the offsets that transactions commit, for a cut.
+
+use std::rc::Rc;
+
+use streambus_broker_shard::remote_asks::{CutFindings, CutOffset};
+use streambus_rules::groups::Groups;
+use streambus_rules::transactions::CutTopics;
+use streambus_shards::yield_if_needed;
+
+use super::LISTED_BYTES_MAX;
+use super::groups::GroupCoordinator;
+
+/// The groups and offsets that are read without a yield, about 100 µs.
+const STEP_ENTRIES: usize = 1_000;
+
+/// The offsets that the transactional groups of a core have in these topics.
+pub(super) async fn read(coordinator: &GroupCoordinator, topics: &CutTopics) -> CutFindings {
+    let (mut findings, mut bytes) = (CutFindings::default(), 0);
+    for runtime in coordinator.runtimes_in_order() {
+        let mut after = None;
+        while let Ok((offsets, last)) =
+            runtime.look(|rules| step(&rules.groups, after.as_deref(), topics))
+        {
+            bytes += offsets.iter().map(bytes_of).sum::<usize>();
+            if bytes > LISTED_BYTES_MAX {
+                return CutFindings::default();
+            }
+            findings.offsets.extend(offsets);
+            after = last;
+            if after.is_none() {
+                let log = runtime.log();
+                findings
+                    .covered
+                    .extend(log.is_current().then(|| log.key().index));
+                break;
+            }
+            yield_if_needed().await;
+        }
+    }
+    findings
+}
+
+fn bytes_of(one: &CutOffset) -> usize {
+    size_of::<CutOffset>() + one.group.len() + one.topic.len() + one.metadata.len()
+}
+
+/// Reads some groups. Returns the last of them, unless no other follows.
+fn step(
+    groups: &Groups,
+    after: Option<&str>,
+    topics: &CutTopics,
+) -> (Vec<CutOffset>, Option<Rc<str>>) {
+    let (mut found, mut entries) = (Vec::new(), 0);
+    for (group, offsets) in groups.transactional_offsets(after) {
+        for one in offsets {
+            entries += 1;
+            if topics.contains(one.position.topic) {
+                found.push(CutOffset {
+                    group: group.to_string(),
+                    topic: one.position.topic.to_owned(),
+                    partition: one.position.partition,
+                    offset: one.position.offset,
+                    leader_epoch: one.leader_epoch,
+                    metadata: one.metadata.to_owned(),
+                });
+            }
+        }
+        entries += 1;
+        if entries >= STEP_ENTRIES {
+            return (found, Some(Rc::clone(group)));
+        }
+    }
+    (found, None)
+}
