@@ -84,6 +84,14 @@ pub struct CreatedBackup {
     pub warnings: Vec<Warning>,
 }
 
+impl CreatedBackup {
+    /// Whether a transaction may be in only some of its partitions.
+    pub fn may_be_torn(&self) -> bool {
+        let mut omissions = self.omissions.iter();
+        omissions.any(|one| matches!(one, Omission::BusyCut | Omission::Torn(_)))
+    }
+}
+
 /// Backs up a cluster. Only what the last backup in the repository lacks is copied.
 ///
 /// # Errors

@@ -25,6 +25,7 @@ mod digest;
 mod encryption;
 mod error;
 mod hold;
+mod late_commits;
 mod lease;
 mod list;
 mod manifest;

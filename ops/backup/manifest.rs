@@ -5,12 +5,14 @@
 //! an older release never restores only a part: a new field needs a new version.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use streambus_proto::inserted::Inserted;
 
 use crate::digest::{is_sha256, sha256};
+use crate::late_commits::LateCommits;
 use crate::repository::PARTIAL;
 
 const MAGIC: &str = "streambus-backup";
@@ -135,6 +137,9 @@ pub(crate) struct SavedPartition {
     /// The next backup looks for this batch before it adds to the chunks.
     pub(crate) last_batch: Option<BatchMark>,
     pub(crate) chunks: Vec<Chunk>,
+    /// The commits that a restore up to a time turns into aborts. No file has them.
+    #[serde(skip)]
+    pub(crate) late_commits: Arc<LateCommits>,
 }
 
 /// Identifies a batch.

@@ -101,6 +101,14 @@ pub enum Warning {
         /// The records after it that are not late.
         records: u64,
     },
+    /// A partition ends before transactions that were committed in time.
+    #[error("earlier commits of {} are aborted in all partitions, because one of their partitions ends before them", count(*.0, "producer"))]
+    EarlyCommits(u64),
+    /// The commits near the time to restore to cannot be matched between partitions.
+    #[error(
+        "transactions that end at about that time may be in only some of their partitions: the later markers of topic {0} are Kafka's, or cannot be read"
+    )]
+    UnmatchedCommits(String),
     /// A producer's clock was wrong.
     #[error(
         "offset {offset} of {partition} has a timestamp in the future of the backup; it is restored, because earlier timestamps follow"
@@ -241,6 +249,11 @@ pub enum Omission {
         "transactions kept committing, so the backup may have the last one of a producer in only some partitions, and groups may repeat it"
     )]
     BusyCut,
+    /// The transactions of this topic at the instant at which the others end.
+    #[error(
+        "transactions of topic {0} may be in only some of their partitions, because it is a mirror or does not end at the cut"
+    )]
+    Torn(String),
     /// The state of this topic at the instant at which the others end.
     #[error(
         "topic {0} ends later than the other topics, because compaction or retention kept overtaking the backup; positions that it holds may be ahead of their records"

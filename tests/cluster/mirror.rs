@@ -1,6 +1,7 @@
 //! Links between two clusters of real processes.
 
 mod crashes;
+mod cuts;
 mod failbacks;
 mod fronts;
 mod guards;

@@ -14,6 +14,7 @@ import threading
 
 from confluent_kafka import KafkaException
 from launcher import Bed, wait_until
+from money import audit, open_accounts, transfers
 from state import PATIENCE_S, patiently, prefix_of, read, state_of
 from work import Worker, done, meanwhile, restart
 
@@ -82,6 +83,10 @@ def is_later_row(key, theirs, _ours):
     return key[0] == "record" and key[1].endswith(("input", "sink")) and theirs is None
 
 
+def users_of(bed):
+    return bed.operator, bed.tenant
+
+
 class Drill:
     def __init__(self, dice, home, east, west):
         self.dice, self.home, self.east, self.west = dice, home, east, west
@@ -90,6 +95,8 @@ class Drill:
         self.workers = self.workers_of(east)
         with meanwhile(self.workers[0].prepare):
             self.workers[1].prepare()
+        for user in users_of(east):
+            open_accounts(user)
 
     def workers_of(self, bed):
         return [Worker(user, self.dice) for user in (bed.operator, bed.tenant)]
@@ -115,7 +122,8 @@ class Drill:
 
         with meanwhile(restart(self.dice, self.east), *(functools.partial(feed, one) for one in self.workers)):
             try:
-                command(self.east, "backup", "create", "--to", self.home)
+                with transfers(*users_of(self.east)):
+                    command(self.east, "backup", "create", "--to", self.home)
             finally:
                 is_over.set()
         command(self.east, "backup", "prune", "--from", self.home, "--keep-last=1", "--grace=0s")
@@ -124,6 +132,7 @@ class Drill:
         with meanwhile(restart(self.dice, self.west)):
             report = command(self.west, "backup", "restore", "--from", self.home)
         compare("restore", source, state_of(self.west), report["warnings"], is_later_row)
+        audit("restore", *users_of(self.west))
         for worker in self.workers_of(self.west):
             worker.feed()
         await_queries(self.west)
@@ -135,7 +144,7 @@ class Drill:
             self.west.operator.run("topic", "create", "own")
         self.west.operator.run("mirror", "create", "dr", "--source-profile", self.east.operator.profile(), *EVERYTHING)
         command(self.west, "mirror", "verify", "dr")
-        with self.working(self.east, self.west):
+        with transfers(*users_of(self.east)), self.working(self.east, self.west):
             pass
 
     def switched_west(self):
@@ -150,6 +159,7 @@ class Drill:
         with meanwhile(restart(self.dice, self.east, self.west), self.workers[0].produce):
             report = command(self.west, "mirror", "promote", "dr")
         compare("promote", state_of(self.east), self.switched_west(), report["notes"])
+        audit("promote", *users_of(self.west))
         command(self.west, "mirror", "verify", "dr")
         self.fail_back({})
 
@@ -165,12 +175,14 @@ class Drill:
         patiently(has_followed)
         torn = patiently(self.workers[0].begin_bill)
         self.workers = self.workers[1:]
-        if self.dice.random() < 0.5:
-            self.west.operator.run("mirror", "pause", "dr")
-            self.workers[0].create()
-            wait_until("it is noted", lambda: "not mirrored" in self.west.operator.run("mirror", "describe", "dr"))
-        with self.working(self.west, only_records=True):
-            report = command(self.west, "mirror", "failover", "dr")
+        with transfers(*users_of(self.east)):
+            if self.dice.random() < 0.5:
+                self.west.operator.run("mirror", "pause", "dr")
+                self.workers[0].create()
+                wait_until("it is noted", lambda: "not mirrored" in self.west.operator.run("mirror", "describe", "dr"))
+            with self.working(self.west, only_records=True):
+                report = command(self.west, "mirror", "failover", "dr", "--save-to", self.home / "rewound")
+        audit("failover", *users_of(self.west))
         with contextlib.suppress(KafkaException):
             torn.commit_transaction(30)
         source, copy = self.settled_east(), self.switched_west()
@@ -185,8 +197,7 @@ class Drill:
         compare("failover", source, copy, report["notes"], is_tail)
         for prefix in ("", "shop/"):
             billed = max(int(value[2]) for key, value in copy.items() if key[:2] == ("record", f"{prefix}invoices"))
-            job = f"{prefix}job"
-            assert copy["offset", job, "orders", 0][0] <= billed or job in report["groups_at_risk"], report
+            assert copy["offset", f"{prefix}job", "orders", 0][0] == billed, report
         for node in self.east.nodes:
             node.kill()
         self.fail_back({(*key[1:3], value[0]): value[2] for key, value in source.items()
@@ -204,6 +215,7 @@ class Drill:
         assert tail.items() <= saved.items(), f"neither mirrored nor saved: {sorted(tail.keys() - saved.keys())}"
         notes += command(self.east, "mirror", "promote", "back")["notes"]
         compare("failback", state_of(self.west), state_of(self.east), notes, is_later_row)
+        audit("failback", *users_of(self.east))
         await_queries(self.east, notes)
 
     def turn_round(self):

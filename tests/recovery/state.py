@@ -12,6 +12,8 @@ SETTINGS = ("cleanup.", "retention.", "delete.", "message.", "max.", "min.c", "k
 PROBED = ["events", "keys", "strict", "own", "extra-future", "secret-future"]
 # The groups that the work may use.
 GROUPS = {"job", *(f"group-{number}" for number in range(12))}
+# These topics change during a recovery, so money.py checks them instead.
+MONEY = ["checking", "savings"]
 PATIENCE_S = 90
 
 
@@ -62,7 +64,7 @@ def read(user, partitions):
 
 def topics_of(user, client):
     topics = {name: one for name, one in client.list_topics(timeout=15).topics.items()
-              if not name.startswith("_") and name != "own"}
+              if not name.startswith("_") and name not in ("own", *MONEY)}
     for resource, answer in client.describe_configs([admin.ConfigResource("topic", name) for name in topics]).items():
         yield ("partitions", resource.name), len(topics[resource.name].partitions)
         for name, entry in answer.result().items():

@@ -29,6 +29,7 @@ mod routes;
 mod session;
 mod shares;
 
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use axum::Router;
@@ -64,6 +65,8 @@ struct Api {
     health: Arc<Health>,
     schemas: Arc<dyn Catalog>,
     audit: AuditConfig,
+    /// Where a failover saves the records that it removes.
+    tail_folder: PathBuf,
     document: openapi::Document,
     jobs: Arc<jobs::Jobs>,
     log: routes::log_level::LevelState,
@@ -103,6 +106,7 @@ pub fn router(
         health,
         schemas,
         audit: settings.audit.clone(),
+        tail_folder: Path::new(&settings.data.dir).join("failover-tails"),
         document: openapi::Document::new(described),
         jobs: Arc::default(),
         log: routes::log_level::LevelState::new(&settings.log.level),

@@ -65,12 +65,8 @@ pub(crate) fn await_markers(client: &mut Client, bounds: &AllBounds) -> Vec<Topi
     }
 }
 
-/// Whether it is proved by the deadline that no transaction has a marker between two bounds.
-pub(crate) fn lacks_markers(
-    client: &mut Client,
-    [from, until]: [&AllBounds; 2],
-    deadline: Instant,
-) -> bool {
+/// Whether it is proved that no transaction has a marker between two bounds.
+pub(crate) fn lacks_markers(client: &mut Client, [from, until]: [&AllBounds; 2]) -> bool {
     until.iter().all(|(partition, bounds)| {
         let range = Offset(from[partition].high_watermark)..Offset(bounds.high_watermark);
         let mut cursor = RangeCursor::new(partition.clone(), range, ALL);
@@ -78,8 +74,7 @@ pub(crate) fn lacks_markers(
             match client.impatiently(|client| client.read_next(&mut cursor)) {
                 Ok(None) => return true,
                 Ok(Some(fetched))
-                    if Instant::now() < deadline
-                        && !fetched.batches().any(|one| one.attributes().is_control()) => {}
+                    if !fetched.batches().any(|one| one.attributes().is_control()) => {}
                 _ => return false,
             }
         }

@@ -55,8 +55,10 @@ pub(super) struct Survey {
     pub(super) needs_first_format: bool,
     /// Whether the cluster can still go back to a release that does not read format 3.
     forgets_epochs: bool,
+    /// Whether the cluster is Kafka, or too old to take a cut.
+    pub(super) lacks_cuts: bool,
     /// Whether a coordinator was away.
-    lacks_groups: bool,
+    pub(super) lacks_groups: bool,
     allows_partial: bool,
     /// What the last reading of the groups has left out.
     omissions: Vec<Omission>,
@@ -79,6 +81,7 @@ impl Survey {
             queries: Vec::new(),
             needs_first_format: version.is_some_and(|version| version < 3),
             forgets_epochs: version.is_some_and(|version| version < 4),
+            lacks_cuts: version < Some(6),
             lacks_groups: false,
             allows_partial: request.allow_partial,
             omissions: Vec::new(),

@@ -10,6 +10,7 @@ fn settings(name: &str, value: &str) -> Settings {
 
 fn sample_topic() -> SavedTopic {
     let partition = SavedPartition {
+        late_commits: Arc::default(),
         log_start: 5,
         log_end: 9,
         full_copy_bytes: 3,

@@ -170,7 +170,7 @@ impl Restore<'_> {
             }
         } else {
             let own = self.request.topics.iter().flat_map(|name| {
-                [Omission::Unrestored, Omission::BeyondCut]
+                [Omission::Unrestored, Omission::BeyondCut, Omission::Torn]
                     .map(|kind| kind(name.clone()).to_string())
             });
             let own = own.chain([Omission::BusyCut.to_string()]);

@@ -5,6 +5,7 @@
 //! rest. The groups get the offsets of that earlier backup.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use streambus_client::partition::TopicPartition;
 use streambus_proto::inserted::Inserted;
@@ -15,6 +16,7 @@ use super::cut::{EndSearch, TimeLimit};
 use super::{Restore, cut};
 use crate::clock::id_prefix;
 use crate::cluster::{group_name, holds_schemas, tenant_of, tenants};
+use crate::late_commits::LateCommits;
 use crate::manifest::{Contents, Manifest, SavedGroup, SavedPartition};
 use crate::notes::Notes;
 use crate::repository::{PARTIAL, Repository};
@@ -39,6 +41,8 @@ struct Rewound {
     future: Option<i64>,
     /// At least this many records after the end are not late.
     left_out: u64,
+    /// The commits after the end.
+    late: LateCommits,
 }
 
 impl Rewound {
@@ -96,6 +100,7 @@ impl Restore<'_> {
                 .inserted::<BTreeMap<_, _>>()
         });
         let (mut cut_topics, mut count) = (BTreeSet::new(), 0);
+        let mut late = LateCommits::default();
         for topic in manifest
             .contents
             .topics
@@ -119,26 +124,20 @@ impl Restore<'_> {
                     rewound(repository, earlier, newest, limit)
                 },
             )?;
+            if rewound.iter().any(|one| one.late.is_incomplete) {
+                notes.warn(Warning::UnmatchedCommits(topic.name.clone()));
+            }
             for ((index, one), saved) in (0..).zip(rewound).zip(&mut topic.partitions) {
                 if !is_state {
                     one.warn(&topic.name, index, notes);
                 }
                 cut_topics.extend(one.is_cut.then(|| topic.name.clone()));
                 *saved = one.partition;
+                late.merge(one.late);
             }
         }
-        for query in &mut manifest.contents.queries {
-            if let Some(topic) = query
-                .sources
-                .iter()
-                .chain(&query.outputs)
-                .find(|topic| cut_topics.contains(*topic))
-            {
-                query.flaw = Some(format!(
-                    "topic {topic} was restored up to an earlier time than the query's state"
-                ));
-            }
-        }
+        keep_transactions_whole(&mut manifest.contents, late, until_ms, notes);
+        void_queries(&mut manifest.contents, &cut_topics);
         if self.has(Part::Groups) {
             let cuts_no_output = count == 1 || cut_topics.is_empty();
             self.rewind_groups(
@@ -232,6 +231,33 @@ impl Restore<'_> {
                 }),
                 None => {}
             }
+        }
+    }
+}
+
+fn keep_transactions_whole(
+    contents: &mut Contents,
+    late: LateCommits,
+    until_ms: i64,
+    notes: &mut Notes<'_>,
+) {
+    match late.producers_until(until_ms) {
+        0 => {}
+        producers => notes.warn(Warning::EarlyCommits(producers)),
+    }
+    let late = Arc::new(late);
+    for saved in contents.topics.iter_mut().flat_map(|it| &mut it.partitions) {
+        saved.late_commits = Arc::clone(&late);
+    }
+}
+
+fn void_queries(contents: &mut Contents, cut_topics: &BTreeSet<String>) {
+    for query in &mut contents.queries {
+        let mut topics = query.sources.iter().chain(&query.outputs);
+        if let Some(topic) = topics.find(|topic| cut_topics.contains(*topic)) {
+            query.flaw = Some(format!(
+                "topic {topic} was restored up to an earlier time than the query's state"
+            ));
         }
     }
 }
@@ -355,6 +381,7 @@ fn rewound(
             left_out = early_after(repository, &joined, end, limit.until_ms)?;
         }
     }
+    let late = end.map(|end| late_commits(repository, [&joined, after.unwrap_or(newest)], end));
     // A gap in a single copy that is restored whole has its replacement in that copy.
     let is_whole = end.is_none() && joined.chunks == newest.chunks;
     joined.log_end = end.unwrap_or(joined.log_end);
@@ -376,7 +403,26 @@ fn rewound(
         thinned: (missing > 0).then_some((from, missing)),
         future: search.future,
         left_out,
+        late: late.unwrap_or_default(),
     })
+}
+
+/// The commits from `end` on. The first backup after the time has each earlier transaction whole,
+/// so later backups are not read.
+fn late_commits(repository: &Repository, copies: [&SavedPartition; 2], end: i64) -> LateCommits {
+    let (mut late, mut next) = (LateCommits::default(), end);
+    for chunk in copies.into_iter().flat_map(|copy| &copy.chunks) {
+        if chunk.next_offset <= next {
+            continue;
+        }
+        match repository.chunk(chunk) {
+            Ok(batches) => late.read(&batches, next),
+            // The restore has no records from this file, and must not fail for it.
+            Err(_) => late.is_incomplete = true,
+        }
+        next = chunk.next_offset;
+    }
+    late
 }
 
 fn search_end(

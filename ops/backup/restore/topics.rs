@@ -272,6 +272,7 @@ impl FillJob<'_> {
                 let bytes = repository.chunk(chunk).map_err(FillError::Topic)?;
                 let batches = cut::between(&bytes, log_end.max(log_start), end)?;
                 drop(bytes);
+                let batches = self.saved.late_commits.abort(batches);
                 log_end = writer
                     .append(client, Offset(log_end), &batches)
                     .map_err(FillError::of_append)?

@@ -22,7 +22,6 @@ mod trim;
 use argh::{ArgsInfo, FromArgs};
 
 use crate::CliError;
-pub(crate) use printer::to_json as record_as_json;
 
 /// Topics and their records.
 #[derive(FromArgs, ArgsInfo, Debug)]

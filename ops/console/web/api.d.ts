@@ -51,7 +51,7 @@ export type Identity = { admin: boolean; anonymous: boolean; has_logins: boolean
 export type Int64 = number | string;
 export type JobKind = "promote" | "verify";
 export type JobState = "running" | "done" | "failed";
-export type JobStatus = { id: number; kind: JobKind; message: string; notes: Array<string>; state: JobState; topics: Array<TopicVerdict> };
+export type JobStatus = { ended_ms?: number | null; id: number; kind: JobKind; message: string; notes: Array<string>; state: JobState; topics: Array<TopicVerdict> };
 export type LagHistory = { missing?: Array<Missing>; points: Array<LagPoint>; silent_nodes: Array<number> };
 export type LagPoint = { lag: number; time_ms: number };
 export type LatestRecord = RecordView & { offsets_held_back?: Int64 | null };
@@ -67,7 +67,7 @@ export type Mirror = { error?: string | null; job?: JobStatus | null; lag_record
 export type MirrorAbort = { first_offset: Int64; producer_id: Int64 };
 export type MirrorChanged = { dry_run: boolean; name: string };
 export type MirrorCommits = { count: number; first_marker: Int64; partition: number; topic: string };
-export type MirrorFork = { aborted: Array<MirrorAbort>; aborted_count: number; offset: Int64; partition: number; removed: Int64; source_end?: Int64 | null; topic: string };
+export type MirrorFork = { aborted: Array<MirrorAbort>; aborted_count: number; file?: string | null; offset: Int64; partition: number; removed: Int64; rewound: Int64; source_end?: Int64 | null; topic: string };
 export type MirrorJob = { dry_run: boolean; job?: number | null; name: string };
 export type MirrorProducer = { committed: Array<MirrorCommits>; producer_id: Int64 };
 export type MirrorTopic = { lag_records?: Int64 | null; lag_seconds?: number | null; name: string; partitions: number; reason?: string | null; state: string };
@@ -208,7 +208,7 @@ export interface Routes {
   "DELETE /mirrors/{link}": { params: { link: string; dry_run?: boolean }; body: undefined; answer: Deleted };
   "GET /mirrors/{link}": { params: { link: string }; body: undefined; answer: Mirror };
   "PUT /mirrors/{link}": { params: { link: string; dry_run?: boolean }; body: NewMirror; answer: MirrorChanged };
-  "POST /mirrors/{link}/failover": { params: { link: string; topics?: string; dry_run?: boolean }; body: undefined; answer: Failover };
+  "POST /mirrors/{link}/failover": { params: { link: string; topics?: string; allow_torn?: boolean; dry_run?: boolean }; body: undefined; answer: Failover };
   "POST /mirrors/{link}/pause": { params: { link: string; dry_run?: boolean }; body: undefined; answer: MirrorChanged };
   "POST /mirrors/{link}/promote": { params: { link: string; topics?: string; timeout_ms?: number; dry_run?: boolean }; body: undefined; answer: MirrorJob };
   "POST /mirrors/{link}/resume": { params: { link: string; dry_run?: boolean }; body: undefined; answer: MirrorChanged };

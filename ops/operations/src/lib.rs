@@ -34,6 +34,7 @@ pub mod range;
 pub mod readiness;
 pub mod reassignments;
 pub mod rebalance;
+pub mod record_json;
 pub mod recording;
 pub mod resize;
 pub mod restart;

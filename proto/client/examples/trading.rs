@@ -69,7 +69,12 @@ impl Ledger {
             self.positions[gateway.parse::<usize>()?] = Offset(offset.parse()?).next();
             self.end = record.offset().next();
         }
-        Ok(self.end > before)
+        // After a failover or a restore, a marker follows the last record, and takes an offset.
+        let has_records = self.end > before;
+        for position in self.log.bookmarks().values() {
+            self.end = self.end.max(position.offset());
+        }
+        Ok(has_records)
     }
 }
 

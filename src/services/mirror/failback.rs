@@ -3,15 +3,11 @@
 //! A topic becomes read-only, its tail goes into a file, and only then is it cut. A topic that is a
 //! mirror already is left alone, so a second run cuts nothing twice.
 
-mod groups;
+pub(crate) mod groups;
 pub(crate) mod steps;
 
 use std::collections::HashSet;
-use std::fs::{File, OpenOptions};
-use std::hash::{DefaultHasher, Hash, Hasher};
-use std::io::{BufWriter, Write};
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
@@ -34,11 +30,9 @@ use crate::read::{
 };
 use crate::requests::partitions_of;
 use crate::settings::{LinkSettings, Selection};
+use crate::tail_file::TailFile;
 
 const WAIT_PAUSE: Duration = Duration::from_millis(200);
-
-/// Turns a saved record into its line of the file.
-pub(crate) type RecordLine = fn(&TopicPartition, &Record<'_>) -> serde_json::Value;
 
 /// A topic here, and the one that took over from it.
 pub(crate) struct Return {
@@ -312,29 +306,15 @@ impl Return {
         let Failback {
             folder, line, note, ..
         } = *request;
-        let mut hasher = DefaultHasher::new();
-        (
-            self.own.id,
-            tails
-                .iter()
-                .map(|tail| (tail.cut, tail.end))
-                .collect::<Vec<_>>(),
-        )
-            .hash(&mut hasher);
-        // The same tail gets the same name, and another tail never replaces it.
-        let name = format!(
-            "{:.200}.{:016x}.jsonl",
-            self.own.name.replace('/', "+"),
-            hasher.finish()
-        );
-        let (path, partial) = (folder.join(&name), folder.join(format!("{name}.partial")));
+        let ranges: Vec<_> = tails.iter().map(|tail| (tail.cut, tail.end)).collect();
+        let mut file = TailFile::new(folder, &self.own.name, (self.own.id, ranges));
+        let path = file.path();
         let unwritten = |error: std::io::Error| {
             MirrorError::Conflict(format!(
                 "{} can't be written: {error}; the topic is read-only, and not cut",
                 path.display()
             ))
         };
-        let mut file = None;
         let partitions: Vec<TopicPartition> = partitions_of(&self.own).collect();
         for (partition, tail) in partitions.iter().zip(&mut *tails) {
             // The other cluster has aborted these, though they may have been committed here.
@@ -358,12 +338,8 @@ impl Return {
                 if record.offset.0 < tail.cut && begun.is_none_or(|first| record.offset < *first) {
                     return Ok(());
                 }
-                let out = match &mut file {
-                    Some(out) => out,
-                    None => file.insert(create(folder, &partial).map_err(unwritten)?),
-                };
                 saved += 1;
-                writeln!(out, "{}", line(partition, record)).map_err(unwritten)
+                file.write(&line(partition, record)).map_err(unwritten)
             };
             let read = |local: &mut Client, range| {
                 committed_records(local, (partition, range), &mut write)
@@ -378,8 +354,7 @@ impl Return {
             }
             (tail.saved, tail.file) = (Some(saved), (saved > 0).then(|| path.clone()));
         }
-        file.map_or(Ok(()), |out| publish(out, (&partial, &path), folder))
-            .map_err(unwritten)
+        file.publish().map_err(unwritten)
     }
 
     /// Replaces the topic with an empty mirror. Its new id makes every registry forget what it has
@@ -405,32 +380,4 @@ impl Return {
         };
         Ok(local.alter_mirror(&self.own.name, &change, false)?)
     }
-}
-
-fn create(folder: &Path, path: &Path) -> std::io::Result<BufWriter<File>> {
-    std::fs::create_dir_all(folder)?;
-    let file = OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(path)?;
-    Ok(BufWriter::new(file))
-}
-
-fn publish(out: BufWriter<File>, (from, to): (&Path, &Path), folder: &Path) -> std::io::Result<()> {
-    out.into_inner()?.sync_all()?;
-    // An earlier run may have saved records that retention or compaction has removed since.
-    let bytes = from.metadata()?.len();
-    if to.metadata().is_ok_and(|earlier| earlier.len() > bytes) {
-        std::fs::remove_file(from)?;
-    } else {
-        std::fs::rename(from, to)?;
-    }
-    // The folder may be new too.
-    let folder = folder.canonicalize()?;
-    folder
-        .ancestors()
-        .take(2)
-        .try_for_each(|one| File::open(one)?.sync_all())
 }

@@ -1,6 +1,8 @@
 //! Makes mirrors writable without their source, and says how far each partition came.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use streambus_client::blocking::Client;
@@ -8,17 +10,24 @@ use streambus_client::mirror::{Fork, MirrorChange, MirrorState, MirroredTopic, M
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::LeaderEpoch;
 
-use crate::error::Result;
+use crate::cut::LinkCut;
+use crate::error::{MirrorError, Result};
 use crate::follow::not_carried;
 use crate::operations::chosen;
 use crate::options::{Ending, LinkOptions, edit, find, latest, topics_of};
 use crate::pattern::unmatched;
 use crate::read::aborted_by;
 use crate::requests::across_tenants;
+use crate::rewind::{self, Rewind, RewoundTail, chosen_cut, has_stopped, is_failing_over};
 use crate::settings::{LinkSettings, holds_schemas};
 use crate::status;
 use crate::status::{LinkStatus, TopicStatus};
+use crate::tail_file::RecordLine;
 use crate::torn::{ProducerAtRisk, name_risks};
+
+/// Longer than an election.
+const STATUS_PATIENCE: Duration = Duration::from_secs(15);
+const STATUS_PAUSE: Duration = Duration::from_millis(200);
 
 /// What a switch has brought, and what not.
 #[derive(Debug, Clone, Serialize)]
@@ -50,6 +59,11 @@ pub struct PartitionSwitch {
     pub source_end: Option<i64>,
     /// The number of offsets at the front that the source still had, and the mirror no longer.
     pub removed: i64,
+    /// The number of copied offsets after `offset` that this run removes, so that no transaction
+    /// is torn.
+    pub rewound: i64,
+    /// The file with the records of those offsets. `None` in a dry run.
+    pub file: Option<PathBuf>,
     /// The number of transactions that were open, and are aborted.
     pub aborted_count: i32,
     /// All of them, while the log has their markers.
@@ -78,66 +92,196 @@ pub struct AbortedTransaction {
     pub first_offset: i64,
 }
 
-/// Fails over a link, or with a pattern only those of its topics.
-///
-/// # Errors
-/// If a partition has no leader. Run it again then; the cluster also goes on by itself.
-pub fn failover(
-    client: &mut Client,
-    name: &str,
-    topics: Option<&str>,
-    dry_run: bool,
-) -> Result<SwitchReport> {
-    let client = &mut across_tenants(client)?;
-    let mirrors = latest(client, false)?;
-    chosen(&mirrors, name, topics)?;
-    let before = last_status(client, name, &mirrors);
-    let has_options = find(&mirrors, name).is_ok_and(|link| LinkOptions::of(link).is_ok());
-    if dry_run {
-        return report(client, (name, topics), &before, true);
+/// Pauses the stored queries that use one of these topics, which lose records. Returns notes.
+pub type VoidQueries<'a> = &'a dyn Fn(&mut Client, &BTreeSet<&str>) -> Vec<String>;
+
+/// A request to make mirrors writable without their source.
+pub struct Failover<'a> {
+    /// The link.
+    pub name: &'a str,
+    /// Only the topics that match this pattern.
+    pub topics: Option<&'a str>,
+    /// Where the records go that are newer than the last whole cut.
+    pub folder: &'a Path,
+    /// How such a record is written.
+    pub line: RecordLine,
+    /// Whether to keep all copied records, also if that tears transactions.
+    pub allows_torn: bool,
+    /// Whether to change nothing.
+    pub dry_run: bool,
+    /// Called before anything is removed, also in a dry run.
+    pub void_queries: VoidQueries<'a>,
+}
+
+/// What a failover does before its switches.
+#[derive(Default)]
+struct Preparation {
+    tails: BTreeMap<TopicPartition, RewoundTail>,
+    files: BTreeMap<String, PathBuf>,
+    /// The groups whose offsets are those of the cut.
+    fitting: BTreeSet<String>,
+    notes: Vec<String>,
+    /// The topics that cannot switch yet, each with the reason.
+    failures: BTreeMap<String, MirrorError>,
+}
+
+impl Failover<'_> {
+    /// Fails over the link, or those of its topics that the pattern chooses.
+    ///
+    /// # Errors
+    /// If a partition has no leader, or the folder cannot be written. Run it again then.
+    pub fn run(&self, client: &mut Client) -> Result<SwitchReport> {
+        let (client, name) = (&mut across_tenants(client)?, self.name);
+        let mirrors = latest(client, false)?;
+        chosen(&mirrors, name, self.topics)?;
+        await_status(client, name);
+        let before = last_status(client, name, &mirrors);
+        let options = find(&mirrors, name).and_then(LinkOptions::of).ok();
+        // The link ends only after the plans are made.
+        let has_ended = options.as_ref().is_some_and(|it| it.ending.is_some());
+        let mut prepared = Preparation::default();
+        if before.cut.is_some() && !has_ended {
+            prepared = self.prepare(client, &mirrors)?;
+        }
+        if self.dry_run {
+            return match prepared.failures.pop_first() {
+                Some((_, error)) => Err(error),
+                None => report(client, (name, self.topics), &before, Some(prepared)),
+            };
+        }
+        if options.is_some() && self.topics.is_none() && prepared.failures.is_empty() {
+            edit(client, name, |options, _| {
+                options.ending.get_or_insert(Ending::FailedOver);
+                options.job = None;
+                Ok(())
+            })?;
+        }
+        let mirrors = latest(client, false)?;
+        let mut status = last_status(client, name, &mirrors);
+        let mut left = chosen(&mirrors, name, self.topics)?;
+        left.retain(|it| it.state.is_mirror() && !prepared.failures.contains_key(&it.name));
+        let switched = switch_all(client, &left, &status);
+        if let Some((_, error)) = prepared.failures.pop_first() {
+            return Err(error);
+        }
+        switched?;
+        // Offsets may have been copied until the switch.
+        let after = last_status(client, name, &mirrors);
+        status.groups_ahead.extend(before.groups_ahead);
+        status.groups_ahead.extend(after.groups_ahead);
+        report(client, (name, self.topics), &status, Some(prepared))
     }
-    if has_options && topics.is_none() {
-        edit(client, name, |options, _| {
-            options.ending.get_or_insert(Ending::FailedOver);
-            options.job = None;
-            Ok(())
-        })?;
+
+    /// Plans the return to the last whole cut, and moves the readers there.
+    fn prepare(&self, client: &mut Client, mirrors: &Mirrors) -> Result<Preparation> {
+        let mut prepared = Preparation::default();
+        for topic in chosen(mirrors, self.name, self.topics)? {
+            let takes_batches = matches!(topic.state, MirrorState::Mirroring | MirrorState::Paused);
+            match (self.dry_run, self.allows_torn) {
+                (false, false) if takes_batches => rewind::stop(client, topic)?,
+                // An earlier run may have planned a rewind.
+                (false, true) if is_failing_over(topic) => {
+                    let count = topic.partition_count.unsigned_abs() as usize;
+                    client.plan_rewind(topic.id, &vec![None; count])?;
+                }
+                _ => {}
+            }
+        }
+        // No floor rises any more, so none is beyond the cut in this status.
+        let mirrors = latest(client, true)?;
+        await_status(client, self.name);
+        let status = status::read::<LinkStatus>(client, self.name)?.unwrap_or_default();
+        let mut topics = chosen(&mirrors, self.name, self.topics)?;
+        let Some(cut) = chosen_cut(client, &status, &topics).filter(|_| !self.allows_torn) else {
+            return Ok(prepared);
+        };
+        topics.retain(|it| it.state.is_mirror() && !it.state.is_unsettled() && !has_stopped(it));
+        let mut rewind = Rewind::new(cut, &status);
+        for topic in topics {
+            let planned = rewind.add(client, topic).and_then(|()| {
+                if self.dry_run {
+                    return Ok(None);
+                }
+                rewind.plan(client, topic, (self.folder, self.line))
+            });
+            let name = topic.name.clone();
+            match planned {
+                Ok(file) => prepared.files.extend(file.map(|file| (name, file))),
+                Err(error) => drop(prepared.failures.insert(name, error)),
+            }
+        }
+        if !self.dry_run {
+            (prepared.fitting, prepared.notes) = rewind.move_groups(client);
+        }
+        let losing: BTreeSet<&str> = rewind.tails.keys().map(|it| &*it.topic).collect();
+        if !losing.is_empty() {
+            prepared.notes.extend((self.void_queries)(client, &losing));
+        }
+        prepared.tails = rewind.tails;
+        Ok(prepared)
     }
-    let mirrors = latest(client, false)?;
-    let mut status = last_status(client, name, &mirrors);
-    let mut left = chosen(&mirrors, name, topics)?;
-    left.retain(|topic| topic.state.is_mirror());
-    // One topic without a leader must not keep the others read-only.
+}
+
+/// One topic without a leader must not keep the others read-only.
+fn switch_all(client: &mut Client, topics: &[&MirroredTopic], status: &LinkStatus) -> Result<()> {
     let mut failures = Vec::new();
-    for topic in &left {
-        let source_epoch = status
-            .topics
-            .get(&topic.name)
-            .map(|it| LeaderEpoch(it.source_epoch));
+    for topic in topics {
+        let known = status.topics.get(&topic.name);
+        let source_epoch = known.map(|it| LeaderEpoch(it.source_epoch));
         if topic.state == MirrorState::Cutting {
             failures.extend(client.settle_mirror(&topic.name).err());
         }
-        failures.extend(
-            client
-                .alter_mirror(&topic.name, &MirrorChange::Switch { source_epoch }, false)
-                .err(),
-        );
+        let change = MirrorChange::Switch { source_epoch };
+        failures.extend(client.alter_mirror(&topic.name, &change, false).err());
     }
-    failures.extend(
-        left.iter()
-            .filter_map(|topic| client.settle_mirror(&topic.name).err()),
-    );
-    if let Some(error) = failures.into_iter().next() {
-        return Err(error.into());
+    for topic in topics {
+        failures.extend(client.settle_mirror(&topic.name).err());
     }
-    // Offsets may have been copied until the switch.
-    status.groups_ahead.extend(
-        before
-            .groups_ahead
-            .into_iter()
-            .chain(last_status(client, name, &mirrors).groups_ahead),
-    );
-    report(client, (name, topics), &status, true)
+    let failure = failures.into_iter().next();
+    failure.map_or(Ok(()), |error| Err(error.into()))
+}
+
+impl Preparation {
+    /// Adds the rewind to a report. A dry run has the ends from before it.
+    fn tell(self, report: &mut SwitchReport) {
+        for one in &mut report.partitions {
+            let partition = TopicPartition::new(&*one.topic, one.partition);
+            let Some(RewoundTail { removed, open, .. }) = self.tails.get(&partition) else {
+                continue;
+            };
+            let aborted = open.iter().map(|(producer, first)| AbortedTransaction {
+                producer_id: producer.0,
+                first_offset: first.0,
+            });
+            let aborted = aborted.collect();
+            *one = PartitionSwitch {
+                source_end: one.source_end.map(|end| end.max(removed.end.0)),
+                removed: one.removed,
+                rewound: removed.end.0 - removed.start.0,
+                file: self.files.get(&one.topic).cloned(),
+                ..switch(&one.topic, (one.partition, removed.start.0), aborted)
+            };
+        }
+        let topics: BTreeSet<&str> = self.tails.keys().map(|it| &*it.topic).collect();
+        for topic in topics {
+            let place = self.files.get(topic);
+            let place = place.map_or("a file".to_owned(), |it| it.display().to_string());
+            report.notes.push(format!(
+                "topic {topic} goes back to the last cut that no transaction crosses; its later records go into {place}"
+            ));
+        }
+        report.notes.extend(self.notes);
+    }
+}
+
+/// The status has the cut, so a failover waits while its topic gets a new leader.
+fn await_status(client: &mut Client, name: &str) {
+    let deadline = Instant::now() + STATUS_PATIENCE;
+    let may_come = |error| matches!(error, MirrorError::Client(cause) if cause.may_pass());
+    while status::read::<LinkStatus>(client, name).is_err_and(may_come) && Instant::now() < deadline
+    {
+        std::thread::sleep(STATUS_PAUSE);
+    }
 }
 
 /// A switch needs no status, so one that cannot be read has only a note.
@@ -155,7 +299,7 @@ fn last_status(client: &mut Client, name: &str, mirrors: &Mirrors) -> LinkStatus
     };
     for topic in topics_of(mirrors, name)
         .into_iter()
-        .filter(|it| it.state == MirrorState::Stopped)
+        .filter(|it| has_stopped(it))
     {
         status.topics.entry(topic.name.clone()).or_default().stop = Some(topic.reason.clone());
     }
@@ -188,7 +332,13 @@ pub(crate) fn losses(status: &LinkStatus, topics: &[&MirroredTopic]) -> Vec<Stri
 }
 
 pub(crate) fn risks(status: &LinkStatus) -> Vec<String> {
-    status.groups_ahead.keys().map(|group| format!("group {group:?} may be ahead of the records that it wrote; if it writes any, move it back")).collect()
+    status.groups_ahead.keys().map(|name| risk(name)).collect()
+}
+
+fn risk(group: &str) -> String {
+    format!(
+        "group {group:?} may be ahead of the records that it wrote; if it writes any, move it back"
+    )
 }
 
 /// What a promotion has brought, or where the partitions stand before one.
@@ -202,15 +352,16 @@ pub fn promotion(client: &mut Client, name: &str, topics: Option<&str>) -> Resul
     status
         .notes
         .extend(status.job.take().into_iter().flat_map(|job| job.notes));
-    report(client, (name, topics), &status, false)
+    report(client, (name, topics), &status, None)
 }
 
 fn report(
     client: &mut Client,
     (name, topics): (&str, Option<&str>),
     status: &LinkStatus,
-    is_forced: bool,
+    failover: Option<Preparation>,
 ) -> Result<SwitchReport> {
+    let is_forced = failover.is_some();
     let mirrors = latest(client, true)?;
     let all = topics_of(&mirrors, name).into_iter().map(|it| &*it.name);
     let unknown = unmatched(topics.unwrap_or_default(), all);
@@ -240,12 +391,7 @@ fn report(
                 .map(|error| format!("the link has an error: {error}")),
         );
     }
-    if is_forced {
-        report.notes.extend(risks(status));
-        report.notes.push("what the source changed after its last answer, or while the link was paused, is missing too: topics, offsets, settings and ACLs".to_owned());
-        report.groups_at_risk = status.groups_ahead.keys().cloned().collect();
-    }
-    for topic in topics {
+    for topic in &topics {
         let mut own = if topic.state.is_mirror() {
             expected(client, topic)?
         } else {
@@ -264,12 +410,37 @@ fn report(
         }
         report.partitions.extend(own);
     }
-    if is_forced {
-        name_risks(client, status, topics_of(&mirrors, name), &mut report);
+    if let Some(prepared) = failover {
+        let cut = chosen_cut(client, status, &topics);
+        let all = topics_of(&mirrors, name);
+        name_groups(status, (cut, &all), &prepared.fitting, &mut report);
+        prepared.tell(&mut report);
+        name_risks(client, (status, cut), all, &mut report);
     }
     let mut seen = BTreeSet::new();
     report.notes.retain(|note| seen.insert(note.clone()));
     Ok(report)
+}
+
+/// Names the groups whose offsets may be ahead of what they wrote. Those of a cut are not, if the
+/// cut has all topics.
+fn name_groups(
+    status: &LinkStatus,
+    (cut, topics): (Option<&LinkCut>, &[&MirroredTopic]),
+    fitting: &BTreeSet<String>,
+    report: &mut SwitchReport,
+) {
+    let is_in_cut = |topic: &&MirroredTopic| {
+        let known = status.topics.get(&topic.name);
+        known.is_none_or(|it| it.stop.is_none() && cut.is_some_and(|cut| cut.of(topic).is_some()))
+    };
+    let mut groups = status.groups_ahead.clone();
+    if topics.iter().all(is_in_cut) {
+        groups.retain(|name, _| !fitting.contains(name));
+    }
+    report.notes.extend(groups.keys().map(|name| risk(name)));
+    report.notes.push("what the source changed after its last answer, or while the link was paused, is missing too: topics, offsets, settings and ACLs".to_owned());
+    report.groups_at_risk = groups.into_keys().collect();
 }
 
 fn lost_schemas(switch: &PartitionSwitch, skips_ids: bool) -> Option<String> {
@@ -300,6 +471,8 @@ fn switch(
         offset,
         source_end: None,
         removed: 0,
+        rewound: 0,
+        file: None,
         aborted_count: i32::try_from(aborted.len()).unwrap_or(i32::MAX),
         aborted,
     }

@@ -4,6 +4,7 @@
 //! the difference, so the next leader can take over at any point.
 
 mod acls;
+mod cuts;
 mod fronts;
 mod groups;
 mod promote;
@@ -32,6 +33,7 @@ use crate::error::{MirrorError, Result};
 use crate::link::{ActiveLink, Local};
 use crate::options::{Ending, Job, JobKind, LinkOptions, edit, find, latest, topics_of};
 use crate::requests::{ends_now, now_ms, partitions_of};
+use crate::rewind::has_stopped;
 use crate::source::Source;
 use crate::status::{JobState, JobStatus, LinkStatus};
 use crate::{identity, status};
@@ -62,6 +64,9 @@ struct Follower {
     has_new_topics: bool,
     /// Whether the status may have the fields of cluster version 4.
     has_fourth_version: bool,
+    /// Whether a failover can go back to a cut.
+    has_sixth_version: bool,
+    cuts: cuts::Cuts,
     fronts: fronts::Fronts,
     groups: groups::GroupPass,
     tenants: tenants::Tenants,
@@ -126,7 +131,12 @@ pub(crate) fn run(link: &Arc<ActiveLink>) {
                 Ok(found) => follower.insert(found).round(),
                 Err(error) => Err(error),
             },
-            other => other.map(|_| follower = None),
+            Ok(false) => {
+                follower = None;
+                link.set_rewound_ms(None);
+                Ok(())
+            }
+            Err(error) => Err(error),
         };
         if let Err(error) = outcome {
             link.failed(&error);
@@ -155,6 +165,8 @@ impl Follower {
             missing: BTreeMap::new(),
             has_new_topics: false,
             has_fourth_version: false,
+            has_sixth_version: false,
+            cuts: cuts::Cuts::default(),
             fronts: fronts::Fronts::default(),
             groups: groups::GroupPass::default(),
             tenants: tenants::Tenants::default(),
@@ -199,8 +211,10 @@ impl Follower {
             return self.close(&job);
         }
         self.note_stops(&mirrors);
-        if !self.has_fourth_version {
-            self.has_fourth_version = self.local.client()?.cluster_version()? >= Some(4);
+        if !self.has_sixth_version {
+            let version = self.local.client()?.cluster_version()?;
+            self.has_fourth_version = version >= Some(4);
+            self.has_sixth_version = version >= Some(6);
         }
         let view = self.view_source(&mirrors);
         self.status.is_source_down = view.is_err();
@@ -215,6 +229,9 @@ impl Follower {
                 .job
                 .take_if(|job| job.state == JobState::Running);
         }
+        // The round may have created topics, or waited long for the source.
+        let mirrors = latest(self.local.client()?, false)?;
+        let advanced = self.advance_cut(&mirrors);
         let mut seen = BTreeSet::new();
         self.status.notes = self
             .notes
@@ -224,7 +241,8 @@ impl Follower {
             .cloned()
             .collect();
         status::write(self.local.client()?, &self.link.name, &self.status)?;
-        options.job.map_or(Ok(()), |job| self.close(&job))
+        options.job.map_or(Ok(()), |job| self.close(&job))?;
+        advanced.and_then(|()| self.raise_floors(&mirrors))
     }
 
     /// Another cluster at the source's address counts as a source that is down.
@@ -249,7 +267,7 @@ impl Follower {
                 .get_mut(&topic.name)
                 .filter(|_| topic.state.is_mirror() && !topic.state.is_unsettled())
             {
-                status.stop = (topic.state == MirrorState::Stopped).then(|| topic.reason.clone());
+                status.stop = has_stopped(topic).then(|| topic.reason.clone());
             }
         }
     }
@@ -304,8 +322,11 @@ impl Follower {
         {
             self.follow_rules(&survey);
         }
-        let notes = self
-            .follow_groups(&survey)
+        let visited = self.visit_groups(&survey);
+        // After the visits, so that the cut names each group whose offsets a transaction has moved.
+        self.take_cut(&survey);
+        let notes = visited
+            .and_then(|visited| self.commit_groups(&survey, visited))
             .unwrap_or_else(|error| vec![format!("the offsets of groups do not follow: {error}")]);
         self.note("groups", notes);
         self.notes.remove("earlier");
@@ -391,16 +412,16 @@ impl Follower {
             };
             status.lag_records = ends.iter().filter_map(lag).sum();
             if status.reached_ms == 0 {
-                status.reached_ms = now_ms;
+                (status.reached_ms, status.is_first_copy) = (now_ms, true);
             }
             let mut target = targets.remove(&topic.name);
             if let Some((at_ms, _)) = target.take_if(|(_, ends)| survey.has_reached(ends)) {
-                status.reached_ms = at_ms;
+                (status.reached_ms, status.is_first_copy) = (at_ms, false);
             }
             let is_whole =
                 ends.len() == source.partitions.len() && topic.state != MirrorState::Stopped;
             if is_whole && survey.has_reached(&ends) {
-                status.reached_ms = now_ms;
+                (status.reached_ms, status.is_first_copy) = (now_ms, false);
             } else if let Some(target) = target.or(is_whole.then_some((now_ms, ends))) {
                 self.targets.insert(topic.name.clone(), target);
             }
@@ -423,6 +444,7 @@ impl Follower {
                 JobKind::Promote => self.promote(job, survey, &mut status),
                 JobKind::Verify => self.verify(job, &mut status),
             }
+            status.ended_ms = (status.state != JobState::Running).then(now_ms);
         }
         self.status.job = Some(status);
     }

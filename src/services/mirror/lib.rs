@@ -15,13 +15,14 @@
 //! | what is stored | `options`, `settings`, `secret`, `status` |
 //! | what a command or a route does | `operations`, `report`, `failover`, `failback`, `compare` |
 //! | which cluster a link accepts as its source | `identity` |
-//! | which transactions a failover may tear | `torn` |
 //! | which schema ids stop a topic | `schema_guard` |
+//! | how a failover keeps transactions whole, and which it may tear | `cut`, `follow/cuts`, `rewind`; `torn` |
 //! | what other services learn about copied schemas | `origin` |
 #![forbid(unsafe_code)]
 
 mod assessment;
 mod compare;
+mod cut;
 mod error;
 mod failback;
 mod failover;
@@ -36,12 +37,14 @@ mod pull;
 mod read;
 mod report;
 mod requests;
+mod rewind;
 mod schema_guard;
 mod secret;
 mod service;
 mod settings;
 mod source;
 mod status;
+mod tail_file;
 mod torn;
 
 pub use assessment::{Assessment, CopiedQuotas, opens_the_uncovered, quotas_to_copy};
@@ -50,7 +53,9 @@ pub use failback::{
     Tail,
     steps::{Failback, PauseQueries},
 };
-pub use failover::{AbortedTransaction, PartitionSwitch, SwitchReport, failover, promotion};
+pub use failover::{
+    AbortedTransaction, Failover, PartitionSwitch, SwitchReport, VoidQueries, promotion,
+};
 pub use operations::{
     JobRequest, LinkPreview, LinkSpec, begin, check_new, delete, job_status, pause, preview, put,
     resume, settings_of, unfreeze,
@@ -62,4 +67,5 @@ pub use secret::SourceSecurity;
 pub use service::MirrorService;
 pub use settings::LinkSettings;
 pub use status::{JobState, JobStatus, TopicVerdict};
+pub use tail_file::RecordLine;
 pub use torn::{CommitsAtRisk, ProducerAtRisk};

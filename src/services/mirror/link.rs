@@ -18,6 +18,7 @@ use streambus_telemetry::MirrorMetrics;
 use crate::error::{MirrorError, Result};
 use crate::options::LinkOptions;
 use crate::pull::Slot;
+use crate::report::LAG_MS_MIN;
 use crate::requests::now_ms;
 use crate::schema_guard::SchemaGuard;
 use crate::secret::LinkSecret;
@@ -86,6 +87,8 @@ pub(crate) struct ActiveLink {
     topics: Mutex<Arc<Vec<MirroredTopic>>>,
     is_paused: AtomicBool,
     is_over: AtomicBool,
+    /// The time of the cut to which a failover would go back, if this node follows the link.
+    rewound_ms: Mutex<Option<i64>>,
     /// When the failures began, and the last of them.
     trouble: Mutex<Option<(Instant, Instant, String)>>,
 }
@@ -130,6 +133,7 @@ impl ActiveLink {
             topics: Mutex::default(),
             is_paused: AtomicBool::new(options.is_paused),
             is_over: AtomicBool::new(false),
+            rewound_ms: Mutex::default(),
             trouble: Mutex::default(),
         })
     }
@@ -200,8 +204,14 @@ impl ActiveLink {
         (last - first >= TROUBLE_AFTER && last.elapsed() < TROUBLE_AFTER).then_some(message)
     }
 
+    pub(crate) fn set_rewound_ms(&self, at_ms: Option<i64>) {
+        *lock(&self.rewound_ms) = at_ms;
+    }
+
     pub(crate) fn set_metrics(&self) {
-        let (now_ms, mut records, mut lag_ms) = (now_ms(), 0, 0);
+        let (now_ms, mut records) = (now_ms(), 0);
+        let cut_age_ms = lock(&self.rewound_ms).map(|at_ms| now_ms - at_ms);
+        let mut lag_ms = cut_age_ms.filter(|ms| *ms >= LAG_MS_MIN).unwrap_or(0);
         for slot in lock(&self.slots).values() {
             let state = slot.state();
             if state.is_surplus {

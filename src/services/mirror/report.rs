@@ -17,7 +17,7 @@ use crate::status::{JobState, JobStatus, LinkStatus};
 /// A status is written each second, unless requests to the source run into their timeouts.
 const STALE_MS: i64 = 60_000;
 /// The lag is measured each second, so a smaller one means nothing.
-const LAG_MS_MIN: i64 = 3_000;
+pub(crate) const LAG_MS_MIN: i64 = 3_000;
 
 /// What a link does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
@@ -54,7 +54,7 @@ pub struct LinkReport {
     pub security: Option<String>,
     /// The sum over its topics.
     pub lag_records: Option<i64>,
-    /// The largest of its topics.
+    /// The largest of its topics. `None` if one of them has none.
     pub lag_seconds: Option<i64>,
     /// Why it does not advance.
     pub error: Option<String>,
@@ -84,7 +84,7 @@ pub struct TopicReport {
     pub partitions: i32,
     /// The offsets that it lacks, by the source's last answer.
     pub lag_records: Option<i64>,
-    /// It has everything that the source had this long ago.
+    /// A failover keeps everything that the source had this long ago. `None` during a first copy.
     pub lag_seconds: Option<i64>,
 }
 
@@ -103,7 +103,10 @@ fn topic_report(topic: &MirroredTopic, status: Option<&LinkStatus>) -> TopicRepo
         lag_records: known
             .map(|known| known.lag_records)
             .filter(|lag| *lag > 0 || topic.state != MirrorState::Stopped),
-        lag_seconds: known.map(|known| seconds(known.reached_ms)),
+        lag_seconds: known.filter(|known| !known.is_first_copy).map(|known| {
+            let rewound_ms = status.and_then(|status| status.rewound_ms(topic));
+            seconds(known.reached_ms.min(rewound_ms.unwrap_or(i64::MAX)))
+        }),
     }
 }
 
@@ -159,7 +162,9 @@ fn link_report(client: &mut Client, link: &MirrorLink, mirrors: &Mirrors) -> Res
     let last_job = status.and_then(|status| status.job.clone());
     let job = match &options.job {
         // An earlier promotion of some topics says nothing about the failover of the others.
-        None if options.ending == Some(Ending::FailedOver) => None,
+        None if options.ending == Some(Ending::FailedOver) => {
+            last_job.filter(|job| job.kind == JobKind::Verify && job.state != JobState::Running)
+        }
         None => last_job.filter(|job| job.state != JobState::Running),
         Some(job) => last_job
             .filter(|last| last.id == job.id)
@@ -180,12 +185,10 @@ fn link_report(client: &mut Client, link: &MirrorLink, mirrors: &Mirrors) -> Res
         lag_records: measured
             .map(|_| reports.iter().filter_map(|topic| topic.lag_records).sum())
             .filter(|lag| *lag > 0 || topics.iter().all(|it| it.state != MirrorState::Stopped)),
-        lag_seconds: measured.map(|_| {
-            reports
-                .iter()
-                .filter_map(|topic| topic.lag_seconds)
-                .max()
-                .unwrap_or(0)
+        lag_seconds: measured.and_then(|_| {
+            let mirrors = topics.iter().zip(&reports);
+            let mut mirrors = mirrors.filter(|(topic, _)| topic.state.is_mirror());
+            mirrors.try_fold(0, |most, (_, report)| Some(report.lag_seconds?.max(most)))
         }),
         error: unreadable.or(stale).or_else(|| live?.error.clone()),
         notes: status

@@ -8,12 +8,14 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use streambus_client::blocking::{Acks, Client, NewTopic, RightQuery};
 use streambus_client::consumer::Isolation;
+use streambus_client::mirror::MirroredTopic;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 use streambus_proto::recovery::InternalTopic;
 use utoipa::ToSchema;
 
+use crate::cut::LinkCut;
 use crate::error::Result;
 use crate::options::{Job, JobKind};
 use crate::requests::now_ms;
@@ -42,6 +44,21 @@ pub(crate) struct LinkStatus {
     /// The source's address, and the id of the cluster there. From cluster version 4 on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) source: Option<(String, String)>,
+    /// The last whole cut. Both clusters need version 6 for one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) cut: Option<LinkCut>,
+    /// The newest cut, if it was not whole yet. It may be by the time of a failover.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) next_cut: Option<LinkCut>,
+}
+
+impl LinkStatus {
+    /// The time to which a failover would take back the transactions of a topic, if it has any.
+    pub(crate) fn rewound_ms(&self, topic: &MirroredTopic) -> Option<i64> {
+        let whole = self.cut.as_ref().filter(|cut| cut.of(topic).is_some())?;
+        let newest = self.next_cut.as_ref().unwrap_or(whole).of(topic)?;
+        (!newest.transactional.is_empty()).then_some(whole.taken_ms)
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -72,6 +89,9 @@ pub(crate) struct TopicStatus {
     /// The source's ends at the last time up to which the link has all its partitions.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) whole_ends: BTreeMap<i32, i64>,
+    /// Whether the mirror has never had all of the topic. `reached_ms` is then only its beginning.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_first_copy: bool,
 }
 
 /// What the first copy of a partition has skipped. Its leader stores this before it goes on.
@@ -109,6 +129,9 @@ pub struct JobStatus {
     pub notes: Vec<String>,
     /// The result of `verify` for each topic.
     pub topics: Vec<TopicVerdict>,
+    /// When it has ended, in milliseconds since 1970. Its result is of that time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ended_ms: Option<i64>,
 }
 
 impl JobStatus {
@@ -120,6 +143,7 @@ impl JobStatus {
             message: "it begins".to_owned(),
             notes: Vec::new(),
             topics: Vec::new(),
+            ended_ms: None,
         }
     }
 }

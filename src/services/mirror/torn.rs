@@ -2,7 +2,8 @@
 //!
 //! Partitions lag unevenly. One may have a commit of which another has no record yet, and so
 //! nothing to abort. A marker does not name its other partitions. So each commit is at risk that is
-//! newer than the last time up to which the link has everything.
+//! newer than the last time up to which the link has everything. Among the topics of a whole cut,
+//! only a commit after that cut is.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -17,6 +18,7 @@ use streambus_proto::ids::Offset;
 use streambus_proto::inserted::Inserted;
 use streambus_proto::records::{ControlKind, EndTransactionMarker};
 
+use crate::cut::LinkCut;
 use crate::failover::SwitchReport;
 use crate::settings::{holds_schemas, tenant_of};
 use crate::status::LinkStatus;
@@ -58,6 +60,10 @@ struct LogEnd {
     recent: Range<i64>,
     /// The source's end, as last heard.
     heard: Option<i64>,
+    /// Where the failover's cut ends, if it has the topic.
+    cut: Option<i64>,
+    /// Whether that cut has transactions in the partition.
+    is_transactional: bool,
 }
 
 impl LogEnd {
@@ -75,6 +81,18 @@ impl LogEnd {
             self.heard.map_or(start, |heard| heard.max(start))..end
         }
     }
+
+    /// Where commits may be torn, given all partitions of its tenant that lag.
+    fn commits_at_risk(&self, lagging: &[&&LogEnd]) -> Range<i64> {
+        let Range { start, end } = self.recent;
+        match self.cut {
+            None => self.at_risk(lagging.len()),
+            Some(cut) if lagging.iter().any(|it| it.cut.is_none()) => start.min(cut)..end,
+            Some(cut) if self.is_transactional => cut..end,
+            // Its first transaction may have come after the cut.
+            Some(cut) => cut.max(self.at_risk(lagging.len()).start)..end,
+        }
+    }
 }
 
 #[derive(Default)]
@@ -88,8 +106,9 @@ impl Findings {
     fn ends(
         &mut self,
         client: &mut Client,
-        status: &LinkStatus,
+        (status, cut): (&LinkStatus, Option<&LinkCut>),
         topics: &[&MirroredTopic],
+        report: &SwitchReport,
     ) -> Vec<LogEnd> {
         let own = topics.iter().flat_map(|topic| {
             (0..topic.partition_count).map(|index| TopicPartition::new(&*topic.name, index))
@@ -102,19 +121,28 @@ impl Findings {
             .partial();
         self.unsearched
             .extend(own.into_iter().filter(|it| !ranges.contains_key(it)));
+        let rewound = report.partitions.iter().filter(|it| it.rewound > 0);
+        let rewound: BTreeMap<_, _> = rewound
+            .map(|it| ((&*it.topic, it.partition), Offset(it.offset)))
+            .inserted();
         let mut ends = Vec::new();
         for topic in topics {
             let known = status.topics.get(&topic.name).cloned().unwrap_or_default();
             let forks = topic.forks.iter().filter(|_| !topic.state.is_mirror());
             let forks: BTreeMap<_, _> = forks.map(|it| (it.partition, it.offset)).inserted();
+            let cut = cut.and_then(|cut| cut.of(topic));
+            let cut = cut.filter(|_| known.stop.is_none());
             let more = known.source_ends.range(topic.partition_count..);
             for index in (0..topic.partition_count).chain(more.map(|(index, _)| *index)) {
                 let partition = TopicPartition::new(&*topic.name, index);
                 let log = ranges.get(&partition).cloned().unwrap_or_default();
                 let whole = known.whole_ends.get(&index).copied().unwrap_or(0);
+                let end = rewound.get(&(&*topic.name, index)).or(forks.get(&index));
                 ends.push(LogEnd {
                     partition,
-                    recent: whole.max(log.start.0)..forks.get(&index).unwrap_or(&log.end).0,
+                    recent: whole.max(log.start.0)..end.unwrap_or(&log.end).0,
+                    cut: cut.map(|cut| cut.end(index).max(log.start).0),
+                    is_transactional: cut.is_some_and(|it| it.transactional.contains_key(&index)),
                     heard: known
                         .source_ends
                         .get(&index)
@@ -198,7 +226,7 @@ impl Findings {
     }
 }
 
-fn some_of(names: impl ExactSizeIterator<Item = impl ToString>) -> String {
+pub(crate) fn some_of(names: impl ExactSizeIterator<Item = impl ToString>) -> String {
     let more = names.len().saturating_sub(SHOWN);
     let shown = names.take(SHOWN).map(|name| name.to_string());
     let all: Vec<_> = shown
@@ -210,7 +238,7 @@ fn some_of(names: impl ExactSizeIterator<Item = impl ToString>) -> String {
 /// Adds the risks in these topics of a link to the report of a failover.
 pub(crate) fn name_risks(
     client: &mut Client,
-    status: &LinkStatus,
+    (status, cut): (&LinkStatus, Option<&LinkCut>),
     mut topics: Vec<&MirroredTopic>,
     report: &mut SwitchReport,
 ) {
@@ -222,7 +250,7 @@ pub(crate) fn name_risks(
                 || status.topics.contains_key(&it.name))
     });
     let mut findings = Findings::default();
-    let ends = findings.ends(client, status, &topics);
+    let ends = findings.ends(client, (status, cut), &topics, report);
     // No transaction reaches across tenants.
     let mut by_tenant: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for end in &ends {
@@ -233,14 +261,20 @@ pub(crate) fn name_risks(
     }
     let (deadline, mut ahead) = (Instant::now() + SEARCH_TIME, BTreeSet::new());
     for own in by_tenant.values().filter(|own| own.len() > 1) {
-        let lagging = own.iter().filter(|end| end.lags()).count();
-        for end in own.iter().filter(|end| !end.at_risk(lagging).is_empty()) {
-            ahead.insert(&*end.partition.topic);
-            if !findings.search(client, (&end.partition, end.at_risk(lagging)), deadline) {
+        let lagging: Vec<_> = own.iter().filter(|end| end.lags()).collect();
+        for end in own {
+            let range = end.commits_at_risk(&lagging);
+            if !range.is_empty() && !findings.search(client, (&end.partition, range), deadline) {
                 findings.unsearched.push(end.partition.clone());
+            }
+            if !end.is_transactional && !end.at_risk(lagging.len()).is_empty() {
+                ahead.insert(&*end.partition.topic);
             }
         }
     }
+    let committed = findings.commits.values().flatten();
+    let committed: Vec<String> = committed.map(|it| it.topic.clone()).collect();
+    ahead.extend(committed.iter().map(String::as_str));
     let lagging = ends
         .iter()
         .filter(|end| end.lags())
@@ -298,6 +332,8 @@ mod tests {
                 partition: TopicPartition::new("t", 0),
                 recent: 10..20,
                 heard,
+                cut: None,
+                is_transactional: false,
             };
             assert_eq!(
                 end.at_risk(lagging).count(),

@@ -1,5 +1,6 @@
 //! What a backup, a restore and a failback ask of the service. They know a query by its topics.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -136,6 +137,36 @@ pub fn import(client: &mut Client, definition: Value, void: Option<String>) -> R
 /// If the caller is no operator.
 pub fn void(client: &mut Client, name: String, reason: String) -> Result<()> {
     call(client, RecoveryCall::Void { name, reason })
+}
+
+/// Pauses for good each query that uses a topic from which a failover removes records. Returns
+/// notes. A failover must go on, so a failure is a note too.
+pub fn void_after_rewind(
+    client: &mut Client,
+    topics: &BTreeSet<&str>,
+    dry_run: bool,
+) -> Vec<String> {
+    let mut notes = Vec::new();
+    let voided = export(client).and_then(|queries| {
+        for query in queries {
+            let sources = query.sources.iter().map(|(topic, _)| topic);
+            let mut used = sources.chain([&query.sink]);
+            let Some(topic) = used.find(|topic| topics.contains(topic.as_str())) else {
+                continue;
+            };
+            let reason =
+                format!("a failover removes records of topic {topic} that it may have read");
+            notes.push(format!("query {} is paused for good: {reason}", query.name));
+            if !dry_run {
+                void(client, query.name.clone(), reason)?;
+            }
+        }
+        Ok(())
+    });
+    notes.extend(voided.err().map(|error| {
+        format!("stored queries cannot be checked ({error}); create each one again whose source loses records")
+    }));
+    notes
 }
 
 pub(crate) async fn answer(

@@ -218,3 +218,52 @@ fn a_restore_into_a_new_cluster_ends_all_claims() {
     // A marker has offset 1.
     on(&new, "topic produce t --at 2");
 }
+
+#[test]
+fn a_promotion_ends_the_claims_on_its_source() {
+    let site = Site::new(PROGRAM);
+    let [east, west] = [0, 1].map(|node| site.start(node, SMALL));
+    let on = |node: &Broker, line: &str| site.good(&format!("{line} -b {}", node.core));
+    on(
+        &east,
+        "topic create t -p 2 --set append.conditions=required",
+    );
+    on(&west, &format!("mirror create dr --source {}", east.core));
+    run(async {
+        let cluster = Cluster::connect(&east.core.to_string()).await.unwrap();
+        let mut primary = writer(&cluster, "t").await.unwrap();
+        primary.claim(Offset(0), record("first")).await.unwrap();
+        on(&west, "mirror promote dr");
+        on(&east, "mirror unfreeze t");
+        let late = primary.send(record("second history")).await.unwrap().await;
+        assert!(matches!(late, Err(ClaimError::Fenced(_))), "{late:?}");
+        primary.claim(Offset(1), record("anew")).await.unwrap();
+        let next = primary.send(record("next")).await.unwrap().await;
+        assert_eq!(next.unwrap(), Offset(2));
+    });
+}
+
+#[test]
+fn the_sequencer_of_the_guide_leads_after_a_restore() {
+    let site = Site::new(PROGRAM);
+    let [old, new] = [0, 1].map(|node| site.start(node, SMALL));
+    let sequence_until = |node: &Broker, count| {
+        let (address, words) = (
+            node.core.to_string(),
+            ["topic", "produce", "feed", "-p", "0"],
+        );
+        good(node.core, &words, b"a trade");
+        run(async {
+            let cluster = Cluster::connect(&address).await.unwrap();
+            tokio::select! {
+                ended = trading::sequencer(&cluster) => panic!("{ended:?}"),
+                waited = timeout(PATIENCE, await_trades(&address, count)) => waited.unwrap(),
+            }
+        });
+    };
+    run_block(&old.core.to_string(), "topic create");
+    sequence_until(&old, 1);
+    site.good(&format!("backup create --to b -b {}", old.core));
+    site.good(&format!("backup restore --from b -b {}", new.core));
+    sequence_until(&new, 2);
+}

@@ -6,6 +6,7 @@ use std::process::Stdio;
 use std::time::Instant;
 
 use super::*;
+use crate::bank;
 
 fn last_number(node: &mut Node, topic: &str) -> u32 {
     node.read(topic)
@@ -59,49 +60,68 @@ fn a_position_in_a_compacted_topic_is_never_ahead_of_its_rows() {
     assert!(position <= row, "position {position}, row {row}");
 }
 
+fn now_ms() -> u128 {
+    std::time::UNIX_EPOCH.elapsed().unwrap().as_millis()
+}
+
+/// Restores into a node that has had an earlier restore.
+fn restore_anew(node: &mut Node, flags: &str) -> String {
+    node.client.delete_topics(&bank::TOPICS).unwrap();
+    node.good(&format!("backup restore {flags}")).errors
+}
+
 #[test]
-fn a_cut_tears_no_transaction_unless_the_restore_says_so() {
+fn backups_of_a_busy_cluster_tear_no_transaction_and_their_groups_fit() {
     let site = Site::new(PROGRAM);
-    let (old, topics) = (Node::start(&site, 0), ["positions", "rows"]);
-    old.good("topic create positions -p 1 --set cleanup.policy=compact");
-    old.good("topic create rows -p 1");
-    let mut writer = client(old.broker.core);
-    let mut connector = writer
-        .transactional_producer("x", Duration::from_mins(5), ProducerConfig::default())
-        .unwrap();
-    let mut backup = None;
-    for row in 1_u64.. {
-        connector.begin().unwrap();
-        for topic in topics {
-            connector
-                .send(&first(topic), Some(b"k"), row.to_string().as_bytes())
-                .unwrap();
-        }
-        connector.commit().unwrap();
-        let start = || {
-            old.command("backup create --to b")
-                .stdout(Stdio::null())
-                .spawn()
-                .unwrap()
-        };
-        if backup
-            .get_or_insert_with(start)
-            .try_wait()
-            .unwrap()
-            .is_some()
-        {
-            break;
-        }
-        // The pauses grow, so the first attempts at a cut meet commits.
-        std::thread::sleep(Duration::from_millis((row * row).min(500)));
-    }
-    let mut new = Node::start(&site, 1);
-    let said = new.good("backup restore --from b").errors;
-    let [position, row] = topics.map(|topic| last_number(&mut new, topic));
-    assert!(
-        position == row || said.contains("transactions kept committing"),
-        "{position} {row}"
+    let (mut old, mut new) = (
+        Node::start_with(&site, 0, "node.cores=2"),
+        Node::start(&site, 1),
     );
+    bank::open(&mut old.client);
+    let kinds = ["", " --topics credits|debits|orders"];
+    let (times, _) = bank::while_busy(old.broker.core, || {
+        let back_up = |(number, kind): (usize, &&str)| {
+            let at_ms = now_ms();
+            let made = old.json(&format!("backup create --to b{number}{kind}"));
+            assert!(
+                !made["omissions"].to_string().contains("transaction"),
+                "{made}"
+            );
+            at_ms
+        };
+        let all = kinds.iter().cycle().take(6).enumerate();
+        all.map(back_up).collect::<Vec<_>>()
+    });
+    for number in 0..times.len() {
+        restore_anew(&mut new, &format!("--from b{number}"));
+        assert!(bank::audit(&mut new.client) > 0);
+    }
+    for at_ms in &times[1..4] {
+        restore_anew(&mut new, &format!("--from b4 --until {at_ms}"));
+        assert!(!bank::audit_accounts(&mut new.client).is_empty());
+    }
+}
+
+#[test]
+fn a_partition_that_ends_early_takes_its_transactions_out_of_all_others() {
+    let site = Site::new(PROGRAM);
+    let (mut old, mut new) = (Node::start(&site, 0), Node::start(&site, 1));
+    bank::open(&mut old.client);
+    bank::transfer(&mut old.client, "ann", 0..2, |_| true);
+    eventually("the second commit has its marker", || {
+        bank::committed(&mut old.client, &TopicPartition::new("debits", 0)).len() == 2
+    });
+    let ahead_ms = i64::try_from(now_ms()).unwrap() + 50_000;
+    old.write_at("debits", &[(ahead_ms, "from a clock that is ahead")]);
+    bank::transfer(&mut old.client, "ann", 2..5, |_| true);
+    old.write("credits", "plain");
+    old.back_up();
+    let said = new
+        .good(&format!("backup restore --from b --until {}", ahead_ms - 1))
+        .errors;
+    assert!(said.contains("commits of 1 producer are aborted"), "{said}");
+    assert_eq!(bank::audit_accounts(&mut new.client)["ann"], 2);
+    assert!(new.read("credits").ends_with(":plain"));
 }
 
 /// Makes a change between the survey of a backup and its cut. Returns what the backup says then.

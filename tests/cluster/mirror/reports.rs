@@ -115,7 +115,7 @@ fn what_the_source_hides_from_a_link_is_named() {
 }
 
 #[test]
-fn a_failover_names_the_transactions_that_a_lagging_partition_tears() {
+fn a_failover_that_keeps_all_records_names_the_transactions_that_it_tears() {
     let (mut source, mirror) = (Side::new(), Side::new());
     source.good("topic create positions -p 1 -c cleanup.policy=compact");
     source.good("topic create rows -p 1");
@@ -155,8 +155,11 @@ fn a_failover_names_the_transactions_that_a_lagging_partition_tears() {
     source.kill();
     let committed = json!([{"topic": "positions", "partition": 0, "first_marker": 3, "count": 3}]);
     for report in [
-        Http::to("http", mirror.broker()).bare(200, "POST /mirrors/dr/failover?dry_run=true"),
-        mirror.json("mirror failover dr"),
+        Http::to("http", mirror.broker()).bare(
+            200,
+            "POST /mirrors/dr/failover?dry_run=true&allow_torn=true",
+        ),
+        mirror.json("mirror failover dr --allow-torn"),
         mirror.json("mirror failover dr"),
     ] {
         assert_eq!(
@@ -168,4 +171,54 @@ fn a_failover_names_the_transactions_that_a_lagging_partition_tears() {
             assert!(report["notes"].to_string().contains(words), "{report}");
         }
     }
+}
+
+#[test]
+fn a_link_claims_no_more_than_it_knows() {
+    let (source, mirror) = (Side::new(), Side::new());
+    for side in [&source, &mirror] {
+        side.good("topic create taken -p 1");
+    }
+    source.good("topic create long -p 1");
+    source.write_bulk("long", 300);
+    mirror.link("dr", &source, "--bandwidth 100kB");
+    let mut link = Value::Null;
+    eventually("the lag is measured", || {
+        link = mirror.json("mirror describe dr");
+        link["lag_records"].as_i64() > Some(0)
+    });
+    let seconds = [&link["lag_seconds"], &link["topics"][0]["lag_seconds"]];
+    assert_eq!(seconds, [&Value::Null; 2], "{link}");
+    mirror.good("mirror update dr --bandwidth 1GB");
+    eventually("the first copy is complete", || {
+        mirror.json("mirror describe dr")["lag_seconds"] == 0
+    });
+    mirror.good("mirror promote dr");
+    let job = &mirror.json("mirror describe dr")["job"];
+    let verdict = job["message"].as_str().unwrap();
+    assert!(
+        verdict.starts_with("the link has no copy of taken;"),
+        "{job}"
+    );
+}
+
+#[test]
+fn a_comparison_after_a_failover_has_its_result_and_its_time() {
+    let (source, mirror) = (Side::new(), Side::new());
+    source.good("topic create t -p 1");
+    source.write("t", "a");
+    mirror.link("dr", &source, "");
+    mirror.await_records("t", &source);
+    mirror.good("mirror failover dr");
+    let before_ms = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis();
+    mirror.good("mirror verify dr");
+    let job = &Http::to("http", mirror.broker()).bare(200, "GET /mirrors/dr")["job"];
+    assert_eq!(job["topics"][0]["compared"], 1, "{job}");
+    assert!(u128::from(job["ended_ms"].as_u64().unwrap()) >= before_ms);
+    assert!(
+        mirror
+            .good("mirror describe dr")
+            .out
+            .contains("s ago: nothing")
+    );
 }

@@ -12,6 +12,8 @@ use streambus_mirror::{
     PartitionSwitch, ProducerAtRisk, SourceSecurity,
 };
 use streambus_operations::int64::Int64;
+use streambus_operations::record_json::to_json;
+use streambus_streams::recovery::void_after_rewind;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
@@ -55,7 +57,7 @@ struct Mirror {
     security: Option<String>,
     /// The offsets that it lacks, by the source's last answer.
     lag_records: Option<Int64>,
-    /// It has everything that the source had this long ago.
+    /// A failover keeps everything that the source had this long ago. Null during a first copy.
     lag_seconds: Option<i64>,
     /// Why it does not advance.
     error: Option<String>,
@@ -333,6 +335,10 @@ struct MirrorFork {
     source_end: Option<Int64>,
     /// The number of offsets at the front that the source still had, and the mirror no longer.
     removed: Int64,
+    /// The number of copied offsets after `offset` that go, so that no transaction is torn.
+    rewound: Int64,
+    /// The file with their records, on the node that has answered.
+    file: Option<String>,
     /// The number of open transactions, which the failover aborts.
     aborted_count: i32,
     /// All of them, while the log has their markers.
@@ -389,22 +395,41 @@ impl MirrorFork {
             offset: Int64(switch.offset),
             source_end: switch.source_end.map(Int64),
             removed: Int64(switch.removed),
+            rewound: Int64(switch.rewound),
+            file: switch.file.map(|path| path.display().to_string()),
             aborted_count: switch.aborted_count,
         }
     }
 }
 
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct TornTransactions {
+    /// Whether to keep all copied records, also if that tears transactions. The default is false.
+    allow_torn: Option<bool>,
+}
+
 /// Switch to this cluster without the source. What was not copied is missing then.
-#[utoipa::path(post, path = "/mirrors/{link}/failover", tag = "mirrors", params(MirrorTopics), responses((status = 200, body = Failover)))]
+#[utoipa::path(post, path = "/mirrors/{link}/failover", tag = "mirrors", params(MirrorTopics, TornTransactions), responses((status = 200, body = Failover)))]
 async fn fail_mirror_over(
     session: Session,
     Names(name): Names<String>,
     Params(chosen): Params<MirrorTopics>,
+    Params(torn): Params<TornTransactions>,
 ) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         Right::ADMIN.require(client)?;
         let dry_run = session.dry_run;
-        let all = mirror::failover(client, &name, chosen.topics.as_deref(), dry_run)?;
+        let failover = mirror::Failover {
+            name: &name,
+            topics: chosen.topics.as_deref(),
+            folder: &session.api.tail_folder,
+            line: to_json,
+            allows_torn: torn.allow_torn.unwrap_or(false),
+            dry_run,
+            void_queries: &|client, topics| void_after_rewind(client, topics, dry_run),
+        };
+        let all = failover.run(client)?;
         let partitions = all.partitions.into_iter().map(MirrorFork::of).collect();
         Ok(Failover {
             dry_run,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use streambus_client::blocking::{Client, TransactionFilter};
+use streambus_client::blocking::{Client, Cut, TransactionFilter};
 use streambus_client::error::ClientError;
 use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::ListTransactionsRequest;
@@ -11,10 +11,11 @@ use streambus_proto::recovery::{InternalTopic, is_query_state};
 
 use super::{DELETED, Survey, is_chosen, saved_topics};
 use crate::BackupError;
+use crate::clock::now_ms;
 use crate::cluster::groups::TopicNames;
 use crate::cluster::{tenant_of, tenants};
 use crate::create::cut::CutSearch;
-use crate::manifest::{SavedGroup, SavedPartition};
+use crate::manifest::{SavedGroup, SavedOffset, SavedPartition};
 
 /// The survey has offsets already, so an update does not wait long for a coordinator.
 const PATIENCE: Duration = Duration::from_secs(15);
@@ -103,6 +104,45 @@ impl Survey {
             .ok()
             .filter(|_| !self.lacks_groups)
             .unwrap_or(Commits::Unknown)
+    }
+
+    /// Gives the groups that transactions commit for their offsets in the cut.
+    pub(in crate::create) fn adopt_groups(&mut self, cut: &Cut, search: &CutSearch<'_>) {
+        for ((tenant, id), positions) in &cut.groups {
+            let mut tenants = self.contents.tenants.iter_mut();
+            let groups = match tenant {
+                None => Some(&mut self.contents.groups),
+                Some(id) => tenants.find(|it| it.id == *id).map(|it| &mut it.groups),
+            };
+            let Some(groups) = groups.filter(|_| !is_query_state(id)) else {
+                continue;
+            };
+            let place = groups.binary_search_by(|group| group.id.cmp(id));
+            let place = place.unwrap_or_else(|place| {
+                let id = id.clone();
+                groups.insert(
+                    place,
+                    SavedGroup {
+                        id,
+                        ..SavedGroup::default()
+                    },
+                );
+                place
+            });
+            let offsets = &mut groups[place].offsets;
+            if offsets.iter().any(|it| search.outputs.contains(&it.topic)) {
+                continue;
+            }
+            offsets.retain(|one| !cut.topics.contains_key(&one.topic));
+            offsets.extend(positions.iter().map(|(partition, one)| SavedOffset {
+                topic: partition.topic.to_string(),
+                partition: partition.index,
+                offset: one.commit.offset.0,
+                metadata: one.commit.metadata.clone(),
+                leader_epoch: one.leader_epoch.map(|epoch| epoch.0),
+            }));
+        }
+        self.contents.offsets_ms = Some(now_ms());
     }
 
     fn update_tenants(

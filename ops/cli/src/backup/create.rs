@@ -2,7 +2,7 @@
 
 use argh::{ArgsInfo, FromArgs};
 use streambus_backup::{
-    BackupError, CreateRequest, Parallelism, TopicPattern, create, never_carried,
+    BackupError, CreateRequest, CreatedBackup, Parallelism, TopicPattern, create, never_carried,
 };
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
@@ -30,6 +30,9 @@ pub(super) struct CreateBackup {
     /// go on without partitions and groups that have no leader; only --id restores such a backup
     #[argh(switch)]
     allow_partial: bool,
+    /// exit with 0 also if a transaction may be in only some of its partitions
+    #[argh(switch)]
+    allow_torn: bool,
     /// leave stored queries out; otherwise a busy one waits a few seconds
     #[argh(switch)]
     no_queries: bool,
@@ -91,6 +94,17 @@ impl CreateBackup {
             }
             _ => error.into(),
         })?;
+        self.show(&created, printer)?;
+        if created.may_be_torn() && !self.allow_torn && !self.allow_partial {
+            return Err(CliError::Refused(format!(
+                "backup {} is written, but transactions may be torn in it; back up again while none commit, or accept that with --allow-torn",
+                created.summary.id
+            )));
+        }
+        Ok(())
+    }
+
+    fn show(&self, created: &CreatedBackup, printer: NotePrinter) -> Result<(), CliError> {
         let omissions = printer.omissions.finish();
         let (summary, warnings) = (&created.summary, printer.warnings.finish());
         if self.format == Format::Json {

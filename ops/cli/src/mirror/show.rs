@@ -5,6 +5,7 @@ use std::fmt::Write;
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_mirror::{LinkReport, describe, list};
+use streambus_operations::time::{ago, duration};
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{bytes, plain, table};
@@ -85,10 +86,15 @@ fn text(link: &LinkReport) -> String {
     let settings = &link.settings;
     let follows = |is_on: bool| Some(if is_on { "follow" } else { "do not follow" }.to_owned());
     let job = link.job.as_ref().map(|job| {
+        let age_ms = |ms: i64| (ago(0) - ms).max(0).unsigned_abs() / 1_000 * 1_000;
+        let ended = job
+            .ended_ms
+            .map(|ms| format!(" {} ago", duration(age_ms(ms))));
         format!(
-            "{}, {}: {}",
+            "{}, {}{}: {}",
             job.kind.as_str(),
             word(job.state),
+            ended.unwrap_or_default(),
             job.message
         )
     });

@@ -8,11 +8,13 @@ use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_client::blocking::Client;
 use streambus_mirror::{
-    Failback, JobKind, JobRequest, JobState, JobStatus, LinkSettings, LinkSpec, LinkState,
-    MirrorError, PartitionSwitch, SwitchReport, Tail, begin, describe, failover, job_status,
+    Failback, Failover, JobKind, JobRequest, JobState, JobStatus, LinkSettings, LinkSpec,
+    LinkState, MirrorError, PartitionSwitch, SwitchReport, Tail, begin, describe, job_status,
     promotion, settings_of, unfreeze,
 };
+use streambus_operations::record_json::to_json;
 use streambus_settings::units::parse_duration;
+use streambus_streams::recovery::void_after_rewind;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::files::expand_home;
@@ -24,7 +26,6 @@ use super::show::or_dash;
 use super::{done, show, tell};
 use crate::CliError;
 use crate::connect::connect;
-use crate::topic::record_as_json;
 
 const POLL_PAUSE: Duration = Duration::from_millis(100);
 /// The shortest time between two lines about what a job waits for.
@@ -75,7 +76,7 @@ pub(super) struct PromoteLink {
     format: Format,
 }
 
-/// Switch to this cluster without the source: abort open transactions, and make topics writable.
+/// Switch to this cluster without the source: keep transactions whole, and make topics writable.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "failover")]
 pub(super) struct FailOver {
@@ -85,6 +86,12 @@ pub(super) struct FailOver {
     /// only these topics; the link goes on with the others
     #[argh(option)]
     topics: Option<String>,
+    /// the folder for the records after the last whole cut (default: ./NAME-tail)
+    #[argh(option)]
+    save_to: Option<String>,
+    /// keep all copied records, also if that tears transactions
+    #[argh(switch)]
+    allow_torn: bool,
     /// only show how far each partition has come, and which transactions are open or at risk
     #[argh(switch)]
     dry_run: bool,
@@ -331,10 +338,24 @@ impl PromoteLink {
     }
 }
 
+fn tail_folder(link: &str, given: Option<&str>) -> Result<PathBuf, CliError> {
+    let folder = given.map_or_else(|| format!("{link}-tail"), str::to_owned);
+    Ok(expand_home(&folder).map_err(CliError::refused)?.into())
+}
+
 impl FailOver {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let client = &mut connect(&self.bootstrap)?;
-        let all = failover(client, &self.name, self.topics.as_deref(), self.dry_run)?;
+        let failover = Failover {
+            name: &self.name,
+            topics: self.topics.as_deref(),
+            folder: &tail_folder(&self.name, self.save_to.as_deref())?,
+            line: to_json,
+            allows_torn: self.allow_torn,
+            dry_run: self.dry_run,
+            void_queries: &|client, topics| void_after_rewind(client, topics, self.dry_run),
+        };
+        let all = failover.run(client)?;
         show_switches(&all, self.format, self.dry_run)?;
         done(
             self.dry_run,
@@ -373,11 +394,7 @@ impl FailBack {
             security: self.source_profile.is_some().then_some(security),
             is_paused: None,
         };
-        let folder = self
-            .save_to
-            .clone()
-            .unwrap_or_else(|| format!("{name}-tail"));
-        let folder = PathBuf::from(expand_home(&folder).map_err(CliError::refused)?);
+        let folder = tail_folder(name, self.save_to.as_deref())?;
         let notes = RefCell::new(Vec::new());
         let note = |note: &str| {
             eprintln!("note: {}", plain(note));
@@ -386,7 +403,7 @@ impl FailBack {
         let failback = Failback {
             name,
             folder: &folder,
-            line: record_as_json,
+            line: to_json,
             timeout: self.timeout,
             dry_run: self.dry_run,
             note: &note,

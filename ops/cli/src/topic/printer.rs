@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
-use serde_json::{Value, json};
 use streambus_client::blocking::Offsets;
 use streambus_client::partition::TopicPartition;
 use streambus_operations::range::TimeFilter;
+use streambus_operations::record_json::to_json;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::Record;
 
@@ -122,41 +122,6 @@ impl<'c, W: Write> Printer<'c, W> {
         self.ends
             .get(partition)
             .is_none_or(|end| position >= Some(*end))
-    }
-}
-
-/// A record with all its fields. Bytes that are not text appear in hexadecimal, in a field `…_hex`.
-pub(crate) fn to_json(partition: &TopicPartition, record: &Record<'_>) -> Value {
-    let mut value = json!({
-        "topic": &*partition.topic,
-        "partition": partition.index,
-        "offset": record.offset.0,
-        "timestamp": record.timestamp,
-    });
-    put_bytes(&mut value, "key", record.key);
-    put_bytes(&mut value, "value", record.value);
-    let headers = record.headers.iter().map(|header| {
-        let mut one = json!({ "name": String::from_utf8_lossy(header.key) });
-        put_bytes(&mut one, "value", header.value);
-        one
-    });
-    value["headers"] = headers.collect();
-    value
-}
-
-fn put_bytes(object: &mut Value, name: &str, bytes: Option<&[u8]>) {
-    match bytes.map(|bytes| str::from_utf8(bytes).map_err(|_| bytes)) {
-        None => object[name] = Value::Null,
-        Some(Ok(text)) => object[name] = text.into(),
-        Some(Err(bytes)) => {
-            use std::fmt::Write;
-            let mut hex = String::with_capacity(2 * bytes.len());
-            for byte in bytes {
-                // Writing to a string does not fail.
-                let _ = write!(hex, "{byte:02x}");
-            }
-            object[format!("{name}_hex")] = hex.into();
-        }
     }
 }
 

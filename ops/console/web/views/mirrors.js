@@ -3,7 +3,7 @@ import { all, api } from "../kit/api.js";
 import { openForm } from "../kit/dialog.js";
 import { h } from "../kit/dom.js";
 import { checkbox, fields, input, select, textarea } from "../kit/form.js";
-import { byteRate, count, duration, plural } from "../kit/format.js";
+import { byteRate, count, duration, plural, time } from "../kit/format.js";
 import { useApi, useQuery } from "../kit/query.js";
 import { href, navigate } from "../kit/router.js";
 import { empty, loaded, sentence } from "../kit/states.js";
@@ -39,6 +39,10 @@ const behind = ({ lag_seconds }) => duration(lag_seconds == null ? null : lag_se
  */
 const lagOf = (mirror) =>
   mirror.error && mirror.topics.length === 0 ? { lag_records: null, lag_seconds: null } : mirror;
+
+/** @param {Mirror} mirror */
+const lossNote = ({ lag_records, lag_seconds }) =>
+  lag_seconds == null && Number(lag_records) > 0 ? "the first copy is not complete" : "what a failover would lose";
 
 /** @param {Mirror} mirror */
 const linkBadge = ({ state, error }) => stateBadge(error && state === "mirroring" ? "failing" : state);
@@ -94,7 +98,7 @@ function Link({ name }) {
       mirror.notes.length > 0 && card({ title: "What it leaves out" }, notesTable(mirror.notes)),
       stats([
         { label: "Lag", value: count(lagOf(mirror).lag_records), note: "offsets" },
-        { label: "Behind by", value: behind(lagOf(mirror)), note: "what a failover would lose" },
+        { label: "Behind by", value: behind(lagOf(mirror)), note: lossNote(mirror) },
         { label: "Topics", value: count(mirror.topics.length) },
       ]),
       mirror.job && jobCard(mirror.job),
@@ -141,10 +145,10 @@ const settingsFacts = ({ settings, security, not_carried }) =>
   ]);
 
 /** @param {import("../api.js").JobStatus} job */
-const jobCard = ({ kind, state, message, notes, topics }) =>
+const jobCard = ({ kind, state, message, notes, topics, ended_ms }) =>
   card(
     {
-      title: kind === "promote" ? "Promotion" : "Comparison",
+      title: (kind === "promote" ? "Promotion" : "Comparison") + (ended_ms ? ` of ${time(ended_ms)}` : ""),
       about: [message, ...notes].join("; "),
       actions: stateBadge(state),
     },
@@ -229,6 +233,7 @@ function failOver(name) {
           { title: "Partition", number: true, cell: ({ partition }) => partition },
           { title: "Offset", number: true, cell: ({ offset }) => mono(offset) },
           { title: "Source's end", number: true, cell: ({ source_end }) => count(source_end) },
+          { title: "Taken back", number: true, cell: ({ rewound }) => count(rewound) },
           { title: "Open transactions", number: true, cell: ({ aborted_count }) => aborted_count },
         ],
       });
@@ -236,7 +241,9 @@ function failOver(name) {
     },
     submit: async () => {
       const { partitions } = await api("POST /mirrors/{link}/failover", { link: name });
-      return `${plural(partitions.length, "partition")} failed over.`;
+      const file = partitions.find((one) => one.file)?.file;
+      const saved = file ? ` The node has saved what was taken back, as in ${file}.` : "";
+      return `${plural(partitions.length, "partition")} failed over.${saved}`;
     },
   });
 }

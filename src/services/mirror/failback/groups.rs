@@ -6,11 +6,10 @@ use streambus_client::blocking::{Client, ListedGroup, Offsets, ShareTopics};
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::Offset;
 use streambus_proto::recovery::{has_only_offsets, is_query_state, is_share_group};
 use streambus_proto::tenant::split;
 
-use super::{Tail, WAIT_PAUSE};
+use super::WAIT_PAUSE;
 use crate::error::{MirrorError, Result};
 use crate::settings::tenant_of;
 
@@ -18,18 +17,13 @@ use crate::settings::tenant_of;
 pub(crate) fn beyond(
     local: &mut Client,
     tenant: Option<&str>,
-    tails: &[Tail],
+    cuts: &Offsets,
 ) -> Result<Vec<(ListedGroup, Offsets)>> {
-    let cuts = tails
-        .iter()
-        .filter(|tail| tail.cut < tail.end && tenant_of(&tail.topic) == tenant)
-        .map(|tail| {
-            let partition = TopicPartition::new(
-                split(&tail.topic).map_or(&*tail.topic, |(_, own)| own),
-                tail.partition,
-            );
-            (partition, Offset(tail.cut))
-        });
+    let cuts = cuts.iter().filter(|(it, _)| tenant_of(&it.topic) == tenant);
+    let cuts = cuts.map(|(partition, cut)| {
+        let own = split(&partition.topic).map_or(&*partition.topic, |(_, own)| own);
+        (TopicPartition::new(own, partition.index), *cut)
+    });
     let (cuts, mut found): (Offsets, _) = (cuts.collect(), Vec::new());
     if cuts.is_empty() {
         return Ok(found);
@@ -107,7 +101,7 @@ pub(crate) fn move_back(
             }
         };
         return Err(MirrorError::Conflict(format!(
-            "group {group:?} has read beyond the cut, and cannot move back ({why}); the topics stay read-only and uncut until you run this again"
+            "group {group:?} has read beyond the cut, and cannot move back ({why})"
         )));
     }
 }

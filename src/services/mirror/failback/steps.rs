@@ -5,16 +5,19 @@ use std::path::Path;
 use std::time::Duration;
 
 use streambus_client::blocking::Client;
+use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::Offset;
 use streambus_proto::inserted::Inserted;
 use streambus_settings::units::count;
 
-use super::{RecordLine, Return, Tail, groups, left_out, naming_returns, returns};
+use super::{Return, Tail, groups, left_out, naming_returns, returns};
 use crate::error::{MirrorError, Result};
 use crate::operations::{LinkSpec, put};
 use crate::options::{LinkOptions, edit, find, latest};
 use crate::requests::{across_tenants, full_name, now_ms, within_tenant};
 use crate::settings::{Selection, holds_schemas, tenant_of, uses_schemas};
+use crate::tail_file::RecordLine;
 
 /// Longer than an election, on either side.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -232,6 +235,14 @@ impl Failback<'_> {
                 ));
             }
         }
+        let shortened = tails.iter().filter(|tail| tail.cut < tail.end);
+        let ends = shortened.map(|it| {
+            (
+                TopicPartition::new(&*it.topic, it.partition),
+                Offset(it.cut),
+            )
+        });
+        let ends = ends.collect();
         for tenant in topics
             .keys()
             .map(|name| tenant_of(name))
@@ -241,14 +252,18 @@ impl Failback<'_> {
                 Some(id) => &mut within_tenant(client, id)?,
                 None => &mut *client,
             };
-            for (group, cuts) in groups::beyond(client, tenant, tails)? {
+            for (group, cuts) in groups::beyond(client, tenant, &ends)? {
                 (self.note)(&format!(
                     "group {:?} has read beyond the cut in {}; it moves back once it has no members here",
                     full_name(tenant, &group.id),
                     count(cuts.len() as u64, "partition")
                 ));
                 if !self.dry_run {
-                    groups::move_back(client, (&group, &cuts), self.timeout)?;
+                    groups::move_back(client, (&group, &cuts), self.timeout).map_err(|why| {
+                        MirrorError::Conflict(format!(
+                            "{why}; the topics stay read-only and uncut until you run this again"
+                        ))
+                    })?;
                 }
             }
         }

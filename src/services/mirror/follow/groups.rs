@@ -17,8 +17,10 @@ use streambus_proto::tenant::Quota;
 
 use super::quotas::above_quotas;
 use super::{Follower, Survey};
+use crate::cut::GroupCut;
 use crate::error::{MirrorError, Result};
 use crate::requests::{full_name, now_ms};
+use crate::rewind::is_failing_over;
 use crate::status;
 
 /// The time for groups in one round. The next round goes on with the next group.
@@ -27,8 +29,11 @@ const ROUND_TIME: Duration = Duration::from_secs(1);
 /// A group at the source, and its tenant.
 pub(super) type SourceGroup = (Option<String>, ListedGroup);
 
+/// A group, what it lacks here, and whether that comes from a cut.
+pub(super) type GroupVisit = (SourceGroup, Result<GroupUpdate>, bool);
+
 /// What a group lacks here.
-enum GroupUpdate {
+pub(super) enum GroupUpdate {
     Offsets(GroupPositions),
     Progress(ShareTopics),
 }
@@ -123,35 +128,65 @@ impl Follower {
         Ok(vec!["groups that the link's user may not describe are missing unnoticed; with describe on the source's cluster, notes name them".to_owned()])
     }
 
-    /// Returns notes.
-    pub(super) fn follow_groups(&mut self, survey: &Survey) -> Result<Vec<String>> {
+    /// Reads what the next groups lack here.
+    pub(super) fn visit_groups(&mut self, survey: &Survey) -> Result<Vec<GroupVisit>> {
         if self.groups.unvisited.is_empty() {
             self.groups.unvisited = self.source_groups()?.partial().0.into();
             let names: BTreeSet<_> = self.groups.unvisited.iter().map(name_of).inserted();
             self.groups.notes.retain(|name, _| names.contains(name));
             self.groups.unread.retain(|name, _| names.contains(name));
         }
-        let (began, mut visited, mut has_new_risk) = (Instant::now(), Vec::new(), false);
+        let (began, mut visited) = (Instant::now(), Vec::new());
         while began.elapsed() < ROUND_TIME
             && let Some(group) = self.groups.unvisited.pop_front()
         {
-            let commits = self
-                .lacking_commits(&group, &survey.local_ends, false)
-                .map(|found| found.unwrap_or(GroupUpdate::Offsets(GroupPositions::new())));
-            if commits.as_ref().is_ok_and(|commits| !commits.is_empty()) {
-                has_new_risk |= self
-                    .status
-                    .groups_ahead
-                    .insert(name_of(&group), now_ms())
-                    .is_none();
+            let is_of_cut = self.is_transactional(group.0.as_deref(), &group.1.id);
+            let commits = self.lacking_now(&group, survey, is_of_cut);
+            visited.push((group, commits, is_of_cut));
+        }
+        Ok(visited)
+    }
+
+    /// A group that transactions commit for gets its offsets in the whole cut. Newer ones would
+    /// skip the input of each transaction that a failover takes back.
+    fn lacking_now(
+        &mut self,
+        group: &SourceGroup,
+        survey: &Survey,
+        is_of_cut: bool,
+    ) -> Result<GroupUpdate> {
+        let (tenant, id) = (group.0.as_deref(), &*group.1.id);
+        let found = if is_of_cut {
+            let known = self.status.cut.as_ref().and_then(|it| it.group(tenant, id));
+            let positions = known.map(GroupCut::positions).unwrap_or_default();
+            self.lacking_positions(group, positions, &survey.local_ends)?
+        } else {
+            self.lacking_commits(group, &survey.local_ends, false)?
+        };
+        Ok(found.unwrap_or(GroupUpdate::Offsets(GroupPositions::new())))
+    }
+
+    /// Returns notes.
+    pub(super) fn commit_groups(
+        &mut self,
+        survey: &Survey,
+        mut visited: Vec<GroupVisit>,
+    ) -> Result<Vec<String>> {
+        let mut has_new_risk = false;
+        for (group, commits, is_of_cut) in &mut visited {
+            if !*is_of_cut && self.is_transactional(group.0.as_deref(), &group.1.id) {
+                *commits = self.lacking_now(group, survey, true);
             }
-            visited.push((group, commits));
+            if commits.as_ref().is_ok_and(|commits| !commits.is_empty()) {
+                let known = self.status.groups_ahead.insert(name_of(group), now_ms());
+                has_new_risk |= known.is_none();
+            }
         }
         // The status comes first, so that a failover at any moment names these groups.
         if has_new_risk {
             status::write(self.local.client()?, &self.link.name, &self.status)?;
         }
-        for (group, commits) in visited {
+        for (group, commits, _) in visited {
             let (name, outcome) = (
                 name_of(&group),
                 commits.and_then(|commits| self.commit(&group, commits)),
@@ -226,10 +261,11 @@ impl Follower {
     /// beyond the end here: after a failover, other records get the later offsets.
     fn lacking_commits(
         &mut self,
-        (tenant, group): &SourceGroup,
+        source_group: &SourceGroup,
         ends: &Offsets,
         is_stable: bool,
     ) -> Result<Option<GroupUpdate>> {
+        let (tenant, group) = source_group;
         if is_share_group(&group.kind) {
             return Ok(self
                 .lacking_progress(tenant.as_deref(), &group.id, ends)?
@@ -239,6 +275,15 @@ impl Follower {
             .visit(tenant.as_deref())?
             .0
             .group_positions(&group.id, is_stable)?;
+        self.lacking_positions(source_group, positions, ends)
+    }
+
+    fn lacking_positions(
+        &mut self,
+        (tenant, group): &SourceGroup,
+        positions: GroupPositions,
+        ends: &Offsets,
+    ) -> Result<Option<GroupUpdate>> {
         self.note_unread(tenant.as_deref(), &group.id, &positions);
         let local = self.visit(tenant.as_deref())?.1;
         let clamped = positions.into_iter().filter_map(|(partition, mut one)| {
@@ -296,7 +341,10 @@ impl Follower {
             let name = full_name(tenant, topic);
             let place = topics.binary_search_by(|topic| topic.name.cmp(&name));
             !place.is_ok_and(|at| {
-                !topics[at].state.is_mirror() || topics[at].state == MirrorState::Switching
+                let topic = &topics[at];
+                !topic.state.is_mirror()
+                    || topic.state == MirrorState::Switching
+                    || is_failing_over(topic)
             })
         };
         match &mut update {

@@ -21,6 +21,7 @@ use crate::pattern::Pattern;
 use crate::requests::ends_now;
 use crate::settings::{holds_schemas, uses_schemas};
 use crate::status::{JobState, JobStatus};
+use crate::torn::some_of;
 
 /// For this long a source that cannot be made read-only must take no record.
 const QUIET: Duration = Duration::from_secs(3);
@@ -183,19 +184,35 @@ impl Follower {
         for topic in topics.iter().chain(&begun) {
             local.settle_mirror(&topic.name)?;
         }
-        let result = if partitions
-            .iter()
-            .any(|it| self.fronts.removed.contains_key(it))
-        {
-            "the mirror has reached the end of the source, and lacks some of its oldest records"
-        } else {
-            "the mirror has every record of the source"
-        };
-        (status.state, status.message) = (JobState::Done, result.to_owned());
+        let verdict = self.verdict(job, survey, &partitions)?;
+        (status.state, status.message) = (JobState::Done, verdict);
         if !promotion.is_frozen && !topics.is_empty() {
             self.look_for_late_records(survey, &partitions, status)?;
         }
         Ok(())
+    }
+
+    /// What the mirror has after a promotion of these partitions, and what it lacks.
+    fn verdict(&self, job: &Job, survey: &Survey, partitions: &[TopicPartition]) -> Result<String> {
+        let removed = &self.fronts.removed;
+        let verdict = if partitions.iter().any(|it| removed.contains_key(it)) {
+            "the promoted topics have reached their ends at the source, and lack some of their oldest records"
+        } else {
+            "the promoted topics have every record of the source"
+        };
+        let (chosen, known) = (Pattern::or_all(job.topics.as_deref())?, self.link.topics());
+        let known = known.iter().chain(&survey.topics);
+        let known: BTreeSet<&str> = known.map(|it| &*it.name).inserted();
+        let selected = survey.view.topics.iter().filter(|it| {
+            !it.is_internal && self.link.selection.has_topic(&it.name) && chosen.matches(&it.name)
+        });
+        let names = selected.map(|it| &*it.name);
+        let absent: Vec<_> = names.filter(|name| !known.contains(name)).collect();
+        if absent.is_empty() {
+            return Ok(verdict.to_owned());
+        }
+        let absent = some_of(absent.iter());
+        Ok(format!("the link has no copy of {absent}; {verdict}"))
     }
 
     /// Succeeds once these topics can switch. Returns notes.

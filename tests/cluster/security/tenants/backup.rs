@@ -111,3 +111,55 @@ fn only_an_operator_visits_a_tenant() {
         assert_eq!(acls_within(user, id), None, "{user} in {id}");
     }
 }
+
+#[test]
+fn a_cut_needs_only_read_and_shows_only_the_groups_of_its_user() {
+    let site = Site::with_certificates(PROGRAM);
+    let broker = site.start(0, SECURED);
+    let mut operator = site.admin(&broker, &["reader"]);
+    let mut boss = tenant(&site, &broker, "a");
+    for (client, transfers) in [(&mut operator, 1), (&mut boss, 2)] {
+        crate::bank::open(client);
+        for teller in ["ann", "bob"] {
+            crate::bank::transfer(client, teller, 0..transfers, |_| true);
+        }
+    }
+    let groups = |client: &mut Client, topics: &[&str]| -> Vec<String> {
+        let all = client.take_cut(topics).unwrap().groups.into_iter();
+        let shown = all.map(|((tenant, id), positions)| {
+            let (partition, position) = positions.first_key_value().unwrap();
+            format!("{tenant:?} {id} {partition}:{}", position.commit.offset)
+        });
+        shown.collect()
+    };
+    let topics = ["credits", "orders"];
+    assert_eq!(
+        groups(&mut boss, &topics),
+        ["None ann orders-0:2", "None bob orders-0:2"]
+    );
+
+    let mut reader = site.client(&broker, "reader");
+    let denied = reader.take_cut(&topics).unwrap_err().code();
+    assert_eq!(
+        denied,
+        Some(streambus_proto::error_code::ErrorCode::TopicAuthorizationFailed)
+    );
+    let rights = [
+        "read topic credits",
+        "read topic orders",
+        "describe group bob",
+    ];
+    let rights = rights.map(|right| acl(&format!("allow reader {right}")));
+    operator.create_acls(&rights).unwrap();
+    assert_eq!(groups(&mut reader, &topics), ["None bob orders-0:1"]);
+
+    let id = streambus_proto::tenant::ALL_TENANTS_CLIENT.to_owned();
+    let mut all = operator.sibling(|config| config.client_id = id).unwrap();
+    assert_eq!(
+        groups(&mut all, &["a/credits", "a/orders"]),
+        [
+            r#"Some("a") ann a/orders-0:2"#,
+            r#"Some("a") bob a/orders-0:2"#
+        ]
+    );
+}

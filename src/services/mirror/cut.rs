@@ -1,0 +1,235 @@
+//! A cut of a link's source, which no transaction crosses. It is **whole** once the mirror has all
+//! that its transactions wrote. A failover goes back to the last whole cut.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
+
+use serde::{Deserialize, Serialize};
+use streambus_client::blocking::{
+    Client, CommittedOffset, ConfigOwner, CutTopic, GroupPosition, GroupPositions, Offsets,
+    RangeCursor,
+};
+use streambus_client::consumer::Isolation;
+use streambus_client::mirror::MirroredTopic;
+use streambus_client::partition::TopicPartition;
+use streambus_proto::ids::{LeaderEpoch, Offset};
+use streambus_proto::inserted::Inserted;
+use streambus_proto::tenant::split;
+
+use crate::error::Result;
+
+/// See the module. The link's status has it, from cluster version 6 on.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct LinkCut {
+    /// The cut has each transaction that was committed at this time.
+    pub(crate) taken_ms: i64,
+    /// A failover leaves all other topics as they are.
+    pub(crate) topics: BTreeMap<String, TopicCut>,
+    /// The groups that transactions commit offsets for, by their tenants and ids.
+    pub(crate) groups: Vec<GroupCut>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct TopicCut {
+    /// The id of the topic here. A topic that is copied anew has another.
+    pub(crate) id: String,
+    /// By partition. A younger partition ends at 0.
+    pub(crate) ends: Vec<i64>,
+    /// The partitions with transactions. Only they must be copied for the cut to be whole.
+    pub(crate) transactional: BTreeMap<i32, TransactionalEnd>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub(crate) struct TransactionalEnd {
+    /// Each transaction before this offset has ended within the cut.
+    pub(crate) stable: i64,
+    /// The mirror had the records before this offset when the cut was taken.
+    pub(crate) copied: i64,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct GroupCut {
+    pub(crate) tenant: Option<String>,
+    pub(crate) id: String,
+    /// Topic, partition, offset, leader epoch and metadata. Topics have their tenant in front.
+    offsets: Vec<(String, i32, i64, Option<i32>, String)>,
+}
+
+impl TopicCut {
+    /// `copied` has the mirror's ends from before the cut.
+    pub(crate) fn new(topic: &MirroredTopic, found: &CutTopic, copied: &Offsets) -> TopicCut {
+        let mut cut = TopicCut::empty(topic);
+        for (index, end) in (0..).zip(&found.ends) {
+            cut.ends.push(end.high_watermark.0);
+            if end.has_transactions {
+                let own = copied.get(&TopicPartition::new(&*topic.name, index));
+                let (stable, copied) = (end.last_stable_offset.0, own.map_or(0, |it| it.0));
+                cut.transactional
+                    .insert(index, TransactionalEnd { stable, copied });
+            }
+        }
+        cut
+    }
+
+    /// The topic before its first record.
+    pub(crate) fn empty(topic: &MirroredTopic) -> TopicCut {
+        TopicCut {
+            id: topic.id.to_string(),
+            ..TopicCut::default()
+        }
+    }
+
+    pub(crate) fn end(&self, index: i32) -> Offset {
+        let end = usize::try_from(index).ok().and_then(|at| self.ends.get(at));
+        Offset(end.copied().unwrap_or(0))
+    }
+
+    /// A return to this cut changes no record before this offset.
+    pub(crate) fn floor(&self, index: i32) -> Offset {
+        let known = self.transactional.get(&index);
+        known.map_or(self.end(index), |it| Offset(it.stable))
+    }
+
+    /// Whether logs with these ends have all that the cut's transactions wrote.
+    pub(crate) fn is_reached(&self, name: &str, ends: &Offsets) -> bool {
+        self.transactional.keys().all(|index| {
+            let own = ends.get(&TopicPartition::new(name, *index));
+            own >= Some(&self.end(*index))
+        })
+    }
+}
+
+impl GroupCut {
+    pub(crate) fn new(tenant: Option<String>, id: String, positions: GroupPositions) -> GroupCut {
+        let offsets = positions.into_iter().map(|(partition, one)| {
+            let (topic, epoch) = (partition.topic.to_string(), one.leader_epoch.map(|it| it.0));
+            let CommittedOffset { offset, metadata } = one.commit;
+            (topic, partition.index, offset.0, epoch, metadata)
+        });
+        GroupCut {
+            tenant,
+            id,
+            offsets: offsets.collect(),
+        }
+    }
+
+    /// Its positions, with the names that the group's tenant knows.
+    pub(crate) fn positions(&self) -> GroupPositions {
+        let all = self.offsets.iter();
+        let positions = all.map(|(topic, index, offset, epoch, metadata)| {
+            let own = self.tenant.as_ref().and(split(topic));
+            let position = GroupPosition {
+                commit: CommittedOffset {
+                    offset: Offset(*offset),
+                    metadata: metadata.clone(),
+                },
+                leader_epoch: epoch.map(LeaderEpoch),
+            };
+            let topic = own.map_or(&**topic, |(_, name)| name);
+            (TopicPartition::new(topic, *index), position)
+        });
+        positions.inserted()
+    }
+}
+
+impl LinkCut {
+    pub(crate) fn of(&self, topic: &MirroredTopic) -> Option<&TopicCut> {
+        let known = self.topics.get(&topic.name);
+        known.filter(|known| known.id == topic.id.to_string())
+    }
+
+    pub(crate) fn group(&self, tenant: Option<&str>, id: &str) -> Option<&GroupCut> {
+        let place = self
+            .groups
+            .binary_search_by(|one| (one.tenant.as_deref(), &*one.id).cmp(&(tenant, id)));
+        self.groups.get(place.ok()?)
+    }
+}
+
+/// Whether the source had compacted records of a cut before the mirror got them.
+///
+/// The records that replaced them may lie beyond the cut, so a return to the cut would lose their
+/// keys. A gap that the mirror had before the cut was taken does no harm.
+#[derive(Default)]
+pub(crate) struct GapSearch {
+    /// Of each partition, the end of what was read without a gap. Cuts must come in their order.
+    searched: Offsets,
+    compacted: BTreeSet<String>,
+}
+
+impl GapSearch {
+    /// Learns which of these topics are compacted now, and forgets all others.
+    pub(crate) fn prepare(&mut self, local: &mut Client, topics: &[&str]) -> Result<()> {
+        self.compacted.clear();
+        if !topics.is_empty() {
+            let configs = local.gather_configs(ConfigOwner::Topic, topics, None)?;
+            let all = configs.whole()?.into_iter();
+            let compacted = all.filter(|(_, it)| it.delete_retention_ms().is_some());
+            self.compacted.extend(compacted.map(|(name, _)| name));
+        }
+        let compacted = &self.compacted;
+        self.searched.retain(|it, _| compacted.contains(&*it.topic));
+        Ok(())
+    }
+
+    /// For a topic that has reached the cut. `None` if the time is over first.
+    pub(crate) fn finds_gap(
+        &mut self,
+        local: &mut Client,
+        (name, cut): (&str, &TopicCut),
+        deadline: Instant,
+    ) -> Result<Option<bool>> {
+        if !self.compacted.contains(name) {
+            return Ok(Some(false));
+        }
+        for (index, known) in &cut.transactional {
+            let partition = TopicPartition::new(name, *index);
+            let searched = self.searched.entry(partition.clone()).or_default();
+            let mut from = Offset(known.copied).max(*searched);
+            if from < cut.end(*index) {
+                from = from.max(
+                    local
+                        .log_range(&partition, Isolation::ReadUncommitted)?
+                        .start,
+                );
+            }
+            let range = from..cut.end(*index).max(from);
+            let mut cursor = RangeCursor::new(partition, range, Isolation::ReadUncommitted);
+            while let Some(fetched) = local.read_next(&mut cursor)? {
+                if fetched.has_gaps() {
+                    return Ok(Some(true));
+                }
+                *searched = cursor.left().start;
+                if Instant::now() >= deadline && !cursor.left().is_empty() {
+                    return Ok(None);
+                }
+            }
+        }
+        Ok(Some(false))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cut_keeps_its_bytes_and_awaits_only_partitions_with_transactions() {
+        let golden = concat!(
+            r#"{"taken_ms":1,"topics":{"shop/t":{"id":"i","ends":[9,7],"#,
+            r#""transactional":{"1":{"stable":5,"copied":2}}}},"#,
+            r#""groups":[{"tenant":"shop","id":"g","offsets":[["shop/t",0,3,null,"m"]]}]}"#
+        );
+        let cut: LinkCut = serde_json::from_str(golden).unwrap();
+        assert_eq!(serde_json::to_string(&cut).unwrap(), golden);
+        let topic = &cut.topics["shop/t"];
+        assert_eq!([0, 1, 2].map(|index| topic.floor(index).0), [9, 5, 0]);
+        for (end, is_reached) in [(6, false), (7, true)] {
+            let ends = [(TopicPartition::new("shop/t", 1), Offset(end))].into();
+            assert_eq!(topic.is_reached("shop/t", &ends), is_reached);
+        }
+        let positions = cut.group(Some("shop"), "g").unwrap().positions();
+        assert_eq!(positions[&TopicPartition::new("t", 0)].commit.offset.0, 3);
+        assert!(cut.group(None, "g").is_none());
+    }
+}

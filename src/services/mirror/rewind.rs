@@ -1,0 +1,248 @@
+//! Takes the transactions of a mirror back to its last whole cut, before a failover switches it.
+//!
+//! A partition ends before its first commit after the cut. The switch aborts what is open there.
+//! A partition without such a commit keeps all its records.
+//!
+//! The topics stop first, so that they take no more batches. Then the records that go are saved,
+//! and only then does the cluster learn of the rewind. So each step can be repeated after a crash.
+
+mod tail;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use streambus_client::blocking::{Client, GroupPositions, Offsets};
+use streambus_client::mirror::{MirrorChange, MirrorState, MirroredTopic};
+use streambus_client::partition::TopicPartition;
+use streambus_proto::ids::Offset;
+use streambus_proto::inserted::Inserted;
+use streambus_proto::messages::DescribeMirrorsRequest;
+
+use crate::cut::{GapSearch, GroupCut, LinkCut};
+use crate::error::{MirrorError, Result};
+use crate::failback::groups;
+use crate::requests::{ends_now, full_name, within_tenant};
+use crate::settings::tenant_of;
+use crate::status::LinkStatus;
+use crate::tail_file::{RecordLine, TailFile};
+pub(crate) use tail::RewoundTail;
+
+/// Why a topic is stopped while a failover saves its tail.
+const FAILING_OVER: &str = "a failover has begun; run it again, or resume the link";
+/// The search for gaps in the newest cut. After this time, the cut before it is used.
+const SEARCH_TIME: Duration = Duration::from_secs(10);
+
+pub(crate) fn is_failing_over(topic: &MirroredTopic) -> bool {
+    topic.state == MirrorState::Stopped && topic.reason == FAILING_OVER
+}
+
+/// Whether a topic has stopped because it cannot follow its source.
+pub(crate) fn has_stopped(topic: &MirroredTopic) -> bool {
+    topic.state == MirrorState::Stopped && !is_failing_over(topic)
+}
+
+/// Makes a topic take no more batches.
+pub(crate) fn stop(client: &mut Client, topic: &MirroredTopic) -> Result<()> {
+    let change = MirrorChange::Stop(FAILING_OVER.to_owned());
+    Ok(client.alter_mirror(&topic.name, &change, false)?)
+}
+
+/// Waits until the leaders of a topic know that it has stopped.
+fn await_stop(client: &mut Client, topic: &str) -> Result<()> {
+    let request = DescribeMirrorsRequest {
+        topics: Some(Vec::new().into()),
+        catches_up: true,
+        ..DescribeMirrorsRequest::default()
+    };
+    Ok(client.retrying(|client| {
+        let view = client.metadata(Some(&[topic]))?;
+        let partitions = view.topics.iter().flat_map(|it| it.partitions.values());
+        // A later leader learns of the stop before its election.
+        let leaders: BTreeSet<_> = partitions.filter_map(|it| it.leader).inserted();
+        leaders.into_iter().try_for_each(|leader| {
+            let code = client.call(Some(leader), &request)?.read()?.error_code;
+            streambus_client::error::ClientError::check(topic, code, None)
+        })
+    })?)
+}
+
+/// The cut to which these topics go back: the newest, if they have it whole by now. Topics that
+/// have switched count with their forks, so that a second run finds the same cut.
+pub(crate) fn chosen_cut<'s>(
+    client: &mut Client,
+    status: &'s LinkStatus,
+    topics: &[&MirroredTopic],
+) -> Option<&'s LinkCut> {
+    let next = status.next_cut.as_ref();
+    let next = next.filter(|cut| has_whole(client, cut, topics).unwrap_or(false));
+    next.or(status.cut.as_ref())
+}
+
+fn has_whole(client: &mut Client, cut: &LinkCut, topics: &[&MirroredTopic]) -> Result<bool> {
+    let own = topics.iter().filter(|topic| !has_stopped(topic));
+    let own = own.filter_map(|topic| Some((*topic, cut.of(topic)?)));
+    let own: Vec<_> = own.filter(|(_, it)| !it.transactional.is_empty()).collect();
+    let (names, mut gaps): (Vec<_>, _) = (
+        own.iter().map(|(topic, _)| &*topic.name).collect(),
+        GapSearch::default(),
+    );
+    gaps.prepare(client, &names)?;
+    let deadline = Instant::now() + SEARCH_TIME;
+    for (topic, known) in own {
+        let partition = |index| TopicPartition::new(&*topic.name, index);
+        let partitions: Vec<_> = (0..topic.partition_count).map(partition).collect();
+        let (mut ends, _) = ends_now(client, &partitions).partial();
+        let forks = topic.forks.iter();
+        ends.extend(forks.map(|fork| (partition(fork.partition), fork.offset)));
+        if !known.is_reached(&topic.name, &ends)
+            || gaps.finds_gap(client, (&topic.name, known), deadline)? != Some(false)
+        {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// What a failover takes back.
+pub(crate) struct Rewind<'a> {
+    cut: &'a LinkCut,
+    newest: &'a LinkCut,
+    /// The partitions that lose records.
+    pub(crate) tails: BTreeMap<TopicPartition, RewoundTail>,
+    /// Where the partitions of the topics in the cut end afterwards.
+    ends: Offsets,
+}
+
+impl<'a> Rewind<'a> {
+    pub(crate) fn new(cut: &'a LinkCut, status: &'a LinkStatus) -> Rewind<'a> {
+        Rewind {
+            cut,
+            newest: status.next_cut.as_ref().unwrap_or(cut),
+            tails: BTreeMap::new(),
+            ends: Offsets::new(),
+        }
+    }
+
+    /// Finds what a topic loses. One that has stopped by itself loses nothing: its source may no
+    /// longer have those records.
+    pub(crate) fn add(&mut self, client: &mut Client, topic: &MirroredTopic) -> Result<()> {
+        let Some(cut) = self.cut.of(topic).filter(|_| !has_stopped(topic)) else {
+            return Ok(());
+        };
+        if is_failing_over(topic) {
+            await_stop(client, &topic.name)?;
+        }
+        for index in 0..topic.partition_count {
+            let partition = TopicPartition::new(&*topic.name, index);
+            // A partition that has never had a transaction need not be read.
+            let newest = self.newest.of(topic);
+            let plain = newest.filter(|it| !it.transactional.contains_key(&index));
+            let plain = plain.filter(|_| !cut.transactional.contains_key(&index));
+            let cut = plain.unwrap_or(cut);
+            let position = client.mirror_position(&partition)?;
+            let from = cut.floor(index).max(position.log_start);
+            let read = (&partition, from..position.log_end);
+            let tail = RewoundTail::find(client, read, cut.end(index))?;
+            let end = tail
+                .as_ref()
+                .map_or(position.log_end, |it| it.removed.start);
+            self.ends.insert(partition.clone(), end);
+            self.tails.extend(tail.map(|tail| (partition, tail)));
+        }
+        Ok(())
+    }
+
+    /// Saves what a topic loses, and has its switch remove that. Returns the file.
+    pub(crate) fn plan(
+        &self,
+        client: &mut Client,
+        topic: &MirroredTopic,
+        (folder, line): (&Path, RecordLine),
+    ) -> Result<Option<PathBuf>> {
+        let partitions = (0..topic.partition_count).map(|it| TopicPartition::new(&*topic.name, it));
+        let tails: Vec<_> = partitions.map(|it| (self.tails.get(&it), it)).collect();
+        let ranges = tails.iter().map(|(tail, _)| tail.map(|it| &it.removed));
+        let ranges: Vec<_> = ranges.collect();
+        let mut file = TailFile::new(folder, &topic.name, (topic.id, &ranges));
+        let path = file.path();
+        let unwritten = |error: std::io::Error| {
+            MirrorError::Conflict(format!(
+                "{} can't be written: {error}; topic {} has not switched, and has lost nothing",
+                path.display(),
+                topic.name
+            ))
+        };
+        let mut has_lines = false;
+        for (tail, partition) in &tails {
+            let Some(tail) = tail else { continue };
+            tail.lines(client, partition, line, |line| {
+                has_lines = true;
+                file.write(line).map_err(unwritten)
+            })?;
+        }
+        file.publish().map_err(unwritten)?;
+        // Also without a tail, because an earlier run may have planned one.
+        let offsets: Vec<_> = ranges.iter().map(|it| it.map(|it| it.start)).collect();
+        client.plan_rewind(topic.id, &offsets)?;
+        Ok(has_lines.then_some(path))
+    }
+
+    /// Gives each transactional group its offsets in the cut, and moves other groups back to the
+    /// new ends. Returns the groups that fit now, and notes about those that cannot be moved.
+    pub(crate) fn move_groups(&self, client: &mut Client) -> (BTreeSet<String>, Vec<String>) {
+        let (mut fitting, mut notes) = (BTreeSet::new(), Vec::new());
+        for group in &self.cut.groups {
+            let name = full_name(group.tenant.as_deref(), &group.id);
+            let commit = |client: &mut Client| self.commit(client, group);
+            match as_tenant(client, group.tenant.as_deref(), commit) {
+                Ok(()) => drop(fitting.insert(name)),
+                Err(error) => notes.push(format!("group {name:?} keeps its offsets: {error}")),
+            }
+        }
+        let ends = self.tails.iter();
+        let ends: Offsets = ends
+            .map(|(it, tail)| (it.clone(), tail.removed.start))
+            .inserted();
+        let tenants: BTreeSet<_> = ends.keys().map(|it| tenant_of(&it.topic)).inserted();
+        for tenant in tenants {
+            let moved = as_tenant(client, tenant, |client| {
+                for (group, ends) in groups::beyond(client, tenant, &ends)? {
+                    let moved = groups::move_back(client, (&group, &ends), Duration::ZERO);
+                    notes.extend(moved.err().map(|why| why.to_string()));
+                }
+                Ok(())
+            });
+            let unmoved =
+                |why| format!("groups may have read beyond the cut, and stay there: {why}");
+            notes.extend(moved.err().map(unmoved));
+        }
+        (fitting, notes)
+    }
+
+    fn commit(&self, client: &mut Client, group: &GroupCut) -> Result<()> {
+        let clamped = group.positions().into_iter().filter_map(|(it, mut one)| {
+            let topic = full_name(group.tenant.as_deref(), &it.topic);
+            let end: Offset = *self.ends.get(&TopicPartition::new(topic, it.index))?;
+            one.commit.offset = one.commit.offset.min(end);
+            Some((it, one))
+        });
+        let mut positions: GroupPositions = clamped.inserted();
+        if !positions.is_empty() {
+            client.fit_epochs(&mut positions)?;
+            client.set_group_positions(&group.id, &positions)?;
+        }
+        Ok(())
+    }
+}
+
+fn as_tenant(
+    client: &mut Client,
+    tenant: Option<&str>,
+    work: impl FnOnce(&mut Client) -> Result<()>,
+) -> Result<()> {
+    match tenant {
+        Some(id) => work(&mut within_tenant(client, id)?),
+        None => work(client),
+    }
+}
