@@ -4,13 +4,14 @@ One that needs a cluster has NODES."""
 import functools
 
 from lib import group_failures, handover, java_groups, kafka_go, librdkafka_more, librdkafka_nodes, rust_rdkafka, tools
+from lib import streams_oracle
 from launcher import Node
 from lib.cluster import Cluster
 from lib.outcome import Outcome
 
 PARTS = {"java-groups": java_groups, "kafka-go": kafka_go, "librdkafka-more": librdkafka_more,
          "librdkafka-nodes": librdkafka_nodes, "rust-rdkafka": rust_rdkafka, "group-failures": group_failures,
-         "streams-handover": handover}
+         "streams-handover": handover, streams_oracle.NAME: streams_oracle}
 
 
 def run(only, logs, binary=None, bootstrap=None):

@@ -14,7 +14,7 @@ use super::layout::{StatusCode, TASKS_MAX};
 use super::member::StreamsMember;
 use super::task::{StreamsTask, TaskRole};
 use super::topology::{AppTopology, check_size};
-use super::{StreamsGroup, record, settings};
+use super::{StreamsGroup, record, roles, settings};
 use crate::groups::consumer::current::PartitionId;
 use crate::groups::consumer::roster::Roster;
 use crate::groups::consumer::{
@@ -244,7 +244,11 @@ impl StreamsGroup {
             return Ok(self.depart(&id, request, turn));
         }
         let owned = self.owned(request)?;
-        let said = (request.member_epoch, &(|| owned.clone()) as _);
+        let granted = owned.as_ref().map(|owned| match self.members.get(named.0) {
+            Some(member) => roles::as_granted(owned, &member.current),
+            None => owned.clone(),
+        });
+        let said = (request.member_epoch, &(|| granted.clone()) as _);
         let sender = self.roster().sender(named, said, || named.0.into())?;
         let topology = self.admit(&sender, request, turn)?;
         accepted(turn);
@@ -253,7 +257,7 @@ impl StreamsGroup {
         }
         let (id, is_dirty) = self.enter(sender, (caller, request), turn);
         self.go_on(turn);
-        let next = self.next_step(&id, owned.as_deref());
+        let next = self.next_step(&id, granted.as_deref());
         let is_dirty = is_dirty || next.is_some();
         let has_news = next.is_some();
         if let Some(next) = next {
@@ -375,6 +379,7 @@ impl StreamsGroup {
         if request.member_epoch == LEAVE_FOR_A_WHILE {
             self.set_current(id, self.members[id].current.parked(), turn);
             record::put_member(id, &self.members[id], turn);
+            self.end_a_complete_shutdown();
         } else {
             self.remove(id, turn);
             self.go_on(turn);

@@ -59,9 +59,9 @@ impl TaskLayout {
             return Err((StatusCode::MissingSources, detail));
         }
         let source = |name: &str| existing(name).unwrap_or_default();
-        let mut counts = topology.repartition_counts(source);
+        let mut counts = topology.repartition_counts(source, existing);
         counts.extend(sources.iter().map(|name| (Rc::clone(name), source(name))));
-        copartition(topology, &mut counts)?;
+        copartition(topology, &mut counts, existing)?;
         let (mut task_counts, mut managed) = (Vec::new(), BTreeMap::new());
         for part in &topology.parts {
             let widest = part
@@ -118,33 +118,57 @@ impl TaskLayout {
 }
 
 /// Gives the topics of each copartition group equally many partitions, where their number is free.
+/// The errors have Kafka's words, because applications look for them.
 fn copartition(
     topology: &AppTopology,
     counts: &mut BTreeMap<Rc<str>, i32>,
+    existing: impl Fn(&str) -> Option<i32>,
 ) -> Result<(), (StatusCode, String)> {
     let repartitions = topology.parts.iter().flat_map(|part| &part.repartitions);
-    let free: BTreeSet<_> = repartitions
-        .filter(|it| it.partitions <= 0)
-        .map(|it| &it.name)
+    let is_fixed: BTreeMap<_, _> = repartitions
+        .map(|it| (&it.name, it.partitions > 0))
         .collect();
     for group in topology.parts.iter().flat_map(|part| &part.copartitions) {
-        let fixed = || group.iter().filter(|name| !free.contains(name));
-        let given: BTreeSet<i32> = fixed().map(|name| counts[name]).collect();
-        if given.len() > 1 {
-            let all: Vec<_> = fixed()
-                .map(|name| format!("{name}={}", counts[name]))
-                .collect();
-            let detail = format!(
-                "Following topics do not have the same number of partitions: [{{{}}}]",
-                listed(&all)
-            );
-            return Err((StatusCode::WrongPartitions, detail));
-        }
-        let widest = || group.iter().map(|name| counts[name]).max();
-        let count = given.first().copied().or_else(widest).unwrap_or_default();
-        counts.extend(group.iter().map(|name| (name.clone(), count)));
+        let sources = group.iter().filter(|name| !is_fixed.contains_key(name));
+        let mut fixed = group
+            .iter()
+            .filter(|name| is_fixed.get(name) == Some(&true));
+        let count = if let Some(count) = common_count(sources, counts)? {
+            if let Some(name) = fixed.find(|name| counts[*name] != count) {
+                let detail = format!(
+                    "Number of partitions [{}] of repartition topic [{name}] doesn't match number of partitions [{count}] of the source topic.",
+                    counts[name]
+                );
+                return Err((StatusCode::WrongPartitions, detail));
+            }
+            Some(count)
+        } else {
+            common_count(fixed, counts)?
+                .or_else(|| group.iter().filter_map(|name| existing(name)).max())
+                .or_else(|| group.iter().map(|name| counts[name]).max())
+        };
+        counts.extend(group.iter().filter_map(|name| Some((name.clone(), count?))));
     }
     Ok(())
+}
+
+/// The number of partitions that all of these topics must have. `None` without topics.
+fn common_count<'a>(
+    names: impl Iterator<Item = &'a Rc<str>> + Clone,
+    counts: &BTreeMap<Rc<str>, i32>,
+) -> Result<Option<i32>, (StatusCode, String)> {
+    let given: BTreeSet<i32> = names.clone().map(|name| counts[name]).collect();
+    if given.len() > 1 {
+        let all: Vec<_> = names
+            .map(|name| format!("{name}={}", counts[name]))
+            .collect();
+        let detail = format!(
+            "Following topics do not have the same number of partitions: [{{{}}}]",
+            listed(&all)
+        );
+        return Err((StatusCode::WrongPartitions, detail));
+    }
+    Ok(given.first().copied())
 }
 
 fn listed(names: &[impl AsRef<str>]) -> String {

@@ -5,7 +5,8 @@
 //! internal topics the driver must create. [`sticky`] assigns the tasks.
 //!
 //! A task is active on one member, and no process has it twice. Both hold for what members have,
-//! not only for their targets: see [`StreamsGroup::is_blocked`].
+//! not only for their targets: see [`StreamsGroup::is_blocked`]. A task changes its role on a
+//! member in one step: see [`roles`].
 
 mod answers;
 mod heartbeat;
@@ -14,6 +15,7 @@ mod member;
 mod offsets;
 mod record;
 mod requests;
+mod roles;
 mod sticky;
 mod task;
 mod topology;
@@ -27,6 +29,7 @@ use streambus_proto::messages::list_groups_response::ListedGroup;
 
 use super::assign::Work;
 use super::classic::millis;
+use super::consumer::LEAVE_FOR_A_WHILE;
 use super::consumer::current::{Current, Goal, PartitionId, State};
 use super::consumer::taken::TakenPartitions;
 use super::{MemberId, StreamsSettings, Turn};
@@ -66,7 +69,7 @@ pub(crate) struct StreamsGroup {
     resting: (Duration, bool),
     /// Changes with the tasks at any endpoint.
     endpoints_epoch: i32,
-    /// The member that has asked all to shut down. It counts until the group is empty.
+    /// The member that has asked all to shut down. It counts until no member runs.
     shut_down_by: Option<MemberId>,
 }
 
@@ -239,15 +242,19 @@ impl StreamsGroup {
                 taken.insert(wanted);
             }
         }
-        let next = member.current.next(&Goal {
+        let mut next = member.current.next(&Goal {
             epoch: self.target_epoch,
-            partitions: &member.target,
+            partitions: &roles::with_awaiting_standbys(&member.target, &member.current),
             subscribes: &|_| true,
             owned,
             taken: &taken,
             resubscribed: false,
         });
-        (next != member.current).then_some(next)
+        if next == member.current {
+            return None;
+        }
+        roles::exchange_roles(&mut next, &member.target);
+        Some(next)
     }
 
     /// Sets a member's tasks. The caller writes the member.
@@ -309,7 +316,16 @@ impl StreamsGroup {
         record::delete_member(id, turn);
         self.has_changed = true;
         if self.members.is_empty() {
-            (self.empty_since_ms, self.shut_down_by, self.job) = (turn.context.now_ms, None, None);
+            (self.empty_since_ms, self.job) = (turn.context.now_ms, None);
+        }
+        self.end_a_complete_shutdown();
+    }
+
+    /// Static members stay in the group when they stop. Their next start must not be shut down.
+    fn end_a_complete_shutdown(&mut self) {
+        let has_stopped = |it: &StreamsMember| it.current.epoch == LEAVE_FOR_A_WHILE;
+        if self.shut_down_by.is_some() && self.members.values().all(has_stopped) {
+            self.shut_down_by = None;
         }
     }
 

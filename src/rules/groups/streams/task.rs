@@ -45,6 +45,14 @@ impl StreamsTask {
     }
 }
 
+/// The same task in the other role.
+pub(super) fn in_other_role(held: PartitionId) -> PartitionId {
+    match StreamsTask::of(held) {
+        (task, TaskRole::Active) => task.held_as(TaskRole::Standby),
+        (task, TaskRole::Standby) => task.held_as(TaskRole::Active),
+    }
+}
+
 /// Who has each task, also while giving it up.
 #[derive(Debug, Clone, Default)]
 pub(super) struct TaskHolders(BTreeMap<StreamsTask, Vec<(MemberId, TaskRole)>>);

@@ -144,7 +144,7 @@ impl AppTopology {
             readers,
             bytes,
         };
-        let counts = read.repartition_counts(|_| 1);
+        let counts = read.repartition_counts(|_| 1, |_| None);
         let mut repartitions = read.parts.iter().flat_map(|part| &part.repartitions);
         if let Some(topic) = repartitions.find(|it| !counts.contains_key(&it.name)) {
             return Err(invalid(format!(
@@ -166,17 +166,23 @@ impl AppTopology {
     }
 
     /// The partitions of each repartition topic, given those of the source topics. Unless its
-    /// number is fixed, a topic gets as many as the widest input of its writers.
+    /// number is fixed, a topic keeps what it has, or gets those of its writers' widest input.
+    ///
+    /// Kafka's own number depends on the order of a hash table, and so on the application's id.
     pub(super) fn repartition_counts(
         &self,
         source: impl Fn(&str) -> i32,
+        existing: impl Fn(&str) -> Option<i32>,
     ) -> BTreeMap<Rc<str>, i32> {
         let (mut counts, mut open) = (BTreeMap::new(), BTreeSet::new());
         for (place, part) in (0..).zip(&self.parts) {
             open.extend(part.sources.iter().map(|name| (source(name), place)));
-            for topic in part.repartitions.iter().filter(|it| it.partitions > 0) {
-                counts.insert(topic.name.clone(), topic.partitions);
-                open.insert((topic.partitions, place));
+            for topic in &part.repartitions {
+                let fixed = Some(topic.partitions).filter(|count| *count > 0);
+                if let Some(count) = fixed.or_else(|| existing(&topic.name)) {
+                    counts.insert(topic.name.clone(), count);
+                    open.insert((count, place));
+                }
             }
         }
         // The widest come first, so the first visit of a subtopology is final.

@@ -225,7 +225,16 @@ fn a_topology_gives_its_topics_or_says_what_is_wrong() {
             "a c =",
             "2 Following topics do not have the same number of partitions: [{a=4, c=6}]",
         ),
-        ("c >r, a <r:3 =", "[{a=4, r=3}]"),
+        (
+            "c >r, a <r:3 =",
+            "2 Number of partitions [3] of repartition topic [r] doesn't match number of partitions [4] of the source topic.",
+        ),
+        ("a >r >s, <r:2 <s:3 =", "[{r=2, s=3}]"),
+        // The topic `b` exists with 4 partitions.
+        ("c >b, <b +b2", "b2=4"),
+        ("c >b >r, <b <r =", "r=4"),
+        ("a >b, c <b =", "expected 6, found 4"),
+        ("c >b, <b:6", "expected 6, found 4"),
         (
             "a +c",
             "2 Existing topic c has different number of partitions: expected 4, found 6",
@@ -332,6 +341,45 @@ fn a_task_goes_where_its_state_is_and_no_other_moves() {
         threads[1].has[0],
         [2, 5].map(|it| ("0".to_owned(), it)).into()
     );
+}
+
+#[test]
+fn a_task_changes_its_role_without_being_closed() {
+    let mut stage = stage(1);
+    let mut threads = ["a1", "b1"].map(|id| AppThread::new(id, "a +a"));
+    let all_tasks = |it: &AppThread| it.granted.iter().map(BTreeSet::len).sum::<usize>();
+    settle(&mut stage, &mut threads[..1]);
+    for _ in 0..10 {
+        for thread in &mut threads {
+            thread.beat(&mut stage);
+        }
+        assert_eq!(all_tasks(&threads[0]), 4, "a demotion");
+    }
+    assert!(threads.iter().all(|it| it.granted[1].len() == 2));
+    threads[0].leave(&mut stage, -1);
+    // The answer with the promotion is lost.
+    send(&mut stage, &threads[1].request());
+    threads[1].beat(&mut stage);
+    assert_eq!(threads[1].granted.each_ref().map(BTreeSet::len), [4, 0]);
+}
+
+#[test]
+fn a_shutdown_ends_when_its_static_members_have_stopped() {
+    let mut stage = stage(0);
+    let of_instance = |id: &str| AppThread {
+        instance: Some(id[..1].to_owned()),
+        ..AppThread::new(id, "a")
+    };
+    let mut threads = ["a1", "b1"].map(of_instance);
+    settle(&mut stage, &mut threads);
+    let mut request = threads[0].request();
+    request.shutdown_application = true;
+    send(&mut stage, &request);
+    for thread in &mut threads {
+        assert!(shown(&thread.beat(&mut stage)).starts_with("4 Streams group member a1"));
+        thread.leave(&mut stage, -2);
+    }
+    assert_eq!(shown(&of_instance("a2").beat(&mut stage)), "");
 }
 
 #[test]
@@ -498,6 +546,8 @@ fn come_and_go(seed: u64) {
                 .map(|task| (&*thread.process, task));
             for key in active.chain(all) {
                 let other = holders.insert(key, &thread.id);
+                // A thread has a task in both roles while it changes the role.
+                let other = other.filter(|it| **it != thread.id);
                 assert_eq!(other, None, "{} has {key:?} too, in seed {seed}", thread.id);
             }
         }
