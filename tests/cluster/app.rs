@@ -380,6 +380,30 @@ fn a_refused_record_has_the_words_of_the_broker() {
 }
 
 #[test]
+fn a_producer_goes_on_after_it_has_aborted_a_refused_record() {
+    on_a_node("abort", async |cluster, topic| {
+        let config = ProducerConfig {
+            record_bytes_max: 4 << 20,
+            ..ProducerConfig::default()
+        };
+        let producer = cluster.exactly_once_producer(topic, PATIENCE, config);
+        let mut producer = producer.await.unwrap();
+        let (record, large) = (OutgoingRecord::to(topic).partition(0), vec![1; 2 << 20]);
+        producer.begin().await.unwrap();
+        let aborted = producer.send(record.value("1")).await.unwrap();
+        aborted.await.unwrap();
+        producer.send(record.value(&large)).await.unwrap();
+        producer.commit().await.unwrap_err();
+        producer.abort().await.unwrap();
+        producer.begin().await.unwrap();
+        producer.send(record.value("2")).await.unwrap();
+        producer.commit().await.unwrap();
+        let options = ConsumerOptions::of_topics(&[topic]);
+        assert_eq!(read(&mut cluster.consumer(options).unwrap(), 1).await, [2]);
+    });
+}
+
+#[test]
 fn dropped_futures_lose_nothing_and_commit_nothing_untaken() {
     on_a_node("dropped", async |cluster, topic| {
         let config = ProducerConfig {

@@ -124,6 +124,8 @@ enum TransactionStage {
 /// What to ask a coordinator next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum TransactionStep {
+    /// Aborts whatever the epoch may have begun, before the producer asks for the next one.
+    Retire,
     Init,
     AddPartitions,
     AddGroup,
@@ -206,6 +208,9 @@ pub struct Transactions {
     /// Whether the producer must ask for a new epoch. With V1 the broker cannot tell a late request
     /// of one transaction from a request of the next. With V2 each end brings a new epoch.
     needs_epoch: bool,
+    /// Whether the coordinator has no open transaction of the epoch that is to be replaced. Kafka
+    /// fences a producer that asks for a new epoch while it has one.
+    is_retired: bool,
     stage: TransactionStage,
     participants: Participants,
     /// Whether the transaction may be committed although no answer says so.
@@ -223,6 +228,7 @@ impl Transactions {
             version,
             identity: None,
             needs_epoch: true,
+            is_retired: true,
             stage: TransactionStage::Aborting,
             participants: Participants::default(),
             is_in_doubt: false,
@@ -422,10 +428,13 @@ impl Transactions {
     fn step(&self) -> Option<TransactionStep> {
         let participants = &self.participants;
         match self.stage {
-            TransactionStage::Beginning => Some(TransactionStep::Init),
-            // This aborts the transaction too.
-            TransactionStage::Aborting if self.needs_epoch => Some(TransactionStep::Init),
-            TransactionStage::Aborting => Some(TransactionStep::End),
+            TransactionStage::Aborting if !self.needs_epoch => Some(TransactionStep::End),
+            TransactionStage::Beginning | TransactionStage::Aborting if self.is_retired => {
+                Some(TransactionStep::Init)
+            }
+            TransactionStage::Beginning | TransactionStage::Aborting => {
+                Some(TransactionStep::Retire)
+            }
             TransactionStage::Open | TransactionStage::Committing => {
                 let end =
                     (self.stage == TransactionStage::Committing).then_some(TransactionStep::End);
@@ -483,12 +492,14 @@ impl Transactions {
                     ..Default::default()
                 })
             }
-            TransactionStep::End => TransactionRequest::End(EndTxnRequest {
-                transactional_id: id.into(),
-                producer_id,
-                producer_epoch,
-                committed: self.stage == TransactionStage::Committing,
-            }),
+            TransactionStep::End | TransactionStep::Retire => {
+                TransactionRequest::End(EndTxnRequest {
+                    transactional_id: id.into(),
+                    producer_id,
+                    producer_epoch,
+                    committed: self.stage == TransactionStage::Committing,
+                })
+            }
         })
     }
 
@@ -501,14 +512,23 @@ impl Transactions {
         let Some(step) = self.step() else {
             return Ok(());
         };
-        if answer.code != ErrorCode::None {
+        let had_nothing_to_abort = step == TransactionStep::Retire
+            && matches!(
+                answer.code,
+                ErrorCode::InvalidTxnState
+                    | ErrorCode::InvalidProducerIdMapping
+                    | ErrorCode::UnknownProducerId
+                    | ErrorCode::TransactionAbortable
+            );
+        if answer.code != ErrorCode::None && !had_nothing_to_abort {
             return Err(self.refused(step, answer.code));
         }
         self.identity = answer.identity.or(self.identity);
         let participants = &mut self.participants;
         match step {
+            TransactionStep::Retire => self.is_retired = true,
             TransactionStep::Init => {
-                self.needs_epoch = false;
+                (self.needs_epoch, self.is_retired) = (false, false);
                 let begins = self.stage == TransactionStage::Beginning;
                 self.close();
                 if begins {
@@ -554,7 +574,7 @@ impl Transactions {
                 self.fail(code);
                 return TransactionError::Abortable(code);
             }
-            (_, TransactionStep::Init | TransactionStep::End) => TransactionError::Fatal(code),
+            (_, TransactionStep::Retire | TransactionStep::Init | TransactionStep::End) => TransactionError::Fatal(code),
         };
         self.stage = TransactionStage::Over(error);
         error

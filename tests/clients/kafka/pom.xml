@@ -8,12 +8,13 @@
   <packaging>pom</packaging>
   <properties>
     <kafka.version>4.4.0</kafka.version>
+    <scala.version>2.13</scala.version>
     <log4j.version>2.26.1</log4j.version>
   </properties>
   <dependencies>
     <dependency>
       <groupId>org.apache.kafka</groupId>
-      <artifactId>kafka_2.13</artifactId>
+      <artifactId>kafka_${scala.version}</artifactId>
       <version>${kafka.version}</version>
     </dependency>
     <dependency>
@@ -32,6 +33,28 @@
       <version>${log4j.version}</version>
     </dependency>
   </dependencies>
+  <profiles>
+    <!-- It has no build for Scala 2.13, and its own ZooKeeper cannot connect on Java 14 or later. -->
+    <profile>
+      <id>oldest</id>
+      <activation>
+        <property>
+          <name>kafka.version</name>
+          <value>2.1.1</value>
+        </property>
+      </activation>
+      <properties>
+        <scala.version>2.12</scala.version>
+      </properties>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.zookeeper</groupId>
+          <artifactId>zookeeper</artifactId>
+          <version>3.5.9</version>
+        </dependency>
+      </dependencies>
+    </profile>
+  </profiles>
   <build>
     <plugins>
       <plugin>

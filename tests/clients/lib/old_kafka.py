@@ -25,7 +25,11 @@ zookeeper.connection.timeout.ms=120000
 log.dirs=data
 offsets.topic.replication.factor=1
 offsets.topic.num.partitions=1
-authorizer.class.name=kafka.security.authorizer.AclAuthorizer
+transaction.state.log.replication.factor=1
+transaction.state.log.min.isr=1
+transaction.state.log.num.partitions=1
+group.initial.rebalance.delay.ms=0
+authorizer.class.name=kafka.security.{authorizer}
 super.users=User:ANONYMOUS
 """
 
@@ -50,11 +54,12 @@ class Commands:
 def started(version: str, home: str, logs: pathlib.Path) -> Iterator[str]:
     """Runs ZooKeeper and one broker, and yields the broker's address."""
     classpath, port = kafka.classpath(version), free_ports(2)
+    authorizer = "auth.SimpleAclAuthorizer" if version.startswith("2.1.") else "authorizer.AclAuthorizer"
     with contextlib.ExitStack() as stack:
         log = stack.enter_context((logs / f"kafka-{version}.log").open("wb"))
         for main, settings in (("org.apache.zookeeper.server.ZooKeeperServerMain", ZOOKEEPER), ("kafka.Kafka", BROKER)):
             file = pathlib.Path(home, f"{main}.properties")
-            file.write_text(settings.format(broker=port, keeper=port + 1))
+            file.write_text(settings.format(broker=port, keeper=port + 1, authorizer=authorizer))
             java = ["java", kafka.HEAP, *kafka.QUICK, "-Dzookeeper.jmx.log4j.disable=true", "-cp", classpath]
             process = stack.enter_context(subprocess.Popen([*java, main, file], cwd=home, stdout=log, stderr=log))
             stack.callback(process.kill)

@@ -27,6 +27,8 @@ use crate::router::{CoordinatorOf, Router};
 
 /// The last version of `OffsetFetch` that asks for one group.
 pub(crate) const FETCH_ONE_LAST: i16 = 7;
+/// The first version of `LeaveGroup` that has a list of members.
+const LEAVE_AS_LIST_FIRST: i16 = 3;
 /// How much longer than the rebalance timeout an answer to a request to join may take.
 const JOIN_EXTRA_MS: u64 = 5_000;
 /// A member that cannot say farewell is removed when its session ends.
@@ -341,7 +343,20 @@ impl GroupSession {
             {
                 match farewell {
                     Farewell::Consumer(request) => line.send(request, i16::MAX, turn),
-                    Farewell::Classic(request) => line.send(request, i16::MAX, turn),
+                    Farewell::Classic(request)
+                        if line.serves(ApiKey::LeaveGroup, LEAVE_AS_LIST_FIRST) =>
+                    {
+                        line.send(request, i16::MAX, turn);
+                    }
+                    Farewell::Classic(request) => {
+                        let member = request.members.iter().next().unwrap_or_default();
+                        let alone = LeaveGroupRequest {
+                            group_id: request.group_id.clone(),
+                            member_id: member.member_id,
+                            ..Default::default()
+                        };
+                        line.send(&alone, i16::MAX, turn);
+                    }
                 }
             }
             return Ok(false);

@@ -141,6 +141,13 @@ impl Line {
         self.link().version_up_to(key, last)
     }
 
+    /// Whether the broker of a line that is ready serves an API in version `first`, or later.
+    pub(super) fn serves(&mut self, key: ApiKey, first: i16) -> bool {
+        self.versions()
+            .choose(key as i16, (first, i16::MAX))
+            .is_ok()
+    }
+
     /// Queues a request on a line that is ready, in no later version than `last`.
     pub(super) fn send<R: Request>(&mut self, request: &R, last: i16, turn: &mut Turn) {
         let version = self.version(R::KEY, last);

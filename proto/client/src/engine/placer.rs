@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use streambus_proto::api::ApiKey;
 use streambus_proto::ids::{LeaderEpoch, Offset, TopicId};
 use streambus_proto::messages::OffsetFetchRequest;
 use streambus_proto::messages::offset_fetch_request::OffsetFetchRequestTopic;
@@ -19,6 +20,9 @@ use crate::error::ClientError;
 use crate::partition::TopicPartition;
 use crate::request::Reply;
 use crate::router::Router;
+
+/// The first version of `OffsetFetch` that can wait for open transactions.
+const FETCH_STABLE_FIRST: i16 = 7;
 
 /// A partition, the id of its topic, and what the group has committed.
 pub(crate) type Placement = (TopicPartition, TopicId, Option<Bookmark>);
@@ -80,7 +84,7 @@ impl Placer {
             group_id: group.into(),
             topics: Some(topics.collect()),
             // Whoever had them before may have a transaction open that moves the offsets.
-            require_stable: true,
+            require_stable: line.serves(ApiKey::OffsetFetch, FETCH_STABLE_FIRST),
             ..Default::default()
         };
         line.send(&request, FETCH_ONE_LAST, turn);

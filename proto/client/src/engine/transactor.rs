@@ -22,6 +22,10 @@ use crate::versions::TransactionVersion;
 
 /// The first version of `TxnOffsetCommit` that names topics by their ids.
 const COMMIT_BY_ID_FIRST: i16 = 6;
+/// The first version of `TxnOffsetCommit` that names the member, so that a zombie is refused.
+const COMMIT_AS_MEMBER_FIRST: i16 = 3;
+/// The first version of `InitProducerId` that names the epoch to replace.
+const INIT_WITH_EPOCH_FIRST: i16 = 3;
 
 /// Reads the answer to a request that was sent.
 type AnswerReader = fn(Answer) -> Result<CoordinatorAnswer, ClientError>;
@@ -187,27 +191,51 @@ impl Transactor {
             turn.again();
             return Ok(());
         }
-        let version = self.core.version();
-        self.asked = Some(match &request {
-            TransactionRequest::Init(request) => send(line, request, version, turn),
-            TransactionRequest::AddPartitions(request) => send(line, request, version, turn),
-            TransactionRequest::AddGroup(request) => send(line, request, version, turn),
-            TransactionRequest::End(request) => send(line, request, version, turn),
-            TransactionRequest::CommitOffsets(request) => {
-                let by_id = (COMMIT_BY_ID_FIRST, COMMIT_BY_ID_FIRST);
-                match line
-                    .versions()
-                    .choose(ApiKey::TxnOffsetCommit as i16, by_id)
-                {
-                    Ok(by_id) if version == TransactionVersion::V2 && self.core.commits_by_id() => {
-                        line.send_with(request, Ok(by_id), (Vec::new(), Some(0)), turn);
-                        reader(request)
-                    }
-                    _ => send(line, request, version, turn),
-                }
-            }
-        });
+        // Without the member's name, the coordinator could not refuse a zombie.
+        if matches!(&request, TransactionRequest::CommitOffsets(it) if it.generation_id >= 0)
+            && !line.serves(ApiKey::TxnOffsetCommit, COMMIT_AS_MEMBER_FIRST)
+        {
+            drop(request);
+            return Ok(self.core.answered(CoordinatorAnswer {
+                code: ErrorCode::UnsupportedVersion,
+                identity: None,
+            })?);
+        }
+        self.asked = Some(ask(line, &request, &self.core, turn));
         Ok(())
+    }
+}
+
+/// Sends a request in the form that the broker knows.
+fn ask(
+    line: &mut Line,
+    request: &TransactionRequest<'_>,
+    core: &Transactions,
+    turn: &mut Turn,
+) -> AnswerReader {
+    let version = core.version();
+    match request {
+        TransactionRequest::Init(request) => {
+            let mut request = request.clone();
+            // The abort just before this request has shown that nobody has fenced the producer.
+            if !line.serves(ApiKey::InitProducerId, INIT_WITH_EPOCH_FIRST) {
+                (request.producer_id, request.producer_epoch) = (-1, -1);
+            }
+            send(line, &request, version, turn)
+        }
+        TransactionRequest::AddPartitions(request) => send(line, request, version, turn),
+        TransactionRequest::AddGroup(request) => send(line, request, version, turn),
+        TransactionRequest::End(request) => send(line, request, version, turn),
+        TransactionRequest::CommitOffsets(request) => {
+            if version == TransactionVersion::V2
+                && core.commits_by_id()
+                && line.serves(ApiKey::TxnOffsetCommit, COMMIT_BY_ID_FIRST)
+            {
+                line.send_with(request, Ok(COMMIT_BY_ID_FIRST), (Vec::new(), Some(0)), turn);
+                return reader(request);
+            }
+            send(line, request, version, turn)
+        }
     }
 }
 

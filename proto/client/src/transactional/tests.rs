@@ -146,7 +146,7 @@ fn transactions_of_the_second_version_have_an_epoch_each() {
 #[test]
 fn a_late_request_cannot_reach_the_next_transaction() {
     // Proves that with V1 a producer asks for a new epoch after a request got no answer, or a batch
-    // failed. An abort is the same request then.
+    // failed. It first aborts what the old epoch may have begun.
     follow(
         V1,
         &[
@@ -157,17 +157,21 @@ fn a_late_request_cannot_reach_the_next_transaction() {
             (Done, ""),
             (Commit, "commit 3"),
             (Done, ""),
-            (Begin, "init 3"),
+            (Begin, "abort 3"),
+            (Refused(ErrorCode::InvalidTxnState), "init 3"),
             (Epoch(4), ""),
             (Write(0), "partitions [0]"),
             (Done, ""),
             (BatchFailed, ""),
-            (Abort, "init 4"),
+            (Abort, "abort 4"),
+            (Done, "init 4"),
+            (Lost, "init 4"),
             (Epoch(5), ""),
             (Begin, ""),
             (Write(0), "partitions [0]"),
             (Lost, "partitions [0]"),
-            (Abort, "init 5"),
+            (Abort, "abort 5"),
+            (Done, "init 5"),
             (Epoch(6), ""),
         ],
     );
