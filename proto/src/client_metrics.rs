@@ -9,7 +9,7 @@ use crate::in_process::{Answering, Caller};
 /// default tenant.
 pub type PushingTenant = Option<(String, u64)>;
 
-/// One accepted `PushTelemetry`.
+/// One `PushTelemetry` of a subscribed client.
 #[derive(Debug, Clone)]
 pub struct MetricsPush {
     /// The tenant of the connection.
@@ -28,6 +28,8 @@ pub struct MetricsPush {
     pub is_last: bool,
     /// OTLP's `MetricsData`, which nobody has checked.
     pub payload: Vec<u8>,
+    /// The size of a push that was too large. Its payload is empty.
+    pub refused_bytes: Option<usize>,
 }
 
 /// Which clients a `DescribeClients` asks for.
@@ -47,9 +49,6 @@ pub struct ClientSearch {
 pub trait ClientMetricsSink: Send + Sync {
     /// Queues a push, or drops and counts it.
     fn take(&self, push: MetricsPush);
-
-    /// Counts a push that was refused for its size.
-    fn count_too_large(&self);
 
     /// Begins to answer with JSON.
     fn describe(&self, search: ClientSearch) -> Answering;

@@ -168,6 +168,7 @@ fn subscriptions_choose_clients_and_metrics() {
 
 #[test]
 fn bad_pushes_get_kafkas_errors() {
+    const TOO_LARGE: &str = "its push has 1001 bytes, more than clients.push_bytes_max; raise that, or subscribe to fewer metrics";
     type Spoil = fn(&mut PushTelemetryRequest<'static>);
     let site = Site::new(PROGRAM);
     let broker = site.start(0, &format!("{ON} clients.push_bytes_max=1000"));
@@ -208,10 +209,13 @@ fn bad_pushes_get_kafkas_errors() {
     assert_eq!(hasty.push(1.0), ErrorCode::InvalidRequest as i16);
 
     let all = Http::to("http", &broker).get("/clients");
-    assert_eq!(column(&all, "is_closed"), json!([true, false, false]));
+    assert_eq!(
+        column(&all, "is_closed"),
+        json!([true, false, false, false])
+    );
     assert_eq!(
         column(&all, "problem"),
-        json!([null, "its push is not valid OTLP", null])
+        json!([null, TOO_LARGE, "its push is not valid OTLP", null])
     );
     let too_large = r#"streambus_client_pushes_total{outcome="too_large"}"#;
     assert!(scrape(broker.admin).contains(&format!("{too_large} 1")));

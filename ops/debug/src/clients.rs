@@ -56,10 +56,6 @@ impl ClientMetricsSink for PushQueue {
         }
     }
 
-    fn count_too_large(&self) {
-        self.state.metrics.too_large.increment(1);
-    }
-
     fn describe(&self, search: ClientSearch) -> Answering {
         let (reply, answer) = oneshot::channel();
         // A full queue drops the sender, which is the answer "none".
@@ -112,11 +108,13 @@ fn keep(letters: &Receiver<Letter>, state: &QueueState, stop: &StopSignal) {
             match letter {
                 Letter::Push(push) => {
                     state.bytes.fetch_sub(push.payload.len(), Relaxed);
-                    if store.put(*push, now) {
-                        state.metrics.kept.increment(1);
-                    } else {
-                        state.metrics.dropped.increment(1);
-                    }
+                    let is_too_large = push.refused_bytes.is_some();
+                    let outcome = match (store.put(*push, now), is_too_large) {
+                        (_, true) => &state.metrics.too_large,
+                        (true, false) => &state.metrics.kept,
+                        (false, false) => &state.metrics.dropped,
+                    };
+                    outcome.increment(1);
                 }
                 Letter::Search(search, reply) => searches.push((search, reply)),
             }

@@ -16,13 +16,16 @@ use crate::{ErrorKind, Result};
 const SUBSCRIPTION: ConfigOwner = ConfigOwner::MetricsSubscription;
 
 /// The prefixes of the metrics that tell where a client is slow.
-pub const USUAL_METRICS: [&str; 6] = [
+pub const USUAL_METRICS: [&str; 9] = [
     "org.apache.kafka.producer.record.queue.time",
     "org.apache.kafka.producer.request.latency",
     "org.apache.kafka.consumer.fetch.manager.fetch.latency",
     "org.apache.kafka.consumer.coordinator.commit.latency",
     "org.apache.kafka.consumer.time.between.poll",
     "org.apache.kafka.consumer.poll.idle.ratio",
+    "org.apache.kafka.consumer.share.fetch.manager.fetch.latency",
+    "org.apache.kafka.consumer.share.time.between.poll",
+    "org.apache.kafka.consumer.share.poll.idle.ratio",
 ];
 
 /// Asks each node for its slowest clients. `search` is a part of their `client.id`. With an

@@ -1,6 +1,6 @@
 """Client metrics (KIP-714) from stock clients. Java and librdkafka each run a quick producer, an idle consumer and a
-busy one. Java also runs a producer that lingers, which librdkafka would not report. The broker must say which are slow,
-and where."""
+busy one. Java also runs a producer that lingers, which librdkafka would not report, and a busy share consumer. The
+broker must say which are slow, and where."""
 
 import contextlib
 import subprocess
@@ -26,7 +26,8 @@ DELETE = [Call("delete", "Deleted client metrics config", TOOL, "--delete --name
           Call("gone", "!all", TOOL, "--list")]
 # A busy machine may make any request slow, so the wire is no wrong answer for the sound clients.
 EXPECTED = {f"{library}-{kind}": parts for library in ("java", "c") for kind, parts in {
-    "quick": (None, "wire"), "idle": (None,), "busy": ("loop",)}.items()} | {"java-lingers": ("queue",)}
+    "quick": (None, "wire"), "idle": (None,), "busy": ("loop",)}.items()} | {
+    "java-lingers": ("queue",), "java-busy-share": ("loop",)}
 
 
 def verdicts(user):

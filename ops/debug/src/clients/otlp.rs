@@ -94,10 +94,15 @@ impl MetricsData {
             let figure = match name.strip_prefix("org.apache.kafka.").unwrap_or_default() {
                 "producer.record.queue.time.avg" => &mut all.queue_ms,
                 "producer.request.latency.avg" => &mut all.request_ms,
-                "consumer.fetch.manager.fetch.latency.avg" => &mut all.fetch_ms,
+                "consumer.fetch.manager.fetch.latency.avg"
+                | "consumer.share.fetch.manager.fetch.latency.avg" => &mut all.fetch_ms,
                 "consumer.coordinator.commit.latency.avg" => &mut all.commit_ms,
-                "consumer.time.between.poll.avg" => &mut all.between_polls_ms,
-                "consumer.poll.idle.ratio.avg" => &mut all.idle_ratio,
+                "consumer.time.between.poll.avg" | "consumer.share.time.between.poll.avg" => {
+                    &mut all.between_polls_ms
+                }
+                "consumer.poll.idle.ratio.avg" | "consumer.share.poll.idle.ratio.avg" => {
+                    &mut all.idle_ratio
+                }
                 _ => continue,
             };
             *figure = Some(figure.map_or(value, |other| other.max(value)));

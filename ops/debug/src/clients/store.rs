@@ -158,6 +158,11 @@ impl KeptPush {
             let cut = || format!("only its first {VALUES_MAX} values are shown");
             problem = all.next().map(|_| cut());
         }
+        if let Some(bytes) = push.refused_bytes {
+            problem = Some(format!(
+                "its push has {bytes} bytes, more than clients.push_bytes_max; raise that, or subscribe to fewer metrics"
+            ));
+        }
         ClientReport {
             instance_id: push.instance_id.to_string(),
             client_id: push.client_id.clone(),
@@ -198,6 +203,7 @@ mod tests {
             interval: Duration::from_secs(30),
             is_last: false,
             payload,
+            refused_bytes: None,
         }
     }
 

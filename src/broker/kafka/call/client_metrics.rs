@@ -68,10 +68,7 @@ impl Call {
         if push.compression_type != 0 {
             return Err(ErrorCode::UnsupportedCompressionType);
         }
-        if push.metrics.len() > self.config().clients.push_bytes_max {
-            sink.count_too_large();
-            return Err(ErrorCode::TelemetryTooLarge);
-        }
+        let is_too_large = push.metrics.len() > self.config().clients.push_bytes_max;
         if is_subscribed {
             let library = self.conn.library();
             sink.take(MetricsPush {
@@ -83,8 +80,16 @@ impl Call {
                     .map_or_else(String::new, |it| format!("{} {}", it.name, it.version)),
                 interval,
                 is_last: push.terminating,
-                payload: push.metrics.to_vec(),
+                payload: if is_too_large {
+                    Vec::new()
+                } else {
+                    push.metrics.to_vec()
+                },
+                refused_bytes: is_too_large.then_some(push.metrics.len()),
             });
+        }
+        if is_too_large {
+            return Err(ErrorCode::TelemetryTooLarge);
         }
         Ok(())
     }
