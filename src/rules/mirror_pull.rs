@@ -7,11 +7,12 @@
 //! Each fetch names the leader epoch under which the logs were compared. So a new leader refuses
 //! the fetch, and the logs are compared again before anything is copied (KIP-320).
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
 
-use streambus_proto::ids::{LeaderEpoch, Offset, TopicId};
-use streambus_proto::records::{BatchHeader, Batches, RecordsError};
+use streambus_proto::ids::{LeaderEpoch, Offset, ProducerId, TopicId};
+use streambus_proto::records::{BatchHeader, BatchView, Batches, RecordsError};
 
 /// A source that denies the mirror's last epoch this often in a row has lost it. A leader that
 /// was just replaced denies it too, but only until it hears of its successor.
@@ -94,7 +95,8 @@ impl fmt::Display for PullStop {
             PullStop::Compacted(from) => write!(
                 f,
                 "tombstones and markers from offset {from} on may be missing: the source \
-                 compacted while the mirror was behind for longer than delete.retention.ms"
+                 compacted or got another leader while the mirror was behind by more than \
+                 delete.retention.ms"
             ),
             PullStop::Recreated => f.write_str("the source's topic was deleted and created again"),
             PullStop::Unreadable(at, error) => {
@@ -113,6 +115,33 @@ enum PullPhase {
     /// epoch after compaction or after an unclean election, and one on an older disk reuses epochs.
     Probe,
     Fetch,
+}
+
+/// What a new leader of the source may have removed, although the last one had sent what it ends.
+#[derive(Debug, Clone, Default)]
+struct LeaderRisk {
+    /// Whether a tombstone stays until each replica of the source has compacted past it.
+    replicas_wait: bool,
+    /// The producers with a transaction that is open in the copied batches.
+    open: BTreeSet<ProducerId>,
+    /// Whether the leader has changed in a way that matters, since the mirror last had everything.
+    is_present: bool,
+}
+
+impl LeaderRisk {
+    fn see(&mut self, batch: &BatchView<'_>) {
+        match (batch.producer_id(), batch.attributes()) {
+            (Some(id), flags) if flags.is_control() => _ = self.open.remove(&id),
+            (Some(id), flags) if flags.is_transactional() => _ = self.open.insert(id),
+            _ => {}
+        }
+        self.is_present &= self.matters();
+    }
+
+    /// Even replicas that wait remove the marker of a transaction that they have no record of.
+    fn matters(&self) -> bool {
+        !self.replicas_wait || !self.open.is_empty()
+    }
 }
 
 /// The state of one mirrored partition, on the node that leads it.
@@ -137,6 +166,7 @@ pub struct Pull {
     reached_ms: Option<i64>,
     /// Whether the source had time to drop tombstones that the mirror has not seen.
     is_late: bool,
+    leader_risk: LeaderRisk,
     /// Whether the mirror has seen the source begin at offset 0, and so may skip nothing.
     begins_at_zero: bool,
 }
@@ -158,6 +188,7 @@ impl Pull {
             whole_ms: followed_ms,
             reached_ms: None,
             is_late: false,
+            leader_risk: LeaderRisk::default(),
             begins_at_zero: false,
         }
     }
@@ -180,6 +211,12 @@ impl Pull {
     /// Sets for how long the source keeps tombstones. `None` if it does not compact.
     pub fn keep_tombstones(&mut self, retention_ms: Option<i64>) {
         self.tombstone_ms = retention_ms;
+    }
+
+    /// Says whether the source's replicas wait for each other before they remove a tombstone.
+    /// Kafka's do not.
+    pub fn trust_replicas(&mut self, replicas_wait: bool) {
+        self.leader_risk.replicas_wait = replicas_wait;
     }
 
     /// Where the log ends once everything that was fetched is appended.
@@ -217,6 +254,9 @@ impl Pull {
     pub fn located(&mut self, topic: TopicId, current: LeaderEpoch) -> Result<(), PullStop> {
         if topic != self.source_topic && ![topic, self.source_topic].contains(&TopicId::ZERO) {
             return Err(PullStop::Recreated);
+        }
+        if (0..current.0).contains(&self.current.0) && self.position.epoch.is_some() {
+            self.leader_risk.is_present |= self.leader_risk.matters();
         }
         if self.phase == PullPhase::Locate || current > self.current {
             (self.phase, self.current) = (PullPhase::Compare, current);
@@ -298,19 +338,26 @@ impl Pull {
         let (mut after, mut new) = (self.position, 0..0);
         let (mut reached_ms, mut last) = (self.reached_ms, self.last);
         for batch in Batches::new(records) {
-            let header = match batch {
-                Ok(batch) => BatchHeader::read(batch.as_bytes()),
+            let batch = match batch {
+                Ok(batch) => batch,
                 Err(RecordsError::Truncated { .. }) => break,
                 Err(error) => return Err(PullStop::Unreadable(after.end, error)),
             };
             let misplaced = RecordsError::Corrupt("its offsets are out of range");
-            let header = header.ok_or(PullStop::Unreadable(after.end, misplaced))?;
+            let header = BatchHeader::read(batch.as_bytes())
+                .ok_or(PullStop::Unreadable(after.end, misplaced))?;
             new.end += header.size_bytes;
             if new.start + header.size_bytes == new.end && self.has(&header)? {
                 new.start = new.end;
                 continue;
             }
-            self.check_next(after, &header)?;
+            // What follows a young batch is young too, and no replica has removed its tombstones.
+            let is_old = |kept_ms: i64| {
+                reached_ms.is_none_or(|at_ms| now_ms - at_ms > kept_ms.max(INTERRUPTION_MS_MIN))
+            };
+            let is_exposed = self.leader_risk.is_present && self.tombstone_ms.is_some_and(is_old);
+            self.check_next(after, &header, is_exposed)?;
+            self.leader_risk.see(&batch);
             last = Some(header);
             after = PullPosition {
                 end: header.next_offset(),
@@ -326,6 +373,7 @@ impl Pull {
         (self.fetched_ms, self.reached_ms, self.last) = (now_ms, reached_ms, last);
         if after.end >= high_watermark {
             (self.whole_ms, self.reached_ms, self.is_late) = (now_ms, Some(now_ms), false);
+            self.leader_risk.is_present = false;
         }
         Ok(new)
     }
@@ -351,8 +399,14 @@ impl Pull {
         Ok(true)
     }
 
-    /// Checks that a batch may follow a log that ends at `after`.
-    fn check_next(&self, after: PullPosition, header: &BatchHeader) -> Result<(), PullStop> {
+    /// Checks that a batch may follow a log that ends at `after`. With `is_exposed`, a new leader
+    /// may have removed tombstones and markers there.
+    fn check_next(
+        &self,
+        after: PullPosition,
+        header: &BatchHeader,
+        is_exposed: bool,
+    ) -> Result<(), PullStop> {
         // An empty log may begin with a batch that begins before the source's log start.
         let Some(epoch) = after.epoch else {
             return Ok(());
@@ -362,7 +416,7 @@ impl Pull {
         }
         let has_gap =
             header.base_offset > after.end || header.record_count <= header.last_offset_delta;
-        if has_gap && self.is_late {
+        if has_gap && (self.is_late || is_exposed) {
             return Err(PullStop::Compacted(after.end));
         }
         Ok(())

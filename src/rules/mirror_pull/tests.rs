@@ -1,3 +1,4 @@
+use streambus_proto::ids::ProducerEpoch;
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 use streambus_shards::sim::mutated;
 
@@ -182,6 +183,37 @@ fn a_gap_stops_a_mirror_that_was_away_for_longer_than_tombstones_stay() {
         let outcome = pull.fetched(&batches(&[(base, 1, 3)]), Offset(20), now_ms);
         let expected = stops.then_some(PullStop::Compacted(Offset(10)));
         assert_eq!(outcome.err(), expected, "{kept_ms:?} {now_ms} {base}");
+    }
+}
+
+#[test]
+fn a_gap_among_old_records_stops_a_mirror_whose_source_has_another_leader() {
+    // All records have the time 1,000.
+    for (replicas_wait, is_in_transaction, epoch, now_ms, stops) in [
+        (false, false, 6, 61_001, true),
+        (false, false, 6, 61_000, false),
+        (false, false, 5, 61_001, false),
+        (true, false, 6, 61_001, false),
+        (true, true, 6, 61_001, true),
+    ] {
+        let mut pull = fetching();
+        let mut builder = BatchBuilder::new(Codec::None);
+        builder.set_place(Offset(10), LeaderEpoch(3));
+        builder.set_producer(ProducerId(7), ProducerEpoch(0), 0);
+        if is_in_transaction {
+            builder.set_transactional();
+        }
+        builder.push(&NewRecord {
+            timestamp: 1_000,
+            ..NewRecord::default()
+        });
+        pull.fetched(&builder.build(), Offset(20), now_ms).unwrap();
+        pull.keep_tombstones(Some(60_000));
+        pull.trust_replicas(replicas_wait);
+        pull.located(TOPIC, LeaderEpoch(epoch)).unwrap();
+        let outcome = pull.fetched(&batches(&[(12, 1, 3)]), Offset(20), now_ms);
+        let expected = stops.then_some(PullStop::Compacted(Offset(11)));
+        assert_eq!(outcome.err(), expected, "{replicas_wait} {epoch} {now_ms}");
     }
 }
 

@@ -39,6 +39,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 /// How often the settings of compaction are read again.
 const CONFIGS_EVERY: Duration = Duration::from_secs(10);
+/// The first cluster version in which a tombstone stays until each replica has compacted past it.
+const REPLICAS_WAIT_SINCE: i16 = 6;
 const POSITIONS_AT_ONCE: usize = 2_000;
 
 type Positions = BTreeMap<(TopicId, i32), MirrorPosition>;
@@ -279,11 +281,12 @@ impl Dispatcher {
         // The broker calls a missing topic of a tenant invalid, for the slash in its name.
         let found = found.excusing(ErrorCode::InvalidTopicException);
         let found = found.excusing(ErrorCode::UnknownTopicOrPartition).whole()?;
+        let source_version = self.source.ask(|client| Ok(client.cluster_version()?))?;
         for slot in slots {
             if let Some(configs) = found.get(&*slot.partition.topic) {
-                slot.state()
-                    .pull
-                    .keep_tombstones(configs.delete_retention_ms());
+                let pull = &mut slot.state().pull;
+                pull.keep_tombstones(configs.delete_retention_ms());
+                pull.trust_replicas(source_version >= Some(REPLICAS_WAIT_SINCE));
             }
         }
         self.configs_read = Some(Instant::now());
