@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use streambus_planted as planted;
 use streambus_proto::ids::{LeaderEpoch, ProducerId};
 use streambus_proto::records::{ControlKind, EndTransactionMarker};
 
@@ -301,7 +302,11 @@ impl TransactionalId {
                 TransactionState::Empty | TransactionState::Ongoing => Refusal::Fenced.into(),
             },
             (Standing::Current, _) if state == TransactionState::Ongoing => {
-                if commits && turn.holds.delay(transaction) {
+                let mut is_held = commits && turn.holds.delay(transaction);
+                if planted::on("cut-holds-no-commit") {
+                    is_held = false;
+                }
+                if is_held {
                     return Step::Wait;
                 }
                 let new_id = match version {

@@ -1,5 +1,6 @@
 //! Mirrors: single traps in one cluster, and whole switches between two clusters under faults.
 
+mod cuts;
 mod puller;
 pub(crate) mod site;
 mod switches;

@@ -23,17 +23,17 @@ use super::puller::Puller;
 use super::site::{PAUSE, Site, batch, source};
 use super::{TOPIC, finds, passes};
 
-const PARTITIONS: i32 = 2;
+pub(super) const PARTITIONS: i32 = 2;
 
 /// The checksums of acknowledged batches, by partition and offset.
 type Acknowledged = Rc<RefCell<BTreeMap<(i32, i64), u32>>>;
 
-fn millis(world: &World, low: u64, high: u64) -> Duration {
+pub(super) fn millis(world: &World, low: u64, high: u64) -> Duration {
     Duration::from_millis(low + world.below(RandomStream::Faults, high - low))
 }
 
 /// One fault after the other. Each ends before the next begins.
-async fn trouble(world: World, sites: [Site; 2], link: HostId) {
+pub(super) async fn trouble(world: World, sites: [Site; 2], link: HostId) {
     let draw = |end| usize::try_from(world.below(RandomStream::Faults, end)).unwrap();
     let network = world.network();
     loop {
@@ -112,13 +112,18 @@ async fn transact(site: Site) {
 }
 
 /// The pullers of a topic. Each partition has two, as when a former leader's service still runs.
-struct Pullers {
+pub(super) struct Pullers {
     acknowledged: Rc<[Cell<i64>; 2]>,
     _tasks: Vec<Task<()>>,
 }
 
 impl Pullers {
-    fn start(world: &World, link: HostId, [from, to]: [&Site; 2], topic: TopicId) -> Pullers {
+    pub(super) fn start(
+        world: &World,
+        link: HostId,
+        [from, to]: [&Site; 2],
+        topic: TopicId,
+    ) -> Pullers {
         let acknowledged: Rc<[Cell<i64>; 2]> = Rc::default();
         let start = |at: usize| {
             let puller = Puller {
