@@ -135,6 +135,16 @@ pub enum BackupError {
     /// The cluster cannot hold retention back for these topics.
     #[error("retention would delete records of {} within a day, which needs cluster version 6 to prevent; nothing was restored", some_of(.0))]
     WouldExpire(Vec<String>),
+    /// A stray timestamp would end a partition long before the time to restore to.
+    #[error(
+        "{partition} would end at offset {end}, which has a later timestamp; records from over a minute before that time follow it; nothing was restored"
+    )]
+    StrayTimestamp {
+        /// The partition.
+        partition: TopicPartition,
+        /// Its first late record.
+        end: i64,
+    },
     /// Another restore has created a topic, and has not finished it.
     #[error("topic {topic} is left from another restore")]
     OtherRestore {

@@ -6,6 +6,7 @@ use crate::{BackupError, Parallelism, RestoreFailure, Warning};
 
 /// What to restore. The default is all of the newest backup.
 #[derive(Debug, Clone, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "flags")]
 pub struct RestoreRequest {
     /// The backup. `None` is the newest one that has the topics.
     pub id: Option<String>,
@@ -17,6 +18,8 @@ pub struct RestoreRequest {
     pub new_name: Option<String>,
     /// Ends each partition before its first record after this time.
     pub until_ms: Option<i64>,
+    /// Whether a stray timestamp may end a partition long before that time.
+    pub allow_disorder: bool,
     /// Settings for the restored topics.
     pub settings: Vec<(String, String)>,
     /// `None` is as in the backup, if the cluster has the nodes.

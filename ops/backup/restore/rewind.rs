@@ -41,6 +41,8 @@ struct Rewound {
     future: Option<i64>,
     /// At least this many records after the end are not late.
     left_out: u64,
+    /// Whether clocks that differ a little cannot explain those records.
+    ends_at_stray: bool,
     /// The commits after the end.
     late: LateCommits,
 }
@@ -129,6 +131,12 @@ impl Restore<'_> {
             }
             for ((index, one), saved) in (0..).zip(rewound).zip(&mut topic.partitions) {
                 if !is_state {
+                    if one.ends_at_stray && !self.request.allow_disorder {
+                        return Err(BackupError::StrayTimestamp {
+                            partition: TopicPartition::new(&*topic.name, index),
+                            end: one.partition.log_end,
+                        });
+                    }
                     one.warn(&topic.name, index, notes);
                 }
                 cut_topics.extend(one.is_cut.then(|| topic.name.clone()));
@@ -381,6 +389,12 @@ fn rewound(
             left_out = early_after(repository, &joined, end, limit.until_ms)?;
         }
     }
+    let mut ends_at_stray = false;
+    if let Some(end) = end.filter(|_| left_out > 0) {
+        let long_before_ms = limit.until_ms.saturating_sub(CLOCKS_MS);
+        ends_at_stray = early_after(repository, newest, end, long_before_ms)? > 0
+            || early_after(repository, &joined, end, long_before_ms)? > 0;
+    }
     let late = end.map(|end| late_commits(repository, [&joined, after.unwrap_or(newest)], end));
     // A gap in a single copy that is restored whole has its replacement in that copy.
     let is_whole = end.is_none() && joined.chunks == newest.chunks;
@@ -403,6 +417,7 @@ fn rewound(
         thinned: (missing > 0).then_some((from, missing)),
         future: search.future,
         left_out,
+        ends_at_stray,
         late: late.unwrap_or_default(),
     })
 }

@@ -213,3 +213,22 @@ fn a_timestamp_out_of_order_is_passed_or_named() {
     }
     assert_eq!(node.read("copy"), "0:a 1:future 2:b");
 }
+
+#[test]
+fn a_stray_timestamp_does_not_end_a_restore_unasked() {
+    const NOON: i64 = 1_700_000_000_000;
+    let site = Site::new(PROGRAM);
+    let mut node = Node::start(&site, 0);
+    node.good("topic create t -p 1 --set retention.ms=-1");
+    node.write_at(
+        "t",
+        &[(NOON, "a"), (NOON + 360_000, "stray"), (NOON + 1, "b")],
+    );
+    node.back_up();
+    let until = NOON + 300_000;
+    let restore = format!("backup restore --from b --topic t --as copy --until {until}");
+    assert!(node.refused(&restore).contains("--allow-disorder"));
+    assert!(!node.good("topic list").out.contains("copy"));
+    node.good(&format!("{restore} --allow-disorder"));
+    assert_eq!(node.read("copy"), "0:a");
+}

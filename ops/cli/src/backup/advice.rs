@@ -50,6 +50,9 @@ fn for_error(error: &BackupError) -> String {
         BackupError::Exposed(_) => {
             "; create an ACL for each, or accept that with --bring acls or --skip acls"
         }
+        BackupError::StrayTimestamp { .. } => {
+            "; a later --until brings them, and --allow-disorder accepts their loss"
+        }
         BackupError::WouldExpire(_) => {
             "; run `streambus cluster upgrade finalize`, or choose a retention, as in --set retention.ms=-1"
         }

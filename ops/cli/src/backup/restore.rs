@@ -40,6 +40,9 @@ pub(super) struct RestoreBackup {
     /// or milliseconds since 1970
     #[argh(option, from_str_fn(time))]
     until: Option<i64>,
+    /// with --until, restore also if a stray timestamp ends a partition long before that time
+    #[argh(switch)]
+    allow_disorder: bool,
     /// a setting for the restored topics as NAME=VALUE, such as retention.ms=-1; may be repeated
     #[argh(option, from_str_fn(setting))]
     set: Vec<(String, String)>,
@@ -125,6 +128,7 @@ impl RestoreBackup {
             topics: self.topic.clone(),
             new_name: self.new_name.clone(),
             until_ms: self.until,
+            allow_disorder: self.allow_disorder,
             settings: self.set.clone(),
             replication_factor: self.replication_factor,
             skip: self.skip.clone(),
