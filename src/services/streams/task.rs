@@ -25,7 +25,7 @@ use tokio::time::{Instant, sleep};
 use crate::changelog::{Checkpoint, restore};
 use crate::connector::{existing_topic, offset_of, partition_count};
 use crate::definition::{BEGIN_AGAIN, Definition, Source};
-use crate::error::{RefusalKind, Result};
+use crate::error::{QueryError, RefusalKind, Result};
 use crate::outlets::Outlets;
 use crate::reports::{TaskPhase, Totals};
 use crate::runner::QueryRun;
@@ -164,20 +164,20 @@ async fn attempt(spec: &TaskSpec, stop: &StopSignal) -> Result<()> {
         (&mut outlets, &mut producer),
         &mut engine,
     ));
-    let Some(committed) = stop.unless_set(restoring).await.transpose()? else {
+    let Some((committed, pause)) = stop.unless_set(restoring).await.transpose()? else {
         return Ok(());
     };
-    Box::pin(RunningTask::new(spec, engine, outlets, producer, committed).run(&mut reader, stop))
-        .await
+    let task = RunningTask::new(spec, engine, outlets, producer, committed, pause);
+    Box::pin(task.run(&mut reader, stop)).await
 }
 
-/// Restores the engine, and returns where it goes on.
+/// Restores the engine, and returns where it goes on, and why the query must pause first.
 async fn find_position(
     client: &mut AsyncClient,
     spec: &TaskSpec,
     (outlets, producer): (&mut Outlets, &mut AsyncTransactionalProducer<'_>),
     engine: &mut Task,
-) -> Result<Checkpoint> {
+) -> Result<(Checkpoint, Option<QueryError>)> {
     let TopicPartition { topic, index } = &spec.input;
     let (board, _turn) = (&spec.run.board, spec.run.restoring.acquire().await);
     if !may_run(client, &spec.run.query).await? {
@@ -203,6 +203,7 @@ async fn find_position(
         last_row: None,
         newest_us: None,
     });
+    let mut pause = None;
     if checkpoint.offset < first {
         let (from, to) = (checkpoint.offset, first - 1);
         let lost = format!(
@@ -216,7 +217,12 @@ async fn find_position(
             return Err(RefusalKind::Conflict.because(lost + BEGIN_AGAIN));
         }
         outlets.notices.push(notice.to_string());
+        pause = spec.plan.is_stateful().then(|| {
+            RefusalKind::Conflict.because(format!(
+                "{lost}, so its state lacks them; to keep that state and go on, use `streambus query resume`"
+            ))
+        });
         (checkpoint.offset, checkpoint.leader_epoch) = (first, None);
     }
-    Ok(checkpoint)
+    Ok((checkpoint, pause))
 }

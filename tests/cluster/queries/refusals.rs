@@ -62,6 +62,31 @@ fn a_query_that_is_older_than_its_records_pauses_before_it_leaks() {
 }
 
 #[test]
+fn a_sum_pauses_if_its_input_is_deleted_unread() {
+    let site = Site::new(PROGRAM);
+    let broker = prepared(&site, "");
+    produce(&broker, [json!({"k": "a", "v": 1})]);
+    create(
+        &broker,
+        "INSERT INTO out SELECT k, sum(v) AS n FROM t GROUP BY k",
+        &[],
+    );
+    await_rows(&broker, "out", &json!([{"k": "a", "n": 1}]));
+    words(&broker, "query pause q");
+    produce(&broker, [10, 100].map(|v| json!({"k": "a", "v": v})));
+    words(&broker, "topic trim t --before 2 --yes");
+    words(&broker, "query resume q");
+    await_why(&broker, "so its state lacks them");
+    assert!(!words(&broker, "topic consume out").contains("101"));
+    words(&broker, "query resume q");
+    await_rows(
+        &broker,
+        "out",
+        &json!([{"k": "a", "n": 1}, {"k": "a", "n": 101}]),
+    );
+}
+
+#[test]
 fn a_new_sink_keeps_as_long_as_its_source_and_takes_no_row_twice() {
     let site = Site::new(PROGRAM);
     let broker = prepared(&site, "");

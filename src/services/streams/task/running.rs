@@ -77,7 +77,7 @@ pub(super) struct RunningTask<'a> {
     fetched: FetchEnd,
     first_records: FirstRecords,
     epochs: InputEpochs,
-    /// Why the query must pause, once the task has committed a cut of its input.
+    /// Why the query must pause, once the task has committed a cut or a gap of its input.
     pause: Option<QueryError>,
     /// What the next transaction writes. It is not begun before, so that it is open only briefly.
     output: Output,
@@ -100,6 +100,7 @@ impl<'a> RunningTask<'a> {
         outlets: Outlets,
         producer: AsyncTransactionalProducer<'a>,
         committed: Checkpoint,
+        pause: Option<QueryError>,
     ) -> Self {
         RunningTask {
             spec,
@@ -111,7 +112,7 @@ impl<'a> RunningTask<'a> {
             fetched: FetchEnd::at(committed.offset),
             first_records: FirstRecords::after(&committed),
             epochs: InputEpochs::at(committed),
-            pause: None,
+            pause,
             output: Output::default(),
             committed,
             next: committed,
@@ -142,6 +143,11 @@ impl<'a> RunningTask<'a> {
         // The first records after a quiet time are committed at once.
         let (mut commit_at, mut committed_at) = (Instant::now(), Instant::now());
         self.post(false);
+        if let Some(pause) = self.pause.take() {
+            // The commit stores the notice and the position after the gap, so a resume goes on.
+            Box::pin(self.commit(false)).await?;
+            return Err(pause);
+        }
         let mut turn = ReadingTurn::Fetch;
         loop {
             let output_bytes_max = spec.run.workshop.output_bytes_max();
