@@ -90,6 +90,16 @@ impl CreatedBackup {
         let mut omissions = self.omissions.iter();
         omissions.any(|one| matches!(one, Omission::BusyCut | Omission::Torn(_)))
     }
+
+    /// Whether it lacks a topic that was named, the schemas of its topics, or their common end.
+    pub fn falls_short(&self) -> bool {
+        self.omissions.iter().any(|one| {
+            matches!(
+                one,
+                Omission::NamedTopic(_) | Omission::Schemas(_) | Omission::BeyondCut(_)
+            )
+        })
+    }
 }
 
 /// Backs up a cluster. Only what the last backup in the repository lacks is copied.

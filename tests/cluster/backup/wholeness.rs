@@ -162,8 +162,10 @@ fn mistakes_between_two_backups_are_undone_or_named() {
         old.commit(group, "t", 1);
     }
     old.back_up();
+    let said = old.refused("backup create --to c --topics t|typo");
+    assert!(said.contains("--allow-partial"), "{said}");
     assert_eq!(
-        old.json("backup create --to b --topics t|typo|x(a|b|c)|y.*")["omissions"],
+        old.json("backup create --to b --topics t|typo|x(a|b|c)|y.* --allow-partial")["omissions"],
         json!(["topic typo is not in the backup: it does not exist, or this user may not see it"])
     );
     let until = moment();

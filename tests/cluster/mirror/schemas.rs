@@ -321,7 +321,9 @@ fn a_backup_without_schemas_says_so_and_meets_no_other_registry() {
     old.good("acl create --user=ANONYMOUS --operation=describe --topic=_schemas");
     old.restart(UNDER_ACLS);
     let part = old.path("part").display().to_string();
-    let created = old.good(&format!("backup create --to {part} --topics t"));
+    let create = format!("backup create --to {part} --topics t");
+    old.refuses(&create, "--allow-partial");
+    let created = old.good(&format!("{create} --allow-partial"));
     assert!(created.errors.contains("_schemas are not in the backup"));
     new.register("own", "wrong");
     new.refuses(&format!("backup restore --from {part}"), "has no schemas");

@@ -27,7 +27,8 @@ pub(super) struct CreateBackup {
     /// copy everything again
     #[argh(switch)]
     full: bool,
-    /// go on without partitions and groups that have no leader; only --id restores such a backup
+    /// go on without partitions and groups that have no leader; only --id restores such a backup.
+    /// Also exit with 0 if it lacks a named topic, schemas, or one end for all topics
     #[argh(switch)]
     allow_partial: bool,
     /// exit with 0 also if a transaction may be in only some of its partitions
@@ -98,6 +99,12 @@ impl CreateBackup {
         if created.may_be_torn() && !self.allow_torn && !self.allow_partial {
             return Err(CliError::Refused(format!(
                 "backup {} is written, but transactions may be torn in it; back up again while none commit, or accept that with --allow-torn",
+                created.summary.id
+            )));
+        }
+        if created.falls_short() && !self.allow_partial {
+            return Err(CliError::Refused(format!(
+                "backup {} is written, but lacks what the warnings name; correct that, or accept it with --allow-partial",
                 created.summary.id
             )));
         }
