@@ -32,6 +32,9 @@ const FIRST_OFFSETS: i64 = 10_000;
 /// The sample of slow sources ends after this time.
 const SAMPLE_WITHIN: Duration = Duration::from_secs(5);
 
+/// From this plan version on, the first records of a query must have all its names.
+const ALL_NAMES_VERSION: u32 = 4;
+
 /// Whether the sources have shown each name.
 pub(crate) enum NameEvidence {
     Whole,
@@ -157,9 +160,13 @@ impl SourceCheck {
             }
             NameEvidence::Unread(error) => format!("not all names could be checked: {error}"),
         };
+        let names = if self.query.plan_version < ALL_NAMES_VERSION {
+            "a name of EXCLUDE or REPLACE, and `streambus query describe` names other absent fields"
+        } else {
+            "a name that is not in optional_fields"
+        };
         Ok(vec![format!(
-            "{why}; the query pauses if its first records lack a name of EXCLUDE or REPLACE, and \
-             `streambus query describe` names other absent fields"
+            "{why}; the query pauses if its first records lack {names}"
         )])
     }
 }
@@ -187,7 +194,27 @@ pub(crate) async fn check_stored(
 
 /// For a task that has its first records, and has written no row. Its query may have been created
 /// before its source had any.
-pub(crate) async fn check_hidden(connector: &Connector, plan: &Plan) -> Result<()> {
+pub(crate) async fn check_first(
+    connector: &Connector,
+    plan: &Plan,
+    plan_version: u32,
+) -> Result<()> {
+    check_hidden(connector, plan).await?;
+    if plan_version < ALL_NAMES_VERSION {
+        return Ok(());
+    }
+    let client = &mut connector.connect().await?;
+    match Box::pin(check(client, plan, NameSurvey::new(plan))).await {
+        Ok(NameEvidence::Unread(error)) => Err(error),
+        Ok(_) => Ok(()),
+        Err(error) if error.kind != RefusalKind::Invalid => Err(error),
+        Err(error) => Err(RefusalKind::Conflict.because(format!(
+            "{error}; correct it with `streambus query replace`, or resume it once a record has the field"
+        ))),
+    }
+}
+
+async fn check_hidden(connector: &Connector, plan: &Plan) -> Result<()> {
     let client = &mut connector.connect().await?;
     match Box::pin(check(client, plan, NameSurvey::of_hidden_names(plan))).await {
         Ok(NameEvidence::Unread(error)) => Err(error),

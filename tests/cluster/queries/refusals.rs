@@ -43,6 +43,20 @@ fn a_misspelt_name_is_refused_and_a_rare_one_is_declared() {
 }
 
 #[test]
+fn a_misspelt_name_pauses_a_query_at_its_first_records() {
+    let site = Site::new(PROGRAM);
+    let broker = prepared(&site, "");
+    create(
+        &broker,
+        "INSERT INTO out SELECT k, sum(qyt) AS n FROM t GROUP BY k",
+        &[],
+    );
+    produce(&broker, [json!({"k": "a", "qty": 1})]);
+    await_why(&broker, "choose from k, qty");
+    assert_eq!(words(&broker, "topic consume out"), "");
+}
+
+#[test]
 fn a_query_that_is_older_than_its_records_pauses_before_it_leaks() {
     let site = Site::new(PROGRAM);
     let broker = prepared(&site, "");

@@ -1,4 +1,4 @@
-//! Keeps a task from publishing a field that a misspelt `EXCLUDE` or `REPLACE` should hide.
+//! Keeps a task from publishing NULL for a misspelt name, or a field that it should hide.
 //!
 //! A query that is created before its source has records or a schema has unchecked names.
 
@@ -7,7 +7,7 @@ use streambus_sql::TaskStatus;
 use super::TaskSpec;
 use crate::changelog::Checkpoint;
 use crate::error::Result;
-use crate::names::check_hidden;
+use crate::names::check_first;
 
 pub(super) struct FirstRecords {
     are_checked: bool,
@@ -28,7 +28,8 @@ impl FirstRecords {
             return Ok(());
         }
         if !status.unmatched_masks.is_empty() || !status.absent_fields.is_empty() {
-            Box::pin(check_hidden(&spec.run.connector, &spec.plan)).await?;
+            let version = spec.run.query.plan_version;
+            Box::pin(check_first(&spec.run.connector, &spec.plan, version)).await?;
         }
         self.are_checked = true;
         Ok(())
