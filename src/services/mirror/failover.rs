@@ -44,6 +44,9 @@ pub struct SwitchReport {
     pub partitions_at_risk: Vec<String>,
     /// The kinds of state that the link never copies.
     pub not_carried: Vec<String>,
+    /// Whether a group could not go back to the cut. The notes name it.
+    #[serde(skip)]
+    pub has_unmoved_groups: bool,
 }
 
 /// Where a partition leaves its source.
@@ -120,6 +123,7 @@ struct Preparation {
     files: BTreeMap<String, PathBuf>,
     /// The groups whose offsets are those of the cut.
     fitting: BTreeSet<String>,
+    has_unmoved_groups: bool,
     notes: Vec<String>,
     /// The topics that cannot switch yet, each with the reason.
     failures: BTreeMap<String, MirrorError>,
@@ -212,6 +216,7 @@ impl Failover<'_> {
         }
         if !self.dry_run {
             (prepared.fitting, prepared.notes) = rewind.move_groups(client);
+            prepared.has_unmoved_groups = !prepared.notes.is_empty();
         }
         let losing: BTreeSet<&str> = rewind.tails.keys().map(|it| &*it.topic).collect();
         if !losing.is_empty() {
@@ -271,6 +276,7 @@ impl Preparation {
             ));
         }
         report.notes.extend(self.notes);
+        report.has_unmoved_groups = self.has_unmoved_groups;
     }
 }
 
@@ -377,6 +383,7 @@ fn report(
         producers_at_risk: Vec::new(),
         partitions_at_risk: Vec::new(),
         not_carried: not_carried((client, &mirrors), name, &settings).0,
+        has_unmoved_groups: false,
     };
     report.notes.extend(
         unknown

@@ -363,6 +363,11 @@ impl FailOver {
             &partitions_of_link(&all.partitions, &self.name),
         );
         eprintln!("SOURCE-END is what the source last said, so more may be missing");
+        if all.has_unmoved_groups {
+            return Err(CliError::Refused(
+                "the topics have failed over, but the groups in the notes may skip records; stop their members, and move them back with `streambus group seek`".to_owned(),
+            ));
+        }
         Ok(())
     }
 }
