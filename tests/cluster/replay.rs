@@ -203,6 +203,10 @@ fn one_partition_shows_the_merged_order_of_committed_records() {
             keys
         );
     }
+    market.refuses(
+        "topic replay quotes --into held --until 1000",
+        "try again when it has ended",
+    );
 }
 
 #[test]

@@ -17,6 +17,7 @@ use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::{BatchView, Record};
 
+use crate::position::Position;
 use crate::range::{Deletion, RecordRange, TimeFilter};
 use crate::{ErrorKind, Hint, OperationError, Result};
 pub use clock::{InvalidTimeUnit, TimeHeader, TimeUnit};
@@ -79,9 +80,15 @@ impl Recording {
             let (start, until) = (start.max(logs[&one].start), ends[&one]);
             let end = until.min(stable[&one]);
             if end < until && start < until {
-                notes.push(format!(
-                    "an open transaction holds back {one} from offset {end} to {until}"
-                ));
+                let held =
+                    format!("an open transaction holds back {one} from offset {end} to {until}");
+                // Without a fixed end, the range is what is committed now.
+                if matches!(range.until, Some(Position::Offset(_) | Position::Time(_))) {
+                    let why =
+                        format!("{held}; try again when it has ended, or end the range earlier");
+                    return Err(ErrorKind::Conflict.because(why));
+                }
+                notes.push(held);
             }
             ranges.push((one, start.min(end)..end));
         }
