@@ -95,7 +95,9 @@ impl Replacement {
                 .key_parts
                 .is_some()
         {
-            notes.push("keys keep their bytes from now on; if they are binary or have a schema, the sink has them as text so far, and updates and deletes miss those rows; then write to a new sink".to_owned());
+            return Err(RefusalKind::Conflict.because(
+                "the sink has the keys as text, and the new plan keeps their bytes, so updates and deletes could miss earlier rows; create a query with a new sink, or, if the keys are text, create this one again",
+            ));
         }
         sink_policy(service, new, &plan, notes).await?;
         // Updated rows must keep their keys.
