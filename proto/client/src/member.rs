@@ -74,7 +74,8 @@ pub enum Subscription {
 /// How the members of a group share its partitions.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum GroupProtocol {
-    /// The coordinator assigns them (KIP-848). Brokers know this protocol since Kafka 4.0.
+    /// The coordinator assigns them (KIP-848). With a broker before Kafka 4.0, the members do, by
+    /// [`Assignor::CooperativeSticky`].
     #[default]
     Consumer,
     /// One of the members assigns them. All members must use the same assignor.
@@ -311,6 +312,19 @@ impl Member {
             },
             protocol,
         })
+    }
+
+    /// Turns a member that has not joined into a classic one, for a broker without KIP-848.
+    /// Returns whether it has.
+    pub(crate) fn become_classic(&mut self) -> Result<bool, GroupError> {
+        if self.base.generation != JOINING {
+            return Ok(false);
+        }
+        let strategy = Assignor::CooperativeSticky.into();
+        let classic = ClassicProtocol::new(strategy, &self.base.config.subscription)?;
+        self.protocol = Protocol::Classic(classic);
+        self.base.id.clear();
+        Ok(true)
     }
 
     /// Makes it a static member (KIP-345). One that returns under this name within the session

@@ -16,7 +16,7 @@ NAME = "kafka-releases"
 TIMEOUT_S = 1_800
 # These start nodes of their own, or need what only StreamBus has.
 OURS = ("faults::", "silent_leader::", "conditions::")
-BEFORE_4 = ("a_job_that_is_dropped",)
+BEFORE_4 = ("a_job_that_is_dropped", "a_static_member_returns")
 # The tests that need more than a release has. The client's README lists the features.
 LACKS = {"2.1.1": BEFORE_4, "3.9.1": BEFORE_4, "4.4.0": ()}
 
@@ -32,7 +32,7 @@ def started(version: str, home: str, logs: pathlib.Path) -> Iterator[str]:
 
 
 def link(binary: pathlib.Path, source: old_kafka.Commands, logs: pathlib.Path) -> None:
-    wait_until("Kafka serves", lambda: source.attempt("topic create linked -p 2").returncode == 0,
+    wait_until("Kafka serves", lambda: source.attempt("topic create linked -p 2 -r 1").returncode == 0,
                old_kafka.TIMEOUT_S, 1)
     source.run("topic produce linked", "one\ntwo\n")
     with Node(binary, logs, NAME, {"node.cores": 1}) as node:

@@ -29,6 +29,8 @@ use crate::router::{CoordinatorOf, Router};
 pub(crate) const FETCH_ONE_LAST: i16 = 7;
 /// The first version of `LeaveGroup` that has a list of members.
 const LEAVE_AS_LIST_FIRST: i16 = 3;
+/// Kafka 3 lists version 0 of `ConsumerGroupHeartbeat` also while that preview is turned off.
+const CONSUMER_PROTOCOL_FIRST: i16 = 1;
 /// How much longer than the rebalance timeout an answer to a request to join may take.
 const JOIN_EXTRA_MS: u64 = 5_000;
 /// A member that cannot say farewell is removed when its session ends.
@@ -174,7 +176,7 @@ impl GroupSession {
             return Ok(false);
         }
         match self.member.next_request(turn.now_ms) {
-            Step::Ask(request) => self.ask(&request, turn),
+            Step::Ask(request) => self.ask(&request, turn)?,
             Step::LookUp(topics) => {
                 let names = topics
                     .as_ref()
@@ -196,10 +198,17 @@ impl GroupSession {
         Ok(false)
     }
 
-    fn ask(&mut self, request: &GroupRequest, turn: &mut Turn) {
+    fn ask(&mut self, request: &GroupRequest, turn: &mut Turn) -> Result<(), ClientError> {
         let Some(line) = self.coordinator.ready(HEARTBEATS, turn) else {
-            return;
+            return Ok(());
         };
+        if matches!(request, GroupRequest::ConsumerHeartbeat(_))
+            && !line.serves(ApiKey::ConsumerGroupHeartbeat, CONSUMER_PROTOCOL_FIRST)
+            && self.member.become_classic()?
+        {
+            turn.again();
+            return Ok(());
+        }
         line.timeout_ms =
             u64::try_from(self.member.config().rebalance_timeout_ms).unwrap_or(0) + JOIN_EXTRA_MS;
         if !request.waits_for_others() {
@@ -214,6 +223,7 @@ impl GroupSession {
             GroupRequest::Sync(request) => line.send(request, i16::MAX, turn),
             GroupRequest::Heartbeat(request) => line.send(request, i16::MAX, turn),
         }
+        Ok(())
     }
 
     fn report(&mut self, answer: Answer, now_ms: u64) -> Result<(), ClientError> {
