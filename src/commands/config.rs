@@ -1,7 +1,7 @@
 //! `streambus config`: the settings as a node would read them, and those for Kafka's.
 
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use argh::{ArgsInfo, FromArgs};
@@ -80,9 +80,20 @@ fn imported(path: &str, chosen: &[String]) -> Result<String, String> {
     let directories = Directories {
         chosen,
         is_on_parents_disk,
+        resolve,
     };
     config::import_kafka_file(&config::SettingsFile { path, text }, directories)
         .map_err(|error| error.to_string())
+}
+
+/// The end of the path need not exist yet.
+fn resolve(dir: &str) -> PathBuf {
+    let path = std::path::absolute(dir).unwrap_or_default();
+    let resolved = path.ancestors().find_map(|existing| {
+        let rest = path.strip_prefix(existing).ok()?;
+        Some(existing.canonicalize().ok()?.join(rest))
+    });
+    resolved.unwrap_or(path)
 }
 
 fn is_on_parents_disk(dir: &str) -> bool {

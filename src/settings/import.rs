@@ -295,12 +295,13 @@ impl Importer {
         self.chore("For a cluster, set cluster.address and cluster.seeds, and cluster.tls_* for TLS between nodes.".to_owned());
     }
 
-    /// Before Kafka 3.6, one setting limited timestamps in both directions. Before Kafka 4, which
-    /// has no `ZooKeeper`, those of the future had no limit by default.
+    /// Before Kafka 3.6, one setting limited timestamps in both directions. Before Kafka 4, those
+    /// of the future had no limit by default.
     fn timestamps(&mut self) {
         let key = "log.message.timestamp.difference.max.ms";
         let unlimited = (key.to_owned(), i64::MAX.to_string());
-        let is_old = self.given.contains_key("zookeeper.connect");
+        let gone_in_4 = ["zookeeper.connect", "inter.broker.protocol.version"];
+        let is_old = gone_in_4.iter().any(|it| self.given.contains_key(*it));
         let Some(both) = self.take([key]).or(is_old.then(|| unlimited.clone())) else {
             return;
         };
@@ -313,6 +314,24 @@ impl Importer {
                 &format!("topics.message_timestamp_{side}_max_ms"),
                 &value,
             );
+        }
+    }
+
+    /// A connection and a core must have room for the largest request.
+    fn make_room_for_requests(&mut self) {
+        let key = "socket.request.max.bytes";
+        let given = self.given.get(key).and_then(|it| it.parse::<u64>().ok());
+        let Some(bytes) = given else {
+            return;
+        };
+        for name in [
+            "in_flight_bytes_per_connection_max",
+            "in_flight_bytes_per_core_max",
+        ] {
+            let default = table::in_file("limits", name).and_then(Setting::default_text);
+            if default.and_then(|it| it.parse::<u64>().ok()) < Some(bytes) {
+                self.set(key, &format!("limits.{name}"), &bytes.to_string());
+            }
         }
     }
 
@@ -387,6 +406,8 @@ pub fn import(text: &str, directories: Directories<'_>) -> Result<ImportedSettin
             importer.judge(&key, &value);
         }
     }
+    importer.make_room_for_requests();
+    importer.name_clear_text_logins();
     for one in all.into_iter().rev() {
         let fate = importer.fates.remove(&one.key);
         let is_name =

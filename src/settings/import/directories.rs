@@ -1,6 +1,6 @@
 //! The data directories of an import. Kafka does not start if a directory of its own has our files.
 
-use std::path::Path;
+use std::path::PathBuf;
 
 use super::Importer;
 use crate::value::list_items;
@@ -12,6 +12,8 @@ pub struct Directories<'a> {
     pub chosen: &'a [String],
     /// Whether a directory exists, and is on the same disk as its parent.
     pub is_on_parents_disk: fn(&str) -> bool,
+    /// The absolute path of a directory, without links.
+    pub resolve: fn(&str) -> PathBuf,
 }
 
 impl Directories<'static> {
@@ -19,6 +21,7 @@ impl Directories<'static> {
     pub const UNCHECKED: Directories<'static> = Directories {
         chosen: &[],
         is_on_parents_disk: |_| true,
+        resolve: |dir| dir.into(),
     };
 }
 
@@ -39,8 +42,10 @@ impl Importer {
             let beside = |dir: &&str| format!("{}-streambus", dir.trim_end_matches('/'));
             ours = kafkas.iter().map(beside).collect();
         }
+        let resolve = directories.resolve;
         for dir in &ours {
-            if let Some(outer) = kafkas.iter().find(|it| Path::new(dir).starts_with(it)) {
+            let own = resolve(dir);
+            if let Some(outer) = kafkas.iter().find(|it| own.starts_with(resolve(it))) {
                 let reason = format!(
                     "{dir:?} is inside Kafka's {outer:?}, and Kafka would not start again; name another directory with --data-dir"
                 );

@@ -8,6 +8,20 @@ use crate::value::list_items;
 const JAAS: &str = "sasl.jaas.config";
 
 impl Importer {
+    /// A node refuses to start with such a listener beyond loopback.
+    pub(super) fn name_clear_text_logins(&mut self) {
+        let settings = &self.done.settings;
+        let is_clear = settings.iter().any(|((section, key), (_, value))| {
+            let sends_secret = |it: &&str| ["PLAIN", "OAUTHBEARER"].contains(it);
+            *key == "sasl"
+                && list_items(value).iter().any(sends_secret)
+                && !settings.contains_key(&(section.clone(), "tls_cert_file"))
+        });
+        if is_clear {
+            self.chore("Give each listener with PLAIN or OAUTHBEARER a certificate, or accept secrets in clear text with security.allow_clear_text_sasl = true.".to_owned());
+        }
+    }
+
     pub(super) fn logins(&mut self, listener: &KafkaListener) {
         let name = "sasl.enabled.mechanisms";
         let default = (name.to_owned(), "GSSAPI".to_owned());

@@ -209,17 +209,38 @@ fn data_stays_on_the_disks_of_the_broker_and_outside_its_directories() {
         ("/mounted", Some("/other/bus"), Some("/other/bus")),
         ("/mounted", Some("/mounted/bus"), None),
         ("/d,/d/a", None, None),
+        ("/mounted", Some("/link/bus"), None),
     ] {
         let chosen: Vec<String> = chosen.into_iter().map(str::to_owned).collect();
         let directories = Directories {
             chosen: &chosen,
             is_on_parents_disk: |dir| dir != "/mounted",
+            resolve: |dir| dir.replace("/link", "/mounted").into(),
         };
         let done = super::import(&format!("log.dirs={dirs}"), directories).unwrap();
         let shown = shown(&done);
         let found = shown.iter().find_map(|it| it.strip_prefix("data.dirs="));
         assert_eq!(found, expected, "{dirs}");
         assert_eq!(with_fate(&done, true).is_empty(), expected.is_some());
+    }
+}
+
+#[test]
+fn the_result_has_room_for_its_requests_and_names_secrets_in_clear_text() {
+    let done = import("socket.request.max.bytes=209715200").unwrap();
+    let raised = shown(&done)
+        .into_iter()
+        .filter(|it| it.contains("in_flight"));
+    assert!(raised.eq(["limits.in_flight_bytes_per_connection_max=209715200"]));
+    for (text, is_named) in [
+        (
+            "listeners=SASL_PLAINTEXT://:1\nsasl.enabled.mechanisms=PLAIN",
+            true,
+        ),
+        (SECURED, false),
+    ] {
+        let chores = import(text).unwrap().chores.concat();
+        assert_eq!(chores.contains("allow_clear_text_sasl"), is_named, "{text}");
     }
 }
 
