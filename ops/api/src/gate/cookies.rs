@@ -1,7 +1,7 @@
 //! The sessions of browsers. A cookie holds a random token, and this node remembers its login.
 
 use std::collections::HashMap;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use axum::http::HeaderMap;
@@ -25,6 +25,8 @@ struct Kept {
     login: Login,
     began: Instant,
     used: Instant,
+    /// Each copy of the login points to this, and so learns when the session is gone.
+    _alive: Arc<()>,
 }
 
 impl Kept {
@@ -79,7 +81,7 @@ impl Cookies {
     }
 
     /// Begins a session, and returns its token.
-    pub(crate) fn begin(&self, login: Login, now: Instant) -> String {
+    pub(crate) fn begin(&self, mut login: Login, now: Instant) -> String {
         let token = URL_SAFE_NO_PAD.encode(streambus_auth::random_bytes::<32>());
         let mut kept = lock(&self.kept);
         kept.retain(|_, one| one.lives(now));
@@ -93,9 +95,16 @@ impl Cookies {
         if let Some(signature) = stalest.map(|(signature, _)| signature.clone()) {
             kept.remove(&signature);
         }
-        let (began, used) = (now, now);
+        let alive = Arc::new(());
+        login.session = Some(Arc::downgrade(&alive));
+        let session = Kept {
+            login,
+            began: now,
+            used: now,
+            _alive: alive,
+        };
         let signature = Hash::Sha256.sign(&self.key, token.as_bytes());
-        kept.insert(signature, Kept { login, began, used });
+        kept.insert(signature, session);
         token
     }
 
@@ -137,6 +146,16 @@ mod tests {
         assert!(!lives(2, &busy, 0) && !lives(1, "guess", 0) && !lives(1, &idle, 60));
         let last = (0..1_000).step_by(10).find(|at| !lives(1, &busy, *at));
         assert_eq!(last, Some(12 * 60));
+    }
+
+    #[test]
+    fn a_call_that_lasts_learns_of_a_logout() {
+        let (cookies, now) = (Cookies::new(), Instant::now());
+        let headers = request(1, &cookies.begin(Login::of_user("a"), now));
+        let login = cookies.find(&headers, now).unwrap();
+        assert!(!login.has_logged_out());
+        cookies.end(&headers);
+        assert!(login.has_logged_out());
     }
 
     #[test]

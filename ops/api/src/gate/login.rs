@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
 use axum::http::HeaderMap;
@@ -123,6 +123,7 @@ impl Proof {
             tenant: answer.tenant.map(String::from),
             salt: answer.salt.into_owned(),
             expires: of_token.and_then(|left| began.checked_add(left)),
+            session: None,
             until: began + lifetime.unwrap_or(REMEMBERED_FOR).min(REMEMBERED_FOR),
         }))
     }
@@ -141,6 +142,8 @@ pub(crate) struct Login {
     expires: Option<Instant>,
     /// How long it is remembered.
     until: Instant,
+    /// Its session, if it came with a cookie. A call that lasts ends with that.
+    pub(super) session: Option<Weak<()>>,
 }
 
 impl Login {
@@ -152,7 +155,13 @@ impl Login {
             salt: Vec::new(),
             expires: None,
             until: Instant::now(),
+            session: None,
         }
+    }
+
+    pub(super) fn has_logged_out(&self) -> bool {
+        let session = self.session.as_ref();
+        session.is_some_and(|it| it.strong_count() == 0)
     }
 
     /// Its user, within the user's tenant.
@@ -246,6 +255,9 @@ impl Logins {
 
     /// Whether the token of a login is still valid, or its user still has that password.
     pub(super) async fn holds(&self, login: &Login, address: IpAddr) -> Result<bool, ApiError> {
+        if login.has_logged_out() {
+            return Ok(false);
+        }
         if login.salt.is_empty() {
             return Ok(login.expires.is_none_or(|end| Instant::now() < end));
         }
