@@ -127,6 +127,8 @@ fn find_name_flaw(name: &str) -> Option<String> {
         |it: char| it.is_control() || matches!(it, '\u{200b}'..='\u{200f}' | '\u{feff}');
     let remedy = if name.is_empty() || name.to_lowercase().starts_with("user:") {
         "give a user's name, or *"
+    } else if name.to_lowercase().starts_with("group:") {
+        "an ACL is for a user, and there are no groups of users; name each user"
     } else if name.trim() != name || name.contains(is_invisible) {
         "remove the spaces around the name, and characters that do not show"
     } else if name.ends_with('*') && name != WILDCARD {
@@ -225,6 +227,7 @@ mod tests {
             "a\n",
             "User:a",
             "user:a",
+            "Group:staff",
             "app-*",
             "*/till",
             "CN=a, O=b",
