@@ -89,14 +89,13 @@ impl Call {
     }
 }
 
-/// The addresses that a link pulls from. Its service keeps them in a JSON value among the options.
-fn source_of(options: &[(String, String)]) -> Option<String> {
+/// The state of a link. Its service keeps that in a JSON value among the options.
+fn state_of(options: &[(String, String)]) -> Option<Value> {
     let (_, text) = options.iter().find(|(name, _)| name == "link")?;
-    let link: Value = serde_json::from_str(text).ok()?;
-    Some(short(link["settings"]["source"].as_str()?).to_owned())
+    serde_json::from_str(text).ok()
 }
 
-/// The audit event of a command about mirrors. It has a link's source, and no other value.
+/// The audit event of a command about mirrors. It has a link's source and job, and no secret.
 pub(super) fn audit_event(image: &Image, command: &DerivedCommand) -> Option<Value> {
     let source = |of: &MirrorSource| json!({"link": of.link, "source_cluster": of.cluster});
     let of_topic = |action: &str, name: &str, details: Value| {
@@ -111,9 +110,15 @@ pub(super) fn audit_event(image: &Image, command: &DerivedCommand) -> Option<Val
                 Some(_) => "alter_link",
                 None => "delete_link",
             };
-            let source = it.options.as_deref().and_then(source_of);
-            let details =
+            let state = it.options.as_deref().and_then(state_of).unwrap_or_default();
+            let source = state["settings"]["source"].as_str().map(short);
+            let mut details =
                 json!({"options": names, "source": source, "sets_secret": it.secret.is_some()});
+            for (name, value) in [("job", &state["job"]["kind"]), ("ending", &state["ending"])] {
+                if let Some(value) = value.as_str() {
+                    details[name] = short(value).into();
+                }
+            }
             json!({"action": action, "resource_type": "link", "resource": it.name, "details": details})
         }
         DerivedCommand::CreateMirror(it) => of_topic("create_mirror", &it.name, source(&it.source)),
@@ -134,6 +139,17 @@ pub(super) fn audit_event(image: &Image, command: &DerivedCommand) -> Option<Val
             let name = image.topic_by_id(it.id).map(|one| one.name.to_string());
             of_topic(action, &name.unwrap_or_else(|| it.id.to_string()), details)
         }
+        DerivedCommand::PrepareRewind(it) => {
+            let action = if it.is_floor {
+                "raise_rewind_floor"
+            } else {
+                "plan_rewind"
+            };
+            let offsets: Vec<_> = it.offsets.iter().take(CUT_OFFSETS_MAX).collect();
+            let name = image.topic_by_id(it.id).map(|one| one.name.to_string());
+            let name = name.unwrap_or_else(|| it.id.to_string());
+            of_topic(action, &name, json!({"offsets": offsets}))
+        }
         _ => return None,
     })
 }
@@ -152,11 +168,11 @@ mod tests {
             expected_revision: None,
             options: Some(vec![(
                 "link".to_owned(),
-                r#"{"settings":{"source":"east:9092"}}"#.to_owned(),
+                r#"{"settings":{"source":"east:9092"},"job":{"kind":"promote"}}"#.to_owned(),
             )]),
             secret: Some(SecretBytes(b"password".to_vec())),
         };
-        let details = json!({"options": ["link"], "source": "east:9092", "sets_secret": true});
+        let details = json!({"options": ["link"], "source": "east:9092", "sets_secret": true, "job": "promote"});
         let expected = json!({"action": "alter_link", "resource_type": "link", "resource": "dr", "details": details});
         assert_eq!(
             audit_event(&Image::default(), &command.into()),
