@@ -88,13 +88,15 @@ pub(crate) fn exposure(
     topics: &[&Topic],
 ) -> Result<Option<String>> {
     const OPEN: &str = "this cluster opens topics without ACLs to everybody";
-    if !opens_the_uncovered(local).unwrap_or(false) {
+    let is_open = opens_the_uncovered(local).unwrap_or(false);
+    if !is_open && !settings.acls {
         return Ok(None);
     }
     match acls_of(source) {
         Err(error) if settings.acls => Err(MirrorError::Conflict(format!(
-            "{OPEN}, and the source does not show its ACLs: {error}; let the link's user describe the source's cluster"
+            "the source does not show its ACLs, so the copies would lack their denies: {error}; let the link's user describe the source's cluster"
         ))),
+        _ if !is_open => Ok(None),
         Ok(None) => Ok(None),
         // Kafka does not show whether it opens such topics too.
         Ok(Some(mut acls)) if settings.acls || acls.is_empty() => {

@@ -1,5 +1,5 @@
 //! A cut of a link's source, which no transaction crosses. It is **whole** once the mirror has all
-//! that its transactions wrote. A failover goes back to the last whole cut.
+//! that its transactions wrote and read. A failover goes back to the last whole cut.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -17,6 +17,7 @@ use streambus_proto::inserted::Inserted;
 use streambus_proto::tenant::split;
 
 use crate::error::Result;
+use crate::requests::full_name;
 
 /// See the module. The link's status has it, from cluster version 6 on.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -35,8 +36,12 @@ pub(crate) struct TopicCut {
     pub(crate) id: String,
     /// By partition. A younger partition ends at 0.
     pub(crate) ends: Vec<i64>,
-    /// The partitions with transactions. Only they must be copied for the cut to be whole.
+    /// The partitions with transactions. They must be copied to their ends for the cut to be whole.
     pub(crate) transactional: BTreeMap<i32, TransactionalEnd>,
+    /// The highest offset that a group of the cut has in each partition. The records before it must
+    /// be copied too, or the mirror would have results without their input.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) consumed: BTreeMap<i32, i64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -90,12 +95,27 @@ impl TopicCut {
         known.map_or(self.end(index), |it| Offset(it.stable))
     }
 
-    /// Whether logs with these ends have all that the cut's transactions wrote.
+    /// Notes the offset of a group that transactions commit for.
+    pub(crate) fn note_consumed(&mut self, index: i32, offset: Offset) {
+        let offset = offset.min(self.end(index)).0;
+        let highest = self.consumed.entry(index).or_default();
+        *highest = offset.max(*highest);
+    }
+
+    /// The partitions that the mirror must copy for the cut to be whole, and how far.
+    pub(crate) fn awaited(&self) -> impl Iterator<Item = (i32, Offset)> {
+        let written = self.transactional.keys().map(|it| (*it, self.end(*it)));
+        written.chain(self.consumed.iter().map(|(it, end)| (*it, Offset(*end))))
+    }
+
+    pub(crate) fn is_awaited(&self) -> bool {
+        self.awaited().next().is_some()
+    }
+
+    /// Whether logs with these ends have all that the cut's transactions wrote and read.
     pub(crate) fn is_reached(&self, name: &str, ends: &Offsets) -> bool {
-        self.transactional.keys().all(|index| {
-            let own = ends.get(&TopicPartition::new(name, *index));
-            own >= Some(&self.end(*index))
-        })
+        self.awaited()
+            .all(|(index, end)| ends.get(&TopicPartition::new(name, index)) >= Some(&end))
     }
 }
 
@@ -136,6 +156,12 @@ impl LinkCut {
     pub(crate) fn of(&self, topic: &MirroredTopic) -> Option<&TopicCut> {
         let known = self.topics.get(&topic.name);
         known.filter(|known| known.id == topic.id.to_string())
+    }
+
+    /// Those of a tenant have its id in front.
+    pub(crate) fn group_names(&self) -> impl Iterator<Item = String> {
+        let all = self.groups.iter();
+        all.map(|it| full_name(it.tenant.as_deref(), &it.id))
     }
 
     pub(crate) fn group(&self, tenant: Option<&str>, id: &str) -> Option<&GroupCut> {
@@ -214,18 +240,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cut_keeps_its_bytes_and_awaits_only_partitions_with_transactions() {
+    fn a_cut_keeps_its_bytes_and_awaits_what_its_transactions_wrote_and_read() {
         let golden = concat!(
             r#"{"taken_ms":1,"topics":{"shop/t":{"id":"i","ends":[9,7],"#,
-            r#""transactional":{"1":{"stable":5,"copied":2}}}},"#,
+            r#""transactional":{"1":{"stable":5,"copied":2}},"consumed":{"0":3}}},"#,
             r#""groups":[{"tenant":"shop","id":"g","offsets":[["shop/t",0,3,null,"m"]]}]}"#
         );
         let cut: LinkCut = serde_json::from_str(golden).unwrap();
         assert_eq!(serde_json::to_string(&cut).unwrap(), golden);
         let topic = &cut.topics["shop/t"];
         assert_eq!([0, 1, 2].map(|index| topic.floor(index).0), [9, 5, 0]);
-        for (end, is_reached) in [(6, false), (7, true)] {
-            let ends = [(TopicPartition::new("shop/t", 1), Offset(end))].into();
+        for (ends, is_reached) in [([3, 6], false), ([2, 7], false), ([3, 7], true)] {
+            let partitions = (0..).map(|index| TopicPartition::new("shop/t", index));
+            let ends = partitions.zip(ends.map(Offset)).collect();
             assert_eq!(topic.is_reached("shop/t", &ends), is_reached);
         }
         let positions = cut.group(Some("shop"), "g").unwrap().positions();

@@ -18,7 +18,7 @@ use crate::options::{Ending, LinkOptions, edit, find, latest, topics_of};
 use crate::pattern::unmatched;
 use crate::read::aborted_by;
 use crate::requests::across_tenants;
-use crate::rewind::{self, Rewind, RewoundTail, chosen_cut, has_stopped, is_failing_over};
+use crate::rewind::{self, Rewind, RewoundTail, chosen_cut, is_failing_over, keeps_its_tail};
 use crate::settings::{LinkSettings, holds_schemas};
 use crate::status;
 use crate::status::{LinkStatus, TopicStatus};
@@ -121,8 +121,6 @@ pub struct Failover<'a> {
 struct Preparation {
     tails: BTreeMap<TopicPartition, RewoundTail>,
     files: BTreeMap<String, PathBuf>,
-    /// The groups whose offsets are those of the cut.
-    fitting: BTreeSet<String>,
     has_unmoved_groups: bool,
     notes: Vec<String>,
     /// The topics that cannot switch yet, each with the reason.
@@ -138,6 +136,7 @@ impl Failover<'_> {
         let (client, name) = (&mut across_tenants(client)?, self.name);
         let mirrors = latest(client, false)?;
         chosen(&mirrors, name, self.topics)?;
+        self.require_status(client)?;
         await_status(client, name);
         let before = last_status(client, name, &mirrors);
         let options = find(&mirrors, name).and_then(LinkOptions::of).ok();
@@ -176,6 +175,17 @@ impl Failover<'_> {
         report(client, (name, self.topics), &status, Some(prepared))
     }
 
+    /// Refuses a user who may not read the cut. The failover would tear transactions unasked.
+    fn require_status(&self, client: &mut Client) -> Result<()> {
+        if self.allows_torn || !status::is_hidden(client) {
+            return Ok(());
+        }
+        Err(MirrorError::Conflict(format!(
+            "the user may not read {}, which has the link's last whole cut, so nothing has switched; allow read on it and on the mirrored topics, or accept torn transactions with --allow-torn",
+            status::STATUS_TOPIC
+        )))
+    }
+
     /// Plans the return to the last whole cut, and moves the readers there.
     fn prepare(&self, client: &mut Client, mirrors: &Mirrors) -> Result<Preparation> {
         let mut prepared = Preparation::default();
@@ -196,10 +206,16 @@ impl Failover<'_> {
         await_status(client, self.name);
         let status = status::read::<LinkStatus>(client, self.name)?.unwrap_or_default();
         let mut topics = chosen(&mirrors, self.name, self.topics)?;
-        let Some(cut) = chosen_cut(client, &status, &topics).filter(|_| !self.allows_torn) else {
+        let Some(cut) = chosen_cut(client, &status, &topics) else {
             return Ok(prepared);
         };
-        topics.retain(|it| it.state.is_mirror() && !it.state.is_unsettled() && !has_stopped(it));
+        if self.allows_torn {
+            prepared.notes.extend(cut.group_names().map(|name| {
+                format!("group {name:?} stands at the last whole cut, so it repeats its input from there")
+            }));
+            return Ok(prepared);
+        }
+        topics.retain(|it| it.state.is_mirror() && !it.state.is_unsettled() && !keeps_its_tail(it));
         let mut rewind = Rewind::new(cut, &status);
         for topic in topics {
             let planned = rewind.add(client, topic).and_then(|()| {
@@ -215,7 +231,7 @@ impl Failover<'_> {
             }
         }
         if !self.dry_run {
-            (prepared.fitting, prepared.notes) = rewind.move_groups(client);
+            prepared.notes = rewind.move_groups(client);
             prepared.has_unmoved_groups = !prepared.notes.is_empty();
         }
         let losing: BTreeSet<&str> = rewind.tails.keys().map(|it| &*it.topic).collect();
@@ -305,7 +321,7 @@ fn last_status(client: &mut Client, name: &str, mirrors: &Mirrors) -> LinkStatus
     };
     for topic in topics_of(mirrors, name)
         .into_iter()
-        .filter(|it| has_stopped(it))
+        .filter(|it| keeps_its_tail(it))
     {
         status.topics.entry(topic.name.clone()).or_default().stop = Some(topic.reason.clone());
     }
@@ -337,8 +353,31 @@ pub(crate) fn losses(status: &LinkStatus, topics: &[&MirroredTopic]) -> Vec<Stri
     notes
 }
 
-pub(crate) fn risks(status: &LinkStatus) -> Vec<String> {
-    status.groups_ahead.keys().map(|name| risk(name)).collect()
+/// Notes about the groups at risk, after a failover.
+pub(crate) fn risks(status: &LinkStatus, topics: &[&MirroredTopic]) -> Vec<String> {
+    let cut = status.next_cut.as_ref().or(status.cut.as_ref());
+    let groups = groups_at_risk(status, cut, topics);
+    groups.iter().map(|name| risk(name)).collect()
+}
+
+/// The groups whose offsets may be ahead of what they wrote. Those of a cut are not, if the cut has
+/// all topics.
+fn groups_at_risk(
+    status: &LinkStatus,
+    cut: Option<&LinkCut>,
+    topics: &[&MirroredTopic],
+) -> Vec<String> {
+    let has_topic = |cut: &LinkCut, topic: &MirroredTopic| {
+        let known = status.topics.get(&topic.name);
+        known.is_none_or(|it| it.stop.is_none() && cut.of(topic).is_some())
+    };
+    let whole = cut.filter(|cut| topics.iter().all(|topic| has_topic(cut, topic)));
+    let fitting: Vec<String> = whole.into_iter().flat_map(LinkCut::group_names).collect();
+    let ahead = status.groups_ahead.keys();
+    ahead
+        .filter(|name| !fitting.contains(name))
+        .cloned()
+        .collect()
 }
 
 fn risk(group: &str) -> String {
@@ -420,34 +459,16 @@ fn report(
     if let Some(prepared) = failover {
         let cut = chosen_cut(client, status, &topics);
         let all = topics_of(&mirrors, name);
-        name_groups(status, (cut, &all), &prepared.fitting, &mut report);
+        report.groups_at_risk = groups_at_risk(status, cut, &all);
+        let risks = report.groups_at_risk.iter().map(|name| risk(name));
+        report.notes.extend(risks);
+        report.notes.push("what the source changed after its last answer, or while the link was paused, is missing too: topics, offsets, settings and ACLs".to_owned());
         prepared.tell(&mut report);
         name_risks(client, (status, cut), all, &mut report);
     }
     let mut seen = BTreeSet::new();
     report.notes.retain(|note| seen.insert(note.clone()));
     Ok(report)
-}
-
-/// Names the groups whose offsets may be ahead of what they wrote. Those of a cut are not, if the
-/// cut has all topics.
-fn name_groups(
-    status: &LinkStatus,
-    (cut, topics): (Option<&LinkCut>, &[&MirroredTopic]),
-    fitting: &BTreeSet<String>,
-    report: &mut SwitchReport,
-) {
-    let is_in_cut = |topic: &&MirroredTopic| {
-        let known = status.topics.get(&topic.name);
-        known.is_none_or(|it| it.stop.is_none() && cut.is_some_and(|cut| cut.of(topic).is_some()))
-    };
-    let mut groups = status.groups_ahead.clone();
-    if topics.iter().all(is_in_cut) {
-        groups.retain(|name, _| !fitting.contains(name));
-    }
-    report.notes.extend(groups.keys().map(|name| risk(name)));
-    report.notes.push("what the source changed after its last answer, or while the link was paused, is missing too: topics, offsets, settings and ACLs".to_owned());
-    report.groups_at_risk = groups.into_keys().collect();
 }
 
 fn lost_schemas(switch: &PartitionSwitch, skips_ids: bool) -> Option<String> {

@@ -270,6 +270,12 @@ pub fn begin(
     let client = &mut across_tenants(client)?;
     let mirrors = latest(client, false)?;
     let topics = chosen(&mirrors, name, request.topics)?;
+    if status::is_hidden(client) {
+        return Err(MirrorError::Conflict(format!(
+            "the user may not read {}, which gets the result of the job, so nothing has begun; allow read on it",
+            status::STATUS_TOPIC
+        )));
+    }
     let is_promotion = request.kind == JobKind::Promote;
     let ending = LinkOptions::of(find(&mirrors, name)?)?.ending;
     if is_promotion && ending == Some(Ending::Promoted) {

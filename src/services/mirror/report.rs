@@ -194,7 +194,7 @@ fn link_report(client: &mut Client, link: &MirrorLink, mirrors: &Mirrors) -> Res
         notes: status
             .map(|status| {
                 if options.ending == Some(Ending::FailedOver) {
-                    [losses(status, &topics), risks(status)].concat()
+                    [losses(status, &topics), risks(status, &topics)].concat()
                 } else {
                     status.notes.clone()
                 }

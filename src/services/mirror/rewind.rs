@@ -42,6 +42,12 @@ pub(crate) fn has_stopped(topic: &MirroredTopic) -> bool {
     topic.state == MirrorState::Stopped && !is_failing_over(topic)
 }
 
+/// Whether a failover leaves a topic as it is, because its source may no longer have its records.
+/// A topic that has stopped only because its link was deleted still goes back to the cut.
+pub(crate) fn keeps_its_tail(topic: &MirroredTopic) -> bool {
+    has_stopped(topic) && topic.reason != format!("link {} was deleted", topic.source.link)
+}
+
 /// Makes a topic take no more batches.
 pub(crate) fn stop(client: &mut Client, topic: &MirroredTopic) -> Result<()> {
     let change = MirrorChange::Stop(FAILING_OVER.to_owned());
@@ -80,9 +86,9 @@ pub(crate) fn chosen_cut<'s>(
 }
 
 fn has_whole(client: &mut Client, cut: &LinkCut, topics: &[&MirroredTopic]) -> Result<bool> {
-    let own = topics.iter().filter(|topic| !has_stopped(topic));
+    let own = topics.iter().filter(|topic| !keeps_its_tail(topic));
     let own = own.filter_map(|topic| Some((*topic, cut.of(topic)?)));
-    let own: Vec<_> = own.filter(|(_, it)| !it.transactional.is_empty()).collect();
+    let own: Vec<_> = own.filter(|(_, it)| it.is_awaited()).collect();
     let (names, mut gaps): (Vec<_>, _) = (
         own.iter().map(|(topic, _)| &*topic.name).collect(),
         GapSearch::default(),
@@ -124,13 +130,12 @@ impl<'a> Rewind<'a> {
         }
     }
 
-    /// Finds what a topic loses. One that has stopped by itself loses nothing: its source may no
-    /// longer have those records.
+    /// Finds what a topic loses.
     pub(crate) fn add(&mut self, client: &mut Client, topic: &MirroredTopic) -> Result<()> {
-        let Some(cut) = self.cut.of(topic).filter(|_| !has_stopped(topic)) else {
+        let Some(cut) = self.cut.of(topic).filter(|_| !keeps_its_tail(topic)) else {
             return Ok(());
         };
-        if is_failing_over(topic) {
+        if topic.state == MirrorState::Stopped {
             await_stop(client, &topic.name)?;
         }
         for index in 0..topic.partition_count {
@@ -189,15 +194,14 @@ impl<'a> Rewind<'a> {
     }
 
     /// Gives each transactional group its offsets in the cut, and moves other groups back to the
-    /// new ends. Returns the groups that fit now, and notes about those that cannot be moved.
-    pub(crate) fn move_groups(&self, client: &mut Client) -> (BTreeSet<String>, Vec<String>) {
-        let (mut fitting, mut notes) = (BTreeSet::new(), Vec::new());
+    /// new ends. Returns notes about those that cannot be moved.
+    pub(crate) fn move_groups(&self, client: &mut Client) -> Vec<String> {
+        let mut notes = Vec::new();
         for group in &self.cut.groups {
             let name = full_name(group.tenant.as_deref(), &group.id);
             let commit = |client: &mut Client| self.commit(client, group);
-            match as_tenant(client, group.tenant.as_deref(), commit) {
-                Ok(()) => drop(fitting.insert(name)),
-                Err(error) => notes.push(format!("group {name:?} keeps its offsets: {error}")),
+            if let Err(error) = as_tenant(client, group.tenant.as_deref(), commit) {
+                notes.push(format!("group {name:?} keeps its offsets: {error}"));
             }
         }
         let ends = self.tails.iter();
@@ -217,7 +221,7 @@ impl<'a> Rewind<'a> {
                 |why| format!("groups may have read beyond the cut, and stay there: {why}");
             notes.extend(moved.err().map(unmoved));
         }
-        (fitting, notes)
+        notes
     }
 
     fn commit(&self, client: &mut Client, group: &GroupCut) -> Result<()> {

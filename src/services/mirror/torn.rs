@@ -64,6 +64,9 @@ struct LogEnd {
     cut: Option<i64>,
     /// Whether that cut has transactions in the partition.
     is_transactional: bool,
+    log_start: i64,
+    /// Whether the mirror has never had all of its topic, so that it may lack records of any age.
+    is_first_copy: bool,
 }
 
 impl LogEnd {
@@ -85,6 +88,12 @@ impl LogEnd {
     /// Where commits may be torn, given all partitions of its tenant that lag.
     fn commits_at_risk(&self, lagging: &[&&LogEnd]) -> Range<i64> {
         let Range { start, end } = self.recent;
+        let lacks_old_records = |other: &&&LogEnd| {
+            other.is_first_copy && other.cut.is_none() && other.partition != self.partition
+        };
+        if lagging.iter().any(lacks_old_records) {
+            return self.log_start..end;
+        }
         match self.cut {
             None => self.at_risk(lagging.len()),
             Some(cut) if lagging.iter().any(|it| it.cut.is_none()) => start.min(cut)..end,
@@ -143,6 +152,8 @@ impl Findings {
                     recent: whole.max(log.start.0)..end.unwrap_or(&log.end).0,
                     cut: cut.map(|cut| cut.end(index).max(log.start).0),
                     is_transactional: cut.is_some_and(|it| it.transactional.contains_key(&index)),
+                    log_start: log.start.0,
+                    is_first_copy: known.is_first_copy,
                     heard: known
                         .source_ends
                         .get(&index)
@@ -334,6 +345,8 @@ mod tests {
                 heard,
                 cut: None,
                 is_transactional: false,
+                log_start: 0,
+                is_first_copy: false,
             };
             assert_eq!(
                 end.at_risk(lagging).count(),

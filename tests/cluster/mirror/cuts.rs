@@ -182,6 +182,93 @@ fn transactions_with_a_stopped_topic_are_named_and_rewind_no_other() {
 }
 
 #[test]
+fn a_failover_goes_back_to_the_cut_after_its_link_was_deleted() {
+    let (source, mirror) = (Side::new(), Side::new());
+    bank::open(&mut source.client());
+    transfer(&source, 0..3);
+    mirror.link("dr", &source, "--bandwidth 200kB");
+    await_cut(mirror.broker(), 3);
+    tear(&source, mirror.broker());
+    mirror.good("mirror delete dr");
+    let folder = mirror.path("t");
+    let report = mirror.json(&format!(
+        "mirror failover dr --save-to {}",
+        folder.display()
+    ));
+    assert_eq!(bank::audit(&mut mirror.client()), 3, "{report}");
+    assert_eq!(report["groups_at_risk"], json!([]), "{report}");
+}
+
+#[test]
+fn a_cut_is_whole_only_with_the_input_of_its_transactions() {
+    let (mut source, mirror) = (Side::new(), Side::new());
+    bank::open(&mut source.client());
+    transfer(&source, 0..3);
+    mirror.link("dr", &source, "--bandwidth 200kB");
+    await_cut(mirror.broker(), 3);
+    source.write_bulk("orders", 400);
+    let last_order = source.end("orders").unwrap() - 1;
+    transfer(&source, last_order..last_order + 1);
+    eventually("the result arrives long before its input", || {
+        let lag = &mirror.json("mirror describe dr")["topics"][0]["lag_seconds"];
+        transfers_in(mirror.broker(), "credits") == 4 && lag.as_i64() >= Some(3)
+    });
+    source.kill();
+    let folder = mirror.path("t");
+    mirror.good(&format!(
+        "mirror failover dr --save-to {}",
+        folder.display()
+    ));
+    assert_eq!(bank::audit(&mut mirror.client()), 3);
+    let described = mirror.good("mirror describe dr");
+    assert!(!format!("{described:?}").contains("may be ahead"));
+}
+
+#[test]
+fn transactions_with_a_topic_that_is_copied_anew_are_named() {
+    let (mut source, mirror) = (Side::new(), Side::new());
+    bank::open(&mut source.client());
+    source.write_bulk("debits", 400);
+    transfer(&source, 0..3);
+    mirror.link("dr", &source, "");
+    await_cut(mirror.broker(), 3);
+    mirror.good("mirror update dr --bandwidth 100kB");
+    mirror.good("topic delete debits --yes");
+    eventually("the copy begins anew", || {
+        let topics = mirror.json("mirror describe dr")["topics"].take();
+        topics[1]["name"] == "debits" && topics[1]["lag_records"].as_i64() > Some(0)
+    });
+    source.kill();
+    let folder = mirror.path("t");
+    let report = mirror.json(&format!(
+        "mirror failover dr --save-to {}",
+        folder.display()
+    ));
+    assert_eq!(transfers_in(mirror.broker(), "debits"), 0);
+    let committed = &report["producers_at_risk"][0]["committed"][0];
+    assert_eq!(committed["count"], 3, "{report}");
+}
+
+#[test]
+fn a_plain_topic_without_a_leader_stops_no_cut() {
+    let (site, mirror) = (Site::new(PROGRAM), Side::new());
+    let mut nodes = Vec::from(together(|node| site.member(node, "node.cores=1")));
+    let address = nodes[0].core;
+    eventually("all nodes run", || {
+        run(address, &["cluster", "health"], b"").code == Some(0)
+    });
+    site.good(&format!("topic create solo -p 3 -r 1 -b {address}"));
+    let source = &mut client(address);
+    bank::open(source);
+    bank::transfer(source, "ann", 0..3, |_| true);
+    mirror.good(&format!("mirror create dr --source={address}"));
+    await_cut(mirror.broker(), 3);
+    nodes.remove(2).stop();
+    bank::transfer(source, "ann", 3..6, |_| true);
+    await_cut(mirror.broker(), 6);
+}
+
+#[test]
 fn a_backup_without_a_cut_is_written_and_marked_and_fails_unless_allowed() {
     let (source, mirror) = (Side::new(), Side::new());
     bank::open(&mut source.client());

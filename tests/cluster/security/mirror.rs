@@ -90,6 +90,11 @@ fn check_that_a_hidden_status_is_named(site: &Site, mirror: &Broker) {
         described.out.contains("needs read on the topic _mirrors"),
         "{described:?}"
     );
+    let failover = backup::run_as(site, mirror, "bob", "mirror failover dr --dry-run");
+    assert!(
+        failover.errors.contains("may not read _mirrors"),
+        "{failover:?}"
+    );
 }
 
 fn check_that_nothing_shows_the_secret(site: &Site, mirror: &Broker) {

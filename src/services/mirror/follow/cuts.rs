@@ -16,7 +16,7 @@ use streambus_proto::recovery::is_query_state;
 use super::{Follower, Survey};
 use crate::cut::{GapSearch, GroupCut, LinkCut, TopicCut};
 use crate::error::Result;
-use crate::options::topics_of;
+use crate::options::{find, topics_of};
 use crate::requests::{ends_now, now_ms};
 use crate::rewind::is_failing_over;
 
@@ -62,11 +62,12 @@ fn is_lasting(error: &ClientError) -> bool {
         || error.code().is_some_and(|code| lasting.contains(&code))
 }
 
-/// Whether all transactions of a topic at the source are younger than this time.
+/// Whether all awaited records of a topic at the source are younger than this time.
 fn is_younger(source: &mut Client, (name, cut): (&str, &TopicCut), at_ms: i64) -> bool {
-    let partitions = cut.transactional.keys();
-    let searches =
-        partitions.map(|it| (TopicPartition::new(name, *it), OffsetSpec::Timestamp(at_ms)));
+    let partitions: BTreeSet<i32> = cut.awaited().map(|(index, _)| index).inserted();
+    let searches = partitions
+        .into_iter()
+        .map(|it| (TopicPartition::new(name, it), OffsetSpec::Timestamp(at_ms)));
     let searches: Vec<_> = searches.collect();
     searches.is_empty()
         || source
@@ -85,6 +86,18 @@ impl Follower {
         cuts.any(|cut| cut.group(tenant, group).is_some())
     }
 
+    /// Whether a topic without transactions lacks a leader at the source. It must not keep the
+    /// other topics from getting cuts.
+    fn is_plain_and_away(&self, survey: &Survey, topic: &MirroredTopic) -> bool {
+        let newest = self.cuts.pending.back().or(self.status.cut.as_ref());
+        let known = newest.and_then(|cut| cut.of(topic));
+        let partitions = survey.partitions(std::slice::from_ref(topic));
+        known.is_none_or(|it| it.transactional.is_empty())
+            && partitions
+                .iter()
+                .any(|it| !survey.source_ends.contains_key(it))
+    }
+
     /// Adds the present cut of the source to the pending ones.
     pub(super) fn take_cut(&mut self, survey: &Survey) {
         let mut topics: Vec<_> = survey.topics.iter().collect();
@@ -92,6 +105,7 @@ impl Follower {
             return;
         }
         topics.retain(|it| it.state == MirrorState::Mirroring && survey.source_of(it).is_some());
+        topics.retain(|it| !self.is_plain_and_away(survey, it));
         let (names, taken_ms): (Vec<_>, _) =
             (topics.iter().map(|it| &*it.name).collect(), now_ms());
         let Ok(source) = self.source.client() else {
@@ -149,17 +163,27 @@ impl Follower {
                 continue;
             };
             let own = TopicCut::new(topic, own, &survey.local_ends);
-            if whole.of(topic).is_none() && is_younger(source, (&topic.name, &own), whole.taken_ms)
-            {
-                let name = topic.name.clone();
-                whole.topics.insert(name, TopicCut::empty(topic));
-            }
             cut.topics.insert(topic.name.clone(), own);
         }
         let selection = &self.link.selection;
         for ((tenant, id), positions) in found.groups {
-            if !is_query_state(&id) && (tenant.is_some() || selection.groups.matches(&id)) {
-                cut.groups.push(GroupCut::new(tenant, id, positions));
+            if is_query_state(&id) || (tenant.is_none() && !selection.groups.matches(&id)) {
+                continue;
+            }
+            for (partition, position) in &positions {
+                if let Some(topic) = cut.topics.get_mut(&*partition.topic) {
+                    topic.note_consumed(partition.index, position.commit.offset);
+                }
+            }
+            cut.groups.push(GroupCut::new(tenant, id, positions));
+        }
+        for topic in topics {
+            if let Some(own) = cut.of(topic)
+                && whole.of(topic).is_none()
+                && is_younger(source, (&topic.name, own), whole.taken_ms)
+            {
+                let name = topic.name.clone();
+                whole.topics.insert(name, TopicCut::empty(topic));
             }
         }
         self.cuts.push(cut);
@@ -168,8 +192,8 @@ impl Follower {
     /// Moves the status to the newest whole cut. This needs no source.
     pub(super) fn advance_cut(&mut self, mirrors: &Mirrors) -> Result<()> {
         let topics = topics_of(mirrors, &self.link.name);
-        // The failover must find the same cuts if it is run again.
-        if topics.iter().any(|it| is_failing_over(it)) {
+        // A failover must find the same cuts if it is run again, or after the link's deletion.
+        if topics.iter().any(|it| is_failing_over(it)) || find(mirrors, &self.link.name).is_err() {
             return Ok(());
         }
         // A topic that has stopped or switched must not hold the others back.
@@ -190,7 +214,7 @@ impl Follower {
 
     fn take_whole_cuts(&mut self, topics: &[&MirroredTopic]) -> Result<()> {
         let all = self.cuts.pending.iter().flat_map(|cut| &cut.topics);
-        let awaited = all.filter(|(_, topic)| !topic.transactional.is_empty());
+        let awaited = all.filter(|(_, topic)| topic.is_awaited());
         let awaited: BTreeSet<&str> = awaited.map(|(name, _)| &**name).inserted();
         let topics = topics.iter().filter(|it| awaited.contains(&*it.name));
         let partitions: Vec<_> = topics.flat_map(|it| partitions_here(it)).collect();

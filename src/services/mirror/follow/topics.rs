@@ -25,7 +25,6 @@ use streambus_settings::{Setting, caching, shares, table, tiering};
 use super::quotas::above_quotas;
 use super::schemas::{clash, is_copied, is_unused, other_registries};
 use super::{Follower, Survey};
-use crate::assessment::opens_the_uncovered;
 use crate::error::{MirrorError, Result};
 use crate::options::topics_of;
 use crate::requests::full_name;
@@ -199,7 +198,7 @@ impl Follower {
         // A topic needs its tenant, and must not be open for a moment without its denies.
         let lacks_acls = !new.is_empty() && !is_paused && !self.follow_rights(view);
         self.has_new_topics = !new.is_empty();
-        if lacks_acls && link.settings.acls && opens_the_uncovered(self.local.client()?)? {
+        if lacks_acls && link.settings.acls {
             if new.iter().any(|it| tenant_of(&it.name).is_none()) {
                 let why = "new topics wait for their ACLs; the link's user must describe the source's cluster";
                 link.failed(&MirrorError::Conflict(why.to_owned()));
@@ -207,7 +206,7 @@ impl Follower {
             let exposed = new.extract_if(.., |it| tenant_of(&it.name).is_none());
             notes.extend(exposed.map(|topic| {
                 format!(
-                    "topic {} is not mirrored yet: without its ACLs, it would be open to everybody",
+                    "topic {} is not mirrored yet: without its ACLs, it would be more open than at the source",
                     topic.name
                 )
             }));

@@ -11,6 +11,7 @@ use crate::follow::mirrors_of;
 use crate::link::{ActiveLink, Local, lock, spawn};
 use crate::options::{Job, LinkOptions, find, latest, topics_of};
 use crate::pattern::Pattern;
+use crate::settings::holds_schemas;
 use crate::source::connect;
 use crate::status::{JobState, JobStatus, TopicVerdict};
 
@@ -42,7 +43,10 @@ impl Verification {
         });
         let mut absent = source.metadata(None)?.topics;
         absent.retain(|it| {
+            // With a context, the user has imported the schemas.
+            let is_imported = holds_schemas(&it.name) && link.settings.context().is_some();
             !it.is_internal
+                && !is_imported
                 && link.selection.has_topic(&it.name)
                 && chosen.matches(&it.name)
                 && !known.contains(&*it.name)
