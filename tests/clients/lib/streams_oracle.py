@@ -114,8 +114,19 @@ def layout(address: str, group: str, parts: list[Fields]) -> tuple[str | None, d
     return error, {one["name"]: len(one["partitions"]) for one in listed if one["name"].startswith(f"{group}-")}, tasks
 
 
+def is_refused_needlessly(parts: list[Fields]) -> bool:
+    """In a join of repartition topics with one fixed number, Kafka 4.4 also compares the fixed numbers outside it."""
+    def numbers(some: list[Fields]) -> set[int]:
+        return {topic["partitions"] for part in some for topic in part["repartition_source_topics"]} - {0}
+
+    joins = [part for part in parts if part["copartition_groups"] and not part["source_topics"]]
+    return any(len(numbers([part])) == 1 for part in joins) and len(numbers(parts)) > 1
+
+
 def compare_topology(theirs: str, ours: str, group: str, dice: random.Random) -> None:
     parts = topology(dice, group)
+    while is_refused_needlessly(parts):
+        parts = topology(dice, group)
     expected = error, topics, _ = layout(theirs, group, parts)
     # After two repartitions in a row, Kafka's count depends on the order of a hash table.
     is_free = any(part["repartition_source_topics"] and part["repartition_sink_topics"] for part in parts)
