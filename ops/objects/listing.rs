@@ -6,29 +6,44 @@
 
 use std::io;
 
+/// The most pages in a row without a new key. S3 sends empty pages while it skips deleted versions,
+/// but a server can also hand out new tokens forever.
+const IDLE_PAGES_MAX: u32 = 1_000;
+
 /// How far a listing has come.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug)]
 pub(crate) struct ListCursor {
     /// The last key so far. Empty before the first.
     last_key: String,
     /// The server's token for the next page. Empty if it gave none.
     token: String,
+    /// The greatest key so far. A server that goes in a circle sends no greater one.
+    greatest_key: String,
+    /// The pages since the one with that key.
+    idle_pages: u32,
 }
 
 impl ListCursor {
     /// Reads what [`ListCursor::encode`] wrote. `None` is the start.
     pub(crate) fn decode(text: Option<&str>) -> ListCursor {
-        let parts = text.and_then(|text| text.split_once('\n'));
-        let (last_key, token) = parts.unwrap_or_default();
+        let mut parts = text.unwrap_or_default().splitn(4, '\n');
+        let [idle_pages, greatest_key, last_key, token] =
+            std::array::from_fn(|_| parts.next().unwrap_or_default().to_owned());
         ListCursor {
-            last_key: last_key.to_owned(),
-            token: token.to_owned(),
+            last_key,
+            token,
+            greatest_key,
+            idle_pages: idle_pages.parse().unwrap_or(0),
         }
     }
 
     /// No key has a line break: the library refuses control characters in a path.
     pub(crate) fn encode(&self) -> String {
-        format!("{}\n{}", self.last_key, self.token)
+        let (idle_pages, greatest_key) = (self.idle_pages, &self.greatest_key);
+        format!(
+            "{idle_pages}\n{greatest_key}\n{}\n{}",
+            self.last_key, self.token
+        )
     }
 
     pub(crate) fn token(&self) -> Option<&str> {
@@ -49,16 +64,23 @@ impl ListCursor {
         keys: impl Iterator<Item = &'k str> + Clone,
         token: Option<String>,
     ) -> io::Result<Option<ListCursor>> {
+        let greater = keys.clone().max().filter(|key| **key > *self.greatest_key);
         let next = ListCursor {
             last_key: keys.clone().last().unwrap_or(&self.last_key).to_owned(),
             token: token.unwrap_or_default(),
+            greatest_key: greater.unwrap_or(&self.greatest_key).to_owned(),
+            idle_pages: greater.map_or(self.idle_pages + 1, |_| 0),
         };
         let mut keys = keys.peekable();
         if keys.peek().is_none() && self.token.is_empty() && next.token.is_empty() {
             return Ok(None);
         }
         let goes_back = |last| keys.any(|key| key <= last);
-        if next == *self || self.start_after().is_some_and(goes_back) {
+        let stands_still = next.last_key == self.last_key && next.token == self.token;
+        if stands_still
+            || next.idle_pages > IDLE_PAGES_MAX
+            || self.start_after().is_some_and(goes_back)
+        {
             return Err(io::Error::other(format!(
                 "the server does not continue a listing after {:?}, so files may be missing from it; it must support start-after and continuation-token of ListObjectsV2",
                 self.last_key
@@ -99,6 +121,21 @@ mod tests {
                 });
             }
             assert_eq!(steps.join(", "), expected);
+        }
+    }
+
+    #[test]
+    fn new_tokens_without_new_keys_do_not_go_on_forever() {
+        for pages in [["", ""], ["a", "a"], ["a", "b"]] {
+            let mut text = None;
+            let mut answers = (0..2 * IDLE_PAGES_MAX).zip(pages.iter().cycle());
+            let fails = answers.any(|(token, keys)| {
+                let cursor = ListCursor::decode(text.as_deref());
+                let next = cursor.advance(keys.split_whitespace(), Some(token.to_string()));
+                text = next.ok().map(|next| next.unwrap().encode());
+                text.is_none()
+            });
+            assert!(fails, "{pages:?}");
         }
     }
 }

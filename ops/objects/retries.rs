@@ -21,6 +21,9 @@ const UPLOAD_BYTES_PER_SECOND_MIN: u64 = 16 << 10;
 /// The pause between attempts doubles from the first to the second. A random part of it keeps
 /// requests that have failed together apart.
 const PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(10)];
+/// How often a listing is asked for that says it has more, and gives no way to get that. This is no
+/// outage, so minutes of waiting would not help.
+const STUCK_LISTINGS_MAX: u32 = 5;
 
 /// Gives the library a [`RetryingService`] that also trusts these authorities, and lets a server
 /// refuse or be away for this long.
@@ -55,7 +58,11 @@ struct RetryingService {
 }
 
 impl RetryingService {
-    async fn attempt(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+    async fn attempt(
+        &self,
+        request: HttpRequest,
+        stuck_listings: &mut u32,
+    ) -> Result<HttpResponse, HttpError> {
         let bytes = request.body().content_length() as u64;
         let client = if bytes == 0 {
             &self.downloads
@@ -77,11 +84,16 @@ impl RetryingService {
                 head.status = 412_u16.try_into().expect("a status has three digits");
             }
             let body = body.bytes().await?;
-            if let Some(why) = interruption(&String::from_utf8_lossy(&body)) {
-                return Err(HttpError::new(
-                    HttpErrorKind::Interrupted,
-                    io::Error::other(why),
-                ));
+            let text = String::from_utf8_lossy(&body);
+            if let Some(why) = interruption(&text) {
+                *stuck_listings += u32::from(is_stuck(&text));
+                // The library would try an interrupted request again by itself.
+                let kind = if *stuck_listings < STUCK_LISTINGS_MAX {
+                    HttpErrorKind::Interrupted
+                } else {
+                    HttpErrorKind::Decode
+                };
+                return Err(HttpError::new(kind, io::Error::other(why)));
             }
             Ok(HttpResponse::from_parts(head, body.into()))
         };
@@ -100,11 +112,15 @@ fn interruption(text: &str) -> Option<&'static str> {
         return Some("the server has not received the whole request");
     }
     let is_cut = text.contains("<ListBucketResult") && !text.contains("</ListBucketResult>");
-    // Without a key or a token, no request could ask for the rest.
-    let is_stuck = text.contains("<IsTruncated>true<")
+    (is_cut || is_stuck(text)).then_some("the listing ends too early")
+}
+
+/// Whether a whole answer has neither a key nor a token with which to ask for the rest.
+fn is_stuck(text: &str) -> bool {
+    text.contains("<IsTruncated>true<")
+        && text.contains("</ListBucketResult>")
         && !text.contains("<Contents>")
-        && (!text.contains("<NextContinuationToken>") || text.contains("<NextContinuationToken><"));
-    (is_cut || is_stuck).then_some("the listing ends too early")
+        && (!text.contains("<NextContinuationToken>") || text.contains("<NextContinuationToken><"))
 }
 
 impl HttpService for RetryingService {
@@ -118,8 +134,9 @@ impl HttpService for RetryingService {
     {
         Box::pin(async move {
             let (mut first_failure, mut pause) = (None, PAUSES[0]);
+            let mut stuck_listings = 0;
             loop {
-                let answer = self.attempt(request.clone()).await;
+                let answer = self.attempt(request.clone(), &mut stuck_listings).await;
                 let may_pass = match &answer {
                     Ok(answer) => {
                         matches!(answer.status().as_u16(), 408 | 409 | 429 | 500 | 502..=504)
@@ -127,6 +144,7 @@ impl HttpService for RetryingService {
                     Err(_) => self.has_answered.load(Ordering::Relaxed),
                 };
                 if !may_pass
+                    || stuck_listings == STUCK_LISTINGS_MAX
                     || first_failure.get_or_insert_with(Instant::now).elapsed() > self.outage_max
                 {
                     return answer;

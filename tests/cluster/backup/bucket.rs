@@ -10,6 +10,15 @@ use streambus_telemetry::audit::rfc_3339;
 use super::damage::files;
 use super::*;
 
+/// What a server does with `start-after`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum StartAfter {
+    Obeyed,
+    Ignored,
+    /// The answer has no key, and says that more follow.
+    Stuck,
+}
+
 /// Lists one key at a time, and gives no token for the rest.
 struct CurtServer {
     address: SocketAddr,
@@ -18,7 +27,7 @@ struct CurtServer {
 }
 
 impl CurtServer {
-    fn start(site: &Site, obeys_start_after: bool) -> CurtServer {
+    fn start(site: &Site, start_after: StartAfter) -> CurtServer {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let server = CurtServer {
             address: listener.local_addr().unwrap(),
@@ -28,7 +37,7 @@ impl CurtServer {
         std::thread::spawn(move || {
             for mut stream in listener.incoming().flatten() {
                 let (head, body) = request(&stream);
-                let (status, body) = answer(&home, &head, &body, obeys_start_after);
+                let (status, body) = answer(&home, &head, &body, start_after);
                 requests.lock().unwrap().push(head);
                 let length = body.len();
                 let head = format!(
@@ -67,7 +76,12 @@ fn request(stream: &TcpStream) -> (String, Vec<u8>) {
     (head, body)
 }
 
-fn answer(home: &std::path::Path, head: &str, body: &[u8], obeys: bool) -> (String, Vec<u8>) {
+fn answer(
+    home: &std::path::Path,
+    head: &str,
+    body: &[u8],
+    start_after: StartAfter,
+) -> (String, Vec<u8>) {
     let mut words = head.split(' ');
     let method = words.next().unwrap();
     let target = words.next().unwrap_or_default().replace("%2F", "/");
@@ -76,8 +90,14 @@ fn answer(home: &std::path::Path, head: &str, body: &[u8], obeys: bool) -> (Stri
     let file = path.strip_prefix("/bucket/").map(|key| home.join(key));
     let empty = |status: &str| (status.to_owned(), Vec::new());
     match (method, parameter("prefix="), file) {
+        ("GET", Some(_), _)
+            if start_after == StartAfter::Stuck && query.contains("start-after") =>
+        {
+            let xml = "<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>";
+            ("200 OK".to_owned(), xml.into())
+        }
         ("GET", Some(prefix), _) => {
-            let after = parameter("start-after=").filter(|_| obeys);
+            let after = parameter("start-after=").filter(|_| start_after == StartAfter::Obeyed);
             let listing = listing(home, prefix, after.unwrap_or_default());
             ("200 OK".to_owned(), listing.into_bytes())
         }
@@ -143,11 +163,16 @@ fn a_prune_sees_the_backups_behind_a_short_listing_or_deletes_nothing() {
     three_backups(&site);
     let counts = || ["b/backups", "b/chunks"].map(|it| files(&site.path(it)).len());
 
-    let refused = CurtServer::start(&site, false).run(&site, PRUNE);
+    let refused = CurtServer::start(&site, StartAfter::Ignored).run(&site, PRUNE);
     assert_eq!((refused.code, counts()), (Some(1), [3, 3]), "{refused:?}");
     assert!(refused.errors.contains("start-after"), "{refused:?}");
 
-    let pruned = CurtServer::start(&site, true).run(&site, PRUNE);
+    let stuck = CurtServer::start(&site, StartAfter::Stuck);
+    let refused = stuck.run(&site, PRUNE);
+    assert_eq!((refused.code, counts()), (Some(1), [3, 3]), "{refused:?}");
+    assert!(stuck.requests.lock().unwrap().len() < 20);
+
+    let pruned = CurtServer::start(&site, StartAfter::Obeyed).run(&site, PRUNE);
     assert_eq!((pruned.code, counts()), (Some(0), [2, 2]), "{pruned:?}");
     site.good("backup verify --from b");
 }
@@ -156,7 +181,7 @@ fn a_prune_sees_the_backups_behind_a_short_listing_or_deletes_nothing() {
 fn the_credentials_file_comes_before_the_role_of_the_instance() {
     let site = Site::new(PROGRAM);
     three_backups(&site);
-    let server = CurtServer::start(&site, true);
+    let server = CurtServer::start(&site, StartAfter::Obeyed);
     let line = "backup list --from s3://bucket/b --instance-credentials";
     let listed = server.run(&site, line);
     assert_eq!(listed.code, Some(0), "{listed:?}");
