@@ -3,6 +3,7 @@
 pub(crate) mod appends;
 pub(crate) mod groups;
 pub(crate) mod logs;
+pub(crate) mod registry;
 pub(crate) mod rights;
 pub(crate) mod settings;
 pub(crate) mod share_groups;

@@ -126,12 +126,27 @@ pub enum BackupError {
         "the backup has ACLs and security.authorize is off here, so the topics would be open to everybody; nothing was restored"
     )]
     NoAuthorizer,
+    /// The topics may have had ACLs that the backup could not save.
+    #[error(
+        "the backup lacks the ACLs of its topics, so a restored topic may be open to users who were denied; nothing was restored"
+    )]
+    UnknownAcls,
     /// The cluster may open these topics to everybody, and no ACL would close them.
     #[error("no ACL would cover {}, and security.allow_everyone_if_no_acl_found may open such a topic to everybody; nothing was restored", some_of(.0))]
     Exposed(Vec<String>),
     /// The schema ids of a topic do not keep their meaning.
     #[error(transparent)]
     Schemas(Box<SchemaConflict>),
+    /// Records in a store name a schema id that may mean something else in the cluster.
+    #[error(
+        "records of topic {topic} name schema {id}, and this cluster's schemas are not from their cluster, so they might decode to wrong values; nothing was recovered"
+    )]
+    ForeignSchemaId {
+        /// The topic's name in the store.
+        topic: String,
+        /// The first such id.
+        id: i32,
+    },
     /// The cluster cannot hold retention back for these topics.
     #[error("retention would delete records of {} within a day, which needs cluster version 6 to prevent; nothing was restored", some_of(.0))]
     WouldExpire(Vec<String>),

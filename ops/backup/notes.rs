@@ -222,7 +222,7 @@ pub enum Warning {
     #[error("{0}; its topic is unknown, and may be a newer one with a requested name")]
     NamelessFolder(BackupError),
     /// Transactions were open where a topic's backup ends.
-    #[error("aborted {} at the ends of the partitions of {topic}; other partitions may have them as committed: {}", count(*.transactions, "open transaction"), some_of(.places))]
+    #[error("aborted {} at the ends of the partitions of {topic}{}: {}", count(*.transactions, "open transaction"), if *.is_uneven { "; other partitions may have them as committed" } else { "" }, some_of(.places))]
     Aborted {
         /// The topic.
         topic: String,
@@ -230,6 +230,9 @@ pub enum Warning {
         transactions: u64,
         /// Their producers and partitions.
         places: Vec<String>,
+        /// Whether the partitions end at different times, as in a store. A backup ends at a cut,
+        /// or has an [`Omission`] that says otherwise.
+        is_uneven: bool,
     },
 }
 
@@ -241,6 +244,12 @@ pub enum Omission {
         "the users are not in the backup, because this broker does not hand out their credentials"
     )]
     Users,
+    /// The ACLs of chosen topics. A restore looks for these words in the manifest, so they are a
+    /// part of the format.
+    #[error(
+        "the ACLs of the topics are not in the backup, which needs describe on the cluster and cluster version 6"
+    )]
+    Acls,
     /// All quotas of clients.
     #[error("the quotas of clients are not in the backup, because this broker does not list them")]
     Quotas,

@@ -8,6 +8,7 @@ mod copy;
 mod downloads;
 mod keys;
 mod plan;
+mod schemas;
 
 use std::ops::Range;
 
@@ -38,6 +39,8 @@ pub struct RecoverRequest {
     pub settings: Vec<(String, String)>,
     /// `None` for the cluster's default.
     pub replication_factor: Option<i16>,
+    /// Whether to copy records without a look at their schema ids.
+    pub no_schemas: bool,
     /// Only lists what the store has, without a cluster.
     pub dry_run: bool,
     /// How many partitions are copied at once.
@@ -132,6 +135,10 @@ pub fn recover(
             request,
             observer,
         };
+        if !request.no_schemas {
+            let unfilled = stored.iter().zip(&steps).filter(|(_, step)| step.copies());
+            recovery.check_schemas(&mut client, &cluster, unfilled.map(|(stored, _)| stored))?;
+        }
         for ((stored, step), topic) in stored.iter().zip(steps).zip(&mut topics) {
             recovery
                 .carry_out(&mut client, stored, &step)
@@ -178,7 +185,7 @@ impl RecoveredTopic {
             RecoveryStep::Report => RecoveryState::RecoveredEarlier,
             _ => RecoveryState::Recovered,
         };
-        warn_of_aborted(&self.name, &forks, notes);
+        warn_of_aborted(&self.name, &forks, true, notes);
         forks.sort_by_key(|fork| fork.partition);
         // A live source may have grown since an earlier run.
         self.partitions.truncate(forks.len());

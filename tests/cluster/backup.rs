@@ -283,6 +283,11 @@ fn transactions_keep_their_outcomes_and_an_open_one_is_aborted() {
         "backup restore --from b --id {id} --topic t --as then"
     ));
     assert_eq!(restored["topics"][0]["aborted_transactions"], 1);
+    let said = restored["warnings"].to_string();
+    assert!(
+        said.contains("aborted 1") && !said.contains("committed"),
+        "{said}"
+    );
     // A new producer may get the id of a restored one. Its record is no duplicate.
     let mut producer = new.client.producer(config());
     producer.send(&first("then"), None, b"new").unwrap();

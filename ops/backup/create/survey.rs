@@ -104,8 +104,11 @@ impl Survey {
             }
         }
         // Release 0.5 would restore them into a cluster that is in use.
-        if pattern.is_some() && version.is_none_or(|version| version >= 6) {
-            topic_acls::save(client, connector, &mut survey.contents)?;
+        let stores_acls = version.is_none_or(|version| version >= 6);
+        if pattern.is_some()
+            && !topic_acls::save(client, connector, &mut survey.contents, stores_acls)?
+        {
+            notes.omit(Omission::Acls);
         }
         survey.seal_groups();
         survey.omissions.drain(..).for_each(|one| notes.omit(one));

@@ -26,6 +26,13 @@ pub(super) enum RecoveryStep {
     Report,
 }
 
+impl RecoveryStep {
+    /// Whether the topic still gets records.
+    pub(super) fn copies(&self) -> bool {
+        !matches!(self, RecoveryStep::Settle | RecoveryStep::Report)
+    }
+}
+
 /// One for each topic.
 pub(super) fn first_steps(
     client: &mut Client,

@@ -15,6 +15,7 @@ use crate::BackupError;
 use crate::cluster::rights::{self, AclSet};
 use crate::cluster::{is_final, own_name, tenant_of, tenants};
 use crate::manifest::{Contents, Manifest};
+use crate::notes::Omission;
 
 /// The ACLs of a backup, by tenant.
 struct SavedAcls<'a>(BTreeMap<Option<&'a str>, AclSet>);
@@ -63,6 +64,11 @@ impl Restore<'_> {
         let had_acls = self.count_of(Part::Acls, &manifest.contents) > 0;
         if self.request.skip.contains(&Part::Acls) || created(targets).next().is_none() {
             return Ok(());
+        }
+        let summary = &manifest.summary;
+        let mut omissions = manifest.contents.omissions.iter().chain(&summary.omissions);
+        if omissions.any(|one| *one == Omission::Acls.to_string()) {
+            return Err(BackupError::UnknownAcls);
         }
         if rights::checks_no_acls(client) {
             return if had_acls {

@@ -6,10 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
-use streambus_client::blocking::{Client, RangeCursor};
-use streambus_client::consumer::Isolation;
-use streambus_client::error::ClientError;
-use streambus_client::partition::TopicPartition;
+use streambus_client::blocking::Client;
 use streambus_proto::records::Batches;
 use streambus_proto::recovery::{InternalTopic, is_query_state};
 use streambus_schemas::{ContextPrefix, IdFit, RegistryIds, SchemaId, each_schema_id};
@@ -18,7 +15,7 @@ use streambus_settings::validation::CONTEXT;
 use super::cut::limits;
 use super::plan::{PresentTopics, Target};
 use super::{Restore, RestoreRequest};
-use crate::cluster::{is_final, schemas_of};
+use crate::cluster::{self, schemas_of};
 use crate::manifest::{Manifest, SavedTopic};
 use crate::notes::Notes;
 use crate::repository::Repository;
@@ -103,14 +100,6 @@ fn saved_registry(repository: &Repository, topic: &SavedTopic) -> Result<Registr
     Ok(ids)
 }
 
-fn own_registry(client: &mut Client, topic: &str) -> Result<RegistryIds, ClientError> {
-    let (mut ids, partition) = (RegistryIds::default(), TopicPartition::new(topic, 0));
-    let range = client.log_range(&partition, Isolation::ReadCommitted)?;
-    let cursor = RangeCursor::new(partition, range, Isolation::ReadCommitted);
-    client.read_range(cursor, |_, record| ids.apply(record.key, record.value))?;
-    Ok(ids)
-}
-
 impl Restore<'_> {
     /// Returns the registries that must come along with these topics.
     ///
@@ -158,7 +147,7 @@ impl Restore<'_> {
                     Some(Err(error)) if error.is_no_damage() => return Err(error),
                     read => read.and_then(Result::ok),
                 },
-                own: present.registry(client, &name)?,
+                own: cluster::registry::read(client, &name, present.has(&name))?,
                 is_home: present.is_from(client, &name, &manifest.summary.cluster_id)
                     && saved_name == name,
             };
@@ -267,26 +256,6 @@ impl Restore<'_> {
             },
         )?;
         Ok(found.into_inner())
-    }
-}
-
-impl PresentTopics {
-    /// The registry in this topic, which is empty if the cluster lacks the topic. `None` if the
-    /// user may not read it.
-    fn registry(
-        &self,
-        client: &mut Client,
-        topic: &str,
-    ) -> Result<Option<RegistryIds>, ClientError> {
-        if !self.has(topic) {
-            // A listing leaves out what the user may not see.
-            let is_hidden = crate::cluster::settings::is_denied(client, topic);
-            return Ok((!is_hidden).then(RegistryIds::default));
-        }
-        match own_registry(client, topic) {
-            Err(error) if is_final(&error) => Ok(None),
-            ids => ids.map(Some),
-        }
     }
 }
 

@@ -217,20 +217,26 @@ impl Restore<'_> {
             work,
         )?;
         for (target, forks) in targets.iter_mut().zip(forks) {
-            target.aborted = warn_of_aborted(&target.name, &forks, notes);
+            target.aborted = warn_of_aborted(&target.name, &forks, false, notes);
         }
         Ok(())
     }
 }
 
 /// Returns how many transactions a switch has aborted.
-pub(crate) fn warn_of_aborted(topic: &str, forks: &[Fork], notes: &mut Notes<'_>) -> i64 {
+pub(crate) fn warn_of_aborted(
+    topic: &str,
+    forks: &[Fork],
+    is_uneven: bool,
+    notes: &mut Notes<'_>,
+) -> i64 {
     let aborted: i64 = forks.iter().map(|fork| i64::from(fork.aborted_count)).sum();
     if aborted > 0 {
         notes.warn(Warning::Aborted {
             topic: topic.to_owned(),
             transactions: aborted.unsigned_abs(),
             places: forks.iter().flat_map(aborted_places).collect(),
+            is_uneven,
         });
     }
     aborted

@@ -77,6 +77,45 @@ fn a_topic_comes_back_from_the_store_alone() {
     assert_eq!(files(&site.path("old")), before);
 }
 
+/// Registers the first schema of a cluster, which gets the id 1.
+fn register(node: &TierNode<'_>, schema: &str) {
+    let (http, body) = (Http::to("http", &node.broker), json!({ "schema": schema }));
+    eventually("the registry serves", || {
+        let line = "POST /registry/subjects/s/versions";
+        http.outside_the_api().call(line, &body).1["id"] == 1
+    });
+}
+
+#[test]
+fn records_are_refused_if_their_schema_id_may_mean_something_else() {
+    let site = Site::new(PROGRAM);
+    let old = TierNode::filled(&site, "");
+    register(&old, "\"long\"");
+    old.good(&format!("topic create framed -p 1 {TIERED}"));
+    let written = old.run("topic produce framed", "\0\0\0\0\u{1}\u{2}\n");
+    assert_eq!(written.code, Some(0), "{written:?}");
+    await_status(&mut old.client(), "framed", is_uploaded);
+    old.good("backup create --to b --topics framed");
+    let recover = |name: &str| format!("{RECOVER} --topic framed --as {name}");
+    old.good(&recover("home"));
+
+    let other = TierNode::start(&site, 1, "");
+    register(&other, "\"boolean\"");
+    other.refuses(RECOVER, "records of topic framed name schema 1");
+    other.refuses("topic describe t", "does not exist");
+    other.refuses(
+        &format!("{} --set schema.context=.", recover("a")),
+        "--no-schemas",
+    );
+    other.good(&format!("{RECOVER} --topic t"));
+    other.good(&format!("{} --set schema.context=.east", recover("a")));
+    other.good(&format!("{} --no-schemas", recover("b")));
+
+    let heir = TierNode::start(&site, 2, "");
+    heir.good("backup restore --from b --topic _schemas");
+    heir.good(RECOVER);
+}
+
 #[test]
 fn a_bad_file_is_named_and_the_same_command_continues() {
     let site = Site::new(PROGRAM);

@@ -36,6 +36,9 @@ pub(super) struct RecoverTopics {
     /// the replicas of each partition (default: the cluster's)
     #[argh(option)]
     replication_factor: Option<i16>,
+    /// do not check that schema ids in the records keep their meaning
+    #[argh(switch)]
+    no_schemas: bool,
     /// only list what the store has; this needs no cluster
     #[argh(switch)]
     dry_run: bool,
@@ -73,6 +76,7 @@ impl RecoverTopics {
             new_name: self.new_name.clone(),
             settings: self.set.clone(),
             replication_factor: self.replication_factor,
+            no_schemas: self.no_schemas,
             dry_run: self.dry_run,
             parallel: self.parallel,
         };
