@@ -3,7 +3,8 @@
 //! Timestamps need not rise with offsets. So a range of time is the offsets that contain its
 //! records, and a filter on each record between them.
 
-use std::fmt;
+mod deletion;
+
 use std::ops::Range;
 use std::time::Duration;
 
@@ -14,8 +15,8 @@ use streambus_proto::ids::Offset;
 
 use crate::position::Position;
 use crate::seek::SeekPlan;
-use crate::time::ago;
 use crate::{ErrorKind, Hint, Result};
+pub use deletion::Deletion;
 
 /// The default of `message.timestamp.after.max.ms`. Under it, a record that is stamped this long
 /// after a range was also written after the range.
@@ -23,8 +24,6 @@ const MARGIN: Duration = Duration::from_hours(1);
 /// The search for an end stops after this many records in a row beyond the margin. Fewer may be
 /// stray timestamps, which recorded data can have at any distance.
 const BEYOND_RECORDS_MAX: u32 = 1_000;
-/// The most partitions that an error names.
-const NAMED_MAX: usize = 3;
 
 /// The timestamps that a reader wants, in milliseconds since 1970. The default takes all.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -51,7 +50,7 @@ pub struct RecordRange {
     pub from: Position,
     /// `None` for the current end.
     pub until: Option<Position>,
-    /// Whether to read the rest if its first records are deleted.
+    /// Whether to read the rest if some of its records are deleted.
     pub allows_deleted: bool,
     margin_ms: i64,
 }
@@ -97,13 +96,95 @@ impl RecordRange {
         }
     }
 
+    /// Whether its end is the same whenever it is read.
+    pub fn has_fixed_end(&self) -> bool {
+        matches!(
+            self.until,
+            Some(Position::Offset(_) | Position::Time(_) | Position::File(_))
+        )
+    }
+
+    /// Whether a recording of it must have no gap from compaction. A span of time stands for the
+    /// traffic of that time, and other ranges for what the log has.
+    pub fn refuses_gaps(&self) -> bool {
+        !self.allows_deleted && self.times() != TimeFilter::default()
+    }
+
     /// Fails if records from `starts` on are deleted, unless that is allowed. Then it returns them.
-    pub fn check_starts(&self, logs: &LogRanges, starts: &Offsets) -> Result<Vec<Deletion>> {
-        let deletions = Deletion::find(&self.from, logs, starts);
+    pub fn check_starts(
+        &self,
+        client: &mut Client,
+        logs: &LogRanges,
+        starts: &Offsets,
+    ) -> Result<Vec<Deletion>> {
+        let mut deletions = Deletion::find(&self.from, logs, starts);
+        deletions.extend(Deletion::behind_strays(client, &self.from, logs, starts)?);
+        self.allowed(deletions)
+    }
+
+    /// The same for a range from the start of the logs, if no record is left before its `ends`.
+    pub fn check_ends(&self, logs: &LogRanges, ends: &Offsets) -> Result<Vec<Deletion>> {
+        let has_records = logs.iter().any(|(one, log)| log.start < ends[one]);
+        if self.from != Position::Earliest || !self.has_fixed_end() || has_records {
+            return Ok(Vec::new());
+        }
+        let shortened = logs.iter().filter(|(one, _)| ends[*one] > Offset(0));
+        let deletions = shortened.map(|(one, log)| Deletion {
+            partition: one.clone(),
+            first: self.times().until_ms.is_none().then_some(Offset(0)),
+            log_start: log.start,
+        });
+        self.allowed(deletions.collect())
+    }
+
+    fn allowed(&self, deletions: Vec<Deletion>) -> Result<Vec<Deletion>> {
         if !self.allows_deleted {
             Deletion::refuse(&deletions)?;
         }
         Ok(deletions)
+    }
+
+    /// Says that an open transaction holds back these offsets. Fails if that shortens a range with
+    /// a fixed end. Any other range is what is committed now.
+    pub fn check_held_back(
+        &self,
+        partition: &TopicPartition,
+        start: Offset,
+        held: Range<Offset>,
+    ) -> Result<String> {
+        let note = held_back(partition, held.start, held.end);
+        if self.has_fixed_end() && start < held.end {
+            let why = format!("{note}; try again when it has ended, or end the range earlier");
+            return Err(ErrorKind::Conflict.because(why));
+        }
+        Ok(note)
+    }
+
+    /// Fails if compaction has removed some of its `offsets`, and [`Self::refuses_gaps`]. That
+    /// reads them all, because a topic keeps its gaps after a change of its policy, and so does a
+    /// copy of it.
+    pub fn check_gaps(
+        &self,
+        client: &mut Client,
+        partition: &TopicPartition,
+        log_start: Offset,
+        mut offsets: Range<Offset>,
+    ) -> Result<()> {
+        if !self.refuses_gaps() {
+            return Ok(());
+        }
+        // A time finds the first record that is left. Those just before it may be the range's too.
+        if self.times().from_ms.is_some() {
+            offsets.start = Offset(offsets.start.0 - 1).max(log_start);
+        }
+        let Some(gap) = deletion::first_gap(client, partition, offsets)? else {
+            return Ok(());
+        };
+        let why = format!(
+            "compaction has removed records of {partition} from offset {gap} on, which may belong \
+             to the range"
+        );
+        Err(ErrorKind::Conflict.because(why).hinting(Hint::AllowDeleted))
     }
 
     /// The offset after its last record in each partition. `untils` has the offsets at `until`, as
@@ -137,67 +218,9 @@ pub fn offsets_at(
     Ok(SeekPlan::at(client, chosen.to_vec(), at, &Offsets::new())?.offsets())
 }
 
-/// Records that a reader has asked for, and that a partition no longer has.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Deletion {
-    /// Their partition.
-    pub partition: TopicPartition,
-    /// The first of them. `None` if the reader has asked for a time.
-    pub first: Option<Offset>,
-    /// Where the partition begins now.
-    pub log_start: Offset,
-}
-
-impl Deletion {
-    /// What is missing for a reader whose position `from` has come to the offsets `starts`.
-    ///
-    /// No broker keeps the times of deleted records. So a time counts as deleted unless an earlier
-    /// record is left.
-    pub fn find(from: &Position, logs: &LogRanges, starts: &Offsets) -> Vec<Deletion> {
-        let of_partition = |(one, start): (&TopicPartition, &Offset)| {
-            let log_start = logs.get(one)?.start;
-            let first = match from {
-                Position::Offset(_) | Position::File(_) if *start < log_start => Some(*start),
-                _ if *start <= log_start && log_start > Offset(0) && from.time_ms()? <= ago(0) => {
-                    None
-                }
-                _ => return None,
-            };
-            Some(Deletion {
-                partition: one.clone(),
-                first,
-                log_start,
-            })
-        };
-        starts.iter().filter_map(of_partition).collect()
-    }
-
-    /// Fails if there is one.
-    pub fn refuse(all: &[Deletion]) -> Result<()> {
-        if all.is_empty() {
-            return Ok(());
-        }
-        let mut parts: Vec<_> = all.iter().take(NAMED_MAX).map(Self::to_string).collect();
-        if all.len() > NAMED_MAX {
-            parts.push(format!("{} partitions lack records", all.len()));
-        }
-        let error = ErrorKind::Conflict.because(parts.join("; "));
-        Err(error.hinting(Hint::AllowDeleted))
-    }
-}
-
-impl fmt::Display for Deletion {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (partition, last) = (&self.partition, self.log_start.0 - 1);
-        match self.first {
-            Some(first) => write!(out, "offsets {first} to {last} of {partition} are deleted"),
-            None => write!(
-                out,
-                "{partition} has no record from before that time, so its deleted offsets up to \
-                 {last} may belong to the range"
-            ),
-        }
-    }
+/// Says which offsets wait for an open transaction.
+pub fn held_back(partition: &TopicPartition, stable: Offset, end: Offset) -> String {
+    format!("an open transaction holds back {partition} from offset {stable} to {end}")
 }
 
 /// Finds the last record before a time, among those that follow the first later one.
@@ -279,27 +302,6 @@ mod tests {
                 search.take(Offset(offset), timestamp);
             }
             assert_eq!(search.end, Offset(end), "{runs:?}");
-        }
-    }
-
-    #[test]
-    fn a_start_is_deleted_unless_the_log_shows_otherwise() {
-        let one = TopicPartition::new("t", 0);
-        for (from, log, start, is_deleted) in [
-            (Position::Offset(4), 5..9, 4, true),
-            (Position::Offset(5), 5..9, 5, false),
-            (Position::Time(7), 5..9, 5, true),
-            (Position::Time(7), 5..9, 6, false),
-            (Position::Time(7), 0..9, 0, false),
-            (Position::Time(7), 9..9, 9, true),
-            (Position::Time(i64::MAX), 9..9, 9, false),
-            (Position::Earliest, 5..9, 4, false),
-            (Position::BeforeEnd(99), 5..9, 5, false),
-        ] {
-            let logs = LogRanges::from([(one.clone(), Offset(log.start)..Offset(log.end))]);
-            let starts = Offsets::from([(one.clone(), Offset(start))]);
-            let found = Deletion::find(&from, &logs, &starts);
-            assert_eq!(!found.is_empty(), is_deleted, "{from:?} {log:?} {start}");
         }
     }
 }

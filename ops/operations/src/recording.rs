@@ -17,7 +17,6 @@ use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::{BatchView, Record};
 
-use crate::position::Position;
 use crate::range::{Deletion, RecordRange, TimeFilter};
 use crate::{ErrorKind, Hint, OperationError, Result};
 pub use clock::{InvalidTimeUnit, TimeHeader, TimeUnit};
@@ -69,28 +68,24 @@ impl Recording {
         let logs = client
             .log_ranges(&partitions, Isolation::ReadUncommitted)
             .whole()?;
-        let deletions = range.check_starts(&logs, &starts)?;
+        let mut deletions = range.check_starts(client, &logs, &starts)?;
         let stable = client
             .end_offsets(&partitions, Isolation::ReadCommitted)
             .whole()?;
         let ends = range.ends(client, &logs, untils)?;
+        deletions.extend(range.check_ends(&logs, &ends)?);
         let mut notes: Vec<_> = deletions.iter().map(Deletion::to_string).collect();
         let mut ranges = Vec::new();
         for (one, start) in starts {
             let (start, until) = (start.max(logs[&one].start), ends[&one]);
             let end = until.min(stable[&one]);
             if end < until && start < until {
-                let held =
-                    format!("an open transaction holds back {one} from offset {end} to {until}");
-                // Without a fixed end, the range is what is committed now.
-                if matches!(range.until, Some(Position::Offset(_) | Position::Time(_))) {
-                    let why =
-                        format!("{held}; try again when it has ended, or end the range earlier");
-                    return Err(ErrorKind::Conflict.because(why));
-                }
-                notes.push(held);
+                notes.push(range.check_held_back(&one, start, end..until)?);
             }
             ranges.push((one, start.min(end)..end));
+        }
+        for (one, offsets) in &ranges {
+            range.check_gaps(client, one, logs[one].start, offsets.clone())?;
         }
         Ok(Recording {
             ranges,

@@ -107,7 +107,6 @@ fn a_range_whose_start_is_deleted_fails_unless_that_is_allowed() {
     }
     let read = |line: &str| market.good(&format!("topic consume {line} -f %v")).out;
     assert_eq!(read("copy"), "cd");
-    assert_eq!(read(&format!("t {}", market.minutes(3, 5))), "d");
     assert_eq!(read(&format!("t {range} -g old")), "d");
     for verb in ["topic consume", "perf capture"] {
         market.refuses(&format!("{verb} t --from 1"), "1 to 1 of t-0 are deleted");
@@ -125,6 +124,71 @@ fn a_range_whose_start_is_deleted_fails_unless_that_is_allowed() {
         assert_eq!(column(&rest, "value"), json!(["c", "d"]));
         let partial = http.get(&format!("{path}&partial=true"));
         assert_eq!(partial["missing"][0]["parts"], json!(["t-0"]));
+    }
+}
+
+#[test]
+fn a_stray_timestamp_hides_no_deletion() {
+    let (market, words) = (Market::with_services(), "its deleted offsets up to 9 may");
+    market.good("topic create t -p 1");
+    let mut ticks: Vec<_> = (0..20).map(|at| (0, at * MINUTE_MS, "x")).collect();
+    ticks[10].1 = 0;
+    market.write("t", &ticks);
+    market.good("topic trim t --before 10 --yes");
+    let range = market.minutes(5, 15);
+    for verb in ["topic consume", "topic replay --into copy", "perf capture"] {
+        market.refuses(&format!("{verb} t {range}"), words);
+    }
+    let from_ms = market.open_ms + 5 * MINUTE_MS;
+    let line = format!("GET /topics/t/records?from=timestamp:{from_ms}");
+    market.http().bare(409, &line);
+    // Steady times lead up to this range.
+    let later = format!("topic consume t -f %v {}", market.minutes(15, 18));
+    assert_eq!(market.good(&later).out, "xxx");
+}
+
+#[test]
+fn a_range_from_the_start_fails_if_all_of_it_is_deleted() {
+    let market = Market::new();
+    market.good("topic create t -p 2");
+    let ticks = [(0, "a"), (1, "b"), (2, "c"), (3, "d")];
+    market.write("t", &ticks.map(|(at, value)| (0, at * MINUTE_MS, value)));
+    market.good("topic consume t -g old");
+    market.good("topic trim t -p 0 --before 2 --yes");
+    let time = format!("timestamp:{}", market.open_ms + MINUTE_MS);
+    for until in ["2", &time] {
+        let line = format!("topic consume t --until {until}");
+        market.refuses(&line, "--allow-deleted");
+        market.good(&format!("{line} --allow-deleted"));
+        market.good(&format!("{line} -g old"));
+    }
+    assert_eq!(market.good("topic consume t --until 3").out, "c\n");
+    assert_eq!(market.good("topic consume t --until 0").out, "");
+}
+
+#[test]
+fn a_recording_of_a_time_has_no_gap_from_compaction() {
+    let market = Market::new();
+    market.good("topic create t -p 1 --set cleanup.policy=compact --set max.compaction.lag.ms=1 --set min.cleanable.dirty.ratio=0");
+    let ticks = [(0, "a"), (1, "b"), (2, "c1"), (3, "d"), (4, "c2"), (5, "e")];
+    market.write("t", &ticks.map(|(at, value)| (0, at * MINUTE_MS, value)));
+    eventually("compaction leaves a gap", || market.records("t").len() == 5);
+    let replay = "topic replay --into copy --speed max";
+    // The gap is inside, at the start and at the end.
+    for range in [(0, 6), (2, 6), (0, 3)].map(|(from, until)| market.minutes(from, until)) {
+        for verb in [replay, "perf capture"] {
+            let line = format!("{verb} t {range}");
+            market.refuses(&line, "compaction has removed records of t-0 from offset 2");
+            market.good(&format!("{line} --allow-deleted"));
+        }
+        market.good(&format!("topic consume t {range}"));
+    }
+    for range in [
+        market.minutes(0, 1),
+        market.minutes(4, 6),
+        "--from 0".into(),
+    ] {
+        market.good(&format!("{replay} t {range}"));
     }
 }
 
@@ -173,6 +237,10 @@ fn consume_prints_committed_records_and_names_an_open_transaction() {
     let words = "an open transaction holds back t-0 from offset 3 to 4";
     let ran = market.good("topic consume t");
     assert!(ran.out == "real\n" && ran.errors.contains(words), "{ran:?}");
+    for until in ["4".to_owned(), format!("timestamp:{}", i64::MAX / 2)] {
+        market.refuses(&format!("topic consume t --until {until}"), words);
+    }
+    assert_eq!(market.good("topic consume t --until 3").out, "real\n");
     let all = market.good("topic consume t --isolation uncommitted").out;
     assert_eq!(all, "aborted\nreal\nopen\n");
     let mut said = BufReader::new(follow.stderr.take().unwrap()).lines();

@@ -274,8 +274,9 @@ impl Scan {
             (offsets, deletions) = cursor.resumed(client, &begun.collect::<Vec<_>>())?;
         }
         partitions.retain(|one| !skipped.contains(&one.index));
+        let allows_deleted = query.allow_deleted == Some(true);
         if !partitions.is_empty() {
-            let plan = SeekPlan::at(client, partitions, &from, &Offsets::new())?;
+            let plan = first_offsets(client, &partitions, &from, allows_deleted)?;
             deletions.extend(plan.deletions);
             let found = plan.changes;
             offsets.extend(found.iter().map(|one| (one.partition.index, one.after.0)));
@@ -284,7 +285,6 @@ impl Scan {
                 missing.extend(late.map(|one| Missing::begun_late(&one.partition, one.after)));
             }
         }
-        let allows_deleted = query.allow_deleted == Some(true);
         let reset = match (allows_deleted, is_partial) {
             (true, _) => Reset::Earliest,
             (false, true) => {
@@ -471,6 +471,22 @@ impl Scan {
             is_full: !cuts.is_empty(),
         })
     }
+}
+
+/// Where the partitions begin, and what is deleted there.
+fn first_offsets(
+    client: &mut Client,
+    chosen: &[TopicPartition],
+    from: &Position,
+    allows_deleted: bool,
+) -> Result<SeekPlan, ApiError> {
+    let mut plan = SeekPlan::at(client, chosen.to_vec(), from, &Offsets::new())?;
+    if from.time_ms().is_some() && !allows_deleted {
+        let logs = partitions::ranges(client, chosen).whole()?;
+        let hidden = Deletion::behind_strays(client, from, &logs, &plan.offsets())?;
+        plan.deletions.extend(hidden);
+    }
+    Ok(plan)
 }
 
 /// The partitions whose leaders do not answer, and why. Fails if that leaves none.

@@ -25,7 +25,7 @@ use super::codecs::{RecordDecoder, subject_prefix};
 use super::consume_group::Membership;
 use super::consume_share::{SPOOL_BYTES, ShareMembership, acknowledgement};
 use super::layout::Layout;
-use super::outages::{Outages, held_back, note_open_transactions, note_truncations};
+use super::outages::{Outages, note_open_transactions, note_truncations};
 use super::printer::Printer;
 use super::separator::Separator;
 use super::span::{Span, chosen_partitions, in_file, offsets_at};
@@ -447,7 +447,7 @@ impl Consume {
         }
         let shortened: Vec<_> = logs.keys().cloned().collect();
         let starts = offsets_at(client, &shortened, &range.from, "--from")?;
-        for deletion in range.check_starts(&logs, &starts)? {
+        for deletion in range.check_starts(client, &logs, &starts)? {
             eprintln!("note: {deletion}");
         }
         Ok(())
@@ -464,14 +464,35 @@ impl Consume {
         let untils = range.until.as_ref();
         let untils = untils.map(|at| offsets_at(client, &led, at, "--until"));
         let mut ends = range.ends(client, logs, &untils.transpose()?.unwrap_or_default())?;
+        // A group that has read the records before their deletion lacks nothing.
+        let has_begun = match &self.group {
+            Some(group) if range.has_fixed_end() => {
+                let committed = client.committed_offsets(group)?;
+                led.iter().any(|one| committed.contains_key(one))
+            }
+            _ => false,
+        };
+        if !has_begun {
+            for deletion in range.check_ends(logs, &ends)? {
+                eprintln!("note: {deletion}");
+            }
+        }
         if self.isolation() == Isolation::ReadCommitted {
             // The reading finds out about a leader that has gone since.
-            let (stable, _) = client.end_offsets(&led, self.isolation()).partial();
-            for (one, end) in &mut ends {
-                if let Some(stable) = stable.get(one).filter(|stable| **stable < *end) {
-                    eprintln!("{}", held_back(one, *stable, *end));
-                    *end = *stable;
-                }
+            let (mut stable, _) = client.end_offsets(&led, self.isolation()).partial();
+            stable.retain(|one, stable| *stable < ends[one]);
+            let mut starts = Offsets::new();
+            if range.has_fixed_end() && !has_begun && !stable.is_empty() {
+                let held: Vec<_> = stable.keys().cloned().collect();
+                starts = offsets_at(client, &held, &range.from, "--from")?;
+            }
+            for (one, stable) in stable {
+                let start = starts.get(&one).copied().unwrap_or(stable);
+                eprintln!(
+                    "{}",
+                    range.check_held_back(&one, start, stable..ends[&one])?
+                );
+                ends.insert(one, stable);
             }
         }
         Ok(ends)

@@ -7,6 +7,7 @@ use streambus_client::blocking::{Client, Offsets};
 use streambus_client::consumer::{Isolation, Start, Truncation};
 use streambus_client::gathered::Gap;
 use streambus_client::partition::TopicPartition;
+use streambus_operations::range::held_back;
 use streambus_operations::tiers::{blocked_by_store, unreadable};
 use streambus_proto::ids::Offset;
 use streambus_terminal::progress::Progress;
@@ -149,10 +150,6 @@ pub(super) fn note_truncations(truncations: Vec<Truncation>, progress: &Progress
             "{truncation}; the records that replace them follow"
         ));
     }
-}
-
-pub(super) fn held_back(partition: &TopicPartition, stable: Offset, end: Offset) -> String {
-    format!("an open transaction holds back {partition} from offset {stable} to {end}")
 }
 
 /// For a command that will wait behind them.

@@ -217,6 +217,9 @@ impl Replay {
         {
             let why = "the targets got other records meanwhile, perhaps again from the first run";
             outcome.problems.push(why.to_owned());
+        } else if outcome.records < preview.records && range.refuses_gaps() {
+            let why = "compaction has removed the others since the preview";
+            outcome.problems.push(why.to_owned());
         }
         self.report(&outcome, preview.records)
     }
