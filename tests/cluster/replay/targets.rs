@@ -91,6 +91,10 @@ fn kept_timestamps_are_kept_or_refused() {
         market.refuses(&replay(name), setting.split_once('=').unwrap().0);
         assert!(market.records(name).is_empty());
     }
+    market.good("cluster config set log.message.timestamp.before.max.ms=1d");
+    market.refuses(&replay("new"), "takes none that old");
+    market.refuses("topic describe new", "does not exist");
+    market.good("cluster config unset log.message.timestamp.before.max.ms");
     market.good("cluster config set log.message.timestamp.type=LogAppendTime");
     market.good(&replay("new"));
     assert_eq!(market.records("new"), market.records("t"));

@@ -236,6 +236,61 @@ fn a_restored_topic_is_never_more_open_than_it_was() {
 }
 
 #[test]
+fn a_backup_whose_user_may_not_read_acls_drops_no_deny_unasked() {
+    let site = Site::with_certificates(PROGRAM);
+    let broker = site.start(0, SECURED);
+    let mut admin = site.admin(&broker, &["alice"]);
+    admin.create_topic("pay", 1, 1).unwrap();
+    let acls = [
+        "allow alice read topic pay",
+        "allow alice describe-configs topic pay",
+        "deny bob read topic pay",
+    ];
+    admin.create_acls(&acls.map(acl)).unwrap();
+    let saved = run_as(&site, &broker, "alice", "backup create --to b --topics pay");
+    // A restore finds the mark by these words, also in stored backups.
+    let mark = "the ACLs of the topics are not in the backup, which needs describe on the cluster and cluster version 6";
+    assert!(
+        saved.code == Some(0) && saved.errors.contains(mark),
+        "{saved:?}"
+    );
+    let restore = "backup restore --from b --topic pay --as copy";
+    assert!(ends_with(1, &site, &broker, restore).contains("--skip acls"));
+    assert!(!topics(&mut admin).contains(&"copy".to_owned()));
+    ends_with(0, &site, &broker, &format!("{restore} --skip acls"));
+}
+
+#[test]
+fn a_replay_that_keeps_timestamps_needs_no_right_to_alter_its_new_target() {
+    let site = Site::with_certificates(PROGRAM);
+    let broker = site.start(0, SECURED);
+    let mut admin = site.admin(&broker, &["alice"]);
+    admin.create_topic("t", 1, 1).unwrap();
+    produce(&mut admin, "t", b"1").unwrap();
+    ends_with(0, &site, &broker, "topic alter t --set retention.ms=-1");
+    ends_with(
+        0,
+        &site,
+        &broker,
+        "cluster config set topics.retention_ms=1",
+    );
+    let acls = [
+        "allow alice read topic t",
+        "allow alice create topic copy",
+        "allow alice write topic copy",
+    ];
+    admin.create_acls(&acls.map(acl)).unwrap();
+    let replay = "topic replay t --into copy --timestamps keep";
+    let refused = run_as(&site, &broker, "alice", replay);
+    assert!(refused.errors.contains("describe-configs"), "{refused:?}");
+    assert!(!topics(&mut admin).contains(&"copy".to_owned()));
+    let right = acl("allow alice describe-configs topic copy");
+    admin.create_acls(&[right]).unwrap();
+    let ran = run_as(&site, &broker, "alice", replay);
+    assert_eq!(ran.code, Some(0), "{ran:?}");
+}
+
+#[test]
 fn only_a_super_user_copies_credentials_and_the_audit_log_says_so() {
     let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, &format!("{SECURED} audit.output=file"));

@@ -1,6 +1,5 @@
 //! Checks that a target takes the records of a replay, and keeps them as they are.
 
-use streambus_client::blocking::{Client, ConfigChange, ConfigOperation, ConfigResource};
 use streambus_operations::time::{ago, duration};
 use streambus_proto::conditions::ConditionMode;
 
@@ -9,7 +8,7 @@ use crate::CliError;
 use crate::topic::settings::{BATCH_BYTES_SETTING, TopicSettings};
 
 pub(super) const TIMESTAMP_TYPE: &str = "message.timestamp.type";
-const RETENTION: &str = "retention.ms";
+pub(super) const RETENTION: &str = "retention.ms";
 const PAST_MAX: &str = "message.timestamp.before.max.ms";
 const FUTURE_MAX: &str = "message.timestamp.after.max.ms";
 
@@ -79,22 +78,9 @@ impl TargetFit<'_> {
         self.short_retention_ms().map(refusal).map_or(Ok(()), Err)
     }
 
-    /// Lets a new target keep the oldest record as long as it would keep a new one.
-    pub(super) fn lengthen_retention(&self, client: &mut Client) -> Result<(), CliError> {
-        let Some(retention_ms) = self.short_retention_ms() else {
-            return Ok(());
-        };
-        let wanted_ms = retention_ms + self.age_ms();
-        let change = ConfigChange {
-            name: RETENTION.to_owned(),
-            operation: ConfigOperation::Set(wanted_ms.to_string()),
-        };
-        let topic = ConfigResource::Topic(self.name.to_owned());
-        let altered = client.alter_configs(&topic, &[change], false);
-        altered.map_err(|error| {
-            let why = CliError::from(error);
-            self.refusal(&format!("needs {RETENTION}={wanted_ms} for them: {why}"))
-        })
+    /// If the retention is too short: one that keeps the oldest record as long as a new one.
+    pub(super) fn longer_retention_ms(&self) -> Option<u64> {
+        Some(self.short_retention_ms()? + self.age_ms())
     }
 
     fn short_retention_ms(&self) -> Option<u64> {

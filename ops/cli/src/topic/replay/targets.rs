@@ -13,7 +13,7 @@ use streambus_operations::{ErrorKind, topics};
 use streambus_proto::ids::{Offset, TopicId};
 use streambus_proto::records::Codec;
 
-use super::fit::{TIMESTAMP_TYPE, TargetFit};
+use super::fit::{RETENTION, TIMESTAMP_TYPE, TargetFit};
 use super::preview::{Preview, TopicFacts};
 use super::schemas::{SchemaCheck, TopicContext};
 use super::{Replay, ReplayTimestamps};
@@ -184,36 +184,43 @@ impl ReplayTargets {
             }
         }
         // A topic that cannot be created must not leave the others behind.
-        for new in &missing {
+        for new in &mut missing {
             topics::create(writer, new, true).map_err(|error| {
                 let why = CliError::from(error);
                 CliError::Refused(format!("cannot create the target {}: {why}", new.name))
             })?;
+            if flags.timestamps == ReplayTimestamps::Keep {
+                self.adapt_to_kept_timestamps(writer, new, preview)?;
+            }
         }
         for new in missing.iter().filter(|_| !flags.dry_run) {
             topics::create(writer, new, false)?;
             writer.wait_for_topic(&new.name)?;
             eprintln!("created topic {}", new.name);
-            if flags.timestamps == ReplayTimestamps::Keep {
-                self.adapt_to_kept_timestamps(writer, &new.name, preview)?;
-            }
         }
         Ok(config)
     }
 
-    /// The defaults of a cluster or a tenant show only in a topic that exists.
+    /// Checks a target before its creation, and gives it the retention that it needs.
     fn adapt_to_kept_timestamps(
         &self,
         client: &mut Client,
-        name: &str,
+        new: &mut NewTopic,
         preview: &Preview,
     ) -> Result<(), CliError> {
-        let settings = TopicSettings::read(client, name)?;
-        let mut fits = self.fits(name, &settings, preview);
+        let settings = TopicSettings::of_new(client, new)?;
+        let fits = self.fits(&new.name, &settings, preview);
         fits.iter().try_for_each(TargetFit::check_timestamps)?;
-        fits.retain(|fit| fit.facts.timestamps.is_some());
-        let oldest = fits.iter().min_by_key(|fit| fit.facts.timestamps);
-        oldest.map_or(Ok(()), |fit| fit.lengthen_retention(client))
+        let Some(ms) = fits.iter().filter_map(TargetFit::longer_retention_ms).max() else {
+            return Ok(());
+        };
+        new.configs.push((RETENTION.to_owned(), ms.to_string()));
+        topics::create(client, new, true).map(drop).map_err(|error| {
+            let (name, why) = (&new.name, CliError::from(error));
+            CliError::Refused(format!(
+                "the timestamps cannot be kept: the target {name} needs {RETENTION}={ms} for them: {why}"
+            ))
+        })
     }
 
     /// There is at least one.
