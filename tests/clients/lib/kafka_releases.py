@@ -16,9 +16,17 @@ NAME = "kafka-releases"
 TIMEOUT_S = 1_800
 # These start nodes of their own, or need what only StreamBus has.
 OURS = ("faults::", "silent_leader::", "conditions::")
-BEFORE_4 = ("a_job_that_is_dropped", "a_static_member_returns")
 # The tests that need more than a release has. The client's README lists the features.
-LACKS = {"2.1.1": BEFORE_4, "3.9.1": BEFORE_4, "4.4.0": ()}
+SHARE_GROUPS = ("a_job_that_is_dropped",)
+CONSUMER_PROTOCOL = ("a_static_member_returns", "a_member_reads_a_namesake")
+TOPIC_IDS = ("an_offset_of_a_deleted_topic",)
+MEMBERS_IN_TRANSACTIONS = ("pending_offsets_of_other", "copies_are_exact", "the_examples_work")
+REASONS_OF_REFUSALS = ("a_refused_record_has_the_words",)
+LACKS = {
+    "2.1.1": SHARE_GROUPS + CONSUMER_PROTOCOL + TOPIC_IDS + MEMBERS_IN_TRANSACTIONS + REASONS_OF_REFUSALS,
+    "3.9.1": SHARE_GROUPS + CONSUMER_PROTOCOL,
+    "4.4.0": (),
+}
 
 
 @contextlib.contextmanager

@@ -166,7 +166,8 @@ fn pending_offsets_of_other_partitions_stall_no_member() {
         let mut other = manual_member(&cluster, group, &free.topic);
         assert_eq!(read(&mut other, 1).await, [5]);
         producer.commit().await.unwrap();
-        assert_eq!(committed(&cluster, group).await, [5]);
+        // Kafka answers a commit before it has written the markers.
+        until(async || committed(&cluster, group).await == [5]).await;
     });
 }
 
