@@ -241,6 +241,7 @@ pub struct Pass {
 
 /// What is known of a topic.
 #[derive(Debug, Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Topic {
     /// Its name.
     pub name: String,
@@ -252,6 +253,8 @@ pub struct Topic {
     pub may_leave_tier: bool,
     /// Whether it keeps only the newest record of each key: its records have [keys](key_of).
     pub compacted: bool,
+    /// Whether its own `min.insync.replicas` lets one node acknowledge a record.
+    pub may_have_one_copy: bool,
     /// Its `delete.retention.ms`, if it has one.
     pub delete_retention: Option<Duration>,
     /// When somebody first asked for it to be deleted.

@@ -14,6 +14,8 @@ use streambus_proto::ids::Offset;
 use super::{Breach, Rule};
 use crate::history::{History, Log};
 
+const ONE_OF_TWO: &str = "one of two copies";
+
 /// A node, and one of its lanes.
 pub type LaneOfHost = (u16, u16);
 
@@ -118,7 +120,7 @@ impl Ledger {
             if is_emptied && self.expects_two_copies && self.has_second_logs {
                 thinned = self.held_twice(log).iter().fold(unsettled, without);
             }
-            for (copy, ranges) in [("the last copy", lost), ("one of two copies", thinned)] {
+            for (copy, ranges) in [("the last copy", lost), (ONE_OF_TWO, thinned)] {
                 self.losses.extend(ranges.into_iter().map(|offsets| Loss {
                     at,
                     place,
@@ -175,6 +177,11 @@ impl Ledger {
         self.losses.iter().find_map(|loss| {
             let topic = history.topics.get(&loss.log.topic)?;
             if topic.retention || topic.delete_invoked.is_some_and(|at| at <= loss.at) {
+                return None;
+            }
+            // The ledger knows only offsets. Where one node may acknowledge, a deposed leader's
+            // records that were never committed look like a second copy.
+            if topic.may_have_one_copy && loss.copy == ONE_OF_TWO {
                 return None;
             }
             let cuts = history.cuts.iter().filter(|cut| cut.log == loss.log);

@@ -68,6 +68,7 @@ impl Client {
                             *key == "cleanup.policy" && value.contains("compact")
                         }),
                         may_leave_tier: false,
+                        may_have_one_copy: configs.contains(&("min.insync.replicas", "1".into())),
                         delete_invoked: None,
                     };
                     recorder.with(|history| {

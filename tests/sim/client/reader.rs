@@ -87,6 +87,11 @@ impl Reader {
         self.core.assign(partition, start);
     }
 
+    /// Whether it has read nothing since it began, or since its offset was out of range.
+    pub fn is_repositioned(&self, partition: &TopicPartition) -> bool {
+        self.repositioned.contains(partition)
+    }
+
     /// Removes a partition.
     pub fn unassign(&mut self, partition: &TopicPartition) {
         self.core.unassign(partition);

@@ -92,6 +92,7 @@ fn sound() -> History {
         retention: false,
         compacted: false,
         may_leave_tier: false,
+        may_have_one_copy: false,
         delete_invoked: None,
     };
     let reads = |reader| (0..10).map(move |n| read(reader, n, u32::try_from(n).unwrap()));

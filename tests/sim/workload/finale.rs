@@ -241,6 +241,9 @@ async fn read_logs(recorder: &Recorder, client: &Rc<Client>, isolation: Isolatio
         recorder.with(|history| {
             let log_start = if history.is_compacted(log) {
                 last_seen_start(history, log)
+            } else if reader.is_repositioned(&partition) {
+                // Retention has overtaken the reader, and has left nothing.
+                None
             } else {
                 first_read(history, log, number)
             };

@@ -60,6 +60,7 @@ fn sound() -> History {
         retention: false,
         compacted: false,
         may_leave_tier: false,
+        may_have_one_copy: false,
         delete_invoked: None,
     };
     let reads = |reader| {
