@@ -1,8 +1,10 @@
 //! Reads the offsets that transactions commit, for a cut.
 
+use std::borrow::Cow;
 use std::rc::Rc;
 
 use streambus_broker_shard::remote_asks::{CutFindings, CutOffset};
+use streambus_proto::tenant::{joined, split_marked};
 use streambus_rules::groups::Groups;
 use streambus_rules::transactions::CutTopics;
 use streambus_shards::yield_if_needed;
@@ -52,12 +54,16 @@ fn step(
 ) -> (Vec<CutOffset>, Option<Rc<str>>) {
     let (mut found, mut entries) = (Vec::new(), 0);
     for (group, offsets) in groups.transactional_offsets(after) {
+        let tenant = split_marked(group).map(|(tenant, _)| tenant);
         for one in offsets {
             entries += 1;
-            if topics.contains(one.position.topic) {
+            // A tenant's group has its offsets under the names that the tenant knows.
+            let own = one.position.topic;
+            let stored = tenant.map_or(Cow::Borrowed(own), |id| joined(id, own).into());
+            if topics.contains(&*stored) {
                 found.push(CutOffset {
                     group: group.to_string(),
-                    topic: one.position.topic.to_owned(),
+                    topic: stored.into_owned(),
                     partition: one.position.partition,
                     offset: one.position.offset,
                     leader_epoch: one.leader_epoch,
