@@ -49,7 +49,8 @@ impl Recovery<'_> {
             let is_listed = present.iter().any(|topic| *topic.name == *name);
             let own = registry::read(client, &name, is_listed)?;
             for (stored, context) in topics {
-                match own.as_ref().map(|it| BTreeSet::from_iter(it.ids(&context))) {
+                let taken: Option<BTreeSet<_>> = own.as_ref().map(|it| it.ids(&context).collect());
+                match taken {
                     Some(taken) if taken.is_empty() => {}
                     Some(taken) => self.refuse_ids(stored, |id| taken.contains(&id))?,
                     None => self.refuse_ids(stored, |id| id > 0)?,

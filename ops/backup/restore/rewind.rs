@@ -48,6 +48,16 @@ struct Rewound {
 }
 
 impl Rewound {
+    fn check_order(&self, topic: &str, index: i32) -> Result<(), BackupError> {
+        if !self.ends_at_stray {
+            return Ok(());
+        }
+        Err(BackupError::StrayTimestamp {
+            partition: TopicPartition::new(topic, index),
+            end: self.partition.log_end,
+        })
+    }
+
     fn warn(&self, topic: &str, index: i32, notes: &mut Notes<'_>) {
         let partition = || TopicPartition::new(topic, index);
         if let Some((from, offsets)) = self.thinned {
@@ -131,11 +141,8 @@ impl Restore<'_> {
             }
             for ((index, one), saved) in (0..).zip(rewound).zip(&mut topic.partitions) {
                 if !is_state {
-                    if one.ends_at_stray && !self.request.allow_disorder {
-                        return Err(BackupError::StrayTimestamp {
-                            partition: TopicPartition::new(&*topic.name, index),
-                            end: one.partition.log_end,
-                        });
+                    if !self.request.allow_disorder {
+                        one.check_order(&topic.name, index)?;
                     }
                     one.warn(&topic.name, index, notes);
                 }

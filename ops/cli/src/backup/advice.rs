@@ -7,6 +7,10 @@ use streambus_terminal::remedy::remedy;
 
 use crate::CliError;
 
+const FOR_UNKNOWN_ACLS: &str =
+    "; create the denies that each topic needs under its new name, and give --skip acls";
+const FOR_FOREIGN_SCHEMAS: &str = "; import the old schemas into a context with `streambus schema import --registry URL/contexts/.NAME`, give consumers that URL, and recover with --set schema.context=.NAME; if the ids mean the same here, or these bytes are no schema ids, give --no-schemas";
+
 impl From<BackupError> for CliError {
     fn from(error: BackupError) -> CliError {
         CliError::Refused(plain(&for_error(&error)))
@@ -47,12 +51,8 @@ fn for_error(error: &BackupError) -> String {
         }
         BackupError::Undecided(parts) => &for_undecided(parts),
         BackupError::NoAuthorizer => "; turn that on, or accept open topics with --skip acls",
-        BackupError::UnknownAcls => {
-            "; create the denies that each topic needs under its new name, and give --skip acls"
-        }
-        BackupError::ForeignSchemaId { .. } => {
-            "; import the old schemas into a context with `streambus schema import --registry URL/contexts/.NAME`, give consumers that URL, and recover with --set schema.context=.NAME; if the ids mean the same here, or these bytes are no schema ids, give --no-schemas"
-        }
+        BackupError::UnknownAcls => FOR_UNKNOWN_ACLS,
+        BackupError::ForeignSchemaId { .. } => FOR_FOREIGN_SCHEMAS,
         BackupError::Exposed(_) => {
             "; create an ACL for each, or accept that with --bring acls or --skip acls"
         }

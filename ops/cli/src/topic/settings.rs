@@ -71,7 +71,7 @@ impl TopicSettings {
         let defaults = KAFKA_DEFAULTS.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let mut values = BTreeMap::from(defaults);
         let answer = reply.read().map_err(ClientError::from)?;
-        for result in answer.topics.iter() {
+        for result in &answer.topics {
             let code = ErrorCode::from_i16(result.error_code);
             if code != ErrorCode::None {
                 let message = result.error_message.map(Cow::into_owned);
