@@ -118,6 +118,8 @@ impl Resolution<'_> {
 
     /// A plain type may gain or lose a unit: its number stays what its writer meant.
     fn units(&mut self, read: &AvroType, written: &AvroType, path: &str) {
+        let is_text = |kind: &AvroType| matches!(kind.shape, Shape::String);
+        let (text, decimal) = ("a string".to_owned(), "a decimal".to_owned());
         let (rule, ours, theirs) = match (
             read.scale().zip(written.scale()),
             read.time_form().zip(written.time_form()),
@@ -129,6 +131,13 @@ impl Resolution<'_> {
             ),
             (_, Some((ours, theirs))) if ours != theirs => {
                 ("TIME_UNIT_CHANGED", unit_words(ours), unit_words(theirs))
+            }
+            // Avro lets a string pass for bytes, so any short text would be an amount.
+            _ if read.scale().is_some() && is_text(written) => {
+                ("DECIMAL_TYPE_CHANGED", decimal, text)
+            }
+            _ if is_text(read) && written.scale().is_some() => {
+                ("DECIMAL_TYPE_CHANGED", text, decimal)
             }
             _ => return,
         };
