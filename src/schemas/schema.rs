@@ -10,8 +10,8 @@ use crate::json_schema::JsonSchema;
 use crate::protobuf::ProtobufSchema;
 use crate::references::check_total;
 use crate::{
-    DataError, Datum, DefaultField, Dependency, FieldOutline, Framed, Incompatibility, Level,
-    Policy, SchemaError, framing,
+    DataError, Datum, DeclaredMembers, DefaultField, Dependency, FieldOutline, Framed,
+    Incompatibility, Level, PathStep, Policy, SchemaError, framing,
 };
 
 /// The most bytes of one schema's text.
@@ -386,6 +386,16 @@ impl Schema {
         }
     }
 
+    /// The members of the object at the end of a path. `None` if the schema names none there, as
+    /// for a map.
+    pub fn members_at(&self, message: &[i32], path: &[PathStep]) -> Option<DeclaredMembers> {
+        match &self.0.model {
+            Model::Avro(schema) => schema.members_at(path),
+            Model::Json(schema) => schema.members_at(path),
+            Model::Protobuf(schema) => schema.members_at(message, path),
+        }
+    }
+
     /// Gives fields the names that they have in another version as synonyms: by Avro's aliases, or
     /// by Protobuf's numbers. Pass the oldest version first.
     ///
@@ -425,20 +435,20 @@ impl Schema {
         }
     }
 
-    /// Whether [`Schema::with_connect_types`] would give a value another meaning.
+    /// Whether [`Schema::without_connect_types`] would give a value another meaning.
     pub fn has_connect_types(&self) -> bool {
         matches!(&self.0.model, Model::Avro(schema) if schema.has_connect_types())
     }
 
-    /// Reads and writes Avro with the logical types of Kafka Connect and Debezium.
+    /// Takes the types of Kafka Connect and Debezium for the plain types of Avro beside them.
     ///
     /// # Panics
     /// If the schema has a clone.
     #[must_use]
-    pub fn with_connect_types(mut self) -> Schema {
+    pub fn without_connect_types(mut self) -> Schema {
         let own = Arc::get_mut(&mut self.0).expect("the schema has no clone yet");
         if let Model::Avro(schema) = &mut own.model {
-            schema.apply_connect_types();
+            schema.forget_connect_types();
         }
         self
     }

@@ -167,13 +167,6 @@ impl Plan {
         })
     }
 
-    /// The same for each field and each hidden name that no record has had.
-    pub fn absent_names(&self, statuses: &[TaskStatus]) -> Vec<String> {
-        let mut lines = self.of_topics(statuses, absent_fields);
-        lines.extend(self.mask_warnings(statuses));
-        lines
-    }
-
     fn of_topics(
         &self,
         statuses: &[TaskStatus],
@@ -397,10 +390,7 @@ fn absent_fields(name: &str, own: &[&TaskStatus]) -> Vec<String> {
             .iter()
             .all(|status| status.absent_fields.contains(field))
         {
-            lines.push(format!(
-                "No record of {name} has had the field {field:?}, so it is NULL. Check \
-                 its spelling, and write text in single quotes."
-            ));
+            lines.push(crate::names::always_null(name, field));
         }
     }
     lines

@@ -17,7 +17,7 @@ mod join_keys;
 mod lineage;
 mod local;
 mod lost_units;
-mod masks;
+mod names;
 mod plan;
 mod planner;
 mod shape;
@@ -34,6 +34,7 @@ pub use join_keys::AmbiguousKey;
 pub use lineage::{Lineage, TimeField};
 pub use local::Local;
 pub use lost_units::LostUnit;
+pub use names::Sighting;
 pub use plan::{PLAN_VERSION, Plan, Stage};
 pub use planner::{
     STACK_BYTES, TEXT_BYTES_MAX, compile, compile_here, compile_once, split_statements,

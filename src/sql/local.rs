@@ -10,7 +10,7 @@ use crate::task::Mode;
 use crate::values::Value;
 use crate::values::codec::Reader;
 use crate::work::{self, Step};
-use crate::{Destination, Halt, Output, Record, SqlError, Task, TaskConfig, TaskStatus};
+use crate::{Destination, Halt, Output, Record, Sighting, SqlError, Task, TaskConfig, TaskStatus};
 
 /// Bounded input sends its watermarks after this many records, so that windows leave the memory.
 const RECORDS_A_FLUSH: u64 = 4096;
@@ -293,6 +293,22 @@ impl Local {
     /// The status of each task.
     pub fn statuses(&self) -> Vec<TaskStatus> {
         self.tasks.iter().flatten().map(Task::status).collect()
+    }
+
+    /// A sentence for each name that its records have shown to be absent or ambiguous. `sampled`
+    /// comes from [`crate::NameSurvey::sightings`].
+    pub fn wrong_names(&self, sampled: &[Sighting]) -> Vec<String> {
+        let mut by_stage = Vec::new();
+        for tasks in &self.tasks {
+            let mut all = vec![Sighting::default(); self.plan.0.names.len()];
+            for task in tasks {
+                for (sum, seen) in all.iter_mut().zip(task.sightings()) {
+                    *sum |= *seen;
+                }
+            }
+            by_stage.push(all);
+        }
+        self.plan.wrong_names(&by_stage, sampled)
     }
 
     fn carry_out(&mut self, chore: Chore, out: &mut Output) -> Result<(), Halt> {

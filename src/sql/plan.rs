@@ -13,7 +13,7 @@ use std::sync::Arc;
 use streambus_schemas::Schema;
 
 use crate::expr::{Expr, Leaf, Op};
-use crate::masks::Mask;
+use crate::names::{NameUse, Place};
 use crate::task::KeyFormat;
 use crate::values::collation::Collation;
 use crate::values::compare::Direction;
@@ -37,22 +37,11 @@ pub(crate) struct Compiled {
     pub(crate) stages: Vec<Stage>,
     pub(crate) options: Options,
     pub(crate) paging: Paging,
-    pub(crate) masks: Vec<Mask>,
-    pub(crate) fields: Vec<FieldUse>,
+    /// Those of `EXCLUDE` and `REPLACE` come first, because a mistake in them costs most.
+    pub(crate) names: Vec<NameUse>,
     /// The columns that follow the watermark of the last stage, and how far behind.
     pub(crate) result_times: Vec<(String, i64)>,
     pub(crate) describes: Option<DescribeTarget>,
-}
-
-/// A member that a stage reads from the values of its topic.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct FieldUse {
-    pub(crate) stage: usize,
-    /// Leads to the object that has it.
-    pub(crate) path: Vec<String>,
-    pub(crate) name: String,
-    /// As [`Stage::has_fallback`].
-    pub(crate) has_fallback: bool,
 }
 
 /// What `DESCRIBE` is about.
@@ -79,11 +68,12 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    /// Whether no record needs to have this member of the object at `path`.
-    pub(crate) fn is_optional(&self, path: &[String], name: &str) -> bool {
+    /// Whether no record needs to have this member of the object at `place`.
+    pub(crate) fn is_optional(&self, place: &Place, name: &str) -> bool {
         self.optional_fields.iter().any(|one| {
-            let dotted = || format!("{}.{name}", path.join("."));
-            one == "*" || one.eq_ignore_ascii_case(name) || one.eq_ignore_ascii_case(&dotted())
+            one == "*"
+                || one.eq_ignore_ascii_case(name)
+                || one.eq_ignore_ascii_case(&place.dotted(name))
         })
     }
 
@@ -381,9 +371,9 @@ impl Plan {
     /// A newly parsed schema, with the logical types that this plan knows.
     pub fn adopt(&self, schema: Schema) -> Schema {
         if self.is_faithful() {
-            schema.with_connect_types()
-        } else {
             schema
+        } else {
+            schema.without_connect_types()
         }
     }
 

@@ -14,6 +14,7 @@ use crate::api::{Http, column};
 use crate::cli::{RunningCommand, client, command, good, run};
 use crate::process::{Broker, eventually};
 
+mod names;
 mod refusals;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");

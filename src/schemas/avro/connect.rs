@@ -9,7 +9,7 @@ impl AvroSchema {
         self.types.iter().any(|it| it.named_by_connect().is_some())
     }
 
-    pub(crate) fn apply_connect_types(&mut self) {
+    pub(super) fn apply_connect_types(&mut self) {
         for kind in &mut self.types {
             match (kind.named_by_connect(), &kind.shape) {
                 (Some(ConnectType::Time(form)), Shape::Int | Shape::Long) => {
@@ -20,6 +20,12 @@ impl AvroSchema {
                 }
                 (other, _) => kind.connect = other,
             }
+        }
+    }
+
+    pub(crate) fn forget_connect_types(&mut self) {
+        for kind in self.types.iter_mut().filter(|it| !it.has_logical_type) {
+            (kind.epoch, kind.decimal, kind.connect) = (None, None, None);
         }
     }
 }
@@ -49,7 +55,6 @@ impl AvroType {
     /// Avro's own logical types come first.
     fn named_by_connect(&self) -> Option<ConnectType> {
         let name = self.property("connect.name").and_then(Json::as_str);
-        ConnectType::named(name.unwrap_or(self.label()))
-            .filter(|_| self.epoch.is_none() && self.decimal.is_none())
+        ConnectType::named(name.unwrap_or(self.label())).filter(|_| !self.has_logical_type)
     }
 }

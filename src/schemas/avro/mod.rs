@@ -6,6 +6,7 @@ mod connect;
 mod defaults;
 mod fields;
 mod input;
+mod members;
 mod parse;
 mod print;
 mod read;
@@ -42,6 +43,8 @@ struct AvroType {
     epoch: Option<Moment>,
     /// A connector's type that Avro has no logical type for.
     connect: Option<ConnectType>,
+    /// Whether `decimal` or `epoch` comes from Avro's own `logicalType`.
+    has_logical_type: bool,
 }
 
 #[derive(Debug)]

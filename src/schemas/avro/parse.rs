@@ -40,12 +40,13 @@ impl AvroSchema {
         }
         parser.is_strict = is_new;
         let root = parser.document(text)?;
-        let schema = AvroSchema {
+        let mut schema = AvroSchema {
             types: parser.types,
             root,
             first_own: parser.first_own,
             dropped: Vec::new(),
         };
+        schema.apply_connect_types();
         if is_new {
             schema.check_defaults()?;
         }
@@ -92,12 +93,15 @@ impl AvroParser {
 
     fn add(&mut self, shape: Shape, properties: Vec<Member<'static>>) -> TypeIndex {
         let has_bytes = matches!(shape, Shape::Bytes | Shape::Fixed(_));
+        let epoch = epoch(&shape, &properties);
+        let decimal = decimal(&properties).filter(|_| has_bytes);
         self.types.push(AvroType {
-            epoch: epoch(&shape, &properties),
+            has_logical_type: epoch.is_some() || decimal.is_some(),
+            epoch,
             connect: None,
             shape,
             name: None,
-            decimal: decimal(&properties).filter(|_| has_bytes),
+            decimal,
             properties,
         });
         self.types.len() - 1

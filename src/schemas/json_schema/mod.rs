@@ -6,6 +6,7 @@
 mod compare;
 mod compile;
 mod locate;
+mod members;
 mod objects;
 mod pattern;
 mod scalars;

@@ -5,6 +5,7 @@ mod builtin;
 mod compare;
 mod descriptor;
 mod imports;
+mod members;
 mod options;
 mod print;
 mod read;

@@ -68,7 +68,7 @@ impl ProtobufSchema {
         }
     }
 
-    fn synonyms(&self, field: &FieldDescriptor) -> &[String] {
+    pub(super) fn synonyms(&self, field: &FieldDescriptor) -> &[String] {
         self.synonyms
             .get(field.full_name())
             .map_or(&[], Vec::as_slice)

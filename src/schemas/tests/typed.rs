@@ -6,9 +6,24 @@ use crate::{Datum, Framed, Level, Policy, Schema};
 
 const DECIMAL: &str = r#"{"type":"bytes","logicalType":"decimal","precision":18,"scale":2}"#;
 
+const CONNECT_DECIMAL: &str = r#"{"type":"bytes","connect.parameters":{"scale":"2"},
+    "connect.name":"org.apache.kafka.connect.data.Decimal"}"#;
+
+#[test]
+fn the_types_of_connectors_are_encoded_like_those_of_avro() {
+    let decimal = parsed(Avro, CONNECT_DECIMAL);
+    assert_eq!(decimal.encode(&[], "0.65").unwrap(), [2, 65]);
+    let plain = decimal.without_connect_types();
+    assert_eq!(plain.decode(&[], &[2, 65]).unwrap(), r#""A""#);
+    let micros = r#"{"type":"long","connect.name":"io.debezium.time.MicroTimestamp"}"#;
+    let micros = parsed(Avro, micros);
+    let body = micros.encode(&[], r#""1970-01-01T00:00:01Z""#).unwrap();
+    assert_eq!(micros.decode(&[], &body).unwrap(), "1000000");
+}
+
 #[test]
 fn text_for_a_decimal_is_a_number_and_never_its_bytes() {
-    let schema = parsed(Avro, DECIMAL);
+    let schemas = [DECIMAL, CONNECT_DECIMAL].map(|it| parsed(Avro, it));
     for (text, wanted) in [
         ("101.25", Some("101.25")),
         ("100", Some("100.00")),
@@ -21,12 +36,11 @@ fn text_for_a_decimal_is_a_number_and_never_its_bytes() {
         ("0.001", None),
         ("", None),
     ] {
-        let body = schema.encode(&[], &format!("\"{text}\"")).ok();
-        assert_eq!(
-            body.map(|it| schema.decode(&[], &it).unwrap()).as_deref(),
-            wanted,
-            "{text}"
-        );
+        for schema in &schemas {
+            let body = schema.encode(&[], &format!("\"{text}\"")).ok();
+            let found = body.map(|it| schema.decode(&[], &it).unwrap());
+            assert_eq!(found.as_deref(), wanted, "{text}");
+        }
     }
 }
 
@@ -84,6 +98,9 @@ fn a_changed_scale_or_unit_is_compatible_only_by_the_lenient_policy() {
             scale,
         ),
         (DECIMAL, &DECIMAL.replace("18", "20"), None),
+        (DECIMAL, CONNECT_DECIMAL, None),
+        ("\"string\"", DECIMAL, Some("DECIMAL_TYPE_CHANGED")),
+        (CONNECT_DECIMAL, "\"string\"", Some("DECIMAL_TYPE_CHANGED")),
         (&millis, &logical("long", "timestamp-micros"), unit),
         (&logical("int", "date"), &millis, unit),
         (&connect("Timestamp"), &connect("MicroTimestamp"), unit),

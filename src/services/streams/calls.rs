@@ -238,6 +238,9 @@ pub(crate) enum ServiceCall {
     Versions {
         topic: String,
         known: Option<i32>,
+        /// The id of a schema of its records. If the topic has no subject, one of that counts.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        schema: Option<String>,
     },
 }
 

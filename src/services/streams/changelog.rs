@@ -17,6 +17,7 @@ use streambus_sql::{Halt, Task};
 use crate::connector::offsets_of;
 use crate::error::{QueryError, RefusalKind, Result};
 use crate::reports::Totals;
+use crate::task::SettledNames;
 
 const CHECKPOINT: u8 = 0;
 const STATE: u8 = 1;
@@ -42,6 +43,9 @@ pub(crate) struct Checkpoint {
     /// The latest event time of an input that other queries write. From plan version 3 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) newest_us: Option<i64>,
+    /// For a task that reads a source. From plan version 4 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) names: Option<SettledNames>,
 }
 
 /// How far a task has come in event time.
@@ -171,6 +175,9 @@ mod tests {
         let chained = golden.replace("}}", r#"},"last_row":[1,8],"newest_us":9}"#);
         let checkpoint: Checkpoint = serde_json::from_str(&chained).unwrap();
         assert_eq!(serde_json::to_string(&checkpoint).unwrap(), chained);
+        let named = golden.replace("}}", r#"},"names":{"text":5,"bits":[1,2,0]}}"#);
+        let checkpoint: Checkpoint = serde_json::from_str(&named).unwrap();
+        assert_eq!(serde_json::to_string(&checkpoint).unwrap(), named);
         assert_eq!(checkpoint_key(258), [0, 0, 1, 2, 0]);
         let mut key = vec![9];
         write_state_key(258, b"k", &mut key);

@@ -9,7 +9,7 @@ use streambus_client::consumer::Isolation::ReadCommitted;
 use streambus_client::driver::AsyncClient;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
-use streambus_sql::{NameSurvey, Plan};
+use streambus_sql::{NameError, NameSurvey, Plan, Sighting};
 
 use crate::connector::{Connector, existing_topic, partitions_of};
 use crate::create::cluster_version;
@@ -18,7 +18,7 @@ use crate::error::{QueryError, RefusalKind, Result};
 use crate::outline::Outline;
 use crate::rights::Visitor;
 use crate::sampling::Sampler;
-use crate::schemas::{TopicSchema, fetch_versions, parsed_all};
+use crate::schemas::{TopicSchema, parsed_all, source_versions};
 use crate::service::Service;
 use crate::sink_format::latest_schemas;
 use crate::slices::Slice;
@@ -48,8 +48,29 @@ pub(crate) enum NameEvidence {
 pub(crate) async fn check(
     client: &mut AsyncClient,
     plan: &Plan,
+) -> Result<(NameEvidence, NameSurvey)> {
+    let (survey, failure) = Box::pin(sample(client, plan, NameSurvey::new(plan))).await;
+    let evidence = match (survey.verdict(), failure) {
+        (Ok(true), _) => NameEvidence::Whole,
+        (_, Some(error)) if error.kind == RefusalKind::Conflict => return Err(error),
+        (Ok(false), Some(error)) => NameEvidence::Unread(error),
+        (Ok(false), None) => NameEvidence::Lacking,
+        (Err(why), None) => return Err(RefusalKind::Invalid.because(why.to_string())),
+        (Err(why), Some(error)) => return Err(in_doubt(&why, &error)),
+    };
+    Ok((evidence, survey))
+}
+
+fn in_doubt(why: &NameError, failure: &QueryError) -> QueryError {
+    RefusalKind::Unavailable.because(format!("{why}; but a source could not be read: {failure}"))
+}
+
+/// Shows the sources to a survey. Also returns why one could not be read.
+async fn sample(
+    client: &mut AsyncClient,
+    plan: &Plan,
     survey: NameSurvey,
-) -> Result<NameEvidence> {
+) -> (NameSurvey, Option<QueryError>) {
     let mut sample = NameSample {
         sampler: Sampler::with(plan, survey),
         deadline: Instant::now() + SAMPLE_WITHIN,
@@ -61,14 +82,7 @@ pub(crate) async fn check(
             failure = failure.or(Box::pin(sample.take(client, plan, topic)).await.err());
         }
     }
-    match (sample.sampler.probe.verdict(), failure) {
-        (Ok(true), _) => Ok(NameEvidence::Whole),
-        (Ok(false), Some(error)) => Ok(NameEvidence::Unread(error)),
-        (Ok(false), None) => Ok(NameEvidence::Lacking),
-        (Err(why), None) => Err(RefusalKind::Invalid.because(why.to_string())),
-        (Err(why), Some(error)) => Err(RefusalKind::Unavailable
-            .because(format!("{why}; but a source could not be read: {error}"))),
-    }
+    (sample.sampler.probe, failure)
 }
 
 struct NameSample {
@@ -89,8 +103,8 @@ impl NameSample {
             self.read(client, partition, split(all)..all.end.0).await?;
         }
         if self.sampler.probe.wants_more() {
-            let versions = fetch_versions(client, topic, None).await?.into_iter();
-            let versions: Vec<_> = versions.map(|it| plan.adopt(it.1)).collect();
+            let schema = self.sampler.probe.value_schema();
+            let versions = source_versions(client, plan, topic, schema).await?;
             self.sampler.probe.declare(&versions);
         }
         let share = FIRST_OFFSETS / i64::try_from(ranges.len().max(1)).unwrap_or(i64::MAX);
@@ -153,7 +167,7 @@ impl SourceCheck {
             checked.map_err(|why| RefusalKind::Invalid.because(why.to_string()))?;
         }
         let client = &mut connector.connect().await?;
-        let why = match Box::pin(check(client, &plan, NameSurvey::new(&plan))).await? {
+        let why = match Box::pin(check(client, &plan)).await?.0 {
             NameEvidence::Whole => return Ok(Vec::new()),
             NameEvidence::Lacking => {
                 "no record or schema shows yet whether all names are right".to_owned()
@@ -192,36 +206,26 @@ pub(crate) async fn check_stored(
     service.sql.check_sources(&visitor.who, check).await
 }
 
-/// For a task that has its first records, and has written no row. Its query may have been created
-/// before its source had any.
-pub(crate) async fn check_first(
+/// For a task whose records have raised a doubt, before it commits their rows. `sightings` is what
+/// it knows. Returns what the sources add to that.
+pub(crate) async fn check_again(
     connector: &Connector,
-    plan: &Plan,
-    plan_version: u32,
-) -> Result<()> {
-    check_hidden(connector, plan).await?;
-    if plan_version < ALL_NAMES_VERSION {
-        return Ok(());
-    }
+    (plan, stage): (&Plan, usize),
+    sightings: &[Sighting],
+) -> Result<Vec<Sighting>> {
     let client = &mut connector.connect().await?;
-    match Box::pin(check(client, plan, NameSurvey::new(plan))).await {
-        Ok(NameEvidence::Unread(error)) => Err(error),
-        Ok(_) => Ok(()),
-        Err(error) if error.kind != RefusalKind::Invalid => Err(error),
-        Err(error) => Err(RefusalKind::Conflict.because(format!(
-            "{error}; correct it with `streambus query replace`, or resume it once a record has the field"
-        ))),
-    }
-}
-
-async fn check_hidden(connector: &Connector, plan: &Plan) -> Result<()> {
-    let client = &mut connector.connect().await?;
-    match Box::pin(check(client, plan, NameSurvey::of_hidden_names(plan))).await {
-        Ok(NameEvidence::Unread(error)) => Err(error),
-        Ok(_) => Ok(()),
-        Err(error) if error.kind != RefusalKind::Invalid => Err(error),
-        Err(error) => Err(RefusalKind::Conflict.because(format!(
-            "it would publish what it should hide: {error}; correct it with `streambus query replace`"
-        ))),
-    }
+    let survey = NameSurvey::for_task(plan, stage, sightings);
+    let (survey, failure) = Box::pin(sample(client, plan, survey)).await;
+    let remedy = "correct it with `streambus query replace`";
+    let pause = match (survey.verdict(), failure) {
+        (Ok(true), _) | (Ok(false), None) => return Ok(survey.sightings(Some(stage))),
+        (Ok(false), Some(error)) => return Err(error),
+        (Err(why @ NameError::Ambiguous { .. }), _) => format!("{why}; {remedy}"),
+        (Err(why), Some(error)) => return Err(in_doubt(&why, &error)),
+        (Err(why @ NameError::Unknown { hides: true, .. }), None) => {
+            format!("it would publish what it should hide: {why}; {remedy}")
+        }
+        (Err(why), None) => format!("{why}; {remedy}, or resume it once a record has the field"),
+    };
+    Err(RefusalKind::Conflict.because(pause))
 }

@@ -30,6 +30,8 @@ type RegistryAnswer = Pin<Box<dyn Future<Output = Result<Option<String>, (u16, S
 /// The most versions of a subject that a query looks at, and the size after which it stops.
 const VERSIONS_MAX: usize = 32;
 const VERSIONS_BYTES: usize = 512 << 10;
+/// The most subjects of one schema that it compares.
+const SUBJECTS_MAX: usize = 100;
 
 /// How long a reader waits for a schema before it fails. A link looks at its source each second.
 const ARRIVES_WITHIN: Duration = Duration::from_secs(5);
@@ -110,8 +112,9 @@ pub(crate) async fn reading_schema(
     let Some(schema) = found.as_mut().ok().filter(|it| it.format() != Format::Json) else {
         return Ok(found);
     };
-    let versions = fetch_versions(client, topic, None).await?.into_iter();
-    let versions: Vec<_> = versions.map(|it| plan.adopt(it.1)).collect();
+    // Only a record has names and defaults.
+    let own = Some(id).filter(|_| schema.fields().is_some());
+    let versions = source_versions(client, plan, topic, own).await?;
     for version in versions.iter().rev() {
         schema.learn_names(version);
     }
@@ -128,9 +131,32 @@ pub(crate) async fn fetch_versions(
     topic: &str,
     known: Option<i32>,
 ) -> Result<Vec<(i32, Schema)>> {
+    ask_versions(client, topic, known, None).await
+}
+
+/// The versions that give the records of a source their names and defaults, the latest first.
+/// `schema` is that of one of them.
+pub(crate) async fn source_versions(
+    client: &mut AsyncClient,
+    plan: &Plan,
+    topic: &str,
+    schema: Option<SchemaId>,
+) -> Result<Vec<Schema>> {
+    let schema = schema.filter(|_| plan.is_strict());
+    let versions = ask_versions(client, topic, None, schema).await?;
+    Ok(versions.into_iter().map(|it| plan.adopt(it.1)).collect())
+}
+
+async fn ask_versions(
+    client: &mut AsyncClient,
+    topic: &str,
+    known: Option<i32>,
+    schema: Option<SchemaId>,
+) -> Result<Vec<(i32, Schema)>> {
     let call = ServiceCall::Versions {
         topic: topic.to_owned(),
         known,
+        schema: schema.map(|it| it.to_string()),
     };
     let all: Vec<(i32, SchemaTexts)> = match Box::pin(ask_async(client, &call)).await {
         // A node of release 0.2 lacks the call, and a user may read the ids through other subjects.
@@ -248,6 +274,73 @@ impl<'a> TopicSchemas<'a> {
              right, or write JSON with --plain",
             self.subject
         )))
+    }
+
+    /// A copy of a topic has no subject of its own. It then takes one that has the schema `id`:
+    /// the one that also has the latest version of each other.
+    pub(crate) async fn borrow_subject(&mut self, id: &str) -> Result<()> {
+        let own = match self.latest().await {
+            Err(error) if error.kind == RefusalKind::Forbidden => None,
+            latest => latest?,
+        };
+        if own.is_some() {
+            return Ok(());
+        }
+        let mut choices = Vec::new();
+        for subject in self.subjects_of(id).await? {
+            let latest = self.with_subject(&subject).latest().await?;
+            choices.extend(latest.map(|id| (id, subject)));
+        }
+        let Some((_, newest)) = choices.iter().max() else {
+            return Ok(());
+        };
+        let (chosen, mut ids) = (self.with_subject(newest), Vec::new());
+        for number in chosen
+            .version_numbers()
+            .await?
+            .iter()
+            .rev()
+            .take(VERSIONS_MAX)
+        {
+            ids.extend(chosen.id_of(&number.to_string()).await?);
+        }
+        if let Some((_, other)) = choices.iter().find(|it| !ids.contains(&it.0)) {
+            return Err(RefusalKind::Conflict.because(format!(
+                "the subjects {newest} and {other} give schema {id} other later versions, so the \
+                 defaults and the names of its fields are not known; register the right ones as {}",
+                self.subject
+            )));
+        }
+        self.subject = chosen.subject;
+        Ok(())
+    }
+
+    fn with_subject(&self, subject: &str) -> TopicSchemas<'a> {
+        TopicSchemas {
+            registry: self.registry,
+            caller: self.caller.clone(),
+            subject: subject.to_owned(),
+        }
+    }
+
+    /// The subjects of values that have a schema, as far as the caller may read them.
+    async fn subjects_of(&self, id: &str) -> Result<Vec<String>> {
+        let (mut number, mut context) = (id.to_owned(), context_of(&self.subject).to_owned());
+        if id.parse::<i32>().is_err() {
+            let path = format!("/schemas/guids/{}/ids", escaped(id));
+            let found = self.get(path).await?.unwrap_or_default();
+            number = found[0]["id"].to_string();
+            context = format!(":{}:", found[0]["context"].as_str().unwrap_or("."));
+        }
+        let path = format!(
+            "/schemas/ids/{number}/subjects?subject={}",
+            escaped(&context)
+        );
+        let listed = self.get(path).await?.unwrap_or_default();
+        let mut subjects: Vec<String> = serde_json::from_value(listed).unwrap_or_default();
+        subjects.retain(|it| !it.ends_with("-key"));
+        subjects.truncate(SUBJECTS_MAX);
+        Ok(subjects)
     }
 
     /// The answer for [`fetch_versions`].

@@ -15,14 +15,14 @@ use streambus_client::router::Topic;
 use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_proto::ids::Offset;
 use streambus_proto::inserted::Inserted;
-use streambus_sql::{Destination, Halt, Local, NameSurvey, Output, Plan};
+use streambus_sql::{Destination, Halt, Local, Output, Plan, Sighting};
 use utoipa::ToSchema;
 
 use crate::connector::{existing_topic, now_ms, offsets_of, partition_count, partitions_of};
 use crate::contexts::ContextWatch;
 use crate::error::{RefusalKind, Result};
 use crate::inbox::Inbox;
-use crate::names::{self, NameEvidence};
+use crate::names;
 use crate::rights::question;
 use crate::schemas::{fetch_versions, reading_schema};
 use crate::upstream::{Follower, Surveyor};
@@ -75,8 +75,8 @@ pub struct Select {
     rejections: Vec<Rejection>,
     /// A line for each topic in which it stops at an open transaction.
     held_back: Vec<String>,
-    /// Whether its sources had shown each of its names before it began.
-    are_names_known: bool,
+    /// What its sources had shown of each of its names before it began.
+    sampled: Vec<Sighting>,
     read: u64,
     inbox: Inbox,
     contexts: ContextWatch,
@@ -123,7 +123,10 @@ impl Select {
     ) -> Result<Select> {
         let plan = streambus_sql::compile_once(text, now_ms())?;
         let topics = readable_sources(client, &plan).await?;
-        let evidence = Box::pin(names::check(client, &plan, NameSurvey::new(&plan))).await?;
+        let sampled = Box::pin(names::check(client, &plan))
+            .await?
+            .1
+            .sightings(None);
         let (mut counts, mut open) = (Vec::new(), BTreeMap::new());
         let (mut held_back, deadline) = (Vec::new(), Instant::now() + COMMITS_WITHIN);
         for topic in &topics {
@@ -159,7 +162,7 @@ impl Select {
             output: Output::default(),
             rejections: Vec::new(),
             held_back,
-            are_names_known: matches!(evidence, NameEvidence::Whole),
+            sampled,
             read: 0,
             inbox: Inbox::default(),
             contexts: ContextWatch::default(),
@@ -254,12 +257,13 @@ impl Select {
     }
 
     /// Whether the result lacks input: a record gave no row, a transaction hides some, or no record
-    /// has had a field.
+    /// has had a field. `DESCRIBE topic` reads only a sample anyway.
     pub fn is_partial(&self) -> bool {
-        !self.rejections.is_empty() || !self.gaps().is_empty()
+        !self.rejections.is_empty() && self.plan.described_topic().is_none()
+            || !self.gaps().is_empty()
     }
 
-    /// A line for what open transactions hide, and for each name that has turned out to be absent.
+    /// A line for what open transactions hide, and for each name that has turned out to be wrong.
     fn gaps(&self) -> Vec<String> {
         // A `LIMIT` that is reached before the end needs no later record.
         let needs_all = !self.engine.is_done() || matches!(self.next, NextMove::End);
@@ -267,9 +271,7 @@ impl Select {
         if needs_all {
             lines.clone_from(&self.held_back);
         }
-        if !self.are_names_known {
-            lines.extend(self.plan.absent_names(&self.engine.statuses()));
-        }
+        lines.extend(self.engine.wrong_names(&self.sampled));
         lines
     }
 

@@ -336,8 +336,15 @@ Err(_) => Err(RefusalKind::Unavailable.because(
                 .await?
                 .subject
                 .into()),
-            ServiceCall::Versions { topic, known } => {
-                let schemas = TopicSchemas::of(self, visitor, &topic).await?;
+            ServiceCall::Versions {
+                topic,
+                known,
+                schema,
+            } => {
+                let mut schemas = TopicSchemas::of(self, visitor, &topic).await?;
+                if let Some(id) = schema {
+                    Box::pin(schemas.borrow_subject(&id)).await?;
+                }
                 as_json(Box::pin(schemas.versions(known)).await)
             }
             ServiceCall::Owned

@@ -4,7 +4,7 @@
 //! error it forgets everything and does the same again, so only what was committed counts. Each
 //! task has a consumer of its own, so a quiet partition delays no other.
 
-mod first_records;
+mod name_guard;
 mod pace;
 mod position;
 mod rejections;
@@ -31,6 +31,7 @@ use crate::reports::{TaskPhase, Totals};
 use crate::runner::QueryRun;
 use crate::stopping::may_run;
 use crate::upstream::SharedSurveyor;
+pub(crate) use name_guard::SettledNames;
 use running::RunningTask;
 
 /// Readers of the sink wait this long for a dead task that nobody takes over.
@@ -202,6 +203,7 @@ async fn find_position(
         leader_epoch: None,
         last_row: None,
         newest_us: None,
+        names: None,
     });
     let mut pause = None;
     if checkpoint.offset < first {

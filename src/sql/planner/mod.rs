@@ -15,6 +15,7 @@ mod lower;
 mod over;
 mod parse;
 mod passage;
+mod places;
 mod relation;
 mod select;
 mod sequence;
@@ -37,7 +38,7 @@ use relation::Relation;
 
 use crate::SqlError;
 use crate::expr::{Expr, Leaf};
-use crate::masks::Mask;
+use crate::names::NameUse;
 use crate::plan::{
     Column, Compiled, Exit, Grouping, Label, Operator, Options, PLAN_VERSION, Paging, Plan,
     Shuffle, Sink, Stage, Timing,
@@ -118,14 +119,15 @@ fn plan(text: &str, version: u32, now_ms: i64) -> Planned<Plan> {
     }
     planner.stages[relation.stage].exit = Exit::Sink(sink);
     check_options(&planner, &statement)?;
+    planner.add_read_names();
     lower::lower(&mut planner.stages);
     if edition::is_typed() {
         collate::collate(&mut planner.stages, &mut planner.paging);
     }
-    let fields = spelling::fields(&mut planner.stages);
     if edition::is_strict() {
-        spelling::keep_apart(&mut planner.stages, &fields, statement.quoted);
+        spelling::keep_apart(&mut planner.stages, statement.quoted);
     }
+    planner.qualify_read_names();
     if statement.describes.is_some() {
         planner.paging = Paging::default();
         planner.require_end(
@@ -139,8 +141,7 @@ fn plan(text: &str, version: u32, now_ms: i64) -> Planned<Plan> {
         stages: planner.stages,
         options: planner.options,
         paging: planner.paging,
-        masks: planner.masks,
-        fields,
+        names: planner.names,
         result_times,
         describes: statement.describes,
     })))
@@ -275,7 +276,7 @@ struct Planner {
     options: Options,
     paging: Paging,
     paging_at: Option<Location>,
-    masks: Vec<Mask>,
+    names: Vec<NameUse>,
     uses_expiry: bool,
     is_stored: bool,
     /// The sides of each union, by its stage. They learn their event time from a later stage.

@@ -3,10 +3,8 @@
 use super::Planner;
 use super::group::field_of;
 use super::relation::{member, upstream};
-use crate::expr::{Expr, Leaf, Op};
-use crate::masks::Mask;
+use crate::expr::{Expr, Leaf};
 use crate::plan::{Aggregate, Exit, Fold, Label, Operator, Sink};
-use crate::values::Value;
 use crate::values::collation::Collation;
 
 impl Planner {
@@ -83,35 +81,6 @@ impl Planner {
                 of_side(0)?,
                 of_side(1)?,
             ])))),
-            _ => None,
-        }
-    }
-
-    /// Records a name that one of these objects should have, if all are parts of records.
-    pub(super) fn add_mask(&mut self, stage: usize, name: String, objects: &[Expr]) {
-        let places: Option<Vec<_>> = objects.iter().map(|it| self.places(stage, it)).collect();
-        self.masks.extend(places.map(|places| Mask {
-            name,
-            places: places.concat(),
-        }));
-    }
-
-    fn places(&self, stage: usize, object: &Expr) -> Option<Vec<(usize, Vec<String>)>> {
-        let of_side = |side: usize, inner| self.places(self.stages[stage].inputs[side], inner);
-        match (object, object.children()) {
-            (Expr::Leaf(Leaf::Object), _) => Some(vec![(stage, Vec::new())]),
-            (Expr::Leaf(Leaf::Field(name)), _) => Some(vec![(stage, vec![name.clone()])]),
-            (Expr::Leaf(Leaf::Upstream(side, _)), [inner]) => of_side(*side, inner),
-            (Expr::Leaf(Leaf::Either(_)), [left, right]) => {
-                Some([of_side(0, left)?, of_side(1, right)?].concat())
-            }
-            (Expr::Node(Op::Get, _), [outer, Expr::Const(Value::Text(name))]) => {
-                let mut places = self.places(stage, outer)?;
-                for (_, path) in &mut places {
-                    path.push(name.to_string());
-                }
-                Some(places)
-            }
             _ => None,
         }
     }

@@ -201,7 +201,7 @@ impl Planner {
             );
         }
         for (name, objects) in selection.found.masks.drain(..) {
-            self.add_mask(relation.stage, name, &objects);
+            self.add_mask(relation.stage, name, &objects, at)?;
         }
         if let Some(list) = selection.found.unnest.take() {
             // These clauses would have to see the rows before they are repeated.

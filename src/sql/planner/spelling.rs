@@ -1,4 +1,4 @@
-//! Finds the fields that a lowered plan reads, and keeps those apart that differ only in case.
+//! Keeps the fields of a lowered plan apart that differ only in case.
 //!
 //! A name matches a field in another case where a record lacks its own spelling. But a feed may
 //! send the bid as `b` and its size as `B`, and leave one out. So a name is exact if it stands in
@@ -8,60 +8,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::lower::expressions;
 use crate::expr::{Expr, Leaf, Op};
-use crate::plan::{Exit, FieldUse, Stage};
+use crate::plan::{Exit, Stage};
 use crate::values::Value;
 
-/// Each object comes before its members.
-pub(super) fn fields(stages: &mut [Stage]) -> Vec<FieldUse> {
-    let mut all = BTreeSet::new();
-    for (index, stage) in stages.iter_mut().enumerate() {
-        let (leaves, mut paths) = (stage.leaves.clone(), Vec::new());
-        for expr in expressions(stage) {
-            gather(expr, &leaves, &mut paths);
-        }
-        paths.sort();
-        paths.dedup();
-        for (slot, mut path) in paths {
-            all.extend(path.pop().map(|name| FieldUse {
-                stage: index,
-                has_fallback: path.is_empty() && stage.has_fallback(slot),
-                path,
-                name,
-            }));
+/// `quoted` are the names that stand in double quotes.
+pub(super) fn keep_apart(stages: &mut [Stage], quoted: BTreeSet<String>) {
+    let mut names = BTreeSet::new();
+    for leaf in stages.iter().flat_map(|it| &it.leaves) {
+        if let Leaf::Field(name) = leaf {
+            names.insert(name.clone());
         }
     }
-    Vec::from_iter(all)
-}
-
-/// A slot with a field, and the names from the top of the record.
-type SlotPath = (usize, Vec<String>);
-
-/// Adds each path that the expression reads. Returns the one that it is.
-fn gather(expr: &Expr, leaves: &[Leaf], paths: &mut Vec<SlotPath>) -> Option<SlotPath> {
-    let own = match (expr, expr.children()) {
-        (Expr::Slot(slot), _) => match &leaves[*slot] {
-            Leaf::Field(name) => (*slot, vec![name.clone()]),
-            _ => return None,
-        },
-        (Expr::Node(Op::Get, _), [object, Expr::Const(Value::Text(name))]) => {
-            let (slot, mut path) = gather(object, leaves, paths)?;
-            path.push(name.to_string());
-            (slot, path)
-        }
-        (_, children) => {
-            for child in children {
-                gather(child, leaves, paths);
-            }
-            return None;
-        }
-    };
-    paths.push(own.clone());
-    Some(own)
-}
-
-/// `quoted` are the names that stand in double quotes.
-pub(super) fn keep_apart(stages: &mut [Stage], fields: &[FieldUse], quoted: BTreeSet<String>) {
-    let mut names: BTreeSet<_> = fields.iter().map(|it| it.name.clone()).collect();
     for expr in stages.iter_mut().flat_map(expressions) {
         each_member(expr, &mut |_, name| _ = names.insert(name.to_owned()));
     }

@@ -13,6 +13,7 @@ use streambus_schemas::{
 use super::Record;
 use crate::Halt;
 use crate::expr::{Expr, Leaf};
+use crate::names::{Place, Sighting};
 use crate::plan::{Exit, Operator, Plan, Stage};
 use crate::values::connect::TypedParts;
 use crate::values::nested::{self, Likeness};
@@ -86,6 +87,8 @@ struct FieldSlot {
     was_seen: Cell<bool>,
     /// The best match in the current record.
     found: Cell<Likeness>,
+    /// Whether that match, or a synonym of it, has exactly this spelling.
+    is_own_spelling: Cell<bool>,
 }
 
 #[derive(Debug)]
@@ -141,13 +144,15 @@ impl Decoder {
             let Leaf::Field(name) = leaf else {
                 return None;
             };
-            let is_optional = stage.has_fallback(slot) || plan.0.options.is_optional(&[], name);
+            let is_optional =
+                stage.has_fallback(slot) || plan.0.options.is_optional(&Place::default(), name);
             Some(FieldSlot {
                 name: name.clone(),
                 slot,
                 is_exact: plan.is_exact(name),
                 was_seen: is_optional.into(),
                 found: Likeness::None.into(),
+                is_own_spelling: false.into(),
             })
         };
         let is_joined = |slot| match &stage.exit {
@@ -471,16 +476,50 @@ impl Decoder {
         for field in &self.fields {
             let synonyms = synonyms.iter().map(String::as_bytes);
             let likeness = if field.is_exact {
-                Likeness::exactly(&field.name, name, synonyms)
+                Likeness::exactly(&field.name, name, synonyms.clone())
             } else {
-                Likeness::of(&field.name, name, synonyms)
+                Likeness::of(&field.name, name, synonyms.clone())
             };
             if likeness.beats(field.found.get()) {
                 row[field.slot] = value();
                 field.found.set(likeness);
                 field.was_seen.set(true);
+                field.is_own_spelling.set(
+                    likeness == Likeness::Same
+                        || Likeness::exactly(&field.name, name, synonyms) != Likeness::None,
+                );
             }
         }
+    }
+
+    /// Where [`Decoder::sighting`] finds a field that the stage reads.
+    pub(super) fn field_index(&self, name: &str) -> Option<usize> {
+        self.fields.iter().position(|it| it.name == name)
+    }
+
+    /// What the value of the last filled row has shown of a field.
+    #[inline]
+    pub(super) fn sighting(&self, index: usize) -> Sighting {
+        let field = &self.fields[index];
+        match field.found.get() {
+            Likeness::None => Sighting::LACKING,
+            _ if field.is_own_spelling.get() => Sighting::OWN_SPELLING,
+            _ => Sighting::OTHER_CASE,
+        }
+    }
+
+    /// The schema of a record's key or value, if the decoder has it.
+    pub(super) fn schema_of<'a>(
+        &self,
+        record: &Record<'a>,
+        is_key: bool,
+    ) -> Option<(Framed<'a>, &Schema)> {
+        let framed = if is_key {
+            framed(record.key?, KEY_HEADER, record)
+        } else {
+            framed(record.value?, VALUE_HEADER, record)
+        }?;
+        Some((framed, self.schemas.get(&framed.id)?.as_ref().ok()?))
     }
 
     pub(super) fn absent_fields(&self) -> Vec<String> {

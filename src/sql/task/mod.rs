@@ -16,8 +16,8 @@ mod key;
 mod key_kinds;
 mod keyed;
 mod lookup;
-mod mask_watch;
 mod name_survey;
+mod name_watch;
 mod output;
 mod over;
 mod partial;
@@ -44,10 +44,10 @@ pub use status::TaskStatus;
 use streambus_schemas::{Schema, SchemaId};
 pub use typed_row::TypedRow;
 
-use crate::Halt;
 use crate::plan::{Exit, Grouping, Operator, Plan, Stage};
 use crate::values::edition;
 use crate::work::{self, Step};
+use crate::{Halt, Sighting};
 use clock::Clock;
 use emit::{Emitter, Origin};
 use join::JoinCursor;
@@ -475,6 +475,11 @@ impl Task {
         done.ok_or_else(|| Halt::Corrupt("the state has an unknown format".to_owned()))
     }
 
+    /// What its records have shown of each name of the plan. Empty unless it reads a topic.
+    pub fn sightings(&self) -> &[Sighting] {
+        self.source.as_ref().map_or(&[], |it| it.names.sightings())
+    }
+
     /// The memory of its state.
     pub fn state_bytes(&self) -> usize {
         self.store.bytes()
@@ -510,7 +515,7 @@ impl Task {
             unmatched_masks: self
                 .source
                 .iter()
-                .flat_map(|it| it.masks.unmatched())
+                .flat_map(|it| it.names.unmatched_masks(&self.plan))
                 .collect(),
             ..self.emitter.status.clone()
         }

@@ -8,7 +8,8 @@ use streambus_schemas::{Format, Schema, SchemaId};
 use super::Record;
 use super::decoder::Decoder;
 use crate::expr::Leaf;
-use crate::plan::{Label, Operator, Stage};
+use crate::names::{NameUse, Place, Sighting, each_at};
+use crate::plan::{Operator, Stage};
 use crate::values::{Value, brief, edition};
 use crate::{Halt, Plan};
 
@@ -31,18 +32,20 @@ pub enum NameError {
         name: String,
         /// The fields beside it, with commas between them.
         choices: String,
+        /// Whether the name should keep a field of `*` from the sink.
+        hides: bool,
     },
     /// It would mean one field in some records, and another in others.
     #[error(
-        "in topic {topic}, {name} would mean the field {one:?} in some records and {other:?} in \
-         others; a name in double quotes means only its own spelling"
+        "in topic {topic}, {name} would mean {one} in some records and {other} in others; a name \
+         in double quotes means only its own spelling"
     )]
     Ambiguous {
         /// The source.
         topic: String,
         /// With its path.
         name: String,
-        /// A field that it matches.
+        /// A field that it matches, in words.
         one: String,
         /// Another.
         other: String,
@@ -56,26 +59,27 @@ pub struct NameSurvey {
     /// The topic at hand, as a stage that reads whole records.
     reader: Stage,
     decoder: Decoder,
+    /// The schemas that its records have had: each for keys or not, and with a Protobuf message.
+    schemas: Vec<(SchemaId, bool, Option<String>)>,
 }
 
 struct SoughtName {
-    name: String,
-    is_optional: bool,
-    /// Whether it keeps a field of `*` from the sink.
-    hides: bool,
-    /// One of them must have it.
-    places: Vec<Place>,
+    /// Among the names of the plan.
+    index: usize,
+    /// Whether an earlier survey or a task has found it.
+    is_settled: bool,
+    /// Whether a task has rows that lack it, and can't wait for another source to have it.
+    is_urgent: bool,
+    /// One for each of its places.
+    findings: Vec<Finding>,
 }
 
-/// An object that may have a name.
+/// What is known of a name in one object.
 #[derive(Default)]
-struct Place {
-    topic: String,
-    path: Vec<String>,
-    is_found: bool,
-    /// Whether a record or a closed schema has shown the object.
-    is_known: bool,
-    /// Some of its members.
+struct Finding {
+    /// A closed schema that lacks the name counts like a record that does.
+    seen: Sighting,
+    /// Some of the object's members.
     choices: BTreeSet<String>,
     /// The first two spellings that the name has matched.
     spellings: BTreeSet<String>,
@@ -84,28 +88,78 @@ struct Place {
 impl NameSurvey {
     /// Looks for all fields that the plan reads or hides.
     pub fn new(plan: &Plan) -> NameSurvey {
-        let reader = whole_records("");
+        let reader = Stage::new(Operator::Nothing);
+        let sought = |(index, used): (usize, &NameUse)| SoughtName {
+            index,
+            is_settled: used.is_optional,
+            is_urgent: false,
+            findings: used.places.iter().map(|_| Finding::default()).collect(),
+        };
         NameSurvey {
             plan: plan.clone(),
-            names: sought_names(plan),
+            names: plan.0.names.iter().enumerate().map(sought).collect(),
             decoder: Decoder::new(plan, &reader),
             reader,
+            schemas: Vec::new(),
         }
     }
 
-    /// Looks only for the names that keep a field of `*` from the sink.
-    pub fn of_hidden_names(plan: &Plan) -> NameSurvey {
+    /// Begins with what a task of this stage knows. Before plan version 4, it looks only for the
+    /// names that keep a field of `*` from the sink.
+    pub fn for_task(plan: &Plan, stage: usize, sightings: &[Sighting]) -> NameSurvey {
         let mut survey = NameSurvey::new(plan);
-        survey.names.retain(|it| it.hides && !it.is_optional);
+        // A row of an inner join needs a record of each side, so the last task to get one decides.
+        let passes_one_side = plan.stages().iter().any(|it| match &it.operator {
+            Operator::Join(join) | Operator::Lookup(join) => join.is_outer,
+            other => matches!(other, Operator::Union),
+        });
+        for ((sought, used), seen) in survey.names.iter_mut().zip(&plan.0.names).zip(sightings) {
+            let is_shared = used.places.iter().any(|it| it.stage != stage);
+            sought.is_settled |= seen.is_found();
+            sought.is_urgent =
+                seen.has(Sighting::LACKING) && (!is_shared || used.hides && passes_one_side);
+            let findings = sought.findings.iter_mut().zip(&used.places);
+            for (finding, _) in findings.filter(|it| it.1.stage == stage) {
+                finding.seen = *seen;
+            }
+        }
+        let names = &plan.0.names;
+        survey
+            .names
+            .retain(|it| plan.is_strict() || names[it.index].hides);
         survey
     }
 
     /// Takes records and schemas of this topic from now on. Returns whether it needs any.
     pub fn turn_to(&mut self, topic: &str) -> bool {
-        self.reader = whole_records(topic);
+        self.reader = Stage::new(Operator::Read(topic.to_owned()));
+        let mut leaves = Vec::new();
+        self.each_finding(|_, _, place, _| {
+            let leaf = if place.is_in_key {
+                Leaf::Key
+            } else {
+                Leaf::Object
+            };
+            if !leaves.contains(&leaf) {
+                leaves.push(leaf);
+            }
+        });
+        self.reader.leaves = leaves;
         self.decoder = Decoder::new(&self.plan, &self.reader);
-        let mut places = self.names.iter().flat_map(|it| &it.places);
-        places.any(|it| it.topic == topic)
+        self.schemas.clear();
+        !self.reader.leaves.is_empty()
+    }
+
+    /// Visits each place in the topic at hand, with its name and whether that is exact.
+    fn each_finding(&mut self, mut visit: impl FnMut(&str, bool, &Place, &mut Finding)) {
+        for sought in &mut self.names {
+            let used = &self.plan.0.names[sought.index];
+            for (place, finding) in used.places.iter().zip(&mut sought.findings) {
+                if self.plan.stages()[place.stage].topic() == self.reader.topic() {
+                    visit(&used.name, self.plan.is_exact(&used.name), place, finding);
+                }
+            }
+        }
     }
 
     /// As [`crate::Task::add_schema`].
@@ -113,7 +167,7 @@ impl NameSurvey {
         self.decoder.add_schema(id, schema);
     }
 
-    /// Takes a record. One that can't be decoded shows nothing.
+    /// Takes a record and its schemas. One that can't be decoded shows nothing.
     ///
     /// # Errors
     /// [`Halt::NeedsSchema`].
@@ -121,87 +175,156 @@ impl NameSurvey {
         self.decoder.check_schemas(record)?;
         edition::enter(self.plan.0.version);
         crate::work::begin_row(0);
-        let Ok(contents) = self.decoder.decode(record) else {
+        let Some([value, key]) = self.decode(record) else {
             return Ok(());
         };
-        let mut row = Vec::new();
-        let filled = self
-            .decoder
-            .fill(&self.reader, (record, 0), &contents, &mut row);
-        if filled.is_err() {
-            return Ok(());
-        }
-        for SoughtName { name, places, .. } in &mut self.names {
-            let own = |it: &&mut Place| self.reader.topic() == Some(&it.topic);
-            for place in places.iter_mut().filter(own) {
-                let step =
-                    |it: Value<'_>, name: &String| it.get(&Value::Text(name.into())).into_owned();
-                let object = place.path.iter().fold(row[0].view(), step);
-                place.look(&object, name, self.plan.is_exact(name));
+        self.each_finding(|name, is_exact, place, finding| {
+            let whole = if place.is_in_key { &key } else { &value };
+            each_at(whole, &place.path, &mut |it| {
+                finding.look(it, name, is_exact);
+            });
+            if place.is_top() && !whole.is_null() {
+                finding.seen |= Sighting::LACKING;
+            }
+        });
+        for is_key in [false, true] {
+            let Some((framed, schema)) = self.decoder.schema_of(record, is_key) else {
+                continue;
+            };
+            let (schema, used) = (
+                schema.clone(),
+                (framed.id, is_key, schema.message_of(&framed)),
+            );
+            if !self.schemas.contains(&used) {
+                self.take_schema(&schema, (is_key, used.2.as_deref()), true);
+                self.schemas.push(used);
             }
         }
         Ok(())
     }
 
-    /// Takes the versions of the topic's schema, the latest first. Only their top is looked at.
+    /// The value and the key, as far as a name is sought in them.
+    fn decode(&self, record: &Record<'_>) -> Option<[Value<'static>; 2]> {
+        let (contents, mut row) = (self.decoder.decode(record).ok()?, Vec::new());
+        let filled = self
+            .decoder
+            .fill(&self.reader, (record, 0), &contents, &mut row);
+        filled.ok()?;
+        Some([Leaf::Object, Leaf::Key].map(|leaf| {
+            let slot = self.reader.leaves.iter().position(|it| *it == leaf);
+            slot.map_or(Value::Null, |it| row[it].view().into_owned())
+        }))
+    }
+
+    /// A schema that values of the topic at hand have had.
+    pub fn value_schema(&self) -> Option<SchemaId> {
+        self.schemas.iter().find(|it| !it.1).map(|it| it.0)
+    }
+
+    /// Takes the versions of the schema of the topic's values, the latest first.
     pub fn declare(&mut self, versions: &[Schema]) {
+        let of_values = self.schemas.iter().filter(|it| !it.1);
+        let messages: BTreeSet<_> = of_values.filter_map(|it| it.2.clone()).collect();
         for (index, schema) in versions.iter().enumerate() {
-            let Some((fields, is_closed)) = schema.fields() else {
-                continue;
-            };
-            // Those are the fields of the first message, and a record may be another.
-            let is_alone = schema.format() != Format::Protobuf || schema.top_messages().len() == 1;
-            for SoughtName { name, places, .. } in &mut self.names {
-                let is_exact = self.plan.is_exact(name);
-                let is_it =
-                    |one: &String| one == name || !is_exact && one.eq_ignore_ascii_case(name);
-                let own =
-                    |it: &&mut Place| self.reader.topic() == Some(&it.topic) && it.path.is_empty();
-                for place in places.iter_mut().filter(own) {
-                    place.is_found |= fields.iter().flat_map(|it| &it.names).any(is_it);
-                    place.is_known |= index == 0 && is_closed && is_alone;
-                    for field in &fields {
-                        place.offer(&field.names[0]);
-                    }
-                }
+            for message in &messages {
+                self.take_schema(schema, (false, Some(message)), index == 0);
+            }
+            if messages.is_empty() {
+                // That takes the first message, and a record may be another.
+                let is_alone =
+                    schema.format() != Format::Protobuf || schema.top_messages().len() == 1;
+                self.take_schema(schema, (false, None), index == 0 && is_alone);
             }
         }
     }
 
+    fn take_schema(
+        &mut self,
+        schema: &Schema,
+        (is_key, message): (bool, Option<&str>),
+        may_refuse: bool,
+    ) {
+        let Ok(message) = message.map_or(Ok(Vec::new()), |it| schema.message_indexes(it)) else {
+            return;
+        };
+        self.each_finding(|name, is_exact, place, finding| {
+            let members = schema.members_at(&message, &place.path);
+            let Some(members) = members.filter(|_| place.is_in_key == is_key) else {
+                return;
+            };
+            let is_it = |one: &String| one == name || !is_exact && one.eq_ignore_ascii_case(name);
+            if members.names.iter().flatten().any(is_it) {
+                finding.seen |= Sighting::CONFIRMED;
+            } else if may_refuse && members.is_closed {
+                finding.seen |= Sighting::LACKING;
+            }
+            for names in &members.names {
+                finding.offer(&names[0]);
+            }
+        });
+    }
+
     /// Whether more of the topic at hand could still show a name.
     pub fn wants_more(&self) -> bool {
-        let mut places = self.missing().flat_map(|it| &it.places);
-        places.any(|it| self.reader.topic() == Some(&it.topic))
+        let mut places = self.missing().flat_map(|it| &self.used(it).places);
+        places.any(|it| self.topic_of(it) == self.reader.topic().unwrap_or_default())
+    }
+
+    fn used(&self, sought: &SoughtName) -> &NameUse {
+        &self.plan.0.names[sought.index]
+    }
+
+    fn topic_of(&self, place: &Place) -> &str {
+        self.plan.stages()[place.stage].topic().unwrap_or_default()
     }
 
     fn missing(&self) -> impl Iterator<Item = &SoughtName> {
-        let required = self.names.iter().filter(|it| !it.is_optional);
-        required.filter(|it| it.places.iter().all(|place| !place.is_found))
+        self.names.iter().filter(|it| !it.is_found())
     }
 
-    /// Returns whether it has found each name. An empty source may still get one.
+    /// For each name of the plan, whether it is confirmed, and how `stage` has it spelt.
+    pub fn sightings(&self, stage: Option<usize>) -> Vec<Sighting> {
+        let mut all = vec![Sighting::default(); self.plan.0.names.len()];
+        for sought in self.names.iter().filter(|it| it.is_found()) {
+            all[sought.index] = Sighting::CONFIRMED;
+            let findings = sought.findings.iter().zip(&self.used(sought).places);
+            for (finding, _) in findings.filter(|it| Some(it.1.stage) == stage) {
+                all[sought.index] |= finding.seen;
+            }
+        }
+        all
+    }
+
+    /// Returns whether it has found each name. An empty source, or an object that is null so far,
+    /// may still get one.
     ///
     /// # Errors
     /// The first name that is wrong.
     pub fn verdict(&self) -> Result<bool, NameError> {
-        let is_absent = |it: &&SoughtName| it.places.iter().all(|place| place.is_known);
-        if let Some(SoughtName { name, places, .. }) = self.missing().find(is_absent) {
-            let choices: Vec<_> = places[0].choices.iter().map(String::as_str).collect();
-            return Err(NameError::Unknown {
-                topic: places[0].topic.clone(),
-                name: places[0].dotted(name),
-                choices: choices.join(", "),
-            });
+        for sought in self.missing() {
+            let (used, findings) = (self.used(sought), &sought.findings);
+            let is_lacking = |it: &Finding| it.seen.has(Sighting::LACKING);
+            if let Some(first) = findings.iter().position(is_lacking)
+                && (sought.is_urgent || findings.iter().all(is_lacking))
+            {
+                return Err(NameError::Unknown {
+                    topic: self.topic_of(&used.places[first]).to_owned(),
+                    name: brief(&used.places[first].dotted(&used.name)).into(),
+                    choices: findings[first].listed_choices(),
+                    hides: used.hides,
+                });
+            }
         }
         // In an earlier plan, quotes are no remedy.
         for sought in self.names.iter().filter(|_| self.plan.is_strict()) {
-            for place in &sought.places {
-                if let [one, other, ..] = Vec::from_iter(&place.spellings)[..] {
+            let used = self.used(sought);
+            for (place, finding) in used.places.iter().zip(&sought.findings) {
+                if let Some([one, other]) = finding.two_fields(&used.name) {
                     return Err(NameError::Ambiguous {
-                        topic: place.topic.clone(),
-                        name: place.dotted(&sought.name),
-                        one: brief(one).into(),
-                        other: brief(other).into(),
+                        topic: self.topic_of(place).to_owned(),
+                        name: brief(&place.dotted(&used.name)).into(),
+                        one,
+                        other,
                     });
                 }
             }
@@ -210,20 +333,25 @@ impl NameSurvey {
     }
 }
 
-impl Place {
+impl SoughtName {
+    fn is_found(&self) -> bool {
+        self.is_settled || self.findings.iter().any(|it| it.seen.is_found())
+    }
+}
+
+impl Finding {
     fn look(&mut self, object: &Value<'_>, wanted: &str, is_exact: bool) {
-        if object.has_member(wanted) {
-            self.is_found = true;
+        let seen = Sighting::of(object, wanted, is_exact);
+        self.seen |= seen;
+        if seen == Sighting::OWN_SPELLING {
             return self.spell(wanted);
         }
-        let is_object = object.each_member(|name, _| {
+        object.each_member(|name, _| {
             self.offer(name);
             if !is_exact && name.eq_ignore_ascii_case(wanted) {
                 self.spell(name);
             }
         });
-        self.is_known |= is_object.is_some();
-        self.is_found |= !is_exact && object.has_member_like(wanted);
     }
 
     fn spell(&mut self, name: &str) {
@@ -238,46 +366,23 @@ impl Place {
         }
     }
 
-    fn dotted(&self, name: &str) -> String {
-        let names = self.path.iter().map(String::as_str).chain([name]);
-        brief(&names.collect::<Vec<_>>().join(".")).into()
-    }
-}
-
-fn whole_records(topic: &str) -> Stage {
-    Stage {
-        leaves: vec![Leaf::Object],
-        ..Stage::new(Operator::Read(topic.to_owned()))
-    }
-}
-
-/// The hidden names come first, because a mistake in them costs most.
-fn sought_names(plan: &Plan) -> Vec<SoughtName> {
-    let (options, columns) = (&plan.0.options, &plan.result().1.columns);
-    let place = |stage: usize, path: &[String]| Place {
-        topic: plan.stages()[stage].topic().unwrap_or_default().to_owned(),
-        path: path.to_vec(),
-        ..Place::default()
-    };
-    let masks = plan.0.masks.iter().map(|mask| SoughtName {
-        name: mask.name.clone(),
-        is_optional: mask
-            .places
-            .iter()
-            .any(|it| options.is_optional(&it.1, &mask.name)),
-        hides: true,
-        places: mask.places.iter().map(|it| place(it.0, &it.1)).collect(),
-    });
-    let has_star = columns.iter().any(|it| matches!(it.label, Label::Star(_)));
-    let fields = plan.0.fields.iter().map(|field| {
-        let is_column = columns.iter().any(|it| it.is_called(&field.name));
-        SoughtName {
-            name: field.name.clone(),
-            is_optional: field.has_fallback || options.is_optional(&field.path, &field.name),
-            // `*, md5("Card") AS "Card"` leaves the field `card` in `*`.
-            hides: has_star && is_column && plan.is_exact(&field.name),
-            places: vec![place(field.stage, &field.path)],
+    fn listed_choices(&self) -> String {
+        if self.choices.is_empty() {
+            return "the fields that DESCRIBE lists".to_owned();
         }
-    });
-    masks.chain(fields).collect()
+        let choices: Vec<_> = self.choices.iter().map(String::as_str).collect();
+        choices.join(", ")
+    }
+
+    /// Two fields that the name has matched. A task remembers only that a spelling was another.
+    fn two_fields(&self, wanted: &str) -> Option<[String; 2]> {
+        let field = |name: &str| format!("the field {:?}", brief(name));
+        match Vec::from_iter(&self.spellings)[..] {
+            [one, other, ..] => Some([field(one), field(other)]),
+            _ if self.seen.is_ambiguous() => {
+                Some([field(wanted), "a field in another case".to_owned()])
+            }
+            _ => None,
+        }
+    }
 }

@@ -2,7 +2,7 @@
 
 use super::decoder::Decoder;
 use super::emit::{self, Emitter, Origin, recycle};
-use super::mask_watch::MaskWatch;
+use super::name_watch::NameWatch;
 use super::shuffle::UNKNOWN;
 use super::status::{Culprit, Problem, Reason};
 use super::{Output, Record};
@@ -27,7 +27,7 @@ pub struct TimeHold {
 #[derive(Debug)]
 pub(super) struct Source {
     pub(super) decoder: Decoder,
-    pub(super) masks: MaskWatch,
+    pub(super) names: NameWatch,
     tombstones: Tombstones,
     hold: Option<TimeHold>,
     /// With a hold, this may be ahead of `newest`.
@@ -44,12 +44,13 @@ pub(super) struct Source {
 impl Source {
     pub(super) fn new(plan: &Plan, index: usize) -> Source {
         let stage = &plan.stages()[index];
+        let decoder = Decoder::new(plan, stage);
         Source {
-            masks: MaskWatch::new(plan, index),
+            names: NameWatch::new(plan, index, &decoder),
             tombstones: plan.tombstones(stage),
             hold: None,
             newest_read: UNKNOWN,
-            decoder: Decoder::new(plan, stage),
+            decoder,
             newest: UNKNOWN,
             newest_offset: None,
             quiet_since_ms: None,
@@ -113,7 +114,8 @@ impl Source {
         self.decoder
             .fill(stage, from, &contents, &mut row)
             .map_err(undecodable)?;
-        self.masks.look(plan, &row);
+        self.names
+            .look(plan, &self.decoder, &row, record.value.is_some());
         if is_deletion
             && !emit::feeds_table(plan, stage)
             && (record.key.is_none() || !self.deletes(stage, &row, emitter))

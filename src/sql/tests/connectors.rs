@@ -55,7 +55,7 @@ fn each_unit_is_read_and_its_number_stays() {
             r#"{{"properties":{{"x":{{"oneOf":[{{"type":"null"}},{{"title":"{name}"}}]}}}}}}"#
         );
         for schema in [
-            named(name).with_connect_types(),
+            named(name),
             Schema::parse(Format::Json, &titled, &[]).unwrap(),
         ] {
             assert_eq!(row(3, &list, &(schema, &json), None), wanted, "{name}");
@@ -74,10 +74,7 @@ fn decimals_are_exact() {
     let record = format!(
         r#"{{"type":"record",{variable},"fields":[{{"name":"scale","type":"int"}},{{"name":"value","type":"bytes"}}]}}"#
     );
-    let source = (
-        avro(&[("x", &record)]).with_connect_types(),
-        r#"{"x":{"scale":2,"value":"09"}}"#,
-    );
+    let source = (avro(&[("x", &record)]), r#"{"x":{"scale":2,"value":"09"}}"#);
     for found in [
         enveloped("x + 1 AS y", fixed, r#"{"x":"MDk="}"#),
         enveloped(

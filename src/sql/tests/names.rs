@@ -149,6 +149,130 @@ fn a_name_that_no_sampled_record_has_is_refused() {
     }
 }
 
+#[test]
+fn names_in_lists_keys_and_choices_are_checked() {
+    let record = Record {
+        key: Some(br#"{"acct":1}"#),
+        value: Some(br#"{"fills":[{"qty":1},{"card":2}],"a":{"x":1},"n":null,"tags":{}}"#),
+        ..Record::default()
+    };
+    let (items, either) = (
+        "FROM t, UNNEST(fills) AS u(fill)",
+        "FROM (SELECT coalesce(a, a) AS r FROM t)",
+    );
+    for (list, from, wanted) in [
+        ("fill.* EXCLUDE (card), fill.qty", items, "Ok(true)"),
+        ("fill.* EXCLUDE (crd)", items, "\"fills.crd\""),
+        ("sum(fill.qtty)", items, "\"fills.qtty\""),
+        ("fills[1].qty, _key.acct", "FROM t", "Ok(true)"),
+        ("fills[1].qtty", "FROM t", "\"fills.qtty\""),
+        ("fills.qty", "FROM t", "\"fills.qty\""),
+        ("_key.acc", "FROM t", "\"_key.acc\""),
+        ("r.* EXCLUDE (y)", either, "\"a.y\""),
+        ("tags['a']", "FROM t", "Ok(false)"),
+        (
+            "_key.acc, fills[1].fee",
+            "FROM t WITH (optional_fields = '_key.acc, fills.fee')",
+            "Ok(true)",
+        ),
+    ] {
+        let mut survey = NameSurvey::new(&compile(&format!("SELECT {list} {from}")).unwrap());
+        survey.turn_to("t");
+        survey.look(&record).unwrap();
+        let found = format!("{:?}", survey.verdict());
+        assert!(found.contains(wanted), "{list}: {found}");
+    }
+    let computed = "SELECT o.* EXCLUDE (card) FROM (SELECT doc::JSON AS o FROM t)";
+    assert!(compile(computed).is_err());
+    planned(computed, 3);
+    compile(&format!("{computed} WITH (optional_fields = 'card')")).unwrap();
+}
+
+#[test]
+fn one_side_of_a_union_of_stars_is_enough() {
+    let stars = "FROM (SELECT * FROM t UNION ALL SELECT * FROM u)";
+    for (sql, is_right) in [
+        (format!("SELECT x, y {stars}"), true),
+        (format!("SELECT z {stars}"), false),
+        ("SELECT x FROM t UNION ALL SELECT x FROM u".into(), false),
+    ] {
+        let mut survey = NameSurvey::new(&compile(&sql).unwrap());
+        for (topic, value) in [("t", br#"{"x":1}"#), ("u", br#"{"y":1}"#)] {
+            let record = Record {
+                value: Some(value),
+                ..Record::default()
+            };
+            survey.turn_to(topic);
+            survey.look(&record).unwrap();
+        }
+        assert_eq!(survey.verdict().ok(), is_right.then_some(true), "{sql}");
+    }
+}
+
+#[test]
+fn a_schema_declares_nested_names_as_a_query_reads_them() {
+    let protobuf = r#"syntax = "proto3"; message M { message Leg { optional int32 fee = 1; }
+        string card_number = 1; Leg leg = 2; repeated Leg legs = 3; map<string, Leg> by = 4; }"#;
+    let avro = r#"{"type":"record","name":"M","fields":[{"name":"card_number","type":"int"},
+        {"name":"leg","type":["null",
+            {"type":"record","name":"Leg","fields":[{"name":"fee","type":"int"}]}]},
+        {"name":"legs","type":{"type":"array","items":"Leg"}},
+        {"name":"by","type":{"type":"map","values":"Leg"}}]}"#;
+    let json = r##"{"additionalProperties":false,"properties":{"card_number":{},
+        "leg":{"oneOf":[{"type":"null"},{"$ref":"#/definitions/leg"}]},
+        "legs":{"type":"array","items":{"$ref":"#/definitions/leg"}},
+        "by":{"additionalProperties":{"$ref":"#/definitions/leg"}}},
+        "definitions":{"leg":{"additionalProperties":false,"properties":{"fee":{}}}}}"##;
+    for (format, text) in [
+        (Format::Protobuf, protobuf),
+        (Format::Avro, avro),
+        (Format::Json, json),
+    ] {
+        let versions = [Schema::parse(format, text, &[]).unwrap()];
+        for (list, wanted) in [
+            ("card_number, leg.fee, legs[1].fee", Some(true)),
+            ("t.by['a'].fee", Some(false)),
+            ("* EXCLUDE (cardNumber)", None),
+            ("leg.* EXCLUDE (fe)", None),
+            ("legs[1].fe", None),
+        ] {
+            let found = verdict(&format!("SELECT {list} FROM t"), &[], &versions);
+            assert_eq!(found.ok(), wanted, "{format} {list}");
+        }
+    }
+}
+
+#[test]
+fn a_one_off_query_reports_what_its_sample_has_missed() {
+    let values = [
+        r#"{"b":1,"o":null}"#,
+        r#"{"B":2,"o":{"q":1}}"#,
+        r#"{"o":{"Q":1}}"#,
+    ];
+    for (list, wanted) in [
+        ("b", "b has matched fields that differ in case"),
+        ("o.q", "o.q has matched fields that differ in case"),
+        ("o.x", "has had the field \"o.x\""),
+        ("o.* EXCLUDE (x)", "hides nothing"),
+        (r#""b", o."q""#, ""),
+    ] {
+        let plan = compile(&format!("SELECT {list} FROM t")).unwrap();
+        let mut local = Local::new(&plan, &[], true, 1 << 20).unwrap();
+        let mut out = Output::default();
+        for value in values {
+            let record = Record {
+                value: Some(value.as_bytes()),
+                ..Record::default()
+            };
+            local.process("t", 0, &record, 0, &mut out).unwrap();
+            local.settle(&mut out).unwrap();
+        }
+        let found = local.wrong_names(&[]).concat();
+        assert!(found.contains(wanted), "{list}: {found}");
+        assert_eq!(found.is_empty(), wanted.is_empty(), "{list}: {found}");
+    }
+}
+
 fn version(fields: &str) -> Schema {
     let text =
         format!(r#"{{"type":"record","name":"R","fields":[{{"name":"k","type":"int"}}{fields}]}}"#);

@@ -96,7 +96,7 @@ fn a_sum_pauses_if_its_input_is_deleted_unread() {
     await_rows(
         &broker,
         "out",
-        &json!([{"k": "a", "n": 1}, {"k": "a", "n": 101}]),
+        &json!([{"k": "a", "n": 101}, {"k": "a", "n": 1}]),
     );
 }
 

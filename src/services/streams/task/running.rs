@@ -11,7 +11,7 @@ use streambus_settings::units::bytes;
 use streambus_sql::{Halt, Output, Task, TaskStatus};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::first_records::FirstRecords;
+use super::name_guard::NameGuard;
 use super::pace::Lead;
 use super::position::{InputEpochs, judge};
 use super::rejections::RejectionWatch;
@@ -75,7 +75,7 @@ pub(super) struct RunningTask<'a> {
     inbox: Inbox,
     contexts: ContextWatch,
     fetched: FetchEnd,
-    first_records: FirstRecords,
+    names: NameGuard,
     epochs: InputEpochs,
     /// Why the query must pause, once the task has committed a cut or a gap of its input.
     pause: Option<QueryError>,
@@ -104,13 +104,13 @@ impl<'a> RunningTask<'a> {
     ) -> Self {
         RunningTask {
             spec,
+            names: NameGuard::after(spec, &committed, engine.sightings().len()),
             engine,
             outlets,
             producer,
             inbox: Inbox::default(),
             contexts: ContextWatch::default(),
             fetched: FetchEnd::at(committed.offset),
-            first_records: FirstRecords::after(&committed),
             epochs: InputEpochs::at(committed),
             pause,
             output: Output::default(),
@@ -446,7 +446,9 @@ impl<'a> RunningTask<'a> {
             slice.yield_if_over().await;
         }
         let status = self.engine.status();
-        self.first_records.check(self.spec, &status).await?;
+        let sightings = self.engine.sightings().to_vec();
+        self.names.check(self.spec, &status, &sightings).await?;
+        self.next.names = self.names.settled(self.spec);
         if let Some(lead) = &mut self.lead {
             let (watermark_ms, is_idle) = (status.watermark_ms, status.is_idle);
             // An idle source goes on sending marks, which the others may wait for.
