@@ -14,7 +14,7 @@ use crate::manifest::Settings;
 
 /// The first cluster version with holds.
 const HOLDS_SINCE: i16 = 6;
-/// A shorter restore does not renew its holds, and so needs no right to alter settings.
+/// A shorter restore does not renew its holds, which saves a change of the metadata for each topic.
 const RENEWED_AFTER_MS: i64 = 60_000;
 
 /// The age of a topic's saved records.

@@ -10,6 +10,13 @@ use super::plan::{OWN_TOPICS, Target};
 use crate::BackupError;
 use crate::cluster::tenant_of;
 
+/// A topic gets the defaults that it had, and the end of the restore, as settings.
+const NEEDED: [AclOperation; 3] = [
+    AclOperation::Write,
+    AclOperation::DescribeConfigs,
+    AclOperation::AlterConfigs,
+];
+
 /// Refuses a restore if the user may not fill one of its topics.
 pub(super) fn require_rights(
     client: &mut Client,
@@ -18,7 +25,7 @@ pub(super) fn require_rights(
     let names = targets.iter().map(|target| &*target.name);
     // No ACL decides about the topics of tenants, and a restore may leave out the cluster's own.
     for name in names.filter(|name| tenant_of(name).is_none() && !OWN_TOPICS.contains(name)) {
-        for operation in [AclOperation::Write, AclOperation::DescribeConfigs] {
+        for operation in NEEDED {
             let decision = client.check_right(RightQuery {
                 operation,
                 resource_type: ResourceType::Topic,
@@ -28,7 +35,7 @@ pub(super) fn require_rights(
             })?;
             if !decision.is_allowed && decision.protection.is_none() {
                 return Err(BackupError::Invalid(format!(
-                    "the user may not {} topic {name}, so nothing was restored; allow write and describe-configs on each topic to restore",
+                    "the user may not {} topic {name}, so nothing was restored; allow write, describe-configs and alter-configs on each topic to restore",
                     operation.as_str()
                 )));
             }

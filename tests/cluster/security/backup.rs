@@ -360,11 +360,12 @@ fn a_restore_without_rights_on_a_topic_changes_nothing() {
     for (right, lacking) in [
         ("alter cluster kafka-cluster", "may not write topic t"),
         ("write topic t", "may not describe-configs topic t"),
+        ("describe-configs topic t", "may not alter-configs topic t"),
     ] {
         let (ran, exists) = restore_with(right);
         assert!(ran.errors.contains(lacking) && !exists, "{ran:?}");
     }
-    let (ran, _) = restore_with("describe-configs topic t");
+    let (ran, _) = restore_with("alter-configs topic t");
     assert_eq!(ran.code, Some(0), "{ran:?}");
     assert_eq!(consume(&mut admin, "t"), [b"1"]);
 }
