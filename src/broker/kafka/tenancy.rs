@@ -124,7 +124,16 @@ pub(crate) fn is_open_to_tenants(api: ApiKey) -> bool {
             | A::DeleteAcls
             | A::DescribeUserScramCredentials
             | A::AlterUserScramCredentials
-            | A::CheckRights
+    ) || is_about_tokens_or_metrics(api)
+        || is_for_services(api)
+}
+
+/// The APIs with which our services act for a tenant's user.
+fn is_for_services(api: ApiKey) -> bool {
+    use ApiKey as A;
+    matches!(
+        api,
+        A::CheckRights
             | A::PayCall
             | A::LogEvent
             | A::AppendAt
@@ -132,7 +141,7 @@ pub(crate) fn is_open_to_tenants(api: ApiKey) -> bool {
             | A::AuthorizeSubjects
             | A::LogSubjectChange
             | A::CallQueries
-    ) || is_about_tokens_or_metrics(api)
+    )
 }
 
 fn is_about_tokens_or_metrics(api: ApiKey) -> bool {
