@@ -19,6 +19,7 @@ use streambus_proto::ids::{Offset, ProducerId};
 
 use crate::cluster::connect;
 use crate::notes::Notes;
+use crate::restore::access::close_renamed;
 use crate::restore::topics::warn_of_aborted;
 use crate::{
     BackupError, Connector, Observer, Parallelism, Repository, Stage, Warning, hold, workers,
@@ -138,6 +139,11 @@ pub fn recover(
         if !request.no_schemas {
             let unfilled = stored.iter().zip(&steps).filter(|(_, step)| step.copies());
             recovery.check_schemas(&mut client, &cluster, unfilled.map(|(stored, _)| stored))?;
+        }
+        if let (Some(name), [one], [step]) = (&request.new_name, &*stored, &*steps)
+            && step.copies()
+        {
+            close_renamed(connector, &mut client, &one.facts.name, name)?;
         }
         for ((stored, step), topic) in stored.iter().zip(steps).zip(&mut topics) {
             recovery

@@ -7,7 +7,7 @@
 //! A restore only adds. It replaces no topic, user, setting or committed offset. Before it changes
 //! anything, `scope`, `access` and `schemas` refuse what would do harm even so.
 
-mod access;
+pub(crate) mod access;
 mod conflicts;
 mod creation;
 mod cut;

@@ -11,11 +11,11 @@ use streambus_proto::recovery::InternalTopic;
 
 use super::plan::Target;
 use super::{Part, Restore};
-use crate::BackupError;
 use crate::cluster::rights::{self, AclSet};
 use crate::cluster::{is_final, own_name, tenant_of, tenants};
 use crate::manifest::{Contents, Manifest};
 use crate::notes::Omission;
+use crate::{BackupError, Connector};
 
 /// The ACLs of a backup, by tenant.
 struct SavedAcls<'a>(BTreeMap<Option<&'a str>, AclSet>);
@@ -117,36 +117,59 @@ impl Restore<'_> {
         contents: &Contents,
         targets: &[Target<'_>],
     ) -> Result<usize, BackupError> {
-        let (saved, mut count) = (SavedAcls::new(contents), 0);
-        let mut by_tenant = BTreeMap::<_, Vec<_>>::new();
-        for target in created(targets) {
-            let acls = saved.of(target);
-            if !acls.is_empty() {
-                let topics = by_tenant.entry(tenant_of(&target.name)).or_default();
-                topics.push((own_name(&target.name), acls));
-            }
-        }
-        if by_tenant.is_empty() || rights::checks_no_acls(client) {
-            return Ok(0);
-        }
-        let opens = opens_the_uncovered(client)? == Some(true);
-        for (tenant, topics) in by_tenant {
-            let within = tenant.map(|id| tenants::connect_within(self.connector, id));
-            let mut within = within.transpose()?;
-            let client = within.as_mut().unwrap_or(&mut *client);
-            let own = AclSet::new(&rights::acls(client)?);
-            let mut needed = Vec::new();
-            for (name, acls) in topics {
-                let is_open = opens && tenant.is_none() && own.of_topic(name).next().is_none();
-                needed.extend(acls.into_iter().filter(|acl| {
-                    let closes = is_open || acl.permission == Permission::Deny;
-                    closes && acl.check().is_ok() && !own.implies(acl)
-                }));
-            }
-            needed.sort_unstable();
-            needed.dedup();
-            count += rights::create_acls(client, needed)?;
-        }
-        Ok(count)
+        let saved = SavedAcls::new(contents);
+        let topics = created(targets).map(|target| (&*target.name, saved.of(target)));
+        close(self.connector, client, topics)
     }
+}
+
+/// Gives a topic that is recovered under another name the ACLs that close its old name here.
+pub(crate) fn close_renamed(
+    connector: &dyn Connector,
+    client: &mut Client,
+    old_name: &str,
+    new_name: &str,
+) -> Result<(), BackupError> {
+    let within = tenant_of(old_name).map(|id| tenants::connect_within(connector, id));
+    let mut within = within.transpose()?;
+    let known = AclSet::new(&rights::acls(within.as_mut().unwrap_or(&mut *client))?);
+    let covering = known.of_topic(own_name(old_name));
+    let acls = covering.map(|acl| rights::narrowed(acl, own_name(new_name)));
+    close(connector, client, [(new_name, acls.collect())].into_iter()).map(drop)
+}
+
+/// Adds those of their earlier ACLs that these topics need. Returns their count.
+fn close<'a>(
+    connector: &dyn Connector,
+    client: &mut Client,
+    topics: impl Iterator<Item = (&'a str, Vec<Acl>)>,
+) -> Result<usize, BackupError> {
+    let mut count = 0;
+    let mut by_tenant = BTreeMap::<_, Vec<_>>::new();
+    for (name, acls) in topics.filter(|(_, acls)| !acls.is_empty()) {
+        let own = by_tenant.entry(tenant_of(name)).or_default();
+        own.push((own_name(name), acls));
+    }
+    if by_tenant.is_empty() || rights::checks_no_acls(client) {
+        return Ok(0);
+    }
+    let opens = opens_the_uncovered(client)? == Some(true);
+    for (tenant, topics) in by_tenant {
+        let within = tenant.map(|id| tenants::connect_within(connector, id));
+        let mut within = within.transpose()?;
+        let client = within.as_mut().unwrap_or(&mut *client);
+        let own = AclSet::new(&rights::acls(client)?);
+        let mut needed = Vec::new();
+        for (name, acls) in topics {
+            let is_open = opens && tenant.is_none() && own.of_topic(name).next().is_none();
+            needed.extend(acls.into_iter().filter(|acl| {
+                let closes = is_open || acl.permission == Permission::Deny;
+                closes && acl.check().is_ok() && !own.implies(acl)
+            }));
+        }
+        needed.sort_unstable();
+        needed.dedup();
+        count += rights::create_acls(client, needed)?;
+    }
+    Ok(count)
 }

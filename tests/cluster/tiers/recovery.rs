@@ -77,6 +77,17 @@ fn a_topic_comes_back_from_the_store_alone() {
     assert_eq!(files(&site.path("old")), before);
 }
 
+#[test]
+fn a_topic_keeps_its_denies_under_another_name() {
+    let site = Site::new(PROGRAM);
+    let settings = "security.authorize=true security.super_users=User:ANONYMOUS";
+    let node = TierNode::filled(&site, settings);
+    node.good("acl create --user eve --operation read --topic t --deny");
+    node.good(&format!("{RECOVER} --topic t --as copy"));
+    let listed = node.good("acl list --topic copy").out;
+    assert!(listed.contains("eve"), "{listed}");
+}
+
 /// Registers the first schema of a cluster, which gets the id 1.
 fn register(node: &TierNode<'_>, schema: &str) {
     let (http, body) = (Http::to("http", &node.broker), json!({ "schema": schema }));
