@@ -11,6 +11,8 @@ use super::page::Page;
 
 /// Dotted names that are no settings of the broker: settings of clients or the chart, and features.
 const OTHER_NAMES: &[&str] = &[
+    "inter.broker.protocol.version",
+    "zookeeper.connect",
     "max.poll.records",
     "retry.backoff.ms",
     "interval.ms",
