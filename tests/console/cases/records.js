@@ -186,6 +186,7 @@ export async function sql_filters_records_and_json_folds(visitor) {
   await visitor.dialog.getByText('"city":').waitFor();
   await visitor.dialog.locator("summary").first().click();
   await visitor.dialog.getByText('"city":').waitFor({ state: "hidden" });
+  visitor.expectError(/status of 400/);
   await visitor.open("topics/orders?where=sql&text=misspelt%3E1");
   await visitor.see(/has no field "misspelt"/);
 }

@@ -134,17 +134,17 @@ export async function a_denial_of_a_tenants_user_is_explained_and_allowed_in_tha
   await visitor.row("Audit events", "Delete user till").waitFor();
   await visitor.row("Audit events", "User:admin", "Create ACLs in tenant kiosk", /User:till.*"orders"/).waitFor();
   await visitor.check("audit-changes");
+  await visitor.open("tenants/kiosk");
+  await visitor.click("See ACLs");
+  await visitor.see("The ACLs of the tenant kiosk");
+  await visitor.row("ACLs", "User:kiosk/till", "orders").first().waitFor();
+  await visitor.check("acls-of-tenant");
 
   visitor.expectError(/status of 403/);
   await visitor.logIn("kiosk/till", cluster.password);
   await visitor.open("security/acls");
   await visitor.see("Ask an admin to add an ACL for kiosk/till");
   await visitor.page.goto("about:blank");
-  await visitor.open("tenants/kiosk");
-  await visitor.click("See ACLs");
-  await visitor.see("The ACLs of the tenant kiosk");
-  await visitor.row("ACLs", "User:kiosk/till", "orders").first().waitFor();
-  await visitor.check("acls-of-tenant");
   await cluster.api("DELETE /tenants/kiosk?force=true");
 }
 
