@@ -60,6 +60,9 @@ impl Lane {
             };
             at_once.extend(may_go.then_some(doomed));
         }
+        if planted::on("keep-dead-tables") {
+            at_once.append(&mut later);
+        }
         if at_once.is_empty() && later.is_empty() {
             return Ok(false);
         }
