@@ -28,6 +28,8 @@ pub struct Ledger {
     settled: BTreeMap<Log, (u64, Offset)>,
     /// The offset before which a user has deleted the records of a tiered log.
     trimmed: BTreeMap<Log, Offset>,
+    /// The highest end that the store has ever had of a log.
+    uploaded: BTreeMap<Log, Offset>,
     losses: Vec<Loss>,
     /// Whether each acknowledged record should be on two nodes. That ends when one loses its disks.
     expects_two_copies: bool,
@@ -94,6 +96,8 @@ impl Ledger {
     pub fn stored(&mut self, log: Log, index: u64, offsets: Range<Offset>) {
         let settled = self.settled.entry(log).or_default();
         *settled = (index, offsets.end).max(*settled);
+        let uploaded = self.uploaded.entry(log).or_default();
+        *uploaded = offsets.end.max(*uploaded);
         let trimmed = self.trimmed.entry(log).or_default();
         *trimmed = offsets.start.max(*trimmed);
     }
@@ -113,7 +117,13 @@ impl Ledger {
         for (log, had) in self.lanes.insert(place, logs).unwrap_or_default() {
             let elsewhere = self.stored_or_deleted(log);
             let copies = self.lanes.values().filter_map(|logs| logs.get(&log));
-            let unsettled = without(vec![had], &elsewhere);
+            let mut unsettled = without(vec![had], &elsewhere);
+            if !self.lanes[&place].contains_key(&log) {
+                // A user who turns tiering off gives up what the replicas have freed. A former
+                // replica may still have that, and need not keep it.
+                let uploaded = self.uploaded.get(&log).copied().unwrap_or_default();
+                unsettled = without(unsettled, &(Offset(0)..uploaded));
+            }
             let lost = copies.fold(unsettled.clone(), without);
             let is_emptied = self.lanes[&place].get(&log).is_some_and(Range::is_empty);
             let mut thinned = Vec::new();
