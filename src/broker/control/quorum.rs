@@ -54,6 +54,7 @@ pub use heartbeats::{Leaseholder, QuorumState};
 use leading::ControllerState;
 use metrics::QuorumReport;
 pub use rebalancer::Rebalancer;
+pub use search::SearchEnd;
 use store::Store;
 
 /// Raft counts time in ticks. A leader sends heartbeats with each.

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use streambus_broker_control::founding::foreign_seed;
 use streambus_broker_control::log::OpenedLog;
-use streambus_broker_control::quorum::{ClusterRules, Quorum, QuorumHandle};
+use streambus_broker_control::quorum::{ClusterRules, Quorum, QuorumHandle, SearchEnd};
 use streambus_broker_control::{Controller, Leaseholder, MetadataScrub, second_cluster};
 use streambus_broker_shard::Messenger;
 use streambus_broker_shard::replicas::{Holes, LeftMarks};
@@ -125,7 +125,11 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
     let searching = Rc::clone(&handle).keep_searching(seeds, health);
     let (directory, own) = (PathBuf::from(&config.data.dir), member.own.clone());
     spawn(async move {
-        halt::<()>(&second_cluster::mark(&directory, &own, &searching.await).await).await;
+        let reason = match searching.await {
+            SearchEnd::OtherCluster(other) => second_cluster::mark(&directory, &own, &other).await,
+            SearchEnd::Removed => REMOVED.to_owned(),
+        };
+        halt::<()>(&reason).await;
     })
     .detach();
     let quorum = Quorum::new(

@@ -66,7 +66,7 @@ impl Rig {
         sleep(SETTLED).await;
     }
 
-    async fn start_and_await(&self, nth: usize) {
+    pub(crate) async fn start_and_await(&self, nth: usize) {
         self.nth(nth).start();
         assert_eq!(self.nth(nth).ready().await, Ok(()));
     }

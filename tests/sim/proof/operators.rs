@@ -334,3 +334,21 @@ fn an_isolated_node_gives_no_metadata() {
         );
     });
 }
+
+#[test]
+fn a_node_that_is_removed_while_it_is_cut_off_ends() {
+    with_observers(0, |rig| async move {
+        rig.start_and_await(3).await;
+        let (removed, network) = (rig.nth(3).host(), rig.world.network());
+        for voter in 0..3 {
+            network.partition(removed, rig.nth(voter).host());
+        }
+        sleep(Duration::from_secs(12)).await;
+        let removal = rig.ask(async |client| client.unregister(3_000).await);
+        removal.await.unwrap();
+        network.heal_all();
+        sleep(Duration::from_secs(30)).await;
+        let last_words = rig.world.halted(removed).expect("it has ended");
+        assert!(last_words.contains("was removed"), "{last_words}");
+    });
+}

@@ -260,7 +260,7 @@ impl QuorumHandle {
         }
     }
 
-    /// Whether the cluster has removed this node while it did not run.
+    /// Whether the cluster has removed this node since its metadata.
     pub async fn was_removed(&self) -> bool {
         let (members, index) = {
             let image = self.image.borrow();

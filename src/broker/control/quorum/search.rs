@@ -3,8 +3,10 @@
 //!
 //! The calls tell the voters this node's address, which may be new. They tell a voter that has lost
 //! its disk that its cluster exists. And they show which voters' processes have ended.
+//!
+//! Nobody calls a node that was removed, so a long search also asks whether that has happened.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::rc::Rc;
@@ -18,6 +20,8 @@ use super::QuorumHandle;
 use crate::founding::ask_member;
 
 const CALL_EVERY: Duration = Duration::from_millis(400);
+/// A node without a controller asks once in this many rounds whether it was removed.
+const ROUNDS_PER_QUESTION: u32 = 20;
 /// How long a refused call counts.
 const REFUSAL_COUNTS_FOR: Duration = Duration::from_secs(1);
 /// The most addresses of voters that are kept from the answers of other nodes.
@@ -32,25 +36,48 @@ pub(super) struct VoterSearch {
     refused: RefCell<BTreeMap<String, Instant>>,
     /// Where other nodes say that the voters are.
     heard_of: RefCell<BTreeSet<String>>,
+    /// Whether another node has said that this one was removed.
+    is_removed: Cell<bool>,
+}
+
+/// Why a node must end.
+#[derive(Debug)]
+pub enum SearchEnd {
+    /// See [`crate::second_cluster`].
+    OtherCluster(OtherCluster),
+    /// The cluster has removed this node.
+    Removed,
 }
 
 impl QuorumHandle {
     /// Calls the voters whenever this node has no controller, and reports calls of another cluster.
-    /// Returns that cluster if this node must end: see [`crate::second_cluster`].
+    /// Returns when this node must end.
     pub async fn keep_searching(
         self: Rc<Self>,
         seeds: Vec<String>,
         health: Arc<Health>,
-    ) -> OtherCluster {
+    ) -> SearchEnd {
+        let (mut was_member, mut rounds) = (self.is_member(), 0);
         loop {
             sleep(CALL_EVERY).await;
             health.set_other_cluster(self.callers.other_cluster());
             if let Some(first) = self.callers.first_cluster.take() {
-                return first;
+                return SearchEnd::OtherCluster(first);
             }
+            // A node that joins is no member until its metadata have reached its own admission.
+            let is_member = self.is_member();
+            if was_member && (!is_member || self.search.is_removed.get()) {
+                return SearchEnd::Removed;
+            }
+            was_member = is_member;
             let has_controller = self.leader().0.is_some() && self.session.has_lease();
             if has_controller || self.has_left() {
+                rounds = 0;
                 continue;
+            }
+            rounds = (rounds + 1) % ROUNDS_PER_QUESTION;
+            if rounds == 0 && is_member {
+                spawn(Rc::clone(&self).ask_whether_removed()).detach();
             }
             let mut addresses = self.voter_addresses();
             // If the voters have new addresses too, neither side knows where the other one is.
@@ -63,6 +90,17 @@ impl QuorumHandle {
                     spawn(Rc::clone(&self).call(address)).detach();
                 }
             }
+        }
+    }
+
+    fn is_member(&self) -> bool {
+        let image = self.image.borrow();
+        image.members().any(|one| one.raft_id == self.own.raft_id)
+    }
+
+    async fn ask_whether_removed(self: Rc<Self>) {
+        if self.was_removed().await {
+            self.search.is_removed.set(true);
         }
     }
 
