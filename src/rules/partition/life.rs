@@ -480,6 +480,12 @@ impl ReplicaLife {
                 let cause = TruncationCause::DivergedAfterCompaction;
                 self.copy_again(log, others, Truncation::Fully(Offset(0)), cause)
             }
+            // A leader that has copied a compacted log may know none of the follower's epochs. It
+            // then vouches for no record, although they may be committed.
+            Truncation::To(_) if log.is_compacted && lacks_from <= log.start => {
+                let anew = Truncation::Fully(Offset(0));
+                self.copy_again(log, others, anew, TruncationCause::Diverged)
+            }
             Truncation::To(offset) => {
                 assert!(offset < log.end, "{divergence:?} of {log:?}");
                 FetchAction::Truncate(truncation, TruncationCause::Diverged)

@@ -176,11 +176,13 @@ fn batches_that_do_not_continue_the_log_are_not_appended() {
 fn a_divergence_keeps_committed_records_and_what_compaction_may_have_replaced() {
     let diverged = Truncate(To(Offset(45)), Cause::Diverged);
     let anew = Recopy(Fully(Offset(0)), Cause::DivergedAfterCompaction);
+    let unknown_to_leader = Recopy(Fully(Offset(0)), Cause::Diverged);
     for (lacks_from, kept_until, compacted_until, is_compacted, expected) in [
         (45, 40, 40, true, diverged),
         (39, 40, 40, true, KeepCommitted),
         (45, 0, 50, true, anew),
         (45, 0, 50, false, diverged),
+        (LOG.start.0, 0, 0, true, unknown_to_leader),
     ] {
         let divergence = Divergence {
             truncation: To(Offset(45)),
