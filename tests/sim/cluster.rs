@@ -226,10 +226,15 @@ impl Node {
                 if ends.durable_end < ends.end {
                     ends = lane.ends(key)?;
                 }
-                Some((Log { topic, partition }, ends.start..ends.durable_end))
+                // The drop of a seal shows early too. Until the first log is durable again, the
+                // second one is still on the disk.
+                let log = Log { topic, partition };
+                let had = ledger.end_of(place, log).unwrap_or_default();
+                Some((log, ends.start..had.clamp(ends.durable_end, ends.end)))
             });
+            let logs = logs.collect();
             if is_opened {
-                return ledger.opened(place, logs.collect());
+                return ledger.opened(place, logs);
             }
             for log in ledger.logs(place) {
                 let (topic, index) = (log.topic, log.partition);
@@ -238,7 +243,7 @@ impl Node {
             }
             ledger.note_version(image.version());
             let at = World::current().map(|world| world.elapsed());
-            ledger.committed(place, logs.collect(), at.unwrap_or_default());
+            ledger.committed(place, logs, at.unwrap_or_default());
         });
         self.watch_lanes(watch);
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use streambus_proto::ids::Offset;
 
-use crate::history::{End, History, Log, Value, is_tombstone, key_of};
+use crate::history::{End, History, Log, Send, Value, is_tombstone, key_of};
 
 type Key = [u8; 1];
 
@@ -41,10 +41,19 @@ impl CompactedLog {
                 deleted.insert(key_of(*value), *offset);
             }
         }
-        let placed: BTreeSet<Value> = known.values().copied().collect();
+        let mut places = BTreeMap::<Value, u32>::new();
+        for value in known.values() {
+            *places.entry(*value).or_default() += 1;
+        }
+        // Without idempotence, the broker may store each attempt, and the first one last.
+        let has_unknown_place = |send: &Send| {
+            let copies_max = if send.idempotent { 1 } else { send.sendings };
+            let known = places.get(&send.value);
+            known.is_none_or(|known| *known < copies_max)
+        };
         let unplaced = history.sends.iter().filter(|send| {
             let refused = matches!(send.end, Some((_, End::Refused(_))));
-            send.log == log && is_tombstone(send.value) && !refused && !placed.contains(&send.value)
+            send.log == log && is_tombstone(send.value) && !refused && has_unknown_place(send)
         });
         let retention = history.topics[&log.topic].delete_retention;
         let copy = history.copy_of_last_run.as_ref();

@@ -92,6 +92,11 @@ impl Ledger {
         logs.flat_map(|logs| logs.keys().copied()).collect()
     }
 
+    /// Where a log ended in a lane when that was last seen.
+    pub fn end_of(&self, place: LaneOfHost, log: Log) -> Option<Offset> {
+        Some(self.lanes.get(&place)?.get(&log)?.end)
+    }
+
     /// Notes what the metadata with this index say that the store has of a log.
     pub fn stored(&mut self, log: Log, index: u64, offsets: Range<Offset>) {
         let settled = self.settled.entry(log).or_default();

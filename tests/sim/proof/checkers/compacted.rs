@@ -131,3 +131,16 @@ fn a_compacted_log_lacks_only_what_was_replaced_or_deleted() {
         "nothing else may lack it"
     );
 }
+
+#[test]
+fn a_tombstone_that_was_sent_twice_may_stand_later_too_unless_it_is_idempotent() {
+    use StoredRecord::{A, DeletesA};
+    for (idempotent, sendings, is_sound) in [(false, 2, true), (false, 1, false), (true, 2, false)]
+    {
+        let mut history = history(&[DeletesA, A], &[]);
+        history.sends[0].idempotent = idempotent;
+        history.sends[0].sendings = sendings;
+        let breaches = check(&history);
+        assert_eq!(breaches.is_empty(), is_sound, "{breaches:?}");
+    }
+}
