@@ -20,7 +20,7 @@ MARK = "# `.ci/features.py --write` writes the rest of this file.\n"
 # A feature can bring in a crate whose features differ too. That chain is short.
 ROUNDS_MAX = 5
 # The codecs that the tests compare ours with turn on old formats of zstd, which the product must not get.
-LEFT_LEAN = ("zstd-safe", "zstd-sys")
+LEFT_LEAN = ("zstd", "zstd-safe", "zstd-sys")
 
 
 class Crate(NamedTuple):

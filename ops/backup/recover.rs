@@ -164,7 +164,7 @@ fn listed(name: &str, stored: &StoredTopic) -> RecoveredTopic {
         let manifest = stored.manifests.get(&index);
         RecoveredPartition {
             index,
-            offsets: manifest.map(|it| it.start..it.end).unwrap_or_default(),
+            offsets: manifest.map_or_default(|it| it.start..it.end),
             bytes: manifest.map_or(0, |it| it.head().live_bytes()),
             open_from: manifest.and_then(|it| it.open.first_offset()),
             aborted_count: 0,

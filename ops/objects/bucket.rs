@@ -152,10 +152,7 @@ impl Bucket {
         let all = || stream::iter(paths.clone()).map(Ok).boxed();
         let fewer = |calls: u32| calls.checked_sub(1);
         let tries_bulk = paths.len() > 1
-            && (self
-                .calls_without_bulk
-                .fetch_update(Relaxed, Relaxed, fewer))
-            .is_err();
+            && (self.calls_without_bulk.try_update(Relaxed, Relaxed, fewer)).is_err();
         if tries_bulk {
             let began = Instant::now();
             let removed = self.bulk.delete_stream(all()).try_collect::<Vec<_>>().await;

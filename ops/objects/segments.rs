@@ -57,9 +57,10 @@ pub(crate) fn seal(
 ) -> io::Result<Vec<u8>> {
     let header = [&MAGIC[..], &keys.newest().0, &salt].concat();
     let cipher = cipher(keys.find(keys.newest())?, &header, name);
-    let full = plain.chunks_exact(PLAIN_BYTES);
+    let (full, rest) = plain.as_chunks::<PLAIN_BYTES>();
     let mut stored = Vec::with_capacity(plain.len() + (full.len() + 1) * EXTRA_BYTES);
-    for (part, number) in full.clone().chain([full.remainder()]).zip(0..) {
+    let parts = full.iter().map(|part| &part[..]).chain([rest]);
+    for (part, number) in parts.zip(0..) {
         stored.extend_from_slice(&header);
         let start = stored.len();
         stored.extend_from_slice(part);

@@ -103,7 +103,7 @@ fn keyed_batches(bytes: usize) -> Vec<Vec<u8>> {
     let noise = noise(KEYED_BATCHES * bytes);
     let one = |noise: &[u8]| {
         let mut builder = BatchBuilder::new(Codec::Zstd);
-        for noise in noise.chunks_exact(KEYED_VALUE_BYTES) {
+        for noise in noise.as_chunks::<KEYED_VALUE_BYTES>().0 {
             let (number, _) = noise.split_first_chunk().expect("8 bytes at least");
             let key = (u64::from_le_bytes(*number) % KEYS).to_le_bytes();
             let mut value = noise.to_vec();

@@ -3,10 +3,7 @@
 use std::ffi::{CStr, c_int, c_void};
 use std::ops::Range;
 
-use framehop::{
-    CacheNative, ExplicitModuleSectionInfo, MayAllocateDuringUnwind, Module, UnwindRegsNative,
-    Unwinder, UnwinderNative,
-};
+use framehop::{CacheNative, ExplicitModuleSectionInfo, Module, UnwindRegsNative, UnwinderNative};
 
 use crate::Stack;
 use crate::snapshots::{Registers, Snapshot};
@@ -115,8 +112,8 @@ fn native(registers: Registers) -> UnwindRegsNative {
 
 /// The unwind tables of this process.
 pub(crate) struct StackWalker {
-    unwinder: UnwinderNative<&'static [u8], MayAllocateDuringUnwind>,
-    cache: CacheNative<MayAllocateDuringUnwind>,
+    unwinder: UnwinderNative<&'static [u8]>,
+    cache: CacheNative,
 }
 
 impl StackWalker {

@@ -318,7 +318,7 @@ mod tests {
             let arguments = dev.arguments(node);
             let start = format!("{name}=");
             let mut found = arguments.iter().filter_map(|one| one.strip_prefix(&start));
-            found.next().map(str::to_owned).unwrap_or_default()
+            found.next().map_or_default(str::to_owned)
         };
         let seeds = "127.0.0.1:9093,127.0.0.1:9193,127.0.0.1:9293";
         assert!(

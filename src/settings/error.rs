@@ -34,7 +34,5 @@ pub enum SettingError {
 }
 
 fn question(meant: Option<&str>) -> String {
-    meant
-        .map(|near| format!("; did you mean {near}?"))
-        .unwrap_or_default()
+    meant.map_or_default(|near| format!("; did you mean {near}?"))
 }

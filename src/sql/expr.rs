@@ -220,7 +220,7 @@ impl Op {
                 Value::Bool(compare(&one, &two)?.map_or(both_null, Ordering::is_eq))
             }
             Op::Case => {
-                for pair in args.chunks_exact(2) {
+                for pair in args.as_chunks::<2>().0 {
                     if pair[0].holds(row)? {
                         return pair[1].eval(row);
                     }

@@ -284,7 +284,10 @@ fn a_lone_record_leaves_at_once_and_returns_as_it_was() {
                 (read.partition(), Some(read.offset())),
                 (&receipt.partition, receipt.offset)
             );
-            assert!((read.key(), read.value(), read.timestamp()) == (Some(&key[..]), None, now));
+            assert_eq!(
+                (read.key(), read.value(), read.timestamp()),
+                (Some(&key[..]), None, now)
+            );
             assert_eq!(
                 (read.headers().next(), read.headers().count()),
                 (Some(own[0]), 3)

@@ -386,7 +386,7 @@ fn a_node_gets_damaged_and_lost_records_from_the_others() {
     eventually("only the damaged node has a replica", || {
         log_bytes(&other) == 0
     });
-    assert!(consumed(&own) == lines.into_iter().collect());
+    assert_eq!(consumed(&own), lines.into_iter().collect());
 }
 
 #[test]

@@ -67,6 +67,9 @@ fn a_partition_moves_to_the_other_core_with_its_records() {
         });
         broker.kill();
         broker = Broker::start(home.path(), &[]);
-        assert!(good(broker.core, &["topic", "consume", "lines"], b"").out == written);
+        assert_eq!(
+            good(broker.core, &["topic", "consume", "lines"], b"").out,
+            written
+        );
     }
 }

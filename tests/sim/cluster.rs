@@ -374,8 +374,7 @@ impl Node {
         self.life
             .borrow()
             .as_ref()
-            .map(|life| life.registry.render())
-            .unwrap_or_default()
+            .map_or_default(|life| life.registry.render())
     }
 
     /// Whether it repairs damaged lanes at its start.

@@ -257,7 +257,7 @@ impl<T: DeserializeOwned + Send + 'static, const KIB: usize> FromRequest<Arc<Api
 
     async fn from_request(request: Request, api: &Arc<Api>) -> Result<Self, ApiError> {
         let caller = request.extensions().get::<Caller>();
-        let owner = caller.map(|it| owner_of(&it.principal)).unwrap_or_default();
+        let owner = caller.map_or_default(|it| owner_of(&it.principal));
         let kind = request
             .headers()
             .get(CONTENT_TYPE)

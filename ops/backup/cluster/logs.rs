@@ -185,9 +185,7 @@ impl LogReader {
             // The log may be cut, or a new leader does not know its end yet.
             _ => client.log_range(&self.0.partition, ALL)?,
         };
-        let records = fetched
-            .map(|fetched| fetched.as_bytes().to_vec())
-            .unwrap_or_default();
+        let records = fetched.map_or_default(|fetched| fetched.as_bytes().to_vec());
         if records.is_empty() && range.contains(&self.0.offset) {
             // To skip ahead could leave records out.
             let why = format!("the broker's answer leaves offset {} out", self.0.offset);

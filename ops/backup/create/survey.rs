@@ -336,9 +336,7 @@ impl Survey {
             let (listed, gaps) = client
                 .with_patience(patience, Client::gather_groups)?
                 .partial();
-            let whose = tenant
-                .map(|id| format!("tenant {id}, "))
-                .unwrap_or_default();
+            let whose = tenant.map_or_default(|id| format!("tenant {id}, "));
             self.omissions.extend(
                 gaps.iter()
                     .map(|gap| Omission::Groups(format!("{whose}{gap}"))),

@@ -311,7 +311,7 @@ impl Restore<'_> {
 }
 
 fn source(manifest: &Manifest, saved: &SavedTopic, until_ms: Option<i64>) -> MirrorSource {
-    let until = until_ms.map(|ms| format!(":{ms}")).unwrap_or_default();
+    let until = until_ms.map_or_default(|ms| format!(":{ms}"));
     MirrorSource {
         link: format!("{RESTORE_LABEL}{}{until}", manifest.summary.id),
         cluster: manifest.summary.cluster_id.clone(),

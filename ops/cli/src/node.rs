@@ -116,9 +116,8 @@ impl DescribeNode {
         Ok(match self.format {
             Format::Text => {
                 let several = summary["disks"].as_array().filter(|disks| disks.len() > 1);
-                let disks = several
-                    .map(|disks| to_table(&["path", "free"], disks) + "\n")
-                    .unwrap_or_default();
+                let disks =
+                    several.map_or_default(|disks| to_table(&["path", "free"], disks) + "\n");
                 to_table(&NODE_COLUMNS, &[summary])
                     + "\n"
                     + &disks

@@ -114,7 +114,7 @@ impl RegistryClient {
                 self.url, self.flag
             ))
         };
-        let body = body.map(Value::to_string).unwrap_or_default();
+        let body = body.map_or_default(Value::to_string);
         let (status, bytes) = self
             .http
             .exchange(method, path, &body)

@@ -248,7 +248,7 @@ impl Recording {
             awaited.position,
             self.ranges[awaited.source].0,
             self.patience.as_secs(),
-            trouble.map(|why| format!(": {why}")).unwrap_or_default()
+            trouble.map_or_default(|why| format!(": {why}"))
         );
         ErrorKind::Unavailable
             .because(message)

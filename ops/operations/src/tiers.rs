@@ -90,7 +90,7 @@ pub fn unreadable(client: &mut Client, positions: &[(TopicPartition, Start)]) ->
     }
     let gap = |(partition, what): (TopicPartition, String)| {
         let problem = statuses.get(&partition).and_then(|it| it.problem.as_ref());
-        let problem = problem.map(|it| format!(": {it}")).unwrap_or_default();
+        let problem = problem.map_or_default(|it| format!(": {it}"));
         let why = format!("{what} {UNREADABLE}{problem}");
         Gap::of(Part::Partition(partition), refused(why))
     };

@@ -13,7 +13,7 @@ use crate::versions::UnsupportedApi;
 
 /// A broker's refusal of one thing out of a request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{code}{}", .message.as_ref().map(|message| format!(": {message}")).unwrap_or_default())]
+#[error("{code}{}", .message.as_ref().map_or_default(|message| format!(": {message}")))]
 pub struct Refusal {
     /// The protocol's code.
     pub code: ErrorCode,

@@ -48,7 +48,7 @@ impl Rest {
         self.sleeper.get_or_init(thread::current);
         let next = |steps| (steps < RESTING).then_some(steps + 1);
         // An error means that it rests already.
-        let _ = self.steps.fetch_update(Relaxed, Relaxed, next);
+        let _ = self.steps.try_update(Relaxed, Relaxed, next);
     }
 
     pub(super) fn has_begun(&self) -> bool {

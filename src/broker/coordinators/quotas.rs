@@ -83,6 +83,7 @@ impl GroupCoordinator {
     ///
     /// # Errors
     /// What to answer instead.
+    #[expect(clippy::result_large_err, reason = "the caller returns it as it is")]
     pub(super) async fn admit(
         &self,
         group: &str,

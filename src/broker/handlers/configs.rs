@@ -325,11 +325,7 @@ fn broker_entries(
             let broker = brokers
                 .iter()
                 .find(|broker| broker.id.0.to_string() == name);
-            file.extend(
-                broker
-                    .map(|broker| identity(broker, protocol))
-                    .unwrap_or_default(),
-            );
+            file.extend(broker.map_or_default(|broker| identity(broker, protocol)));
             let short = cluster.registration(node).filter(|it| it.lanes < it.cores);
             file.extend(short.map(|it| ("node.lanes".to_owned(), it.lanes.to_string())));
             let shown = cluster.shown_settings(node);

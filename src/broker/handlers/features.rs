@@ -102,8 +102,7 @@ pub(crate) fn versions(
 ) -> ApiVersionsResponse<'static> {
     let own = cluster
         .registration(cluster.node())
-        .map(|own| own.versions)
-        .unwrap_or_default();
+        .map_or_default(|own| own.versions);
     // Each feature with its oldest, its finalized and its newest version.
     let mut features = FEATURES
         .map(|(name, version)| (name, [version; 3]))

@@ -121,17 +121,7 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
     let listener = listener.map_err(|error| format!("{}: {error}", member.taken.address))?;
     let serving = Rc::clone(&handle);
     spawn(network.accept(listener, move |stream| Rc::clone(&serving).serve(stream))).detach();
-    let (seeds, health) = (member.taken.seeds.clone(), Arc::clone(&start.around.health));
-    let searching = Rc::clone(&handle).keep_searching(seeds, health);
-    let (directory, own) = (PathBuf::from(&config.data.dir), member.own.clone());
-    spawn(async move {
-        let reason = match searching.await {
-            SearchEnd::OtherCluster(other) => second_cluster::mark(&directory, &own, &other).await,
-            SearchEnd::Removed => REMOVED.to_owned(),
-        };
-        halt::<()>(&reason).await;
-    })
-    .detach();
+    spawn(keep_searching(Arc::clone(&start), Rc::clone(&handle))).detach();
     let quorum = Quorum::new(
         Rc::clone(&handle),
         log.into_journal(),
@@ -164,6 +154,21 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
         .wait_until_reached(&thread.start.around.health)
         .await;
     thread.stay_registered(&cores).await
+}
+
+/// Looks for the controller whenever the node has none. Halts the node if its cluster has no place
+/// for it.
+async fn keep_searching(start: Arc<Start>, handle: Rc<QuorumHandle>) {
+    let member = member(&start);
+    let seeds = member.taken.seeds.clone();
+    let health = Arc::clone(&start.around.health);
+    let reason = match handle.keep_searching(seeds, health).await {
+        SearchEnd::OtherCluster(other) => {
+            second_cluster::mark(Path::new(&start.config.data.dir), &member.own, &other).await
+        }
+        SearchEnd::Removed => REMOVED.to_owned(),
+    };
+    halt::<()>(&reason).await;
 }
 
 impl ControlThread {

@@ -208,11 +208,7 @@ impl Contents {
                 timestamps.end()
             )
         };
-        self.rules
-            .timestamps
-            .as_ref()
-            .map(bounds)
-            .unwrap_or_default()
+        self.rules.timestamps.as_ref().map_or_default(bounds)
     }
 }
 

@@ -322,5 +322,5 @@ pub(super) fn in_epoch(
 /// them.
 pub fn saved_producers(found: &RecoveredPartition) -> Option<Producers> {
     let saved = found.producers.as_ref();
-    Producers::decode(saved.map(|(_, bytes)| bytes.as_slice()).unwrap_or_default())
+    Producers::decode(saved.map_or_default(|(_, bytes)| bytes.as_slice()))
 }

@@ -45,7 +45,7 @@ fn cluster(version: u8, words: &str) -> TestCluster {
 /// An empty `expected` stands for success.
 #[track_caller]
 fn assert_outcome(outcome: Result<(), Refusal>, expected: &str, row: &str) {
-    let message = outcome.err().map(|it| it.message).unwrap_or_default();
+    let message = outcome.err().map_or_default(|it| it.message);
     let is_expected = message.contains(expected) && message.is_empty() == expected.is_empty();
     assert!(is_expected, "{row}: {message:?}");
 }

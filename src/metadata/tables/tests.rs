@@ -277,5 +277,5 @@ fn a_large_table_comes_in_pieces_and_an_index_follows_its_difference() {
         crate::table::absorb(&mut index, edit);
     }
     assert_eq!(behind.hash(), image.hash());
-    assert!(index == *image.table::<Note>());
+    assert_eq!(index, *image.table::<Note>());
 }

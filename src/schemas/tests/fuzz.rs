@@ -28,10 +28,7 @@ const MESSAGE: &str =
     r#"{"id":-5,"text":"a\u00fc\"","real":2.5e-3,"list":[1,300],"map":{"k":true},"kind":"B"}"#;
 
 fn outcome<T>(result: Result<T, impl ToString>) -> String {
-    result
-        .err()
-        .map(|error| error.to_string())
-        .unwrap_or_default()
+    result.err().map_or_default(|error| error.to_string())
 }
 
 /// What a schema encodes is valid, and decodes to JSON.

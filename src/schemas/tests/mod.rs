@@ -73,8 +73,7 @@ fn verdict(reader: &Schema, writer: &Schema) -> String {
     assert_eq!(found.len(), mirrored.len());
     found
         .first()
-        .map(|first| format!("{} {}", first.rule, first.path))
-        .unwrap_or_default()
+        .map_or_default(|first| format!("{} {}", first.rule, first.path))
 }
 
 /// Checks rows of an old text, a new text, and the verdicts backward and forward.

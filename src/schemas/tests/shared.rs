@@ -268,5 +268,5 @@ fn a_small_message_is_not_decoded_into_a_huge_one() {
     }
     let quoted = format!("\"\\\"{}\"", "{".repeat(1 << 20));
     let decoded = super::parsed(Format::Json, "{}").decode(&[], quoted.as_bytes());
-    assert!(decoded.unwrap() == quoted);
+    assert_eq!(decoded.unwrap(), quoted);
 }

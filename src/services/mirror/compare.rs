@@ -252,8 +252,7 @@ impl Comparison<'_> {
             let Some(offset) = pair.iter().flatten().map(BatchView::base_offset).min() else {
                 return Ok(None);
             };
-            let [theirs, ours] =
-                pair.map(|batch| batch.map(|batch| batch.as_bytes()).unwrap_or_default());
+            let [theirs, ours] = pair.map(|batch| batch.map_or_default(|batch| batch.as_bytes()));
             self.digests.source.write(theirs);
             self.digests.mirror.write(ours);
             self.digests.count += 1;

@@ -191,15 +191,13 @@ fn link_report(client: &mut Client, link: &MirrorLink, mirrors: &Mirrors) -> Res
             mirrors.try_fold(0, |most, (_, report)| Some(report.lag_seconds?.max(most)))
         }),
         error: unreadable.or(stale).or_else(|| live?.error.clone()),
-        notes: status
-            .map(|status| {
-                if options.ending == Some(Ending::FailedOver) {
-                    [losses(status, &topics), risks(status, &topics)].concat()
-                } else {
-                    status.notes.clone()
-                }
-            })
-            .unwrap_or_default(),
+        notes: status.map_or_default(|status| {
+            if options.ending == Some(Ending::FailedOver) {
+                [losses(status, &topics), risks(status, &topics)].concat()
+            } else {
+                status.notes.clone()
+            }
+        }),
         not_carried,
         copies_schemas,
         settings: options.settings,

@@ -58,7 +58,7 @@ impl TenantServices {
         }
         if kept.len() >= KEPT_MAX {
             let oldest = kept.iter().min_by_key(|(_, one)| one.used);
-            let oldest = oldest.map(|(id, _)| id.clone()).unwrap_or_default();
+            let oldest = oldest.map_or_default(|(id, _)| id.clone());
             kept.remove(&oldest);
         }
         let (service, follow) = ServiceSlot::new(&self.workshop, Some(tenant));

@@ -84,7 +84,7 @@ impl Explanation {
         }
         Ok(Explanation {
             plan: plan.describe(),
-            why: statuses.map(|all| plan.explain(all)).unwrap_or_default(),
+            why: statuses.map_or_default(|all| plan.explain(all)),
             faults,
         })
     }

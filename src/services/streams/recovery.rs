@@ -106,7 +106,7 @@ fn call<T: DeserializeOwned>(client: &mut Client, call: RecoveryCall) -> Result<
 pub fn export(client: &mut Client) -> Result<Vec<ExportedQuery>> {
     let mut all: Vec<ExportedQuery> = Vec::new();
     loop {
-        let after = all.last().map(|last| last.name.clone()).unwrap_or_default();
+        let after = all.last().map_or_default(|last| last.name.clone());
         match call(client, RecoveryCall::Export { after })? {
             Some(query) => all.push(query),
             None => return Ok(all),

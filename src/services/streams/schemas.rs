@@ -113,7 +113,7 @@ pub(crate) async fn reading_schema(
         return Ok(found);
     };
     // Only a record has names and defaults.
-    let own = Some(id).filter(|_| schema.fields().is_some());
+    let own = schema.fields().is_some().then_some(id);
     let versions = source_versions(client, plan, topic, own).await?;
     for version in versions.iter().rev() {
         schema.learn_names(version);

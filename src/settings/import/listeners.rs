@@ -108,7 +108,7 @@ impl Importer {
     /// The listener that Kafka 2 makes of a host and a port. The first key with a value wins.
     fn old_listener(&mut self, host_keys: &[&str], port_keys: &[&str]) -> String {
         let mut first = |keys: &[&str]| keys.iter().find_map(|key| self.take([key]));
-        let host = first(host_keys).map(|(_, it)| it).unwrap_or_default();
+        let host = first(host_keys).map_or_default(|(_, it)| it);
         let port = first(port_keys).map_or_else(|| "9092".to_owned(), |(_, it)| it);
         format!("PLAINTEXT://{host}:{port}")
     }

@@ -57,10 +57,7 @@ impl Planner {
         if names.next().is_some() {
             return refuse(at, USAGE);
         }
-        let alias = alias
-            .as_ref()
-            .map(|it| it.name.value.clone())
-            .unwrap_or_default();
+        let alias = alias.as_ref().map_or_default(|it| it.name.value.clone());
         relation.tables.push(Table {
             alias,
             columns,

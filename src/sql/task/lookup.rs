@@ -85,9 +85,7 @@ impl Keyed<'_> {
         *self.answered = as_of.in_nanos().max(*self.answered);
         let last = self.timed_key(Shelf::Right, key, as_of, &[]);
         let version = self.store.range(&last[..=key.len()], &last).next_back();
-        let version = version
-            .map(|(_, entry)| entry.value.clone())
-            .unwrap_or_default();
+        let version = version.map_or_default(|(_, entry)| entry.value.clone());
         crate::work::begin_row(version.len());
         let mut reader = Reader(&version);
         let found = match reader.byte() {

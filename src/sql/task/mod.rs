@@ -510,8 +510,7 @@ impl Task {
             absent_fields: self
                 .source
                 .as_ref()
-                .map(|source| source.decoder.absent_fields())
-                .unwrap_or_default(),
+                .map_or_default(|source| source.decoder.absent_fields()),
             unmatched_masks: self
                 .source
                 .iter()

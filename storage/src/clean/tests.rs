@@ -247,7 +247,7 @@ fn what_cannot_be_read_stays() {
     let behind = batch(3, Codec::None, &[(Some("a"), Some("3")); 2], None);
     let mut survey = survey(&[bomb.clone(), damaged.clone(), newest]);
     for stays in [&bomb, &damaged, &behind] {
-        assert!(remains(&survey, stays, 0) == Remains::Whole);
+        assert_eq!(remains(&survey, stays, 0), Remains::Whole);
     }
     survey.keys_max = 2;
     assert!(!survey.is_done());

@@ -123,6 +123,6 @@ impl TableCursors {
 /// The part of `bytes` from `position` to `end`. `bytes` begin at `start` of the table.
 fn slice_of(bytes: &Buf, start: u64, position: u64, end: u64) -> Buf {
     let from = usize::try_from(position - start).expect("within the window");
-    let length = usize::try_from(end - position).map_or(usize::MAX, |length| length);
+    let length = usize::try_from(end - position).unwrap_or(usize::MAX);
     bytes.slice(from..bytes.len().min(from.saturating_add(length)))
 }

@@ -70,8 +70,8 @@ pub(crate) fn decode_aborted(bytes: &[u8]) -> impl Iterator<Item = AbortedTransa
             last_stable_offset: Offset(decoder.i64()?),
         })
     };
-    let entries = bytes.chunks_exact(ABORTED_BYTES);
-    entries.filter_map(move |entry| decode(entry).ok())
+    let (entries, _) = bytes.as_chunks::<ABORTED_BYTES>();
+    entries.iter().filter_map(move |entry| decode(entry).ok())
 }
 
 impl TablePart {

@@ -167,7 +167,7 @@ impl Client {
             let log = self.log_of(&TopicPartition::new(name, 0));
             OffsetFetchRequestTopics {
                 name: name.into(),
-                topic_id: log.map(|log| log.topic).unwrap_or_default(),
+                topic_id: log.map_or_default(|log| log.topic),
                 partition_indexes: indexes.into(),
             }
         });

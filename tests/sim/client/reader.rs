@@ -269,7 +269,7 @@ impl Reader {
             let log = self.client.log_of(&TopicPartition::new(name, 0));
             FetchTopic {
                 topic: name.into(),
-                topic_id: log.map(|log| log.topic).unwrap_or_default(),
+                topic_id: log.map_or_default(|log| log.topic),
                 partitions: partitions.into(),
             }
         });

@@ -209,7 +209,7 @@ impl Transactional {
             let batches: Vec<_> = { sends.iter() }
                 .map(|send| {
                     let log = self.client.log_of(&send.partition);
-                    let topic = log.map(|log| log.topic).unwrap_or_default();
+                    let topic = log.map_or_default(|log| log.topic);
                     (send.batch, send.partition.clone(), topic)
                 })
                 .collect();

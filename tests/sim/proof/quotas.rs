@@ -227,7 +227,7 @@ async fn leader_of(
     let log = client.log_of(&partition);
     (
         client.leader(&partition),
-        log.map(|log| log.topic).unwrap_or_default(),
+        log.map_or_default(|log| log.topic),
     )
 }
 

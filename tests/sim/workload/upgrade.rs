@@ -50,7 +50,7 @@ async fn upgrade(scene: &Scene, client: &Client) {
 
 /// The metadata checker compares these records, whose bytes differ between the versions.
 async fn keep_editing(client: &Client) {
-    for turn in 0_u32.. {
+    for turn in 0..u32::MAX {
         let group = format!("configured-{}", turn % GROUPS);
         // Either outcome is fine.
         let _ = client.configure_group(&group, turn % 2 == 0).await;

@@ -120,9 +120,7 @@ pub(crate) fn with_the_past(
     let loads = all.map(|(node, intervals)| {
         let answer = answers.iter().find(|(number, _)| *number == node);
         RecentLoad {
-            cores: answer
-                .map(|(_, load)| load.cores.clone())
-                .unwrap_or_default(),
+            cores: answer.map_or_default(|(_, load)| load.cores.clone()),
             intervals: intervals.iter().map(|(_, one)| mirrored(one)).collect(),
         }
     });

@@ -154,13 +154,13 @@ struct AclQuery {
 impl AclQuery {
     fn filter(self) -> AclFilter {
         AclFilter {
-            resource_type: self.resource_type.map(|it| it.0).unwrap_or_default(),
+            resource_type: self.resource_type.map_or_default(|it| it.0),
             name: self.resource_name,
-            pattern: self.pattern_type.map(|it| it.0).unwrap_or_default(),
+            pattern: self.pattern_type.map_or_default(|it| it.0),
             principal: self.principal,
             host: self.host,
-            operation: self.operation.map(|it| it.0).unwrap_or_default(),
-            permission: self.permission.map(|it| it.0).unwrap_or_default(),
+            operation: self.operation.map_or_default(|it| it.0),
+            permission: self.permission.map_or_default(|it| it.0),
         }
     }
 }

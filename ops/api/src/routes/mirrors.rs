@@ -159,9 +159,8 @@ struct NewMirror {
 
 impl NewMirror {
     fn spec(self, before: Option<LinkSettings>) -> Result<LinkSpec, MirrorError> {
-        let (tenants, deletions, all_acls, context) = before
-            .map(|it| (it.tenants, it.deletions, it.all_acls, it.schema_context))
-            .unwrap_or_default();
+        let (tenants, deletions, all_acls, context) =
+            before.map_or_default(|it| (it.tenants, it.deletions, it.all_acls, it.schema_context));
         let usual = LinkSettings::new(self.source);
         let mut settings = LinkSettings {
             source: usual.source,

@@ -60,9 +60,7 @@ impl VerifyBackups {
                 summary,
                 damage,
             } = verdict?;
-            let (omissions, size) = summary
-                .map(|it| (it.omissions, it.bytes))
-                .unwrap_or_default();
+            let (omissions, size) = summary.map_or_default(|it| (it.omissions, it.bytes));
             let mut problems: Vec<_> = damage
                 .iter()
                 .take(PROBLEMS_MAX)

@@ -138,7 +138,7 @@ pub(super) enum DeliveryStop {
     #[error(
         "gave up: the broker has stored nothing for {} s{}",
         .0.as_secs(),
-        .1.as_ref().map(|why| format!(" ({why})")).unwrap_or_default()
+        .1.as_ref().map_or_default(|why| format!(" ({why})"))
     )]
     Silent(Duration, Option<String>),
     /// A record of a [`Chain`] is not at its offset, so no later one can be.

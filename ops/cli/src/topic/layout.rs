@@ -77,7 +77,7 @@ impl Pattern {
                 ('\\', Some(Some('t'))) => Piece::Literal('\t'),
                 (_, Some(Some(second))) if second == first => Piece::Literal(first),
                 (_, Some(second)) => {
-                    let second = second.map(String::from).unwrap_or_default();
+                    let second = second.map_or_default(String::from);
                     return Err(format!("{first}{second} is not one of {PIECES}"));
                 }
             });

@@ -363,7 +363,7 @@ impl Session {
             }
             self.runner.bar.set_prefix(name.clone());
             match measure(&self.runner, &mut subjects, plan, &mut self.report) {
-                Ok(()) => kept = Some(subjects).filter(|_| !is_alone),
+                Ok(()) => kept = (!is_alone).then_some(subjects),
                 Err(error @ (PerfError::Failed(_) | PerfError::Usage(_)))
                     if plans.len() > 1 && !self.runner.is_stopped() =>
                 {

@@ -293,7 +293,7 @@ fn pool(bytes: usize, is_text: bool) -> Vec<u8> {
 /// Random bytes between runs of zeros, of which a codec leaves about this percentage.
 fn diluted_pool(bytes: usize, percent: u8) -> Vec<u8> {
     let mut pool = pool(bytes, false);
-    for block in pool.chunks_exact_mut(100) {
+    for block in pool.as_chunks_mut::<100>().0 {
         // A run of zeros still takes about three bytes.
         let random = if percent < 100 {
             percent.max(4) - 3

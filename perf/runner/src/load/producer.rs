@@ -74,7 +74,7 @@ pub(super) fn produce(
 ) -> Result<(), PerfError> {
     let workload = &shared.job.workload;
     let shape = workload.records.shape.as_ref();
-    let turns = shape.map(|it| it.turns(partitions)).unwrap_or_default();
+    let turns = shape.map_or_default(|it| it.turns(partitions));
     let schedule = schedule.map(|even| match shape.zip(workload.produce.rate) {
         Some((shape, rate)) if !workload.produce.evens_shape => even.following(CapturedTimes {
             turns: &turns,

@@ -334,7 +334,7 @@ impl Runner {
             last,
             resident_bytes_max,
             start,
-            standstills: watch.map(PauseWatch::finish).unwrap_or_default(),
+            standstills: watch.map_or_default(PauseWatch::finish),
         })
     }
 

@@ -298,12 +298,11 @@ impl StreamConsumer {
                 ));
             }
             let (positions, deadline_ms) = (positions(&reading)?, self.hub.network.deadline_ms());
-            reading.call = Some(CommitCall {
+            reading.call = (!reading.has_stopped).then_some(CommitCall {
                 positions,
                 reply,
                 deadline_ms,
-            })
-            .filter(|_| !reading.has_stopped);
+            });
         }
         self.hub.wake.notify_one();
         answer.await.unwrap_or_else(|_| Err(stopped()))
@@ -473,7 +472,7 @@ impl StreamConsumer {
                 reading.positions(ReadCursor::taken).settle();
             }
             let closing = (self.hub.network.deadline_ms(), Some(reply));
-            reading.closing = Some(closing).filter(|_| !reading.has_stopped);
+            reading.closing = (!reading.has_stopped).then_some(closing);
         }
         self.hub.wake.notify_one();
         answer.await.unwrap_or_else(|_| Err(stopped()))?;

@@ -217,10 +217,7 @@ impl AsyncClient {
         let answer = reply.read()?;
         let mut outcomes = Vec::new();
         for topic in &answer.responses {
-            let name = topic
-                .name
-                .map(std::borrow::Cow::into_owned)
-                .unwrap_or_default();
+            let name = topic.name.map_or_default(std::borrow::Cow::into_owned);
             self.router.forget(&name);
             let refused = refusal(topic.error_code, topic.error_message.as_deref());
             outcomes.push((name, refused.map_or(Ok(()), Err)));

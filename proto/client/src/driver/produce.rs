@@ -93,7 +93,6 @@ impl AsyncClient {
     pub(super) fn topic_id(&self, partition: &TopicPartition) -> TopicId {
         self.router
             .topic(&partition.topic)
-            .map(|topic| topic.id)
-            .unwrap_or_default()
+            .map_or_default(|topic| topic.id)
     }
 }

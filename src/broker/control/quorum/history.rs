@@ -207,7 +207,9 @@ fn first_difference(raft: &Raft<Store>, message: &Message, until: u64) -> Option
     }
     let fingerprints = message.context.strip_prefix(&[FINGERPRINTS])?;
     let until = until.min(raft.raft_log.persisted);
-    let sent = (1..=message.index).rev().zip(fingerprints.chunks_exact(4));
+    let sent = (1..=message.index)
+        .rev()
+        .zip(fingerprints.as_chunks::<4>().0);
     let differing = sent.filter(|(index, theirs)| {
         *index <= until && fingerprint(raft.store(), *index).is_some_and(|own| own != **theirs)
     });

@@ -71,10 +71,7 @@ async fn edit(
     let response = answer.responses.iter().next().expect("one response");
     (
         response.error_code,
-        response
-            .error_message
-            .map(Cow::into_owned)
-            .unwrap_or_default(),
+        response.error_message.map_or_default(Cow::into_owned),
     )
 }
 

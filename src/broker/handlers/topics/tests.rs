@@ -47,8 +47,7 @@ fn outcomes(answer: &CreateTopicsResponse<'_>) -> Vec<(String, i16, String)> {
     let outcome = |topic: CreatableTopicResult<'_>| {
         let message = topic
             .error_message
-            .map(std::borrow::Cow::into_owned)
-            .unwrap_or_default();
+            .map_or_default(std::borrow::Cow::into_owned);
         (topic.name.into_owned(), topic.error_code, message)
     };
     answer.topics.iter().map(outcome).collect()

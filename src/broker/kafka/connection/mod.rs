@@ -368,7 +368,7 @@ impl RequestReader {
         let slow = Duration::from_millis(limits.request_read_timeout_ms);
         let mut work = LongWork::default();
         loop {
-            let filled = self.buf.as_ref().map(BufMut::as_slice).unwrap_or_default();
+            let filled = self.buf.as_ref().map_or_default(BufMut::as_slice);
             if filled.is_empty() {
                 self.progress_deadline = None;
                 let came = self.first(broker, idle).await?;

@@ -22,7 +22,7 @@ impl Ask for DroppingTopics {
     async fn run(self, shard: Rc<Shard>) -> (MetadataIndex, Vec<TopicId>) {
         // A failed disk may come back with any topic that is deleted meanwhile.
         let seen = shard.image(|image| image.index());
-        let seen = Some(seen).filter(|_| shard.space.failed().is_empty());
+        let seen = shard.space.failed().is_empty().then_some(seen);
         (seen.unwrap_or_default(), shard.lanes.dropping_topics())
     }
 }

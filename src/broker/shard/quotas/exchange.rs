@@ -106,7 +106,7 @@ async fn exchange(
     }
     let reports = accounts.iter().map(|it| it.report(new_producer)).collect();
     let answer = ask_home(messenger, quotas, home, reports, None).await;
-    let grants = answer.map(|answer| answer.grants).unwrap_or_default();
+    let grants = answer.map_or_default(|answer| answer.grants);
     let cores = messenger.image.with(|image| {
         let serving = image.nodes().filter(|(node, _)| image.serves(*node));
         serving.map(|(_, it)| usize::from(it.cores)).sum::<usize>()

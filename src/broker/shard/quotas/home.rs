@@ -103,7 +103,7 @@ impl CoreQuotas {
         let described = exchange.describe.map(|tenant| {
             let all = ledgers.0.borrow();
             let found = all.get(&QuotaOwner::of_tenant(&tenant));
-            found.map(|it| it.cluster_use(now)).unwrap_or_default()
+            found.map_or_default(|it| it.cluster_use(now))
         });
         QuotaGrants { grants, described }
     }

@@ -385,9 +385,7 @@ impl LogChecks {
     fn log_successions(&self, changes: &[InSyncChange]) {
         let lost: Vec<&InSyncChange> = changes.iter().filter(|one| one.hands_over).collect();
         let first = lost.first().copied().or(changes.first());
-        let first = first
-            .map(|one| self.image.name_of(one.key()))
-            .unwrap_or_default();
+        let first = first.map_or_default(|one| self.image.name_of(one.key()));
         if lost.is_empty() {
             tracing::info!(
                 partitions = changes.len(),

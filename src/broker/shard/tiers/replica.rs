@@ -116,7 +116,7 @@ impl HostedPartition {
 
     /// The head of the partition. That of an untiered one is empty.
     pub(crate) fn tier_head(&self) -> TierHead {
-        self.tier.as_ref().map(|log| log.head()).unwrap_or_default()
+        self.tier.as_ref().map_or_default(|log| log.head())
     }
 
     /// The first offset in any tier. Clients see this one.

@@ -118,7 +118,7 @@ impl ConsumerGroup {
         }
         // A member sends the same subscription with each strategy, so read the first.
         let first = request.protocols.iter().next();
-        let metadata = first.map(|own| own.metadata).unwrap_or_default();
+        let metadata = first.map_or_default(|own| own.metadata);
         let said = ClassicSubscription::read(&metadata, turn.context.topics);
         said.map_err(|_| ErrorCode::InconsistentGroupProtocol)
     }

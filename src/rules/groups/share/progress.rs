@@ -215,9 +215,7 @@ impl ShareGroup {
             if known.is_some_and(|known| known.leader_epoch > asked.leader_epoch) {
                 return Err(ErrorCode::FencedLeaderEpoch);
             }
-            let progress = known
-                .map(|known| known.progress.clone())
-                .unwrap_or_default();
+            let progress = known.map_or_default(|known| known.progress.clone());
             if own.is_none() {
                 value.progress.clone_from(&progress);
                 self.store(partition, value, turn)?;

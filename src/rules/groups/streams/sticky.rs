@@ -192,10 +192,7 @@ impl StickyAssignment {
 
     /// Gives a task to the members that suit it, as far as their quotas allow.
     fn keep(&mut self, task: StreamsTask) -> usize {
-        let mut suited = self
-            .slot(task)
-            .map(|it| it.suited.clone())
-            .unwrap_or_default();
+        let mut suited = self.slot(task).map_or_default(|it| it.suited.clone());
         suited.sort_unstable();
         for (affinity, member) in suited.iter().copied() {
             let (load, (share, extras)) = (self.targets[member].len(), self.quota);

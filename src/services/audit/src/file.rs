@@ -114,12 +114,12 @@ impl RotatedFile {
             self.pruned = Instant::now();
             self.prune()?;
         }
-        let (mut size, mut bytes, mut last) = (self.file.metadata()?.len(), Vec::new(), [b'\n']);
+        let (mut size, mut bytes, mut last) = (self.file.metadata()?.len(), Vec::new(), *b"\n");
         // A crash or a full disk may have left half a line.
         if size > 0 {
             self.file.read_exact_at(&mut last, size - 1)?;
         }
-        bytes.extend((last != [b'\n']).then_some(b'\n'));
+        bytes.extend((last != *b"\n").then_some(b'\n'));
         for line in lines {
             let before = size + bytes.len() as u64;
             if before > 0 && before + line.len() as u64 >= self.config.file_bytes_max {

@@ -225,9 +225,7 @@ impl Follower {
                     .map(|it| it.0)
                     .collect();
             }
-            let whose = tenant
-                .map(|id| format!("in tenant {id}, "))
-                .unwrap_or_default();
+            let whose = tenant.map_or_default(|id| format!("in tenant {id}, "));
             // One tenant's failure must not keep another's revoked rights.
             let followed = self
                 .follow_acls_of(view, tenant, &topics)

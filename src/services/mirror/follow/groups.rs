@@ -158,7 +158,7 @@ impl Follower {
         let (tenant, id) = (group.0.as_deref(), &*group.1.id);
         let found = if is_of_cut {
             let known = self.status.cut.as_ref().and_then(|it| it.group(tenant, id));
-            let positions = known.map(GroupCut::positions).unwrap_or_default();
+            let positions = known.map_or_default(GroupCut::positions);
             self.lacking_positions(group, positions, &survey.local_ends)?
         } else {
             self.lacking_commits(group, &survey.local_ends, false)?

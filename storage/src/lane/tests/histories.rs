@@ -303,10 +303,7 @@ impl Life {
 
     fn open(&self, key: PartitionKey) -> std::collections::BTreeSet<i64> {
         let references = self.references.borrow();
-        references
-            .get(&key)
-            .map(Reference::open)
-            .unwrap_or_default()
+        references.get(&key).map_or_default(Reference::open)
     }
 
     /// Some keys are used often, so that most records are soon replaced.

@@ -58,7 +58,7 @@ async fn full_disk(world: World) {
         };
         until(&lane, refused, "refused space").await;
         assert_eq!(lane.stats().flushes, flushes);
-        assert!(lane.stats().rewritten_bytes == 0);
+        assert_eq!(lane.stats().rewritten_bytes, 0);
         for index in SMALL.filter(|index| index % 8 > 0) {
             lane.drop_partition(key(index)).await.unwrap();
         }

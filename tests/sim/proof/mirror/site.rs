@@ -389,7 +389,7 @@ impl Site {
         let (mut log, mut offset) = (Vec::new(), Offset(from));
         while offset.0 < until {
             let fetched = self.fetch((index, Some(node)), LeaderEpoch(-1), offset);
-            let records = fetched.await.map(|one| one.records).unwrap_or_default();
+            let records = fetched.await.map_or_default(|one| one.records);
             for batch in Batches::new(&records).flatten() {
                 if batch.base_offset().0 < until {
                     log.extend_from_slice(batch.as_bytes());

@@ -361,7 +361,7 @@ async fn compaction_passes_the_fork(world: World) {
     site.switch().await;
     let first_offset = async || {
         let fetched = site.fetch((0, None), LeaderEpoch(-1), Offset(0)).await;
-        let records = fetched.map(|one| one.records).unwrap_or_default();
+        let records = fetched.map_or_default(|one| one.records);
         let mut batches = Batches::new(&records).flatten();
         batches
             .find(|one| one.record_count() > 0)
