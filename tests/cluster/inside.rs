@@ -218,7 +218,7 @@ fn topics_store_batches_with_their_own_codec() {
                         (record.offset.0, record.timestamp),
                         (offset + index, now + index)
                     );
-                    assert_eq!(record.value, Some(&value));
+                    assert_eq!(record.value, Some(value.as_slice()));
                 }
             }
             assert_eq!(offset_of(&mut wire, &topic, -1), 15, "{topic}");
