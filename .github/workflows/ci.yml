@@ -26,19 +26,46 @@ jobs:
       CHROMIUM: google-chrome
       PART: ${{ matrix.part }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The test of upgrades builds an earlier release.
           fetch-depth: 0
       # For Kubernetes, SeaweedFS, Compose and cargo-deny.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
-      # The Go clients need a later Go than the runner has.
-      - uses: actions/setup-go@v5
+      # The runner's own compilers and runtimes are older than those that CONTRIBUTING.md lists.
+      - uses: actions/setup-go@v7
         with:
           go-version-file: tests/clients/go/go.mod
           cache: false
+      - uses: actions/setup-python@v7
+        with:
+          python-version: "3.15"
+      - uses: actions/setup-java@v6
+        with:
+          distribution: temurin
+          java-version: "25"
+      - uses: actions/setup-node@v7
+        with:
+          node-version: "26"
+      - name: Install GCC, CMake and Maven
+        run: |
+          tools=$RUNNER_TEMP/tools
+          micromamba create -q -y -p "$tools/conda" -c conda-forge gcc_impl_linux-64=16 gxx_impl_linux-64=16 cmake=4.4
+          mvn -B -q org.apache.maven.plugins:maven-dependency-plugin:3.11.0:unpack \
+            -Dartifact=org.apache.maven:apache-maven:3.10.3:tar.gz:bin -DoutputDirectory="$tools"
+          mkdir "$tools/bin"
+          ln -s "$tools/conda/bin/cmake" "$tools/apache-maven-3.10.3/bin/mvn" "$tools/bin"
+          # With its own sysroot, this GCC would not find the system's libraries.
+          for name in gcc g++; do
+            printf '#!/bin/sh\nexec %s --sysroot=/ "$@"\n' "$tools/conda/bin/x86_64-conda-linux-gnu-$name" \
+              >"$tools/bin/$name"
+            chmod +x "$tools/bin/$name"
+          done
+          ln -s gcc "$tools/bin/cc"
+          ln -s g++ "$tools/bin/c++"
+          echo "$tools/bin" >>"$GITHUB_PATH"
       # A later Clippy has further lints.
       - id: rust
         run: |
@@ -48,7 +75,7 @@ jobs:
           echo "version=$version" >>"$GITHUB_OUTPUT"
       # The night starts without it, which shows a missing installation.
       - if: matrix.part == 'usual'
-        uses: actions/cache@v4
+        uses: actions/cache@v6
         with:
           path: /tmp/streambus-ci
           key: ci-${{ steps.rust.outputs.version }}-${{ hashFiles('Cargo.lock', '.ci/**', 'tests/clients/**') }}
@@ -66,13 +93,13 @@ jobs:
             full) flags=(--full --may-skip client-faults) ;;
             *) flags=(--only "$PART") ;;
           esac
-          sudo --preserve-env=HOME,STREAMBUS_CI_CACHE,CHROMIUM,GITHUB_STEP_SUMMARY \
+          sudo --preserve-env=HOME,JAVA_HOME,STREAMBUS_CI_CACHE,CHROMIUM,GITHUB_STEP_SUMMARY \
             env "PATH=$PATH" bash .ci/run "${flags[@]}"
       # So that the cache and the reports can be saved.
       - if: always()
         run: sudo chown -R "$USER" "$STREAMBUS_CI_CACHE" .
       - if: always() && (matrix.part == 'coverage' || matrix.part == 'benchmarks')
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.part }}
           path: |
@@ -86,7 +113,7 @@ jobs:
     outputs:
       rust: ${{ steps.rust.outputs.version }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - id: rust
         run: |
           rustup toolchain install stable --profile minimal

@@ -12,11 +12,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define TIMEOUT_MS 60000
+constexpr int TIMEOUT_MS = 60'000;
 
 static char text[512];
 
-static void fail(const char *what, const char *why) {
+[[noreturn]] static void fail(const char *what, const char *why) {
         fprintf(stderr, "client: %s: %s\n", what, why);
         exit(1);
 }
@@ -36,7 +36,7 @@ static rd_kafka_t *start(rd_kafka_type_t type, rd_kafka_conf_t *conf) {
 /* Waits for the answer of an admin request and checks each of its results. */
 static void await_admin(rd_kafka_queue_t *queue, const char *what) {
         rd_kafka_event_t *event = rd_kafka_queue_poll(queue, TIMEOUT_MS);
-        const rd_kafka_topic_result_t **results = NULL;
+        const rd_kafka_topic_result_t **results = nullptr;
         size_t count = 0;
         if (!event)
                 fail(what, "no answer");
@@ -72,11 +72,11 @@ static void create(rd_kafka_conf_t *conf, const char *topic, int partitions, cha
                 if (rd_kafka_NewTopic_set_config(one, *settings, value + 1))
                         fail("setting", *settings);
         }
-        rd_kafka_CreateTopics(rk, &one, 1, NULL, queue);
+        rd_kafka_CreateTopics(rk, &one, 1, nullptr, queue);
         await_admin(queue, "create");
         /* Whether each partition has a leader is known a little later. */
         while (led < partitions) {
-                rd_kafka_topic_t *rkt = rd_kafka_topic_new(rk, topic, NULL);
+                rd_kafka_topic_t *rkt = rd_kafka_topic_new(rk, topic, nullptr);
                 led                   = 0;
                 if (rd_kafka_metadata(rk, 0, rkt, &metadata, TIMEOUT_MS))
                         fail("metadata", topic);
@@ -94,7 +94,7 @@ static void delete (rd_kafka_conf_t *conf, const char *topic) {
         rd_kafka_t *rk            = start(RD_KAFKA_PRODUCER, conf);
         rd_kafka_queue_t *queue   = rd_kafka_queue_new(rk);
         rd_kafka_DeleteTopic_t *one = rd_kafka_DeleteTopic_new(topic);
-        rd_kafka_DeleteTopics(rk, &one, 1, NULL, queue);
+        rd_kafka_DeleteTopics(rk, &one, 1, nullptr, queue);
         await_admin(queue, "delete");
         rd_kafka_DeleteTopic_destroy(one);
         rd_kafka_queue_destroy(queue);

@@ -38,8 +38,8 @@ def prepare():
     headers.symlink_to(librdkafka / "src")
     client, source = WORK / "client", HERE / "client.c"
     if not client.exists() or client.stat().st_mtime < source.stat().st_mtime:
-        run(["gcc", "-O2", "-Wall", f"-I{headers.parent}", source, "-o", client, f"-L{librdkafka / 'src'}",
-             f"-Wl,-rpath,{librdkafka / 'src'}", "-lrdkafka"])
+        run(["gcc", "-std=c23", "-O2", "-Wall", f"-I{headers.parent}", source, "-o", client,
+             f"-L{librdkafka / 'src'}", f"-Wl,-rpath,{librdkafka / 'src'}", "-lrdkafka"])
     return Kit(librdkafka, client)
 
 

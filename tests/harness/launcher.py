@@ -28,6 +28,9 @@ import urllib.request
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Self
 
+if sys.version_info < (3, 15):  # noqa: UP036
+    sys.exit(f"{sys.executable} is Python {sys.version.split()[0]}: put Python 3.15 or later on the PATH as python3")
+
 Settings = Mapping[str, object]
 Place = str | pathlib.Path
 
@@ -199,7 +202,7 @@ class Node:
         """Adds settings for the next start."""
         self._environment |= variables(settings)
 
-    def seed(self, seeds: Sequence["Node"]) -> None:
+    def seed(self, seeds: Sequence[Node]) -> None:
         """From its next start, the node founds or joins a cluster with these nodes."""
         self.configure({"cluster.address": self.address, "cluster.seeds": ",".join(seed.address for seed in seeds)})
 
@@ -220,7 +223,7 @@ class Node:
         return f"{'https' if 'STREAMBUS_ADMIN__TLS_CERT_FILE' in self._environment else 'http'}://{self.admin}"
 
     @property
-    def anonymous(self) -> "User":
+    def anonymous(self) -> User:
         """A user without a login."""
         return User([self])
 
@@ -346,7 +349,7 @@ class User:
     def __init__(self, nodes: Sequence[Node], login: str = "", files: Certificates | None = None) -> None:
         self._nodes, self.login, self._files = nodes, login, files
 
-    def on(self, node: Node) -> "User":
+    def on(self, node: Node) -> User:
         """The same user, who asks only this node. Otherwise HTTP goes to the first node that runs."""
         return User([node], self.login, self._files)
 
@@ -384,11 +387,11 @@ class User:
         """In this environment, the program acts as the user."""
         return {**clean_environment(self._node().home), "STREAMBUS_PROFILE": str(self.profile())}
 
-    def spawn(self, *words: object, **options: Any) -> "subprocess.Popen[Any]":
+    def spawn(self, *words: object, **options: Any) -> subprocess.Popen[Any]:
         """Starts a command. The caller ends it."""
         return subprocess.Popen([self._node().binary, *map(str, words)], env=self.environment(), **options)
 
-    def attempt(self, *words: object, text: str = "", **more: str) -> "subprocess.CompletedProcess[str]":
+    def attempt(self, *words: object, text: str = "", **more: str) -> subprocess.CompletedProcess[str]:
         """Runs a command with this input, and with `more` in its environment."""
         return subprocess.run([self._node().binary, *map(str, words)], env=self.environment() | more, input=text,
                               capture_output=True, text=True, timeout=COMMAND_S, check=False)

@@ -13,18 +13,25 @@ from launcher import ROOT, Place
 
 # The exit code of a suite that has no failure, but could not run all of its cases. .ci/run knows it.
 SKIPPED = 77
-CLIENT = "confluent-kafka==2.16.1"
+CLIENT = "confluent-kafka==2.16.2"
+TOOLS = pathlib.Path(os.environ.get("CI_CACHE", ROOT / "target")) / "tools"
+
+
+def python_with(name: str, *requirements: str) -> pathlib.Path:
+    """The Python of the virtual environment `name`. It is made anew if pip's arguments or our Python have changed."""
+    place, wanted = TOOLS / name, " ".join([sys.version, *requirements])
+    stamp, program = place / "packages", place / "bin" / "python"
+    if not (stamp.exists() and stamp.read_text() == wanted and program.exists()):
+        subprocess.run([sys.executable, "-m", "venv", "--clear", place], check=True)
+        install = ["-m", "pip", "install", "-q", "--disable-pip-version-check"]
+        subprocess.run([program, *install, *requirements], check=True)
+        stamp.write_text(wanted)
+    return program
 
 
 def python_with_client() -> pathlib.Path:
     """A Python that has `CLIENT`. The first call installs it."""
-    tools = pathlib.Path(os.environ.get("CI_CACHE", ROOT / "target")) / "tools" / "recovery"
-    stamp, program = tools / "packages", tools / "bin" / "python"
-    if not (stamp.exists() and stamp.read_text() == CLIENT and program.exists()):
-        subprocess.run([sys.executable, "-m", "venv", "--clear", tools], check=True)
-        subprocess.run([program, "-m", "pip", "install", "-q", "--disable-pip-version-check", CLIENT], check=True)
-        stamp.write_text(CLIENT)
-    return program
+    return python_with("recovery", CLIENT)
 
 
 def run_apart(command: Sequence[Place]) -> int:

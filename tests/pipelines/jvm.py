@@ -9,7 +9,7 @@ from lib import kafka, tools
 
 SOURCES = pathlib.Path(__file__).resolve().with_name("java")
 FLAGS = [kafka.HEAP, *kafka.QUICK, "-XX:+UseSerialGC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
-COPY_JARS = "org.apache.maven.plugins:maven-dependency-plugin:3.9.0:copy-dependencies"
+COPY_JARS = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies"
 
 
 def classpath():

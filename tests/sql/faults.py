@@ -60,7 +60,7 @@ class Workers(Cluster):
             process.wait()
         super().__exit__(*failure)
 
-    def spawn(self, name: str, *words: str) -> "subprocess.Popen[bytes]":
+    def spawn(self, name: str, *words: str) -> subprocess.Popen[bytes]:
         with (self.home / f"{name}.log").open("ab") as log:
             self.processes[name] = self.operator.spawn(*words, stdin=subprocess.PIPE, stdout=log, stderr=log, bufsize=0)
         return self.processes[name]

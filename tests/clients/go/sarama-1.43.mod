@@ -1,7 +1,7 @@
 // sarama v1.43 for the program in sarama/: go build -modfile=sarama-1.43.mod ./sarama
 module streambus/clients
 
-go 1.26.0
+go 1.27.0
 
 require github.com/IBM/sarama v1.43.3
 

@@ -40,7 +40,7 @@ class Commands:
     def __init__(self, binary: pathlib.Path, address: str, home: str) -> None:
         self.binary, self.address, self.home = binary, address, home
 
-    def attempt(self, line: str, text: str = "") -> "subprocess.CompletedProcess[str]":
+    def attempt(self, line: str, text: str = "") -> subprocess.CompletedProcess[str]:
         return subprocess.run([self.binary, *line.split(), "-b", self.address], input=text, cwd=self.home,
                               capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
 

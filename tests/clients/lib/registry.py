@@ -52,7 +52,6 @@ def javascript():
 def go():
     """The command of the Go program."""
     tools.need("go")
-    tools.at_least("go", tools.GO_MIN, tools.run(["go", "version"]))
     program = tools.WORK / "registry-go"
     tools.run(["go", "build", "-mod=readonly", "-o", program, "."], cwd=SOURCES, extra={"GOTOOLCHAIN": "local"})
     return [program]

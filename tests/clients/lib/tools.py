@@ -1,12 +1,14 @@
-"""Brings what the programs need onto this machine: runtimes by apt where they are missing, packages by
+"""Brings what the programs need onto this machine: tools by apt where they are missing, packages by
 each language's own client at the versions in the committed lock files. All of it lands under target/."""
 
+import functools
 import hashlib
 import os
 import pathlib
 import re
 import shutil
 import subprocess
+import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 HERE = ROOT / "tests" / "clients"
@@ -14,15 +16,14 @@ WORK = ROOT / "target" / "clients"
 # A first build fetches some hundred megabytes over a slow line.
 BUILD_TIMEOUT_S = 900
 APT_TIMEOUT_S = 600
-# Debian's name of each command's package.
-APT_PACKAGES = {
-    "cargo": "cargo", "gcc": "gcc", "g++": "g++", "go": "golang-go", "java": "openjdk-17-jdk-headless",
-    "javac": "openjdk-17-jdk-headless", "kcat": "kcat", "make": "make", "mvn": "maven", "node": "nodejs", "npm": "npm",
-    "openssl": "openssl",
+# Debian's name of each command's package. Its compilers and runtimes are too old.
+APT_PACKAGES = {"cargo": "cargo", "kcat": "kcat", "make": "make", "openssl": "openssl"}
+# The oldest version of each compiler and runtime, and the argument that prints the version.
+VERSIONS_MIN = {
+    "gcc": ("16", "-dumpfullversion"), "g++": ("16", "-dumpfullversion"), "go": ("1.27", "version"),
+    "java": ("25", "--version"), "javac": ("25", "--version"), "mvn": ("3.10", "--version"),
+    "node": ("26", "--version"),
 }
-# The oldest Go that the modules in go.mod build with, and the oldest Node that kafkajs supports.
-GO_MIN = (1, 26)
-NODE_MIN = (14, 0)
 
 
 class Missing(Exception):
@@ -50,12 +51,14 @@ def run(command, cwd=ROOT, timeout=BUILD_TIMEOUT_S, extra=None):
 
 
 def need(*commands):
-    """Makes sure that commands exist, by apt where this is Debian and we are root."""
-    packages = sorted({APT_PACKAGES[command] for command in commands if shutil.which(command) is None})
-    apt(packages)
+    """Makes sure that commands exist and are new enough, by apt where this is Debian and we are root."""
+    apt(sorted({APT_PACKAGES[command] for command in commands
+                if command in APT_PACKAGES and shutil.which(command) is None}))
     for command in commands:
         if shutil.which(command) is None:
             raise Missing(f"{command} is not installed")
+        if command in VERSIONS_MIN:
+            refuse_old(command)
 
 
 def need_packages(*packages):
@@ -91,8 +94,8 @@ def built(place, *sources):
 
 
 def digest(sources):
-    """One checksum of all files."""
-    every = hashlib.sha256()
+    """One checksum of all files, and of the Python whose virtual environments they describe."""
+    every = hashlib.sha256(sys.version.encode())
     for source in sources:
         every.update(pathlib.Path(source).read_bytes())
     return every.hexdigest()
@@ -114,7 +117,6 @@ def python():
 def node_modules():
     """The directory in which the packages of package-lock.json are installed, with the programs."""
     need("node", "npm")
-    at_least("node", NODE_MIN, run(["node", "--version"]))
     place = WORK / "js"
     source = HERE / "js"
     sources = [source / "package.json", source / "package-lock.json", *sorted(source.glob("*.js"))]
@@ -130,7 +132,6 @@ def node_modules():
 def go_programs():
     """The directory of the built Go programs."""
     need("go")
-    at_least("go", GO_MIN, run(["go", "version"]))
     place = WORK / "go"
     place.mkdir(parents=True, exist_ok=True)
     # Go itself knows what is built already. GOTOOLCHAIN: never another compiler than this machine's.
@@ -162,11 +163,14 @@ def librdkafka():
     return pathlib.Path(run([HERE / "librdkafka-build"]).splitlines()[-1])
 
 
-def at_least(name, wanted, text):
-    """Refuses a runtime that is too old."""
-    found = re.search(r"(\d+)\.(\d+)", text)
-    if not found or (int(found[1]), int(found[2])) < wanted:
-        raise Missing(f"{name} is {text.strip()}, needs {wanted[0]}.{wanted[1]}")
+@functools.cache
+def refuse_old(command):
+    """Refuses a compiler or a runtime that is older than VERSIONS_MIN says."""
+    wanted, argument = VERSIONS_MIN[command]
+    text = run([command, argument])
+    found = re.search(r"(?:^(?:openjdk |java |javac |v)?|Apache Maven |version go)(\d+(?:\.\d+)*)", text, re.MULTILINE)
+    if not found or [*map(int, found[1].split("."))] < [*map(int, wanted.split("."))]:
+        raise Missing(f"{command} is {found[1] if found else text.strip()}, needs {wanted} or later")
 
 
 def quiet_environment():
