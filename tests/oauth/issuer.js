@@ -8,18 +8,16 @@ import Provider from "oidc-provider";
 
 const [port, ...algorithms] = process.argv.slice(2);
 
-function newKey(type, options, kid) {
-  return { ...generateKeyPairSync(type, options).privateKey.export({ format: "jwk" }), kid };
+function newKey(type, options) {
+  return { ...generateKeyPairSync(type, options).privateKey.export({ format: "jwk" }), kid: randomUUID() };
 }
 
-// Keys of different types may have the same id.
-const shared = randomUUID();
 const keys = [
-  newKey("rsa", { modulusLength: 2048 }, shared),
-  newKey("ec", { namedCurve: "P-256" }, shared),
-  newKey("ec", { namedCurve: "P-384" }, randomUUID()),
-  newKey("ec", { namedCurve: "P-521" }, randomUUID()),
-  newKey("ed25519", {}, randomUUID()),
+  newKey("rsa", { modulusLength: 2048 }),
+  newKey("ec", { namedCurve: "P-256" }),
+  newKey("ec", { namedCurve: "P-384" }),
+  newKey("ec", { namedCurve: "P-521" }),
+  newKey("ed25519", {}),
 ];
 
 const provider = new Provider(`http://127.0.0.1:${port}`, {
@@ -45,6 +43,16 @@ const provider = new Provider(`http://127.0.0.1:${port}`, {
     },
   },
   ttl: { ClientCredentials: 600 },
+});
+
+// Keys of different types may have the same id. The provider refuses such keys, so they are added to its answer.
+provider.use(async (context, next) => {
+  await next();
+  if (context.path === "/jwks") {
+    const published = context.body.keys;
+    const [rsa, elliptic] = published;
+    context.body = { keys: [{ ...rsa, kid: elliptic.kid }, { ...elliptic, kid: rsa.kid }, ...published] };
+  }
 });
 
 provider.listen(Number(port), "127.0.0.1", () => process.stdout.write("ready\n"));
