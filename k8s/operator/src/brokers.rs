@@ -159,7 +159,7 @@ impl Broker {
         if body.is_some() {
             request = request.header(header::CONTENT_TYPE, "application/json");
         }
-        let request = request.body(Full::from(body.map(Value::to_string).unwrap_or_default()))?;
+        let request = request.body(Full::from(body.map_or_default(Value::to_string)))?;
         let stream = TcpStream::connect(self.address).await?;
         match &self.credentials.tls {
             Some(tls) => {
