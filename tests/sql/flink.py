@@ -24,7 +24,9 @@ def check(backend, *_):
     with subprocess.Popen([*java, JOB / "Statements.java", text]) as job:
 
         def is_over():
-            return job.poll() is not None or len(backend.rows("SELECT * FROM alerts")) >= len(wanted)
+            # Flink's open transaction makes the result partial.
+            committed = backend.run("sql", "--format=json", "--allow-partial", "SELECT * FROM alerts")
+            return job.poll() is not None or len(committed.splitlines()) >= len(wanted)
 
         try:
             wait_until("Flink has committed its rows", is_over, 300, 2)

@@ -5,7 +5,7 @@
   <artifactId>flink-job</artifactId>
   <version>1</version>
   <properties>
-    <flink>2.2.1</flink>
+    <flink>2.3.0</flink>
   </properties>
   <dependencies>
     <dependency>
