@@ -89,7 +89,8 @@ def move(estate):
             before = rights(estate, theirs)
 
             link = ("mirror", "create", "move", "--all-acls", "--source-profile")
-            limited = good(estate.ours(ours["admin"], *link, theirs["ann"], "--dry-run"))
+            without_acls = ("mirror", "create", "move", "--source-profile")
+            limited = good(estate.ours(ours["admin"], *without_acls, theirs["ann"], "--dry-run"))
             assert "the users are not assessed" in limited and "no answer" not in limited, limited
             assessed = good(estate.ours(ours["admin"], *link, theirs["admin"], "--dry-run"))
             for words in ("4 topics", "passwords: bob, dan", "cluster: user bob", "_schemas for User:far-eve"):
