@@ -56,7 +56,8 @@ fn escape<'a>(text: &'a str, out: &mut String) -> Option<&'a str> {
             );
             return Some(rest);
         }
-        ('v', _) => return None,
+        // Java 19 has changed which letters belong to a word.
+        ('v' | 'b' | 'B', _) => return None,
         ('<' | '>' | '\u{80}'.., _) => {
             out.push(letter);
             return Some(rest);
@@ -81,7 +82,7 @@ fn translated(pattern: &str) -> Result<String, &'static str> {
         let is_known = ["?:", "?<", "?i)", "?i:", "?-i)", "?-i:", "?s)", "?s:"];
         match letter {
             '\\' => {
-                rest = escape(rest, &mut out).ok_or("\\v, or a backslash at its end")?;
+                rest = escape(rest, &mut out).ok_or("\\b, \\B, \\v, or a backslash at its end")?;
                 continue;
             }
             '+' | '{' if follows_repeat => return Err("a possessive or a double quantifier"),
@@ -257,6 +258,7 @@ mod tests {
             ("(?i)ö", "", None),
             ("(a*)*", "$1", None),
             ("a(?=b)", "", None),
+            (r"\bö", "", None),
         ] {
             let found = Substitution::new(from, to, true).map(|it| it.apply("abcdefghijk-ö"));
             assert_eq!(found.as_deref().ok(), expected, "{from} {to}");
