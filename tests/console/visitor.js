@@ -22,10 +22,10 @@ export class Visitor {
     this.options = options;
   }
 
-  async begin(browser) {
+  async begin(browser, timezoneId = "Asia/Kolkata") {
     this.context = await browser.newContext({
       viewport: LAPTOP,
-      timezoneId: "Asia/Kolkata",
+      timezoneId,
       locale: "en-US",
       reducedMotion: "reduce",
     });
@@ -46,6 +46,20 @@ export class Visitor {
     this.expectError(/status of 503/);
     await this.logIn("admin", this.cluster.password);
   }
+
+  /** Begins again with a browser in another time zone. */
+  async moveTo(timezoneId) {
+    const browser = this.context.browser();
+    await this.context.close();
+    await this.begin(browser, timezoneId);
+  }
+
+  /** The headline figure with this label, once it has this text. */
+  figure = (label, text) =>
+    this.page
+      .locator(".stat", { has: this.page.getByText(label, { exact: true }) })
+      .getByText(text, { exact: true })
+      .waitFor();
 
   /** Gets a session without the login page. */
   async logIn(user, password, node = 0) {

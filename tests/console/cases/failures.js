@@ -88,3 +88,22 @@ export async function problems_and_gaps_in_answers_are_shown(visitor) {
   await visitor.see("Names may be missing");
   await visitor.page.unrouteAll({ behavior: "ignoreErrors" });
 }
+
+export async function with_two_of_three_nodes_dead_no_figure_looks_current(visitor, cluster) {
+  await cluster.healthy();
+  await visitor.open("groups/billing");
+  await visitor.figure("Lag", "180");
+  await Promise.all([cluster.kill(1), cluster.kill(2)]);
+  try {
+    // The cards below the figures have notices of their own.
+    await visitor.page.locator("main > .stack > .notice", { hasText: "This may be out of date" }).waitFor();
+    await visitor.page.locator(".page-title").getByText("Unknown").waitFor();
+    await visitor.follow("Overview");
+    await visitor.see("The cluster has no controller");
+    await visitor.figure("Nodes in service", "1 of 3");
+    await visitor.check("no-controller");
+    await visitor.page.goto("about:blank");
+  } finally {
+    await Promise.all([cluster.startNode(1), cluster.startNode(2)]);
+  }
+}

@@ -80,3 +80,21 @@ export async function a_share_group_is_found_reset_and_configured(visitor, clust
   await visitor.open("groups");
   await cluster.api("DELETE /groups/packers");
 }
+
+export async function a_time_is_labelled_with_the_zone_of_its_date(visitor, cluster) {
+  await visitor.moveTo("Europe/Berlin");
+  await visitor.open("groups/billing");
+  await visitor.click("Reset offsets");
+  await visitor.fill({ "Move to": "A time" });
+  for (const [typed, zone, utc] of [
+    ["2020-10-20T12:00", "UTC+2", "2020-10-20T10:00Z"],
+    ["2020-01-20T12:00", "UTC+1", "2020-01-20T11:00Z"],
+  ]) {
+    await visitor.dialog.getByLabel(/^Time/).fill(typed);
+    await visitor.see(`Time (${zone})`);
+    const [sent] = await Promise.all([visitor.page.waitForRequest(/seek/), visitor.click("Preview")]);
+    assert.equal(sent.postDataJSON().to, `timestamp:${Date.parse(utc)}`);
+    await visitor.row("Preview", "orders / 0").waitFor();
+  }
+  assert.equal((await cluster.api("GET /groups/billing")).lag, 180);
+}

@@ -10,10 +10,17 @@ export async function a_link_is_created_verified_and_failed_over(visitor, cluste
     await visitor.open("mirrors");
     await visitor.see("No links");
     await visitor.click("Create link");
-    await visitor.fill({ Name: "dr", Source: `127.0.0.1:${other.nodes[0].kafka}`, Topics: "mirror.*" });
+    const Source = `127.0.0.1:${other.nodes[0].kafka}`;
+    await visitor.fill({ Name: "dr", Source, Topics: "mirror.*", "Bytes a second": "1000000" });
     await visitor.submit("Create");
     await visitor.row("Mirrored topics", "mirrored", "Mirroring").waitFor();
     await until("the records arrive", async () => Number((await cluster.api("GET /topics/mirrored")).records) === 2);
+    const { settings } = await cluster.api("GET /mirrors/dr");
+    await visitor.click("Edit");
+    await visitor.fill({ "Excluded topics": "mirror-tmp" });
+    await visitor.check("mirror-edit");
+    await visitor.submit("Save");
+    assert.deepEqual((await cluster.api("GET /mirrors/dr")).settings, { ...settings, exclude: "mirror-tmp" });
     await visitor.click("Verify");
     await visitor.submit("Verify link");
     await visitor.row("Compared topics", "mirrored", "Equal").waitFor();
@@ -25,6 +32,7 @@ export async function a_link_is_created_verified_and_failed_over(visitor, cluste
     await visitor.row("Partitions", "mirrored", "2").waitFor();
     await visitor.submit("Fail over now");
     await visitor.row("Mirrored topics", "mirrored", "Writable").waitFor();
+    visitor.expectError(/status of 404.*mirrors\/dr/);
     await visitor.click("Delete");
     await visitor.fill({ "Type dr to confirm": "dr" });
     await visitor.submit("Delete link");

@@ -189,6 +189,14 @@ export async function sql_filters_records_and_json_folds(visitor) {
   visitor.expectError(/status of 400/);
   await visitor.open("topics/orders?where=sql&text=misspelt%3E1");
   await visitor.see(/has no field "misspelt"/);
+  for (const [Text, problem] of [
+    ["id >", /^The condition is not finished/],
+    ["(id > 1", /^The condition is not finished/],
+    ["id > 1 AND nope(id)", /^Column 12: /],
+  ]) {
+    await visitor.open(`topics/orders?where=sql&text=${encodeURIComponent(Text)}`);
+    await visitor.see(problem);
+  }
 }
 
 export async function a_record_is_sent_again_with_the_bytes_that_were_not_edited(visitor, cluster) {
@@ -204,6 +212,38 @@ export async function a_record_is_sent_again_with_the_bytes_that_were_not_edited
   await visitor.submit("Produce");
   const [, copy] = (await cluster.api("GET /topics/again/records")).items;
   assert.deepEqual([copy.key, copy.value, copy.headers], [record.key, "second", headers]);
+}
+
+export async function edited_headers_keep_their_kinds(visitor, cluster) {
+  await cluster.api("POST /topics", { name: "headed", partitions: 1 });
+  const header = (name, value, encoding = "text") => ({ name, value, encoding });
+  const others = [header("twin", null), header("twin", ""), header(" a=\nb", " two\nlines ")];
+  const headers = [header("raw", "/w==", "base64"), header("old", "x"), ...others];
+  await cluster.api("POST /topics/headed/records", { records: [{ value: "v", headers }] });
+  await visitor.open("topics/headed");
+  await visitor.row("Records").first().click();
+  await visitor.click("Edit and send again");
+  await visitor.fill({ "Value of header 1": "/v8=", "Format of header 2": "Leave it out", "More headers": "new=1" });
+  await visitor.check("produce-again");
+  await visitor.submit("Produce");
+  const [, copy] = (await cluster.api("GET /topics/headed/records")).items;
+  assert.deepEqual(copy.headers, [header("raw", "/v8=", "base64"), ...others, header("new", "1")]);
+}
+
+export async function csv_keeps_negative_numbers(visitor, cluster) {
+  await cluster.api("POST /topics", { name: "signed", partitions: 1 });
+  const records = [
+    { key: "-42", value: "-1.5e3" },
+    { key: "-42+1", value: "-4\n=A1" },
+  ];
+  await cluster.api("POST /topics/signed/records", { records });
+  await visitor.open("topics/signed");
+  await visitor.see("2 shown.");
+  await visitor.click("Export");
+  await visitor.fill({ Format: "CSV" });
+  const csv = String(await download(visitor, "Export"));
+  assert.ok(csv.includes(`,"-42","text","-1.5e3","text",`), csv);
+  assert.ok(csv.includes(`,"'-42+1","text","'-4\n'=A1","text",`), csv);
 }
 
 export async function an_edited_message_keeps_its_type(visitor, cluster) {

@@ -10,9 +10,11 @@ export async function a_change_is_checked_saved_and_compared(visitor, cluster) {
   await visitor.row("Subjects", "shipments-value", "Protobuf").waitFor();
   await visitor.check("schemas");
   await visitor.click("Create subject");
-  await visitor.fill({ Subject, Schema: JSON.stringify(ORDER) });
+  await visitor.fill({ Subject: ` ${Subject} `, Schema: JSON.stringify(ORDER) });
   await visitor.submit("Create");
 
+  // The registry answers so if a schema is no version yet.
+  visitor.expectError(/status of 404.*subjects\/refunds/);
   await visitor.click("New version");
   await visitor.fill({ Schema: withField({ name: "reason", type: "string" }) });
   await visitor.click("Check");
@@ -24,6 +26,11 @@ export async function a_change_is_checked_saved_and_compared(visitor, cluster) {
   assert.deepEqual(await cluster.api(`GET /registry/subjects/${path}/versions`), [1]);
   await visitor.submit("Save version");
   await visitor.see("2 versions");
+  await visitor.click("New version");
+  await visitor.fill({ Schema: JSON.stringify(ORDER, null, 1) });
+  await visitor.click("Check");
+  await visitor.see("This is version 1 already");
+  await visitor.click("Cancel");
 
   await visitor.fill({ "Compare with": "Version 1" });
   await visitor.page.locator(".added", { hasText: '"name": "reason"' }).waitFor();

@@ -116,6 +116,6 @@ function Chart({ label, times, series, format, binary, least = STEPS }) {
         ]
       }
     </svg>
-    <small class="muted">${times.length > 0 ? `Values at ${clock(times[at])} ${zoneName()}` : "Measuring…"}</small>
+    <small class="muted">${times.length > 0 ? `Values at ${clock(times[at])} ${zoneName(times[at])}` : "Measuring…"}</small>
   </div>`;
 }

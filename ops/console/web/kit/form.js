@@ -1,5 +1,6 @@
 // Fields of forms. The browser holds their values, and `valuesOf` reads them by name.
-import { h, html, useEffect, useRef } from "./dom.js";
+import { h, html, useEffect, useRef, useState } from "./dom.js";
+import { parseTime, timeInput, zoneName } from "./format.js";
 import { icon } from "./icons.js";
 import { param, setParams } from "./router.js";
 
@@ -18,10 +19,13 @@ const TYPING_MS = 150;
  * @param {EventTarget | null} form
  * @returns {Values}
  */
-export const valuesOf = (form) =>
-  Object.fromEntries(
-    [...new FormData(/** @type {HTMLFormElement} */ (form))].map(([name, value]) => [name, String(value)]),
+export function valuesOf(form) {
+  const element = /** @type {HTMLFormElement} */ (form);
+  const trimmed = [...element.querySelectorAll("[data-trimmed]")].map((field) => field.getAttribute("name"));
+  return Object.fromEntries(
+    [...new FormData(element)].map(([name, value]) => [name, trimmed.includes(name) ? `${value}`.trim() : `${value}`]),
   );
+}
 
 /**
  * A handler for `onSubmit`.
@@ -44,6 +48,33 @@ const labelled = (name, label, hint, control) => html`
 export function input(name, label, { value, hint, ...attributes } = {}) {
   const all = { autocomplete: "off", autocapitalize: "off", spellcheck: false, ...attributes };
   return labelled(name, label, hint, html`<input name=${name} defaultValue=${value ?? ""} ...${all} />`);
+}
+
+/**
+ * A required field for a name. Spaces around the name are dropped, because nobody would see them later.
+ * @type {typeof input}
+ */
+export const nameInput = (name, label, options) =>
+  input(name, label, { required: true, pattern: ".*\\S.*", "data-trimmed": true, ...options });
+
+/**
+ * A field for a date and a time. Read it with `parseTime`.
+ * @type {(name: string, label: string, firstMs: number) => Child}
+ */
+export const timeField = (name, label, firstMs) => h(TimeField, { name, label, firstMs, key: name });
+
+/** @param {{ name: string, label: string, firstMs: number }} props */
+function TimeField({ name, label, firstMs }) {
+  const [first] = useState(timeInput(firstMs));
+  const [typed, setTyped] = useState(first);
+  // The offset from UTC is that of the typed date, which may be in summer time while today is not.
+  return input(name, `${label} (${zoneName(parseTime(typed || first))})`, {
+    value: first,
+    type: "datetime-local",
+    step: 1,
+    required: true,
+    onInput: (/** @type {{ currentTarget: HTMLInputElement }} */ event) => setTyped(event.currentTarget.value),
+  });
 }
 
 /** @type {(name: string, label: string, options?: FieldOptions) => Child} */

@@ -3,6 +3,7 @@ import { ApiError, messageOf } from "./api.js";
 import { html } from "./dom.js";
 import { icon } from "./icons.js";
 import { isTransient, refresh } from "./query.js";
+import { forConsole } from "./remedies.js";
 import { currentLogin } from "./session.js";
 import { button, notice } from "./ui.js";
 
@@ -32,7 +33,7 @@ export const loading = () =>
  */
 export function sentence(error) {
   // Messages name Kafka's error code, and denials a route. Neither is of use here.
-  const text = messageOf(error)
+  const text = forConsole(messageOf(error))
     .replace(/^(\w+): \w+_AUTHORIZATION_FAILED;.*$/s, "You lack the right to see $1")
     .replace(/^(.+): \w+_AUTHORIZATION_FAILED;.*$/s, "You lack the right to $1")
     .replace(/^.*?: [A-Z]+(_[A-Z]+)+: /, "")
@@ -44,14 +45,25 @@ export function sentence(error) {
 export function failed(error) {
   const status = error instanceof ApiError ? error.status : undefined;
   if (status === 403 || status === 401) {
-    const advice = `Ask an admin to add an ACL for ${currentLogin()}, or log in as another user.`;
-    return empty("You may not see this", `${sentence(error)} ${advice}`, undefined, "lock");
+    // No ACL helps where only the cluster's operator can, as with a suspended tenant.
+    const needsAcl = currentLogin() && !/; ask (its|the cluster's) operator$/.test(messageOf(error));
+    const advice = needsAcl ? ` Ask an admin to add an ACL for ${currentLogin()}, or log in as another user.` : "";
+    return empty("You may not see this", sentence(error) + advice, undefined, "lock");
   }
   if (status === 404) {
     return empty("Not found", `${sentence(error)} Check the name, or choose one from the list.`, undefined, "search");
   }
   const advice = isTransient(error) ? " The console keeps trying." : "";
   return empty("This did not load", sentence(error) + advice, button("Try again", refresh, { icon: "refresh" }), "bad");
+}
+
+/**
+ * Says that the data of these queries is old, if it is. The shell says so if the node does not answer at all.
+ * @param {import("./query.js").Query<unknown>[]} queries
+ */
+export function outdated(...queries) {
+  const old = queries.find(({ data, error }) => data !== undefined && error instanceof ApiError && error.status !== 0);
+  return old && notice("warn", "This may be out of date", `${sentence(old.error)} The console keeps trying.`);
 }
 
 /**
@@ -63,11 +75,10 @@ export function failed(error) {
  */
 export function loaded({ data, error }, show) {
   if (data === undefined) return error ? failed(error) : loading();
-  const stale = error instanceof ApiError && error.status !== 0;
   const gaps = /** @type {{ missing?: { message: string }[] } | null} */ (data)?.missing;
   return [
-    stale && notice("warn", "This may be out of date", `${sentence(error)} The console keeps trying.`),
-    gaps && notice("warn", "This is not complete", gaps.map((gap) => gap.message).join("; ")),
+    outdated({ data, error, pending: false }),
+    gaps && notice("warn", "This is not complete", forConsole(gaps.map((gap) => gap.message).join("; "))),
     show(data),
   ];
 }

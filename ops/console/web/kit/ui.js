@@ -121,6 +121,12 @@ export const mono = (text) => html`<span class="mono">${text}</span>`;
 /** @param {Child} text */
 export const muted = (text) => html`<span class="muted">${text}</span>`;
 
+/**
+ * Stands for the lack of a value. No text of a user looks like it.
+ * @param {string} word
+ */
+export const absent = (word) => html`<span class="badge plain absent">${word}</span>`;
+
 /** @param {Child[]} parts */
 export const row = (...parts) => html`<div class="row">${parts}</div>`;
 

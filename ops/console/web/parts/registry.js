@@ -1,5 +1,5 @@
 // Calls of the schema registry. It has Confluent's API, which the OpenAPI document does not describe.
-import { segment, send } from "../kit/api.js";
+import { ApiError, segment, send } from "../kit/api.js";
 
 /** @typedef {{ name: string, subject: string, version: number }} Reference */
 /** @typedef {{ schema: string, schemaType?: string, references?: Reference[] }} Schema */
@@ -46,6 +46,12 @@ export const versionOf = (subject, version) => call("GET", `/subjects/${segment(
 
 /** @type {(subject: string, schema: Schema) => Promise<{ id: number }>} */
 export const register = (subject, schema) => call("POST", `/subjects/${segment(subject)}/versions`, schema);
+
+/** @type {(subject: string, schema: Schema) => Promise<Version | undefined>} The version that is this schema. */
+export const findVersion = (subject, schema) =>
+  call("POST", `/subjects/${segment(subject)}`, schema).catch((error) => {
+    if (!(error instanceof ApiError && error.status === 404)) throw error;
+  });
 
 /** @type {(subject: string, schema: Schema) => Promise<{ is_compatible: boolean, messages?: string[] }>} */
 export const check = (subject, schema) =>

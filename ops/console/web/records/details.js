@@ -6,7 +6,7 @@ import { useQuery } from "../kit/query.js";
 import { href } from "../kit/router.js";
 import { loaded, sentence } from "../kit/states.js";
 import { table } from "../kit/table.js";
-import { badge, changeButton, facts, link, mono, muted, notice, row } from "../kit/ui.js";
+import { absent, badge, changeButton, facts, link, mono, muted, notice, row } from "../kit/ui.js";
 import { save } from "./export.js";
 import { Payload, SHOWN_BYTES_MAX, payloadOf } from "./payload.js";
 import { readOne } from "./reader.js";
@@ -64,7 +64,7 @@ function Details({ topic, listed, resend, isComplete }) {
               wide: true,
               cell: ({ value, encoding }) =>
                 value == null
-                  ? muted("null")
+                  ? absent("null")
                   : row(encoding === "base64" && badge("Base64"), mono(cut(value, HEADER_LENGTH_MAX))),
             },
           ],

@@ -29,6 +29,8 @@ export function save(name, parts) {
 function cell(value) {
   if (value == null) return "";
   const text = String(value);
+  // A negative number is no formula, and an apostrophe would keep it out of sums.
+  if (/^-\d+(\.\d+)?(e[+-]?\d+)?$/i.test(text)) return `"${text}"`;
   const start = /^(\s*[=+\-@＝＋－＠]|[\t\r\n])/.test(text) ? "'" : "";
   return `"${start}${text.replace(/[;\t\r\n](?=( *|"*)[=+\-@＝＋－＠])/g, "$&'").replaceAll('"', '""')}"`;
 }

@@ -4,7 +4,7 @@ import { html, useState } from "../kit/dom.js";
 import { bytes, cut } from "../kit/format.js";
 import { highlight, indent, isJson, tree } from "../kit/json.js";
 import { param } from "../kit/router.js";
-import { badge, button, code, muted, notice, segments } from "../kit/ui.js";
+import { absent, badge, button, code, notice, segments } from "../kit/ui.js";
 import { NUMBERS, numberIn } from "./numbers.js";
 
 /** @typedef {import("../api.js").RecordView} RecordView */
@@ -61,8 +61,8 @@ function hexDump(data) {
  */
 export function preview(record, side) {
   const payload = payloadOf(record, side);
-  if (payload.isNull) return side === "value" ? badge("Tombstone", "warn") : muted("null");
-  if (payload.size === 0) return muted("empty");
+  if (payload.isNull) return side === "value" ? badge("Tombstone", "warn") : absent("null");
+  if (payload.size === 0) return absent("empty");
   const chosen = param(`${side}_as`);
   const text = chosen === "hex" ? undefined : (numberIn(chosen, payload) ?? payload.decoded?.json ?? payload.text);
   const line = cut(text ?? hex(payload.bytes().subarray(0, PREVIEW_LENGTH / 2)), PREVIEW_LENGTH);

@@ -1,9 +1,10 @@
 // The form that writes one record.
 import { api } from "../kit/api.js";
 import { openForm } from "../kit/dialog.js";
-import { fields, input, numberOf, pairsOf, select, textarea } from "../kit/form.js";
+import { fields, input, nameInput, numberOf, select, textarea } from "../kit/form.js";
 import { isJson } from "../kit/json.js";
 import { versionOf } from "../parts/registry.js";
+import { headerFields, headersOf } from "./headers.js";
 import { payloadOf, toBase64 } from "./payload.js";
 
 /** @type {[string, string][]} */
@@ -19,9 +20,8 @@ const FORMATS = [
  * @param {import("../api.js").RecordView} record
  */
 function draftOf(record) {
-  const lines = record.headers.map(({ name, value }) => `${name}=${value ?? ""}`.replace(/[\r\n]/g, " "));
   /** @type {import("../kit/form.js").Values} */
-  const draft = { headers: lines.join("\n") };
+  const draft = {};
   for (const side of /** @type {const} */ (["key", "value"])) {
     const { isNull, decoded, text, bytes } = payloadOf(record, side);
     // A field changes these line breaks. In JSON, they mean nothing.
@@ -67,11 +67,11 @@ export function produce({ name: topic, partitions, settings }, written, original
   openForm({
     title: `Produce a record to ${topic}`,
     size: "wide",
-    fields: ({ key_format, value_format = draft.value_format }) => [
+    fields: ({ key_format, value_format = draft.value_format, ...others }) => [
       fields(
         input("key", "Key", { value: draft.key, placeholder: "None" }),
         select("key_format", "Key format", formats("key"), { value: draft.key_format }),
-        key_format === "schema" && input("key_subject", "Key subject", { value: subject("key"), required: true }),
+        key_format === "schema" && nameInput("key_subject", "Key subject", { value: subject("key") }),
       ),
       textarea("value", "Value", { value: draft.value, rows: 7, disabled: value_format === "null" }),
       fields(
@@ -84,18 +84,13 @@ export function produce({ name: topic, partitions, settings }, written, original
         select("value_format", "Value format", [...formats("value"), ["null", "Tombstone, which deletes the key"]], {
           value: draft.value_format,
         }),
-        value_format === "schema" &&
-          input("value_subject", "Value subject", { value: subject("value"), required: true }),
+        value_format === "schema" && nameInput("value_subject", "Value subject", { value: subject("value") }),
       ),
-      textarea("headers", "Headers", { value: draft.headers, rows: 2, hint: "One NAME=VALUE a line." }),
+      headerFields(original?.headers ?? [], others),
     ],
     action: "Produce",
     submit: async (values) => {
-      const kept = draft.headers?.split("\n") ?? [];
-      const headers = values.headers.split(/\r?\n/).flatMap((line) => {
-        const same = original?.headers[kept.indexOf(line)];
-        return same ? [same] : pairsOf(line).map(([name, value]) => ({ name, value }));
-      });
+      const headers = headersOf(original?.headers ?? [], values);
       const keepsKey = values.key === draft.key && values.key_format === draft.key_format;
       const record = {
         value: null,

@@ -2,6 +2,7 @@
 import { ApiError, all, api } from "../kit/api.js";
 import { Store } from "../kit/dom.js";
 import { isTransient } from "../kit/query.js";
+import { placedIn } from "../parts/sql.js";
 
 /** @typedef {import("../api.js").RecordView} RecordView */
 /** @typedef {import("../api.js").Routes["GET /topics/{topic}/records"]["params"]} Query */
@@ -31,6 +32,7 @@ const PAGE_MAX = 1000;
 const SQL_TIMEOUT_MS = 25_000;
 /** The records of an SQL filter that load at once. It leaves connections for the rest of the page. */
 const LOADS_MAX = 4;
+const UNFINISHED = "The condition is not finished, or its brackets do not match. A whole one is like cents > 500.";
 const RETRY_MS = 1000;
 /** Enough to outlast the election of a leader. */
 const RETRIES = 8;
@@ -203,16 +205,18 @@ export class Reader extends Store {
     const { topic, partition } = this.filter;
     const [, isTime, least] = /^(timestamp:)?(\d+)$/.exec(this.from) ?? [];
     const conditions = [
-      // The line break ends a comment.
-      `(${this.condition}\n)`,
+      // On a line of its own, an error in it has the user's column, and a comment in it ends.
+      `(\n${this.condition}\n)`,
       partition && `_partition = ${Number(partition)}`,
       least && `${isTime ? "epoch_ms(_timestamp)" : "_offset"} >= ${least}`,
     ];
     const [order, limit] = [this.from === "newest" ? "DESC" : "ASC", this.#wanted + 1];
     // As text, because an offset may be too large for a number here.
-    const sql = `SELECT _partition AS _p, CAST(_offset AS VARCHAR) AS _o, _timestamp AS _t, _offset AS _n FROM "${topic}"
-      WHERE ${conditions.filter(Boolean).join(" AND ")} ORDER BY _t ${order}, _n ${order} LIMIT ${limit}`;
-    const answer = await api("GET /sql", { sql, limit: limit + 1, timeout_ms: SQL_TIMEOUT_MS }, undefined, signal);
+    const sql =
+      `SELECT _partition AS _p, CAST(_offset AS VARCHAR) AS _o, _timestamp AS _t, _offset AS _n FROM "${topic}" ` +
+      `WHERE ${conditions.filter(Boolean).join(" AND ")} ORDER BY _t ${order}, _n ${order} LIMIT ${limit}`;
+    const params = { sql, limit: limit + 1, timeout_ms: SQL_TIMEOUT_MS };
+    const answer = await api("GET /sql", params, undefined, signal).catch(placedIn(this.condition ?? "", UNFINISHED));
     const gaps = [...answer.why, ...answer.rejections.map(({ count, reason }) => `${count} skipped: ${reason}`)];
     gaps.push(...(answer.warnings ?? []));
     if (!answer.complete && answer.why.length === 0) gaps.push("The search has run out of time");

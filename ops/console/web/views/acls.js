@@ -2,7 +2,7 @@
 import { all, api } from "../kit/api.js";
 import { openForm } from "../kit/dialog.js";
 import { html } from "../kit/dom.js";
-import { checkbox, fields, input, isSought, searchBox, select } from "../kit/form.js";
+import { checkbox, fields, input, nameInput, isSought, searchBox, select } from "../kit/form.js";
 import { plural, words } from "../kit/format.js";
 import { useQuery } from "../kit/query.js";
 import { param, setParams } from "../kit/router.js";
@@ -58,7 +58,7 @@ function create() {
     about: "A producer needs Write on its topic. A consumer needs Read on its topic and on its group.",
     fields: ({ resource_type = "topic" }) => [
       fields(
-        input("user", "User", { required: true, placeholder: "NAME, TENANT/NAME, or * for all" }),
+        nameInput("user", "User", { placeholder: "NAME, TENANT/NAME, or * for all" }),
         select("permission", "Permission", named(["allow", "deny"])),
       ),
       fields(
@@ -68,7 +68,7 @@ function create() {
             ["literal", "Name is"],
             ["prefixed", "Name begins with"],
           ]),
-          input("resource_name", "Name", { required: true, placeholder: "A name, or *" }),
+          nameInput("resource_name", "Name", { placeholder: "A name, or *" }),
         ],
       ),
       html`<fieldset class="choices">

@@ -3,11 +3,11 @@ import { all, api } from "../kit/api.js";
 import { chart } from "../kit/chart.js";
 import { openForm } from "../kit/dialog.js";
 import { h, html } from "../kit/dom.js";
-import { fields, input, select } from "../kit/form.js";
-import { UNKNOWN, compact, count, cut, parseTime, plural, timeInput, words, zoneName } from "../kit/format.js";
+import { fields, input, nameInput, select, timeField } from "../kit/form.js";
+import { UNKNOWN, compact, count, cut, parseTime, plural, words } from "../kit/format.js";
 import { useApi, useQuery } from "../kit/query.js";
 import { href, navigate } from "../kit/router.js";
-import { empty, loaded } from "../kit/states.js";
+import { empty, loaded, outdated } from "../kit/states.js";
 import { table } from "../kit/table.js";
 import { card, changeButton, link, meter, mono, muted, notice, page, stats, tabs } from "../kit/ui.js";
 import { groupLag, groupState } from "../parts/groups.js";
@@ -34,12 +34,13 @@ export default function Group({ group, tab }) {
     {
       title: group,
       parent,
-      status: groupState(own.state),
+      status: groupState(details.error ? "Unknown" : own.state),
       actions: [
         changeButton("Reset offsets", () => reset(own), { kind: "primary" }),
         changeButton("Delete", () => remove(own), { icon: "trash" }),
       ],
     },
+    outdated(details),
     stats([
       { label: "Lag", value: groupLag(own) },
       { label: "Worst partition", value: count(own.lag_max) },
@@ -181,19 +182,13 @@ function reset({ id: group, topics, member_count, protocol }) {
       fields(
         topics.length > 0
           ? select("topic", "Topic", [["", "All its topics"], ...topics])
-          : input("topic", "Topic", { required: true }),
+          : nameInput("topic", "Topic"),
         topic &&
           input("partitions", "Partitions", { placeholder: "All, or such as 0, 2", pattern: "[0-9]+( *, *[0-9]+)*" }),
       ),
       fields(
         select("to", "Move to", targets),
-        to === "time" &&
-          input("time", `Time (${zoneName()})`, {
-            type: "datetime-local",
-            step: 1,
-            required: true,
-            value: timeInput(Date.now()),
-          }),
+        to === "time" && timeField("time", "Time", Date.now()),
         to === "offset" && input("offset", "Offset", { required: true, pattern: "[0-9]+" }),
         to === "shift" &&
           input("shift", "Count", { required: true, pattern: "-?[0-9]+", placeholder: "-100 reads 100 records again" }),

@@ -2,13 +2,14 @@
 import { all, api } from "../kit/api.js";
 import { openForm } from "../kit/dialog.js";
 import { h } from "../kit/dom.js";
-import { checkbox, fields, input, select, textarea } from "../kit/form.js";
 import { byteRate, count, duration, plural, time } from "../kit/format.js";
 import { useApi, useQuery } from "../kit/query.js";
+import { forConsole } from "../kit/remedies.js";
 import { href, navigate } from "../kit/router.js";
 import { empty, loaded, sentence } from "../kit/states.js";
 import { table } from "../kit/table.js";
 import { badge, card, changeButton, facts, link, mono, notice, page, stats } from "../kit/ui.js";
+import { createLink, editLink } from "../parts/link-form.js";
 
 /** @typedef {import("../api.js").Mirror} Mirror */
 
@@ -58,7 +59,7 @@ function Links() {
     {
       title: "Mirrors",
       about: "A link copies topics of another cluster into this one, at the same offsets.",
-      actions: changeButton("Create link", create, { kind: "primary", icon: "plus" }),
+      actions: changeButton("Create link", createLink, { kind: "primary", icon: "plus" }),
     },
     card(
       {},
@@ -103,14 +104,14 @@ function Link({ name }) {
       ]),
       mirror.job && jobCard(mirror.job),
       card({ title: "Topics" }, topicsTable(mirror)),
-      card({ title: "Settings", about: "Change them with streambus mirror update." }, settingsFacts(mirror)),
+      card({ title: "Settings" }, settingsFacts(mirror)),
     ]),
   );
 }
 
 /** @param {string[]} notes */
 const notesTable = (notes) =>
-  table({ label: "Notes", rows: notes, pageRows: 10, columns: [{ title: "Note", wide: true, cell: (note) => note }] });
+  table({ label: "Notes", rows: notes, pageRows: 10, columns: [{ title: "Note", wide: true, cell: forConsole }] });
 
 /** @param {Mirror} mirror */
 const topicsTable = ({ topics, error }) =>
@@ -125,7 +126,7 @@ const topicsTable = ({ topics, error }) =>
       { title: "Partitions", number: true, cell: ({ partitions }) => count(partitions) },
       { title: "Lag", number: true, cell: (one) => count(one.lag_records), value: (one) => Number(one.lag_records) },
       { title: "Behind by", number: true, cell: behind },
-      { title: "Reason", wide: true, cell: ({ reason }) => reason },
+      { title: "Reason", wide: true, cell: ({ reason }) => reason && forConsole(reason) },
     ],
   });
 
@@ -149,7 +150,7 @@ const jobCard = ({ kind, state, message, notes, topics, ended_ms }) =>
   card(
     {
       title: (kind === "promote" ? "Promotion" : "Comparison") + (ended_ms ? ` of ${time(ended_ms)}` : ""),
-      about: [message, ...notes].join("; "),
+      about: forConsole([message, ...notes].join("; ")),
       actions: stateBadge(state),
     },
     topics.length > 0 &&
@@ -166,7 +167,8 @@ const jobCard = ({ kind, state, message, notes, topics, ended_ms }) =>
   );
 
 /** @param {Mirror} mirror */
-function actions({ name, state }) {
+function actions(mirror) {
+  const { name, state } = mirror;
   const deletion = changeButton("Delete", () => remove(name), { icon: "trash" });
   const verify = changeButton("Verify", () => confirm(name, "verify", "The cluster reads all topics on both sides."));
   if (state === "promoted" || state === "failed_over") return [verify, deletion];
@@ -174,6 +176,7 @@ function actions({ name, state }) {
     state !== "paused" && changeButton("Pause", () => confirm(name, "pause", "The lag grows until you resume it.")),
     (state === "paused" || state === "stopped") &&
       changeButton("Resume", () => confirm(name, "resume", "Stopped topics try again too.")),
+    changeButton("Edit", () => editLink(mirror), { icon: "edit" }),
     verify,
     changeButton("Promote", () => promote(name)),
     changeButton("Fail over", () => failOver(name)),
@@ -252,7 +255,7 @@ function failOver(name) {
 function remove(name) {
   openForm({
     title: `Delete ${name}?`,
-    about: "Its topics stay. Those that still mirror stop, and stay read-only until streambus mirror failover.",
+    about: "Its topics stay. Those that still mirror stop, and stay read-only. To make them writable, fail over first.",
     action: "Delete link",
     danger: true,
     typeToConfirm: name,
@@ -260,34 +263,6 @@ function remove(name) {
       await api("DELETE /mirrors/{link}", { link: name });
       navigate(href`mirrors`);
       return "The link is deleted.";
-    },
-  });
-}
-
-function create() {
-  openForm({
-    title: "Create a link",
-    action: "Create",
-    fields: ({ tls }) => [
-      fields(
-        input("name", "Name", { required: true }),
-        input("source", "Source", { required: true, placeholder: "HOST:PORT" }),
-      ),
-      input("topics", "Topics", { value: ".*", hint: "Names or regular expressions, with commas between them." }),
-      checkbox("acls", "Copy ACLs too"),
-      fields(
-        input("user", "User at the source"),
-        input("password", "Password", { type: "password", autocomplete: "new-password" }),
-        select("mechanism", "Mechanism", ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"]),
-      ),
-      checkbox("tls", "Use TLS"),
-      tls && textarea("ca", "Authority", { rows: 3, hint: "As PEM. Leave it empty to trust those of the nodes." }),
-    ],
-    submit: async ({ name, source, topics, acls, user, password, mechanism, tls, ca }) => {
-      if ((await all("GET /mirrors")).some((known) => known.name === name)) throw new Error(`The link ${name} exists.`);
-      const security = { tls: Boolean(tls), ca_pem: ca || undefined, ...(user ? { user, password, mechanism } : {}) };
-      await api("PUT /mirrors/{link}", { link: name }, { source, topics, acls: Boolean(acls), security });
-      navigate(href`mirrors/${name}`);
     },
   });
 }

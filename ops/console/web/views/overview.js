@@ -1,11 +1,12 @@
 // The cluster at a glance: its health in words, and plots of the last minutes.
+import { all } from "../kit/api.js";
 import { chart } from "../kit/chart.js";
 import { html } from "../kit/dom.js";
 import { byteRate, bytes, compact, count, duration, percent, plural } from "../kit/format.js";
 import { icon } from "../kit/icons.js";
-import { useApi } from "../kit/query.js";
+import { useApi, useQuery } from "../kit/query.js";
 import { href, param, setParams } from "../kit/router.js";
-import { empty, loaded, sentence } from "../kit/states.js";
+import { empty, loaded, outdated, sentence } from "../kit/states.js";
 import { table } from "../kit/table.js";
 import { card, columns, link, page, muted, notice, segments, stats } from "../kit/ui.js";
 import { clusterHealth } from "../parts/health.js";
@@ -14,8 +15,6 @@ import { problemTitle } from "../parts/nodes.js";
 const REFRESH_MS = 2000;
 const LISTS_MS = 10_000;
 const TOP = 5;
-/** Up to this many topics are summed up. Beside more, the internal ones hardly count. */
-const SUMMED = 200;
 /** @type {Record<string, [Finding["tone"], string]>} */
 const OUTLIERS = {
   weaker_node: ["warn", "is less secured than the others"],
@@ -27,15 +26,18 @@ export default function Overview() {
   const health = clusterHealth.use();
   const load = useApi("GET /cluster/load", {}, REFRESH_MS);
   const top = /** @type {const} */ ({ load: true, services: false, order: "desc", limit: TOP });
-  const busiest = useApi("GET /topics", { ...top, sort: "rate", limit: SUMMED }, LISTS_MS);
+  const busiest = useApi("GET /topics", { ...top, sort: "rate" }, LISTS_MS);
   const slowest = useApi("GET /topics", { ...top, sort: "lag" }, LISTS_MS);
+  const topics = useQuery(() => all("GET /topics", { services: false }), [], LISTS_MS);
   const minutes = param("minutes") || "5";
   const [cores, silent] = [load.data?.cores, load.data?.silent_nodes ?? []];
-  const down = health.data?.nodes_down.length ?? 0;
+  const known = health.error ? undefined : health.data;
+  const silentNodes = known?.problems.filter(({ code }) => code === "no_answer") ?? [];
+  const down = (known?.nodes_down.length ?? 0) + silentNodes.length;
   const hottest = cores?.toSorted((a, b) => b.busy - a.busy)[0];
-  const own = busiest.data && !busiest.data.next_cursor ? busiest.data.items : undefined;
-  const allPartitions = health.data?.partitions;
-  const partitions = own ? sum(own.map((topic) => topic.partitions)) : busiest.data && allPartitions;
+  const own = topics.data;
+  const allPartitions = known?.partitions;
+  const partitions = own && sum(own.map((topic) => topic.partitions));
   return page(
     {
       title: "Overview",
@@ -59,10 +61,11 @@ export default function Overview() {
           {},
           loaded(health, () => null),
         ),
+    outdated(topics, load),
     stats([
       {
         label: "Nodes in service",
-        value: cluster ? `${cluster.nodes - down} of ${cluster.nodes}` : count(null),
+        value: cluster && known ? `${cluster.nodes - down} of ${cluster.nodes}` : count(null),
         tone: down ? "bad" : undefined,
       },
       { label: "Topics", value: count(busiest.data?.total) },
@@ -71,7 +74,7 @@ export default function Overview() {
         value: count(partitions),
         note: allPartitions && allPartitions !== partitions ? `${count(allPartitions)} with internal ones` : undefined,
       },
-      ...(own ? [{ label: "Size of topics", value: bytes(sum(own.map((topic) => topic.size_bytes))) }] : []),
+      { label: "Size of topics", value: bytes(own && sum(own.map((topic) => topic.size_bytes))) },
       { label: "Records/s", value: compact(load.data?.points.at(-1)?.records_in) },
       {
         label: "Disk space",
@@ -94,7 +97,7 @@ export default function Overview() {
         loaded(busiest, ({ items }) =>
           table({
             label: "Busiest topics",
-            rows: items.slice(0, TOP),
+            rows: items,
             empty: empty(
               "No topics yet",
               "Create one, or point a Kafka client at this cluster.",
@@ -190,8 +193,8 @@ function findingsOf({
   const listed = (topics) => Object.keys(topics).sort((a, b) => Number(a[0] === "_") - Number(b[0] === "_"));
   /** @param {Record<string, number[]>} topics */
   const names = (topics) => {
-    const all = listed(topics);
-    return all.slice(0, 3).join(", ") + (all.length > 3 ? ` and ${plural(all.length - 3, "more topic")}` : "");
+    const sorted = listed(topics);
+    return sorted.slice(0, 3).join(", ") + (sorted.length > 3 ? ` and ${plural(sorted.length - 3, "more topic")}` : "");
   };
   /** @type {(topics: Record<string, number[]>) => [string, string] | undefined} */
   const firstOf = (topics) =>

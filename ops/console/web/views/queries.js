@@ -2,20 +2,22 @@
 import { all, api, send, urlOf } from "../kit/api.js";
 import { openForm } from "../kit/dialog.js";
 import { h, html, useEffect, useRef, useState } from "../kit/dom.js";
-import { checkbox, input, submitted, textarea } from "../kit/form.js";
+import { checkbox, input, nameInput, submitted, textarea } from "../kit/form.js";
 import { bytes, count, cut, plural, time, words } from "../kit/format.js";
 import { membersOf, partsOf } from "../kit/json.js";
 import { useApi, useQuery } from "../kit/query.js";
 import { href, navigate, param, setParams } from "../kit/router.js";
 import { empty, loaded, sentence } from "../kit/states.js";
 import { table } from "../kit/table.js";
-import { badge, button, card, changeButton, code, facts, link, mono, muted } from "../kit/ui.js";
+import { absent, badge, button, card, changeButton, code, facts, link, mono, muted } from "../kit/ui.js";
 import { notice, page, row, segments, stats } from "../kit/ui.js";
+import { placedIn } from "../parts/sql.js";
 
 const REFRESH_MS = 2000;
 /** Stored records stop here. A live tail keeps this many of its newest rows. */
 const ROWS_MAX = 1000;
-const COLUMNS_MAX = 40;
+/** Rows of `SELECT *` may all have other fields, and each column costs a cell in every row. */
+const COLUMNS_MAX = 200;
 /** @type {[string, string][]} */
 const RECORDS = [
   ["stored", "Stored records"],
@@ -27,7 +29,7 @@ const TONES = { running: "good", starting: "info", restoring: "info", failing: "
 
 /**
  * @typedef {object} Results
- * @property {Map<string, string>[]} rows
+ * @property {Map<string, string | null>[]} rows
  * @property {string} state
  * @property {number} read
  * @property {string[]} notes
@@ -41,6 +43,12 @@ export default function Queries({ name }) {
 
 /** @param {string} state */
 const stateBadge = (state) => badge(words(state), TONES[state] ?? "plain");
+
+/**
+ * A count since the query's creation. Only tasks that run report theirs.
+ * @type {(query: import("../api.js").QuerySummary, value: number) => string}
+ */
+const total = ({ state }, value) => count(state === "paused" ? null : value);
 
 function Overview() {
   const stored = useQuery(() => all("GET /queries"), [], REFRESH_MS);
@@ -62,7 +70,7 @@ function Overview() {
             { title: "Read/s", number: true, cell: (query) => count(query.read_per_second) },
             { title: "Written/s", number: true, cell: (query) => count(query.written_per_second) },
             { title: "Lag", number: true, cell: (query) => count(query.lag) },
-            { title: "Rejected", number: true, cell: (it) => count(it.state === "paused" ? null : it.rejected) },
+            { title: "Rejected", number: true, cell: (query) => total(query, query.rejected) },
             { title: "Memory", number: true, cell: (query) => bytes(query.state_bytes) },
           ],
         }),
@@ -79,7 +87,7 @@ const cellsOf = (json) =>
   new Map(
     [...membersOf(json)].map(([name, text]) => [
       name,
-      text === "null" ? "NULL" : text.startsWith('"') ? String(JSON.parse(text)) : text,
+      text === "null" ? null : text.startsWith('"') ? String(JSON.parse(text)) : text,
     ]),
   );
 
@@ -177,15 +185,18 @@ function Editor() {
 /** @param {Results} results */
 function resultsCard({ rows, state, read, notes, error }) {
   if (error) return notice("bad", "The SELECT has failed", sentence(error));
-  const names = [...new Set(rows.flatMap((cells) => [...cells.keys()]))].slice(0, COLUMNS_MAX);
+  const names = [...new Set(rows.flatMap((cells) => [...cells.keys()]))];
+  const shown = (/** @type {string | null | undefined} */ text) => (text == null ? absent("null") : mono(cut(text, 500)));
   return card(
     { title: "Results", about: `${state}. ${plural(rows.length, "row")} from ${plural(read, "record")}.` },
     ...notes.map((note) => notice("info", sentence(note))),
+    names.length > COLUMNS_MAX &&
+      notice("warn", `These are the first ${COLUMNS_MAX} of ${count(names.length)} columns`, "Select the others by name."),
     table({
       label: "Results",
       rows,
       empty: empty("No rows", state === "Running" ? "They appear here as records arrive." : "No record fits."),
-      columns: names.map((name) => ({ title: name, cell: (cells) => mono(cut(cells.get(name) ?? "NULL", 500)) })),
+      columns: names.slice(0, COLUMNS_MAX).map((name) => ({ title: name, cell: (cells) => shown(cells.get(name)) })),
     }),
   );
 }
@@ -203,15 +214,15 @@ function store(select) {
     title: "Store as query",
     about: "It reads its topics from their start, and runs with your rights until it is deleted.",
     fields: () => [
-      input("name", "Name", { required: true }),
-      input("sink", "Sink", { required: true, hint: "The topic for its rows. It is created if it does not exist." }),
+      nameInput("name", "Name"),
+      nameInput("sink", "Sink", { hint: "The topic for its rows. It is created if it does not exist." }),
       textarea("sql", "SELECT", { value: select, required: true }),
       checkbox("append", "Append to a topic that has records"),
       checkbox("plain", "Write plain JSON, whatever the schemas say"),
     ],
     action: "Create query",
     submit: async (values) => {
-      const { name, notes } = await api("POST /queries", {}, body(values));
+      const { name, notes } = await api("POST /queries", {}, body(values)).catch(placedIn(values.sql));
       navigate(href`queries/${name}`);
       return [`Query ${name} is created.`, ...notes.map(sentence)].join(" ");
     },
@@ -235,8 +246,8 @@ function Details({ name }) {
       ...query.why.map((why) => notice(state === "failing" ? "bad" : "info", sentence(why))),
       ...(query.faults ?? []).map((fault) => notice("warn", sentence(fault))),
       stats([
-        { label: "Read", value: `${count(query.read_per_second)}/s`, note: `${count(query.read)} in all` },
-        { label: "Written", value: `${count(query.written_per_second)}/s`, note: `${count(query.written)} in all` },
+        { label: "Read", value: `${count(query.read_per_second)}/s`, note: `${total(query, query.read)} in all` },
+        { label: "Written", value: `${count(query.written_per_second)}/s`, note: `${total(query, query.written)} in all` },
         { label: "Lag", value: count(query.lag) },
         { label: "Memory", value: bytes(query.state_bytes), note: `up to ${bytes(query.state_bytes_max)} a task` },
       ]),
@@ -245,7 +256,7 @@ function Details({ name }) {
         code(query.sql),
         facts([
           ["Sink", link(query.sink, href`topics/${query.sink}`)],
-          ["Rejected records", link(count(query.rejected), href`topics/${query.side_topic}`)],
+          ["Rejected records", link(total(query, query.rejected), href`topics/${query.side_topic}`)],
           ["Acts as", query.owner],
           ["Created", time(query.created_ms)],
         ]),

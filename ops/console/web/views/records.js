@@ -1,8 +1,8 @@
 // The records of a topic. Where to start and the filter are in the URL.
 import { openForm } from "../kit/dialog.js";
 import { html, useEffect, useMemo, useState } from "../kit/dom.js";
-import { fields, input, select, submitted, toggle } from "../kit/form.js";
-import { bytes, count, parseTime, percent, plural, time, timeInput, zoneName } from "../kit/format.js";
+import { fields, input, select, submitted, timeField, toggle } from "../kit/form.js";
+import { bytes, count, parseTime, percent, plural, time, zoneName } from "../kit/format.js";
 import { isTransient } from "../kit/query.js";
 import { param, setParams } from "../kit/router.js";
 import { empty, failed, loading, sentence } from "../kit/states.js";
@@ -93,13 +93,7 @@ export function Records({ details }) {
       ${fields(
         start === "offset" &&
           input("offset", "From offset", { value: offset, required: true, pattern: "[0-9]+", inputmode: "numeric" }),
-        start === "time" &&
-          input("time", `From time (${zoneName(since)})`, {
-            value: timeInput(since),
-            type: "datetime-local",
-            step: 1,
-            required: true,
-          }),
+        start === "time" && timeField("time", "From time", since),
         input("partition", "Partition", {
           value: partition,
           type: "number",
@@ -146,7 +140,7 @@ const decoder = (name, label) =>
 function lacks({ value: { gaps = [], heldBack } }) {
   const show = button("Show them", () => setParams({ uncommitted: "true" }), { small: true });
   return [
-    gaps.length > 0 && notice("warn", "This is not complete", gaps.join("; ")),
+    gaps.length > 0 && notice("warn", "This is not complete", sentence(gaps.join("; "))),
     heldBack &&
       notice(
         "info",

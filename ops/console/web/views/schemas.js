@@ -1,7 +1,7 @@
 // The subjects of the schema registry.
 import { openForm } from "../kit/dialog.js";
 import { h } from "../kit/dom.js";
-import { fields, input, isSought, searchBox, select, textarea } from "../kit/form.js";
+import { fields, isSought, nameInput, searchBox, select, textarea } from "../kit/form.js";
 import { UNKNOWN } from "../kit/format.js";
 import { useQuery } from "../kit/query.js";
 import { href, navigate, param } from "../kit/router.js";
@@ -48,7 +48,7 @@ function create() {
     size: "wide",
     fields: () => [
       fields(
-        input("subject", "Subject", { required: true, hint: "Serializers look for TOPIC-value and TOPIC-key." }),
+        nameInput("subject", "Subject", { hint: "Serializers look for TOPIC-value and TOPIC-key." }),
         select("schemaType", "Format", FORMATS),
       ),
       textarea("schema", "Schema", { rows: 12, required: true }),

@@ -10,7 +10,7 @@ import { loaded } from "../kit/states.js";
 import { badge, card, changeButton, code, link, muted, notice, page, row } from "../kit/ui.js";
 import { Compatibility } from "../parts/compatibility.js";
 import { diff } from "../parts/diff.js";
-import { check, deleteSubject, formatOf, register, versionOf, versionsOf } from "../parts/registry.js";
+import { check, deleteSubject, findVersion, formatOf, register, versionOf, versionsOf } from "../parts/registry.js";
 
 /** @typedef {import("../parts/registry.js").Schema} Schema */
 
@@ -109,6 +109,9 @@ function evolve(subject, latest) {
     fields: () => textarea("schema", "Schema", { rows: 14, required: true, value: textOf(latest) }),
     previewAction: "Check",
     preview: async ({ schema }) => {
+      // The registry would answer with the old id, and store nothing.
+      const same = await findVersion(subject, changed(schema));
+      if (same) throw new Error(`This is version ${same.version} already. A new version must differ from all others.`);
       const { is_compatible, messages = [] } = await check(subject, changed(schema));
       if (!is_compatible) throw new Error(["This change is not compatible.", ...messages].join("\n"));
       return html`${notice("good", "This change is compatible")}${diff(textOf(latest), textOf(changed(schema)))}`;

@@ -6,7 +6,7 @@ import { checkbox, fields, input, select } from "../kit/form.js";
 import { byteRate, count, duration, percent } from "../kit/format.js";
 import { useApi } from "../kit/query.js";
 import { href, navigate } from "../kit/router.js";
-import { loaded } from "../kit/states.js";
+import { loaded, outdated } from "../kit/states.js";
 import { table } from "../kit/table.js";
 import { button, card, changeButton, facts, meter, muted, page, stats } from "../kit/ui.js";
 import { QUOTAS, adminsField, adminsOf, tenantStatus, toneOf } from "../parts/tenants.js";
@@ -53,6 +53,7 @@ export default function Tenant({ id }) {
         changeButton("Delete", () => remove(id), { icon: "trash" }),
       ],
     },
+    outdated(tenant, use),
     stats([
       { label: "Rate in", value: byteRate(use.data?.bytes_in_per_second) },
       { label: "Rate out", value: byteRate(use.data?.bytes_out_per_second) },

@@ -2,7 +2,7 @@
 import { api } from "../kit/api.js";
 import { openForm } from "../kit/dialog.js";
 import { h } from "../kit/dom.js";
-import { fields, input } from "../kit/form.js";
+import { fields, input, nameInput } from "../kit/form.js";
 import { UNKNOWN, byteRate, percent } from "../kit/format.js";
 import { useApi, usePages } from "../kit/query.js";
 import { href, navigate } from "../kit/router.js";
@@ -55,7 +55,8 @@ export default function Tenants() {
 
 /** @param {{ id: string }} props */
 function Fullest({ id }) {
-  const stats = useApi("GET /tenants/{id}/stats", { id }, REFRESH_MS).data;
+  const { data, error } = useApi("GET /tenants/{id}/stats", { id }, REFRESH_MS);
+  const stats = error ? undefined : data;
   const shares = QUOTAS.map(({ name, title }) => ({ title, share: stats?.quotas[name]?.share ?? -1 }));
   const { title, share } = shares.sort((a, b) => b.share - a.share)[0];
   return share < 0 ? UNKNOWN : badge(`${title}: ${percent(share)}`, toneOf(share));
@@ -67,7 +68,7 @@ function create() {
     about: "It starts without limits. You set its quotas next.",
     fields: () => [
       fields(
-        input("id", "Id", { required: true, hint: "Letters, digits, hyphens and underscores." }),
+        nameInput("id", "Id", { hint: "Letters, digits, hyphens and underscores." }),
         input("name", "Name"),
       ),
       adminsField([]),

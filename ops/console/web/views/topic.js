@@ -6,7 +6,7 @@ import { fields, input } from "../kit/form.js";
 import { byteRate, bytes, count, plural } from "../kit/format.js";
 import { useApi, usePages } from "../kit/query.js";
 import { href, navigate } from "../kit/router.js";
-import { empty, loaded } from "../kit/states.js";
+import { empty, loaded, outdated, sentence } from "../kit/states.js";
 import { table } from "../kit/table.js";
 import { badge, card, changeButton, mono, notice, page, row, stats, tabs } from "../kit/ui.js";
 import { groupOrder, groupTable } from "../parts/groups.js";
@@ -61,10 +61,12 @@ export default function Topic({ topic, tab }) {
         changeButton("Delete", () => remove(own), { icon: "trash" }),
       ],
     },
-    own.resize_error && notice("bad", "The change of replicas has stopped", own.resize_error),
+    outdated(details),
+    own.resize_error && notice("bad", "The change of replicas has stopped", sentence(own.resize_error)),
     lagGaps.length > 0 && notice("warn", "The lag is not exact", lagGaps.join("; ")),
     stats([
-      { label: "Records", value: count(own.records) },
+      // The server counts offsets. Markers of transactions, aborted records and compacted ones have one too.
+      { label: "Records", value: (Number(own.records) > 0 ? "up to " : "") + count(own.records) },
       { label: "Local size", value: bytes(own.size_bytes) },
       { label: "Partitions", value: count(own.partitions) },
       { label: "Replicas", value: own.replication_factor },

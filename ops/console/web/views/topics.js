@@ -1,7 +1,7 @@
 // The list of topics. The server searches, sorts and makes the pages.
 import { api } from "../kit/api.js";
 import { openForm } from "../kit/dialog.js";
-import { fields, input, numberOf, pairsOf, searchBox, select, textarea, toggle } from "../kit/form.js";
+import { fields, input, nameInput, numberOf, pairsOf, searchBox, select, textarea, toggle } from "../kit/form.js";
 import { byteRate, bytes, count } from "../kit/format.js";
 import { usePages } from "../kit/query.js";
 import { href, navigate, param } from "../kit/router.js";
@@ -73,7 +73,7 @@ function create() {
   openForm({
     title: "Create a topic",
     fields: ({ policy }) => [
-      input("name", "Name", { required: true, hint: "Letters, digits, dots, hyphens and underscores." }),
+      nameInput("name", "Name", { hint: "Letters, digits, dots, hyphens and underscores." }),
       fields(
         input("partitions", "Partitions", { type: "number", min: 1, placeholder: "Default" }),
         input("replicas", "Replicas", { type: "number", min: 1, placeholder: "Default" }),
@@ -102,7 +102,7 @@ function create() {
       const made = await api(
         "POST /topics",
         {},
-        { name: name.trim(), partitions: numberOf(partitions), replication_factor: numberOf(replicas), settings },
+        { name, partitions: numberOf(partitions), replication_factor: numberOf(replicas), settings },
       );
       navigate(href`topics/${made.name}`);
       return `The topic ${made.name} is created.`;

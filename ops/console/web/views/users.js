@@ -1,7 +1,7 @@
 // Users that log in with a password.
 import { all, api } from "../kit/api.js";
 import { openForm } from "../kit/dialog.js";
-import { input, isSought, searchBox } from "../kit/form.js";
+import { input, nameInput, isSought, searchBox } from "../kit/form.js";
 import { useQuery } from "../kit/query.js";
 import { href } from "../kit/router.js";
 import { empty, loaded } from "../kit/states.js";
@@ -56,7 +56,7 @@ const passwordField = () =>
 function create() {
   openForm({
     title: "Create a user",
-    fields: () => [input("user", "Name", { required: true }), passwordField()],
+    fields: () => [nameInput("user", "Name"), passwordField()],
     action: "Create",
     submit: async ({ user, password }) => {
       // The route would replace the password of an existing user.
