@@ -66,7 +66,7 @@ impl Checkup {
     /// Also asks for its disks.
     pub fn with_disks(client: &mut Client, node: &Node) -> Checkup {
         let mut found = Checkup::of(client, node);
-        if let Some(broker) = node.brokers.first().filter(|_| !found.has(NO_ANSWER)) {
+        if let Some(broker) = node.brokers.first().filter(|_| !found.is_silent()) {
             found.disks =
                 briefly(client, |client| client.describe_disks(broker.id)).unwrap_or_default();
         }
@@ -75,6 +75,11 @@ impl Checkup {
 
     fn has(&self, code: &str) -> bool {
         self.problems.iter().any(|one| one.code == code)
+    }
+
+    /// Whether the metadata count it as in service, and it does not answer.
+    pub(crate) fn is_silent(&self) -> bool {
+        self.has(NO_ANSWER)
     }
 
     /// Whether it refuses records for lack of space.
@@ -95,7 +100,7 @@ impl Checkup {
 
     /// Whether it has failed, or has lost its controller.
     pub(crate) fn is_failing(&self) -> bool {
-        self.has(NO_ANSWER)
+        self.is_silent()
             || self
                 .problems
                 .iter()
@@ -104,7 +109,7 @@ impl Checkup {
 
     /// The name of its state in all faces. `known` is the state in the metadata.
     pub fn state(&self, known: NodeState) -> &'static str {
-        if self.has(NO_ANSWER) {
+        if self.is_silent() {
             "unreachable"
         } else if self.has_full_disk() {
             "full-disk"

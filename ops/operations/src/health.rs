@@ -8,6 +8,7 @@ use streambus_client::router::Topic;
 
 use crate::Result;
 use crate::checkup::Checkup;
+use crate::membership::is_removable;
 use crate::nodes::{Node, NodeState, Role, known_topics};
 
 /// The most nodes, topics or partitions of a topic that a line names.
@@ -78,8 +79,14 @@ pub struct HealthReport {
     pub incomplete: PartitionList,
     /// Partitions that are being reassigned.
     pub moving: PartitionList,
+    /// The number of nodes, running or not.
+    pub nodes: usize,
+    /// The number of nodes that answer. Without a controller, no dead node gets into `nodes_down`.
+    pub nodes_in_service: usize,
     /// Nodes that are out of service.
     pub nodes_down: Vec<i32>,
+    /// Those of `nodes_down` that hold nothing, so that the next step is their removal.
+    pub nodes_removable: Vec<i32>,
     /// Nodes that the controller spares, because their disks are slow.
     pub slow_disks: Vec<i32>,
     /// Nodes that refuse records for lack of space.
@@ -110,8 +117,13 @@ impl HealthReport {
         for one in &moving {
             report.moving.add(&one.partition.topic, one.partition.index);
         }
+        report.nodes = nodes.len();
         for node in &nodes {
             let checkup = Checkup::of(client, node);
+            report.nodes_in_service += usize::from(node.runs() && !checkup.is_silent());
+            if is_removable(client, node, topics.as_deref()) {
+                report.nodes_removable.push(node.number);
+            }
             if !node.runs() {
                 report.nodes_down.push(node.number);
             } else if checkup.has_full_disk() {

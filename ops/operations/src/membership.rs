@@ -148,6 +148,14 @@ pub fn check_removable(
     }
 }
 
+/// Whether a node has stopped and is known to hold nothing, as after its decommission.
+pub fn is_removable(client: &mut Client, node: &Node, topics: Option<&[Topic]>) -> bool {
+    topics.is_some_and(|topics| {
+        let checked = client.impatiently(|it| check_removable(it, node, topics, LastCopies::Keep));
+        checked.is_ok()
+    })
+}
+
 /// Removes a node that has stopped and holds no replica.
 pub fn remove(client: &mut Client, node: &Node, last_copies: LastCopies) -> Result<()> {
     let (retry, mut may_be_gone) = (Retry::within(STOPS_WITHIN), false);

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::Faces;
-use crate::process::signal;
+use crate::process::{Broker, eventually, signal};
 
 #[test]
 fn a_full_disk_is_named_by_each_face() {
@@ -131,7 +131,7 @@ fn hold_and_pack(settings: &str, login: &str) {
     std::thread::scope(|scope| {
         let starting = scope.spawn(|| site.launch(0, command));
         let probe = |name| probes.call(&format!("GET /health/{name}"), &json!(null));
-        crate::process::eventually("it is held", || probe("live").1["state"] == "held");
+        eventually("it is held", || probe("live").1["state"] == "held");
         assert_eq!([probe("live").0, probe("ready").0], [200, 503]);
         let packed = site.run(&bundle);
         site.good("storage repair --data-dir data-0 --yes");
@@ -151,4 +151,36 @@ fn hold_and_pack(settings: &str, login: &str) {
             "{packed:?}"
         );
     });
+}
+
+#[test]
+fn one_node_of_three_is_counted_as_one() {
+    let mut faces = Faces::of_three("");
+    assert_eq!(faces.http.get("/cluster/health")["nodes_in_service"], 3);
+    faces.nodes.drain(1..).for_each(Broker::kill);
+    let http = &faces.http;
+    http.until("/cluster/health", "/has_controller", &json!(false));
+    http.until("/cluster/health", "/nodes_in_service", &json!(1));
+    http.until("/cluster/health", "/nodes", &json!(3));
+    eventually("the command agrees", || {
+        let ran = faces.run("cluster health");
+        ran.out.contains("nodes in service: 1 of 3")
+    });
+}
+
+#[test]
+fn only_a_stopped_node_without_replicas_is_to_be_removed() {
+    let mut faces = Faces::of_three("");
+    faces.good("topic create t -p 3 -r 2");
+    faces.good("cluster health --watch --exit-when-healthy");
+    faces.nodes.remove(2).stop();
+    let http = &faces.http;
+    http.until("/cluster/health", "/nodes_down", &json!([2]));
+    assert_eq!(http.get("/cluster/health")["nodes_removable"], json!([]));
+    assert_eq!(http.get("/nodes/2")["removable"], false);
+    faces.good("cluster decommission 2");
+    http.until("/cluster/health", "/nodes_removable", &json!([2]));
+    assert_eq!(http.get("/nodes/2")["removable"], true);
+    let ran = faces.run("cluster health");
+    assert!(ran.out.contains("`streambus cluster remove`: 2"), "{ran:?}");
 }

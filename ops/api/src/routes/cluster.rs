@@ -44,6 +44,8 @@ struct Identity {
     anonymous: bool,
     /// Whether the caller may alter the cluster.
     admin: bool,
+    /// Whether the caller may describe the cluster, with its nodes and its health.
+    sees_cluster: bool,
     /// Whether `admin.anonymous` and `admin.console` let the caller change things. ACLs apply too.
     may_change: bool,
     /// Whether the caller is a browser, and `admin.console` is `read_only`.
@@ -69,6 +71,8 @@ async fn whoami(session: Session, headers: HeaderMap) -> Response {
             admin: session.caller.principal.tenant().is_none()
                 && !session.sees_only_status
                 && Right::ADMIN.is_held(client)?,
+            sees_cluster: session.caller.principal.tenant().is_none()
+                && Right::on_cluster(AclOperation::Describe).is_held(client)?,
             may_change: !read_only && gate.lets_change(&session.caller),
             read_only,
             has_session: gate.cookies().find(&headers, Instant::now()).is_some(),
@@ -125,7 +129,14 @@ struct ClusterHealth {
     leaderless: Option<usize>,
     under_replicated: Option<usize>,
     reassigning: Option<usize>,
+    /// The number of nodes, running or not.
+    nodes: usize,
+    /// The number of nodes that answer.
+    nodes_in_service: usize,
+    /// Nodes that the controller has taken out of service. Other silent nodes are in `problems`.
     nodes_down: Vec<i32>,
+    /// Those of `nodes_down` that hold nothing, so that the next step is their removal.
+    nodes_removable: Vec<i32>,
     slow_disks: Vec<i32>,
     /// Nodes that refuse records for lack of space.
     full_disks: Vec<i32>,
@@ -158,7 +169,10 @@ async fn get_cluster_health(session: Session) -> Response {
             leaderless: known(report.leaderless.count()),
             under_replicated: known(report.incomplete.count()),
             reassigning: known(report.moving.count()),
+            nodes: report.nodes,
+            nodes_in_service: report.nodes_in_service,
             nodes_down: report.nodes_down,
+            nodes_removable: report.nodes_removable,
             slow_disks: report.slow_disks,
             full_disks: report.full_disks,
             problems: report.problems.into_iter().map(NodeProblem::of).collect(),
@@ -264,7 +278,7 @@ async fn start_rebalance(session: Session) -> Response {
         let jobs = &session.api.jobs;
         if !session.dry_run && jobs.state(&JobName::Rebalance).running {
             return Err(ApiError::conflict(
-                "a rebalance runs; GET shows it, DELETE stops it",
+                "a rebalance runs; wait for its end, or stop it with DELETE /api/v1/cluster/rebalance",
             ));
         }
         let plan = RebalancePlan::new(&mut session.seeing_all()?)?;

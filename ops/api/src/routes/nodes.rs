@@ -31,6 +31,8 @@ struct NodeView {
     node: i32,
     /// `running`, `down`, `unreachable`, `maintenance`, `full-disk` or `slow-disk`.
     state: &'static str,
+    /// Whether it is down and holds nothing, so that the next step is its removal.
+    removable: bool,
     /// `controller`, `voter` or `observer`.
     role: &'static str,
     host: Option<String>,
@@ -80,6 +82,7 @@ fn view(client: &mut Client, node: &Node, topics: Option<&[Topic]>) -> Result<No
     Ok(NodeView {
         node: node.number,
         state,
+        removable: membership::is_removable(client, node, topics),
         role: node.role.as_str(),
         host: first.map(|broker| broker.host.clone()),
         rack: first.and_then(|broker| broker.rack.clone()),

@@ -391,7 +391,7 @@ fn new_factor(
         .running
     {
         return Err(ApiError::conflict(
-            "its replication factor is changing; wait until `resizing` is false",
+            "its replication factor is changing; wait until it is no longer `resizing`",
         ));
     }
     Ok(Some(asked))

@@ -83,6 +83,10 @@ impl Health {
             && !client
                 .impatiently(|client| sees_all(client, ResourceType::Topic))
                 .unwrap_or(false);
+        if report.may_lack_topics {
+            // These nodes may have replicas of the hidden topics.
+            report.nodes_removable.clear();
+        }
         if is_first && report.may_lack_topics {
             note_hidden_topics(&mut client);
         }
@@ -100,7 +104,9 @@ fn to_text(report: &HealthReport, shortfalls: &[Shortfall]) -> String {
     };
     if let Some(voters) = &report.silent_voters {
         return format!(
-            "{word}: no controller answers\n  more than half of these nodes must run and reach each other: {}\n",
+            "{word}: no controller answers\n  nodes in service: {} of {}\n  more than half of these nodes must run and reach each other: {}\n",
+            report.nodes_in_service,
+            report.nodes,
             some_of(voters.iter())
         );
     }
@@ -117,6 +123,10 @@ fn to_text(report: &HealthReport, shortfalls: &[Shortfall]) -> String {
     );
     let troubles = [
         ("nodes down", some_of(report.nodes_down.iter())),
+        (
+            "stopped and empty, so ready for `streambus cluster remove`",
+            some_of(report.nodes_removable.iter()),
+        ),
         ("nodes with a full disk", some_of(report.full_disks.iter())),
         ("nodes with a slow disk", some_of(report.slow_disks.iter())),
         ("without a leader", report.leaderless.to_text()),
@@ -150,6 +160,8 @@ fn to_json(report: &HealthReport, shortfalls: &[Shortfall]) -> String {
         "leaderless": report.leaderless.count(),
         "incomplete": report.incomplete.count(),
         "moving": report.moving.count(),
+        "nodes": report.nodes,
+        "nodes_in_service": report.nodes_in_service,
         "nodes_down": report.nodes_down.len(),
         "has_controller": report.silent_voters.is_none(),
         "details": {
@@ -157,6 +169,7 @@ fn to_json(report: &HealthReport, shortfalls: &[Shortfall]) -> String {
             "incomplete": report.incomplete.0,
             "moving": report.moving.0,
             "nodes_down": report.nodes_down,
+            "nodes_removable": report.nodes_removable,
             "slow_disks": report.slow_disks,
             "full_disks": report.full_disks,
             "problems": problems,
@@ -222,8 +235,8 @@ mod tests {
         assert_eq!(
             to_json(&well, &[]),
             concat!(
-                r#"{"details":{"full_disks":[],"incomplete":{},"leaderless":{},"moving":{},"nodes_down":[],"problems":[],"slow_disks":[]},"#,
-                r#""has_controller":true,"healthy":true,"incomplete":0,"leaderless":0,"moving":0,"nodes_down":0,"partitions":1}"#,
+                r#"{"details":{"full_disks":[],"incomplete":{},"leaderless":{},"moving":{},"nodes_down":[],"nodes_removable":[],"problems":[],"slow_disks":[]},"#,
+                r#""has_controller":true,"healthy":true,"incomplete":0,"leaderless":0,"moving":0,"nodes":0,"nodes_down":0,"nodes_in_service":0,"partitions":1}"#,
                 "\n"
             )
         );
