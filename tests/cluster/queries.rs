@@ -16,6 +16,7 @@ use crate::process::{Broker, eventually};
 
 mod names;
 mod refusals;
+mod totals;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 const DOUBLED: &str = "INSERT INTO out SELECT k, v * 2 AS d FROM t WHERE v > 1";

@@ -86,10 +86,14 @@ pub struct QuerySummary {
     pub written_per_second: u64,
     /// The memory for the state of all tasks.
     pub state_bytes: u64,
-    /// Records of the side topic since its creation. It counts only tasks that run.
+    /// Records of the side topic since its creation.
     #[serde(default)]
     #[schema(required = true)]
     pub rejected: u64,
+    /// Whether `rejected`, `read` and `written` lack tasks whose last commit cannot be read now.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub totals_are_partial: bool,
     /// The lag of all tasks. Null if one is not known.
     pub lag: Option<u64>,
 }
@@ -116,7 +120,7 @@ pub struct QueryDescription {
     pub commit_interval_ms: u64,
     /// Whether only workers of `streambus query worker` run it.
     pub external: bool,
-    /// Records of the sources since its creation. Like the next, it counts only tasks that run.
+    /// Records of the sources since its creation.
     pub read: u64,
     /// Rows of the sink.
     pub written: u64,

@@ -20,11 +20,12 @@ use crate::reports::{RecentReports, ReportedTasks, TaskPhase, TaskReport};
 use crate::rights::Visitor;
 use crate::service::Service;
 use crate::sink_format::latest_schemas;
+use crate::totals::{CHECKPOINTS_WITHIN, QueryTotals};
 use crate::upstream::survey::writers_of;
 
 /// A description without lags is better than none.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// The time that a list takes for the lag of one query, and for those of all.
+/// The time that a list takes for the lag or the totals of one query, and for those of all.
 const LAGS_WITHIN: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(5)];
 /// The most reasons of one kind.
 const ERRORS_SHOWN_MAX: usize = 3;
@@ -72,12 +73,15 @@ pub(crate) async fn list(
             };
         }
         let lag = Box::pin(lag_before(service, &query, &plan, deadline)).await;
+        let reported = (&reports.tasks_of(&query), tasks);
+        let until = deadline.min(Instant::now() + LAGS_WITHIN[0]);
+        let totals = QueryTotals::gather(service, (&query, &plan), reported, until).await;
         summaries.push(summary(
             (service, visitor),
             &query,
             &plan,
             &reports,
-            (tasks, lag),
+            (tasks, lag, totals),
         ));
     }
     summaries.sort_by(|one, two| one.name.cmp(&two.name));
@@ -173,7 +177,7 @@ fn summary(
     query: &Definition,
     plan: &Outline,
     reports: &RecentReports,
-    (task_count, lag): (usize, Option<u64>),
+    (task_count, lag, totals): (usize, Option<u64>, QueryTotals),
 ) -> QuerySummary {
     let tasks = reports.tasks_of(query);
     let in_phase = |phase| {
@@ -204,7 +208,8 @@ fn summary(
         read_per_second: sum(&tasks, |task| task.read_per_second),
         written_per_second: sum(&tasks, |task| task.written_per_second),
         state_bytes: sum(&tasks, |task| task.status.state_bytes),
-        rejected: sum(&tasks, |task| task.totals.rejected),
+        rejected: totals.sum.rejected,
+        totals_are_partial: totals.is_partial,
         lag,
     }
 }
@@ -262,13 +267,19 @@ pub(crate) async fn describe(
     } else {
         notes
     });
+    let (plan, deadline) = (
+        plan.unwrap_or_default(),
+        Instant::now() + CHECKPOINTS_WITHIN,
+    );
+    let totals =
+        QueryTotals::gather(service, (&query, &plan), (&reported, tasks.len()), deadline).await;
     Ok(QueryDescription {
         summary: summary(
             (service, visitor),
             &query,
-            &plan.unwrap_or_default(),
+            &plan,
             &reports,
-            (tasks.len(), lag),
+            (tasks.len(), lag, totals),
         ),
         why: reasons,
         plan: explained.plan,
@@ -278,8 +289,8 @@ pub(crate) async fn describe(
         state_bytes_max: query.state_bytes_max,
         commit_interval_ms: query.commit_interval_ms,
         external: query.is_external,
-        read: sum(&reported, |task| task.totals.read),
-        written: sum(&reported, |task| task.totals.written),
+        read: totals.sum.read,
+        written: totals.sum.written,
         faults: explained.faults,
         tasks,
     })

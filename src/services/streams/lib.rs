@@ -68,6 +68,7 @@ mod slices;
 mod stopping;
 mod task;
 mod tenants;
+mod totals;
 mod upstream;
 mod worker;
 

@@ -14,6 +14,11 @@ fn or_dash(value: Option<impl ToString>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
+/// A count since the query's creation, or a dash if it lacks tasks.
+fn total(query: &QuerySummary, count: u64) -> String {
+    or_dash((!query.totals_are_partial).then_some(count))
+}
+
 pub(super) fn list(queries: &[QuerySummary]) -> String {
     let row = |query: &QuerySummary| {
         let cells = [
@@ -26,7 +31,7 @@ pub(super) fn list(queries: &[QuerySummary]) -> String {
             query.written_per_second.to_string(),
             bytes(query.state_bytes),
             or_dash(query.lag),
-            or_dash((query.state != QueryState::Paused).then_some(query.rejected)),
+            total(query, query.rejected),
         ];
         cells.iter().map(|cell| plain(cell)).collect()
     };
@@ -64,26 +69,15 @@ pub(super) fn description(query: &QueryDescription) -> String {
         .sink_schema
         .map_or_else(|| "as JSON".to_owned(), |id| format!("with schema {id}"));
     let (sources, sink) = (summary.sources.join(", "), &summary.sink);
-    if summary.state != QueryState::Paused {
-        section(
-            "read",
-            &format!(
-                "{} from {sources}, {}/s",
-                query.read, summary.read_per_second
-            ),
-        );
-        section(
-            "written",
-            &format!(
-                "{} to {sink} {format}, {}/s",
-                query.written, summary.written_per_second
-            ),
-        );
-        section(
-            "rejected",
-            &format!("{} to {}", summary.rejected, query.side_topic),
-        );
-    }
+    let [read, written, rejected] =
+        [query.read, query.written, summary.rejected].map(|count| total(summary, count));
+    let (read_rate, write_rate) = (summary.read_per_second, summary.written_per_second);
+    section("read", &format!("{read} from {sources}, {read_rate}/s"));
+    section(
+        "written",
+        &format!("{written} to {sink} {format}, {write_rate}/s"),
+    );
+    section("rejected", &format!("{rejected} to {}", query.side_topic));
     section("lag", &or_dash(summary.lag));
     let (used, limit) = (bytes(summary.state_bytes), bytes(query.state_bytes_max));
     section("memory", &format!("{used}; each task may have {limit}"));
