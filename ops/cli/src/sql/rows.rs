@@ -34,6 +34,8 @@ impl<'de> Visitor<'de> for Cells {
         while let Some((name, value)) = members.next_entry::<String, &RawValue>()? {
             let text = match value.get() {
                 "null" => "NULL".to_owned(),
+                // The text keeps its quotes, so that it differs from a null.
+                json @ r#""NULL""# => json.to_owned(),
                 json => serde_json::from_str(json).unwrap_or_else(|_| json.to_owned()),
             };
             cells.push((plain(&name), plain(&text)));
@@ -98,6 +100,15 @@ impl RowTable {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_text_null_differs_from_a_null() {
+        let rows = [r#"{"a":"NULL","b":null}"#.to_owned()];
+        assert_eq!(
+            RowTable::default().lines(&rows),
+            "a       b\n\"NULL\"  NULL\n"
+        );
+    }
 
     #[test]
     fn columns_keep_their_order_and_values_their_digits() {
