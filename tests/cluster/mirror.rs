@@ -535,6 +535,45 @@ fn the_rest_api_runs_a_link_from_creation_to_failover() {
 }
 
 #[test]
+fn a_new_source_or_login_is_tried_before_it_is_saved() {
+    let (source, mirror, [unused, ..]) = (Side::new(), Side::new(), free_ports());
+    let http = Http::to("http", mirror.broker());
+    let at = |port: u16| json!({"source": format!("127.0.0.1:{port}")});
+    let mut with_login = at(source.port);
+    with_login["security"] = json!({"user": "nobody", "password": "wrong"});
+    let refuses_all = || {
+        for (link, why) in [
+            (&at(unused), "cannot be used"),
+            (&with_login, "cannot be used"),
+            (&at(mirror.port), "the source is this cluster"),
+        ] {
+            let refusal = http.expect(409, "PUT /mirrors/dr", link).to_string();
+            assert!(refusal.contains(why), "{refusal}");
+        }
+    };
+    refuses_all();
+    http.bare(404, "GET /mirrors/dr");
+    http.expect(200, "PUT /mirrors/dr", &at(source.port));
+    refuses_all();
+    let moving = format!("mirror update dr --source 127.0.0.1:{unused}");
+    let moved = run(
+        mirror.broker().core,
+        &moving.split(' ').collect::<Vec<_>>(),
+        b"",
+    );
+    assert!(moved.errors.contains("cannot be used"), "{moved:?}");
+    let link = http.get("/mirrors/dr");
+    assert_eq!(link["settings"]["source"], at(source.port)["source"]);
+
+    mirror.good(&format!("{moving} --no-check"));
+    // Other settings change while the source is down.
+    let mut narrower = at(unused);
+    narrower["topics"] = json!("a");
+    http.expect(200, "PUT /mirrors/dr", &narrower);
+    http.expect(200, "PUT /mirrors/later?check=false", &at(unused));
+}
+
+#[test]
 fn a_link_copies_the_tenant_that_it_connects_to_and_names_the_others() {
     let ([shop, ..], site, mirror) = (free_ports(), Site::new(PROGRAM), Side::new());
     let listener = "listeners.shop.advertise=node listeners.shop.tenant=shop";

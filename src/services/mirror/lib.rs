@@ -57,8 +57,8 @@ pub use failover::{
     AbortedTransaction, Failover, PartitionSwitch, SwitchReport, VoidQueries, promotion,
 };
 pub use operations::{
-    JobRequest, LinkPreview, LinkSpec, begin, check_new, delete, job_status, pause, preview, put,
-    resume, settings_of, unfreeze,
+    JobRequest, LinkPreview, LinkSpec, begin, check_new, check_source, delete, job_status, pause,
+    preview, put, resume, settings_of, unfreeze,
 };
 pub use options::JobKind;
 pub use origin::schema_origin;

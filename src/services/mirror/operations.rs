@@ -403,6 +403,25 @@ pub fn preview(
     })
 }
 
+/// Tries the source of a link, if `spec` gives a new address or a secret. A change of other settings
+/// must also work while the source is down.
+///
+/// # Errors
+/// If [`put`] would fail, or the source does not answer, refuses the login, or is this cluster.
+pub fn check_source(client: &mut Client, name: &str, spec: &LinkSpec) -> Result<()> {
+    put(client, name, spec, true)?;
+    let mirrors = latest(client, false)?;
+    let link = find(&mirrors, name).ok();
+    if let Some(before) = link.map(LinkOptions::of).transpose()? {
+        let keeps_source = before.settings.source == spec.settings.source;
+        if before.ending.is_some() || (keeps_source && spec.security.is_none()) {
+            return Ok(());
+        }
+    }
+    let security = spec.security.clone().unwrap_or_default();
+    preview(client, name, &spec.settings, &security, false).map(drop)
+}
+
 /// The status of a job, whether the link still has the job, and when the cluster last looked.
 ///
 /// # Errors

@@ -50,7 +50,7 @@ pub(crate) fn connect(settings: &LinkSettings, security: &Security) -> Result<Cl
     .map_err(|error| {
         let hint = match error {
             ClientError::Protocol(_) | ClientError::Transport(TransportError::Closed) => {
-                "; if it needs TLS or a login, give --source-profile"
+                "; if it needs TLS or a login, give --source-profile, or `security` over HTTP"
             }
             _ => "",
         };

@@ -205,19 +205,31 @@ async fn change<T>(
     session.run(work).await
 }
 
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct SourceCheck {
+    /// Whether to try a new source or secret first. The default is true.
+    check: Option<bool>,
+}
+
 /// Create a link, or replace its settings. It does not undo a promotion or a failover.
-#[utoipa::path(put, path = "/mirrors/{link}", tag = "mirrors", request_body = NewMirror, responses((status = 200, body = MirrorChanged)))]
+#[utoipa::path(put, path = "/mirrors/{link}", tag = "mirrors", params(SourceCheck), request_body = NewMirror, responses((status = 200, body = MirrorChanged)))]
 async fn put_mirror(
     session: Session,
     Names(name): Names<String>,
+    Params(source): Params<SourceCheck>,
     Body(new): Body<NewMirror>,
 ) -> Response {
-    let put = |client: &mut Client, name: &str, dry_run| {
+    let put = move |client: &mut Client, name: &str, dry_run| {
         let before = match mirror::settings_of(client, name) {
             Err(MirrorError::NotFound(_)) => None,
             found => Some(found?),
         };
-        mirror::put(client, name, &new.spec(before)?, dry_run)
+        let spec = new.spec(before)?;
+        if source.check != Some(false) {
+            mirror::check_source(client, name, &spec)?;
+        }
+        mirror::put(client, name, &spec, dry_run)
     };
     change(session, name, put).await
 }

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use argh::{ArgsInfo, FromArgs};
 use streambus_client::blocking::Client;
 use streambus_mirror::{
-    Assessment, LinkSettings, LinkSpec, LinkState, SourceSecurity, check_new, delete, describe,
-    opens_the_uncovered, pause, preview, put, quotas_to_copy, resume, settings_of,
+    Assessment, LinkSettings, LinkSpec, LinkState, SourceSecurity, check_new, check_source, delete,
+    describe, opens_the_uncovered, pause, preview, put, quotas_to_copy, resume, settings_of,
 };
 use streambus_settings::units::{bytes, parse_size};
 use streambus_terminal::bootstrap::local_broker;
@@ -128,6 +128,9 @@ pub(super) struct UpdateLink {
     /// the most bytes a second, for instance 50MB; 0 for no limit
     #[argh(option, from_str_fn(rate))]
     bandwidth: Option<u64>,
+    /// do not try a new source or login from this machine first
+    #[argh(switch)]
+    no_check: bool,
     /// only check the change
     #[argh(switch)]
     dry_run: bool,
@@ -322,6 +325,9 @@ impl UpdateLink {
             security: profile.map(security_of),
             is_paused: None,
         };
+        if !self.no_check {
+            check_source(client, &self.name, &spec)?;
+        }
         put(client, &self.name, &spec, self.dry_run)?;
         done(
             self.dry_run,

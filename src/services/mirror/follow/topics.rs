@@ -62,8 +62,7 @@ pub(crate) fn plan<'v>(
     let names: Vec<&str> = wanted.iter().map(|topic| &*topic.name).collect();
     let here = local.metadata(Some(&names))?;
     if here.cluster_id == view.cluster_id {
-        let message =
-            "the source is this cluster; --source names the other one, --bootstrap this one";
+        let message = "the source is this cluster; create the link on the cluster that gets the copies, with the other one as its source";
         return Err(MirrorError::Conflict(message.to_owned()));
     }
     let copying = topics_of(mirrors, link)
