@@ -149,6 +149,22 @@ impl Moment {
             .map(DateTime::date)
     }
 
+    /// ISO 8601 for a time that its format writes as a number. `None` unless parsing the text gives
+    /// the number back: outside the years 1 to 9999, or outside the day.
+    pub(crate) fn to_iso(self) -> Option<String> {
+        let time = self.civil().filter(|time| time.year() > 0)?;
+        if self.form.is_of_day() {
+            return (0..DAY)
+                .contains(&{ self.nanos })
+                .then(|| time.time().to_string());
+        }
+        let form = match self.form {
+            TimeForm::Days => TimeForm::IsoDate,
+            _ => TimeForm::Iso,
+        };
+        Some(Moment { form, ..self }.to_string())
+    }
+
     fn civil(self) -> Option<DateTime> {
         let (seconds, nanos) = (self.nanos / SECOND, self.nanos % SECOND);
         EPOCH

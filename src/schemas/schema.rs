@@ -308,6 +308,19 @@ impl Schema {
         self.decode(&message, body)
     }
 
+    /// As [`Schema::decode_framed`], but Avro's dates and times are ISO 8601, not numbers.
+    /// [`Schema::encode`] takes both.
+    ///
+    /// # Errors
+    /// As [`Schema::validate`].
+    pub fn decode_with_iso_times(&self, framed: &Framed<'_>) -> Result<String, DataError> {
+        let Model::Avro(schema) = &self.0.model else {
+            return self.decode_framed(framed);
+        };
+        let (_, body) = framed.parts(self.format())?;
+        schema.decode_with_iso_times(body, &mut Budget::of_message(body.len())?)
+    }
+
     /// As [`Schema::decode_framed`], but Protobuf's 64-bit integers are numbers, not strings.
     /// Message indexes with two meanings have that of Java's serializer.
     ///

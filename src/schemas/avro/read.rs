@@ -13,17 +13,26 @@ use crate::{DataError, Spelling, varint};
 
 impl AvroSchema {
     pub(crate) fn validate(&self, body: &[u8], budget: &mut Budget) -> Result<(), DataError> {
-        self.walk::<false>(body, budget).map(drop)
+        self.walk::<false>(body, budget, false).map(drop)
     }
 
     pub(crate) fn decode(&self, body: &[u8], budget: &mut Budget) -> Result<String, DataError> {
-        self.walk::<true>(body, budget)
+        self.walk::<true>(body, budget, false)
+    }
+
+    pub(crate) fn decode_with_iso_times(
+        &self,
+        body: &[u8],
+        budget: &mut Budget,
+    ) -> Result<String, DataError> {
+        self.walk::<true>(body, budget, true)
     }
 
     fn walk<const PRINTS: bool>(
         &self,
         bytes: &[u8],
         budget: &mut Budget,
+        prints_iso_times: bool,
     ) -> Result<String, DataError> {
         let mut reader = AvroReader::<PRINTS> {
             schema: self,
@@ -31,6 +40,7 @@ impl AvroSchema {
             budget,
             out: String::new(),
             adds_defaults: false,
+            prints_iso_times,
         };
         reader.value(self.root, 0)?;
         reader.end().map(|()| reader.out)
@@ -44,6 +54,8 @@ struct AvroReader<'a, 'b, const PRINTS: bool> {
     out: String,
     /// Whether a typed record gets the fields that the latest version has added.
     adds_defaults: bool,
+    /// Whether dates and times are printed as ISO 8601, and not as numbers.
+    prints_iso_times: bool,
 }
 
 impl<'a, const PRINTS: bool> AvroReader<'a, '_, PRINTS> {
@@ -132,7 +144,11 @@ impl<'a, const PRINTS: bool> AvroReader<'a, '_, PRINTS> {
                 if matches!(kind.shape, Shape::Int) && i32::try_from(number).is_err() {
                     return Err(DataError::new(format!("{number} does not fit an int")));
                 }
-                self.print(|out| out.push_str(&number.to_string()));
+                let epoch = kind.epoch.filter(|_| PRINTS && self.prints_iso_times);
+                match epoch.and_then(|epoch| epoch.with_count(number).to_iso()) {
+                    Some(time) => self.print(|out| print_string(&time, out)),
+                    None => self.print(|out| out.push_str(&number.to_string())),
+                }
             }
             Shape::Float => {
                 let number = f32::from_le_bytes(self.array()?);

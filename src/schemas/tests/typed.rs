@@ -227,3 +227,84 @@ fn any_bytes_that_are_read_with_types_are_valid_and_survive_a_copy() {
         assert!(read > 0);
     }
 }
+
+/// The JSON of a number that has this logical type, with ISO 8601 for its time.
+fn as_iso(kind: &str, logical: &str, number: i64) -> String {
+    let schema = parsed(
+        Avro,
+        &format!(r#"{{"type":"{kind}","logicalType":"{logical}"}}"#),
+    );
+    let value = schema.encode_framed(1, &[], &number.to_string()).unwrap();
+    let framed = Framed::split(&value, None).unwrap();
+    let json = schema.decode_with_iso_times(&framed).unwrap();
+    assert_eq!(
+        schema.encode_framed(1, &[], &json).unwrap(),
+        value,
+        "{json}"
+    );
+    json
+}
+
+#[test]
+fn times_are_shown_in_iso_8601_where_that_holds_them() {
+    for (kind, logical, number, expected) in [
+        ("int", "date", 20_000, r#""2024-10-04""#),
+        ("int", "date", -1, r#""1969-12-31""#),
+        ("int", "date", 3_000_000, "3000000"),
+        ("int", "date", -800_000, "-800000"),
+        ("int", "time-millis", 34_200_250, r#""09:30:00.25""#),
+        ("int", "time-millis", 86_400_000, "86400000"),
+        ("long", "time-micros", -1, "-1"),
+        (
+            "long",
+            "timestamp-millis",
+            -1,
+            r#""1969-12-31T23:59:59.999Z""#,
+        ),
+        (
+            "long",
+            "timestamp-millis",
+            253_402_300_799_999,
+            r#""9999-12-31T23:59:59.999Z""#,
+        ),
+        ("long", "timestamp-millis", i64::MAX, "9223372036854775807"),
+        (
+            "long",
+            "timestamp-nanos",
+            1,
+            r#""1970-01-01T00:00:00.000000001Z""#,
+        ),
+        (
+            "long",
+            "local-timestamp-micros",
+            1,
+            r#""1970-01-01T00:00:00.000001""#,
+        ),
+        ("long", "unknown", 1, "1"),
+    ] {
+        assert_eq!(as_iso(kind, logical, number), expected, "{logical}");
+    }
+}
+
+#[test]
+fn each_time_in_iso_8601_encodes_to_its_number_again() {
+    let kinds = [
+        ("int", "date"),
+        ("int", "time-millis"),
+        ("long", "time-micros"),
+        ("long", "timestamp-millis"),
+        ("long", "timestamp-micros"),
+        ("long", "timestamp-nanos"),
+        ("long", "local-timestamp-millis"),
+    ];
+    for seed in seeds(2_000) {
+        let mut dice = Dice(seed);
+        let (kind, logical) = dice.pick(&kinds);
+        let shift = if kind == "int" {
+            32 + dice.below(32)
+        } else {
+            dice.below(64)
+        };
+        as_iso(kind, logical, dice.next().cast_signed() >> shift);
+    }
+}

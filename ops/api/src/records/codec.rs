@@ -47,6 +47,8 @@ pub(super) struct SchemaCodec {
     client: Client,
     known: HashMap<SchemaId, Result<Schema, String>>,
     has_group_records: bool,
+    /// Whether Avro's dates and times are decoded as ISO 8601.
+    has_iso_times: bool,
     /// The key that the call searches for, encoded with each known schema that it fits.
     sought_key: HashMap<i32, Option<Vec<u8>>>,
 }
@@ -65,7 +67,15 @@ impl SchemaCodec {
             known: HashMap::new(),
             sought_key: HashMap::new(),
             has_group_records: topic == InternalTopic::OFFSETS.name(),
+            has_iso_times: false,
         })
+    }
+
+    pub(super) fn with_iso_times(self, has_iso_times: bool) -> SchemaCodec {
+        SchemaCodec {
+            has_iso_times,
+            ..self
+        }
     }
 
     fn look_up(&mut self, id: SchemaId) -> Result<Schema, String> {
@@ -131,6 +141,9 @@ impl SchemaCodec {
             let message = schema.as_ref().ok().and_then(|it| it.message_of(&framed));
             let json = schema.and_then(|schema| {
                 let misfit = |why| format!("it does not fit schema {}: {why}", framed.id);
+                if self.has_iso_times {
+                    return schema.decode_with_iso_times(&framed).map_err(misfit);
+                }
                 schema.decode_framed(&framed).map_err(misfit)
             });
             Some(DecodedPart {

@@ -75,6 +75,8 @@ pub(super) struct ScanQuery {
     /// Whether to turn keys and values that name a schema into JSON. `key_contains` and
     /// `value_contains` then search that too.
     decode: Option<bool>,
+    /// Whether `decode` gives Avro's dates and times as ISO 8601, and not as numbers.
+    iso_times: Option<bool>,
     /// Shorten keys, values, their JSON and the values of headers to about this many bytes.
     cut_bytes: Option<usize>,
 }
@@ -300,7 +302,8 @@ impl Scan {
             encoding: query.encoding.unwrap_or_default(),
             codec: (query.decode == Some(true))
                 .then(|| SchemaCodec::new(session, name))
-                .transpose()?,
+                .transpose()?
+                .map(|codec| codec.with_iso_times(query.iso_times == Some(true))),
             cut_bytes: query.cut_bytes,
             isolation: query.isolation(),
             has_all: query.partition.is_none(),

@@ -20,6 +20,7 @@ impl AvroSchema {
             budget,
             out: String::new(),
             adds_defaults,
+            prints_iso_times: false,
         };
         let datum = match &self.types[self.root].shape {
             Shape::Record(fields) => reader.record(fields, wanted, 0),
@@ -41,6 +42,7 @@ impl AvroSchema {
             budget,
             out: String::new(),
             adds_defaults: false,
+            prints_iso_times: false,
         };
         reader.datum(kind, 0)
     }
