@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use axum::Router;
 use axum::body::{Body, HttpBody};
-use axum::extract::{ConnectInfo, Request, State};
+use axum::extract::{ConnectInfo, MatchedPath, Request, State};
 use axum::http::header::{CACHE_CONTROL, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
@@ -33,10 +33,10 @@ use streambus_settings::Config;
 use streambus_settings::node::AnonymousAccess;
 use streambus_settings::security::AuditOutput;
 
-use crate::ApiError;
 use crate::clients::AsyncClients;
 use crate::rights::unless_forbidden;
 use crate::shares::{self, SMALL_BODY_BYTES_MAX, busy, owner_of, wait_for};
+use crate::{ApiError, PREFIX};
 use cookies::Cookies;
 use denials::Denials;
 pub(crate) use login::Login;
@@ -230,12 +230,17 @@ impl Gate {
                 .logins
                 .check((caller.address, caller.port), proof)
                 .await;
-            // Otherwise its browser could not even act without a login.
-            let login = login.inspect_err(|error| {
-                if error.status == StatusCode::UNAUTHORIZED {
+            let login = match login {
+                Ok(login) => login,
+                Err(error) if error.status == StatusCode::UNAUTHORIZED => {
+                    // Otherwise its browser could not even act without a login.
                     self.cookies.end(&request.headers);
+                    return Err(error);
                 }
-            })?;
+                // The user of a suspended tenant must be able to leave too.
+                Err(_) if is_logout(request) => return Ok(()),
+                Err(error) => return Err(error),
+            };
             caller.principal = login.principal();
             request.extensions.insert(login);
         } else if self.rules.shows_only_status(server_address) {
@@ -300,6 +305,13 @@ impl Gate {
             caller.principal.whole_name()
         )))
     }
+}
+
+/// Whether a request only ends the session of its own cookie.
+fn is_logout(request: &Parts) -> bool {
+    let route = request.extensions.get::<MatchedPath>();
+    let route = route.and_then(|route| route.as_str().strip_prefix(PREFIX));
+    request.method == Method::DELETE && route == Some("/session")
 }
 
 fn discard(body: Body) {
