@@ -47,8 +47,8 @@ const MENU = [
   { section: "Access", name: "Tenants", path: "tenants", icon: "tenants" },
 ];
 
-/** The users of a tenant may call only the routes of these pages. */
-const OF_TENANTS = ["topics", "groups", "clients", "transactions", "schemas", "queries", "security"];
+/** These pages need no right on the cluster, which the users of a tenant never have. */
+const OF_EVERYBODY = ["topics", "groups", "clients", "transactions", "schemas", "queries", "security"];
 
 /** The entries of the menu for who is logged in. */
-export const ownMenu = () => MENU.filter(({ path }) => !session.value?.tenant || OF_TENANTS.includes(path));
+export const ownMenu = () => MENU.filter(({ path }) => session.value?.sees_cluster || OF_EVERYBODY.includes(path));

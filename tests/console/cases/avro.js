@@ -43,7 +43,8 @@ export async function fastavro_reads_what_is_produced_and_sent_again(visitor, cl
   await visitor.submit("Produce");
 
   await visitor.row("Records", "Avro").click();
-  await visitor.see('"price": 12.50');
+  for (const shown of ['"day": "2026-10-20"', '"at": "2026-10-20T10:00:00.123Z"', '"price": 12.50'])
+    await visitor.see(shown);
   await visitor.click("Edit and send again");
   const decoded = await visitor.dialog.getByLabel("Value", { exact: true }).inputValue();
   await visitor.fill({ Value: decoded.replace("12.50", "-99.99") });

@@ -17,6 +17,12 @@ export async function a_new_node_gets_partitions_and_is_decommissioned(visitor, 
   await visitor.submit("Decommission");
   await visitor.see("Stop its process, then remove it here.");
   await cluster.kill(3);
+  await visitor.see("Ready to remove");
+  assert.equal(await visitor.page.locator(".notice.bad").count(), 0);
+  await visitor.follow("Overview");
+  await visitor.see("Node 3 has stopped, and is empty");
+  assert.equal(await visitor.page.locator("main .bad").count(), 0);
+  await visitor.follow("Remove node 3");
   visitor.expectError(/status of 404.*nodes\/3/);
   await visitor.click("Remove node");
   await visitor.fill({ "Type node 3 to confirm": "node 3" });

@@ -10,8 +10,20 @@ export async function a_link_is_created_verified_and_failed_over(visitor, cluste
     await visitor.open("mirrors");
     await visitor.see("No links");
     await visitor.click("Create link");
+    visitor.expectError(/status of 409.*mirrors/);
     const Source = `127.0.0.1:${other.nodes[0].kafka}`;
-    await visitor.fill({ Name: "dr", Source, Topics: "mirror.*", "Bytes a second": "1000000" });
+    for (const [values, refusal] of [
+      // The other cluster's block of ports has this one to spare.
+      [{ Source: `127.0.0.1:${other.nodes[0].kafka + 50}` }, /cannot be used.*refused/i],
+      [{ Source: `127.0.0.1:${cluster.nodes[0].kafka}` }, /The source is this cluster/],
+      [{ Source, "User at the source": "nobody", Password: "wrong" }, /cannot be used.*(login|authentication)/i],
+    ]) {
+      await visitor.fill({ Name: "dr", ...values });
+      await visitor.click("Create");
+      await visitor.see(refusal);
+    }
+    assert.equal((await cluster.api("GET /mirrors")).total, 0);
+    await visitor.fill({ "User at the source": "", Password: "", Topics: "mirror.*", "Bytes a second": "1000000" });
     await visitor.submit("Create");
     await visitor.row("Mirrored topics", "mirrored", "Mirroring").waitFor();
     await until("the records arrive", async () => Number((await cluster.api("GET /topics/mirrored")).records) === 2);
@@ -48,7 +60,7 @@ export async function a_link_that_does_not_work_does_not_look_well(visitor, { bi
   const own = new Cluster(binary, { open: true });
   try {
     await own.start(1);
-    await own.api("PUT /mirrors/loop", { source: `127.0.0.1:${own.nodes[0].kafka}` });
+    await own.api("PUT /mirrors/loop?check=false", { source: `127.0.0.1:${own.nodes[0].kafka}` });
     await visitor.page.goto(`${own.nodes[0].url}/ui/mirrors`);
     const row = visitor.row("Links", "loop", /Failing|Source down/);
     assert.doesNotMatch(await row.innerText(), /0 ms/);

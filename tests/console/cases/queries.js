@@ -32,7 +32,8 @@ export async function a_select_shows_live_rows_and_becomes_a_query(visitor, clus
   await visitor.submit("Pause query");
   await visitor.see("It is paused");
   await visitor.see("the button Resume lets it go on");
-  await visitor.figure("Written", "– in all");
+  await visitor.figure("Read", "2 in all");
+  await visitor.figure("Written", "2 in all");
   assert.equal((await cluster.api("GET /queries/copy")).state, "paused");
   await visitor.open("topics/tips-copy");
   await visitor.figure("Records", `up to ${(await cluster.api("GET /topics/tips-copy")).records}`);

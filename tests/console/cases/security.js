@@ -55,10 +55,11 @@ export async function a_user_without_rights_is_told_why_and_the_audit_log_has_it
     acls: [{ principal: "User:intern", resource_type: "topic", resource_name: "orders", operation: "describe" }],
   });
   await until("the user can log in", () => visitor.logIn("intern", "first day").then(() => true));
-  visitor.expectError(/status of 403/);
   await visitor.open("");
-  await visitor.see("You may not see this");
-  await visitor.check("denied-overview");
+  await visitor.row("Topics", "orders").waitFor();
+  assert.equal(await visitor.page.getByRole("link", { name: /Overview|Nodes/ }).count(), 0);
+  assert.deepEqual(visitor.unexpectedErrors(), [], "no call of the first page is refused");
+  visitor.expectError(/status of 403/);
   for (const path of [
     "nodes/slow",
     "security",

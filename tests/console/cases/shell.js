@@ -81,7 +81,7 @@ export async function a_form_outlives_a_session_only_for_its_user(visitor, clust
   await logInAgain("successor", cluster.password);
   await visitor.see("You may not see this");
   assert.equal(await visitor.dialog.count(), 0);
-  await visitor.follow("Mirrors");
+  await visitor.open("mirrors");
   await visitor.see(/You lack the right to \w+ \w+/);
   await visitor.page.goto("about:blank");
   await cluster.api("DELETE /users/successor");

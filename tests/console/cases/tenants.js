@@ -60,3 +60,21 @@ export async function quotas_are_edited_and_their_use_is_shown(visitor, cluster)
     (await cluster.api("GET /tenants")).items.every(({ id }) => id !== "garden"),
   );
 }
+
+export async function the_user_of_a_suspended_tenant_is_told_so_and_can_log_out(visitor, cluster) {
+  await cluster.api("POST /tenants", { id: "stall" });
+  await cluster.api("PUT /users/stall%2Fbob", { password: "first day" });
+  await until("the user can log in", () => visitor.logIn("stall/bob", "first day").then(() => true));
+  visitor.expectError(/status of 403/);
+  await visitor.open("");
+  await visitor.see("No topics to show");
+  await cluster.api("PUT /tenants/stall", { status: "suspended" });
+  for (const look of [() => null, () => visitor.page.reload()]) {
+    await look();
+    await visitor.see("tenant is suspended");
+    assert.doesNotMatch(await visitor.page.getByRole("main").innerText(), /ACL/);
+  }
+  await visitor.check("suspended");
+  await visitor.click("Log out");
+  await visitor.see("Log in to StreamBus");
+}

@@ -1,4 +1,4 @@
-// The form that creates or edits a link.
+// The form that creates or edits a link. The node tries a new source or login before it saves them.
 import { all, api } from "../kit/api.js";
 import { openForm } from "../kit/dialog.js";
 import { checkbox, fields, input, nameInput, numberOf, select, textarea } from "../kit/form.js";

@@ -17,9 +17,12 @@ export const nodesPage = (...body) =>
     body,
   );
 
-/** @param {string} state */
-export const nodeState = (state) =>
-  badge(words(state), state === "running" ? "good" : ["down", "unreachable", "full-disk"].includes(state) ? "bad" : "warn");
+/** @param {{ state: string, removable?: boolean }} node */
+export function nodeState({ state, removable }) {
+  if (removable) return badge("Ready to remove", "info");
+  const isBad = ["down", "unreachable", "full-disk"].includes(state);
+  return badge(words(state), state === "running" ? "good" : isBad ? "bad" : "warn");
+}
 
 /**
  * The share of a job that is done. The server says only what is left, so the most that was left counts as the whole.

@@ -23,7 +23,7 @@ export const BATCH = 50;
 export const RECORDS_MAX = 2000;
 const LIVE_RECORDS_MAX = 500;
 /** The list shows only the beginning of a record, so a huge one costs no more than this. */
-const LIST = { decode: true, cut_bytes: 1024 };
+const LIST = { decode: true, iso_times: true, cut_bytes: 1024 };
 /** The first look at the newest records reads at most this many, over all partitions. */
 const FIRST_LOOK_MAX = 5000;
 const WIDENING = 16n;
@@ -277,6 +277,7 @@ export async function readOne(topic, { partition, offset }, cut_bytes) {
     from: `${offset}`,
     limit: 1,
     decode: true,
+    iso_times: true,
     uncommitted: true,
     allow_deleted: true,
     cut_bytes,

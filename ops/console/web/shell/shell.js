@@ -25,8 +25,8 @@ const openFinder = () => openDialog({ title: "Go to" }, h(Finder, {}));
 /** @param {{ identity: Identity }} props */
 export function Shell({ identity }) {
   const asked = address.use().pathname;
-  // The overview is of the whole cluster, so a tenant begins at its topics.
-  const pathname = identity.tenant && match("", asked) ? href`topics` : asked;
+  // The overview is of the whole cluster, so a user who may not see that begins at the topics.
+  const pathname = !identity.sees_cluster && match("", asked) ? href`topics` : asked;
   const [menuOpen, setMenuOpen] = useState(false);
   const main = useRef(/** @type {HTMLElement | null} */ (null));
   const shown = useRef(pathname);
@@ -64,7 +64,7 @@ export function Shell({ identity }) {
       <button type="button" class="finder-button" onClick=${openFinder}>
         ${icon("search")}<span>Go to a topic, group or page</span><kbd>Ctrl K</kbd>
       </button>
-      ${!identity.may_change && badge([icon("lock"), "Read-only"], "warn")} ${!identity.tenant && h(HealthBadge, {})}
+      ${!identity.may_change && badge([icon("lock"), "Read-only"], "warn")} ${identity.sees_cluster && h(HealthBadge, {})}
     </header>
     ${h(Menu, { identity, pathname })}
     <main ref=${main} tabindex="-1">

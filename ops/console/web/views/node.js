@@ -23,7 +23,7 @@ export default function Node({ node: name, tab }) {
     {
       title: `Node ${name}`,
       parent: ["Nodes and cores", href`nodes`],
-      status: own && nodeState(details.error ? "unknown" : own.state),
+      status: own && nodeState(details.error ? { state: "unknown" } : own),
       about: own?.host,
     },
     own
@@ -49,7 +49,7 @@ export default function Node({ node: name, tab }) {
                 load: () => all("GET /nodes/{node}/settings", { node }),
                 save: (settings) => api("PATCH /nodes/{node}/settings", { node }, { settings }),
               })
-            : [columns(h(Maintenance, { own }), h(Decommission, { own })), h(HeatMap, { nodes: [node] })],
+            : [columns(!own.removable && h(Maintenance, { own }), h(Decommission, { own })), h(HeatMap, { nodes: [node] })],
         ]
       : card(
           {},
@@ -102,9 +102,7 @@ function Maintenance({ own: { node, state, leaders } }) {
     state === "down"
       ? notice("bad", "The node is down", "Start it again. If it is lost, decommission it.")
       : loaded(safety, ({ safe, reasons, warnings }) => {
-          const why = [...reasons, ...warnings].map(
-            ({ message }) => html`<div>${message[0].toUpperCase() + message.slice(1)}</div>`,
-          );
+          const why = [...reasons, ...warnings].map(({ message }) => html`<div>${sentence(message)}</div>`);
           if (!safe) return notice("bad", "Do not stop this node now", why);
           return why.length > 0
             ? notice("warn", "Stopping it has a cost", why)
@@ -159,7 +157,7 @@ function Decommission({ own: { node, state: nodeIs } }) {
   return card(
     { title: "Decommissioning", about: "Move all replicas away, to remove the node.", actions },
     loaded(status, ({ replicas_left, keeps_last_copies, error }) => [
-      error && notice("bad", "The job has stopped", error),
+      error && notice("bad", "The job has stopped", sentence(error)),
       keeps_last_copies &&
         notice("bad", "It may have last copies", "Keep the node until the other replicas are back in sync."),
       state === "none" &&
@@ -170,7 +168,7 @@ function Decommission({ own: { node, state: nodeIs } }) {
         notice(
           "good",
           "The node is empty",
-          nodeIs === "down" ? "You can remove it." : "Stop its process, then remove it here.",
+          nodeIs === "down" ? "It has stopped. Remove it from the cluster." : "Stop its process, then remove it here.",
         ),
     ]),
   );

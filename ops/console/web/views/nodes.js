@@ -23,7 +23,7 @@ export default function Nodes() {
           key: ({ node }) => node,
           columns: [
             { title: "Node", cell: ({ node }) => link(`Node ${node}`, href`nodes/${node}`), value: ({ node }) => node },
-            { title: "State", cell: ({ state }) => nodeState(state), value: ({ state }) => state },
+            { title: "State", cell: nodeState, value: ({ state }) => state },
             { title: "Role", cell: ({ role }) => words(role) },
             { title: "Rack", cell: ({ rack }) => rack ?? count(null) },
             { title: "Host", wide: true, cell: ({ host }) => mono(host ?? count(null)) },

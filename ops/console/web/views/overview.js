@@ -32,8 +32,6 @@ export default function Overview() {
   const minutes = param("minutes") || "5";
   const [cores, silent] = [load.data?.cores, load.data?.silent_nodes ?? []];
   const known = health.error ? undefined : health.data;
-  const silentNodes = known?.problems.filter(({ code }) => code === "no_answer") ?? [];
-  const down = (known?.nodes_down.length ?? 0) + silentNodes.length;
   const hottest = cores?.toSorted((a, b) => b.busy - a.busy)[0];
   const own = topics.data;
   const allPartitions = known?.partitions;
@@ -65,8 +63,8 @@ export default function Overview() {
     stats([
       {
         label: "Nodes in service",
-        value: cluster && known ? `${cluster.nodes - down} of ${cluster.nodes}` : count(null),
-        tone: down ? "bad" : undefined,
+        value: known ? `${known.nodes_in_service} of ${known.nodes}` : count(null),
+        tone: known && known.nodes_in_service + known.nodes_removable.length < known.nodes ? "bad" : undefined,
       },
       { label: "Topics", value: count(busiest.data?.total) },
       {
@@ -181,6 +179,7 @@ function findingsOf({
   healthy,
   has_controller,
   nodes_down,
+  nodes_removable,
   slow_disks,
   problems,
   outliers,
@@ -222,7 +221,7 @@ function findingsOf({
       firstOf(details.leaderless),
     );
   }
-  for (const node of nodes_down) {
+  for (const node of nodes_down.filter((node) => !nodes_removable.includes(node))) {
     add("bad", `Node ${node} is down`, "Start it again, and it catches up by itself. If it is lost, decommission it.", [
       `See node ${node}`,
       href`nodes/${node}`,
@@ -240,7 +239,7 @@ function findingsOf({
   }
   if (under_replicated) {
     const advice =
-      nodes_down.length > 0
+      nodes_down.length > nodes_removable.length
         ? "Stop no other node until they are in sync."
         : "If they do not catch up, look for a slow disk or network.";
     add(
@@ -249,6 +248,12 @@ function findingsOf({
       `They belong to ${names(details.under_replicated)}. ${advice}`,
       firstOf(details.under_replicated),
     );
+  }
+  for (const node of nodes_removable) {
+    add("info", `Node ${node} has stopped, and is empty`, "Remove it from the cluster, unless you still need it.", [
+      `Remove node ${node}`,
+      href`nodes/${node}`,
+    ]);
   }
   if (found.length === 0 && healthy)
     add("good", "The cluster is healthy", "All nodes run, every partition has a leader, and all replicas are in sync.");

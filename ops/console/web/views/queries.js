@@ -45,10 +45,10 @@ export default function Queries({ name }) {
 const stateBadge = (state) => badge(words(state), TONES[state] ?? "plain");
 
 /**
- * A count since the query's creation. Only tasks that run report theirs.
+ * A count since the query's creation. It is unknown if it lacks tasks.
  * @type {(query: import("../api.js").QuerySummary, value: number) => string}
  */
-const total = ({ state }, value) => count(state === "paused" ? null : value);
+const total = ({ totals_are_partial }, value) => count(totals_are_partial ? null : value);
 
 function Overview() {
   const stored = useQuery(() => all("GET /queries"), [], REFRESH_MS);
