@@ -13,6 +13,7 @@ use streambus_proto::queries::BODY_BYTES_MAX;
 use utoipa::ToSchema;
 
 use crate::audit::AskedChange;
+pub use crate::definition::prefix;
 use crate::error::{QueryError, RefusalKind, Result};
 use crate::reports::WorkerReport;
 
@@ -59,7 +60,8 @@ pub enum QueryState {
     Starting,
     /// All tasks run.
     Running,
-    /// A task has an error and tries again, or rejects nearly all its rows.
+    /// A task has an error and tries again, or rejects nearly all its rows. Or a source or the
+    /// sink is deleted.
     Failing,
     /// No task runs until somebody resumes the query, or activates its tenant.
     Paused,

@@ -12,6 +12,7 @@ use crate::catalogue::{Decision, Stored};
 use crate::create::{STATE_BYTES, cluster_version, within};
 use crate::definition::{Definition, OWNERSHIP_VERSION, key};
 use crate::error::{RefusalKind, Result};
+use crate::lost_topics::LostTopic;
 use crate::owner::Owner;
 use crate::ownership::{has_lost_owner, new_owner, owner_is_deleted, password_mark};
 use crate::replace::Replacement;
@@ -116,6 +117,7 @@ async fn checked(
                     owner_is_deleted(query)
                 )));
             }
+            Box::pin(LostTopic::refuse(service, query, &name)).await?;
             if let Some(reason) = query.paused.as_ref().filter(|_| query.is_paused_for_good()) {
                 notes.push(format!("it will pause again: {reason}"));
             }

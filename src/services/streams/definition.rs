@@ -79,7 +79,7 @@ pub(crate) fn key(owner: &Owner, name: &str) -> String {
 }
 
 /// What all internal names of a query begin with, so that one ACL covers them.
-pub(crate) fn prefix(name: &str) -> String {
+pub fn prefix(name: &str) -> String {
     format!("_query.{name}.")
 }
 

@@ -15,6 +15,7 @@ use crate::calls::{QueryDescription, QueryState, QuerySummary, TaskDescription};
 use crate::connector::{existing_topic, find_topic, offsets_of, partitions_of};
 use crate::definition::Definition;
 use crate::error::Result;
+use crate::lost_topics::{LostTopic, with_loss};
 use crate::outline::{Explanation, Outline, SourceFacts};
 use crate::reports::{RecentReports, ReportedTasks, TaskPhase, TaskReport};
 use crate::rights::Visitor;
@@ -76,13 +77,10 @@ pub(crate) async fn list(
         let reported = (&reports.tasks_of(&query), tasks);
         let until = deadline.min(Instant::now() + LAGS_WITHIN[0]);
         let totals = QueryTotals::gather(service, (&query, &plan), reported, until).await;
-        summaries.push(summary(
-            (service, visitor),
-            &query,
-            &plan,
-            &reports,
-            (tasks, lag, totals),
-        ));
+        let lost = LostTopic::find(&mut client, &query, plan.sink.as_deref()).await?;
+        let figures = (tasks, lag, totals);
+        let summary = summary((service, visitor), &query, &plan, &reports, figures);
+        summaries.push(with_loss(summary, lost.as_ref()));
     }
     summaries.sort_by(|one, two| one.name.cmp(&two.name));
     Ok(summaries)
@@ -251,7 +249,12 @@ pub(crate) async fn describe(
         notes.push(format!("its plan is not known: {error}"));
         Explanation::default()
     });
-    let mut reasons = Vec::from_iter(paused(name, &query));
+    let lost = Box::pin(LostTopic::look_up(service, &query)).await;
+    let lost = lost.ok().flatten();
+    let mut reasons = Vec::from_iter(paused(name, &query, lost.as_ref()));
+    if let (None, Some(lost @ LostTopic::Source(_))) = (&query.paused, &lost) {
+        reasons.push(lost.explained());
+    }
     reasons.extend(
         query
             .is_held()
@@ -267,20 +270,14 @@ pub(crate) async fn describe(
     } else {
         notes
     });
-    let (plan, deadline) = (
-        plan.unwrap_or_default(),
-        Instant::now() + CHECKPOINTS_WITHIN,
-    );
+    let plan = plan.unwrap_or_default();
+    let deadline = Instant::now() + CHECKPOINTS_WITHIN;
     let totals =
         QueryTotals::gather(service, (&query, &plan), (&reported, tasks.len()), deadline).await;
+    let figures = (tasks.len(), lag, totals);
+    let summary = summary((service, visitor), &query, &plan, &reports, figures);
     Ok(QueryDescription {
-        summary: summary(
-            (service, visitor),
-            &query,
-            &plan,
-            &reports,
-            (tasks.len(), lag, totals),
-        ),
+        summary: with_loss(summary, lost.as_ref()),
         why: reasons,
         plan: explained.plan,
         created_ms: query.created_ms,
@@ -403,10 +400,12 @@ async fn lags(
     Ok(lags)
 }
 
-fn paused(name: &str, query: &Definition) -> Option<String> {
+fn paused(name: &str, query: &Definition, lost: Option<&LostTopic>) -> Option<String> {
     let reason = query.paused.as_ref()?;
     Some(if query.is_paused_for_good() {
         format!("it is paused: {reason}")
+    } else if let Some(lost) = lost {
+        format!("it is paused: {reason}; {}", lost.explained())
     } else if query.is_paused_by_operator {
         format!(
             "it is paused: {reason}; an operator's `streambus query resume {}` lets it go on",

@@ -16,6 +16,7 @@
 //! | whom a query acts as, and who may change it | `owner.rs`, `rights.rs`, `orphans.rs` |
 //! | how a query is created, paused, replaced, deleted and described | `create.rs`, `changes.rs`, `replace.rs`, `describe.rs` |
 //! | how its names are checked, and what a new sink keeps | `names.rs`, `sink_topic.rs` |
+//! | what becomes of a query whose source or sink is deleted | `lost_topics.rs` |
 //! | why no row follows a pause | `stopping.rs` |
 //! | how SQL is kept out of the node's process | `child.rs`, `outline.rs` |
 //! | how tenants take turns, and when theirs stop | `slices.rs`, `tenants.rs` |
@@ -47,6 +48,7 @@ mod external;
 mod external_failures;
 mod inbox;
 mod join_keys;
+mod lost_topics;
 mod names;
 mod orphans;
 mod outlets;
