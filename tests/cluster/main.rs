@@ -48,6 +48,7 @@ mod peers;
 mod perf;
 mod placement;
 mod power;
+mod previews;
 mod production;
 mod queries;
 mod quotas;

@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use streambus_client::blocking::Client;
 use streambus_operations::int64::to_json;
+use streambus_operations::preview::Preview;
 use streambus_proto::in_process::Caller;
 use streambus_proto::principal::Principal;
 use streambus_runtime::Turn;
@@ -178,6 +179,11 @@ impl Session {
     /// `status`, or 200 in a dry run.
     pub(crate) fn unless_dry(&self, status: StatusCode) -> StatusCode {
         if self.dry_run { StatusCode::OK } else { status }
+    }
+
+    /// What the call would destroy, if this is a dry run.
+    pub(crate) fn preview(&self, make: impl FnOnce() -> Preview) -> Option<Preview> {
+        self.dry_run.then(make)
     }
 
     /// Does `change` unless this is a dry run.

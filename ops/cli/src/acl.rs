@@ -6,13 +6,14 @@ mod selection;
 use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
 use streambus_operations::acls::{self, Directory, ScopedAcl};
+use streambus_operations::preview::Preview;
 use streambus_proto::acl::{Acl, AclOperation};
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{count, plain, print, table};
 
 use crate::CliError;
-use crate::confirm::confirm_deletion;
+use crate::confirm::Consent;
 use crate::connect::connect;
 use selection::{Selection, operations, principal};
 
@@ -190,10 +191,8 @@ impl DeleteAcls {
         let directory = &mut Directory::open(&mut client)?;
         let tenant = self.tenant.as_deref();
         let mut found = acls::list(directory, tenant, &filters)?;
-        if !self.dry_run && !found.is_empty() {
-            if !self.yes {
-                confirm_deletion(&count(found.len() as u64, "ACL"))?;
-            }
+        let preview = || Ok(Preview::of_acl_deletion(found.len()));
+        if Consent::of(self.dry_run, self.yes).given(preview)? && !found.is_empty() {
             found = acls::delete(directory, tenant, &filters, false)?;
         }
         show(directory, &found, self.format)?;

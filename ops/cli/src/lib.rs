@@ -16,7 +16,7 @@ pub mod backup;
 pub mod client;
 pub mod cluster;
 pub mod completion;
-pub mod confirm;
+mod confirm;
 pub mod connect;
 pub mod debug;
 pub mod disk;

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
+use streambus_operations::preview::Preview;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::BOOTSTRAP;
 use streambus_terminal::files::{expand_home, write_private};
@@ -12,6 +13,7 @@ use streambus_terminal::output::{plain, print, table};
 use streambus_terminal::profile::{CHOICE, ProfileFile, current_name, folder, load, path_of};
 use toml::Table;
 
+use crate::confirm::Consent;
 use crate::connect::check_addresses;
 use crate::{CliError, password};
 
@@ -112,6 +114,12 @@ struct DeleteProfile {
     /// its name
     #[argh(positional)]
     name: String,
+    /// only show what would be destroyed, and what depends on it
+    #[argh(switch)]
+    dry_run: bool,
+    /// do not ask (only a terminal is asked)
+    #[argh(switch, short = 'y')]
+    yes: bool,
 }
 
 impl ProfileCommand {
@@ -124,7 +132,7 @@ impl ProfileCommand {
             ProfileVerb::Create(create) => create.run(),
             ProfileVerb::List(ListProfiles { format }) => list(*format),
             ProfileVerb::Use(UseProfile { name }) => choose(name.as_deref()),
-            ProfileVerb::Delete(DeleteProfile { name }) => delete(name),
+            ProfileVerb::Delete(it) => delete(&it.name, Consent::of(it.dry_run, it.yes)),
         }
     }
 }
@@ -270,12 +278,25 @@ fn choose(name: Option<&str>) -> Result<(), CliError> {
     Ok(())
 }
 
-fn delete(name: &str) -> Result<(), CliError> {
-    fs::remove_file(own_path(name)?).map_err(|error| {
+fn delete(name: &str, consent: Consent) -> Result<(), CliError> {
+    let path = own_path(name)?;
+    let refused = |error| {
         CliError::Refused(format!(
             "profile {name} can't be deleted: {error}; see `streambus profile list`"
         ))
-    })?;
+    };
+    let preview = || {
+        fs::symlink_metadata(&path).map_err(refused)?;
+        let loss = format!(
+            "{} will be deleted with the credentials in it",
+            path.display()
+        );
+        Ok(Preview::of_loss(loss))
+    };
+    if !consent.given(preview)? {
+        return Ok(());
+    }
+    fs::remove_file(&path).map_err(refused)?;
     eprintln!("deleted profile {name}");
     if fs::read_to_string(folder()?.join(CHOICE)).is_ok_and(|chosen| chosen == name) {
         choose(None)?;

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
 use streambus_client::blocking::{TenantChange, TenantDescription};
+use streambus_operations::preview::Preview;
 use streambus_operations::results::Tenant;
 use streambus_operations::tenants;
 use streambus_proto::tenant::{Quota, TenantStatus};
@@ -15,8 +16,8 @@ use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{plain, print, table};
 
 use crate::CliError;
-use crate::confirm::confirm_deletion;
-use crate::connect::connect;
+use crate::confirm::Consent;
+use crate::connect::{connect, connect_to_all};
 use flags::{CreateTenant, UpdateTenant};
 
 /// Tenants, which share the cluster as if each had its own.
@@ -80,6 +81,9 @@ struct DeleteTenant {
     /// do not ask first
     #[argh(switch, short = 'y')]
     yes: bool,
+    /// only show what would be destroyed, and what depends on it
+    #[argh(switch)]
+    dry_run: bool,
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "local_broker()")]
     bootstrap: String,
@@ -202,11 +206,13 @@ fn described(tenant: &TenantDescription) -> String {
 
 impl DeleteTenant {
     fn run(&self) -> Result<(), CliError> {
-        let (id, mut client) = (&self.id, connect(&self.bootstrap)?);
-        if !self.yes {
+        let (id, mut client) = (&self.id, connect_to_all(&self.bootstrap)?);
+        let preview = || {
             client.delete_tenant(id, self.force, true)?;
-            let with = if self.force { " with its records" } else { "" };
-            confirm_deletion(&format!("tenant {id}{with}"))?;
+            Ok(Preview::of_tenant_deletion(&mut client, id))
+        };
+        if !Consent::of(self.dry_run, self.yes).given(preview)? {
+            return Ok(());
         }
         client.delete_tenant(id, self.force, false)?;
         eprintln!("deleted tenant {id}");

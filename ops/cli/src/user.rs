@@ -4,6 +4,7 @@ use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_auth::scram::ITERATIONS;
 use streambus_client::security::{Hash, Mechanism};
+use streambus_operations::preview::Preview;
 use streambus_operations::results::User;
 use streambus_operations::users;
 use streambus_operations::users::Hashing;
@@ -11,7 +12,7 @@ use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{plain, print, table};
 
-use crate::confirm::confirm_deletion;
+use crate::confirm::Consent;
 use crate::connect::connect_to_all;
 use crate::{CliError, password};
 
@@ -90,6 +91,9 @@ struct DeleteUser {
     /// do not ask first
     #[argh(switch, short = 'y')]
     yes: bool,
+    /// only show what would be destroyed, and what depends on it
+    #[argh(switch)]
+    dry_run: bool,
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "local_broker()")]
     bootstrap: String,
@@ -131,12 +135,16 @@ impl UserCommand {
             UserVerb::Delete(DeleteUser {
                 name,
                 yes,
+                dry_run,
                 bootstrap,
             }) => {
                 let mut client = connect_to_all(bootstrap)?;
-                if !yes {
+                let preview = || {
                     users::delete(&mut client, name, true)?;
-                    confirm_deletion(&format!("user {name:?}"))?;
+                    Ok(Preview::of_user_deletion(&mut client, name))
+                };
+                if !Consent::of(*dry_run, *yes).given(preview)? {
+                    return Ok(());
                 }
                 users::delete(&mut client, name, false)?;
                 eprintln!(

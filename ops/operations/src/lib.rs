@@ -3,6 +3,7 @@
 //!
 //! * An operation acts through a client, with that client's rights. Nothing here prints.
 //! * A change with `dry_run` makes its checks and changes nothing.
+//! * A change that destroys something has a [`Preview`](preview::Preview), which says what goes.
 //! * A result that several brokers contribute to is a [`Gathered`](streambus_client::gathered),
 //!   which says what is missing.
 //! * An [`OperationError`] names no flag, command or route. Each face adds its own.
@@ -29,6 +30,7 @@ mod mover;
 pub mod nodes;
 pub mod partitions;
 pub mod position;
+pub mod preview;
 pub mod quotas;
 pub mod range;
 pub mod readiness;

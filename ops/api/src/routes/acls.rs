@@ -7,6 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use streambus_client::blocking::Client;
 use streambus_operations::acls;
 use streambus_operations::acls::{Directory, ScopedAcl, UserRights};
+use streambus_operations::preview::Preview;
 use streambus_proto::acl;
 use streambus_proto::acl::{Acl, AclFilter, CLUSTER_NAME, WILDCARD};
 use utoipa::openapi::RefOr;
@@ -217,6 +218,9 @@ struct NewAcls {
 struct ChangedAcls {
     dry_run: bool,
     acls: Vec<AclRule>,
+    /// What would be destroyed. Only a dry run has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    preview: Option<Preview>,
 }
 
 /// Create ACLs. One that exists is no error. If one would match no request, none is created.
@@ -234,6 +238,7 @@ async fn create_acls(session: Session, Body(new): Body<NewAcls>) -> Response {
         Ok(ChangedAcls {
             dry_run: session.dry_run,
             acls: acls.iter().map(AclRule::of).collect(),
+            preview: None,
         })
     };
     session.run(work).await
@@ -255,6 +260,7 @@ async fn delete_acls(session: Session, Params(query): Params<AclQuery>) -> Respo
         Ok(ChangedAcls {
             dry_run: session.dry_run,
             acls: AclRule::marked(directory, &acls)?,
+            preview: session.preview(|| Preview::of_acl_deletion(acls.len())),
         })
     };
     session.run(work).await

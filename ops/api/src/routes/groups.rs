@@ -9,6 +9,7 @@ use streambus_client::partition::TopicPartition;
 use streambus_operations::groups;
 use streambus_operations::groups::{Group, GroupFilter, GroupProgress, lags};
 use streambus_operations::int64::Int64;
+use streambus_operations::preview::Preview;
 use streambus_operations::results::{GroupOffset, Missing, MovedOffset, PartitionName};
 use streambus_operations::seek::{SeekPlan, SeekTarget};
 use streambus_proto::acl::AclOperation;
@@ -217,6 +218,7 @@ async fn delete_group(session: Session, Names(name): Names<String>) -> Response 
         groups::delete(client, &name, session.dry_run)?;
         Ok(Deleted {
             dry_run: session.dry_run,
+            preview: session.preview(|| Preview::of_group_deletion(client, &[&name])),
             name,
         })
     };
@@ -273,6 +275,9 @@ struct Sought {
     offsets: Vec<MovedOffset>,
     /// Offsets that are not in their partitions, and what was taken instead.
     notes: Vec<String>,
+    /// What would be destroyed. Only a dry run has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    preview: Option<Preview>,
 }
 
 impl Seek {
@@ -327,6 +332,7 @@ async fn seek_group(
         Ok(Sought {
             dry_run: session.dry_run,
             offsets: offsets.collect(),
+            preview: session.preview(|| Preview::of_seek(&plan)),
             notes: plan.notes,
         })
     };

@@ -12,6 +12,7 @@ use streambus_mirror::{
     PartitionSwitch, ProducerAtRisk, SourceSecurity,
 };
 use streambus_operations::int64::Int64;
+use streambus_operations::preview::Preview;
 use streambus_operations::record_json::to_json;
 use streambus_streams::recovery::void_after_rewind;
 use utoipa::{IntoParams, ToSchema};
@@ -237,7 +238,16 @@ async fn put_mirror(
 /// Delete a link. Its topics stay, and those that still mirror stay read-only until a failover.
 #[utoipa::path(delete, path = "/mirrors/{link}", tag = "mirrors", responses((status = 200, body = Deleted)))]
 async fn delete_mirror(session: Session, Names(name): Names<String>) -> Response {
-    change(session, name, mirror::delete).await
+    let work = move |client: &mut Client, session: &Session| {
+        Right::ADMIN.require(client)?;
+        let mirrored = mirror::delete(client, &name, session.dry_run)?;
+        Ok(Deleted {
+            dry_run: session.dry_run,
+            preview: session.preview(|| Preview::of_link_deletion(&name, &mirrored)),
+            name,
+        })
+    };
+    session.run(work).await
 }
 
 /// Stop copying.
@@ -334,6 +344,9 @@ struct Failover {
     partitions_at_risk: Vec<String>,
     /// The kinds of state that the link never copies.
     not_carried: Vec<String>,
+    /// What would be destroyed. Only a dry run has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    preview: Option<Preview>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -441,6 +454,7 @@ async fn fail_mirror_over(
             void_queries: &|client, topics| void_after_rewind(client, topics, dry_run),
         };
         let all = failover.run(client)?;
+        let preview = session.preview(|| Preview::of_failover(&all));
         let partitions = all.partitions.into_iter().map(MirrorFork::of).collect();
         Ok(Failover {
             dry_run,
@@ -455,6 +469,7 @@ async fn fail_mirror_over(
                 .collect(),
             partitions_at_risk: all.partitions_at_risk,
             not_carried: all.not_carried,
+            preview,
         })
     };
     session.run(work).await

@@ -7,6 +7,7 @@ use streambus_client::router::Topic;
 use streambus_operations::checkup::Checkup;
 use streambus_operations::membership::set_maintenance;
 use streambus_operations::nodes::{Holdings, Node, known_topics};
+use streambus_operations::preview::Preview;
 use streambus_operations::results::{DiskView, NodeProblem};
 use streambus_operations::{membership, nodes};
 use streambus_proto::acl::AclOperation;
@@ -133,6 +134,9 @@ async fn get_node(session: Session, Names(number): Names<i32>) -> Response {
 struct RemovedNode {
     dry_run: bool,
     node: i32,
+    /// What would be destroyed. Only a dry run has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    preview: Option<Preview>,
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -160,6 +164,7 @@ async fn remove_node(
         Ok(RemovedNode {
             dry_run: session.dry_run,
             node: number,
+            preview: session.preview(|| Preview::of_node_removal(client, node, last_copies)),
         })
     };
     session.run(work).await

@@ -9,6 +9,7 @@ use streambus_client::router::{Partition, Topic};
 use streambus_operations::int64::Int64;
 use streambus_operations::nodes::Node;
 use streambus_operations::partitions::Sizes;
+use streambus_operations::preview::Preview;
 use streambus_operations::{partitions, topics};
 use streambus_proto::acl::AclOperation;
 use streambus_proto::error_code::ErrorCode;
@@ -160,6 +161,9 @@ struct TrimQuery {
 struct Trimmed {
     dry_run: bool,
     start_offset: Int64,
+    /// What would be destroyed. Only a dry run has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    preview: Option<Preview>,
 }
 
 /// Delete the oldest records of a partition.
@@ -179,6 +183,7 @@ async fn delete_records(
         Ok(Trimmed {
             dry_run: session.dry_run,
             start_offset: Int64(start.0),
+            preview: session.preview(|| Preview::of_trim(client, &[(partition, start)].into())),
         })
     };
     session.run(work).await

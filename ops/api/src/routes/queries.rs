@@ -4,8 +4,9 @@ use std::net::IpAddr;
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use streambus_client::blocking::Client;
+use streambus_operations::preview::Preview;
 use streambus_streams::calls::{
     self, NewQuery, QueryAction, QueryChange, QueryDescription, QuerySummary,
 };
@@ -92,10 +93,24 @@ async fn change(session: Session, name: String, action: QueryAction) -> Response
         .await
 }
 
+#[derive(Serialize, ToSchema)]
+struct DeletedQuery {
+    #[serde(flatten)]
+    change: QueryChange,
+    /// What would be destroyed. Only a dry run has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    preview: Option<Preview>,
+}
+
 /// Delete a query with its state and its side topic. The sink stays.
-#[utoipa::path(delete, path = "/queries/{query}", tag = "queries", responses((status = 200, body = QueryChange)))]
+#[utoipa::path(delete, path = "/queries/{query}", tag = "queries", responses((status = 200, body = DeletedQuery)))]
 async fn delete_query(session: Session, Names(name): Names<String>) -> Response {
-    change(session, name, QueryAction::Delete).await
+    let work = move |client: &mut Client, session: &Session| {
+        let change = calls::change(client, name, QueryAction::Delete, session.dry_run)?;
+        let preview = session.preview(|| Preview::of_query_deletion(client, &change.name));
+        Ok(DeletedQuery { change, preview })
+    };
+    session.run(work).await
 }
 
 #[derive(Deserialize, ToSchema)]

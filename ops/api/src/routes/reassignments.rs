@@ -4,6 +4,7 @@ use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use streambus_client::blocking::{Client, Election};
 use streambus_client::partition::TopicPartition;
+use streambus_operations::preview::Preview;
 use streambus_operations::reassignments;
 use streambus_operations::reassignments::Holders;
 use streambus_operations::results::{PartitionName, PlannedMove, broker_numbers};
@@ -105,6 +106,9 @@ async fn reassign(session: Session, Body(new): Body<NewMoves>) -> Response {
 struct ChangedPartitions {
     dry_run: bool,
     partitions: Vec<PartitionName>,
+    /// What would be destroyed. Only a dry run has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    preview: Option<Preview>,
 }
 
 /// Cancel the reassignment of a partition.
@@ -121,6 +125,7 @@ async fn cancel_reassignment(
         Ok(ChangedPartitions {
             dry_run: session.dry_run,
             partitions,
+            preview: None,
         })
     };
     session.run(work).await
@@ -152,6 +157,7 @@ async fn elect_leaders(session: Session, Body(new): Body<NewElection>) -> Respon
         Ok(ChangedPartitions {
             dry_run: session.dry_run,
             partitions,
+            preview: session.preview(|| Preview::of_election(election, &needed)),
         })
     };
     session.run(work).await

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use streambus_client::blocking::{Client, ConfigChange, ConfigEntry, ConfigOperation};
+use streambus_operations::preview::Preview;
 use streambus_operations::settings::{SettingsOwner, set_by, set_without_effect};
 use utoipa::ToSchema;
 use utoipa_axum::routes;
@@ -109,6 +110,9 @@ struct AlteredSettings {
     /// A sentence for each setting that is stored, and has no effect.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     without_effect: Vec<String>,
+    /// What would be destroyed. Only a dry run has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    preview: Option<Preview>,
 }
 
 fn alter(
@@ -121,7 +125,8 @@ fn alter(
     Ok(AlteredSettings {
         dry_run: session.dry_run,
         without_effect: set_without_effect(&changes),
-        names: owner.alter(client, changes, session.dry_run)?,
+        names: owner.alter(client, changes.clone(), session.dry_run)?,
+        preview: session.preview(|| Preview::of_settings(client, owner, &changes)),
     })
 }
 

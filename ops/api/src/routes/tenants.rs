@@ -6,6 +6,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use streambus_client::blocking::{Client, TenantChange};
+use streambus_operations::preview::Preview;
 use streambus_operations::results::{Tenant, TenantQuotas};
 use streambus_operations::tenants;
 use streambus_proto::tenant::TenantStatus;
@@ -127,6 +128,9 @@ struct TenantDeletion {
 struct DeletedTenant {
     dry_run: bool,
     id: String,
+    /// What would be destroyed. Only a dry run has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    preview: Option<Preview>,
 }
 
 /// Delete a tenant with its users and ACLs. Without `force`, it must have neither topics nor
@@ -141,7 +145,12 @@ async fn delete_tenant(
         Right::ADMIN.require(client)?;
         let dry_run = session.dry_run;
         client.delete_tenant(&id, deletion.force == Some(true), dry_run)?;
-        Ok(DeletedTenant { dry_run, id })
+        let preview = session.preview(|| Preview::of_tenant_deletion(client, &id));
+        Ok(DeletedTenant {
+            dry_run,
+            id,
+            preview,
+        })
     };
     session.run(work).await
 }

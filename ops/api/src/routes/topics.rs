@@ -12,8 +12,9 @@ use streambus_client::router::Topic;
 use streambus_operations::acls::protection_of;
 use streambus_operations::int64::Int64;
 use streambus_operations::partitions::Sizes;
+use streambus_operations::preview::Preview;
 use streambus_operations::results::Missing;
-use streambus_operations::settings::{set_without_effect, without_effect};
+use streambus_operations::settings::{SettingsOwner, set_without_effect, without_effect};
 use streambus_operations::topics::TopicEdit;
 use streambus_operations::{partitions, resize, topics};
 use streambus_proto::acl::AclOperation;
@@ -305,6 +306,9 @@ struct TopicChange {
     /// A sentence for each setting that is stored, and has no effect.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     without_effect: Vec<String>,
+    /// What would be destroyed. Only a dry run has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    preview: Option<Preview>,
 }
 
 fn check_counts(partitions: Option<i32>, factor: Option<i16>) -> Result<(), ApiError> {
@@ -347,6 +351,7 @@ async fn create_topic(session: Session, Body(new): Body<NewTopic>) -> Response {
             partitions: created.partitions,
             replication_factor: created.replication_factor,
             without_effect: without_effect(topic.configs.iter().map(|(name, _)| name)),
+            preview: None,
         };
         Ok((session.unless_dry(StatusCode::CREATED), answer))
     };
@@ -427,8 +432,10 @@ async fn alter_topic(
             })?;
         }
         let now = i16::try_from(factor(&topic)).unwrap_or(i16::MAX);
+        let owner = SettingsOwner::Topic(&name);
         Ok(TopicChange {
             dry_run: session.dry_run,
+            preview: session.preview(|| Preview::of_settings(client, owner, &edit.settings)),
             name,
             partitions: patch.partitions.unwrap_or(count),
             replication_factor: patch.replication_factor.unwrap_or(now),
@@ -443,14 +450,20 @@ async fn alter_topic(
 pub(super) struct Deleted {
     pub(super) dry_run: bool,
     pub(super) name: String,
+    /// What would be destroyed. Only a dry run has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) preview: Option<Preview>,
 }
 
 /// Delete a topic with its records.
 #[utoipa::path(delete, path = "/topics/{topic}", tag = "topics", responses((status = 200, body = Deleted)))]
 async fn delete_topic(session: Session, Names(name): Names<String>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
-        topics::find(client, &name)?;
+        let topic = topics::find(client, &name)?;
         Right::on_topic(AclOperation::Delete, &name).require(client)?;
+        let preview = session
+            .dry_run
+            .then(|| Preview::of_topic_deletion(client, &[topic]));
         session.change(|| {
             topics::delete(client, &[&name])?
                 .into_iter()
@@ -458,6 +471,7 @@ async fn delete_topic(session: Session, Names(name): Names<String>) -> Response 
         })?;
         Ok(Deleted {
             dry_run: session.dry_run,
+            preview: preview.transpose()?,
             name,
         })
     };

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use streambus_client::blocking::{Client, TransactionFilter};
 use streambus_client::router::Topic;
 use streambus_operations::int64::Int64;
+use streambus_operations::preview::Preview;
 use streambus_operations::results::{Hanging, TransactionDetails, TransactionSummary};
 use streambus_operations::{partitions, topics, transactions};
 use streambus_proto::acl::AclOperation;
@@ -124,6 +125,9 @@ struct Abort {
 struct Aborted {
     dry_run: bool,
     transaction: Hanging,
+    /// What would be destroyed. Only a dry run has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    preview: Option<Preview>,
 }
 
 /// Abort a transaction that hangs. One that its coordinator will end is refused.
@@ -139,6 +143,7 @@ async fn abort_hanging_transaction(session: Session, Body(abort): Body<Abort>) -
         Ok(Aborted {
             dry_run: session.dry_run,
             transaction: Hanging::of(&open),
+            preview: session.preview(|| Preview::of_abort(&open)),
         })
     };
     session.run(work).await

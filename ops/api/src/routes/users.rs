@@ -4,6 +4,7 @@ use axum::response::Response;
 use serde::Deserialize;
 use streambus_auth::scram::{Hash, ITERATIONS};
 use streambus_client::blocking::Client;
+use streambus_operations::preview::Preview;
 use streambus_operations::results::{Mechanism, User};
 use streambus_operations::users;
 use streambus_operations::users::Hashing;
@@ -98,6 +99,7 @@ async fn delete_user(session: Session, Names(name): Names<String>) -> Response {
         users::delete(client, &name, session.dry_run)?;
         Ok(Deleted {
             dry_run: session.dry_run,
+            preview: session.preview(|| Preview::of_user_deletion(client, &name)),
             name,
         })
     };

@@ -3,18 +3,21 @@
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use streambus_backup::{PruneRequest, prune};
+use streambus_backup::{PruneReport, PruneRequest, prune};
+use streambus_operations::preview::Preview;
 use streambus_settings::units::{bytes, count, parse_duration};
 use streambus_terminal::Format;
 use streambus_terminal::output::plain;
 
 use super::{open, print};
 use crate::CliError;
+use crate::confirm::Consent;
 
 /// Remove old backups, and the files that only they need. The newest whole backup always stays.
 /// Upgrade everything that writes to the location first: a backup of release 0.2 takes no lease.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "prune")]
+#[expect(clippy::struct_excessive_bools, reason = "flags")]
 pub(super) struct PruneBackups {
     /// a folder, or `s3://BUCKET/PREFIX`
     #[argh(option)]
@@ -46,6 +49,9 @@ pub(super) struct PruneBackups {
     /// text or json
     #[argh(option, default = "Format::Text")]
     format: Format,
+    /// do not ask (only a terminal is asked)
+    #[argh(switch, short = 'y')]
+    yes: bool,
 }
 
 /// A number without a unit may be meant as days, and would remove nearly everything.
@@ -65,13 +71,17 @@ impl PruneBackups {
         if self.reencrypt && self.key_file.is_none() {
             return Err(CliError::Refused("--reencrypt needs --key-file".to_owned()));
         }
+        Consent::of(self.dry_run, self.yes).rehearse(|dry_run| self.prune(dry_run))
+    }
+
+    fn prune(&self, dry_run: bool) -> Result<Preview, CliError> {
         let request = PruneRequest {
             cluster: self.cluster.clone(),
             keep_last: self.keep_last.unwrap_or(1),
             keep_within: self.keep_within.unwrap_or_default(),
             grace: self.grace,
             reencrypt: self.reencrypt,
-            dry_run: self.dry_run,
+            dry_run,
         };
         let report = prune(
             &open(
@@ -81,6 +91,15 @@ impl PruneBackups {
             )?,
             &request,
         )?;
+        self.show(&report, dry_run)?;
+        Ok(Preview::of_prune(
+            &report.removed,
+            report.deleted_files,
+            report.deleted_bytes,
+        ))
+    }
+
+    fn show(&self, report: &PruneReport, dry_run: bool) -> Result<(), CliError> {
         for note in &report.notes {
             eprintln!("note: {}", plain(note));
         }
@@ -97,19 +116,15 @@ impl PruneBackups {
         }
         if self.format == Format::Json {
             let mut object = serde_json::json!(report);
-            object["dry_run"] = self.dry_run.into();
+            object["dry_run"] = dry_run.into();
             return print(&format!("{object}\n"));
         }
         if self.reencrypt {
-            let verb = if self.dry_run { "would give" } else { "gave" };
+            let verb = if dry_run { "would give" } else { "gave" };
             let files = count(report.reencrypted_files, "file");
             print(&format!("{verb} the first key to {files}\n"))?;
         }
-        let verb = if self.dry_run {
-            "would remove"
-        } else {
-            "removed"
-        };
+        let verb = if dry_run { "would remove" } else { "removed" };
         report
             .removed
             .iter()

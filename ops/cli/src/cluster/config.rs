@@ -3,6 +3,7 @@
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_client::blocking::{ConfigChange, ConfigEntry, ConfigOperation};
+use streambus_operations::preview::Preview;
 use streambus_operations::settings::{SettingsOwner, broker_name, set_by, set_without_effect};
 use streambus_settings::layers::ConfigSource;
 use streambus_settings::table;
@@ -12,7 +13,8 @@ use streambus_terminal::output::{plain, print, table};
 use streambus_terminal::usage::closest;
 
 use crate::CliError;
-use crate::connect::{connect, pair};
+use crate::confirm::Consent;
+use crate::connect::{connect, connect_to_all, pair};
 
 /// The settings of the running cluster.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -61,6 +63,12 @@ struct SetSettings {
     /// only for this node
     #[argh(option)]
     node: Option<i32>,
+    /// only show what would be destroyed, and what depends on it
+    #[argh(switch)]
+    dry_run: bool,
+    /// do not ask (only a terminal is asked)
+    #[argh(switch, short = 'y')]
+    yes: bool,
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "local_broker()")]
     bootstrap: String,
@@ -76,6 +84,12 @@ struct UnsetSettings {
     /// only the values of this node
     #[argh(option)]
     node: Option<i32>,
+    /// only show what would be destroyed, and what depends on it
+    #[argh(switch)]
+    dry_run: bool,
+    /// do not ask (only a terminal is asked)
+    #[argh(switch, short = 'y')]
+    yes: bool,
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "local_broker()")]
     bootstrap: String,
@@ -88,12 +102,22 @@ impl ClusterConfig {
             ClusterConfigVerb::Set(set) => {
                 let pairs = pairs(&set.settings)?.into_iter();
                 let changes = pairs.map(|(name, value)| (name, ConfigOperation::Set(value)));
-                alter(&set.bootstrap, owner(set.node), changes)
+                alter(
+                    &set.bootstrap,
+                    owner(set.node),
+                    changes,
+                    Consent::of(set.dry_run, set.yes),
+                )
             }
             ClusterConfigVerb::Unset(unset) => {
                 let names = unset.names.iter().cloned();
                 let changes = names.map(|name| (name, ConfigOperation::Delete));
-                alter(&unset.bootstrap, owner(unset.node), changes)
+                alter(
+                    &unset.bootstrap,
+                    owner(unset.node),
+                    changes,
+                    Consent::of(unset.dry_run, unset.yes),
+                )
             }
         }
     }
@@ -156,12 +180,22 @@ pub(crate) fn alter(
     bootstrap: &str,
     owner: SettingsOwner<'_>,
     changes: impl Iterator<Item = (String, ConfigOperation)>,
+    consent: Consent,
 ) -> Result<(), CliError> {
     let changes: Vec<_> = changes
         .map(|(name, operation)| ConfigChange { name, operation })
         .collect();
     if changes.is_empty() {
         return Err(CliError::Refused("name the settings to change".to_owned()));
+    }
+    let preview = || {
+        // The defaults also hold for the topics of tenants.
+        let client = &mut connect_to_all(bootstrap)?;
+        owner.alter(client, changes.clone(), true)?;
+        Ok(Preview::of_settings(client, owner, &changes))
+    };
+    if !consent.given(preview)? {
+        return Ok(());
     }
     let notes = set_without_effect(&changes);
     let names = owner.alter(&mut connect(bootstrap)?, changes, false)?;

@@ -7,12 +7,13 @@ use serde_json::json;
 use streambus_client::blocking::{Client, ListedGroup};
 use streambus_client::gathered::Gap;
 use streambus_operations::groups::{Group, GroupFilter};
+use streambus_operations::preview::Preview;
 use streambus_operations::{ErrorKind, groups};
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{plain, print, table};
 
-use crate::confirm::confirm_deletion;
+use crate::confirm::Consent;
 use crate::connect::{BRIEF_PATIENCE, connect};
 use crate::{CliError, gaps};
 
@@ -128,6 +129,9 @@ pub(super) struct DeleteGroups {
     /// no error if one is not there
     #[argh(switch)]
     if_exists: bool,
+    /// only show what would be destroyed, and what depends on it
+    #[argh(switch)]
+    dry_run: bool,
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "local_broker()")]
     bootstrap: String,
@@ -138,10 +142,21 @@ impl DeleteGroups {
         if self.groups.is_empty() {
             return Err(CliError::Refused("name the groups to delete".to_owned()));
         }
-        if !self.yes {
-            confirm_deletion(&format!("{} and all offsets", self.groups.join(", ")))?;
-        }
         let mut client = connect(&self.bootstrap)?;
+        let preview = || {
+            let mut found = Vec::new();
+            for group in &self.groups {
+                match groups::delete(&mut client, group, true) {
+                    Ok(()) => found.push(group.as_str()),
+                    Err(error) if self.if_exists && error.kind == ErrorKind::NotFound => {}
+                    Err(error) => return Err(error.into()),
+                }
+            }
+            Ok(Preview::of_group_deletion(&mut client, &found))
+        };
+        if !Consent::of(self.dry_run, self.yes).given(preview)? {
+            return Ok(());
+        }
         let mut refused = None;
         for group in &self.groups {
             match groups::delete(&mut client, group, false) {

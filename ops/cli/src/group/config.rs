@@ -10,6 +10,7 @@ use streambus_terminal::usage::closest;
 
 use crate::CliError;
 use crate::cluster::config::{alter, pairs, shown};
+use crate::confirm::Consent;
 use crate::connect::connect;
 
 /// The settings of a group, which need not exist yet.
@@ -84,7 +85,12 @@ impl GroupConfig {
                 let changes = pairs(&set.settings)?
                     .into_iter()
                     .map(|(name, value)| (name, ConfigOperation::Set(value)));
-                alter(&set.bootstrap, SettingsOwner::Group(&set.group), changes)
+                alter(
+                    &set.bootstrap,
+                    SettingsOwner::Group(&set.group),
+                    changes,
+                    Consent::NEEDLESS,
+                )
             }
             GroupConfigVerb::Unset(unset) => {
                 let changes = unset
@@ -95,6 +101,7 @@ impl GroupConfig {
                     &unset.bootstrap,
                     SettingsOwner::Group(&unset.group),
                     changes,
+                    Consent::NEEDLESS,
                 )
             }
         }

@@ -3,12 +3,14 @@
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_operations::position::Position;
+use streambus_operations::preview::Preview;
 use streambus_operations::results::MovedOffset;
 use streambus_operations::seek::{OffsetChange, SeekPlan, SeekTarget};
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{count, plain, print, table};
 
+use crate::confirm::Consent;
 use crate::connect::connect;
 use crate::{CliError, offsets_file};
 
@@ -40,6 +42,9 @@ pub(super) struct Seek {
     /// text or json
     #[argh(option, default = "Format::Text")]
     format: Format,
+    /// do not ask (only a terminal is asked)
+    #[argh(switch, short = 'y')]
+    yes: bool,
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "local_broker()")]
     bootstrap: String,
@@ -59,14 +64,12 @@ impl Seek {
         let mut client = connect(&self.bootstrap)?;
         let plan = SeekPlan::new(&mut client, &self.group, target, self.share)?;
         plan.notes.iter().for_each(|note| eprintln!("{note}"));
-        if !self.dry_run {
+        if Consent::of(self.dry_run, self.yes).given(|| Ok(Preview::of_seek(&plan)))? {
             plan.apply(&mut client, &self.group)?;
         }
         print(&shown(&plan.changes, self.format)).map_err(CliError::Output)?;
         let partitions = count(plan.changes.len() as u64, "partition");
-        if self.dry_run {
-            eprintln!("nothing was changed: this was a dry run over {partitions}");
-        } else {
+        if !self.dry_run {
             eprintln!("group {} set in {partitions}", plain(&self.group));
         }
         Ok(())

@@ -8,6 +8,7 @@ use streambus_mirror::{
     Assessment, LinkSettings, LinkSpec, LinkState, SourceSecurity, check_new, check_source, delete,
     describe, opens_the_uncovered, pause, preview, put, quotas_to_copy, resume, settings_of,
 };
+use streambus_operations::preview::Preview;
 use streambus_settings::units::{bytes, parse_size};
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{count, plain};
@@ -15,6 +16,7 @@ use streambus_terminal::profile::ProfileContents;
 
 use super::{done, show, tell};
 use crate::CliError;
+use crate::confirm::Consent;
 use crate::connect::connect;
 
 /// How long `create` waits for the cluster's first look at the source.
@@ -164,8 +166,24 @@ link_command! {
     PauseLink "pause";
     #[doc = "Go on copying, and let stopped topics try again."]
     ResumeLink "resume";
-    #[doc = "Delete a link. Its topics and their records stay."]
-    DeleteLink "delete";
+}
+
+/// Delete a link. Its topics and their records stay.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "delete")]
+pub(super) struct DeleteLink {
+    /// the link's name
+    #[argh(positional)]
+    name: String,
+    /// only show what would be destroyed, and what depends on it
+    #[argh(switch)]
+    dry_run: bool,
+    /// do not ask (only a terminal is asked)
+    #[argh(switch, short = 'y')]
+    yes: bool,
+    /// any broker of this cluster as HOST:PORT (default: 127.0.0.1:9092)
+    #[argh(option, short = 'b', default = "local_broker()")]
+    bootstrap: String,
 }
 
 fn rate(text: &str) -> Result<u64, String> {
@@ -370,8 +388,15 @@ impl ResumeLink {
 
 impl DeleteLink {
     pub(super) fn run(&self) -> Result<(), CliError> {
-        let name = &self.name;
-        let left = delete(&mut connect(&self.bootstrap)?, name, self.dry_run)?;
+        let (name, client) = (&self.name, &mut connect(&self.bootstrap)?);
+        let preview = || {
+            Ok(Preview::of_link_deletion(
+                name,
+                &delete(client, name, true)?,
+            ))
+        };
+        let deletes = Consent::of(self.dry_run, self.yes).given(preview)?;
+        let left = delete(client, name, !deletes)?;
         done(self.dry_run, ("deleted", "delete"), &format!("link {name}"));
         if !left.is_empty() {
             eprintln!(

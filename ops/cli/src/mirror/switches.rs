@@ -12,6 +12,7 @@ use streambus_mirror::{
     LinkState, MirrorError, PartitionSwitch, SwitchReport, Tail, begin, describe, job_status,
     promotion, settings_of, unfreeze,
 };
+use streambus_operations::preview::Preview;
 use streambus_operations::record_json::to_json;
 use streambus_settings::units::parse_duration;
 use streambus_streams::recovery::void_after_rewind;
@@ -25,6 +26,7 @@ use super::queries::pause_queries;
 use super::show::or_dash;
 use super::{done, show, tell};
 use crate::CliError;
+use crate::confirm::Consent;
 use crate::connect::connect;
 
 const POLL_PAUSE: Duration = Duration::from_millis(100);
@@ -95,6 +97,9 @@ pub(super) struct FailOver {
     /// only show how far each partition has come, and which transactions are open or at risk
     #[argh(switch)]
     dry_run: bool,
+    /// do not ask (only a terminal is asked)
+    #[argh(switch, short = 'y')]
+    yes: bool,
     /// any broker of this cluster as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "local_broker()")]
     bootstrap: String,
@@ -144,6 +149,9 @@ pub(super) struct FailBack {
     /// only show where each partition would be cut
     #[argh(switch)]
     dry_run: bool,
+    /// do not ask (only a terminal is asked)
+    #[argh(switch, short = 'y')]
+    yes: bool,
     /// any broker of this cluster as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "local_broker()")]
     bootstrap: String,
@@ -345,6 +353,10 @@ fn tail_folder(link: &str, given: Option<&str>) -> Result<PathBuf, CliError> {
 
 impl FailOver {
     pub(super) fn run(&self) -> Result<(), CliError> {
+        Consent::of(self.dry_run, self.yes).rehearse(|dry_run| self.switch(dry_run))
+    }
+
+    fn switch(&self, dry_run: bool) -> Result<Preview, CliError> {
         let client = &mut connect(&self.bootstrap)?;
         let failover = Failover {
             name: &self.name,
@@ -352,13 +364,13 @@ impl FailOver {
             folder: &tail_folder(&self.name, self.save_to.as_deref())?,
             line: to_json,
             allows_torn: self.allow_torn,
-            dry_run: self.dry_run,
-            void_queries: &|client, topics| void_after_rewind(client, topics, self.dry_run),
+            dry_run,
+            void_queries: &|client, topics| void_after_rewind(client, topics, dry_run),
         };
         let all = failover.run(client)?;
-        show_switches(&all, self.format, self.dry_run)?;
+        show_switches(&all, self.format, dry_run)?;
         done(
-            self.dry_run,
+            dry_run,
             ("failed over", "fail over"),
             &partitions_of_link(&all.partitions, &self.name),
         );
@@ -368,12 +380,16 @@ impl FailOver {
                 "the topics have failed over, but the groups in the notes may skip records; stop their members, and move them back with `streambus group seek`".to_owned(),
             ));
         }
-        Ok(())
+        Ok(Preview::of_failover(&all))
     }
 }
 
 impl FailBack {
     pub(super) fn run(&self) -> Result<(), CliError> {
+        Consent::of(self.dry_run, self.yes).rehearse(|dry_run| self.switch(dry_run))
+    }
+
+    fn switch(&self, dry_run: bool) -> Result<Preview, CliError> {
         let (name, (source, security)) = (
             &self.name,
             source_of(self.source.as_deref(), self.source_profile.as_deref())?,
@@ -410,20 +426,25 @@ impl FailBack {
             folder: &folder,
             line: to_json,
             timeout: self.timeout,
-            dry_run: self.dry_run,
+            dry_run,
             note: &note,
-            pause_queries: &|client, topics| pause_queries(client, topics, self.dry_run, &note),
+            pause_queries: &|client, topics| pause_queries(client, topics, dry_run, &note),
         };
         let mut tails = Vec::new();
         let outcome = failback.run(client, &spec, &mut tails);
         // Also after a failure, because some topics may be cut.
         if outcome.is_ok() || !tails.is_empty() {
-            self.show(&tails, &notes.borrow(), &spec.settings.not_carried())?;
+            self.show(
+                &tails,
+                &notes.borrow(),
+                &spec.settings.not_carried(),
+                dry_run,
+            )?;
         }
         let topics = count(outcome? as u64, "topic");
         let what = format!("{topics} from {} through link {name}", spec.settings.source);
-        done(self.dry_run, ("now mirroring", "mirror"), &what);
-        Ok(())
+        done(dry_run, ("now mirroring", "mirror"), &what);
+        Ok(Preview::of_failback(&tails))
     }
 
     fn show(
@@ -431,6 +452,7 @@ impl FailBack {
         tails: &[Tail],
         notes: &[String],
         not_carried: &[String],
+        dry_run: bool,
     ) -> Result<(), CliError> {
         tell(&[], not_carried);
         let row = |tail: &Tail| {
@@ -449,7 +471,7 @@ impl FailBack {
             Format::Text => table(&heads, &tails.iter().map(row).collect::<Vec<_>>()),
             Format::Json => format!(
                 "{}\n",
-                json!({ "dry_run": self.dry_run, "partitions": tails, "notes": notes, "not_carried": not_carried })
+                json!({ "dry_run": dry_run, "partitions": tails, "notes": notes, "not_carried": not_carried })
             ),
         })
     }

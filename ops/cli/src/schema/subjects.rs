@@ -1,14 +1,15 @@
 //! `schema list`, `get` and `delete`.
 
 use serde_json::{Value, json};
+use streambus_operations::preview::Preview;
 use streambus_schemas::SchemaId;
 use streambus_schemas::subjects::escaped;
 use streambus_terminal::output::{plain, table};
 
 use super::{each_version, name, show, subject_path, text_of};
 use crate::CliError;
-use crate::confirm::confirm_deletion;
-use crate::registry::path_of;
+use crate::confirm::Consent;
+use crate::registry::{RegistryClient, path_of};
 
 /// Confluent's codes for a subject and a version that are soft-deleted already.
 const SOFT_DELETED: [i64; 2] = [40404, 40406];
@@ -133,6 +134,9 @@ verb! {
         /// remove the schemas for good: records that have their ids can no longer be read
         #[argh(switch)]
         permanent: bool,
+        /// only show what would be destroyed
+        #[argh(switch)]
+        dry_run: bool,
         /// do not ask first
         #[argh(switch, short = 'y')]
         yes: bool,
@@ -155,8 +159,8 @@ impl DeleteSchema {
             what.push_str(" permanently");
         }
         let mut client = self.client()?;
-        if !self.yes {
-            confirm_deletion(&what)?;
+        if !Consent::of(self.dry_run, self.yes).given(|| self.preview(&mut client))? {
+            return Ok(());
         }
         // A permanent delete needs a soft one first.
         let answer = match client.attempt("DELETE", &path, None)? {
@@ -177,5 +181,25 @@ impl DeleteSchema {
             "",
             &json!({"subject": self.subject, "versions": versions, "permanent": self.permanent}),
         )
+    }
+
+    fn preview(&self, client: &mut RegistryClient) -> Result<Preview, CliError> {
+        // A permanent delete also removes the versions that were deleted softly.
+        let (subject, deleted) = (subject_path(&self.subject), self.permanent);
+        let versions = if let Some(number) = self.version {
+            let path = format!("{subject}/versions/{number}?deleted={deleted}");
+            client.call("GET", &path, None)?;
+            vec![number.into()]
+        } else {
+            let path = format!("{subject}/versions?deleted={deleted}");
+            let all = client.call("GET", &path, None)?;
+            let all = all.as_array().into_iter().flatten();
+            all.filter_map(Value::as_i64).collect()
+        };
+        Ok(Preview::of_schema_deletion(
+            &self.subject,
+            &versions,
+            self.permanent,
+        ))
     }
 }

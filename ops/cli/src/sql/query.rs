@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
+use streambus_operations::preview::Preview;
 use streambus_streams::calls;
 use streambus_streams::calls::{NewQuery, QueryAction, QueryChange};
 use streambus_terminal::Format;
@@ -13,7 +14,7 @@ use streambus_terminal::output::plain;
 use super::worker::RunWorker;
 use super::{planned, print, read_sql, size, text, with_large_stack};
 use crate::CliError;
-use crate::confirm::confirm_deletion;
+use crate::confirm::Consent;
 use crate::connect::connect;
 
 /// Run SQL queries that keep reading topics and writing rows.
@@ -188,6 +189,9 @@ struct DeleteQuery {
     /// do not ask
     #[argh(switch, short = 'y')]
     yes: bool,
+    /// only show what would be destroyed, and what depends on it
+    #[argh(switch)]
+    dry_run: bool,
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "local_broker()")]
     bootstrap: String,
@@ -259,8 +263,13 @@ impl QueryCommand {
                 change(&it.bootstrap, &it.name, action, "transferred")
             }
             QueryVerb::Delete(it) => {
-                if !it.yes {
-                    confirm_deletion(&format!("query {} and its state", plain(&it.name)))?;
+                let preview = || {
+                    let client = &mut connect(&it.bootstrap)?;
+                    calls::change(client, it.name.clone(), QueryAction::Delete, true)?;
+                    Ok(Preview::of_query_deletion(client, &it.name))
+                };
+                if !Consent::of(it.dry_run, it.yes).given(preview)? {
+                    return Ok(());
                 }
                 change(&it.bootstrap, &it.name, QueryAction::Delete, "deleted")
             }

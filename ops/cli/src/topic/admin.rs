@@ -1,17 +1,23 @@
 //! Creates, changes and deletes topics.
 
+use std::collections::BTreeSet;
+
 use argh::{ArgsInfo, FromArgs};
-use streambus_client::blocking::{ConfigChange, ConfigOperation, ConfigResource, NewTopic};
-use streambus_operations::settings::{set_without_effect, without_effect};
+use streambus_client::blocking::{Client, ConfigChange, ConfigOperation, ConfigResource, NewTopic};
+use streambus_client::driver::RightQuery;
+use streambus_client::error::ClientError;
+use streambus_operations::preview::Preview;
+use streambus_operations::settings::{SettingsOwner, set_without_effect, without_effect};
 use streambus_operations::topics::{Shortfall, TopicEdit};
 use streambus_operations::{ErrorKind, OperationError, resize, topics};
+use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_settings::topics::IN_SYNC_MIN;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::count;
 use streambus_terminal::progress::printing;
 
 use crate::cluster::config::print_notes;
-use crate::confirm::confirm_deletion;
+use crate::confirm::Consent;
 use crate::connect::{connect, pair};
 use crate::{CliError, shortfall};
 
@@ -104,6 +110,12 @@ pub(super) struct Alter {
     /// a setting to return to its default; may be repeated
     #[argh(option, short = 'd')]
     unset: Vec<String>,
+    /// only show what would be destroyed, and what depends on it
+    #[argh(switch)]
+    dry_run: bool,
+    /// do not ask (only a terminal is asked)
+    #[argh(switch, short = 'y')]
+    yes: bool,
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "local_broker()")]
     bootstrap: String,
@@ -135,6 +147,14 @@ impl Alter {
             replication_factor: self.replication_factor,
             settings: changes,
         };
+        let preview = || {
+            edit.begin(&mut client, &self.name, true)?;
+            let owner = SettingsOwner::Topic(&self.name);
+            Ok(Preview::of_settings(&mut client, owner, &edit.settings))
+        };
+        if !Consent::of(self.dry_run, self.yes).given(preview)? {
+            return Ok(());
+        }
         edit.begin(&mut client, &self.name, false)?;
         if let Some(factor) = edit.replication_factor {
             resize::change(&mut client, &self.name, factor, &mut printing())?;
@@ -158,6 +178,9 @@ pub(super) struct DeleteTopics {
     /// no error if a topic does not exist
     #[argh(switch)]
     if_exists: bool,
+    /// only show what would be destroyed, and what depends on it
+    #[argh(switch)]
+    dry_run: bool,
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "local_broker()")]
     bootstrap: String,
@@ -168,15 +191,44 @@ impl DeleteTopics {
         if self.names.is_empty() {
             return Err(CliError::Refused("name the topics to delete".to_owned()));
         }
-        if !self.yes {
-            confirm_deletion(&format!("{} and all records", self.names.join(", ")))?;
+        let mut client = connect(&self.bootstrap)?;
+        if !Consent::of(self.dry_run, self.yes).given(|| self.preview(&mut client))? {
+            return Ok(());
         }
         let names: Vec<&str> = self.names.iter().map(String::as_str).collect();
-        let outcomes = topics::delete(&mut connect(&self.bootstrap)?, &names)?;
+        let outcomes = topics::delete(&mut client, &names)?;
         let tolerated = self.if_exists.then_some(ErrorKind::NotFound);
         check(outcomes, tolerated, |name| {
             eprintln!("topic {name} deleted");
         })
+    }
+
+    fn preview(&self, client: &mut Client) -> Result<Preview, CliError> {
+        let mut found = Vec::new();
+        for name in BTreeSet::from_iter(&self.names) {
+            match topics::find(client, name) {
+                Err(error) if self.if_exists && error.kind == ErrorKind::NotFound => {}
+                topic => found.push(topic?),
+            }
+            check_may_delete(client, name)?;
+        }
+        Ok(Preview::of_topic_deletion(client, &found)?)
+    }
+}
+
+/// Fails if the user may not delete a topic or its records. A dry run sends no request that would.
+pub(super) fn check_may_delete(client: &mut Client, name: &str) -> Result<(), CliError> {
+    let right = RightQuery {
+        operation: AclOperation::Delete,
+        resource_type: ResourceType::Topic,
+        name,
+        is_quiet: false,
+        change: None,
+    };
+    match client.check_right(right) {
+        // Kafka can't be asked.
+        Ok(_) | Err(ClientError::Unsupported(_)) => Ok(()),
+        Err(denied) => Err(denied.into()),
     }
 }
 

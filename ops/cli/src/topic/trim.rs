@@ -3,19 +3,18 @@
 use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
 use streambus_client::blocking::Offsets;
-use streambus_client::driver::RightQuery;
-use streambus_client::error::ClientError;
 use streambus_operations::partitions;
 use streambus_operations::position::Position;
+use streambus_operations::preview::Preview;
 use streambus_operations::topics;
-use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
-use streambus_terminal::output::{count, print, table};
+use streambus_terminal::output::{print, table};
 
+use super::admin::check_may_delete;
 use super::span::{chosen_partitions, offsets_at};
 use crate::CliError;
-use crate::confirm::confirm_deletion;
+use crate::confirm::Consent;
 use crate::connect::connect;
 
 /// Delete the records before a position. Later records keep their offsets.
@@ -50,18 +49,8 @@ impl Trim {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let client = &mut connect(&self.bootstrap)?;
         let chosen = chosen_partitions(&topics::find(client, &self.name)?, &self.partition)?;
-        let right = RightQuery {
-            operation: AclOperation::Delete,
-            resource_type: ResourceType::Topic,
-            name: &self.name,
-            is_quiet: false,
-            change: None,
-        };
-        match client.check_right(right) {
-            // Kafka can't be asked.
-            Ok(_) | Err(ClientError::Unsupported(_)) => partitions::check_trim(client, &self.name)?,
-            Err(denied) => return Err(denied.into()),
-        }
+        check_may_delete(client, &self.name)?;
+        partitions::check_trim(client, &self.name)?;
         let old = client.start_offsets(&chosen).whole().map_err(|error| {
             CliError::Refused(format!(
                 "{error}; nothing is deleted; choose the other partitions with --partition"
@@ -73,22 +62,14 @@ impl Trim {
             let start = partitions::trim(client, &one, before, true)?;
             new.insert(one, start);
         }
-        let total: i64 = new.iter().map(|(one, start)| start.0 - old[one].0).sum();
-        if self.dry_run {
-            eprintln!("this is a dry run: nothing is deleted");
-        } else if !self.yes && total > 0 {
-            confirm_deletion(&format!(
-                "up to {} of {}",
-                count(total.unsigned_abs(), "record"),
-                self.name
-            ))?;
-        }
+        let trims =
+            Consent::of(self.dry_run, self.yes).given(|| Ok(Preview::of_trim(client, &new)))?;
         let mut rows = Vec::new();
         let trimmed = new.iter().try_for_each(|(one, start)| {
-            let start = if self.dry_run {
-                *start
-            } else {
+            let start = if trims {
                 partitions::trim(client, one, *start, false)?
+            } else {
+                *start
             };
             rows.push([one.index.into(), old[one].0, start.0]);
             Ok(())

@@ -4,6 +4,7 @@ use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_client::blocking::OpenTransaction;
 use streambus_client::partition::TopicPartition;
+use streambus_operations::preview::Preview;
 use streambus_operations::results::Hanging;
 use streambus_operations::time::{ago, duration};
 use streambus_operations::{acls, partitions, topics, transactions};
@@ -13,6 +14,7 @@ use streambus_terminal::output::{print, table};
 use streambus_terminal::{Format, as_called};
 
 use crate::CliError;
+use crate::confirm::Consent;
 use crate::connect::connect_to_all;
 use crate::gaps::note_hidden_topics;
 use crate::json::with_old_keys;
@@ -115,6 +117,12 @@ pub(super) struct Abort {
     /// the producer's id, as shown by `transaction find-hanging`
     #[argh(option)]
     producer: i64,
+    /// only show what would be destroyed, and what depends on it
+    #[argh(switch)]
+    dry_run: bool,
+    /// do not ask (only a terminal is asked)
+    #[argh(switch, short = 'y')]
+    yes: bool,
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "local_broker()")]
     bootstrap: String,
@@ -126,6 +134,9 @@ impl Abort {
         let topic = topics::find(&mut client, &self.topic)?;
         let partition = partitions::find(&topic, self.partition)?;
         let hanging = transactions::hanging_of(&mut client, &partition, self.producer)?;
+        if !Consent::of(self.dry_run, self.yes).given(|| Ok(Preview::of_abort(&hanging)))? {
+            return Ok(());
+        }
         client.abort_in_partition(&hanging)?;
         eprintln!(
             "transaction of producer {} in {partition} aborted",
