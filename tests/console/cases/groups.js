@@ -39,6 +39,7 @@ export async function offsets_are_reset_after_a_preview(visitor, cluster) {
 
   visitor.expectError(/status of 404.*groups/);
   await visitor.click("Delete");
+  await visitor.see("will be deleted with 3 offsets in orders");
   await visitor.fill({ [`Type ${name} to confirm`]: name });
   await visitor.submit("Delete group");
   await assert.rejects(cluster.api(`GET ${path}`), /404/);

@@ -55,6 +55,8 @@ export async function quotas_are_edited_and_their_use_is_shown(visitor, cluster)
   visitor.expectError(/status of 404.*tenants\/garden/);
   await visitor.click("Delete");
   await visitor.fill({ "Also delete its topics, and close its connections": true, "Type garden to confirm": "garden" });
+  await visitor.click("Preview");
+  await visitor.see("Its topics will be deleted (1): orders");
   await visitor.submit("Delete tenant");
   await until("the tenant is gone", async () =>
     (await cluster.api("GET /tenants")).items.every(({ id }) => id !== "garden"),

@@ -84,7 +84,8 @@ function Dialog({ title, size, body }) {
  * @property {(values: Values) => Child} [fields] called again after each edit; it may not call hooks
  * @property {string} action the name of the button
  * @property {(values: Values) => Promise<string | void>} submit returns the text of a toast; what it throws is shown
- * @property {(values: Values) => Promise<Child>} [preview] must succeed for these values before `submit` is offered
+ * @property {(values: Values) => Promise<Child>} [preview] must succeed for these values before `submit` is offered.
+ *   If it returns null, there is nothing to look at, and the same click submits
  * @property {string} [previewAction] the name of the button until then
  * @property {string} [typeToConfirm] the user must type this name
  * @property {boolean} [danger]
@@ -111,25 +112,38 @@ function restore(form, values) {
   }
 }
 
+/**
+ * A preview holds for these values. Typing the confirmation does not withdraw it.
+ * @param {Values} values
+ */
+const previewKey = (values) => JSON.stringify({ ...values, confirmation: undefined });
+
 /** @param {FormOptions} props */
 function Form({ about, fields, action, submit, preview, previewAction = "Preview", typeToConfirm, danger }) {
   const [values, setValues] = useState(draft);
   const [outcome, setOutcome] = useState(/** @type {{ error?: unknown, shown?: Child, of?: string }} */ ({}));
   const [busy, setBusy] = useState(false);
   const form = useRef(/** @type {HTMLFormElement | null} */ (null));
-  const needsPreview = Boolean(preview) && outcome.of !== JSON.stringify(values);
+  const needsPreview = Boolean(preview) && outcome.of !== previewKey(values);
   const unconfirmed = typeToConfirm !== undefined && values.confirmation !== typeToConfirm;
 
-  /** @param {Values} given */
-  const run = async (given) => {
-    if (busy || unconfirmed) return;
+  /**
+   * @param {Values} given
+   * @param {boolean} [maySubmit]
+   */
+  const run = async (given, maySubmit = !unconfirmed) => {
+    if (busy) return;
     const own = opened;
     setBusy(true);
     setValues(given);
     try {
-      if (preview && outcome.of !== JSON.stringify(given)) {
-        setOutcome({ shown: await preview(given), of: JSON.stringify(given) });
-      } else {
+      if (preview && outcome.of !== previewKey(given)) {
+        const shown = await preview(given);
+        // The dialog may have been closed meanwhile.
+        maySubmit &&= shown === null && own === opened && current.value !== null;
+        if (!maySubmit) setOutcome({ shown, of: previewKey(given) });
+      }
+      if (maySubmit) {
         const done = await submit(given);
         if (own === opened) closeDialog();
         if (done) toast(done);
@@ -147,14 +161,14 @@ function Form({ about, fields, action, submit, preview, previewAction = "Preview
   };
   useLayoutEffect(() => {
     restore(form.current, draft);
-    if (preview && !fields) run(valuesOf(form.current));
+    if (preview && !fields) run(valuesOf(form.current), false);
     else setValues(valuesOf(form.current));
   }, []);
   useLayoutEffect(() => form.current?.querySelector(".outcome")?.scrollIntoView({ block: "nearest" }), [outcome]);
 
   const problem = outcome.error !== undefined && notice("bad", "That did not work", sentence(outcome.error));
-  const kind = danger && !needsPreview ? "danger" : "primary";
-  return html`<form ref=${form} aria-busy=${busy} onSubmit=${submitted(run)} onInput=${edited}>
+  const kind = danger && !needsPreview && outcome.shown !== null ? "danger" : "primary";
+  return html`<form ref=${form} aria-busy=${busy} onSubmit=${submitted((given) => run(given))} onInput=${edited}>
     <div class="dialog-body">
       ${about && html`<p>${about}</p>`} ${fields?.(values)}
       ${typeToConfirm !== undefined && input("confirmation", `Type ${typeToConfirm} to confirm`)}
@@ -163,7 +177,7 @@ function Form({ about, fields, action, submit, preview, previewAction = "Preview
     </div>
     <div class="dialog-foot">
       ${button("Cancel", closeDialog)}
-      ${button(needsPreview ? previewAction : action, "submit", { kind, disabled: unconfirmed })}
+      ${button(needsPreview ? previewAction : action, "submit", { kind, disabled: unconfirmed && !needsPreview })}
     </div>
   </form>`;
 }

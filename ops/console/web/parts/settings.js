@@ -8,13 +8,14 @@ import { param } from "../kit/router.js";
 import { empty, loaded } from "../kit/states.js";
 import { table } from "../kit/table.js";
 import { badge, card, changeButton, mono, muted, row, toolbar } from "../kit/ui.js";
+import { lossesOf } from "./preview.js";
 
 /** @typedef {import("../api.js").Setting} Setting */
 /**
  * @typedef {object} Props
  * @property {"topic" | "group" | "node" | "cluster"} scope the source of the values that are set here
  * @property {() => Promise<Setting[]>} load
- * @property {(changes: Record<string, string | null>) => Promise<unknown>} save
+ * @property {(changes: Record<string, string | null>, dry_run?: boolean) => Promise<import("./preview.js").DryRun>} save
  */
 
 const REFRESH_MS = 5000;
@@ -33,7 +34,10 @@ export function Settings({ scope, load, save }) {
         input("value", "Value", { value, type: sensitive ? "password" : "text", hint: meaning(name, values.value) }),
         usual != null && html`<p class="muted">The default is ${shown(name, usual)}</p>`,
       ],
-      action: "Save",
+      preview: (values) => save({ [name]: values.value }, true).then(lossesOf),
+      previewAction: "Save",
+      action: "Save and delete",
+      danger: true,
       submit: (values) => save({ [name]: values.value }).then(() => `${name} is saved.`),
     });
   /** @param {Setting} setting */
@@ -41,7 +45,9 @@ export function Settings({ scope, load, save }) {
     openForm({
       title: `Reset ${name}?`,
       about: usual == null ? "It returns to its default." : ["It returns to its default, ", shown(name, usual)],
+      preview: () => save({ [name]: null }, true).then(lossesOf),
       action: "Reset",
+      danger: true,
       submit: () => save({ [name]: null }).then(() => `${name} has its default again.`),
     });
   /** @param {Setting} setting */
@@ -88,12 +94,13 @@ export function Settings({ scope, load, save }) {
  */
 function meaning(name, value) {
   if (value === "9223372036854775807" || (value === "-1" && /retention/.test(name))) return "no limit";
-  if (!value || !/^\d{4,}$/.test(value)) return "";
+  if (!value || !/^\d+$/.test(value)) return "";
   return /\.ms$/.test(name) ? duration(value) : /\.bytes\b/.test(name) ? bytes(value) : "";
 }
 
 /** @type {(name: string, value: string | null | undefined) => import("../kit/dom.js").Child} */
 function shown(name, value) {
-  const plain = meaning(name, value);
+  // A short number needs no translation in a table.
+  const plain = !/^\d{1,3}$/.test(value ?? "") && meaning(name, value);
   return [mono(value || UNKNOWN), plain && html` <span class="muted nowrap">(${plain})</span>`];
 }

@@ -9,7 +9,7 @@ export default function ClusterSettings() {
     h(Settings, {
       scope: "cluster",
       load: () => all("GET /cluster/settings"),
-      save: (settings) => api("PATCH /cluster/settings", {}, { settings }),
+      save: (settings, dry_run) => api("PATCH /cluster/settings", { dry_run }, { settings }),
     }),
   );
 }

@@ -11,6 +11,7 @@ import { empty, loaded, outdated } from "../kit/states.js";
 import { table } from "../kit/table.js";
 import { card, changeButton, link, meter, mono, muted, notice, page, stats, tabs } from "../kit/ui.js";
 import { groupLag, groupState } from "../parts/groups.js";
+import { previewOf } from "../parts/preview.js";
 import { Settings } from "../parts/settings.js";
 
 /** @typedef {import("../api.js").GroupDetails} GroupDetails */
@@ -56,7 +57,7 @@ export default function Group({ group, tab }) {
       ? h(Settings, {
           scope: "group",
           load: async () => (await all("GET /groups/{group}/settings", { group })).filter((one) => applies(one, own)),
-          save: (settings) => api("PATCH /groups/{group}/settings", { group }, { settings }),
+          save: (settings, dry_run) => api("PATCH /groups/{group}/settings", { group, dry_run }, { settings }),
         })
       : h(Progress, { own }),
   );
@@ -245,7 +246,8 @@ function remove({ id: group, protocol }) {
   const start = protocol === "share" ? "its share.auto.offset.reset" : "their auto.offset.reset";
   openForm({
     title: `Delete ${group}?`,
-    about: `This deletes its offsets. Consumers that join later start where ${start} says.`,
+    about: `Consumers that join later start where ${start} says.`,
+    preview: () => api("DELETE /groups/{group}", { group, dry_run: true }).then(previewOf),
     typeToConfirm: group,
     action: "Delete group",
     danger: true,

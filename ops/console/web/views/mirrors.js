@@ -10,6 +10,7 @@ import { empty, loaded, sentence } from "../kit/states.js";
 import { table } from "../kit/table.js";
 import { badge, card, changeButton, facts, link, mono, notice, page, stats } from "../kit/ui.js";
 import { createLink, editLink } from "../parts/link-form.js";
+import { previewOf } from "../parts/preview.js";
 
 /** @typedef {import("../api.js").Mirror} Mirror */
 
@@ -219,17 +220,17 @@ function promote(name) {
 function failOver(name) {
   openForm({
     title: `Fail over ${name}?`,
-    about: "The topics here become writable without the source. What was not copied is missing then.",
+    about: "The topics here become writable without the source.",
     action: "Fail over now",
     danger: true,
     size: "wide",
     typeToConfirm: name,
     fields: () => null,
     preview: async () => {
-      const { partitions, notes } = await api("POST /mirrors/{link}/failover", { link: name, dry_run: true });
+      const answer = await api("POST /mirrors/{link}/failover", { link: name, dry_run: true });
       const ends = table({
         label: "Partitions",
-        rows: partitions,
+        rows: answer.partitions,
         pageRows: 10,
         columns: [
           { title: "Topic", cell: ({ topic }) => topic },
@@ -240,7 +241,7 @@ function failOver(name) {
           { title: "Open transactions", number: true, cell: ({ aborted_count }) => aborted_count },
         ],
       });
-      return [ends, notesTable(notes)];
+      return [previewOf(answer), ends, notesTable(answer.notes)];
     },
     submit: async () => {
       const { partitions } = await api("POST /mirrors/{link}/failover", { link: name });
@@ -255,7 +256,7 @@ function failOver(name) {
 function remove(name) {
   openForm({
     title: `Delete ${name}?`,
-    about: "Its topics stay. Those that still mirror stop, and stay read-only. To make them writable, fail over first.",
+    preview: () => api("DELETE /mirrors/{link}", { link: name, dry_run: true }).then(previewOf),
     action: "Delete link",
     danger: true,
     typeToConfirm: name,

@@ -10,6 +10,7 @@ import { table } from "../kit/table.js";
 import { card, changeButton, columns, meter, notice, page, stats, tabs } from "../kit/ui.js";
 import { HeatMap } from "../parts/heat-map.js";
 import { freeSpace, nodeState, problemTitle, useProgress } from "../parts/nodes.js";
+import { previewOf } from "../parts/preview.js";
 import { Settings } from "../parts/settings.js";
 
 const REFRESH_MS = 2000;
@@ -47,7 +48,7 @@ export default function Node({ node: name, tab }) {
             ? h(Settings, {
                 scope: "node",
                 load: () => all("GET /nodes/{node}/settings", { node }),
-                save: (settings) => api("PATCH /nodes/{node}/settings", { node }, { settings }),
+                save: (settings, dry_run) => api("PATCH /nodes/{node}/settings", { node, dry_run }, { settings }),
               })
             : [columns(!own.removable && h(Maintenance, { own }), h(Decommission, { own })), h(HeatMap, { nodes: [node] })],
         ]
@@ -139,6 +140,7 @@ function Decommission({ own: { node, state: nodeIs } }) {
   const remove = () =>
     openForm({
       title: `Remove node ${node} from the cluster?`,
+      preview: () => api("DELETE /nodes/{node}", { node, dry_run: true }).then(previewOf),
       typeToConfirm: `node ${node}`,
       action: "Remove node",
       danger: true,

@@ -12,6 +12,7 @@ import { table } from "../kit/table.js";
 import { absent, badge, button, card, changeButton, code, facts, link, mono, muted } from "../kit/ui.js";
 import { notice, page, row, segments, stats } from "../kit/ui.js";
 import { placedIn } from "../parts/sql.js";
+import { previewOf } from "../parts/preview.js";
 
 const REFRESH_MS = 2000;
 /** Stored records stop here. A live tail keeps this many of its newest rows. */
@@ -299,8 +300,8 @@ const resume = (query) =>
     action: "Resume query",
     submit: async ({ mib }) => {
       const state_bytes_max = mib ? Number(mib) * 2 ** 20 : undefined;
-      await api("POST /queries/{query}/resume", { query, state_bytes_max });
-      return "The query goes on.";
+      const { notes } = await api("POST /queries/{query}/resume", { query, state_bytes_max });
+      return ["The query is resumed.", ...notes.map(sentence)].join(" ");
     },
   });
 
@@ -308,7 +309,7 @@ const resume = (query) =>
 const remove = (query) =>
   openForm({
     title: `Delete ${query}?`,
-    about: "Its state and its rejected records are deleted too. The sink stays.",
+    preview: () => api("DELETE /queries/{query}", { query, dry_run: true }).then(previewOf),
     action: "Delete query",
     danger: true,
     typeToConfirm: query,

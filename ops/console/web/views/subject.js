@@ -130,6 +130,8 @@ function remove(subject) {
   openForm({
     title: `Delete ${subject}?`,
     about: "The subject is hidden. Its schema ids stay readable, so old records can still be decoded.",
+    // The registry has Confluent's API, which has no dry run.
+    preview: async () => notice("warn", `${plural((await versionsOf(subject)).length, "version")} will be deleted`),
     typeToConfirm: subject,
     action: "Delete subject",
     danger: true,

@@ -9,6 +9,7 @@ import { href, navigate } from "../kit/router.js";
 import { loaded, outdated } from "../kit/states.js";
 import { table } from "../kit/table.js";
 import { button, card, changeButton, facts, meter, muted, page, stats } from "../kit/ui.js";
+import { previewOf } from "../parts/preview.js";
 import { QUOTAS, adminsField, adminsOf, tenantStatus, toneOf } from "../parts/tenants.js";
 
 /** @typedef {import("../parts/tenants.js").Tenant} Tenant */
@@ -167,6 +168,7 @@ function remove(id) {
     title: `Delete ${id}?`,
     about: "This cannot be undone.",
     fields: () => checkbox("force", "Also delete its topics, and close its connections"),
+    preview: ({ force }) => api("DELETE /tenants/{id}", { id, force: Boolean(force), dry_run: true }).then(previewOf),
     typeToConfirm: id,
     action: "Delete tenant",
     danger: true,

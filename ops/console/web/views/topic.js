@@ -3,13 +3,14 @@ import { all, api } from "../kit/api.js";
 import { openForm } from "../kit/dialog.js";
 import { h } from "../kit/dom.js";
 import { fields, input } from "../kit/form.js";
-import { byteRate, bytes, count, plural } from "../kit/format.js";
+import { byteRate, bytes, count } from "../kit/format.js";
 import { useApi, usePages } from "../kit/query.js";
 import { href, navigate } from "../kit/router.js";
 import { empty, loaded, outdated, sentence } from "../kit/states.js";
 import { table } from "../kit/table.js";
 import { badge, card, changeButton, mono, notice, page, row, stats, tabs } from "../kit/ui.js";
 import { groupOrder, groupTable } from "../parts/groups.js";
+import { previewOf } from "../parts/preview.js";
 import { Settings } from "../parts/settings.js";
 import { Tiers } from "../parts/tiers.js";
 import { topicBadges } from "../parts/topics.js";
@@ -43,7 +44,7 @@ export default function Topic({ topic, tab }) {
     return h(Settings, {
       scope: "topic",
       load: () => all("GET /topics/{topic}/settings", { topic }),
-      save: (settings) => api("PATCH /topics/{topic}/settings", { topic }, { settings }),
+      save: (settings, dry_run) => api("PATCH /topics/{topic}/settings", { topic, dry_run }, { settings }),
     });
   };
   return page(
@@ -149,6 +150,7 @@ function trim(topic, { partition, start_offset, end_offset }) {
     });
   openForm({
     title: `Trim partition ${partition} of ${topic}`,
+    about: "This cannot be undone.",
     fields: () =>
       input("before", "Delete records before offset", {
         required: true,
@@ -156,11 +158,7 @@ function trim(topic, { partition, start_offset, end_offset }) {
         inputmode: "numeric",
         hint: `It has offsets from ${start_offset} up to ${end_offset}.`,
       }),
-    preview: async ({ before }) => {
-      await call(before, true);
-      const lost = BigInt(before) - BigInt(start_offset ?? 0);
-      return notice("warn", `Up to ${plural(lost > 0 ? lost : 0, "record")} will be deleted`, "This cannot be undone.");
-    },
+    preview: ({ before }) => call(before, true).then(previewOf),
     action: "Delete records",
     danger: true,
     submit: async ({ before }) =>
@@ -192,10 +190,11 @@ function resize({ name: topic, partitions, replication_factor }) {
 }
 
 /** @param {TopicDetails} details */
-function remove({ name: topic, records }) {
+function remove({ name: topic }) {
   openForm({
     title: `Delete ${topic}?`,
-    about: `This deletes the topic with ${records == null ? "all records" : plural(records, "record")}. It cannot be undone.`,
+    about: "This cannot be undone.",
+    preview: () => api("DELETE /topics/{topic}", { topic, dry_run: true }).then(previewOf),
     typeToConfirm: topic,
     action: "Delete topic",
     danger: true,

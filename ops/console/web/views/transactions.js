@@ -10,6 +10,7 @@ import { session } from "../kit/session.js";
 import { empty, loaded } from "../kit/states.js";
 import { table } from "../kit/table.js";
 import { badge, button, card, changeButton, facts, link, mono, muted, page, row, segments } from "../kit/ui.js";
+import { previewOf } from "../parts/preview.js";
 
 const REFRESH_MS = 5000;
 /** @type {[string, string][]} The first is the longest timeout that a producer may have by default. */
@@ -105,16 +106,17 @@ function Details({ id }) {
 }
 
 /** @param {import("../api.js").Hanging} open */
-function abort({ topic, partition, producer_id, start_offset }) {
+function abort({ topic, partition, producer_id }) {
+  const call = (dry_run = false) =>
+    api("POST /hanging-transactions/abort", { dry_run }, { topic, partition, producer_id });
   openForm({
     title: "Abort this transaction?",
-    about:
-      `Producer ${producer_id} wrote to partition ${partition} of ${topic}, from offset ${start_offset}. ` +
-      "Consumers of committed records will skip what it wrote, and go on.",
+    about: "Consumers of committed records will skip what it wrote, and go on.",
+    preview: () => call(true).then(previewOf),
     action: "Abort transaction",
     danger: true,
     submit: async () => {
-      await api("POST /hanging-transactions/abort", {}, { topic, partition, producer_id });
+      await call();
       return "The transaction is aborted.";
     },
   });

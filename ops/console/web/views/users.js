@@ -7,6 +7,7 @@ import { href } from "../kit/router.js";
 import { empty, loaded } from "../kit/states.js";
 import { table } from "../kit/table.js";
 import { badge, card, changeButton, link, row, toolbar } from "../kit/ui.js";
+import { previewOf } from "../parts/preview.js";
 import { securityPage } from "../parts/security.js";
 
 export default function Users() {
@@ -86,7 +87,7 @@ function setPassword({ name: user, credentials }) {
 function remove(user) {
   openForm({
     title: `Delete ${user}?`,
-    about: "Its connections close. Its ACLs stay.",
+    preview: () => api("DELETE /users/{user}", { user, dry_run: true }).then(previewOf),
     typeToConfirm: user,
     action: "Delete user",
     danger: true,
