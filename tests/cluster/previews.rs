@@ -12,6 +12,7 @@ use streambus_harness::skips::{is_installed, skip};
 
 use crate::PROGRAM;
 
+mod rights;
 mod table;
 
 const DAY_MS: u128 = 86_400_000;
@@ -227,6 +228,10 @@ fn a_topic_names_its_queries_links_and_groups() {
     eventually("the link has copied the topic", || {
         mirror.http.call("GET /topics/other", &Value::Null).1["records"] == 1_000
     });
+    eventually("the link has copied the group", || {
+        let printed = mirror.good("topic delete other --dry-run").errors;
+        printed.contains("loses up to 700 unread records")
+    });
     assert_says(
         &mirror.deletion("other")["dependents"],
         "link dr mirrors other",
@@ -241,6 +246,18 @@ fn a_topic_names_its_queries_links_and_groups() {
         .http
         .until("/mirrors/dr", "/state", &json!("mirroring"));
 }
+
+/// A route, its command, and words of their preview.
+const REMOVALS: &str = "
+    DELETE /groups/g | group delete g | with 1 offset in t
+    POST /groups/g/seek | group seek g --to end | 1 committed offset
+    DELETE /queries/q | query delete q | query q will be deleted
+    DELETE /users/ann | user delete ann | user ann will be deleted
+    DELETE /acls?principal=User:ann | acl delete --user ann | 1 ACL will
+    DELETE /tenants/shop | tenant delete shop | users will be deleted (1): till
+    DELETE /topics/_schemas | topic delete _schemas | every schema of the registry
+    DELETE /topics/__streambus_queries | topic delete __streambus_queries | all stored queries
+";
 
 #[test]
 fn each_removal_says_what_goes_and_leaves_it() {
@@ -263,56 +280,16 @@ fn each_removal_says_what_goes_and_leaves_it() {
     std::fs::write(scene.site.path("s.avsc"), "\"int\"").unwrap();
     scene.good(&format!("schema create s s.avsc {registry}"));
     let seek = json!({"to": "end"});
-    for (route, body, command, loss) in [
-        (
-            "DELETE /groups/g",
-            none,
-            "group delete g",
-            "with 1 offset in t",
-        ),
-        (
-            "POST /groups/g/seek",
-            &seek,
-            "group seek g --to end",
-            "1 committed offset",
-        ),
-        (
-            "DELETE /queries/q",
-            none,
-            "query delete q",
-            "query q will be deleted",
-        ),
-        (
-            "DELETE /users/ann",
-            none,
-            "user delete ann",
-            "user ann will be deleted",
-        ),
-        (
-            "DELETE /acls?principal=User:ann",
-            none,
-            "acl delete --user ann",
-            "1 ACL will",
-        ),
-        (
-            "DELETE /tenants/shop",
-            none,
-            "tenant delete shop",
-            "users will be deleted (1): till",
-        ),
-        (
-            "DELETE /topics/_schemas",
-            none,
-            "topic delete _schemas",
-            "every schema of the registry",
-        ),
-        (
-            "DELETE /topics/__streambus_queries",
-            none,
-            "topic delete __streambus_queries",
-            "all stored queries",
-        ),
-    ] {
+    for row in REMOVALS.trim().lines() {
+        let cells: Vec<&str> = row.split('|').map(str::trim).collect();
+        let [route, command, loss] = cells[..] else {
+            panic!("{row}")
+        };
+        let body = if route.starts_with("POST") {
+            &seek
+        } else {
+            none
+        };
         let preview = scene.preview(route, body, command);
         assert_says(&preview["losses"], loss);
         assert_eq!(
@@ -327,6 +304,8 @@ fn each_removal_says_what_goes_and_leaves_it() {
             "{subject:?}"
         );
     }
+    let expiry = scene.setting("_schemas", "cleanup.policy=delete");
+    assert_says(&expiry["losses"], "every schema of the registry");
     // The real call is refused too.
     http.bare(400, "DELETE /topics/__consumer_offsets?dry_run=true");
     http.bare(400, "DELETE /topics/__consumer_offsets");

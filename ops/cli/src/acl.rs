@@ -191,7 +191,10 @@ impl DeleteAcls {
         let directory = &mut Directory::open(&mut client)?;
         let tenant = self.tenant.as_deref();
         let mut found = acls::list(directory, tenant, &filters)?;
-        let preview = || Ok(Preview::of_acl_deletion(found.len()));
+        let preview = || {
+            acls::require_admin(&mut connect(&self.bootstrap)?)?;
+            Ok(Preview::of_acl_deletion(found.len()))
+        };
         if Consent::of(self.dry_run, self.yes).given(preview)? && !found.is_empty() {
             found = acls::delete(directory, tenant, &filters, false)?;
         }

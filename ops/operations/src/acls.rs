@@ -206,6 +206,37 @@ pub fn delete(
     })
 }
 
+/// Fails if the user lacks a right. A dry run asks this in place of the request that it leaves out.
+/// Kafka can't be asked, and counts as allowing all.
+pub fn require(
+    client: &mut Client,
+    operation: AclOperation,
+    resource_type: ResourceType,
+    name: &str,
+) -> Result<()> {
+    let query = RightQuery {
+        operation,
+        resource_type,
+        name,
+        is_quiet: false,
+        change: None,
+    };
+    match client.check_right(query) {
+        Ok(_) | Err(ClientError::Unsupported(_)) => Ok(()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Fails unless the user may alter the cluster, as changes of users and ACLs need.
+pub fn require_admin(client: &mut Client) -> Result<()> {
+    require(
+        client,
+        AclOperation::Alter,
+        ResourceType::Cluster,
+        CLUSTER_NAME,
+    )
+}
+
 /// Whether the client may describe everything of a kind. Lists leave out the rest without a word.
 /// It needs the right to describe the cluster. Kafka can't be asked, and counts as showing all.
 pub fn sees_all(client: &mut Client, kind: ResourceType) -> Result<bool> {

@@ -9,6 +9,7 @@ use streambus_client::consumer::Isolation;
 use streambus_client::error::ClientError;
 use streambus_client::gathered::{Gap, Gathered, Part};
 use streambus_client::partition::TopicPartition;
+use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::inserted::Inserted;
 use streambus_proto::recovery::is_share_group;
@@ -312,6 +313,7 @@ pub fn uncommitted(progress: &[GroupProgress]) -> u64 {
 /// Deletes a group without members, and its offsets.
 pub fn delete(client: &mut Client, id: &str, dry_run: bool) -> Result<()> {
     if dry_run {
+        crate::acls::require(client, AclOperation::Delete, ResourceType::Group, id)?;
         return check_unused(client, id).map(drop);
     }
     client.delete_group(id).map_err(|error| explain(id, error))

@@ -1,17 +1,18 @@
 //! Moves a group to other offsets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use streambus_client::blocking::{Client, LogRanges, OffsetSpec, Offsets};
 use streambus_client::consumer::Isolation;
 use streambus_client::partition::TopicPartition;
+use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_proto::ids::Offset;
 use streambus_proto::inserted::Inserted;
 use streambus_proto::recovery::is_share_group;
 
 use crate::position::{PartitionFacts, Position};
 use crate::range::Deletion;
-use crate::{ErrorKind, Hint, Result, groups, partitions, topics};
+use crate::{ErrorKind, Hint, Result, acls, groups, partitions, topics};
 
 /// Where a group is to continue.
 #[derive(Debug)]
@@ -155,6 +156,17 @@ impl SeekPlan {
             .iter()
             .map(|one| (one.partition.clone(), one.after))
             .inserted()
+    }
+
+    /// Fails if the user may not commit them.
+    pub fn check_rights(&self, client: &mut Client, group: &str) -> Result<()> {
+        acls::require(client, AclOperation::Read, ResourceType::Group, group)?;
+        let topics = self.changes.iter().map(|change| &*change.partition.topic);
+        let topics: BTreeSet<&str> = topics.inserted();
+        for topic in topics {
+            acls::require(client, AclOperation::Read, ResourceType::Topic, topic)?;
+        }
+        Ok(())
     }
 
     /// Commits them.

@@ -99,9 +99,11 @@ impl SettingsOwner<'_> {
                 node.check_runs()?;
                 ConfigResource::Broker(node.ids.start)
             }
-            Self::Topic(name) => {
-                ConfigResource::Topic(topics::find(client, name)?.name.to_string())
-            }
+            Self::Topic(name) => match topics::find(client, name) {
+                // The rights on a topic's settings do not include that to describe the topic.
+                Err(error) if error.kind != ErrorKind::Forbidden => return Err(error),
+                _ => ConfigResource::Topic(name.to_owned()),
+            },
         })
     }
 }

@@ -5,7 +5,7 @@ use streambus_client::blocking::{Client, UserDescription};
 use streambus_proto::acl::USER_PREFIX;
 use streambus_settings::security::USER_BYTES_MAX;
 
-use crate::{ErrorKind, Hint, Result};
+use crate::{ErrorKind, Hint, Result, acls};
 
 /// The longest password.
 pub const PASSWORD_BYTES_MAX: usize = 4_096;
@@ -109,8 +109,8 @@ pub fn put(
 /// Deletes a user. The user's ACLs stay.
 pub fn delete(client: &mut Client, name: &str, dry_run: bool) -> Result<()> {
     let hashes = Hashing::of(&find(client, name)?).hashes;
-    if !dry_run {
-        client.delete_credentials(name, &hashes)?;
+    if dry_run {
+        return acls::require_admin(client);
     }
-    Ok(())
+    Ok(client.delete_credentials(name, &hashes)?)
 }

@@ -251,20 +251,7 @@ pub(crate) async fn describe(
     });
     let lost = Box::pin(LostTopic::look_up(service, &query)).await;
     let lost = lost.ok().flatten();
-    let mut reasons = Vec::from_iter(paused(name, &query, lost.as_ref()));
-    if let (None, Some(lost @ LostTopic::Source(_))) = (&query.paused, &lost) {
-        reasons.push(lost.explained());
-    }
-    reasons.extend(
-        query
-            .is_held()
-            .then(|| "it waits while a backup copies its state".to_owned()),
-    );
-    if let Some(tenant) = query.owner.tenant.as_ref().filter(|_| is_suspended) {
-        reasons.push(format!(
-            "its tenant is suspended; `streambus tenant activate {tenant}` lets it go on"
-        ));
-    }
+    let mut reasons = reasons_to_stand_still(name, &query, lost.as_ref(), is_suspended);
     reasons.extend(if reasons.is_empty() {
         why(&query, explained.why, &reports, &tasks, notes)
     } else {
@@ -291,6 +278,30 @@ pub(crate) async fn describe(
         faults: explained.faults,
         tasks,
     })
+}
+
+/// What keeps all tasks of a query from running.
+fn reasons_to_stand_still(
+    name: &str,
+    query: &Definition,
+    lost: Option<&LostTopic>,
+    is_suspended: bool,
+) -> Vec<String> {
+    let mut reasons = Vec::from_iter(paused(name, query, lost));
+    if let (None, Some(lost @ LostTopic::Source(_))) = (&query.paused, lost) {
+        reasons.push(lost.explained());
+    }
+    reasons.extend(
+        query
+            .is_held()
+            .then(|| "it waits while a backup copies its state".to_owned()),
+    );
+    if let Some(tenant) = query.owner.tenant.as_ref().filter(|_| is_suspended) {
+        reasons.push(format!(
+            "its tenant is suspended; `streambus tenant activate {tenant}` lets it go on"
+        ));
+    }
+    reasons
 }
 
 /// The tasks, and the lag of all if that is known.

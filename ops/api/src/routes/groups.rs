@@ -319,14 +319,7 @@ async fn seek_group(
         Right::on_group(AclOperation::Read, &id).require(client)?;
         let wants_share = seek.share == Some(true);
         let plan = SeekPlan::new(client, &id, seek.target()?, wants_share)?;
-        let topics: BTreeSet<&str> = plan
-            .changes
-            .iter()
-            .map(|one| &*one.partition.topic)
-            .inserted();
-        for topic in topics {
-            Right::on_topic(AclOperation::Read, topic).require(client)?;
-        }
+        plan.check_rights(client, &id)?;
         session.change(|| plan.apply(client, &id))?;
         let offsets = plan.changes.iter().map(MovedOffset::of);
         Ok(Sought {

@@ -64,7 +64,11 @@ impl Seek {
         let mut client = connect(&self.bootstrap)?;
         let plan = SeekPlan::new(&mut client, &self.group, target, self.share)?;
         plan.notes.iter().for_each(|note| eprintln!("{note}"));
-        if Consent::of(self.dry_run, self.yes).given(|| Ok(Preview::of_seek(&plan)))? {
+        let preview = || {
+            plan.check_rights(&mut client, &self.group)?;
+            Ok(Preview::of_seek(&plan))
+        };
+        if Consent::of(self.dry_run, self.yes).given(preview)? {
             plan.apply(&mut client, &self.group)?;
         }
         print(&shown(&plan.changes, self.format)).map_err(CliError::Output)?;

@@ -42,12 +42,32 @@ pub(super) enum Cut {
 }
 
 /// What the leader says of a partition.
-pub(super) struct LogFacts<'a> {
+pub(super) struct LogFacts {
     pub(super) range: Range<Offset>,
     /// The first record that the limit on the age keeps. `None` if it keeps none, or is unknown.
     pub(super) first_young: Option<Offset>,
     /// `None` if it is unknown.
-    pub(super) tiers: Option<&'a TierStatus>,
+    pub(super) tiers: Option<TierFacts>,
+}
+
+/// What the leader says of a partition's disks and store.
+#[derive(Clone, Copy)]
+pub(super) struct TierFacts {
+    /// The size of both tiers together.
+    bytes: u64,
+    /// Only the store has the records before this offset.
+    local_start: Offset,
+    has_conflict: bool,
+}
+
+impl TierFacts {
+    pub(super) fn of(status: &TierStatus) -> TierFacts {
+        TierFacts {
+            bytes: status.local_bytes + status.remote_bytes,
+            local_start: status.local_start,
+            has_conflict: status.state.name() == "conflict",
+        }
+    }
 }
 
 impl Cut {
@@ -107,14 +127,14 @@ impl Cut {
     }
 
     /// The offset from which all records stay. Where a fact is unknown, none may stay.
-    pub(super) fn end(self, log: &LogFacts<'_>) -> Offset {
+    pub(super) fn end(self, log: &LogFacts) -> Offset {
         let Range { start, end } = log.range;
         let found = match (self, log.tiers) {
             (Cut::Age(_), _) => log.first_young.unwrap_or(end),
             // Records differ in size, so a partition above the limit may lose any number of them.
-            (Cut::Size(limit), Some(it)) if it.local_bytes + it.remote_bytes <= limit => start,
+            (Cut::Size(limit), Some(tiers)) if tiers.bytes <= limit => start,
             (Cut::Store, Some(tiers)) => tiers.local_start,
-            (Cut::Conflict, Some(tiers)) if tiers.state.name() != "conflict" => start,
+            (Cut::Conflict, Some(tiers)) if !tiers.has_conflict => start,
             _ => end,
         };
         // The facts are from different instants.
@@ -149,8 +169,6 @@ pub(super) fn resolve(values: &ConfigMap) -> TopicSettings {
 
 #[cfg(test)]
 mod tests {
-    use streambus_client::blocking::TierState;
-
     use super::*;
 
     fn values(line: &str) -> ConfigMap {
@@ -205,28 +223,21 @@ mod tests {
 
     #[test]
     fn a_cut_ends_within_the_log_and_takes_all_if_a_fact_is_unknown() {
-        let tiers = TierStatus {
-            state: TierState::Off,
-            problem: None,
-            log_start: Offset(2),
+        let tiers = TierFacts {
+            bytes: 100,
             local_start: Offset(4),
-            tiered_end: None,
-            high_watermark: Offset(9),
-            local_bytes: 60,
-            remote_bytes: 40,
-            waiting_bytes: 0,
-            waiting_ms: 0,
+            has_conflict: false,
         };
         for (cut, first_young, tiers, expected) in [
             (Cut::Age(1), Some(5), None, 5),
             (Cut::Age(1), Some(12), None, 9),
             (Cut::Age(1), None, None, 9),
-            (Cut::Size(100), None, Some(&tiers), 2),
-            (Cut::Size(99), None, Some(&tiers), 9),
+            (Cut::Size(100), None, Some(tiers), 2),
+            (Cut::Size(99), None, Some(tiers), 9),
             (Cut::Size(100), None, None, 9),
-            (Cut::Store, None, Some(&tiers), 4),
-            (Cut::Conflict, None, Some(&tiers), 2),
-            (Cut::Compaction, Some(5), Some(&tiers), 9),
+            (Cut::Store, None, Some(tiers), 4),
+            (Cut::Conflict, None, Some(tiers), 2),
+            (Cut::Compaction, Some(5), Some(tiers), 9),
         ] {
             let log = LogFacts {
                 range: Offset(2)..Offset(9),

@@ -43,6 +43,10 @@ impl Preview {
         self.losses.extend(internal::meanings(client, topics));
         let topics: BTreeSet<&str> = topics.iter().copied().collect();
         let of_tenants = topics.iter().any(|name| split(name).is_some());
+        if of_tenants {
+            self.unknown
+                .push("the groups of tenants are not checked".to_owned());
+        }
         let queries = self.queries(client, of_tenants);
         let mut found: Vec<Dependent> = queries
             .iter()
@@ -149,13 +153,22 @@ impl Preview {
             self.unknown
                 .push("groups that the user may not describe are not checked".to_owned());
         }
-        let dependents = groups.iter().map(|it| use_by_group(it, topics, lost));
+        let is_counted = self.records.is_some();
+        let dependents = groups
+            .iter()
+            .map(|group| use_by_group(group, topics, lost, is_counted));
         dependents.flatten().collect()
     }
 }
 
-/// A group uses a topic if it has an offset there, or a member that reads it.
-fn use_by_group(group: &Group, topics: &BTreeSet<&str>, lost: &LogRanges) -> Option<Dependent> {
+/// A group uses a topic if it has an offset there, or a member that reads it. `is_counted` says
+/// whether `lost` has each partition that loses records.
+fn use_by_group(
+    group: &Group,
+    topics: &BTreeSet<&str>,
+    lost: &LogRanges,
+    is_counted: bool,
+) -> Option<Dependent> {
     let mut progress = group.progress_in(lost);
     progress.retain(|one| topics.contains(&*one.partition.topic));
     let read: BTreeSet<&str> = progress.iter().map(|one| &*one.partition.topic).collect();
@@ -167,6 +180,7 @@ fn use_by_group(group: &Group, topics: &BTreeSet<&str>, lost: &LogRanges) -> Opt
         u64::try_from(one.latest? - first).ok()
     });
     let effect = match unread.sum::<u64>() {
+        _ if !is_counted => ", and may lose unread records".to_owned(),
         0 => String::new(),
         unread => format!(", and loses up to {}", count(unread, "unread record")),
     };

@@ -10,7 +10,7 @@ use streambus_client::router::Topic;
 use streambus_proto::ids::Offset;
 use streambus_settings::units::count;
 
-use super::cuts::{Cut, LogFacts};
+use super::cuts::{Cut, LogFacts, TierFacts};
 use super::dependents::TopicFate;
 use super::words::listed;
 use super::{PATIENCE, Preview, internal};
@@ -119,7 +119,7 @@ impl Preview {
             let log = LogFacts {
                 range: range.clone(),
                 first_young: young.get(partition).and_then(|listed| listed.offset),
-                tiers: tiers.get(partition),
+                tiers: tiers.get(partition).map(TierFacts::of),
             };
             let ends = by_topic[&partition.topic].iter().map(|cut| cut.end(&log));
             range.end = ends.max().unwrap_or(range.start);
@@ -130,6 +130,11 @@ impl Preview {
             self.notes.push("no record goes now".to_owned());
         }
         self.add_lost(client, &lost);
+        // An internal topic that loses nothing today would lose its records later.
+        let losing = lost.counts();
+        let names = cut.iter().map(|(topic, _)| &*topic.name);
+        let spared: Vec<&str> = names.filter(|it| !losing.contains_key(it)).collect();
+        self.losses.extend(internal::meanings(client, &spared));
     }
 
     /// Adds records that go from topics that stay, and those who use these topics.

@@ -5,6 +5,7 @@ use std::fmt::Display;
 use streambus_client::blocking::{Client, Election, LogRanges, OpenTransaction};
 use streambus_client::partition::TopicPartition;
 use streambus_mirror::{SwitchReport, Tail};
+use streambus_proto::acl::ResourceType;
 use streambus_proto::tenant::{joined, split};
 use streambus_settings::units::{bytes, count};
 use streambus_streams::calls;
@@ -18,14 +19,17 @@ use crate::int64::Int64;
 use crate::membership::{LastCopies, find_last_copies};
 use crate::nodes::Node;
 use crate::seek::SeekPlan;
-use crate::topics;
+use crate::{acls, topics};
 
 impl Preview {
     /// For the deletion of groups that exist.
     pub fn of_group_deletion(client: &mut Client, ids: &[&str]) -> Preview {
         let mut preview = Preview::default();
+        // The broker leaves out the offsets in topics that the user may not describe.
+        let sees_all = preview.sees_all_topics(client);
         for id in ids {
             let group = preview.known("its offsets", Group::find(client, id));
+            let group = group.filter(|_| sees_all);
             let offsets = group.map_or_else(
                 || "its offsets".to_owned(),
                 |group| {
@@ -42,6 +46,16 @@ impl Preview {
                 .push(format!("group {id} will be deleted with {offsets}"));
         }
         preview
+    }
+
+    /// If the user may not describe all topics, the preview says so.
+    fn sees_all_topics(&mut self, client: &mut Client) -> bool {
+        let sees_all = self.known("topics", acls::sees_all(client, ResourceType::Topic));
+        if sees_all == Some(false) {
+            self.unknown
+                .push("topics that the user may not describe are not checked".to_owned());
+        }
+        sees_all == Some(true)
     }
 
     /// For a seek. Only a committed offset that moves is lost.
@@ -102,13 +116,13 @@ impl Preview {
         let mut preview = Preview::default();
         let prefix = joined(id, "");
         let topics = preview.known("its topics", client.list_topics());
-        let is_listed = topics.is_some();
+        let is_listed = topics.is_some() && preview.sees_all_topics(client);
         let mut topics = topics.unwrap_or_default();
         topics.retain(|topic| topic.name.starts_with(&prefix));
         preview.add_records(&LostOffsets::all_of(client, &topics));
         preview.records = preview.records.filter(|_| is_listed);
         preview.losses.push(format!(
-            "tenant {id} will be deleted with its groups, schemas, ACLs and quotas"
+            "tenant {id} will be deleted with all its topics, groups, schemas, ACLs and quotas"
         ));
         let users = preview.known("its users", client.describe_users());
         let users = users.into_iter().flatten().map(|user| user.name);

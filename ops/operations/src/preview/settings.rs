@@ -116,9 +116,11 @@ impl Preview {
             }
         }
         self.add_offset_expiry(client, &of_nodes)?;
+        let mut is_hidden_loss = false;
         if !acls::sees_all(client, ResourceType::Topic)? {
             self.unknown
                 .push("topics that the user may not describe are not checked".to_owned());
+            is_hidden_loss = of_nodes.iter().any(Transition::may_delete_records);
         }
         let all = client.list_topics()?;
         let keys = [&cuts::SETTINGS[..], &[UNCLEAN_ELECTION]].concat();
@@ -128,6 +130,11 @@ impl Preview {
             Some((topic, of_nodes.iter().map(|it| it.below(set)).collect()))
         });
         self.add_transitions(client, of_topics.collect());
+        if is_hidden_loss {
+            self.records = None;
+            self.losses
+                .push("topics that the user may not describe may lose records".to_owned());
+        }
         Ok(())
     }
 
@@ -161,6 +168,10 @@ impl Preview {
             return Ok(());
         };
         let mut groups = self.found("the list of groups", client.gather_groups()?);
+        if !acls::sees_all(client, ResourceType::Group)? {
+            self.losses
+                .push("groups that the user may not describe may lose offsets".to_owned());
+        }
         groups.retain(|group| group.state.eq_ignore_ascii_case("empty"));
         if !groups.is_empty() {
             self.losses.push(format!(
@@ -217,6 +228,19 @@ impl Transition {
             before: values(&self.before),
             after: values(&self.after),
         }
+    }
+
+    /// Whether these defaults delete records of some topic, whatever its own policy is.
+    fn may_delete_records(&self) -> bool {
+        let with_any_policy = |values: &ConfigMap| {
+            let mut values = values.clone();
+            let policy = values.entry("cleanup.policy".to_owned());
+            policy.or_insert_with(|| "compact,delete".to_owned());
+            values
+        };
+        let before = with_any_policy(&self.before);
+        let after = with_any_policy(&self.after);
+        self.allows_unclean_elections() || !Cut::between(&before, &after).is_empty()
     }
 
     fn allows_unclean_elections(&self) -> bool {
