@@ -1,7 +1,10 @@
 //! The CPUs that a thread may run on, and when it gets them.
 
+use std::cell::Cell;
 use std::io;
 use std::sync::OnceLock;
+
+use crate::tuning::{Tuning, os_result};
 
 /// Which threads of a node run on which CPUs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -12,11 +15,41 @@ pub struct CpuRoles {
     pub control: Option<usize>,
     /// The CPUs of all other threads, and of child processes.
     pub services: Vec<usize>,
-    /// Whether the machine has several NUMA nodes.
-    pub is_numa: bool,
+    /// The CPUs of each NUMA node of the machine. Empty if that is unknown.
+    pub numa_nodes: Vec<Vec<usize>>,
+}
+
+impl CpuRoles {
+    /// The position in `numa_nodes` of a CPU's node.
+    fn numa_node(&self, cpu: usize) -> Option<usize> {
+        self.numa_nodes.iter().position(|cpus| cpus.contains(&cpu))
+    }
+
+    /// The CPUs of the workers of a thread that is pinned to `owner`, or of one that is not pinned.
+    fn worker_cpus(&self, owner: Option<usize>) -> Vec<usize> {
+        let mut cpus = [self.data.as_slice(), &self.services].concat();
+        cpus.retain(|cpu| Some(*cpu) != self.control);
+        match owner {
+            // Raft's syncs must not depend on a CPU that a core keeps busy.
+            Some(cpu) if owner == self.control => cpus.push(cpu),
+            // A page lands on the node of the thread that first touches it.
+            Some(own) => cpus.retain(|cpu| self.numa_node(*cpu) == self.numa_node(own)),
+            None => {}
+        }
+        cpus.sort_unstable();
+        cpus.dedup();
+        cpus
+    }
 }
 
 static ROLES: OnceLock<CpuRoles> = OnceLock::new();
+
+thread_local! {
+    /// The CPU that this thread is pinned to.
+    static OWN_CPU: Cell<Option<usize>> = const { Cell::new(None) };
+    /// The NUMA node of that CPU.
+    static OWN_NUMA_NODE: Cell<Option<usize>> = const { Cell::new(None) };
+}
 
 /// Moves all present threads to the CPUs of services, which later threads inherit. Cores and the
 /// control thread take theirs when they start. Only the first call in a process counts.
@@ -27,20 +60,22 @@ pub fn assign_cpus(roles: CpuRoles) {
         .flatten()
         .flatten();
     let threads = threads.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    for thread in threads.chain([0]) {
-        // A thread may have ended. One that stays where it is costs only latency.
-        let _ = confine(thread, roles.services.iter().copied());
+    for thread in threads {
+        // A thread may have ended. The call below reports any other refusal.
+        let _ = confine(thread, &roles.services);
     }
+    run_on(&roles.services);
 }
 
 /// Moves the calling thread to the CPU of the control thread, or else to those of services.
 pub fn take_control_cpu() {
-    if let Some(roles) = ROLES.get() {
+    let Some(roles) = ROLES.get() else {
+        return;
+    };
+    match roles.control {
         // The CPU may have left the process's set since the start. The thread works anywhere.
-        let _ = match roles.control {
-            Some(cpu) => pin(cpu),
-            None => confine(0, roles.services.iter().copied()),
-        };
+        Some(cpu) => _ = Tuning::ThreadCpus.check(pin(cpu)),
+        None => run_on(&roles.services),
     }
 }
 
@@ -49,65 +84,99 @@ pub(crate) fn data_cpus() -> Option<Vec<usize>> {
     ROLES.get().map(|roles| roles.data.clone())
 }
 
+/// The NUMA node of the calling thread, if it is pinned.
+pub(crate) fn own_numa_node() -> Option<usize> {
+    OWN_NUMA_NODE.get()
+}
+
 /// Lets this thread take new memory from the NUMA node that it runs on, while that has any. The
-/// kernel then also stops unmapping its pages to find out where they belong.
-fn prefer_local_memory() {
+/// kernel then also stops unmapping its pages to find out where they belong. The thread's workers
+/// inherit this.
+fn prefer_local_memory() -> io::Result<()> {
     const MPOL_LOCAL: libc::c_long = 4;
     // SAFETY: this mode takes no mask. A failure leaves the policy as it is.
-    unsafe {
+    os_result(unsafe {
         libc::syscall(
             libc::SYS_set_mempolicy,
             MPOL_LOCAL,
             std::ptr::null::<libc::c_ulong>(),
             0_usize,
         )
-    };
+    })
 }
 
-/// Gives a thread that works for the cores the CPUs of the process, without that of the control
-/// thread. If that fails, it keeps its own.
+/// The CPUs for threads that work for all cores: those of the process, without the control CPU.
+pub(crate) fn shared_cpus() -> Vec<usize> {
+    let assigned = ROLES.get().map(|roles| roles.worker_cpus(None));
+    assigned.unwrap_or_else(process_cpus)
+}
+
+/// The CPUs for threads that do the I/O of the calling thread. For a pinned core, these are the
+/// shared CPUs of its NUMA node.
+pub(crate) fn worker_cpus() -> Vec<usize> {
+    let assigned = ROLES.get().map(|roles| roles.worker_cpus(OWN_CPU.get()));
+    assigned.unwrap_or_else(process_cpus)
+}
+
+/// Moves the calling thread to the shared CPUs.
 pub(crate) fn unpin() {
-    if let Some(roles) = ROLES.get() {
-        let all = roles.data.iter().chain(&roles.services).copied();
-        let _ = confine(0, all.filter(|cpu| Some(*cpu) != roles.control));
-    } else if let Some(set) = cpus_of(std::process::id().cast_signed()) {
-        // SAFETY: the set is valid for its size.
-        unsafe { libc::sched_setaffinity(0, size_of_val(&set), &raw const set) };
-    }
+    run_on(&shared_cpus());
+}
+
+/// Moves the calling thread to these CPUs. If that fails, it keeps its own.
+pub(crate) fn run_on(cpus: &[usize]) {
+    Tuning::ThreadCpus.check(confine(0, cpus));
+}
+
+/// The CPUs of the main thread. After [`assign_cpus`], these are only those of services.
+pub(crate) fn process_cpus() -> Vec<usize> {
+    cpus_of(std::process::id().cast_signed()).unwrap_or_default()
 }
 
 /// The CPUs that a thread may use. 0 means the calling one.
-pub(crate) fn cpus_of(thread: libc::pid_t) -> Option<libc::cpu_set_t> {
-    // SAFETY: an all-zero set is a valid value of the type.
-    let mut set: libc::cpu_set_t = unsafe { std::mem::zeroed() };
+pub(crate) fn cpus_of(thread: libc::pid_t) -> Option<Vec<usize>> {
+    let mut set = cpu_set(&[]);
     // SAFETY: the set is valid for its size.
     let failed = unsafe { libc::sched_getaffinity(thread, size_of_val(&set), &raw mut set) };
-    (failed == 0).then_some(set)
+    // SAFETY: the number is within the set.
+    let cpus = (0..8 * size_of_val(&set)).filter(|cpu| unsafe { libc::CPU_ISSET(*cpu, &set) });
+    (failed == 0).then(|| cpus.collect())
 }
 
 /// Lets this thread run on one CPU only.
 pub(crate) fn pin(cpu: usize) -> io::Result<()> {
-    confine(0, [cpu])?;
-    if ROLES.get().is_some_and(|roles| roles.is_numa) {
-        prefer_local_memory();
+    confine(0, &[cpu])?;
+    OWN_CPU.set(Some(cpu));
+    if let Some(roles) = ROLES.get().filter(|roles| roles.numa_nodes.len() > 1) {
+        OWN_NUMA_NODE.set(roles.numa_node(cpu));
+        Tuning::LocalMemory.check(prefer_local_memory());
     }
     Ok(())
 }
 
-/// Lets a thread run on these CPUs only. 0 means the calling one.
-fn confine(thread: libc::pid_t, cpus: impl IntoIterator<Item = usize>) -> io::Result<()> {
+/// Lets the calling thread count as pinned to a NUMA node.
+#[cfg(test)]
+pub(crate) fn pretend_numa_node(node: usize) {
+    OWN_NUMA_NODE.set(Some(node));
+}
+
+/// These CPUs as the kernel takes them.
+pub(crate) fn cpu_set(cpus: &[usize]) -> libc::cpu_set_t {
     // SAFETY: an all-zero set is a valid value of the type.
     let mut set: libc::cpu_set_t = unsafe { std::mem::zeroed() };
-    for cpu in cpus {
+    for &cpu in cpus {
         assert!(cpu < 8 * size_of_val(&set), "CPU {cpu} fits a set");
         // SAFETY: the number is within the set.
         unsafe { libc::CPU_SET(cpu, &mut set) };
     }
+    set
+}
+
+/// Lets a thread run on these CPUs only. 0 means the calling one.
+fn confine(thread: libc::pid_t, cpus: &[usize]) -> io::Result<()> {
+    let set = cpu_set(cpus);
     // SAFETY: the set is valid for its size.
-    match unsafe { libc::sched_setaffinity(thread, size_of_val(&set), &raw const set) } {
-        0 => Ok(()),
-        _ => Err(io::Error::last_os_error()),
-    }
+    os_result(unsafe { libc::sched_setaffinity(thread, size_of_val(&set), &raw const set) })
 }
 
 /// Lets this thread take the CPU from a busy one as soon as it is woken, for a short time. Its
@@ -124,5 +193,26 @@ pub(crate) fn ask_for_short_slices() {
         wanted.sched_runtime = SLICE_NS;
         // SAFETY: `wanted` is valid to read, and has its own size. A failure changes nothing.
         unsafe { libc::syscall(libc::SYS_sched_setattr, 0, &raw const wanted, 0) };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn workers_stay_on_the_numa_node_of_their_core_and_off_the_control_cpu() {
+        let mut roles = CpuRoles {
+            data: vec![1, 2, 3, 4],
+            control: Some(0),
+            services: vec![0, 5],
+            numa_nodes: vec![vec![0, 2, 4, 6], vec![1, 3, 5, 7]],
+        };
+        assert_eq!(roles.worker_cpus(Some(2)), [2, 4]);
+        assert_eq!(roles.worker_cpus(Some(3)), [1, 3, 5]);
+        assert_eq!(roles.worker_cpus(None), [1, 2, 3, 4, 5]);
+        assert_eq!(roles.worker_cpus(Some(0)), [0, 1, 2, 3, 4, 5]);
+        roles.numa_nodes.clear();
+        assert_eq!(roles.worker_cpus(Some(2)), [1, 2, 3, 4, 5]);
     }
 }

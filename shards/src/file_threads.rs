@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::thread;
 
-use crate::affinity::{ask_for_short_slices, unpin};
+use crate::affinity::{ask_for_short_slices, run_on, worker_cpus};
 use crate::doorbell::Doorbell;
 use crate::ring::{Consumer, Producer, ring};
 use crate::spin;
@@ -55,9 +55,12 @@ impl FileThread {
         let (jobs, taken) = ring(2);
         let (given, outputs) = ring(1);
         let builder = thread::Builder::new().name("files".to_owned());
-        let handle = builder
-            .stack_size(STACK_BYTES)
-            .spawn(move || work(taken, given, &doorbell))?;
+        let cpus = worker_cpus();
+        let handle = builder.stack_size(STACK_BYTES).spawn(move || {
+            // A pinned core has started this thread.
+            run_on(&cpus);
+            work(taken, given, &doorbell);
+        })?;
         Ok(FileThread {
             jobs,
             outputs,
@@ -82,8 +85,6 @@ impl Drop for FileThread {
 }
 
 fn work(mut jobs: Consumer<Option<FileJob>>, mut outputs: Producer<JobOutput>, core: &Doorbell) {
-    // A pinned core has started this thread.
-    unpin();
     ask_for_short_slices();
     loop {
         match jobs.pop() {

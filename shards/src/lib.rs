@@ -70,6 +70,7 @@ pub mod sync;
 mod task;
 mod time;
 mod timers;
+mod tuning;
 mod uring;
 mod usage;
 

@@ -262,14 +262,7 @@ async fn first_task<T>(spin: Duration, future: impl Future<Output = T>) -> T {
 
 /// The CPUs that this process may use.
 pub fn online_cpus() -> Vec<usize> {
-    let Some(set) = cpus_of(0) else {
-        return vec![0];
-    };
-    let most = usize::try_from(libc::CPU_SETSIZE).unwrap_or(1_024);
-    // SAFETY: the index is below CPU_SETSIZE.
-    (0..most)
-        .filter(|cpu| unsafe { libc::CPU_ISSET(*cpu, &set) })
-        .collect()
+    cpus_of(0).unwrap_or_else(|| vec![0])
 }
 
 /// Makes any panic end the process after its message. A node with a failed part must not continue,

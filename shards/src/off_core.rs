@@ -11,7 +11,7 @@ use std::thread;
 
 use atomic_waker::AtomicWaker;
 
-use crate::affinity::{cpus_of, unpin};
+use crate::affinity::{shared_cpus, unpin};
 use crate::sim::world;
 
 /// More threads would only take time from the cores.
@@ -24,10 +24,7 @@ const NICENESS: libc::c_int = 10;
 type Job = Box<dyn FnOnce() + Send>;
 
 static QUEUES: LazyLock<Vec<SyncSender<Job>>> = LazyLock::new(|| {
-    let count = cpus_of(std::process::id().cast_signed()).map_or(1, |set| {
-        // SAFETY: the set is initialised.
-        usize::try_from(unsafe { libc::CPU_COUNT(&set) }).unwrap_or(1)
-    });
+    let count = shared_cpus().len();
     let start = |_| {
         let (queue, jobs) = sync_channel(WAITING_MAX);
         let builder = thread::Builder::new().name("off-core".to_owned());

@@ -15,7 +15,7 @@ pub enum UringRefused {
     Forbidden(io::Error),
     /// The kernel does not support it. Podman's default profile gives the same error.
     #[error(
-        "a seccomp profile hides io_uring, or this kernel has no io_uring ({0}): allow it in the container's profile, or run Linux 5.15 or later"
+        "a seccomp profile hides io_uring, or this kernel has no io_uring ({0}): allow it in the container's profile, or run Linux 5.14 or later"
     )]
     Missing(io::Error),
     /// The process may not lock enough memory for the rings.
@@ -109,6 +109,13 @@ fn time_of(clock: libc::clockid_t) -> std::time::Duration {
     unsafe { libc::clock_gettime(clock, &raw mut time) };
     let seconds = u64::try_from(time.tv_sec).unwrap_or(0);
     std::time::Duration::new(seconds, u32::try_from(time.tv_nsec).unwrap_or(0))
+}
+
+/// The size of a page of memory. Kernels for ARM and POWER may have 16 or 64 KiB.
+pub(crate) fn page_bytes() -> usize {
+    // SAFETY: the call takes no pointer.
+    let bytes = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
+    usize::try_from(bytes).expect("Linux tells each process its page size")
 }
 
 /// The version of the kernel, as `uname -r` prints it.

@@ -20,6 +20,7 @@ use std::time::Duration;
 use glommio::io::PollableFd;
 use io_uring::{IoUring, opcode, squeue};
 
+use crate::affinity::{cpu_set, worker_cpus};
 use crate::ring_memory::patiently;
 use crate::scheduler;
 use crate::sockets::Sockets;
@@ -27,6 +28,7 @@ use crate::spin;
 use crate::sync::{Line, Notify};
 use crate::task::{Queue, Task, spawn_in};
 use crate::time::sleep;
+use crate::tuning::Tuning;
 
 /// The most operations of a core at a time. Further ones wait.
 const OPERATIONS_MAX: usize = 256;
@@ -120,6 +122,10 @@ impl Uring {
         }
         let entries = u32::try_from(OPERATIONS_MAX).expect("a small number");
         let ring = patiently(|| IoUring::new(entries))?;
+        // The kernel's workers inherit no affinity. This applies to those of all rings of this
+        // thread, but only to workers that start later.
+        let workers = cpu_set(&worker_cpus());
+        Tuning::RingWorkerCpus.check(ring.submitter().register_iowq_aff(&workers));
         let fd = ring.as_raw_fd();
         let uring = Rc::new(Uring {
             inner: RefCell::new(RingState {

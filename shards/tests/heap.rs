@@ -25,7 +25,8 @@ fn the_free_end_of_a_cores_heap_stays_until_it_is_given_back() {
     };
     run_node(&plan, |_: CoreContext<(), ()>| async {
         let before = resident_mib();
-        drop(black_box(vec![1_u8; 40 << 20]));
+        // glibc 2.34 maps each block above 32 MiB.
+        drop(black_box([1_u8, 2].map(|byte| vec![byte; 20 << 20])));
         assert!(resident_mib() >= before + 32);
         give_memory_back();
         let deadline = Instant::now() + Duration::from_secs(30);

@@ -36,7 +36,7 @@ fn cores_raft_and_services_keep_to_their_cpus() {
         0,
         &format!("{cluster} node.cpus={data} node.control_cpu={control}"),
     );
-    let mut names = Vec::new();
+    let (mut names, mut core_thread) = (Vec::new(), String::new());
     for thread in fs::read_dir(format!("/proc/{}/task", broker.id())).unwrap() {
         let Ok(status) = fs::read_to_string(thread.unwrap().path().join("status")) else {
             continue;
@@ -49,6 +49,9 @@ fn cores_raft_and_services_keep_to_their_cpus() {
                 .trim()
         };
         let cpus = streambus::config::parse_cpus(field("Cpus_allowed_list:")).unwrap();
+        if field("Name:") == "core-0" {
+            field("Pid:").clone_into(&mut core_thread);
+        }
         names.push((field("Name:").to_owned(), cpus));
     }
     assert!(
@@ -69,6 +72,13 @@ fn cores_raft_and_services_keep_to_their_cpus() {
         names
             .iter()
             .all(|(name, cpus)| does_io(name) || !cpus.contains(&data)),
+        "{names:?}"
+    );
+    // The kernel names a worker of `io_uring` after the thread that it works for.
+    let worker = format!("iou-wrk-{core_thread}");
+    let mut workers = names.iter().filter(|(name, _)| *name == worker);
+    assert!(
+        workers.all(|(_, cpus)| cpus.contains(&data) && !cpus.contains(&control)),
         "{names:?}"
     );
     broker.stop();

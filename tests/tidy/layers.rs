@@ -98,6 +98,7 @@ const SHARDS: Layers = Layers {
     folder: "shards/src",
     path: "crate::",
     rows: &[
+        &["tuning"],
         &["affinity", "atomics", "probe", "resources", "rng", "sync"],
         &[
             "activity", "doorbell", "off_core", "polls", "ring", "seccomp",

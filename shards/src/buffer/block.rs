@@ -2,7 +2,7 @@
 //!
 //! The kernel assigns a page when it is first touched, which takes a microsecond or more per 4 KiB.
 //! To keep this out of appends, log memory is allocated ahead, and a kernel thread touches it
-//! ([`stock_log_memory`]).
+//! ([`stock_log_memory`]). That thread runs on the NUMA node of the core, so the pages land there.
 
 use std::alloc::{Layout, alloc_zeroed, dealloc, handle_alloc_error};
 use std::cell::{Cell, RefCell};
@@ -13,9 +13,12 @@ use std::rc::Rc;
 use io_uring::opcode;
 
 use super::BLOCK_BYTES;
+use crate::affinity::own_numa_node;
 use crate::file_threads::FileThreads;
+use crate::probe::page_bytes;
 use crate::sim::world;
 use crate::task::{Queue, spawn_in};
+use crate::tuning::{Tuning, os_result};
 use crate::uring::Uring;
 
 /// The size of one piece of log memory.
@@ -72,6 +75,8 @@ thread_local! {
 struct Raw {
     allocation: NonNull<u8>,
     start: NonNull<u8>,
+    /// The NUMA node of the thread that has allocated it.
+    numa_node: Option<usize>,
 }
 
 impl Raw {
@@ -92,7 +97,11 @@ impl Raw {
         assert!(before <= BLOCK_BYTES, "there is a boundary within a block");
         // SAFETY: at most one block into an allocation of more than one.
         let start = unsafe { allocation.add(before) };
-        Raw { allocation, start }
+        Raw {
+            allocation,
+            start,
+            numa_node: own_numa_node(),
+        }
     }
 
     /// Maps memory from the kernel. Pages are assigned as they are filled, so a request costs only
@@ -107,13 +116,15 @@ impl Raw {
             unsafe { libc::mmap(std::ptr::null_mut(), capacity, read_write, private, -1, 0) };
         let start = NonNull::new(start.cast::<u8>()).filter(|_| start != libc::MAP_FAILED);
         let start = start.unwrap_or_else(|| handle_alloc_error(Raw::layout(capacity)));
-        // Large pages cause fewer faults and are much faster to free. If the kernel has none, the
-        // advice is ignored.
+        // Large pages cause fewer faults and are much faster to free.
         // SAFETY: advice about the mapping that was just made.
-        unsafe { libc::madvise(start.as_ptr().cast(), capacity, libc::MADV_HUGEPAGE) };
+        let advised =
+            unsafe { libc::madvise(start.as_ptr().cast(), capacity, libc::MADV_HUGEPAGE) };
+        Tuning::HugePages.check(os_result(advised));
         Raw {
             allocation: start,
             start,
+            numa_node: own_numa_node(),
         }
     }
 
@@ -162,6 +173,13 @@ impl Block {
     pub(super) fn capacity(&self) -> usize {
         self.capacity
     }
+
+    /// Whether a pool would turn this into log memory on the wrong NUMA node. Another core may drop
+    /// the buffer of a request or of a fetched batch last.
+    fn is_remote_log_memory(&self) -> bool {
+        matches!(self.capacity, LOG_PIECE_BYTES | BULK_PIECE_BYTES)
+            && self.raw.numa_node != own_numa_node()
+    }
 }
 
 impl Drop for Block {
@@ -177,7 +195,8 @@ impl Drop for Block {
                 room
             })
         };
-        if class_of(self.capacity).is_some_and(|class| keep(class).unwrap_or(false)) {
+        let class = class_of(self.capacity).filter(|_| !self.is_remote_log_memory());
+        if class.is_some_and(|class| keep(class).unwrap_or(false)) {
             return;
         }
         SpareMemory {
@@ -225,7 +244,8 @@ async fn empty(uring: Rc<Uring>, freed: SpareMemory) {
     let len = libc::off_t::try_from(freed.capacity).expect("less than any address");
     let entry = opcode::Madvise::new(start.cast(), len, libc::MADV_DONTNEED).build();
     // SAFETY: the entry points into memory that the ring keeps with it and nobody uses.
-    let (_, freed) = unsafe { uring.run(entry, freed).await };
+    let (released, freed) = unsafe { uring.run(entry, freed).await };
+    Tuning::Release.check(released.map(drop));
     // If this failed, dropping the memory releases its pages now.
     drop(freed);
 }
@@ -265,7 +285,7 @@ pub async fn stock_log_memory(capacity: usize, pieces: usize) {
         }
         let raw = Raw::new(capacity);
         // The piece goes to the pool when the kernel has finished.
-        if populate(Block { raw, capacity }).await.is_err() {
+        if !Tuning::Populate.check(populate(Block { raw, capacity }).await) {
             return;
         }
     }
@@ -292,22 +312,29 @@ async fn populate(block: Block) -> io::Result<()> {
         return touched;
     }
     let uring = Uring::current().await?;
-    let len = libc::off_t::try_from(block.capacity).expect("a piece");
-    let entry = opcode::Madvise::new(block.start().cast(), len, libc::MADV_POPULATE_WRITE).build();
-    // SAFETY: the entry points into the block's memory. The ring keeps the block with the entry,
-    // and nothing else refers to the block.
+    let (start, len) = pages_of(&block, page_bytes());
+    let len = libc::off_t::try_from(len).expect("a piece");
+    let entry = opcode::Madvise::new(start, len, libc::MADV_POPULATE_WRITE).build();
+    // SAFETY: the entry points to the pages of the block, and changes none of their bytes. The ring
+    // keeps the block with the entry, so they stay mapped.
     let (touched, _) = unsafe { uring.run(entry, block).await };
     touched.map(drop)
 }
 
 /// Touches all pages of `block` on this thread.
 fn touch(block: &Block) -> io::Result<()> {
-    let start = block.raw.start.as_ptr().cast();
-    // SAFETY: the block owns these pages, and the advice changes none of their bytes.
-    match unsafe { libc::madvise(start, block.capacity, libc::MADV_POPULATE_WRITE) } {
-        0 => Ok(()),
-        _ => Err(io::Error::last_os_error()),
-    }
+    let (start, len) = pages_of(block, page_bytes());
+    // SAFETY: the block keeps these pages mapped, and the advice changes none of their bytes.
+    os_result(unsafe { libc::madvise(start, len, libc::MADV_POPULATE_WRITE) })
+}
+
+/// The start and the length of the pages that contain `block`. `madvise` refuses an address inside
+/// a page, and a block is aligned only to 4 KiB. The first and last page may have other contents.
+fn pages_of(block: &Block, page_bytes: usize) -> (*mut libc::c_void, usize) {
+    let start = block.raw.start.as_ptr();
+    let before = start.addr() % page_bytes;
+    let len = (before + block.capacity).next_multiple_of(page_bytes);
+    (start.wrapping_sub(before).cast(), len)
 }
 
 #[cfg(test)]
@@ -358,7 +385,7 @@ mod tests {
         const PIECES: usize = 4;
         crate::keep_large_allocations();
         let outcome = run_alone(async {
-            let pages = i64::try_from(PIECES * LOG_PIECE_BYTES / BLOCK_BYTES).expect("some");
+            let pages = i64::try_from(PIECES * LOG_PIECE_BYTES / page_bytes()).expect("some");
             let (new, _held) = faults_of_filling(PIECES);
             assert!(log_memory_is_short(LOG_PIECE_BYTES, 1));
             stock_log_memory(LOG_PIECE_BYTES, PIECES).await;
@@ -377,6 +404,38 @@ mod tests {
         assert!(new > pages / 2, "{new} faults of {pages} pages");
         // An address sanitizer has a page of its own for eight of them.
         assert!(stocked < pages / 4, "{stocked} faults of {pages} pages");
+    }
+
+    #[test]
+    fn advice_covers_a_piece_with_whole_pages_of_any_size() {
+        let pieces: Vec<Block> = (0..16).map(|_| Block::new(LOG_PIECE_BYTES)).collect();
+        for page in [4 << 10, 16 << 10, 64 << 10] {
+            for piece in &pieces {
+                let (start, len) = pages_of(piece, page);
+                assert_eq!((start.addr() % page, len % page), (0, 0));
+                let before = piece.start().addr() - start.addr();
+                let after = len - before - LOG_PIECE_BYTES;
+                assert!(before < page && after < page, "{before} and {after}");
+            }
+        }
+    }
+
+    #[test]
+    fn log_memory_of_another_numa_node_is_not_pooled() {
+        let on_node_0 = || {
+            crate::affinity::pretend_numa_node(0);
+            [LOG_PIECE_BYTES, BULK_PIECE_BYTES].map(Block::new)
+        };
+        for (node, is_pooled) in [(0, true), (1, false)] {
+            let pieces = std::thread::spawn(on_node_0).join().unwrap();
+            let drop_them = move || {
+                crate::affinity::pretend_numa_node(node);
+                drop(pieces);
+                [LOG_PIECE_BYTES, BULK_PIECE_BYTES].map(|bytes| !log_memory_is_short(bytes, 1))
+            };
+            let pooled = std::thread::spawn(drop_them).join().unwrap();
+            assert_eq!(pooled, [is_pooled; 2]);
+        }
     }
 
     #[test]

@@ -6,6 +6,7 @@ use std::sync::mpsc::{TryRecvError, channel};
 use std::thread;
 use std::time::Duration;
 
+use crate::affinity::unpin;
 use crate::sleep;
 
 /// How often to look whether the system has answered.
@@ -17,6 +18,8 @@ pub(super) async fn look_up(name: &str) -> io::Result<Vec<SocketAddr>> {
     let name = name.to_owned();
     let (sender, answer) = channel();
     let ask = move || {
+        // A pinned core may have started this thread.
+        unpin();
         // Nobody listens any more if the connection was given up.
         let _ = sender.send(name.to_socket_addrs());
     };

@@ -146,7 +146,7 @@ impl HostFiles<'_> {
     fn numa(&self, topology: &Topology) -> Finding {
         let balances =
             (self.read)("/proc/sys/kernel/numa_balancing").is_some_and(|mode| mode != "0");
-        let found = match topology.numa_nodes {
+        let found = match topology.numa_nodes.len() {
             0 => "unknown".to_owned(),
             1 => "one node".to_owned(),
             nodes => format!(
@@ -155,7 +155,7 @@ impl HostFiles<'_> {
             ),
         };
         warn_if(
-            topology.numa_nodes > 1 && balances,
+            topology.numa_nodes.len() > 1 && balances,
             "NUMA",
             found,
             "moving pages stalls threads: `sysctl kernel.numa_balancing=0`",

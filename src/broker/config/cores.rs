@@ -103,7 +103,7 @@ impl CorePlan {
             data,
             control,
             services,
-            is_numa: topology.numa_nodes > 1,
+            numa_nodes: topology.numa_nodes.clone(),
         };
         plan
     }
@@ -296,7 +296,7 @@ mod tests {
             let roles = &plan.roles;
             let shown = [&roles.data, roles.control.as_slice(), &roles.services].map(show_cpus);
             assert_eq!(shown.join("|"), expected, "{settings}");
-            assert!(roles.is_numa && plan.check(&topology).is_ok());
+            assert!(roles.numa_nodes.len() == 2 && plan.check(&topology).is_ok());
             assert_eq!(plan.has_lost_pinning(&node), expected == "|7|0-6");
         }
     }

@@ -13,8 +13,8 @@ const CPUS_MAX: usize = 1_024;
 pub struct Topology {
     /// Their numbers, in order.
     pub cpus: Vec<usize>,
-    /// The number of NUMA nodes of the machine, or 0 if that is unknown.
-    pub numa_nodes: usize,
+    /// The CPUs of each NUMA node of the machine. Empty if that is unknown.
+    pub numa_nodes: Vec<Vec<usize>>,
     first_siblings: BTreeMap<usize, usize>,
 }
 
@@ -34,9 +34,11 @@ impl Topology {
             let siblings = list(&format!("cpu/cpu{cpu}/topology/thread_siblings_list"))?;
             Some((*cpu, *siblings.first()?))
         };
+        let cpus_of_node = |node| list(&format!("node/node{node}/cpulist")).unwrap_or_default();
+        let nodes = list("node/online").unwrap_or_default();
         Topology {
             first_siblings: cpus.iter().filter_map(first_sibling).collect(),
-            numa_nodes: list("node/online").map_or(0, |nodes| nodes.len()),
+            numa_nodes: nodes.into_iter().map(cpus_of_node).collect(),
             cpus,
         }
     }
