@@ -95,7 +95,8 @@ impl DiskError {
     }
 }
 
-fn failure(path: &Path, operation: &'static str, error: io::Error) -> DiskError {
+/// Classifies the error of an operation on `path`.
+pub fn failure(path: &Path, operation: &'static str, error: io::Error) -> DiskError {
     match error.raw_os_error() {
         Some(libc::ENOSPC | libc::EDQUOT) => DiskError::NoSpace {
             path: path.to_path_buf(),

@@ -1,40 +1,35 @@
 //! What `streambus check` finds out about the machine, each finding with its remedy.
 //!
-//! It runs before a node or without one. It writes one probe file beside the data and removes it.
+//! It runs before a node or without one. It writes a probe beside the data and removes it.
 
+mod data;
 mod host;
 
 use std::net::UdpSocket;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use streambus_broker_config::{CorePlan, LoadedConfig};
+use streambus_broker_config::{CorePlan, LoadedConfig, executor_count, wanted_backend};
 use streambus_broker_control::founding::has_raft_id;
 use streambus_broker_control::log::MetadataLog;
 use streambus_shards::probe::UringRefused;
-use streambus_shards::{
-    BLOCK_BYTES, Backend, BufMut, File, OpenOptions, choose_backend, disk, now, probe, run_alone,
-};
+use streambus_shards::{Backend, choose_backend, probe};
 
 use streambus_security::NodeSecurity;
 use streambus_security::advice::{self, Risk, Severity};
 use streambus_settings::Config;
 use streambus_settings::node::{Advertise, ListenerConfig};
 
-use crate::node::METADATA_DIR;
+use crate::node::{METADATA_DIR, check_open_files, refuse_in_use, take_listeners};
 
 pub use host::host;
 
-/// Older kernels lack what the rings need.
-const KERNEL_MIN: (u32, u32) = (5, 15);
+/// Older kernels can't prepare memory or place the workers of `io_uring`. Vendors add features
+/// without changing the number, so a start tries each feature and refuses no version.
+const KERNEL_GOOD: (u32, u32) = (5, 14);
 /// The default limits allow 10,000 connections, and tables are open files too.
-const OPEN_FILES_MIN: u64 = 1_024;
 const OPEN_FILES_GOOD: u64 = 16_384;
 /// From here on, librdkafka runs a hundred threads for three nodes.
 const LARGE_NODE_CORES: usize = 16;
-/// Durable writes of the probe. At 10 ms each, a slow disk's, it takes a second.
-const PROBE_WRITES: u32 = 100;
-/// Above this a durable write is slower than clients of an ordinary broker expect.
-const SYNC_P99_GOOD_US: u64 = 20_000;
 
 /// How a finding is.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
@@ -96,10 +91,10 @@ impl Finding {
     }
 }
 
-/// Runs all checks for these data directories, the given number of executors, and the
-/// backend that the settings demand.
-pub fn run(directories: &[&str], executors: usize, wanted: Option<Backend>) -> Vec<Finding> {
-    let chosen = choose_backend(wanted, executors);
+/// Tries what a start with these settings does, up to the first log file of a lane.
+pub fn run(config: &Config, cores: usize) -> Vec<Finding> {
+    let wanted = wanted_backend(config);
+    let chosen = choose_backend(wanted, executor_count(config));
     let allowed = chosen.is_ok();
     let refusal = match &chosen {
         Ok(choice) => choice.refusal.as_ref(),
@@ -108,14 +103,19 @@ pub fn run(directories: &[&str], executors: usize, wanted: Option<Backend>) -> V
     let mut findings = vec![kernel(&probe::kernel_release())];
     findings.extend(io_uring(wanted, refusal));
     // As a start does, before it counts them.
-    findings.push(open_files(probe::raise_open_files()));
-    for holder in directories.iter().map(|path| existing(Path::new(path))) {
-        findings.push(file_system(&holder));
-        if allowed {
-            findings.extend(disk(&holder));
-        }
-    }
+    findings.push(open_files(config, cores, probe::raise_open_files()));
+    findings.extend(data::directories(config, cores, allowed));
+    findings.extend(addresses(config, cores));
     findings
+}
+
+/// Binds the addresses, unless the node itself runs. A refusal is only a warning, because a port
+/// may be free at the start, and the settings may be those of another host.
+fn addresses(config: &Config, cores: usize) -> Option<Finding> {
+    refuse_in_use(Path::new(&config.data.dir)).ok()?;
+    let refusal = take_listeners(config, cores).err()?;
+    let judged = (Verdict::Warn, "a node does not start here while that is so");
+    Some(Finding::new("listener", refusal.to_string(), Some(judged)))
 }
 
 /// What limits the CPUs and the memory of a node, and whether its cores fit into that.
@@ -262,8 +262,11 @@ fn kernel(release: &str) -> Finding {
         .split(['.', '-'])
         .map_while(|part| part.parse::<u32>().ok());
     let version = (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0));
-    let old = (Verdict::Fail, "run Linux 5.15 or later");
-    Finding::new("kernel", release, (version < KERNEL_MIN).then_some(old))
+    let old = (
+        Verdict::Warn,
+        "a node is slower on this kernel: run Linux 5.14 or later",
+    );
+    Finding::new("kernel", release, (version < KERNEL_GOOD).then_some(old))
 }
 
 /// Whether `io_uring` is allowed, and if so, whether its rings fit the locked memory.
@@ -303,14 +306,16 @@ fn memlock(bytes: u64, rings_fit: bool) -> Finding {
     Finding::new("memlock", found, (!rings_fit).then_some(low))
 }
 
-fn open_files(limit: u64) -> Finding {
+fn open_files(config: &Config, cores: usize, limit: u64) -> Finding {
     let remedy = "raise it: `ulimit -n 65536` or LimitNOFILE=65536";
-    let judged = match limit {
-        ..OPEN_FILES_MIN => Some((Verdict::Fail, remedy)),
-        OPEN_FILES_MIN..OPEN_FILES_GOOD => Some((Verdict::Warn, remedy)),
-        OPEN_FILES_GOOD.. => None,
+    let (found, judged) = match check_open_files(config, cores, limit) {
+        Err(refusal) => (refusal.to_string(), Some((Verdict::Fail, remedy))),
+        Ok(()) => {
+            let is_low = limit < OPEN_FILES_GOOD;
+            (limit.to_string(), is_low.then_some((Verdict::Warn, remedy)))
+        }
     };
-    Finding::new("open files", limit.to_string(), judged).vital_if(true)
+    Finding::new("open files", found, judged).vital_if(true)
 }
 
 fn governor(name: Option<&str>) -> Finding {
@@ -325,155 +330,6 @@ fn governor(name: Option<&str>) -> Finding {
         "CPU governor",
         name.unwrap_or("none (a virtual machine, or the firmware decides)"),
         judged,
-    )
-}
-
-fn file_system(path: &Path) -> Finding {
-    let name = "file system";
-    match probe::file_system(path) {
-        Err(error) => Finding::new(
-            name,
-            format!("{}: {error}", path.display()),
-            Some((Verdict::Fail, "choose another data.dir")),
-        ),
-        Ok(kind) => {
-            let judged = match kind.as_str() {
-                "ext4" | "xfs" => None,
-                "tmpfs" => Some((
-                    Verdict::Warn,
-                    "data is lost when the machine stops: use ext4 or xfs on a disk",
-                )),
-                "nfs" => Some((
-                    Verdict::Fail,
-                    "use a local disk with ext4 or xfs: syncs and locks over NFS can't be trusted",
-                )),
-                _ => Some((Verdict::Warn, "ext4 and xfs are the ones that are tested")),
-            };
-            Finding::new(name, format!("{kind} at {}", path.display()), judged)
-                .vital_if(kind == "tmpfs")
-        }
-    }
-}
-
-/// The directory, or the nearest one above it that exists: a check makes none.
-fn existing(path: &Path) -> PathBuf {
-    let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_path_buf());
-    absolute
-        .ancestors()
-        .find(|path| disk::exists(path))
-        .unwrap_or(Path::new("/"))
-        .to_path_buf()
-}
-
-/// Direct I/O and the latency of durable writes.
-fn disk(directory: &Path) -> Vec<Finding> {
-    let path = directory.join(format!(".streambus-check-{}", std::process::id()));
-    let directory = directory.to_path_buf();
-    let outcome = run_alone(async move {
-        let outcome = probe_disk(&path).await;
-        // A file that was never made can't be removed: then the outcome says why.
-        let _ = std::fs::remove_file(&path);
-        outcome
-    });
-    match outcome {
-        Err(error) => vec![Finding::new(
-            "disk",
-            error.to_string(),
-            Some((Verdict::Fail, "see the findings above")),
-        )],
-        Ok(Err(reason)) => vec![Finding::new(
-            "disk",
-            format!("{}: {reason}", directory.display()),
-            Some((
-                Verdict::Fail,
-                "make the data directory writable for this user, or choose another data.dir",
-            )),
-        )],
-        Ok(Ok((direct, latencies))) => vec![direct_io(direct), sync_latency(latencies)],
-    }
-}
-
-/// Whether direct I/O works, and how long each of a number of durable 4 KiB writes took, in µs.
-async fn probe_disk(path: &Path) -> Result<(bool, Vec<u64>), String> {
-    let options = OpenOptions {
-        write: true,
-        create_new: true,
-        ..OpenOptions::default()
-    };
-    let made = File::open(path, options)
-        .await
-        .map_err(|error| error.to_string())?;
-    drop(made);
-    let direct = OpenOptions {
-        write: true,
-        direct: true,
-        ..OpenOptions::default()
-    };
-    let (file, direct) = if let Ok(file) = File::open(path, direct).await {
-        (file, true)
-    } else {
-        let plain = OpenOptions {
-            write: true,
-            ..OpenOptions::default()
-        };
-        (
-            File::open(path, plain)
-                .await
-                .map_err(|error| error.to_string())?,
-            false,
-        )
-    };
-    let mut block = BufMut::with_capacity(BLOCK_BYTES);
-    block.put_zeros(BLOCK_BYTES);
-    let block = block.freeze();
-    let mut latencies = Vec::new();
-    // The first write makes the block, which takes longer than overwriting it: not counted.
-    for round in 0..=PROBE_WRITES {
-        let start = now();
-        file.write_at(0, &block)
-            .await
-            .map_err(|error| error.to_string())?;
-        file.datasync().await.map_err(|error| error.to_string())?;
-        if round > 0 {
-            latencies.push(u64::try_from(start.elapsed().as_micros()).unwrap_or(u64::MAX));
-        }
-    }
-    Ok((direct, latencies))
-}
-
-fn direct_io(works: bool) -> Finding {
-    let judged = (!works).then_some((
-        Verdict::Fail,
-        "use a file system with O_DIRECT, such as ext4 or xfs",
-    ));
-    Finding::new(
-        "direct I/O",
-        if works {
-            "works"
-        } else {
-            "refused by the file system"
-        },
-        judged,
-    )
-}
-
-fn sync_latency(mut latencies: Vec<u64>) -> Finding {
-    latencies.sort_unstable();
-    let at = |percent: usize| {
-        latencies
-            .get(latencies.len() * percent / 100)
-            .copied()
-            .unwrap_or(0)
-    };
-    let (median, tail) = (at(50), at(99));
-    let slow = (
-        Verdict::Warn,
-        "acknowledgements wait for this: use a faster disk, or one with power-loss protection",
-    );
-    Finding::new(
-        "durable write",
-        format!("4 KiB p50 {median} us, p99 {tail} us"),
-        (tail > SYNC_P99_GOOD_US).then_some(slow),
     )
 }
 
@@ -502,26 +358,29 @@ pub fn passed(findings: &[Finding]) -> bool {
 mod tests {
     use super::*;
 
+    fn files(cores: usize, limit: u64) -> Finding {
+        open_files(&Config::default(), cores, limit)
+    }
+
     #[test]
     fn each_figure_is_judged_by_its_limits() {
         // Proves: the edges of every limit fall on the right side.
         let cases = [
-            (kernel("5.14.21-generic"), Verdict::Fail),
+            (kernel("5.13.19-generic"), Verdict::Warn),
+            (kernel("5.14.0-503.el9.x86_64"), Verdict::Ok),
             (kernel("5.15.0-91-generic"), Verdict::Ok),
             (kernel("6.18.44"), Verdict::Ok),
-            (kernel("unknown"), Verdict::Fail),
+            (kernel("unknown"), Verdict::Warn),
             (memlock(64 << 10, false), Verdict::Fail),
             (memlock(512 << 10, true), Verdict::Ok),
             (memlock(u64::MAX, true), Verdict::Ok),
-            (open_files(64), Verdict::Fail),
-            (open_files(1_024), Verdict::Warn),
-            (open_files(16_384), Verdict::Ok),
+            (files(1, 255), Verdict::Fail),
+            (files(1, 256), Verdict::Warn),
+            (files(64, 1_024), Verdict::Fail),
+            (files(1, 16_384), Verdict::Ok),
             (governor(None), Verdict::Ok),
             (governor(Some("powersave")), Verdict::Warn),
             (governor(Some("performance")), Verdict::Ok),
-            (direct_io(false), Verdict::Fail),
-            (sync_latency(vec![100; 100]), Verdict::Ok),
-            (sync_latency(vec![50_000; 100]), Verdict::Warn),
         ];
         for (finding, wanted) in cases {
             assert_eq!(finding.verdict, wanted, "{finding:?}");
@@ -585,9 +444,7 @@ mod tests {
 
     #[test]
     fn only_warnings_that_cost_records_are_vital() {
-        assert!(open_files(1_024).is_vital);
-        assert!(file_system(Path::new("/dev/shm")).is_vital);
-        assert!(!file_system(Path::new("/proc")).is_vital);
+        assert!(files(1, 1_024).is_vital);
         assert!(!governor(Some("powersave")).is_vital);
     }
 
@@ -607,32 +464,14 @@ mod tests {
     #[test]
     fn findings_are_readable() {
         // Proves: one line a finding, its remedy below (golden).
-        let text = to_text(&[memlock(u64::MAX, true), open_files(64)]);
+        let text = to_text(&[memlock(u64::MAX, true), files(1, 2_000)]);
         assert_eq!(
             text,
             "ok    memlock        unlimited\n\
-             fail  open files     64\n      \
+             warn  open files     2000\n      \
              \x20              -> raise it: `ulimit -n 65536` or LimitNOFILE=65536\n"
         );
-        assert!(!passed(&[open_files(64)]));
-        assert!(passed(&[open_files(2_000)]));
-    }
-
-    #[test]
-    fn a_check_leaves_nothing_behind() {
-        // Proves: neither the data directory nor the probe file exists after it.
-        let parent = tempfile::tempdir().unwrap();
-        let findings = run(
-            &[parent.path().join("not/there").to_str().unwrap()],
-            1,
-            None,
-        );
-        assert_eq!(std::fs::read_dir(parent.path()).unwrap().count(), 0);
-        assert!(
-            findings
-                .iter()
-                .any(|finding| finding.name == "durable write"),
-            "{findings:?}"
-        );
+        assert!(!passed(&[files(1, 64)]));
+        assert!(passed(&[files(1, 2_000)]));
     }
 }

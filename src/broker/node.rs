@@ -48,7 +48,8 @@ pub use self::core::run_core;
 pub use self::disks::{Disks, DisksError};
 pub use self::late_writes::{LateWrite, await_late_writes};
 pub use self::listeners::{TakenAddresses, take_listeners};
-use self::locks::refuse_in_use;
+pub(crate) use self::locks::{refuse_absent, refuse_in_use};
+pub(crate) use self::open_files::{check as check_open_files, new_lanes};
 pub use self::prepare::{LANE_PREFIX, METADATA_DIR, PreparedNode, Start, Surroundings, prepare};
 pub use self::rejoin::{prepare_rejoin, undo_rejoin};
 pub use self::repair::{RepairError, examine_lane, mark_repaired, repair_lane};
@@ -198,14 +199,14 @@ pub fn run(
     let CorePlan {
         cores, pin, roles, ..
     } = take_cpus(&config)?;
-    open_files::check(&config, cores, files)?;
+    check_open_files(&config, cores, files)?;
     choose_io(&config, executor_count(&config))
         .map_err(|refused| NodeError::Machine(refused.to_string()))?;
     // If the same broker is started twice, its ports are in use too. The error should name the
     // directory, so check it first.
     refuse_in_use(&PathBuf::from(&config.data.dir))?;
     // Services and notes would create it.
-    locks::refuse_absent(&config.data, Path::new(&config.data.dir))?;
+    refuse_absent(&config.data, Path::new(&config.data.dir))?;
     // The first use seeds the generator. That takes up to 100 ms, too long for a data core.
     streambus_auth::random_bytes::<1>();
     let health = Arc::new(Health::new(cores));

@@ -52,12 +52,8 @@ pub(crate) fn run(check: &Check) -> ExitCode {
         Err(line) => return outcome(Err(line)),
     };
     let config = &loaded.config;
-    let mut findings = check::run(
-        &config.data.directories(),
-        config::executor_count(config),
-        config::wanted_backend(config),
-    );
     let plan = config::CorePlan::here(config);
+    let mut findings = check::run(config, plan.cores);
     findings.extend(check::resources(&plan));
     findings.extend(check::host(&plan));
     findings.extend(check::listeners(config));

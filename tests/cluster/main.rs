@@ -11,6 +11,7 @@ mod backup;
 mod bank;
 mod bed;
 mod broker_ids;
+mod check;
 mod cli;
 mod client_metrics;
 mod cores;

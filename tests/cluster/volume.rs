@@ -33,12 +33,25 @@ impl Volume {
         Volume::on_loop(
             bytes,
             Command::new("mkfs.ext4").args(["-q", "-F", "-m", "0"]),
+            &[],
         )
     }
 
     /// The same with XFS, which needs 300 MiB.
     pub(crate) fn xfs(bytes: u64) -> Result<Volume, String> {
-        Volume::on_loop(bytes, Command::new("mkfs.xfs").arg("-q"))
+        Volume::on_loop(bytes, Command::new("mkfs.xfs").arg("-q"), &[])
+    }
+
+    /// XFS on a device with sectors of 16 KiB, which only recent kernels support.
+    pub(crate) fn xfs_with_large_sectors(bytes: u64) -> Result<Volume, String> {
+        let mut format = Command::new("mkfs.xfs");
+        format.args(["-q", "-b", "size=16384", "-s", "size=16384"]);
+        Volume::on_loop(bytes, &mut format, &["--sector-size=16384"])
+    }
+
+    /// ext3, which has no `fallocate`.
+    pub(crate) fn ext3(bytes: u64) -> Result<Volume, String> {
+        Volume::on_loop(bytes, Command::new("mkfs.ext3").args(["-q", "-F"]), &[])
     }
 
     /// Drops all that was not synced, lets `end_users` close its files, and mounts it again.
@@ -65,7 +78,7 @@ impl Volume {
         run(Command::new("mount").args(&self.device).arg(self.path())).map(drop)
     }
 
-    fn on_loop(bytes: u64, format: &mut Command) -> Result<Volume, String> {
+    fn on_loop(bytes: u64, format: &mut Command, device_flags: &[&str]) -> Result<Volume, String> {
         let home = tempfile::tempdir().map_err(|error| error.to_string())?;
         let point = Volume::mount_point(&home)?;
         let image = home.path().join("image");
@@ -75,6 +88,7 @@ impl Volume {
         run(format.arg(&image))?;
         let device = run(Command::new("losetup")
             .args(["--find", "--show", "--direct-io=on"])
+            .args(device_flags)
             .arg(&image))?;
         let volume = Volume {
             home,

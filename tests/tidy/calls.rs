@@ -41,13 +41,14 @@ const BANNED_IN_PURE: [&str; 8] = [
 ];
 
 /// These files do not run on the cores of a node.
-const AT_THE_EDGE: [&str; 10] = [
+const AT_THE_EDGE: [&str; 11] = [
     "src/services",
     "src/sql/examples",
     "src/security",
     "src/main.rs",
     "src/commands",
     "src/broker/check.rs",
+    "src/broker/check/data.rs",
     "src/broker/check/host.rs",
     "src/broker/config",
     "src/sql/planner/mod.rs",

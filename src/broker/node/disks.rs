@@ -73,7 +73,7 @@ impl Disks {
     }
 
     /// Finds the disks. Each one but the first counts as failed if it can't be read.
-    pub(super) fn find_working(data: &DataConfig) -> Result<Disks, DisksError> {
+    pub(crate) fn find_working(data: &DataConfig) -> Result<Disks, DisksError> {
         Disks::survey(data, true)
     }
 
@@ -149,7 +149,7 @@ impl Disks {
     }
 
     /// The directories that had nothing of a node before this start.
-    pub(super) fn new_directories(&self) -> impl Iterator<Item = &Path> {
+    pub(crate) fn new_directories(&self) -> impl Iterator<Item = &Path> {
         self.all
             .iter()
             .filter(|one| one.is_new && !one.has_failed())

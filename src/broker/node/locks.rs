@@ -11,7 +11,7 @@ use super::NodeError;
 use super::disks::Disks;
 
 /// Refuses a directory that another process uses. Writes nothing.
-pub(super) fn refuse_in_use(directory: &Path) -> Result<(), NodeError> {
+pub(crate) fn refuse_in_use(directory: &Path) -> Result<(), NodeError> {
     // A directory that does not exist or was never locked is not in use.
     let names = disk::list(directory).unwrap_or_default();
     if !names.iter().any(|name| name == DirLock::FILE_NAME) {
@@ -86,7 +86,7 @@ fn lock_further(
 }
 
 /// Refuses a directory that does not exist, if `data.must_exist` says so.
-pub(super) fn refuse_absent(data: &DataConfig, directory: &Path) -> Result<(), NodeError> {
+pub(crate) fn refuse_absent(data: &DataConfig, directory: &Path) -> Result<(), NodeError> {
     if !data.must_exist || !matches!(disk::list(directory), Err(DiskError::NotFound { .. })) {
         return Ok(());
     }

@@ -38,15 +38,20 @@ pub(super) struct SocketRoom {
     pub(super) links: usize,
 }
 
-/// Refuses a limit before anything is written. A new node gets a lane for each core.
+/// Refuses a limit before anything is written.
 ///
 /// # Errors
 /// As for [`divide`].
-pub(super) fn check(config: &Config, cores: usize, limit: u64) -> Result<(), NodeError> {
-    let lanes = Some(config.data.lanes)
-        .filter(|lanes| *lanes > 0)
-        .unwrap_or(cores);
+pub(crate) fn check(config: &Config, cores: usize, limit: u64) -> Result<(), NodeError> {
+    let lanes = new_lanes(config, cores);
     divide(&mut config.clone(), (cores, lanes), limit).map(drop)
+}
+
+/// The lanes of a new node: one for each core, unless the settings name their number.
+pub(crate) fn new_lanes(config: &Config, cores: usize) -> usize {
+    Some(config.data.lanes)
+        .filter(|lanes| *lanes > 0)
+        .unwrap_or(cores)
 }
 
 /// Fits a node into `limit`. This comes before its storage settings are settled.
