@@ -308,12 +308,11 @@ fn memlock(bytes: u64, rings_fit: bool) -> Finding {
 
 fn open_files(config: &Config, cores: usize, limit: u64) -> Finding {
     let remedy = "raise it: `ulimit -n 65536` or LimitNOFILE=65536";
-    let (found, judged) = match check_open_files(config, cores, limit) {
-        Err(refusal) => (refusal.to_string(), Some((Verdict::Fail, remedy))),
-        Ok(()) => {
-            let is_low = limit < OPEN_FILES_GOOD;
-            (limit.to_string(), is_low.then_some((Verdict::Warn, remedy)))
-        }
+    let (found, judged) = if let Err(refusal) = check_open_files(config, cores, limit) {
+        (refusal.to_string(), Some((Verdict::Fail, remedy)))
+    } else {
+        let is_low = limit < OPEN_FILES_GOOD;
+        (limit.to_string(), is_low.then_some((Verdict::Warn, remedy)))
     };
     Finding::new("open files", found, judged).vital_if(true)
 }
