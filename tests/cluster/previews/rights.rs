@@ -65,6 +65,6 @@ fn a_dry_run_fails_without_the_right_to_make_the_change() {
     ] {
         let refused = scene.run(&format!("{command} --dry-run"));
         assert_eq!(refused.code, Some(1), "{command}: {refused:?}");
-        assert!(refused.errors.contains("authoriz"), "{refused:?}");
+        assert!(refused.errors.contains("lacks a right"), "{refused:?}");
     }
 }
