@@ -166,7 +166,8 @@ export async function a_users_acls_are_exact_and_a_rule_that_never_matches_is_re
   await visitor.check("acls-of-user");
 
   await visitor.click("Create ACLs");
-  await visitor.fill({ User: "cash ", Permission: "Deny", Name: "orders", Read: true });
+  // The form drops spaces around a name. Pasted text may have other letters that nobody sees.
+  await visitor.fill({ User: "cash\u200b", Permission: "Deny", Name: "orders", Read: true });
   await visitor.click("Create");
   await visitor.see("would match nobody");
   await visitor.fill({ User: "cash", "From host": "localhost" });

@@ -36,7 +36,7 @@ export function sentence(error) {
   const text = forConsole(messageOf(error))
     .replace(/^(\w+): \w+_AUTHORIZATION_FAILED;.*$/s, "You lack the right to see $1")
     .replace(/^(.+): \w+_AUTHORIZATION_FAILED;.*$/s, "You lack the right to $1")
-    .replace(/^.*?: [A-Z]+(_[A-Z]+)+: /, "")
+    .replace(/^(.*? cannot be used: )?.*?: [A-Z]+(_[A-Z]+)+: /, "$1")
     .replace(/^[a-z]+ /, (word) => word[0].toUpperCase() + word.slice(1));
   return /[.?!]$/.test(text) ? text : `${text}.`;
 }
