@@ -403,8 +403,8 @@ pub fn preview(
     })
 }
 
-/// Tries the source of a link, if `spec` gives a new address or a secret. A change of other settings
-/// must also work while the source is down.
+/// Tries the source of a link, if `spec` gives a new address or a secret. A change of other
+/// settings must also work while the source is down.
 ///
 /// # Errors
 /// If [`put`] would fail, or the source does not answer, refuses the login, or is this cluster.

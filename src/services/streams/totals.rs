@@ -15,7 +15,7 @@ use crate::outline::Outline;
 use crate::reports::{ReportedTasks, TaskPhase, Totals};
 use crate::service::Service;
 
-/// How long the checkpoints of one query may take. A description without totals is better than none.
+/// How long the checkpoints of one query may take. After that, its totals are partial.
 pub(crate) const CHECKPOINTS_WITHIN: Duration = Duration::from_secs(3);
 
 /// The sum over the tasks of a query.
