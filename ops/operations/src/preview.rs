@@ -52,7 +52,6 @@ pub struct Preview {
 #[derive(Debug, Clone, Serialize, ToSchema)]
 pub struct Dependent {
     /// What it is.
-    #[schema(inline)]
     pub kind: DependentKind,
     /// Its name or id.
     pub name: String,
