@@ -206,7 +206,8 @@ fn described(tenant: &TenantDescription) -> String {
 
 impl DeleteTenant {
     fn run(&self) -> Result<(), CliError> {
-        let (id, mut client) = (&self.id, connect_to_all(&self.bootstrap)?);
+        let id = &self.id;
+        let mut client = connect_to_all(&self.bootstrap)?;
         let preview = || {
             client.delete_tenant(id, self.force, true)?;
             Ok(Preview::of_tenant_deletion(&mut client, id))

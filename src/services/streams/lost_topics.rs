@@ -63,7 +63,8 @@ impl LostTopic {
     ) -> Result<Option<LostTopic>> {
         let plan = service.sql.outline(query).await.unwrap_or_default();
         let connecting = service.itself.connect_as(ALL_TENANTS_CLIENT, PATIENCE);
-        let (client, sink) = (&mut connecting.await?, plan.sink.as_deref());
+        let client = &mut connecting.await?;
+        let sink = plan.sink.as_deref();
         if LostTopic::find(client, query, sink).await?.is_none() {
             return Ok(None);
         }

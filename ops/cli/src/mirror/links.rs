@@ -388,7 +388,8 @@ impl ResumeLink {
 
 impl DeleteLink {
     pub(super) fn run(&self) -> Result<(), CliError> {
-        let (name, client) = (&self.name, &mut connect(&self.bootstrap)?);
+        let name = &self.name;
+        let client = &mut connect(&self.bootstrap)?;
         let preview = || {
             Ok(Preview::of_link_deletion(
                 name,

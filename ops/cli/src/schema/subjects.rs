@@ -185,7 +185,8 @@ impl DeleteSchema {
 
     fn preview(&self, client: &mut RegistryClient) -> Result<Preview, CliError> {
         // A permanent delete also removes the versions that were deleted softly.
-        let (subject, deleted) = (subject_path(&self.subject), self.permanent);
+        let subject = subject_path(&self.subject);
+        let deleted = self.permanent;
         let versions = if let Some(number) = self.version {
             let path = format!("{subject}/versions/{number}?deleted={deleted}");
             client.call("GET", &path, None)?;

@@ -71,7 +71,8 @@ pub(super) fn description(query: &QueryDescription) -> String {
     let (sources, sink) = (summary.sources.join(", "), &summary.sink);
     let [read, written, rejected] =
         [query.read, query.written, summary.rejected].map(|count| total(summary, count));
-    let (read_rate, write_rate) = (summary.read_per_second, summary.written_per_second);
+    let read_rate = summary.read_per_second;
+    let write_rate = summary.written_per_second;
     section("read", &format!("{read} from {sources}, {read_rate}/s"));
     section(
         "written",

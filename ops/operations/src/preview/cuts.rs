@@ -73,7 +73,8 @@ impl TierFacts {
 impl Cut {
     /// The cuts of a change. Both maps have all values in effect, by the names of a topic.
     pub(super) fn between(before: &ConfigMap, after: &ConfigMap) -> Vec<Cut> {
-        let (old, new) = (resolve(before), resolve(after));
+        let old = resolve(before);
+        let new = resolve(after);
         let mut cuts = Vec::new();
 
         let limit = |settings: &TopicSettings, value: i64| {

@@ -97,7 +97,8 @@ impl Preview {
     pub(super) fn add_cuts(&mut self, client: &mut Client, cut: &[(Topic, BTreeSet<Cut>)]) {
         let mut lost = LostOffsets::all_of(client, cut.iter().map(|(topic, _)| topic));
         let by_topic: BTreeMap<_, _> = cut.iter().map(|(it, cuts)| (&it.name, cuts)).collect();
-        let (mut aged, mut sized) = (Vec::new(), Vec::new());
+        let mut aged = Vec::new();
+        let mut sized = Vec::new();
         for (partition, _) in lost.ranges.iter().filter(|(_, it)| it.start < it.end) {
             let cuts = by_topic[&partition.topic];
             // Ages sort first, and the lowest removes the most.

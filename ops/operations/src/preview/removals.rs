@@ -141,7 +141,8 @@ impl Preview {
                 .filter_map(|it| it.strip_prefix(&prefix))
                 .collect();
             if !own.is_empty() {
-                let (number, names) = (own.len(), listed(own));
+                let number = own.len();
+                let names = listed(own);
                 preview
                     .losses
                     .push(format!("its {nouns} will be deleted ({number}): {names}"));
@@ -197,7 +198,8 @@ impl Preview {
 
     /// For a failover whose dry run has this report.
     pub fn of_failover(report: &SwitchReport) -> Preview {
-        let (mut rewound, mut aborted) = (0, 0);
+        let mut rewound = 0;
+        let mut aborted = 0;
         for partition in &report.partitions {
             rewound += partition.rewound.unsigned_abs();
             aborted += u64::from(partition.aborted_count.unsigned_abs());

@@ -80,7 +80,8 @@ impl Preview {
         let before: ConfigMap = entries
             .filter_map(|it| Some((it.name, it.value?)))
             .collect();
-        let (mut after, inherited) = (before.clone(), client.inherited_configs(name)?);
+        let mut after = before.clone();
+        let inherited = client.inherited_configs(name)?;
         for ConfigChange { name, operation } in changes {
             let value = changed(name, operation, before.get(name));
             if let (None, Some(default)) = (&value, inherited.get(name)) {
@@ -139,7 +140,8 @@ impl Preview {
     }
 
     fn add_transitions(&mut self, client: &mut Client, all: Vec<(Topic, Vec<Transition>)>) {
-        let (mut cut, mut leaderless) = (Vec::new(), Vec::new());
+        let mut cut = Vec::new();
+        let mut leaderless = Vec::new();
         for (topic, transitions) in all {
             if transitions.iter().any(Transition::allows_unclean_elections) {
                 let mut own = partitions::all(&topic);
