@@ -49,7 +49,7 @@ impl Preview {
     }
 
     /// If the user may not describe all topics, the preview says so.
-    fn sees_all_topics(&mut self, client: &mut Client) -> bool {
+    pub(super) fn sees_all_topics(&mut self, client: &mut Client) -> bool {
         let sees_all = self.known("topics", acls::sees_all(client, ResourceType::Topic));
         if sees_all == Some(false) {
             self.unknown

@@ -117,12 +117,8 @@ impl Preview {
             }
         }
         self.add_offset_expiry(client, &of_nodes)?;
-        let mut is_hidden_loss = false;
-        if !acls::sees_all(client, ResourceType::Topic)? {
-            self.unknown
-                .push("topics that the user may not describe are not checked".to_owned());
-            is_hidden_loss = of_nodes.iter().any(Transition::may_delete_records);
-        }
+        let sees_all = self.sees_all_topics(client);
+        let is_hidden_loss = !sees_all && of_nodes.iter().any(Transition::may_delete_records);
         let all = client.list_topics()?;
         let keys = [&cuts::SETTINGS[..], &[UNCLEAN_ELECTION]].concat();
         let sets = of_topics(client, &all, &keys)?;
