@@ -58,6 +58,7 @@ use streambus_broker_control::log::MetadataLog;
 use streambus_broker_kafka::Guard;
 use streambus_metadata::{Image, Versions};
 use streambus_settings::Config;
+use streambus_settings::memory::MemoryBudget;
 use streambus_settings::node::Advertise;
 
 /// The future of a function that other crates call. The crate that polls an `async fn` compiles
@@ -103,9 +104,9 @@ pub struct Ready {
     pub cores: usize,
     /// The number of lanes in the data directory.
     pub lanes: u16,
-    /// The most memory that all lanes together use for written and read records.
-    pub memory_bytes: usize,
-    /// The part of it that keeps recent records for consumers after they are in tables:
+    /// How the node has divided its memory.
+    pub memory: MemoryBudget,
+    /// The part of the lanes that keeps recent records for consumers after they are in tables:
     /// `storage.memtables_kept_bytes` for each lane.
     pub memtables_kept_bytes: usize,
     /// The data directories.

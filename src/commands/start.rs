@@ -246,8 +246,14 @@ fn banner(ready: &Ready, plan: &CorePlan, io: &str, program: &str, has_console: 
     let _ = writeln!(
         out,
         "  memory    up to {} for records under load, {} of it to cache recent records (storage.memtables_kept_bytes, for each lane)",
-        size(ready.memory_bytes),
+        size(ready.memory.lane_bytes),
         size(ready.memtables_kept_bytes),
+    );
+    let _ = writeln!(
+        out,
+        "            up to {} for connections, requests and responses; {} in reserve",
+        size(ready.memory.client_bytes),
+        size(ready.memory.reserve_bytes),
     );
     for listener in &ready.listeners {
         let _ = write!(out, "  kafka     {} ({}", listener.address, listener.name);
@@ -324,6 +330,7 @@ mod tests {
     use std::time::Duration;
 
     use streambus::node::ReadyListener;
+    use streambus_settings::memory::MemoryBudget;
     use streambus_settings::node::NodeConfig;
     use streambus_shards::Resources;
 
@@ -336,7 +343,11 @@ mod tests {
             cluster_id: "c1".to_owned(),
             cores: 5,
             lanes: 5,
-            memory_bytes: 7 << 29,
+            memory: MemoryBudget {
+                reserve_bytes: 1 << 30,
+                lane_bytes: 7 << 29,
+                client_bytes: 5 << 29,
+            },
             memtables_kept_bytes: 100 << 20,
             data_dirs: vec!["./streambus-data".into()],
             new_dirs: Vec::new(),
@@ -369,7 +380,8 @@ mod tests {
              ram       8192 MiB, the limit of the control group\n  \
              io        epoll\n  \
              data      ./streambus-data\n  \
-             memory    up to 3.5 GiB for records under load, 100 MiB of it to cache recent records (storage.memtables_kept_bytes, for each lane)\n  \
+             memory    up to 3.5 GiB for records under load, 100 MiB of it to cache recent records (storage.memtables_kept_bytes, for each lane)\n            \
+             up to 2.5 GiB for connections, requests and responses; 1 GiB in reserve\n  \
              kafka     0.0.0.0:9092 (main, cores at 10092, 10093, 10094, 10095, ...)\n  \
              kafka     127.0.0.1:9093 (one, for tenant a, as one broker)\n  \
              admin     http://127.0.0.1:9644/health and /metrics\n  \

@@ -34,6 +34,7 @@ pub mod java;
 mod kafka;
 pub mod layers;
 pub mod limits;
+pub mod memory;
 pub mod node;
 pub mod protection;
 pub mod queries;

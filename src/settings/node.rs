@@ -46,6 +46,10 @@ section! {
         /// its CPU quota, and at most one for each 256 MiB of its memory.
         cores: usize = 0, Between(0, 256), File,
             Tested("three_and_eight_cores_serve_on_any_machine");
+        /// The memory that the node divides between its lanes, its clients and a reserve. When
+        /// unset, that of the machine, or the limit of the control group.
+        memory_bytes: Option<u64> = None, Between(256 << 20, 1 << 46), File,
+            Tested("a_small_node_slows_large_producers_and_stays_within_its_memory");
         /// The CPUs of the cores, such as "2-7,10". The node starts one pinned core on each. Other
         /// threads and the SQL process keep off them, if the process has other CPUs.
         cpus: TextList = TextList(Vec::new()), Any, File,

@@ -114,18 +114,12 @@ const TABLE_FILES_MIN: usize = 2;
 const TABLE_FILES_MAX: usize = 4_096;
 
 impl StorageConfig {
-    /// Sets values that depend on the machine's memory and file descriptors, if they are unset.
-    /// Lowers the sizes that have their defaults, until the lanes fit into the memory.
-    pub fn settle(
-        &mut self,
-        lanes: u16,
-        memory_bytes: impl Fn() -> u64,
-        open_files: impl FnOnce() -> u64,
-    ) {
-        self.fit(lanes, &memory_bytes);
-        self.table_files_max = Some(self.table_files(lanes.into(), open_files));
+    /// Sets the memory for flushed memtables, if it is unset. Lowers the sizes that have their
+    /// defaults, until the lanes fit into the memory.
+    pub fn fit_memory(&mut self, lanes: u16, memory_bytes: u64) {
+        self.halve_defaults(lanes, memory_bytes);
         self.memtables_kept_bytes.get_or_insert_with(|| {
-            let share = memory_bytes() / KEPT_SHARE / u64::from(lanes.max(1));
+            let share = memory_bytes / KEPT_SHARE / u64::from(lanes.max(1));
             usize::try_from(share.min(KEPT_BYTES_MAX)).unwrap_or(0)
         });
     }
@@ -139,13 +133,13 @@ impl StorageConfig {
         })
     }
 
-    fn fit(&mut self, lanes: u16, memory_bytes: impl Fn() -> u64) {
+    fn halve_defaults(&mut self, lanes: u16, memory_bytes: u64) {
         let memtable_is_default = self.memtable_bytes == MEMTABLE_BYTES;
         let cache_is_default = self.cache_bytes == CACHE_BYTES;
         if !memtable_is_default && !cache_is_default {
             return;
         }
-        let share = memory_bytes() / UNFLUSHED_SHARE / u64::from(lanes.max(1));
+        let share = memory_bytes / UNFLUSHED_SHARE / u64::from(lanes.max(1));
         for _ in 0..HALVINGS_MAX {
             let kept = self.memtables_kept_bytes.unwrap_or(0);
             let needed = self.lane_memory_bytes().saturating_sub(kept);
@@ -194,7 +188,7 @@ mod tests {
                 memtable_bytes: set << 20,
                 ..StorageConfig::default()
             };
-            storage.settle(lanes, || memory << 30, || 1_024);
+            storage.fit_memory(lanes, memory << 30);
             let found = (storage.memtable_bytes >> 20, storage.cache_bytes >> 20);
             assert_eq!(found, expected, "{lanes} lanes in {memory} GiB");
         }
@@ -204,12 +198,11 @@ mod tests {
     fn lanes_share_a_part_of_the_descriptors() {
         // Proves how many files of tables a lane keeps open, with and without a setting of it.
         let settled = |set: Option<usize>, lanes, open_files| {
-            let mut storage = StorageConfig {
+            let storage = StorageConfig {
                 table_files_max: set,
                 ..StorageConfig::default()
             };
-            storage.settle(lanes, || 1 << 30, || open_files);
-            storage.table_files_max.expect("it is settled")
+            storage.table_files(lanes, || open_files)
         };
         let cases = [
             (None, 4, 65_536, 2_048),

@@ -37,6 +37,7 @@ mod listeners;
 mod machine;
 mod manual;
 mod members;
+mod memory;
 mod metrics;
 mod mirror;
 mod monitoring;

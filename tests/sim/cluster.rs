@@ -91,6 +91,8 @@ pub fn small_config(address: IpAddr, id: u32) -> Config {
     config.data.metadata_log_bytes = 256 << 10;
     config.node.id = Some(id);
     config.node.cores = 2;
+    // A seed must not depend on the memory of the machine that runs it.
+    config.node.memory_bytes = Some(64 << 30);
     config.node.cluster_id = Some("simulated".to_owned());
     config.admin.enabled = false;
     config.storage.wal_file_bytes = 256 << 10;

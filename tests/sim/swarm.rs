@@ -130,6 +130,8 @@ pub(crate) struct NodeMix {
     pub(crate) erases: bool,
     /// How often records are looked at that go by age or by key, if not as seldom as by default.
     pub(crate) retention_check_interval_ms: Option<u64>,
+    /// Bytes of requests, and of responses, that a core holds, if not as many as by default.
+    pub(crate) client_bytes_max: Option<usize>,
 }
 
 /// The largest batch: within the smallest commit.
@@ -157,6 +159,10 @@ impl NodeMix {
         }
         if self.erases {
             config.storage.erase_deadline_ms = 2_000;
+        }
+        if let Some(bytes) = self.client_bytes_max {
+            config.limits.in_flight_bytes_per_core_max = bytes;
+            config.limits.fetch_bytes_per_core_max = bytes;
         }
         config.storage.min_free_bytes = MIN_FREE_BYTES;
         config.topic_defaults.message_max_bytes = MESSAGE_BYTES_MAX;
@@ -569,6 +575,7 @@ fn node(seed: u64, work: &Dice, cores: usize) -> NodeMix {
         adopts: seed % 13 >= 7,
         erases: seed % 17 >= 13,
         retention_check_interval_ms: compacts(seed).then_some(200),
+        client_bytes_max: client_bytes_max(seed),
     }
 }
 

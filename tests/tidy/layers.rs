@@ -31,7 +31,14 @@ const KAFKA: Layers = Layers {
     rows: &[
         &["read_position"],
         &["quiet_partitions", "share_loans"],
-        &["access", "fetch_sessions", "host", "in_flight", "limits"],
+        &[
+            "access",
+            "fetch_sessions",
+            "host",
+            "in_flight",
+            "limits",
+            "response_memory",
+        ],
         &["protection", "share_sessions"],
         &["guard", "request_memory", "routing", "session"],
         &["subscriptions", "tenancy"],

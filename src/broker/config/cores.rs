@@ -4,7 +4,7 @@ use std::path::Path;
 
 use streambus_settings::Config;
 use streambus_settings::node::NodeConfig;
-use streambus_shards::{CpuRoles, Resources, resources};
+use streambus_shards::{CpuRoles, Resources, memory_bytes, resources};
 
 use super::StartRefusal;
 use super::topology::{Topology, parse_cpus, show_cpus};
@@ -30,6 +30,8 @@ pub struct CorePlan {
     pub cpus: usize,
     /// The quota and the memory of the process.
     pub resources: Resources,
+    /// Whether `node.memory_bytes` has replaced that memory.
+    memory_is_set: bool,
     /// Which threads run where.
     pub roles: CpuRoles,
 }
@@ -63,7 +65,11 @@ impl CorePlan {
             cores: named_cores(node),
             pin: false,
             cpus,
-            resources,
+            resources: Resources {
+                memory_bytes: node.memory_bytes.unwrap_or(resources.memory_bytes),
+                ..resources
+            },
+            memory_is_set: node.memory_bytes.is_some(),
             roles: CpuRoles::default(),
         };
         let most = plan.usable_cpus().min(plan.cores_in_memory());
@@ -191,13 +197,20 @@ impl CorePlan {
 
     /// The memory in words: "4096 MiB, the limit of the control group".
     pub fn memory_in_words(&self) -> String {
-        let whose = if self.resources.memory_is_limited {
+        let whose = if self.memory_is_set {
+            "as node.memory_bytes says"
+        } else if self.resources.memory_is_limited {
             "the limit of the control group"
         } else {
             "all of the machine"
         };
         format!("{} MiB, {whose}", self.resources.memory_bytes >> 20)
     }
+}
+
+/// The memory that a node divides, or 0 if the system does not say.
+pub fn node_memory_bytes(node: &NodeConfig) -> u64 {
+    node.memory_bytes.unwrap_or_else(memory_bytes)
 }
 
 /// The CPUs in `node.cpus`. `None` if that is malformed.

@@ -24,7 +24,7 @@ mod topology;
 mod variables;
 
 pub use check::LANES_MAX;
-pub use cores::{CONTROL_CPU_FILE, CORE_MEMORY_BYTES, CorePlan};
+pub use cores::{CONTROL_CPU_FILE, CORE_MEMORY_BYTES, CorePlan, node_memory_bytes};
 pub use kafka_file::import_kafka_file;
 pub use load::{LoadedConfig, load};
 pub use show::{SettingView, to_toml};

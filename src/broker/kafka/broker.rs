@@ -29,6 +29,7 @@ use super::host::Host;
 use super::in_flight::InFlight;
 use super::limits::ConnectionLimits;
 use super::listener::View;
+use super::response_memory::ResponseMemory;
 use super::row::ApiTable;
 use super::share_sessions::ShareSessions;
 use super::subscriptions::SubscriptionCache;
@@ -76,8 +77,8 @@ pub struct Broker {
     pub(super) watched: Rc<Cell<usize>>,
     /// Requests of this core that are read but not answered.
     pub(super) in_flight: Rc<InFlight>,
-    /// Bytes of records that fetch responses of this core hold.
-    pub(super) fetch_bytes: Cell<usize>,
+    /// What the unsent responses of this core hold.
+    pub(super) responses: ResponseMemory,
     /// Set when the node stops. Connections then finish their requests and close.
     pub(super) draining: Cell<bool>,
     pub(super) drained: streambus_shards::sync::Notify,
@@ -129,7 +130,7 @@ impl Broker {
             parked: Cell::new(0),
             watched: Rc::default(),
             in_flight: InFlight::new(limits.in_flight_bytes_per_core_max),
-            fetch_bytes: Cell::new(0),
+            responses: ResponseMemory::new(limits.fetch_bytes_per_core_max),
             draining: Cell::new(false),
             drained: streambus_shards::sync::Notify::new(),
             open: Cell::new(0),

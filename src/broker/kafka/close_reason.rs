@@ -13,6 +13,11 @@ pub enum CloseReason {
     /// The frame does not hold the message that its header announces.
     #[error("malformed request: {0}")]
     Malformed(#[from] DecodeError),
+    /// The request could never fit.
+    #[error(
+        "a request of {length} bytes is above limits.request_bytes_max={limit}, whose default follows the node's memory; send smaller requests, add memory, or raise the setting"
+    )]
+    TooLong { length: i32, limit: usize },
     /// The request's entries would take more memory than one request may use.
     #[error(transparent)]
     RequestTooLarge(#[from] RequestTooLarge),

@@ -16,23 +16,24 @@ use super::broker::Broker;
 use super::call::{Body, Call, ClusterFacts};
 use super::close_reason::CloseReason;
 use super::conn::Conn;
-use super::in_flight::Charge;
+use super::in_flight::{Charge, Claimant};
 use super::response::{ReplyTo, Slices};
 use super::row::{Handler, Row};
 use super::trace::RequestTrace;
 
 /// The most tagged fields in a request's header. Kafka's clients send none.
 const HEADER_ENTRIES_MAX: usize = 100;
-/// Requests above this cost wait until their core has room. Smaller requests never wait, and
-/// neither do requests that fit a connection's first buffer.
+/// Requests above this cost wait until their core has room. Smaller requests never wait.
 const WAITS_FROM_BYTES: usize = 64 << 10;
 
 /// Charges the memory for a request's entries, before anything is built from them.
-async fn charge_entries(broker: &Rc<Broker>, charge: &mut Charge, bytes: usize) {
+async fn charge_entries(broker: &Rc<Broker>, call: &Call, charge: &mut Charge, entries: usize) {
+    let bytes = call.memory.cost_bytes(entries);
     if bytes < WAITS_FROM_BYTES {
         charge.merge(broker.in_flight.charge(bytes));
     } else {
-        broker.in_flight.grow(charge, bytes).await;
+        let claimant = Claimant::of(charge.bytes(), call.conn.principal.is_service());
+        broker.in_flight.grow(charge, bytes, claimant).await;
         charge.is_for_entries(bytes);
         broker.uses_memory();
     }
@@ -61,8 +62,7 @@ async fn charge_unread(
         }
         _ => {
             // The number of entries is not known yet, so charge for the maximum.
-            let cost_bytes = call.memory.cost_bytes(call.memory.entries_max);
-            charge_entries(broker, charge, cost_bytes).await;
+            charge_entries(broker, call, charge, call.memory.entries_max).await;
             Ok(None)
         }
     }
@@ -78,7 +78,7 @@ async fn charge_waiting<'a, R: Request<'a>>(
     charge: &mut Charge,
 ) -> Result<Option<Slices>, CloseReason> {
     let (request, entries): (R, usize) = body.read(call)?;
-    charge_entries(broker, charge, call.memory.cost_bytes(entries)).await;
+    charge_entries(broker, call, charge, entries).await;
     if !charge.is_above_the_limit() {
         return Ok(None);
     }
@@ -98,11 +98,11 @@ async fn begin_share(
 ) -> Result<Answer, CloseReason> {
     let request = if reply_to.api == ApiKey::ShareFetch {
         let (request, entries) = body.read(&call)?;
-        charge_entries(broker, charge, call.memory.cost_bytes(entries)).await;
+        charge_entries(broker, &call, charge, entries).await;
         share_fetch::ShareRequest::of_fetch(&call, &request).await
     } else {
         let (request, entries) = body.read(&call)?;
-        charge_entries(broker, charge, call.memory.cost_bytes(entries)).await;
+        charge_entries(broker, &call, charge, entries).await;
         share_fetch::ShareRequest::of_acknowledge(&request).await
     };
     Ok(Answer::Later(Box::pin(async move {
@@ -225,12 +225,12 @@ pub(crate) async fn dispatch(
     match row.handler {
         Handler::Produce => {
             let (request, entries) = body.read(&call)?;
-            charge_entries(broker, charge, call.memory.cost_bytes(entries)).await;
+            charge_entries(broker, &call, charge, entries).await;
             produce::produce(&call, &body.frame, &request, reply_to, began, charge).await
         }
         Handler::Fetch => {
             let (request, entries) = body.read(&call)?;
-            charge_entries(broker, charge, call.memory.cost_bytes(entries)).await;
+            charge_entries(broker, &call, charge, entries).await;
             let wish = fetch::OwnedFetch::new(&call, &request).await;
             let fetched = async move { fetch::fetch(&call, wish, reply_to).await };
             Ok(Answer::Later(Box::pin(fetched)))

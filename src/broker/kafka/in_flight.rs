@@ -1,21 +1,56 @@
 //! Counts the bytes of requests that the connections of one core have in progress, and decides who
 //! must wait.
 //!
-//! Three rules:
+//! Four rules:
 //!
 //! * A connection without unanswered requests is always read. So other connections that have filled
-//!   the core cannot block a request of ordinary size.
+//!   the core cannot block a request of ordinary size. Its entries have some headroom of their own.
 //! * A request that outgrows the first buffer needs room and waits for it.
-//! * While there is no room, one connection at a time may finish its request above the limit.
-//!   Otherwise half-read requests could wait for each other forever.
+//! * While there is no room, one request at a time has the **turn**: it may grow above the limit.
+//!   Otherwise half-read requests could wait for each other forever. It keeps the turn until it is
+//!   answered, so the limit, the headroom and that one request bound the memory.
+//! * Nothing that a request waits for needs room. Replication and Raft have their own connections,
+//!   and services do not wait. A long poll ends soon, because its connection may hold room.
 
 use std::cell::{Cell, RefCell};
+use std::future::pending;
 use std::pin::Pin;
 use std::rc::{Rc, Weak};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
+use streambus_settings::memory::{HEADROOM_PARTS, ORDINARY_REQUEST_BYTES};
 use streambus_shards::sync::Notify;
 use streambus_shards::{LastingTask, spawn};
+
+/// How long a fetch may wait for records on a crowded core. Without any wait, idle consumers would
+/// keep the core busy with fetches.
+pub(crate) const CROWDED_WAIT_MAX: Duration = Duration::from_millis(100);
+
+/// Who needs room.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Claimant {
+    /// A request that has outgrown the first buffer.
+    Large,
+    /// A request of ordinary size, such as a heartbeat. It may use the headroom.
+    Ordinary,
+    /// A service. The request with the turn may wait for one, as for the schema registry. So a
+    /// service never waits, and takes from the node's reserve.
+    Service,
+}
+
+impl Claimant {
+    /// The claimant for a request of this size.
+    pub(crate) fn of(request_bytes: usize, is_service: bool) -> Claimant {
+        if is_service {
+            Claimant::Service
+        } else if request_bytes <= ORDINARY_REQUEST_BYTES {
+            Claimant::Ordinary
+        } else {
+            Claimant::Large
+        }
+    }
+}
 
 /// The counts of one core.
 #[derive(Debug)]
@@ -27,9 +62,9 @@ pub(crate) struct InFlight {
     entry_bytes: Cell<usize>,
     /// The highest value of `entry_bytes` since [`InFlight::has_ebbed`] last returned true.
     entry_bytes_peak: Cell<usize>,
-    /// Whether a connection is growing above the limit.
-    turn_taken: Cell<bool>,
-    /// Notified when bytes are freed, or when a connection has stopped growing above the limit.
+    /// The part of the bytes that is above the limit. The turn is free if this is 0.
+    turn_bytes: Cell<usize>,
+    /// Notified when bytes are freed.
     freed: Notify,
     /// Notified when a connection starts to grow above the limit. Requests that only wait and hold
     /// room should then end.
@@ -44,7 +79,7 @@ impl InFlight {
             bytes_max,
             entry_bytes: Cell::new(0),
             entry_bytes_peak: Cell::new(0),
-            turn_taken: Cell::new(false),
+            turn_bytes: Cell::new(0),
             freed: Notify::new(),
             crowded: Notify::new(),
         })
@@ -52,12 +87,22 @@ impl InFlight {
 
     /// Whether the limit is reached.
     pub(crate) fn is_full(&self) -> bool {
-        self.bytes.get() >= self.bytes_max
+        !self.has_room(1, Claimant::Large)
     }
 
-    /// Whether a connection grows above the limit, so that others are waiting for room.
+    /// The request with the turn is left out, so that a slow one does not stop those that fit.
+    fn has_room(&self, bytes: usize, claimant: Claimant) -> bool {
+        let wanted = self.bytes.get() - self.turn_bytes.get() + bytes;
+        match claimant {
+            Claimant::Large => wanted <= self.bytes_max,
+            Claimant::Ordinary => wanted <= self.bytes_max + self.bytes_max / HEADROOM_PARTS,
+            Claimant::Service => true,
+        }
+    }
+
+    /// Whether a request is above the limit, so that others may be waiting for room.
     pub(crate) fn is_crowded(&self) -> bool {
-        self.turn_taken.get()
+        self.turn_bytes.get() > 0
     }
 
     /// Ends requests that only wait, because the node stops.
@@ -65,9 +110,22 @@ impl InFlight {
         self.crowded.notify_all();
     }
 
-    /// Waits until a connection starts to grow above the limit, or the node stops.
-    pub(crate) fn crowded(&self) -> impl Future<Output = ()> {
-        self.crowded.notified()
+    /// What limits a wait for records: a future that ends when the core gets crowded or the node
+    /// stops, and the longest wait. On a core that is crowded already, only a short time does.
+    /// Otherwise each change of the turn would wake all waiting fetches.
+    pub(crate) fn crowded(&self) -> (impl Future<Output = ()>, Duration) {
+        let (notified, wait_max) = if self.is_crowded() {
+            (None, CROWDED_WAIT_MAX)
+        } else {
+            (Some(self.crowded.notified()), Duration::MAX)
+        };
+        let crowded = async {
+            match notified {
+                Some(notified) => notified.await,
+                None => pending().await,
+            }
+        };
+        (crowded, wait_max)
     }
 
     /// The number of bytes in progress.
@@ -87,7 +145,7 @@ impl InFlight {
             owner: Rc::clone(self),
             bytes,
             entry_bytes: 0,
-            has_turn: false,
+            turn_bytes: 0,
         }
     }
 
@@ -129,31 +187,47 @@ impl InFlight {
         ebbed
     }
 
-    /// Adds bytes to a charge. Waits until there is room, or until no other connection grows above
-    /// the limit.
-    pub(crate) async fn grow(&self, charge: &mut Charge, bytes: usize) {
+    /// Adds bytes to a charge. Waits until there is room, or until the turn is free.
+    pub(crate) async fn grow(&self, charge: &mut Charge, bytes: usize, claimant: Claimant) {
         loop {
             let freed = self.freed.notified();
-            if self.try_grow(charge, bytes) {
+            if self.try_grow(charge, bytes, claimant) {
                 return;
             }
             freed.await;
         }
     }
 
-    /// Adds bytes to a charge if there is room, or if no other connection grows above the limit.
-    pub(crate) fn try_grow(&self, charge: &mut Charge, bytes: usize) -> bool {
-        if self.is_full() && !charge.has_turn {
-            if self.turn_taken.get() {
+    /// Adds bytes to a charge if there is room, or if no other request has the turn.
+    pub(crate) fn try_grow(&self, charge: &mut Charge, bytes: usize, claimant: Claimant) -> bool {
+        if charge.is_above_the_limit() || !self.has_room(bytes, claimant) {
+            if self.is_crowded() && !charge.is_above_the_limit() {
                 return false;
             }
-            self.turn_taken.set(true);
-            self.crowded.notify_all();
-            charge.has_turn = true;
+            self.count_for_turn(charge, bytes);
         }
         self.bytes.set(self.bytes.get() + bytes);
         charge.bytes += bytes;
         true
+    }
+
+    fn count_for_turn(&self, charge: &mut Charge, bytes: usize) {
+        if !self.is_crowded() {
+            self.crowded.notify_all();
+        }
+        self.turn_bytes.update(|all| all + bytes);
+        charge.turn_bytes += bytes;
+    }
+
+    /// Counts a request whose client has disconnected. A large one may have had the turn, and keeps
+    /// it. Otherwise a client that times out and sends again would add one request after the other.
+    fn charge_abandoned(self: &Rc<Self>, bytes: usize) -> Charge {
+        let mut charge = self.charge(bytes);
+        let is_short_of_room = self.is_crowded() || self.is_full();
+        if bytes > ORDINARY_REQUEST_BYTES && is_short_of_room {
+            self.count_for_turn(&mut charge, bytes);
+        }
+        charge
     }
 }
 
@@ -164,7 +238,8 @@ pub(crate) struct Charge {
     bytes: usize,
     /// The part of the bytes that is for entries.
     entry_bytes: usize,
-    has_turn: bool,
+    /// The part of the bytes that is above the limit.
+    turn_bytes: usize,
 }
 
 impl Charge {
@@ -175,7 +250,7 @@ impl Charge {
 
     /// Whether this is the one charge that may exceed the limit.
     pub(crate) fn is_above_the_limit(&self) -> bool {
-        self.has_turn
+        self.turn_bytes > 0
     }
 
     /// Marks `bytes` of the charge as being for entries.
@@ -192,7 +267,7 @@ impl Charge {
     pub(crate) fn merge(&mut self, mut other: Charge) {
         self.bytes += std::mem::take(&mut other.bytes);
         self.entry_bytes += std::mem::take(&mut other.entry_bytes);
-        self.has_turn |= std::mem::take(&mut other.has_turn);
+        self.turn_bytes += std::mem::take(&mut other.turn_bytes);
     }
 }
 
@@ -204,10 +279,8 @@ impl Drop for Charge {
             .set(left.expect("no more bytes come back than were counted"));
         let entries = &self.owner.entry_bytes;
         entries.set(entries.get() - self.entry_bytes);
-        if self.has_turn {
-            self.owner.turn_taken.set(false);
-        }
-        if self.bytes > 0 || self.has_turn {
+        self.owner.turn_bytes.update(|all| all - self.turn_bytes);
+        if self.bytes > 0 {
             self.owner.freed.notify_all();
         }
     }
@@ -234,13 +307,14 @@ impl<T> Future for ChargedWork<T> {
 impl<T> Drop for ChargedWork<T> {
     fn drop(&mut self) {
         if let Some(left_behind) = self.left_behind.upgrade() {
-            left_behind.replace(Some(self.owner.charge(self.bytes)));
+            left_behind.replace(Some(self.owner.charge_abandoned(self.bytes)));
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::Claimant::{Large, Ordinary, Service};
     use super::*;
 
     #[test]
@@ -251,18 +325,18 @@ mod tests {
         let (mut first, mut second) = (all.charge(60), all.charge(40));
         assert!(all.is_full());
         assert!(!all.is_crowded());
-        let crowded = all.crowded();
-        assert!(all.try_grow(&mut first, 50), "the turn was free");
+        let (crowded, _) = all.crowded();
+        assert!(all.try_grow(&mut first, 50, Large), "the turn was free");
         assert!(all.is_crowded());
         let mut cx = std::task::Context::from_waker(std::task::Waker::noop());
         assert!(std::pin::pin!(crowded).poll(&mut cx).is_ready());
-        assert!(all.try_grow(&mut first, 50), "and is its own");
-        assert!(!all.try_grow(&mut second, 1), "only one has it");
+        assert!(all.try_grow(&mut first, 50, Large), "and is its own");
+        assert!(!all.try_grow(&mut second, 1, Large), "only one has it");
         assert_eq!((first.bytes(), second.bytes()), (160, 40));
         drop(first);
         assert!(!all.is_full());
-        assert!(all.try_grow(&mut second, 70));
-        assert!(all.is_full());
+        assert!(all.try_grow(&mut second, 60, Large));
+        assert!(all.is_full() && !all.is_crowded());
         drop(second);
         assert_eq!(all.bytes.get(), 0);
         let mut one = all.charge(1);
@@ -270,6 +344,25 @@ mod tests {
         assert_eq!((one.bytes(), all.bytes.get()), (3, 3));
         drop(one);
         assert_eq!(all.bytes.get(), 0);
+    }
+
+    #[test]
+    fn only_what_fits_grows_beside_the_request_with_the_turn() {
+        // Bytes that are counted, the claimant and its bytes; then whether it gets them.
+        for (counted, claimant, bytes, expected) in [
+            (40, Large, 60, true),
+            (40, Large, 61, false),
+            (100, Ordinary, 25, true),
+            (100, Ordinary, 26, false),
+            (500, Service, 500, true),
+        ] {
+            let all = InFlight::new(100);
+            let (mut turn, mut other) = (all.charge(0), all.charge(counted));
+            assert!(all.try_grow(&mut turn, 1_000, Large) && turn.is_above_the_limit());
+            let has_grown = all.try_grow(&mut other, bytes, claimant);
+            assert_eq!(has_grown, expected, "{counted} {claimant:?} {bytes}");
+            assert!(!other.is_above_the_limit());
+        }
     }
 
     #[test]

@@ -39,6 +39,7 @@ pub mod quotas;
 mod read_position;
 pub mod request_memory;
 pub mod response;
+mod response_memory;
 pub mod routing;
 pub mod row;
 mod session;

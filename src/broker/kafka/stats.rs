@@ -39,7 +39,7 @@ impl Broker {
             ],
             memory_bytes: vec![
                 ("requests", self.in_flight.bytes() as u64),
-                ("responses", self.fetch_bytes.get() as u64),
+                ("responses", self.responses.bytes.get() as u64),
                 ("memtables", sum(|lane| lane.memtable_bytes)),
                 ("memtables_kept", sum(|lane| lane.memtables_kept_bytes)),
                 ("cache", sum(|lane| lane.cache_bytes)),

@@ -76,6 +76,8 @@ async fn open_and_serve(
         space,
     );
     shard.watch_lanes(start.around.lanes.clone());
+    let decompressed_bytes_max = start.config.limits.decompressed_bytes_max;
+    shard.writers.limit_decompression(decompressed_bytes_max);
     if let Some(validators) = &start.around.validators {
         shard.writers.validation.validate_with(&**validators);
     }

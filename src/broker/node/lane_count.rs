@@ -1,10 +1,9 @@
 //! How many lanes a node has. Lanes can't be removed, so it adds some only for the cores and disks
 //! that its settings name, and never because it was started on a larger machine.
 
-use streambus_broker_config::{CORE_MEMORY_BYTES, LANES_MAX};
+use streambus_broker_config::{CORE_MEMORY_BYTES, LANES_MAX, node_memory_bytes};
 use streambus_metadata::THIRD_VERSION;
 use streambus_settings::Config;
-use streambus_shards::memory_bytes;
 
 use super::disks::Disks;
 
@@ -27,7 +26,8 @@ pub(super) fn decide(
             let (storage, before) = (&config.storage, before.max(disks.noted_lanes()));
             let log_bytes = storage.wal_file_bytes * storage.wal_files_max as u64;
             let on_disk = disks.room_for_lanes(log_bytes, storage.min_free_bytes);
-            let room = (memory_bytes() / CORE_MEMORY_BYTES).min(on_disk + u64::from(before));
+            let in_memory = node_memory_bytes(&config.node) / CORE_MEMORY_BYTES;
+            let room = in_memory.min(on_disk + u64::from(before));
             let is_named = config.node.cores > 0 || !config.node.cpus.0.is_empty();
             grown(
                 before,

@@ -1,9 +1,9 @@
 //! The metrics that a node has once: its limits, and the counts of its metadata.
 
+use streambus_broker_config::node_memory_bytes;
 use streambus_broker_shard::gauge;
 use streambus_metadata::{NodeAvailability, NodeView};
 use streambus_settings::Config;
-use streambus_shards::memory_bytes;
 use streambus_telemetry::{MetadataMetrics, NodeLimits, QuorumMetrics, Registry};
 
 use super::prepare::Start;
@@ -12,7 +12,7 @@ use super::prepare::Start;
 pub(super) fn registry(config: &Config) -> Registry {
     let registry = Registry::new();
     registry.node_started(NodeLimits {
-        memory_bytes: memory_bytes(),
+        memory_bytes: node_memory_bytes(&config.node),
         connections_max: config.limits.connections_max,
         lag_partitions_max: config.metrics.lag_partitions_max,
     });

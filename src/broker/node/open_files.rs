@@ -54,7 +54,7 @@ pub(crate) fn new_lanes(config: &Config, cores: usize) -> usize {
         .unwrap_or(cores)
 }
 
-/// Fits a node into `limit`. This comes before its storage settings are settled.
+/// Fits a node into `limit`. This comes before `storage.table_files_max` is settled.
 ///
 /// # Errors
 /// If not even one client could connect to all cores.

@@ -8,6 +8,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use streambus_broker_config::node_memory_bytes;
 use streambus_broker_control::founding;
 use streambus_broker_control::joining::{self, Candidate};
 use streambus_broker_control::log::{LogError, MetadataLog, OpenedLog};
@@ -23,8 +24,9 @@ use streambus_proto::in_process::Reporter;
 use streambus_proto::queries::QueryService;
 use streambus_proto::validation::Validators;
 use streambus_settings::Config;
+use streambus_settings::memory::MemoryBudget;
 
-use streambus_shards::{DirLock, Instant, disk, memory_bytes, probe, rng_u64};
+use streambus_shards::{DirLock, Instant, disk, probe, rng_u64};
 use streambus_storage::Lane;
 use streambus_telemetry::{BreakerMetrics, Health, Registry, State};
 use streambus_tiers::ObjectStore;
@@ -103,6 +105,8 @@ impl Surroundings {
 
 /// What all cores need to start.
 pub struct Start {
+    /// How the node has divided its memory.
+    memory: MemoryBudget,
     pub(super) config: Arc<Config>,
     pub(super) identity: Identity,
     pub(super) lanes: u16,
@@ -232,11 +236,12 @@ async fn lock_and_check(
         disks.accept_repair().await.map_err(failed)?;
         None
     };
+    let memory = divide_memory(&mut config, &around, (cores, lanes));
     let connections = limit_connections(&mut config, &around, (cores, lanes.into()))?;
-    config
-        .storage
-        .settle(lanes, memory_bytes, probe::open_files);
+    let table_files = config.storage.table_files(lanes.into(), probe::open_files);
+    config.storage.table_files_max = Some(table_files);
     let start = Start {
+        memory,
         connections,
         config: Arc::new(config),
         identity,
@@ -252,6 +257,38 @@ async fn lock_and_check(
         start: Arc::new(start),
         locks,
     })
+}
+
+/// Fits the limits of these cores and lanes into the node's memory.
+fn divide_memory(config: &mut Config, around: &Surroundings, size: (usize, u16)) -> MemoryBudget {
+    let memory_bytes = node_memory_bytes(&config.node);
+    let before = config.limits.clone();
+    let budget = MemoryBudget::divide(config, memory_bytes, size);
+    let limits = &config.limits;
+    if *limits != before {
+        around.registry.limit_connections(limits.connections_max);
+        tracing::info!(
+            memory_bytes,
+            connections_max = limits.connections_max,
+            request_bytes_max = limits.request_bytes_max,
+            request_memory_bytes_max = limits.request_memory_bytes_max,
+            decompressed_bytes_max = limits.decompressed_bytes_max,
+            in_flight_bytes_per_connection_max = limits.in_flight_bytes_per_connection_max,
+            in_flight_bytes_per_core_max = limits.in_flight_bytes_per_core_max,
+            fetch_bytes_per_core_max = limits.fetch_bytes_per_core_max,
+            "the defaults of [limits] are lowered to fit the memory"
+        );
+    }
+    if (1..budget.total_bytes() as u64).contains(&memory_bytes) {
+        tracing::warn!(
+            memory_bytes,
+            lane_bytes = budget.lane_bytes,
+            client_bytes = budget.client_bytes,
+            reserve_bytes = budget.reserve_bytes,
+            "the settings allow more than the node's memory, so the kernel may end it under load; lower node.cores or the sizes in [storage] and [limits], or add memory"
+        );
+    }
+    budget
 }
 
 /// Gives sockets the open files that these cores and lanes leave.
@@ -574,7 +611,7 @@ impl Start {
         let storage = &self.config.storage;
         let kept = storage.memtables_kept_bytes.unwrap_or(0);
         Ready {
-            memory_bytes: storage.lane_memory_bytes().saturating_mul(lanes),
+            memory: self.memory,
             memtables_kept_bytes: kept.saturating_mul(lanes),
             cluster_id: self.identity.cluster_id.clone(),
             cores: self.cores,

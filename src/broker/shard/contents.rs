@@ -219,7 +219,13 @@ pub(super) fn unsound(error: &RecordsError) -> AppendRefusal {
         RecordsError::Corrupt(_) => ErrorCode::InvalidRecord,
         other => crate::error::of_batch(other),
     };
-    AppendRefusal::new(code, error.to_string())
+    let remedy = match error {
+        RecordsError::TooLarge { .. } => {
+            "; send smaller batches: the limits are limits.decompressed_bytes_max, whose default follows the node's memory, and 1000 times the compressed size"
+        }
+        _ => "",
+    };
+    AppendRefusal::new(code, format!("{error}{remedy}"))
 }
 
 #[cfg(test)]

@@ -66,6 +66,7 @@ pub struct WriterParts {
     pub(super) appender: Rc<Appender>,
     pub(super) markers: MarkerWriter,
     pub(super) mirrors: MirrorWriter,
+    scans: Rc<Scans>,
 }
 
 /// The parts that keep the replicas of a partition the same.
@@ -127,6 +128,13 @@ impl BaseParts {
             refused: Rc::default(),
             scans: Rc::default(),
         }
+    }
+}
+
+impl WriterParts {
+    /// Refuses produced batches that must be read, and decompress to more than this.
+    pub fn limit_decompression(&self, bytes_max: usize) {
+        self.scans.limit(bytes_max);
     }
 }
 
@@ -193,6 +201,7 @@ pub(super) fn assemble(
             figures: ShardMetrics::new(&base, &producers, &observers),
         },
         writers: WriterParts {
+            scans: Rc::clone(&base.scans),
             markers: MarkerWriter::new(&base, &producers, &observers),
             mirrors: MirrorWriter::new(
                 &base,

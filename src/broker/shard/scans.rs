@@ -9,7 +9,7 @@
 //! partition still wait for its batches, whoever sent them.
 
 use std::borrow::Cow;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use rustc_hash::FxHashMap;
@@ -44,14 +44,17 @@ pub(super) trait Scan {
         self.within(DecompressLimits::default()).await
     }
 
-    /// As [`Scan::in_steps`], but returns `None` if the batch is larger than usual.
-    async fn if_short(&self) -> Result<Option<Self::Outcome>, AppendRefusal> {
+    /// As [`Scan::within`], but returns `None` if the batch is larger than usual.
+    async fn if_short(
+        &self,
+        limits: DecompressLimits,
+    ) -> Result<Option<Self::Outcome>, AppendRefusal> {
         if self.is_long() {
             return Ok(None);
         }
         let limits = DecompressLimits {
-            bytes_max: SHORT_BYTES_MAX,
-            ..DecompressLimits::default()
+            bytes_max: SHORT_BYTES_MAX.min(limits.bytes_max),
+            ..limits
         };
         match self.within(limits).await {
             Err(refusal) if refusal.code == ErrorCode::MessageTooLarge => Ok(None),
@@ -89,9 +92,18 @@ pub(super) struct Scans {
     by_connection: RefCell<FxHashMap<ConnectionKey, Rc<Line>>>,
     /// Batches that may have the usual size.
     short: Rc<Line>,
+    limits: Cell<DecompressLimits>,
 }
 
 impl Scans {
+    /// Sets the most bytes that a batch may decompress to.
+    pub(super) fn limit(&self, bytes_max: usize) {
+        self.limits.set(DecompressLimits {
+            bytes_max,
+            ..DecompressLimits::default()
+        });
+    }
+
     /// Scans the records of a batch. Keep the returned turn until the batch is in the log. Do not
     /// cancel this, or the connection's empty queue stays.
     pub(super) async fn scan<S: Scan>(
@@ -124,15 +136,16 @@ impl Scans {
         inspection: &S,
         lane: &Lane,
     ) -> Result<(S::Outcome, Place), AppendRefusal> {
+        let limits = self.limits.get();
         let turn = self.short.join();
         turn.first().await;
-        if let Some(batch) = inspection.if_short().await? {
+        if let Some(batch) = inspection.if_short(limits).await? {
             return Ok((batch, turn));
         }
         drop(turn);
         let turn = lane.decompressions().join();
         turn.first().await;
-        Ok((inspection.in_steps().await?, turn))
+        Ok((inspection.within(limits).await?, turn))
     }
 
     /// The number of connections with batches that wait.

@@ -3,11 +3,12 @@
 use streambus_tests::run::{Soak, hide_planned_panics, run_seed, seeds_that_failed};
 use streambus_tests::{
     FIRST_ACCOUNTS_SEED, FIRST_CACHING_SEED, FIRST_CLUSTER_SEED, FIRST_DISKS_SEED,
-    FIRST_MIXED_SEED, FIRST_RACE_SEED, FIRST_REMOVAL_SEED, FIRST_SHARE_SEED, TIER_SEEDS,
+    FIRST_MIXED_SEED, FIRST_RACE_SEED, FIRST_REMOVAL_SEED, FIRST_SHARE_SEED,
+    FIRST_SMALL_BUDGET_SEED, TIER_SEEDS,
 };
 
 /// The first seed of each kind, and how many of them the sweep runs.
-const SWEPT: [(u64, u64); 11] = [
+const SWEPT: [(u64, u64); 12] = [
     (1_000, 250),
     (FIRST_CLUSTER_SEED, 40),
     (FIRST_CACHING_SEED, 12),
@@ -19,6 +20,7 @@ const SWEPT: [(u64, u64); 11] = [
     (FIRST_RACE_SEED, 20),
     (FIRST_REMOVAL_SEED, 20),
     (FIRST_ACCOUNTS_SEED, 20),
+    (FIRST_SMALL_BUDGET_SEED, 20),
 ];
 /// One in this many of them runs with the seeds that once failed.
 const SAMPLE_ONE_OF: u64 = 20;

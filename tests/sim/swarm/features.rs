@@ -58,6 +58,20 @@ pub(crate) fn has_calm_refills(seed: u64) -> bool {
     has_accounts(seed) && mixes(seed, "calm refills", 30)
 }
 
+/// From this seed on, a core may have little memory for its clients. Kept seeds are below it.
+pub const FIRST_SMALL_BUDGET_SEED: u64 = 17_000_000;
+
+/// The bytes of requests, and of responses, that such a core holds: a batch or two, or a few more.
+pub(crate) fn client_bytes_max(seed: u64) -> Option<usize> {
+    let is_small = seed >= FIRST_SMALL_BUDGET_SEED && mixes(seed, "small budget", 50);
+    let bytes = if mixes(seed, "tiny budget", 50) {
+        16 << 10
+    } else {
+        128 << 10
+    };
+    is_small.then_some(bytes)
+}
+
 /// From this seed on, some seeds give replicas the time to differ. Kept seeds are below it.
 const FIRST_PATIENT_SEED: u64 = 12_200_000;
 

@@ -379,7 +379,7 @@ fn streambus_node(binary: &Path, places: &[NodePlace], id: usize, recipe: &Recip
         let seeds: Vec<_> = places.iter().map(NodePlace::cluster_address).collect();
         let cores = (cpus() / places.len()).max(1);
         let mut storage = StorageConfig::default();
-        storage.settle((cores * places.len()) as u16, memory_bytes, || 0);
+        storage.fit_memory((cores * places.len()) as u16, memory_bytes());
         let kept = storage.memtables_kept_bytes.unwrap_or(0);
         defaults.extend([
             format!("node.id={id}"),

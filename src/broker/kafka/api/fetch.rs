@@ -1,6 +1,7 @@
 //! `Fetch`.
 
 mod named;
+mod room;
 mod scope;
 mod wait;
 
@@ -47,8 +48,8 @@ const LEADERS_FROM: i16 = 16;
 /// The replica id of tools that compare replicas, such as `kafka-replica-verification`.
 const DEBUGGING_REPLICA: i32 = -2;
 
-/// One response gets at most this fraction of the memory that is left for fetch responses.
-const ROOM_SHARES: usize = 4;
+/// What a read reserves for a first batch above its limit: the usual `max.message.bytes`.
+const FIRST_BATCH_BYTES: usize = 1 << 20;
 /// A waiting fetch costs as much as its partitions. `limits.parked_fetches_max` assumes this number
 /// of partitions per fetch.
 pub(super) const PARKED_PARTITIONS_EACH: usize = 10;
@@ -259,25 +260,31 @@ async fn read_enough(
     let limits = &call.config().limits;
     let figures = &call.metrics().fetch;
     loop {
-        let crowded = either(call.in_flight().crowded(), call.rights_changed());
+        // Later requests of this connection hold room that other connections may wait for.
+        let (crowded, wait_max) = call.in_flight().crowded();
+        let crowded = either(crowded, call.rights_changed());
         scope.refresh(call);
         let wanted = &scope.plan.wanted;
-        let (keys, items) = reads(call, wanted, asked).await;
-        let bytes_max = asked.bytes_max.min(answer_bytes_max(call));
+        let (keys, mut items) = reads(call, wanted, asked).await;
+        let (bytes_max, is_exhausted) = room::limit_reads(call, &mut items, asked.bytes_max);
         let outcomes = read_once(call, &keys, items, bytes_max).await;
+        if is_exhausted && room::is_lacking(&outcomes) {
+            if Box::pin(room::wait(call, asked.wait, began, idle)).await {
+                continue;
+            }
+            return (keys, outcomes);
+        }
         // After a failed download, a client would ask again at once.
         let failed = outcomes
             .iter()
             .any(|it| ends_the_wait(it) && it.end != ReadEnd::Download);
         let (wait, bytes_min) = asked.patience(call, &outcomes);
-        let left = (began + wait).since(now());
+        let left = (began + wait.min(wait_max)).since(now());
         let full =
             call.parked().get() + wanted.len() > limits.parked_fetches_max * PARKED_PARTITIONS_EACH;
-        // Later requests of this connection hold room that other connections are waiting for.
-        let stops = call.is_draining() || call.in_flight().is_crowded();
         let is_empty = wanted.is_empty() && !scope.is_narrow();
         let found = wanted.iter().zip(&outcomes).map(found);
-        let may_wait = !(failed || is_empty || left.is_zero() || full || stops);
+        let may_wait = !(failed || is_empty || left.is_zero() || full || call.is_draining());
         // The quiet partitions may still bring what is missing.
         let skipped = scope.is_narrow().then_some(PartitionRead {
             bytes: 0,
@@ -327,7 +334,9 @@ async fn read_once(
 ) -> Vec<ReadOutcome> {
     let reading = now();
     // Reserve the room before reading, so that concurrent reads do not count on the same room.
-    let _held = Tally::new(call.fetch_bytes(), pinned_bytes_max(bytes_max));
+    let may_exceed = items.first().is_some_and(|item| item.whole_first);
+    let reserved = bytes_max.max(usize::from(may_exceed) * FIRST_BATCH_BYTES);
+    let _held = Tally::new(call.fetch_bytes(), pinned_bytes_max(reserved));
     let read = call.read(items, bytes_max).await;
     call.metrics()
         .fetch
@@ -358,11 +367,11 @@ fn ends_the_wait(outcome: &ReadOutcome) -> bool {
     !may_wait || outcome.closer.is_some()
 }
 
-/// The size limit of the next response: a fraction of the room that is left, so that a few slow
-/// readers leave room for everybody else. A quota may lower it.
+/// The size limit of the next response. A quota may lower it.
 pub(super) fn answer_bytes_max(call: &Call) -> usize {
-    let all = call.config().limits.fetch_bytes_per_core_max;
-    (all.saturating_sub(call.fetch_bytes().get()) / ROOM_SHARES).min(call.fetch_bytes_max())
+    call.responses()
+        .next_bytes_max()
+        .min(call.fetch_bytes_max())
 }
 
 fn found((wanted, outcome): (&ReadPosition, &ReadOutcome)) -> PartitionRead {

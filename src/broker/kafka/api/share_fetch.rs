@@ -128,11 +128,14 @@ async fn acquire(
     request: &ShareRequest,
 ) -> Duration {
     let (demand, mut waited) = (request.demand, Duration::ZERO);
-    let mut deadline = now() + demand.wait;
+    let arrived = now();
+    let mut deadline = arrived + demand.wait;
     // Records that are acquired can't wait for more.
     let mut may_lend = demand.bytes_min <= 1;
     loop {
-        let disturbed = either(call.in_flight().crowded(), call.rights_changed());
+        let (crowded, wait_max) = call.in_flight().crowded();
+        let disturbed = either(crowded, call.rights_changed());
+        deadline = arrived + deadline.since(arrived).min(wait_max);
         let mut holdback = None;
         if may_lend {
             holdback = lending::attempt(call, session, entries, request, deadline).await;
@@ -147,7 +150,6 @@ async fn acquire(
         let is_over = now() >= deadline
             || is_full
             || call.is_draining()
-            || call.in_flight().is_crowded()
             // The member may wait for the results of its acknowledgements before it works on.
             || (holdback.is_some() && request.finished > 0)
             || entries.iter().any(ShareEntry::ends_the_wait);

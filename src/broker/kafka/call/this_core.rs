@@ -16,6 +16,7 @@ use super::Call;
 use crate::fetch_sessions::FetchSessions;
 use crate::host::Host;
 use crate::in_flight::InFlight;
+use crate::response_memory::ResponseMemory;
 
 impl<H: Host> Call<H> {
     /// The settings that the node was started with.
@@ -88,7 +89,12 @@ impl Call {
 
     /// Bytes that the unsent responses of this core hold.
     pub fn fetch_bytes(&self) -> &Cell<usize> {
-        &self.broker.fetch_bytes
+        &self.broker.responses.bytes
+    }
+
+    /// The room that they leave.
+    pub(crate) fn responses(&self) -> &ResponseMemory {
+        &self.broker.responses
     }
 
     /// The number of partitions that waiting fetches of this core watch.

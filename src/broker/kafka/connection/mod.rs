@@ -24,7 +24,8 @@ use std::task::Poll;
 use std::time::Duration;
 
 use streambus_broker_shard::LongWork;
-use streambus_proto::frame::{LENGTH_BYTES, frame_length};
+use streambus_proto::frame::{FrameError, LENGTH_BYTES, frame_length};
+use streambus_settings::memory::ORDINARY_REQUEST_BYTES;
 use streambus_shards::sync::{Notify, either};
 use streambus_shards::{Buf, BufMut, now, spawn, timeout};
 use streambus_telemetry::RefusalReason;
@@ -34,7 +35,7 @@ use crate::broker::Broker;
 use crate::close_reason::CloseReason;
 use crate::conn::Conn;
 use crate::dispatch::{check_announced, dispatch};
-use crate::in_flight::Charge;
+use crate::in_flight::{Charge, Claimant};
 use crate::response::Slices;
 use progress_deadline::{ProgressDeadline, READ_STEP_BYTES, WRITE_STEP_BYTES};
 use sending::{Answers, SendError, send};
@@ -43,7 +44,7 @@ use socket::Socket;
 /// The buffer of an idle connection, which is all that it holds.
 const IDLE_BYTES: usize = 4 << 10;
 /// The buffer for requests of ordinary size, taken from a pool.
-const READ_BYTES: usize = 64 << 10;
+const READ_BYTES: usize = ORDINARY_REQUEST_BYTES;
 /// Requests that do not fit the pooled sizes get a buffer of this many times the bytes received so
 /// far, repeatedly. So the length that a request claims never decides how much is allocated.
 const GROWTH: usize = 4;
@@ -235,9 +236,12 @@ async fn read(
             Err(ended) => return ended,
         };
         // Charge the request before it starts: a batch may have to wait for a full lane, and its
-        // request stays in memory.
-        let mut charge = shared.charge(broker, frame.len());
+        // request stays in memory. A large one keeps the charge of its buffer, and so its turn.
+        let grown = reader.grown.take();
+        let mut charge = grown.unwrap_or_else(|| broker.in_flight.charge(frame.len()));
         let frame_bytes = charge.bytes();
+        assert!(frame_bytes >= frame.len(), "a buffer holds its frame");
+        shared.count(frame_bytes);
         let begun = {
             let mut dispatching = pin!(dispatch(broker, conn, frame, &mut charge));
             poll_fn(|cx| conn.quotas.timed(|| dispatching.as_mut().poll(cx))).await
@@ -322,6 +326,14 @@ async fn has_room(broker: &Broker, shared: &ConnectionState) -> Result<(), Conne
     }
 }
 
+/// Adds the setting and the remedy to the error of a frame that is too long.
+fn refusal(error: FrameError) -> ConnectionEnd {
+    match error {
+        FrameError::TooLong { length, limit } => CloseReason::TooLong { length, limit }.into(),
+        other => other.into(),
+    }
+}
+
 /// The size of the next buffer for a request of `wanted` bytes, of which `came` have arrived. A
 /// client whose `last` request was as large skips the smaller pooled sizes, and so their copies.
 fn next_buffer_bytes(came: usize, wanted: usize, last: usize) -> usize {
@@ -345,7 +357,7 @@ struct RequestReader {
     stream: Socket,
     /// The bytes of the next frames. `None` if there are none.
     buf: Option<BufMut>,
-    /// The charge for the part of `buf` above [`READ_BYTES`].
+    /// The charge for `buf`, if it is larger than [`READ_BYTES`]. It then holds only one frame.
     grown: Option<Charge>,
     /// The deadline for the next part of the frame. It starts with the frame's first byte.
     progress_deadline: Option<ProgressDeadline>,
@@ -387,7 +399,7 @@ impl RequestReader {
             {
                 Box::pin(broker.sit_out(conn, until)).await;
             }
-            let length = frame_length(filled, limits.request_bytes_max)?;
+            let length = frame_length(filled, limits.request_bytes_max).map_err(refusal)?;
             if let Some(length) = length.filter(|length| filled.len() >= LENGTH_BYTES + length) {
                 return Ok(self.cut(length));
             }
@@ -397,7 +409,7 @@ impl RequestReader {
             let wanted = LENGTH_BYTES + length.unwrap_or_default();
             let came = filled.len();
             let began = now();
-            self.make_room(broker, wanted).await;
+            self.make_room(broker, conn, wanted).await;
             let roomy = now();
             let progress_deadline = self
                 .progress_deadline
@@ -424,8 +436,6 @@ impl RequestReader {
         let frame = buf.split_to(LENGTH_BYTES + length);
         self.progress_deadline = None;
         self.last_frame_bytes = frame.len();
-        // From now on the frame is counted as part of its request.
-        self.grown = None;
         if buf.is_empty() {
             self.buf = None;
         }
@@ -434,7 +444,7 @@ impl RequestReader {
 
     /// Makes sure that the buffer has room for more bytes of a request that claims to have `wanted`
     /// bytes.
-    async fn make_room(&mut self, broker: &Rc<Broker>, wanted: usize) {
+    async fn make_room(&mut self, broker: &Rc<Broker>, conn: &Conn, wanted: usize) {
         let Some(buf) = self.buf.as_mut().filter(|buf| buf.remaining() == 0) else {
             return;
         };
@@ -448,7 +458,8 @@ impl RequestReader {
                 .take()
                 .unwrap_or_else(|| broker.in_flight.charge(0));
             let more = bytes.saturating_sub(charge.bytes());
-            broker.in_flight.grow(&mut charge, more).await;
+            let claimant = Claimant::of(wanted, conn.principal.is_service());
+            broker.in_flight.grow(&mut charge, more, claimant).await;
             self.grown = Some(charge);
         }
         let mut larger = BufMut::with_capacity(bytes);

@@ -56,7 +56,7 @@ impl<'a> Answers<'a> {
         shared: &'a ConnectionState,
         bytes: usize,
     ) -> Answers<'a> {
-        let all = &broker.fetch_bytes;
+        let all = &broker.responses.bytes;
         all.set(all.get() + pinned_bytes_max(bytes));
         shared.in_flight.set(shared.in_flight.get() + bytes);
         Answers {
@@ -71,8 +71,9 @@ impl<'a> Answers<'a> {
         assert!(bytes <= self.bytes, "more is freed than was counted");
         let before = pinned_bytes_max(self.bytes);
         self.bytes -= bytes;
-        let all = &self.broker.fetch_bytes;
+        let all = &self.broker.responses.bytes;
         all.set(all.get() - (before - pinned_bytes_max(self.bytes)));
+        self.broker.responses.wake_first();
         let own = &self.shared.in_flight;
         own.set(own.get() - bytes);
     }

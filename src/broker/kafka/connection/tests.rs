@@ -1,6 +1,7 @@
 //! Connections to a core whose disk is slow, and then full.
 
 mod in_process;
+mod memory;
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
@@ -32,6 +33,7 @@ use crate::{ConnectionLimits, ListenerPlan, accept};
 const TOPIC: &str = "rows";
 /// Its answers have a header of four bytes, the correlation id.
 const PRODUCE_VERSION: i16 = 8;
+const FETCH_VERSION: i16 = 4;
 const VALUE_BYTES: usize = 20_000;
 /// How many clients produce to a full lane. A flush of the lane makes room for only 70 of their
 /// records.
@@ -163,20 +165,25 @@ async fn produced(stream: &Stream) -> ErrorCode {
     answered(stream).await
 }
 
-/// The answer to a produce request.
-async fn answered(stream: &Stream) -> ErrorCode {
-    let mut answer = BufMut::with_capacity(4 << 10);
+/// The one response that is under way, without its length.
+async fn response_frame(stream: &Stream) -> Vec<u8> {
+    let mut answer = BufMut::with_capacity(256 << 10);
     loop {
         let (count, more) = stream.read(answer).await;
         assert!(count.unwrap() > 0, "the connection is open");
         answer = more;
         let bytes = answer.as_slice();
-        let length = frame_length(bytes, 4 << 10).unwrap();
+        let length = frame_length(bytes, 256 << 10).unwrap();
         if length.is_some_and(|length| bytes.len() == LENGTH_BYTES + length) {
-            break;
+            return bytes[LENGTH_BYTES..].to_vec();
         }
     }
-    let mut reader = Reader::new(&answer.as_slice()[LENGTH_BYTES + size_of::<i32>()..]);
+}
+
+/// The answer to a produce request.
+async fn answered(stream: &Stream) -> ErrorCode {
+    let frame = response_frame(stream).await;
+    let mut reader = Reader::new(&frame[size_of::<i32>()..]);
     let response = ProduceResponse::read(&mut reader, PRODUCE_VERSION).unwrap();
     let topic = response.responses.iter().next().unwrap();
     let partition = topic.partition_responses.iter().next().unwrap();
@@ -414,7 +421,10 @@ async fn while_the_core_is_full(_: DiskFaults, address: SocketAddr) {
     let limits = broker.limits_config();
     let slow = Duration::from_millis(limits.request_read_timeout_ms);
     let mut turn = broker.in_flight.charge(limits.in_flight_bytes_per_core_max);
-    assert!(broker.in_flight.try_grow(&mut turn, 1), "the turn is free");
+    assert!(
+        broker.in_flight.try_grow(&mut turn, 1, Claimant::Large),
+        "the turn is free"
+    );
     // More than the first buffer holds, so it needs room.
     let stream = Stream::connect(address).await.unwrap();
     let request = Buf::from(produce_of(-1, 3 * READ_BYTES));
@@ -470,7 +480,7 @@ fn fetch_from(fetch_offset: i64) -> Vec<u8> {
         topics: vec![topic].into(),
         ..FetchRequest::default()
     };
-    encode(ApiKey::Fetch, &request, 4)
+    encode(ApiKey::Fetch, &request, FETCH_VERSION)
 }
 
 /// Two cores of a node. The second has no lane and accepts connections. Neither polls its mesh yet.

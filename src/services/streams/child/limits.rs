@@ -38,7 +38,7 @@ impl ChildLimits {
     /// `memory_bytes` is that of the machine or the container, or 0 if it is not known.
     pub(crate) fn new(settings: &Config, lanes: u16, memory_bytes: u64) -> ChildLimits {
         let mut storage = settings.storage.clone();
-        storage.settle(lanes, || memory_bytes, || 0);
+        storage.fit_memory(lanes, memory_bytes);
         let of_lanes = (storage.lane_memory_bytes() as u64).saturating_mul(lanes.into());
         let spare = match memory_bytes {
             0 => u64::MAX,

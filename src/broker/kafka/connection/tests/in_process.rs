@@ -76,7 +76,30 @@ fn batches_of_a_service_keep_their_order() {
         }
         drop(channel);
         until("it is closed", || broker.open.get() == 0).await;
-        assert_eq!((broker.in_flight.bytes(), broker.fetch_bytes.get()), (0, 0));
+        assert_eq!(
+            (broker.in_flight.bytes(), broker.responses.bytes.get()),
+            (0, 0)
+        );
+    });
+}
+
+#[test]
+fn a_service_does_not_wait_for_the_turn() {
+    // The request that has the turn may wait for the service.
+    simulated(|_, address| async move {
+        let (broker, entry, _) = connected(address).await;
+        let (in_flight, mut turn) = (&broker.in_flight, broker.in_flight.charge(0));
+        assert!(in_flight.try_grow(&mut turn, 1 << 20, Claimant::Large));
+        let caller = Caller {
+            principal: Principal::service("registry"),
+            address: [127, 0, 0, 1].into(),
+            port: 0,
+        };
+        let mut channel = entry.open(&caller, THIS_NODE, 0).unwrap().unwrap();
+        let request = produce_of(-1, 100_000);
+        write_all(&mut *channel, &request).await.unwrap();
+        let answer = timeout(PATIENCE, read_exact(&mut *channel, LENGTH_BYTES)).await;
+        assert!(answer.is_ok_and(|length| length.is_some()));
     });
 }
 
