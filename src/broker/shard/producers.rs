@@ -61,16 +61,17 @@ impl KnownProducers {
         self.ages.borrow_mut().entered(key, id, at_ms);
     }
 
-    /// Records the producers of a partition that is new here.
+    /// Records the producers of a partition that is new here, or whose log was truncated.
     pub(super) fn all_entered(&self, key: PartitionKey, partition: &Partition) {
+        self.left(key);
         for (id, at_ms) in partition.producers().last_appends() {
             self.entered(key, id, at_ms);
         }
     }
 
-    /// Call this when no partition is left.
-    pub(super) fn clear(&self) {
-        self.ages.replace(ProducerAges::new(PRODUCER_BYTES_MAX));
+    /// Records that a partition has left, with all its producers.
+    pub(super) fn left(&self, key: PartitionKey) {
+        self.ages.borrow_mut().left(key);
     }
 
     /// Called for a batch that was in order but could not be appended. No later batch of its

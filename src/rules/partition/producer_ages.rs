@@ -1,7 +1,7 @@
 //! Limits how long the partitions of a core remember producers, and how much memory they use.
 
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 use streambus_proto::ids::ProducerId;
 
@@ -17,20 +17,27 @@ const STEP_PRODUCERS_MAX: usize = 500;
 /// has not written since its position was set is the oldest of all.
 #[derive(Debug)]
 pub struct ProducerAges<K> {
-    /// Time, partition and producer, ordered by time. A producer whose partition has left the core
-    /// stays and counts until its turn comes.
-    by_age: BinaryHeap<Reverse<(i64, K, i64)>>,
+    /// The time and the id of each producer, ordered by time. No queue is empty. Each partition has
+    /// its own, so that the partition can leave in one step.
+    queues: BTreeMap<K, BinaryHeap<Reverse<(i64, i64)>>>,
+    /// The first time in each queue, with its partition.
+    oldest: BTreeSet<(i64, K)>,
+    /// The number of producers in all queues.
+    count: usize,
     producers_max: usize,
     evicted: u64,
 }
 
 impl<K: Copy + Ord> ProducerAges<K> {
-    const EACH_BYTES: usize = PRODUCER_BYTES + size_of::<Reverse<(i64, K, i64)>>();
+    /// A queue may have room for twice as many producers.
+    const EACH_BYTES: usize = PRODUCER_BYTES + 2 * size_of::<(i64, i64)>();
 
     /// Creates an empty list. The producers of all partitions together may use `bytes_max`.
     pub fn new(bytes_max: usize) -> ProducerAges<K> {
         ProducerAges {
-            by_age: BinaryHeap::new(),
+            queues: BTreeMap::new(),
+            oldest: BTreeSet::new(),
+            count: 0,
             producers_max: (bytes_max / Self::EACH_BYTES).max(1),
             evicted: 0,
         }
@@ -38,23 +45,61 @@ impl<K: Copy + Ord> ProducerAges<K> {
 
     /// Adds a producer that is new in a partition.
     pub fn entered(&mut self, partition: K, id: ProducerId, now_ms: i64) {
-        self.by_age.push(Reverse((now_ms, partition, id.0)));
+        let queue = self.queues.entry(partition).or_default();
+        let first_ms = queue.peek().map(|Reverse((at_ms, _))| *at_ms);
+        queue.push(Reverse((now_ms, id.0)));
+        self.count += 1;
+        if first_ms.is_none_or(|first_ms| now_ms < first_ms) {
+            if let Some(first_ms) = first_ms {
+                self.oldest.remove(&(first_ms, partition));
+            }
+            self.oldest.insert((now_ms, partition));
+        }
+    }
+
+    /// Removes all producers of a partition.
+    pub fn left(&mut self, partition: K) {
+        if let Some(queue) = self.queues.remove(&partition)
+            && let Some(Reverse((first_ms, _))) = queue.peek()
+        {
+            self.oldest.remove(&(*first_ms, partition));
+            self.count -= queue.len();
+        }
+        assert_eq!(self.oldest.len(), self.queues.len());
+    }
+
+    /// Takes the first producer out of the queue that has the oldest one.
+    fn pop_oldest(&mut self) -> ProducerId {
+        let (_, partition) = self.oldest.pop_first().expect("the caller has seen it");
+        let queue = self.queues.get_mut(&partition).expect("it has a time");
+        let Reverse((_, id)) = queue.pop().expect("no queue is empty");
+        self.count -= 1;
+        if let Some(Reverse((next_ms, _))) = queue.peek() {
+            self.oldest.insert((*next_ms, partition));
+            // Otherwise each partition would keep the memory of its own peak.
+            if queue.capacity() > 4 * queue.len() {
+                queue.shrink_to(2 * queue.len());
+            }
+        } else {
+            self.queues.remove(&partition);
+        }
+        ProducerId(id)
     }
 
     /// Whether a producer without records in the log may be remembered. No other producer is
     /// removed for it.
     pub fn has_room(&self) -> bool {
-        self.by_age.len() < self.producers_max
+        self.count < self.producers_max
     }
 
     /// Whether there are too many producers. If so, call [`ProducerAges::forget_some`] soon.
     pub fn is_over(&self) -> bool {
-        self.by_age.len() > self.producers_max
+        self.count > self.producers_max
     }
 
     /// The memory that the producers take.
     pub fn bytes(&self) -> usize {
-        self.by_age.len() * Self::EACH_BYTES
+        self.count * Self::EACH_BYTES
     }
 
     /// The number of producers removed early to make room, since the start.
@@ -71,21 +116,21 @@ impl<K: Copy + Ord> ProducerAges<K> {
         mut forget: impl FnMut(K, ProducerId, i64) -> ForgetOutcome,
     ) -> bool {
         for _ in 0..STEP_PRODUCERS_MAX {
-            let Some(Reverse((seen_ms, partition, id))) = self.by_age.peek().copied() else {
+            let Some((seen_ms, partition)) = self.oldest.first().copied() else {
                 return false;
             };
             let has_expired = seen_ms < expired_ms;
             if !has_expired && !self.is_over() {
                 return false;
             }
-            self.by_age.pop();
-            match forget(partition, ProducerId(id), seen_ms) {
+            let id = self.pop_oldest();
+            match forget(partition, id, seen_ms) {
                 ForgetOutcome::Now => self.evicted += u64::from(!has_expired),
                 ForgetOutcome::Before => {}
                 ForgetOutcome::Not { seen_ms: later_ms } => {
                     // The clock may have been set back. The producer still moves behind the others.
                     let later_ms = later_ms.max(seen_ms + 1);
-                    self.by_age.push(Reverse((later_ms, partition, id)));
+                    self.entered(partition, id, later_ms);
                 }
             }
         }
@@ -124,7 +169,7 @@ mod tests {
         // Proves the byte bound across partitions: the producer that has been idle longest is
         // evicted first, in any partition, although `ProducerAges` saw only each producer's first
         // batch.
-        let each = PRODUCER_BYTES + size_of::<Reverse<(i64, u8, i64)>>();
+        let each = ProducerAges::<u8>::EACH_BYTES;
         let (mut ages, mut seen) = (ProducerAges::new(3 * each), LastAppends::new());
         for (partition, id, at) in [(0, 1, 10), (1, 2, 20), (0, 3, 30)] {
             ages.entered(partition, ProducerId(id), at);
@@ -138,6 +183,24 @@ mod tests {
         settle(&mut ages, &mut seen, 0);
         let left: Vec<i64> = seen.keys().map(|(_, id)| *id).collect();
         assert_eq!((left, ages.evicted()), (vec![1, 3, 4], 1));
+    }
+
+    #[test]
+    fn a_partition_that_leaves_makes_room() {
+        // The producers of partition 1 are the newer ones, so their turn would come last.
+        let each = ProducerAges::<u8>::EACH_BYTES;
+        let (mut ages, mut seen) = (ProducerAges::new(3 * each), LastAppends::new());
+        ages.entered(0, ProducerId(0), 10);
+        seen.insert((0, 0), 10);
+        for round in 0..5 {
+            ages.entered(1, ProducerId(1), 30 + round);
+            ages.entered(1, ProducerId(2), 20 + round);
+            settle(&mut ages, &mut seen, 0);
+            ages.left(1);
+            assert_eq!((ages.bytes(), ages.evicted()), (each, 0));
+        }
+        settle(&mut ages, &mut seen, 11);
+        assert_eq!((ages.bytes(), seen.len()), (0, 0));
     }
 
     #[test]

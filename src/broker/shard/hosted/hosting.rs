@@ -472,6 +472,7 @@ impl Hosting {
             return Vec::new();
         };
         hosted.waiters.wake_all();
+        self.producers.left(key);
         self.refused.remember_uncommitted(key, &hosted.partition);
         if self.lanes.has_failed(hosted.lane_number) && hosted.partition.has_cached() {
             self.marks.keep(key.topic);
@@ -531,9 +532,7 @@ impl Hosting {
 
     fn take_copy(&self, key: PartitionKey) -> Option<Box<HostedPartition>> {
         let hosted = self.copies.partitions.0.borrow_mut().remove(&key)?;
-        if self.copies.partitions.count() == 0 {
-            self.copies.producers.clear();
-        }
+        self.copies.producers.left(key);
         Some(hosted)
     }
 

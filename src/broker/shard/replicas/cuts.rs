@@ -227,15 +227,10 @@ impl LogCuts {
         ends: LogEnds,
         producers: Producers,
     ) {
-        let before = &hosted.partition;
-        for (id, at_ms) in producers.last_appends() {
-            if !before.producers().knows(id) {
-                self.producers.entered(job.key, id, at_ms);
-            }
-        }
-        let epoch = before.leader_epoch();
+        let epoch = hosted.partition.leader_epoch();
         let logged = (ends.start, ends.end);
         hosted.partition = Partition::copy(epoch, logged, job.high_watermark, producers);
+        self.producers.all_entered(job.key, &hosted.partition);
         let stored = hosted.lane().snapshots_end(job.key);
         if !planted::on("cut-repeats-aborted") {
             hosted.partition.aborted_are_stored(stored);

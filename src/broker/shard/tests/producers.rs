@@ -154,6 +154,28 @@ fn a_core_forgets_producers_after_the_set_time() {
     on_a_core(idle_producer);
 }
 
+async fn partitions_that_leave(shard: Rc<Shard>) {
+    abort(&shard, log(&shard).key(), ProducerId(1)).await;
+    let kept = shard.writers.producers.bytes();
+    for (name, is_deleted) in [("deleted", true), ("moved", false)] {
+        let (topic, change) = created(name, &[0]);
+        absorb(&shard, change);
+        abort(&shard, PartitionKey { topic, index: 0 }, ProducerId(2)).await;
+        assert_eq!(shard.writers.producers.bytes(), 2 * kept);
+        if is_deleted {
+            absorb(&shard, Change::TopicDeleted { id: topic });
+        } else {
+            move_to(&shard, topic, 0, &[1], LeaderEpoch(4));
+        }
+        assert_eq!(shard.writers.producers.bytes(), kept, "{name}");
+    }
+}
+
+#[test]
+fn producers_stop_counting_when_their_topic_or_replica_goes() {
+    on_a_core(partitions_that_leave);
+}
+
 async fn too_many_producers(shard: Rc<Shard>) {
     let key = log(&shard).key();
     // Even the lowest bound leaves room for one.
