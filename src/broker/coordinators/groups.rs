@@ -1,6 +1,7 @@
 //! The group coordinator. A core has the groups whose partitions of `__consumer_offsets` it leads.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use streambus_broker_shard::asks::{Coordinate, CoordinatorRequest};
 use streambus_broker_shard::remote_asks::{AboutMember, CutFindings, CutStep, SessionAdvice};
 use streambus_broker_shard::{AnswerFuture, LeaderLog, LeadershipObserver, Shard, verify};
 use streambus_metadata::tables::GroupConfigs;
-use streambus_metadata::{Change, Delta, Topic};
+use streambus_metadata::{Change, Delta, NodeView, Topic};
 use streambus_proto::api::ApiKey;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{Offset, ProducerEpoch, ProducerId};
@@ -432,6 +433,12 @@ impl LeadershipObserver for GroupCoordinator {
         if !has_moved && !delta.changes.iter().any(concerns) {
             return;
         }
+        let changed = self.shard.image(|image| changed_topics(image, delta));
+        let concerns_all = delta.changes.iter().any(|change| match change {
+            Change::BrokerConfigsSet { .. } | Change::VersionFinalized { .. } => true,
+            Change::NodeRegistered { .. } | Change::NodeRemoved { .. } => has_moved,
+            _ => false,
+        });
         for led in self.runtimes.borrow().values() {
             led.runtime.tell(|rules| {
                 rules.learn(&delta.changes);
@@ -439,12 +446,29 @@ impl LeadershipObserver for GroupCoordinator {
                     for topic in deleted {
                         groups.topic_deleted(&topic.name, topic.id);
                     }
-                    groups.topics_changed();
+                    for name in &changed {
+                        groups.topic_changed(name);
+                    }
+                    if concerns_all {
+                        groups.topics_changed();
+                    }
                     Outcome::default()
                 })
             });
         }
     }
+}
+
+/// The topics that the delta which was just absorbed has created, or given partitions or other
+/// racks.
+fn changed_topics(image: &NodeView, delta: &Delta) -> BTreeSet<Rc<str>> {
+    let ids = delta.changes.iter().filter_map(|change| match change {
+        Change::TopicCreated { id, .. } | Change::PartitionsAdded { id, .. } => Some(*id),
+        Change::PartitionChanged { id, .. } if image.racks_have_changed() => Some(*id),
+        _ => None,
+    });
+    let topics = ids.filter_map(|id| image.topic_by_id(id));
+    topics.map(|topic| Rc::clone(&topic.name)).collect()
 }
 
 /// The groups of one partition, with what they need to know from the rest of the core.

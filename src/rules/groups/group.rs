@@ -66,6 +66,33 @@ impl Group {
         }
     }
 
+    /// The topics whose changes the group must hear of, besides those of its offsets. May repeat.
+    pub(crate) fn topics(&self) -> Vec<&str> {
+        match self {
+            Group::Classic(_) | Group::Streams(_) => Vec::new(),
+            Group::Consumer(group) => group.subscribed_names().collect(),
+            Group::Share(group) => group.topics_with_progress().collect(),
+        }
+    }
+
+    /// At least the number of different [`Group::topics`].
+    pub(crate) fn topic_count_max(&self) -> usize {
+        match self {
+            Group::Classic(_) | Group::Streams(_) => 0,
+            Group::Consumer(group) => group.subscribed_names_max(),
+            Group::Share(group) => group.partitions_with_progress(),
+        }
+    }
+
+    /// Whether [`Group::topics`] has got another name since the last call.
+    pub(crate) fn take_new_topic(&mut self) -> bool {
+        match self {
+            Group::Classic(_) | Group::Streams(_) => false,
+            Group::Consumer(group) => group.take_new_topic(),
+            Group::Share(group) => group.take_new_topic(),
+        }
+    }
+
     /// `JoinGroup`.
     pub(crate) fn join(
         &mut self,

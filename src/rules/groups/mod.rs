@@ -29,6 +29,7 @@ mod replay;
 mod settings;
 mod share;
 mod streams;
+mod topic_users;
 mod topics;
 mod turn;
 
@@ -61,6 +62,7 @@ pub use turn::{Caller, Context};
 use classic::ClassicGroup;
 use group::Group;
 use offsets::{GroupOffsets, Upkeep};
+use topic_users::TopicUsers;
 use turn::Turn;
 
 /// The id of a group's member.
@@ -97,6 +99,7 @@ pub struct Groups {
     transactions: BTreeMap<ProducerId, BTreeSet<Box<str>>>,
     /// The share groups that may have dead letters or deferred starts which wait for a leader.
     awaiting_leaders: BTreeSet<Rc<str>>,
+    topic_users: TopicUsers,
     upkeep: Upkeep,
 }
 
@@ -106,6 +109,8 @@ struct Entry {
     id: Rc<str>,
     group: Group,
     offsets: GroupOffsets,
+    /// The topics for which `Groups::topic_users` lists the group.
+    topics: Vec<Rc<str>>,
     /// The last batch with records of this group.
     last_batch: BatchNumber,
     /// The memory that the group takes, as counted in `Groups::memory`.
@@ -173,6 +178,11 @@ impl Groups {
             self.own_settings.remove(group);
         } else {
             self.own_settings.insert(group.into(), settings);
+        }
+        // An assignment may wait for the end of the old interval.
+        let entry = self.by_id.get(group);
+        if entry.is_some_and(|entry| matches!(entry.group, Group::Consumer(_))) {
+            self.set_alarm(group, Some(Duration::ZERO));
         }
     }
 
@@ -372,6 +382,7 @@ impl Groups {
         }
         outcome.after = entry.last_batch;
         entry.count_bytes(&mut self.memory);
+        self.topic_users.follow(entry);
         if is_deleted {
             self.remove(id);
             return Some(outcome);
@@ -407,6 +418,7 @@ impl Groups {
             id: id.clone(),
             group,
             offsets: GroupOffsets::default(),
+            topics: Vec::new(),
             last_batch: self.last_batch,
             bytes: 0,
             is_replayed: false,
@@ -421,6 +433,7 @@ impl Groups {
         if let Some(removed) = self.by_id.remove(id) {
             self.memory.resize(removed.bytes, 0);
             self.awaiting_leaders.remove(id);
+            self.topic_users.remove(removed);
         }
     }
 

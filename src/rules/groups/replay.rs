@@ -68,6 +68,9 @@ impl Groups {
         }
         if let Some(entry) = self.by_id.get_mut(id) {
             entry.offsets.replay(producer, key, value);
+            if entry.offsets.take_new_topic() {
+                self.topic_users.add(entry, &key.topic);
+            }
             entry.count_bytes(&mut self.memory);
         }
         if let (Some(producer), Some(_)) = (producer, value) {

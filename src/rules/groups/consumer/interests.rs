@@ -6,6 +6,7 @@ use std::rc::Rc;
 use streambus_proto::ids::TopicId;
 
 use crate::groups::Topics;
+use crate::groups::topic_users::{ANY_TOPIC, USE_BYTES};
 
 /// The topics that a member subscribes to. Members with equal subscriptions share one.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,6 +48,8 @@ pub(super) struct Interests {
     hash: u64,
     /// Whether replicas of a topic may have moved to other racks since the last target began.
     pub(super) have_replicas_moved: bool,
+    /// Whether [`Interests::names`] may have got another one.
+    pub(super) has_new_name: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -76,6 +79,17 @@ impl Interests {
     pub(super) fn topics(&self) -> impl Iterator<Item = (&Rc<str>, TopicSnapshot)> {
         let topics = self.topics.iter();
         topics.filter_map(|(name, interest)| Some((name, interest.seen?)))
+    }
+
+    /// All subscribed topics, also those that do not exist. A pattern adds [`ANY_TOPIC`].
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        let any = (!self.patterns.is_empty()).then_some(ANY_TOPIC);
+        self.topics.keys().map(|name| &**name).chain(any)
+    }
+
+    /// At least the number of [`Interests::names`].
+    pub(super) fn names_max(&self) -> usize {
+        self.topics.len() + self.patterns.len()
     }
 
     /// The memory for all subscriptions and their assignment.
@@ -113,6 +127,7 @@ impl Interests {
         }
         if let Some(pattern) = &subscription.pattern {
             self.bytes += pattern.len();
+            self.has_new_name = true;
             self.patterns.entry(pattern.clone()).or_default();
         }
         subscription
@@ -210,6 +225,7 @@ impl Interests {
         interest.uses += 1;
         self.bytes += MENTION_BYTES + name.len();
         if interest.uses == 1 {
+            self.has_new_name = true;
             interest.seen = look_up(name, topics);
             self.bytes += topic_bytes(name, interest.seen);
             self.hash ^= hash(name, interest.seen);
@@ -232,7 +248,7 @@ impl Interests {
 
 fn topic_bytes(name: &str, seen: Option<TopicSnapshot>) -> usize {
     let partitions = seen.map_or(0, |seen| seen.partitions as usize);
-    size_of::<(Rc<str>, Interest)>() + name.len() + partitions * PARTITION_BYTES
+    size_of::<(Rc<str>, Interest)>() + USE_BYTES + 2 * name.len() + partitions * PARTITION_BYTES
 }
 
 fn look_up(name: &str, topics: &dyn Topics) -> Option<TopicSnapshot> {

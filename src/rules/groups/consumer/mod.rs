@@ -124,6 +124,21 @@ impl ConsumerGroup {
         members + self.profile_bytes + self.interests.bytes()
     }
 
+    /// See [`Interests::names`].
+    pub(crate) fn subscribed_names(&self) -> impl Iterator<Item = &str> {
+        self.interests.names()
+    }
+
+    /// At least the number of [`ConsumerGroup::subscribed_names`].
+    pub(crate) fn subscribed_names_max(&self) -> usize {
+        self.interests.names_max()
+    }
+
+    /// Whether the group has subscribed to another name since the last call.
+    pub(crate) fn take_new_topic(&mut self) -> bool {
+        std::mem::take(&mut self.interests.has_new_name)
+    }
+
     /// Writes that the group was deleted. It must be empty.
     pub(crate) fn delete(&self, turn: &mut Turn<'_>) {
         assert!(self.is_empty(), "members are taken out before their group");

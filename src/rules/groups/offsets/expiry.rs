@@ -1,4 +1,5 @@
-//! Removes expired offsets, and groups without offsets. Visits all groups, a few at a time.
+//! Visits groups, a few at a time: all of them to remove expired offsets and groups without
+//! offsets, and the users of a topic after it has changed.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
@@ -6,10 +7,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_proto::ids::TopicId;
-use streambus_proto::tenant::{joined, split_marked};
+use streambus_proto::tenant::{joined, split};
 
 use super::{Expiry, GroupOffsets, write_deletion};
 use crate::groups::group::Group;
+use crate::groups::topic_users::{ANY_TOPIC, stored_name};
 use crate::groups::{Context, Entry, Groups, Outcome, Turn};
 
 /// The number of groups per step. With a hundred offsets each, a step takes about 50 µs.
@@ -26,16 +28,18 @@ pub(crate) enum Retention {
     SinceCommit,
 }
 
-/// The searches through all groups.
+/// The searches through groups.
 #[derive(Debug, Default)]
 pub(crate) struct Upkeep {
     /// When to start the next search for expired offsets. `None` until the first event.
     next_expiry: Option<Duration>,
     /// The searches to do. Only the first is in progress.
     walks: VecDeque<Walk>,
+    /// The changed topics whose searches begin after `walks`, as in [`Task::Topic`].
+    changed: BTreeMap<Rc<str>, Vec<TopicId>>,
 }
 
-/// A search through all groups, ordered by id.
+/// A search through groups, ordered by id.
 #[derive(Debug)]
 struct Walk {
     task: Task,
@@ -47,9 +51,10 @@ struct Walk {
 enum Task {
     /// Removes expired offsets.
     Expire,
-    /// Removes the offsets of deleted topics, which it has by their stored names.
-    Forget(BTreeMap<Box<str>, TopicId>),
-    /// Makes groups check their subscribed topics.
+    /// Visits only the users of the topic with this stored name. They check it, and remove the
+    /// offsets of these deleted topics, which had that name.
+    Topic(Rc<str>, Vec<TopicId>),
+    /// Makes all groups check their subscribed topics.
     Notify,
 }
 
@@ -57,7 +62,7 @@ impl Upkeep {
     /// When the next step is due.
     pub(crate) fn next_deadline(&self) -> Duration {
         match &self.next_expiry {
-            Some(next) if self.walks.is_empty() => *next,
+            Some(next) if self.walks.is_empty() && self.changed.is_empty() => *next,
             _ => Duration::ZERO,
         }
     }
@@ -75,29 +80,38 @@ impl Upkeep {
             self.next_expiry = Some(now + interval);
         }
     }
+
+    /// Takes out the search to continue.
+    fn next_walk(&mut self) -> Option<Walk> {
+        if self.walks.is_empty() {
+            let changed = std::mem::take(&mut self.changed).into_iter();
+            self.walks.extend(changed.map(|(name, deleted)| Walk {
+                task: Task::Topic(name, deleted),
+                after: None,
+            }));
+        }
+        self.walks.pop_front()
+    }
 }
 
 impl Groups {
     /// A topic was deleted, so no group needs its offsets any more. The next calls of
     /// [`Groups::elapsed`] remove them.
     pub fn topic_deleted(&mut self, name: &str, id: TopicId) {
-        let last = self.upkeep.walks.back_mut();
-        if let Some(Walk {
-            task: Task::Forget(topics),
-            after: None,
-        }) = last
-        {
-            topics.insert(name.into(), id);
-            return;
-        }
-        self.upkeep.walks.push_back(Walk {
-            task: Task::Forget(BTreeMap::from([(name.into(), id)])),
-            after: None,
-        });
+        self.topic_changed(name);
+        self.upkeep.changed.entry(name.into()).or_default().push(id);
     }
 
-    /// Topics were created or deleted, or got partitions or other racks. With the next calls of
-    /// [`Groups::elapsed`], groups that consume them assign their partitions again.
+    /// The topic with this stored name was created, or got partitions or other racks. With the next
+    /// calls of [`Groups::elapsed`], groups that consume it assign their partitions again.
+    pub fn topic_changed(&mut self, name: &str) {
+        let any = split(name).map(|(tenant, _)| joined(tenant, ANY_TOPIC));
+        for name in [name, any.as_deref().unwrap_or(ANY_TOPIC)] {
+            self.upkeep.changed.entry(name.into()).or_default();
+        }
+    }
+
+    /// As [`Groups::topic_changed`], for a change that may concern any topic. It visits all groups.
     pub fn topics_changed(&mut self) {
         let last = self.upkeep.walks.back();
         let is_due = matches!(
@@ -119,31 +133,21 @@ impl Groups {
     pub(crate) fn step_upkeep(&mut self, context: &Context<'_>) -> Outcome {
         let interval = self.settings.offsets_retention_check_interval;
         self.upkeep.schedule(interval, context.now);
-        let Some(mut walk) = self.upkeep.walks.pop_front() else {
+        let Some(mut walk) = self.upkeep.next_walk() else {
             return Outcome::default();
         };
         for _ in 0..GROUPS_A_STEP {
-            let after = walk
-                .after
-                .as_deref()
-                .map_or(Bound::Unbounded, Bound::Excluded);
-            let mut next = self.by_id.range::<str, _>((after, Bound::Unbounded));
-            let Some(id) = next.next().map(|(id, _)| id.clone()) else {
+            let Some(id) = self.next_to_visit(&walk).cloned() else {
                 // All groups were visited, so the search is not continued.
                 return Outcome::default();
             };
             let outcome = self.turn(&id, context, |entry, turn| match &walk.task {
                 Task::Expire => expire(entry, turn),
-                Task::Forget(topics) => {
-                    if let Group::Share(group) = &mut entry.group {
-                        group.forget_deleted_topics(turn);
+                Task::Topic(name, deleted) => {
+                    if !deleted.is_empty() {
+                        forget(entry, (name, deleted), turn);
                     }
-                    entry.offsets.delete_where(turn, |topic, _, committed| {
-                        let stored = split_marked(&id).map(|(tenant, _)| joined(tenant, topic));
-                        let deleted = topics.get(stored.as_deref().unwrap_or(topic));
-                        // Old records have a topic's name and no id.
-                        deleted.is_some_and(|id| [*id, TopicId::ZERO].contains(&committed.topic_id))
-                    });
+                    entry.group.topics_changed(turn);
                 }
                 Task::Notify => entry.group.topics_changed(turn),
             });
@@ -158,6 +162,31 @@ impl Groups {
         self.upkeep.walks.push_front(walk);
         Outcome::default()
     }
+
+    fn next_to_visit(&self, walk: &Walk) -> Option<&Rc<str>> {
+        if let Task::Topic(name, _) = &walk.task {
+            return self.topic_users.next(name, walk.after.as_ref());
+        }
+        let after = walk.after.as_deref();
+        let after = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let mut rest = self.by_id.range::<str, _>((after, Bound::Unbounded));
+        rest.next().map(|(id, _)| id)
+    }
+}
+
+/// Removes what a group has of the deleted topics that had this stored name.
+fn forget(entry: &mut Entry, (name, deleted): (&str, &[TopicId]), turn: &mut Turn<'_>) {
+    if let Group::Share(group) = &mut entry.group {
+        group.forget_deleted_topics(turn);
+    }
+    let Some(own_name) = name.strip_prefix(&*stored_name(&entry.id, "")) else {
+        return;
+    };
+    entry.offsets.delete_where(turn, |topic, _, committed| {
+        // Old records have a topic's name and no id.
+        let id = committed.topic_id;
+        topic == own_name && (id == TopicId::ZERO || deleted.contains(&id))
+    });
 }
 
 /// Removes the expired offsets of a group, and the group itself if nothing is left.

@@ -71,6 +71,8 @@ pub(super) struct GroupOffsets {
     /// Offsets of open transactions, by producer.
     pending: BTreeMap<ProducerId, OffsetTable>,
     last_order: u64,
+    /// Whether a table has got a topic that has no committed offset.
+    has_new_topic: bool,
 }
 
 impl GroupOffsets {
@@ -88,6 +90,26 @@ impl GroupOffsets {
     pub(super) fn bytes(&self) -> usize {
         let pending = self.pending.values().map(OffsetTable::bytes);
         self.committed.bytes() + pending.sum::<usize>()
+    }
+
+    fn tables(&self) -> impl Iterator<Item = &OffsetTable> {
+        std::iter::once(&self.committed).chain(self.pending.values())
+    }
+
+    /// The topics with offsets, including those of open transactions. May repeat.
+    pub(super) fn topics(&self) -> impl Iterator<Item = &str> {
+        let topics = self.tables().flat_map(OffsetTable::iter);
+        topics.map(|(topic, _)| topic)
+    }
+
+    /// At least the number of different [`GroupOffsets::topics`].
+    pub(super) fn topic_count_max(&self) -> usize {
+        self.tables().map(OffsetTable::topic_count).sum()
+    }
+
+    /// Whether [`GroupOffsets::topics`] may have got another name since the last call.
+    pub(super) fn take_new_topic(&mut self) -> bool {
+        std::mem::take(&mut self.has_new_topic)
     }
 
     /// Each committed offset.
@@ -130,11 +152,14 @@ impl GroupOffsets {
         }
         self.last_order += 1;
         committed.order = self.last_order;
+        let is_committed = producer.is_some() && self.committed.has_topic(topic);
         let table = match producer {
             Some(producer) => self.pending.entry(producer).or_default(),
             None => &mut self.committed,
         };
+        let topics = table.topic_count();
         table.put(topic, partition, committed);
+        self.has_new_topic |= table.topic_count() > topics && !is_committed;
     }
 
     /// The memory that is freed when [`GroupOffsets::commit`] replaces an offset. 0 if there is

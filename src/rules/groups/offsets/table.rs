@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::CommittedOffset;
+use crate::groups::topic_users::USE_BYTES;
 
 /// Offsets, ordered by topic and partition. Every topic has at least one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -16,7 +17,7 @@ pub(super) struct OffsetTable {
 
 /// The memory for a topic, without its offsets.
 fn topic_bytes(name: &str) -> usize {
-    size_of::<(Box<str>, Vec<(i32, CommittedOffset)>)>() + name.len()
+    size_of::<(Box<str>, Vec<(i32, CommittedOffset)>)>() + USE_BYTES + 2 * name.len()
 }
 
 impl OffsetTable {
@@ -27,6 +28,15 @@ impl OffsetTable {
     /// The number of offsets.
     pub(super) fn len(&self) -> usize {
         self.len
+    }
+
+    /// The number of topics.
+    pub(super) fn topic_count(&self) -> usize {
+        self.topics.len()
+    }
+
+    pub(super) fn has_topic(&self, topic: &str) -> bool {
+        self.topics.contains_key(topic)
     }
 
     /// The memory that the table takes.

@@ -41,6 +41,8 @@ pub(crate) struct ShareGroup {
     partitions: BTreeMap<(TopicId, i32), StoredPartition>,
     /// Those of them that a leader must open, for their dead letters or for a deferred start.
     awaiting_leaders: BTreeSet<(TopicId, i32)>,
+    /// Whether `partitions` has got another topic.
+    has_new_topic: bool,
     basis: AssignmentBasis,
     /// The memory of `members` and `partitions`.
     bytes: usize,

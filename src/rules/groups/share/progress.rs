@@ -86,6 +86,21 @@ impl ShareGroup {
             })
     }
 
+    /// The topic of each partition with progress.
+    pub(crate) fn topics_with_progress(&self) -> impl Iterator<Item = &str> {
+        self.partitions.values().map(|stored| &*stored.value.topic)
+    }
+
+    /// The number of partitions with progress.
+    pub(crate) fn partitions_with_progress(&self) -> usize {
+        self.partitions.len()
+    }
+
+    /// Whether the group has got progress in another topic since the last call.
+    pub(crate) fn take_new_topic(&mut self) -> bool {
+        std::mem::take(&mut self.has_new_topic)
+    }
+
     /// The group still knows their names, so it skips nothing of a topic that is created again.
     pub(crate) fn forget_deleted_topics(&mut self, turn: &mut Turn<'_>) {
         let gone = self
@@ -160,6 +175,9 @@ impl ShareGroup {
             self.awaiting_leaders.remove(&partition);
         }
         self.bytes += stored.as_ref().map_or(0, StoredPartition::bytes);
+        let (id, _) = partition;
+        let mut of_topic = self.partitions.range((id, i32::MIN)..=(id, i32::MAX));
+        self.has_new_topic |= stored.is_some() && of_topic.next().is_none();
         let before = match stored {
             Some(stored) => self.partitions.insert(partition, stored),
             None => self.partitions.remove(&partition),

@@ -310,7 +310,7 @@ fn new_topics_are_shared_out_before_anybody_asks() {
             partitions => stage.create_topic(name, id, partitions),
         }
         stage.topics.1 += 1;
-        stage.groups.topics_changed();
+        stage.groups.topic_changed(name);
         stage.pass(1_000);
         assert!(stage.log.len() > before, "nothing was computed for {name}");
     };

@@ -1,16 +1,20 @@
 //! What groups cost while nothing happens.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::hint::black_box;
 use std::time::Duration;
 
 use allocation_counter::measure;
+use streambus_proto::ids::TopicId;
+use streambus_proto::tenant::marked_prefix;
 use streambus_proto::messages::{ConsumerGroupHeartbeatRequest, HeartbeatRequest};
 
 use super::beat::Beat;
 use super::classic::settled;
 use super::log::LogEntry;
-use super::stage::{Commit, Stage};
-use crate::groups::{Caller, Context, GroupSettings, Groups, Ticket};
+use super::stage::{Commit, FewTopics, Stage};
+use crate::groups::{Caller, Context, GroupSettings, Groups, Ticket, Topic, Topics};
 
 /// What a group of five members with a hundred offsets may take.
 const IDLE_BYTES_MAX: i64 = 32 << 10;
@@ -161,5 +165,90 @@ fn an_idle_group_takes_little_memory() {
             (bytes / 2..bytes * 2).contains(&counted),
             "{kind}: {counted} bytes are counted for {bytes}"
         );
+    }
+}
+
+/// The topics of a stage. Each visit of a group asks for the topics that the group sees.
+struct WatchedTopics<'a> {
+    topics: &'a FewTopics,
+    visited: RefCell<BTreeSet<String>>,
+}
+
+impl Topics for WatchedTopics<'_> {
+    fn version(&self) -> u64 {
+        self.topics.version()
+    }
+
+    fn by_name(&self, name: &str) -> Option<Topic<'_>> {
+        self.topics.by_name(name)
+    }
+
+    fn by_id(&self, id: TopicId) -> Option<Topic<'_>> {
+        self.topics.by_id(id)
+    }
+
+    fn names_after<'a>(&'a self, name: &str) -> Box<dyn Iterator<Item = &'a str> + 'a> {
+        self.topics.names_after(name)
+    }
+
+    fn of_group<'a>(&'a self, group: &'a str) -> Option<Box<dyn Topics + 'a>> {
+        self.visited.borrow_mut().insert(group.to_owned());
+        None
+    }
+}
+
+/// Does all that is due. Returns the groups that this has visited.
+fn visited(stage: &mut Stage) -> Vec<String> {
+    let topics = stage.topics.clone();
+    let watched = WatchedTopics {
+        topics: &topics,
+        visited: RefCell::default(),
+    };
+    while stage.groups.next_deadline() <= stage.now {
+        stage.event(0, |groups, _, context| {
+            groups.elapsed(&Context {
+                topics: &watched,
+                ..*context
+            })
+        });
+    }
+    watched.visited.into_inner().into_iter().collect()
+}
+
+#[test]
+fn a_change_of_a_topic_visits_only_the_groups_that_use_it() {
+    let of_tenant = format!("{}reader", marked_prefix("shop", 1));
+    for restarts in [false, true] {
+        let mut stage = Stage::new(GroupSettings::default());
+        stage.create_topic("topic", 1, 1);
+        stage.create_topic("rare", 2, 1);
+        let others = (0..100).map(|number| (format!("other {number}"), "topic"));
+        let readers = [("reader".to_owned(), "rare"), (of_tenant.clone(), "rare")];
+        for (group, topic) in others.chain(readers) {
+            stage.commit(Commit {
+                group: &group,
+                topic,
+                ..Commit::default()
+            });
+        }
+        stage.accepted(Beat::joining("member", &["awaited"]));
+        if restarts {
+            stage.restart(GroupSettings::default());
+        }
+        stage.pass(0);
+        let pairs = stage.groups.topic_users.len();
+
+        stage.groups.topic_changed("unused");
+        assert_eq!(visited(&mut stage), [""; 0]);
+        stage.create_topic("awaited", 3, 1);
+        stage.groups.topic_changed("awaited");
+        assert_eq!(visited(&mut stage), ["group"]);
+        for (name, reader) in [("rare", "reader"), ("shop/rare", &of_tenant)] {
+            let records = stage.log.len();
+            stage.groups.topic_deleted(name, TopicId([2; 16]));
+            assert_eq!(visited(&mut stage), [reader]);
+            assert_eq!(stage.log.len(), records + 1, "its offset is deleted");
+        }
+        assert_eq!((pairs, stage.groups.topic_users.len()), (103, 101));
     }
 }

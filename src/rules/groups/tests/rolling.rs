@@ -226,7 +226,7 @@ impl Model {
                 self.stage.create_topic(name, id, partitions);
             }
         }
-        self.stage.groups.topics_changed();
+        self.stage.groups.topic_changed(name);
         // Classic members look at the topics themselves.
         let classic = self.clients.iter_mut();
         for client in classic.filter(|client| client.protocol != Protocol::Consumer) {
