@@ -218,6 +218,11 @@ impl Acl {
         Ok(())
     }
 
+    /// Its type and its name. ACLs are ordered by these first.
+    pub fn resource(&self) -> (ResourceType, &str) {
+        (self.resource_type, &self.name)
+    }
+
     /// Whether its name and pattern cover a resource of its type.
     pub fn covers(&self, name: &str) -> bool {
         match self.pattern {
@@ -288,6 +293,23 @@ impl AclFilter {
             && [Permission::Any, acl.permission].contains(&self.permission)
             && is(&self.principal, &acl.principal)
             && is(&self.host, &acl.host)
+    }
+
+    /// The types and names of all ACLs that it can select, in the order of ACLs. `None` if it has
+    /// no name.
+    pub fn resources(&self) -> Option<impl Iterator<Item = (ResourceType, &str)>> {
+        let name = self.name.as_deref()?;
+        let mut names = vec![name];
+        if self.pattern == PatternType::Match {
+            let lengths = 1..name.len().min(TEXT_BYTES_MAX + 1);
+            names.extend(lengths.filter_map(|length| name.get(..length)));
+            names.push(WILDCARD);
+            names.sort_unstable();
+            names.dedup();
+        }
+        let kinds = ResourceType::ALL.iter().copied();
+        let kinds = kinds.filter(|kind| [ResourceType::Any, *kind].contains(&self.resource_type));
+        Some(kinds.flat_map(move |kind| names.clone().into_iter().map(move |name| (kind, name))))
     }
 
     /// Whether a broker selects the ACL for a request with this filter. Only a filter that names

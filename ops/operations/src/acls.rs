@@ -118,6 +118,14 @@ fn describe(client: &mut Client, filters: &[AclFilter]) -> Result<Vec<Acl>> {
     if let [only] = filters {
         return Ok(client.describe_acls(only)?);
     }
+    if filters.iter().all(|filter| filter.name.is_some()) {
+        // A broker finds the ACLs of a name without reading the others.
+        let mut found = BTreeSet::new();
+        for filter in filters {
+            found.extend(client.describe_acls(filter)?);
+        }
+        return Ok(found.into_iter().collect());
+    }
     let mut found = client.describe_acls(&AclFilter::default())?;
     found.retain(|acl| filters.iter().any(|filter| filter.selects(acl)));
     Ok(found)

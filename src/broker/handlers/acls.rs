@@ -1,6 +1,7 @@
 //! `DescribeAcls`, `CreateAcls` and `DeleteAcls`.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use streambus_broker_kafka::call::Call;
 use streambus_broker_kafka::close_reason::CloseReason;
@@ -178,8 +179,10 @@ pub(crate) async fn delete_acls<'a>(
     let (mut is_listed, mut repeats) = (vec![false; found.len()], 0);
     for filter in &filters {
         let mut matching = ArrayBuilder::new(encoding.0, encoding.1);
-        for (place, acl) in found.iter().enumerate() {
+        steps.next().await;
+        for place in candidates(filter, &found).into_iter().flatten() {
             steps.next().await;
+            let acl = &found[place];
             if filter.selects_in_request(acl) {
                 // Filters that overlap would multiply the response.
                 repeats += usize::from(std::mem::replace(&mut is_listed[place], true));
@@ -208,6 +211,18 @@ pub(crate) async fn delete_acls<'a>(
         filter_results: results.finish(),
         throttle_time_ms: 0,
     })
+}
+
+/// The places among sorted ACLs where a filter may select some.
+fn candidates(filter: &AclFilter, acls: &[Acl]) -> Vec<Range<usize>> {
+    let Some(resources) = filter.resources() else {
+        return std::iter::once(0..acls.len()).collect();
+    };
+    let places = resources.map(|resource| {
+        let first = acls.partition_point(|acl| acl.resource() < resource);
+        first..acls.partition_point(|acl| acl.resource() <= resource)
+    });
+    places.collect()
 }
 
 fn deleted(acl: Acl, outcome: Result<(), Refusal>) -> DeleteAclsMatchingAcl<'static> {

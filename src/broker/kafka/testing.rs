@@ -188,6 +188,7 @@ pub fn sent<'a>(response: &impl Message<'a>, version: i16) -> Vec<u8> {
 pub struct TestHost {
     image: RefCell<NodeView>,
     submitted: Cell<usize>,
+    looks: Cell<usize>,
     chance: Cell<u64>,
     config: Config,
     producer_ids: ProducerIds,
@@ -199,6 +200,7 @@ impl TestHost {
         Rc::new(TestHost {
             image: RefCell::new(image(topics)),
             submitted: Cell::new(0),
+            looks: Cell::new(0),
             chance: Cell::new(0),
             config: Config::default(),
             producer_ids: ProducerIds::default(),
@@ -229,6 +231,11 @@ impl TestHost {
         });
     }
 
+    /// How often the image was read.
+    pub fn looks(&self) -> usize {
+        self.looks.get()
+    }
+
     /// The number of submitted commands.
     pub fn submitted(&self) -> usize {
         self.submitted.get()
@@ -246,6 +253,7 @@ impl Submit for TestHost {
 
 impl Host for TestHost {
     fn image<T>(&self, look: impl FnOnce(&NodeView) -> T) -> T {
+        self.looks.set(self.looks.get() + 1);
         look(&self.image.borrow())
     }
 

@@ -16,7 +16,7 @@
 //! | the name that a tenant knows, or the tenants | `names.rs`, `tenants.rs` |
 //! | to change the metadata | `commands.rs` |
 //! | nodes and their settings | `cluster.rs` |
-//! | a decision on a right, or the ACLs | `rights.rs` |
+//! | a decision on a right, or the ACLs | `rights.rs`, `acls.rs` |
 //! | a login, or the users | `logins.rs`, and `proofs.rs` for the callers of services |
 //! | a delegation token | `delegation.rs` |
 //! | to log a change that is no command | `audit.rs`, and `group_changes.rs` for groups |
@@ -28,6 +28,7 @@
 //! | to decide or log for the user of a service | `behalf.rs` |
 //! | the limits, counts and metrics of its core | `this_core.rs` |
 
+mod acls;
 mod audit;
 mod behalf;
 mod client_metrics;

@@ -1,11 +1,7 @@
 //! What a connection may do.
 
-use std::borrow::Cow;
 use std::future::pending;
-use std::ops::Bound;
 
-use streambus_metadata::tables::AclExists;
-use streambus_proto::acl::{Acl, AclFilter};
 use streambus_proto::api::ApiKey;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::protection::{Grantors, Protection, SCHEMAS_TOPIC};
@@ -17,10 +13,6 @@ use crate::protection::Namespace;
 use crate::request_memory::Steps;
 use crate::tenancy::is_open_to_tenants;
 
-/// The comparisons of an ACL with a filter that count as one entry of a request.
-const COMPARED_PER_STEP: usize = 16;
-/// The comparisons between two looks at the time.
-const COMPARED_AT_ONCE: usize = 4_096;
 /// The requests that a cluster without ACLs does not open to everybody.
 const OF_TENANTS: [ApiKey; 3] = [
     ApiKey::AlterTenant,
@@ -208,37 +200,6 @@ impl<H: Host> Call<H> {
     /// Whether anything may be denied or logged. If not, no message is searched for names.
     pub(crate) fn is_restricted(&self) -> bool {
         self.conn.is_watched
-    }
-
-    /// The ACLs that any of the filters selects, in order. Only for a request that has passed a
-    /// gate on the cluster.
-    pub async fn acls(&self, filters: &[AclFilter]) -> Vec<Acl> {
-        assert!(
-            self.is_cleared || !self.is_restricted(),
-            "ACLs are not for everybody"
-        );
-        let (mut found, mut after, mut steps) = (Vec::new(), Bound::Unbounded, Steps::default());
-        let at_once = COMPARED_AT_ONCE.div_ceil(filters.len().max(1)).min(256);
-        loop {
-            let last = self.broker.image(|image| {
-                let rest = image
-                    .table::<AclExists>()
-                    .range((after.as_ref(), Bound::Unbounded));
-                let some = rest.take(at_once).map(|(acl, _)| acl);
-                let own = some.clone().filter_map(|acl| self.own_acl(acl));
-                let selected =
-                    own.filter(|acl| filters.iter().any(|one| one.selects_in_request(acl)));
-                found.extend(selected.map(Cow::into_owned));
-                some.last().cloned()
-            });
-            let Some(last) = last else {
-                return found;
-            };
-            after = Bound::Excluded(last);
-            steps
-                .take(at_once + at_once * filters.len() / COMPARED_PER_STEP)
-                .await;
-        }
     }
 }
 
